@@ -14,10 +14,9 @@ std::optional<int64_t> Delegation::Since() const {
   return since;
 }
 
-void Delegation::Doubt() {
-  const int64_t now = clock_.MonotonicNanos();
+void Delegation::Doubt(int64_t until) {
   const MutexLock lock(mutex_);
-  doubtful_until_ = now + kDoubtNanos;
+  doubtful_until_ = std::max(doubtful_until_, until);
 }
 
 void Delegation::Hold(int64_t since, int64_t until) {

@@ -21,9 +21,6 @@ namespace metaring::fusefs {
 // Thread-safe. Times are of the clock's monotonic side. `clock` outlives it.
 class Delegation {
  public:
-  // After a change whose outcome is not known it may yet be made, for so long at most.
-  static constexpr int64_t kDoubtNanos = 10'000'000'000;
-
   explicit Delegation(const Clock& clock) : clock_(clock) {}
 
   // `used` is called by Since when nobody had asked since TakeUsed; it must not call back. Before
@@ -35,8 +32,8 @@ class Delegation {
   // have changed something, or it is not known. To be asked by who would make use of it: what
   // nobody asks for is not renewed.
   std::optional<int64_t> Since() const;
-  // A change was tried, and nobody knows what came of it.
-  void Doubt();
+  // A change was tried, and nobody knows what came of it: it may yet be made before `until`.
+  void Doubt(int64_t until);
 
   // What the session has learned: nobody else changes anything from `since` to `until`. Called
   // again with the same `since` it goes on, also after it had run out.

@@ -47,6 +47,10 @@ void Renewal::Stop() {
   {
     const MutexLock lock(mutex_);
     stop_ = true;
+    changed_.NotifyAll();
+    const auto end = std::chrono::steady_clock::now() + kStopGrace;
+    while (!renewals_ended_ && changed_.WaitFor(mutex_, end - std::chrono::steady_clock::now())) {
+    }
   }
   sessions_.Cancel();
   looks_.Cancel();
@@ -88,6 +92,9 @@ void Renewal::RenewSession() {
       filesystem_.background.Sweep();
     }
   }
+  const MutexLock lock(mutex_);
+  renewals_ended_ = true;
+  changed_.NotifyAll();
 }
 
 bool Renewal::AwaitLook() {

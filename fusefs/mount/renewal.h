@@ -50,6 +50,9 @@ class Renewal : private OpenInodes {
 
   // What was removed is given back so soon when no other mount can need it.
   static constexpr std::chrono::seconds kAloneDelay{1};
+  // A renewal that is cancelled may yet be made, so the mount could not leave the volume (Writer).
+  // It is waited for so long.
+  static constexpr std::chrono::seconds kStopGrace{1};
 
   std::vector<InodeRef> List() override;
   void Moved(const InodeRef& from, const Place& to) override;
@@ -76,6 +79,7 @@ class Renewal : private OpenInodes {
   bool used_ GUARDED_BY(mutex_) =
       false;  // somebody has asked for the delegation since the last look
   bool stop_ GUARDED_BY(mutex_) = false;
+  bool renewals_ended_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace metaring::fusefs::mount

@@ -156,6 +156,8 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
   WritersRecord next = seen.record;
   // While it is in nobody else gets the delegation, so it waits once.
   const bool was_in = Find(next) != nullptr;
+  // Also when the write below is made and its answer lost: then it is in, and has not waited.
+  if (!was_in) has_entered_ = false;
   Add(next);
   if (IsAlone(next)) {
     next.delegation = delegation_ != nullptr ? Holder::kOnes : Holder::kNobodys;
@@ -166,7 +168,7 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
   }
   ASSIGN_OR_RETURN(const auto written, Write(seen, next));
   if (!written) return kLost;
-  if (next.delegation == Holder::kEnding && !(was_in && has_entered_)) {
+  if (next.delegation == Holder::kEnding && !has_entered_) {
     LogInfo("session", "somebody else has had the volume alone: waiting until he knows");
     if (!IsPlanted(Plant::kTermNotWaitedFor)) options_.wait(WaitFor(options_.term));
     has_waited = true;
@@ -179,7 +181,7 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
 
 void Writer::Doubt() {
   doubtful_until_ = clock_.MonotonicNanos() + options_.silence.count();
-  if (delegation_ != nullptr) delegation_->Doubt();
+  if (delegation_ != nullptr) delegation_->Doubt(doubtful_until_);
 }
 
 Status Writer::Leave() {

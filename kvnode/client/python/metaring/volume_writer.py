@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from . import volume_keys as keys
-from .errors import Conflict, Error, UnknownOutcome
+from .errors import Conflict, Error, Unavailable, UnknownOutcome
 from .keyspace import Keyspace
 from .transaction import Record, Transaction
 from .volume_records import Holder, Writers, decode_writers, encode_writers
@@ -49,26 +49,38 @@ class VolumeWriter:
         self._keyspace = keyspace
         self._id = secrets.randbits(62) | 1
         self._lock = threading.Lock()
-        self._has_entered = False      # and has waited, if that was due; guarded, as the next two
+        self._has_entered = False      # and has waited, if that was due; guarded, as the rest
         self._may_change_until = 0.0
         self._doubtful_until = 0.0     # a change may be on its way
+        self._changes = 0              # begun and not ended
 
     def change(self, attempt: Callable[[], Reply | None]) -> Reply:
         """What it returns in the end: `retried`, by one who may change something."""
         with self._lock:
             if _now() >= self._may_change_until:
-                self._take_place()
+                try:
+                    self._take_place()
+                except UnknownOutcome as error:  # of the change itself everything is known
+                    raise Unavailable(error.message) from error
+            self._changes += 1
+        in_doubt = True  # also after a KeyboardInterrupt
         try:
-            return retried(attempt)
-        except UnknownOutcome:
-            with self._lock:
-                self._doubtful_until = _now() + _SILENCE_SECONDS
+            reply = retried(attempt)
+            in_doubt = False
+            return reply
+        except Error as error:
+            in_doubt = isinstance(error, UnknownOutcome)
             raise
+        finally:
+            with self._lock:
+                self._changes -= 1
+                if in_doubt:
+                    self._doubtful_until = _now() + _SILENCE_SECONDS
 
     def leave(self) -> None:
         """After the last change. Who cannot be told takes this one for gone after a while."""
         with self._lock:
-            if self._has_entered and _now() >= self._doubtful_until:
+            if self._has_entered and not self._changes and _now() >= self._doubtful_until:
                 try:
                     retried(self._try_to_leave)
                 except Error as error:
@@ -85,6 +97,7 @@ class VolumeWriter:
             raw = self._keyspace.get_record(keys.WRITERS)
             record = decode_writers(raw.value if raw else None)
             was_in = self._id in record.doubts or _UNNAMED in record.doubts
+            self._has_entered &= was_in
             is_full = len(record.doubts) >= _WRITERS_MAX and self._id not in record.doubts
             record.doubts[_UNNAMED if is_full else self._id] = 0
             if record.doubts.keys() == {self._id} or (was_in and has_waited):
@@ -94,7 +107,7 @@ class VolumeWriter:
             sent = _now()
             if not self._write(raw, record):
                 return None
-            if record.holder == Holder.ENDING and not (was_in and self._has_entered):
+            if record.holder == Holder.ENDING and not self._has_entered:
                 time.sleep(_TERM_SECONDS)
                 has_waited = True
                 return None

@@ -34,10 +34,10 @@ TEST(DelegationTest, NothingIsCertainWhileAChangeMayStillBeMade) {
   const int64_t begun = clock.MonotonicNanos();
   delegation.Hold(begun, begun + 100 * kSecond);
   clock.Advance(kSecond);
-  delegation.Doubt();
-  const int64_t certain = clock.MonotonicNanos() + Delegation::kDoubtNanos;
+  const int64_t certain = clock.MonotonicNanos() + 10 * kSecond;
+  delegation.Doubt(certain);
   EXPECT_EQ(delegation.Since(), std::nullopt);
-  clock.Advance(Delegation::kDoubtNanos);
+  clock.Advance(10 * kSecond);
   EXPECT_EQ(delegation.Since(), certain);
 }
 

@@ -180,11 +180,12 @@ TEST_F(DelegatedRecords, WhatIsBeingChangedIsAskedOfANode) {
 
 TEST_F(DelegatedRecords, AChangeOfUnknownOutcomeLeavesNothingCertain) {
   const Ino ino = MakeIn(kRootIno, "d", S_IFDIR)->inode.ino;
-  store_.during = [&] { delegation_.Doubt(); };
+  constexpr int64_t kDoubtNanos = 10'000'000'000;
+  store_.during = [&] { delegation_.Doubt(fs_.clock().MonotonicNanos() + kDoubtNanos); };
   store_.loses_answer = true;
   EXPECT_CODE(MakeIn(ino, "f"), ErrorCode::kUnknownOutcome);
   EXPECT_EQ(Find(ino, "f"), "ok");
-  fs_.clock().Advance(Delegation::kDoubtNanos);
+  fs_.clock().Advance(kDoubtNanos);
   EXPECT_EQ(Find(ino, "f"), "ok");
   EXPECT_EQ(Find(ino, "g"), "not_found");
 }

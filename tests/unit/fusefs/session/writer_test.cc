@@ -30,6 +30,7 @@ class EventfulKv final : public client::PassingKv {
 
   std::function<void()> before_next_change;
   bool dead = false;
+  bool loses_next_answer = false;
 
   Result<std::optional<client::Record>> Get(ByteView key) override {
     if (dead) return Fail(ErrorCode::kUnavailable, "dead");
@@ -38,7 +39,9 @@ class EventfulKv final : public client::PassingKv {
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
     if (const auto happens = std::exchange(before_next_change, nullptr)) happens();
     if (dead) return Fail(ErrorCode::kUnavailable, "dead");
-    return PassingKv::Transact(transaction);
+    auto reply = PassingKv::Transact(transaction);
+    if (std::exchange(loses_next_answer, false)) return Fail(ErrorCode::kUnknownOutcome, "lost");
+    return reply;
   }
 };
 
@@ -263,6 +266,26 @@ TEST_F(WriterTest, AProgramThatWasIdleForLongWaitsAgain) {
   ASSERT_OK(program_.writer.Enter());
   EXPECT_GT(program_.waited, 0);
   EXPECT_FALSE(one_.Holds());
+}
+
+TEST_F(WriterTest, WhoComesBackWaitsAlsoWhenItsFirstAnswerIsLost) {
+  ASSERT_OK(program_.writer.Enter());
+  ASSERT_OK(one_.writer.Enter());
+  PassLooking(long_silence_, {&one_});
+  program_.kv.loses_next_answer = true;
+  EXPECT_CODE(program_.writer.Enter(), ErrorCode::kUnavailable);
+  EXPECT_TRUE(one_.Holds());
+  ASSERT_OK(program_.writer.Enter());
+  EXPECT_FALSE(one_.Holds());
+}
+
+TEST_F(WriterTest, MemoryIsNotTrustedAsLongAsAnOwnChangeMayBeOnItsWay) {
+  ASSERT_OK(one_.writer.Enter());
+  one_.writer.Doubt();
+  PassLooking(silence_ - kDefaults.look_age_max.count(), {&one_});
+  EXPECT_FALSE(one_.Holds());
+  PassLooking(kDefaults.look_age_max.count(), {&one_});
+  EXPECT_TRUE(one_.Holds());
 }
 
 TEST_F(WriterTest, AProgramThatChangesSomethingNowAndThenIsNeverTakenForGone) {
