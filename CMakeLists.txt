@@ -46,6 +46,9 @@ pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 find_program(THRIFT_COMPILER thrift REQUIRED)
 
 add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror)
+# All is position independent, for libmetaring.so. Nobody replaces a function of ours when it is
+# loaded; gcc must be told, or it inlines none that another source could call.
+add_compile_options(-fno-semantic-interposition)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-Wthread-safety)
 endif()
