@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <functional>
 #include <memory>
@@ -24,6 +25,15 @@ using nlohmann::ordered_json;
 
 constexpr int kJsonSchema = 1;
 
+// In the order in which they run. "create" is the last: behind it all keys are deleted.
+constexpr std::array<std::pair<const char*, KvPhase>, 5> kKvPhases{{
+    {"put", KvPhase::kPut},
+    {"get", KvPhase::kGet},
+    {"txn", KvPhase::kTxn},
+    {"txn-across", KvPhase::kTxnAcross},
+    {"create", KvPhase::kCreate},
+}};
+
 struct KvBenchArguments {
   StoreOptions store;
   std::string keyspace;
@@ -31,7 +41,8 @@ struct KvBenchArguments {
   unsigned threads = 1;
   unsigned in_flight = 64;
   KvLoadOptions load;
-  CLI::Option* mix = nullptr;  // given: a mix instead of puts, then gets; the parser's
+  std::vector<std::string> phases{"put", "get"};
+  CLI::Option* mix = nullptr;  // given: a mix instead of the phases; the parser's
   bool keep = false;
 };
 
@@ -69,14 +80,14 @@ ordered_json ResultJson(const Figures& figures) {
 }
 
 std::string Head() {
-  return fmt::format("{:<8} {:>10} {:>9} {:>10} {:>9} {:>9} {:>9} {:>9} {:>10}\n", "phase", "ops",
+  return fmt::format("{:<10} {:>10} {:>9} {:>10} {:>9} {:>9} {:>9} {:>9} {:>10}\n", "phase", "ops",
                      "seconds", "ops/s", "p50 us", "p90 us", "p99 us", "p99.9 us", "max us");
 }
 
 std::string Row(const Figures& figures) {
   const Histogram& latency = figures.latency;
   return fmt::format(
-      "{:<8} {:>10} {:>9.3f} {:>10.0f} {:>9.1f} {:>9.1f} {:>9.1f} {:>9.1f} {:>10.1f}\n",
+      "{:<10} {:>10} {:>9.3f} {:>10.0f} {:>9.1f} {:>9.1f} {:>9.1f} {:>9.1f} {:>10.1f}\n",
       figures.phase, latency.count(), figures.seconds, figures.OpsPerSecond(),
       Micros(latency.Quantile(0.5)), Micros(latency.Quantile(0.9)), Micros(latency.Quantile(0.99)),
       Micros(latency.Quantile(0.999)), Micros(latency.max()));
@@ -100,6 +111,13 @@ ordered_json ReportOf(const KvBenchArguments& args) {
   return report;
 }
 
+// The first `keys` keys, each once.
+Status DeleteKeys(client::RemoteKv& kv, KvLoadOptions load, uint64_t keys) {
+  load.keys = load.operations = keys;
+  RETURN_IF_ERROR(RunKvLoad(kv, KvPhase::kDelete, load));
+  return {};
+}
+
 // A mix is three lines: all of it, and its gets and puts, each by itself in the time of all.
 Result<std::vector<Figures>> RunPhases(client::RemoteKv& kv, const KvBenchArguments& args,
                                        const std::function<void(const Figures&)>& show) {
@@ -115,19 +133,15 @@ Result<std::vector<Figures>> RunPhases(client::RemoteKv& kv, const KvBenchArgume
     add({"mix-put", mix.seconds, mix.writes});
     return all;
   }
-  ASSIGN_OR_RETURN(const KvLoadResult puts, RunKvLoad(kv, KvPhase::kPut, args.load));
-  add({"put", puts.seconds, puts.writes});
-  ASSIGN_OR_RETURN(const KvLoadResult gets, RunKvLoad(kv, KvPhase::kGet, args.load));
-  add({"get", gets.seconds, gets.reads});
+  for (const auto& [name, phase] : kKvPhases) {
+    if (std::find(args.phases.begin(), args.phases.end(), name) == args.phases.end()) continue;
+    ASSIGN_OR_RETURN(const KvLoadResult result, RunKvLoad(kv, phase, args.load));
+    add({name, result.seconds, result.All()});
+    if (phase == KvPhase::kCreate && !args.keep) {
+      RETURN_IF_ERROR(DeleteKeys(kv, args.load, args.load.keys + result.ops));
+    }
+  }
   return all;
-}
-
-// Every key that may be there, each once.
-Status DeleteKeys(client::RemoteKv& kv, const KvBenchArguments& args) {
-  KvLoadOptions all = args.load;
-  all.operations = args.load.keys;
-  RETURN_IF_ERROR(RunKvLoad(kv, KvPhase::kDelete, all));
-  return {};
 }
 
 Status Measure(client::RemoteKv& kv, const KvBenchArguments& args) {
@@ -156,7 +170,7 @@ Result<int> Run(const KvBenchArguments& args) {
                    client::OpenRemote(*cluster, args.keyspace, cluster->DefaultDeadline()));
   const Status measured = Measure(*opened.kv, args);
   if (!args.keep) {
-    const Status deleted = DeleteKeys(*opened.kv, args);
+    const Status deleted = DeleteKeys(*opened.kv, args.load, args.load.keys);
     if (measured && !deleted) return Fail(deleted.error());
   }
   if (!measured) return Fail(measured.error());
@@ -189,6 +203,16 @@ std::vector<Command> AddBenchKvCommand(CLI::App& root) {
                         "then gets")
                   ->check(InRange(0U, 100U))
                   ->type_name("READ%");
+  std::vector<std::string> phases;
+  phases.reserve(kKvPhases.size());
+  for (const auto& [name, phase] : kKvPhases) phases.emplace_back(name);
+  AddOption(*app, "--phases", args->phases,
+            "Comma-separated (default: put,get). txn: two puts in one slot; txn-across: in two; "
+            "create: a put if absent")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->check(OneOf(phases))
+      ->excludes(args->mix);
   AddOption(*app, "--seed", args->load.seed, "Fixes the values and the order of the gets")
       ->capture_default_str();
   AddFlag(*app, "--keep", args->keep, "Leave the keys");

@@ -3,11 +3,14 @@
 
 #include <fmt/compile.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <deque>
 #include <latch>
+#include <map>
 #include <utility>
+#include <vector>
 
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/random.h"
@@ -16,19 +19,52 @@
 namespace metaring::ctl {
 namespace {
 
+// 40 bytes.
 Bytes KeyOf(uint64_t number) {
-  return fmt::format(FMT_COMPILE("{}{:012}"), kKvLoadPrefix, number);
+  return fmt::format(FMT_COMPILE("{}{:028}"), kKvLoadPrefix, number);
+}
+
+using KeyPairs = std::vector<std::pair<uint64_t, uint64_t>>;
+
+// What transactions write in turn. No key is in two pairs, so that none waits for another.
+Result<KeyPairs> PairKeys(client::RemoteKv& kv, KvPhase phase, uint64_t keys) {
+  constexpr uint64_t kPairedKeysMax = 1 << 20;
+  KeyPairs pairs;
+  if (phase != KvPhase::kTxn && phase != KvPhase::kTxnAcross) return pairs;
+  const client::KeySlots slots = kv.slots();
+  if (slots.count == 0) return Fail(ErrorCode::kUnavailable, "no node has given the cluster's map");
+  const bool together = phase == KvPhase::kTxn;
+  std::map<SlotId, uint64_t> single;
+  for (uint64_t key = 0; key < std::min(keys, kPairedKeysMax); ++key) {
+    const SlotId slot = slots.Of(KeyOf(key));
+    const auto other = together ? single.find(slot) : single.begin();
+    if (other == single.end() || (other->first == slot) != together) {
+      single.emplace(slot, key);
+      continue;
+    }
+    pairs.emplace_back(other->second, key);
+    single.erase(other);
+  }
+  if (!pairs.empty()) return pairs;
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("--keys: no two of {} keys lie in {}", keys,
+                          together ? "one slot" : "different slots; is the placement \"key\"?"));
 }
 
 // What all chains share. Thread-safe.
 class Load {
  public:
-  Load(client::RemoteKv& kv, KvPhase phase, const KvLoadOptions& options)
-      : kv_(kv), phase_(phase), options_(options), began_(MonotonicNanosNow()) {}
+  Load(client::RemoteKv& kv, KvPhase phase, const KvLoadOptions& options, KeyPairs pairs)
+      : kv_(kv),
+        phase_(phase),
+        options_(options),
+        pairs_(std::move(pairs)),
+        began_(MonotonicNanosNow()) {}
 
   client::RemoteKv& kv() const { return kv_; }
   KvPhase phase() const { return phase_; }
   const KvLoadOptions& options() const { return options_; }
+  const KeyPairs& pairs() const { return pairs_; }
   uint64_t began() const { return began_; }
 
   // The number of the next operation, if there is to be one.
@@ -57,6 +93,7 @@ class Load {
   client::RemoteKv& kv_;
   const KvPhase phase_;
   const KvLoadOptions options_;
+  const KeyPairs pairs_;
   const uint64_t began_;
 
   std::atomic<uint64_t> next_{0};
@@ -95,6 +132,13 @@ class Chain {
         const bool read = random_.Below(100) < load_.options().read_percent;
         return read ? Get(random_.Below(keys)) : Put(random_.Below(keys));
       }
+      case KvPhase::kCreate:
+        return Create(keys + *number);
+      case KvPhase::kTxn:
+      case KvPhase::kTxnAcross: {
+        const auto [first, second] = load_.pairs()[*number % load_.pairs().size()];
+        return Transact(PutsOf({first, second}));
+      }
       case KvPhase::kDelete:
         load_.kv().Delete(KeyOf(*number % keys), std::nullopt, Deadline(),
                           [this](const Result<bool>& existed) { End(existed, writes_); });
@@ -105,6 +149,35 @@ class Chain {
   void Put(uint64_t key) {
     load_.kv().Put(KeyOf(key), value_, std::nullopt, Deadline(),
                    [this](const Result<uint64_t>& version) { End(version, writes_); });
+  }
+
+  state::Transaction PutsOf(std::initializer_list<uint64_t> keys) const {
+    state::Transaction transaction;
+    for (const uint64_t key : keys) {
+      state::Op& op = transaction.then_ops.emplace_back();
+      op.key = KeyOf(key);
+      op.value = value_.value;
+    }
+    return transaction;
+  }
+
+  void Create(uint64_t key) {
+    state::Transaction transaction = PutsOf({key});
+    state::Compare& absent = transaction.compares.emplace_back();
+    absent.kind = state::Compare::Kind::kAbsent;
+    absent.key = KeyOf(key);
+    Transact(std::move(transaction));
+  }
+
+  void Transact(state::Transaction transaction) {
+    load_.kv().Transact(
+        std::move(transaction), Deadline(), [this](const Result<state::TransactReply>& reply) {
+          if (reply && !reply->succeeded) {
+            return End(Status(Fail(ErrorCode::kExists, "create: an earlier run has left its keys")),
+                       writes_);
+          }
+          End(reply, writes_);
+        });
   }
 
   void Get(uint64_t key) {
@@ -142,7 +215,8 @@ class Chain {
 }  // namespace
 
 Result<KvLoadResult> RunKvLoad(client::RemoteKv& kv, KvPhase phase, const KvLoadOptions& options) {
-  Load load(kv, phase, options);
+  ASSIGN_OR_RETURN(KeyPairs pairs, PairKeys(kv, phase, options.keys));
+  Load load(kv, phase, options, std::move(pairs));
   std::latch ended(options.in_flight);
   std::deque<Chain> chains;
   for (uint32_t i = 0; i < options.in_flight; ++i) {

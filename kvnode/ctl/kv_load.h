@@ -15,7 +15,10 @@ namespace metaring::ctl {
 enum class KvPhase : uint8_t {
   kPut,
   kGet,
-  kMix,  // each operation is a get or a put, by chance, of a key by chance
+  kMix,        // each operation is a get or a put, by chance, of a key by chance
+  kCreate,     // a put if the key is absent; each operation takes a new key, behind `keys`
+  kTxn,        // two puts in one transaction, their keys in one slot
+  kTxnAcross,  // the same, in two slots
   kDelete,
 };
 
@@ -44,7 +47,8 @@ struct KvLoadResult {
 // What all its keys begin with.
 inline constexpr const char* kKvLoadPrefix = "kvctl-bench/";
 
-// The first error ends it. A key that a get does not find is kNotFound.
+// The first error ends it. A key that a get does not find is kNotFound, one that a create finds
+// kExists; kInvalidArgument when no two of the keys lie as a transaction's are to.
 Result<KvLoadResult> RunKvLoad(client::RemoteKv& kv, KvPhase phase, const KvLoadOptions& options);
 
 }  // namespace metaring::ctl

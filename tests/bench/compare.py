@@ -144,7 +144,8 @@ def main():
     parser.add_argument("sides", nargs="*", type=side_name, default=["nullfs", "fusefs"],
                         help="nullfs, nullfs-flush (told of each close, as fusefs is), "
                         "nullfs-durable (and each change on disk before its answer), fusefs, "
-                        "fusefs-tls (on a kvnode of its own), plain (a directory in the scratch "
+                        "fusefs-tls (on a kvnode of its own), fusefs-three (on three), moosefs "
+                        "(not with the phases write and read), plain (a directory in the scratch "
                         "directory); +fsync after a name passes --fsync "
                         "(default: nullfs fusefs)")  # fmt: skip
     parser.add_argument("--threads", type=int, default=8, help="(default: %(default)s)")

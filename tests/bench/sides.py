@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the benchmarks run on: nullfs, fusefs (embedded, or on a kvnode over mutual TLS) and a plain
-directory, as context managers.
+"""What the benchmarks run on: nullfs, fusefs (embedded, or on kvnodes over mutual TLS), MooseFS and a
+plain directory, as context managers.
 
 A side gives a directory to work in and takes everything away at its end, also after an error,
 SIGINT, SIGTERM or SIGHUP: its mount, its process (known by its process id, never by name) and its
-files. Daemons are run in the foreground as children, so that none can outlive the script unseen.
+files. Daemons are run in the foreground as children, so that none can outlive the script unseen;
+those of `kvctl dev up` are ended by `kvctl dev down`.
 """
 
 import contextlib
@@ -14,6 +15,7 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import statistics
 import subprocess
 import sys
@@ -197,6 +199,77 @@ def _fusefs_tls(setup: Setup):
 
 
 @contextlib.contextmanager
+def dev_cluster(setup: Setup, nodes: int):
+    """A new cluster of `kvctl dev up`. Yields the file by which an admin reaches it."""
+    with _scratch(setup) as scratch:
+        dev = [setup.binary("kvctl"), "dev"]
+        where = ["--dir", scratch / "cluster"]
+        quietly = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+        try:
+            subprocess.run([*dev, "up", "--nodes", str(nodes), *where], check=True, **quietly)
+            yield scratch / "cluster" / "kvctl.toml"
+        finally:
+            subprocess.run([*dev, "down", *where], check=False, **quietly)
+
+
+@contextlib.contextmanager
+def _fusefs_three(setup: Setup):
+    with dev_cluster(setup, 3) as config:
+        options = filter(None, [f"config={config}", setup.timeouts(), setup.fusefs_options])
+        command = [setup.binary("fusefs"), "-f", "-o", ",".join(options), "/bench"]
+        mountpoint = config.parents[1] / "mount"
+        with mounted(command, mountpoint) as process:
+            yield Side("fusefs-three", mountpoint, process.pid)
+
+
+@contextlib.contextmanager
+def _moosefs_master(directory: pathlib.Path, port: int, settings: dict):
+    """Runs until the block ends, which begins when it listens at `port`."""
+    settings.update(DATA_PATH=directory, WORKING_USER="root", WORKING_GROUP="root")
+    config = directory / "mfsmaster.cfg"
+    config.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
+    process = subprocess.Popen(["mfsmaster", "-f", "-c", config], stderr=subprocess.DEVNULL)
+    try:
+        deadline = time.monotonic() + READY_TIMEOUT_S
+        while True:
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
+                break
+            if process.poll() is not None or time.monotonic() > deadline:
+                raise BenchError("mfsmaster has not started")
+            time.sleep(0.02)
+        yield
+    finally:
+        process.kill()
+        process.wait()
+
+
+@contextlib.contextmanager
+def _moosefs(setup: Setup):
+    """A peer: one master, which has all in memory and syncs nothing. Without chunk servers its
+    files can have no content."""
+    from harness import held_port
+
+    if not (shutil.which("mfsmaster") and shutil.which("mfsmount")):
+        raise BenchError("moosefs: needs root, and the packages moosefs-master and moosefs-client")
+    with _scratch(setup) as scratch:
+        (scratch / "metadata.mfs").write_text("MFSM NEW")
+        (scratch / "exports").write_text("127.0.0.1 / rw,alldirs,maproot=0\n")
+        settings = {"EXPORTS_FILENAME": scratch / "exports"}
+        for listener in ("MATOML", "MATOCS", "MATOCL"):
+            settings[f"{listener}_LISTEN_HOST"] = "127.0.0.1"
+            settings[f"{listener}_LISTEN_PORT"] = held_port()
+        port = settings["MATOCL_LISTEN_PORT"]
+        options = (
+            f"mfsattrcacheto={setup.attr_timeout:g},mfsentrycacheto={setup.entry_timeout:g},"
+            f"mfsdirentrycacheto={setup.entry_timeout:g},"
+            f"mfsnegentrycacheto={setup.negative_timeout:g}"
+        )
+        command = ["mfsmount", "-f", "-H", "127.0.0.1", "-P", str(port), "-o", options]
+        with _moosefs_master(scratch, port, settings), mounted(command, scratch / "mount") as mount:
+            yield Side("moosefs", scratch / "mount", mount.pid)
+
+
+@contextlib.contextmanager
 def _plain(setup: Setup):
     with _scratch(setup) as scratch:
         (scratch / "plain").mkdir()
@@ -209,6 +282,8 @@ SIDES = {
     "nullfs-durable": functools.partial(_nullfs, flush=True, durable=True),
     "fusefs": _fusefs,
     "fusefs-tls": _fusefs_tls,
+    "fusefs-three": _fusefs_three,
+    "moosefs": _moosefs,
     "plain": _plain,
 }
 
