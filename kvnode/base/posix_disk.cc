@@ -95,12 +95,20 @@ class PosixFile : public File {
 
   // Blocks that were allocated but never written are a matter of the filesystem's metadata, which
   // each sync of a first write would have to store as well. Measured with 8 threads: 20 % more
-  // puts a second with zeros.
+  // puts a second with zeros. They go to the disk piece by piece, since a sync of another file
+  // waits for all that is queued there, and are not kept in memory.
   Status WriteZeros(uint64_t begin, uint64_t end) {
-    constexpr uint64_t kZeroBytes = 1 << 20;  // written at once
+    constexpr uint64_t kZeroBytes = 256 << 10;  // written at once
     const Bytes zeros(kZeroBytes, '\0');
     for (uint64_t at = begin; at < end; at += kZeroBytes) {
       RETURN_IF_ERROR(WriteAt(at, ByteView(zeros).substr(0, end - at)));
+      const auto from = static_cast<off_t>(at);
+      // What it reports the next fsync does not.
+      if (::sync_file_range(fd_, from, kZeroBytes, SYNC_FILE_RANGE_WRITE_AND_WAIT) != 0 &&
+          errno != ENOSYS) {
+        return Fail(ErrnoError(errno, "write " + name_));
+      }
+      ::posix_fadvise(fd_, from, kZeroBytes, POSIX_FADV_DONTNEED);
     }
     return {};
   }

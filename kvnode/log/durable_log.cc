@@ -176,7 +176,6 @@ Status DurableLog::MakeRoom() {
   return Fail(ErrorCode::kNoSpace, "no disk space for the log beyond its reserve");
 }
 
-// Brings the spares to their number, as far as the disk has space.
 void DurableLog::Replenish() {
   Attempt attempt = Attempt::kDone;
   while (attempt == Attempt::kDone) {
@@ -251,7 +250,7 @@ Status DurableLog::Lead() {
   }
   Waiters::Wake(called);
   // The caller pays for the next spare, while the next leader writes.
-  if (rolled) Replenish();
+  if (rolled && options_.sync_replenishes) Replenish();
   return written;
 }
 
@@ -341,8 +340,8 @@ Status DurableLog::LetGo(const Segment& segment) {
   bool recycle = false;
   {
     MutexLock lock(mutex_);
-    recycle =
-        segment.file_bytes == files_.file_bytes() && spares_.size() <= options_.spare_segments;
+    recycle = segment.file_bytes == files_.file_bytes() &&
+              spares_.size() < options_.spare_segments + options_.recycled_segments_max;
   }
   if (!recycle) return files_.Remove(segment);
   ASSIGN_OR_RETURN(std::string spare, files_.Recycle(segment));
@@ -374,6 +373,7 @@ LogStats DurableLog::stats() const {
   MutexLock lock(mutex_);
   LogStats stats = stats_;
   stats.segments = segments_.size();
+  stats.lacks_spares = spares_.size() < options_.spare_segments;
   return stats;
 }
 

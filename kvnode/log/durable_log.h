@@ -45,6 +45,7 @@ class DurableLog final : public Log {
   Status Replay(Lsn from, const std::function<Status(const Record&)>& visit) override;
   std::unique_ptr<RecordReader> NewReader() const override;
   Status TruncateBefore(Lsn keep_from) override;
+  void Replenish() override;
   LogStats stats() const override;
 
   // The segment that holds a durable position. kNotFound, kIo.
@@ -61,7 +62,6 @@ class DurableLog final : public Log {
   Lsn Queue(RecordKind kind, GroupId group, uint8_t type, ByteView payload) REQUIRES(mutex_);
   void Roll() REQUIRES(mutex_);
   Status MakeRoom();
-  void Replenish();
   Attempt AllocateSpare();
   Status Lead();
   Waiters::Called Finish(const Status& written) REQUIRES(mutex_);
@@ -100,7 +100,7 @@ class DurableLog final : public Log {
   bool unmarked_ GUARDED_BY(mutex_) = false;  // a record was queued since Open
   bool failed_ GUARDED_BY(mutex_) = false;    // for good
   std::string failure_ GUARDED_BY(mutex_);
-  LogStats stats_ GUARDED_BY(mutex_);  // but for `segments`
+  LogStats stats_ GUARDED_BY(mutex_);  // but for what is of files
 };
 
 }  // namespace metaring::log

@@ -74,16 +74,21 @@ struct LogOptions {
   uint64_t payload_bytes_max = 1 << 20;  // of one record; larger appends are kInvalidArgument
   uint64_t queued_bytes_max = 8 << 20;   // queued and not yet written; then Append waits for a Sync
   uint64_t spare_segments = 1;           // allocated ahead: the reserve of SpaceUse::kReserve
+  uint64_t recycled_segments_max = 1;    // that are kept as spares besides, when they are let go
+  // Who syncs the start of a new segment allocates the next spare before it returns. False: the
+  // owner calls Replenish, on a thread that nobody waits for.
+  bool sync_replenishes = true;
   // A damaged middle is no error: a lost record takes its place, for good. For an owner who can get
   // from others what stood there.
   bool mends_damage = false;
 };
 
 struct LogStats {
-  uint64_t records = 0;   // written since Open
-  uint64_t syncs = 0;     // fdatasyncs since Open
-  uint64_t bytes = 0;     // written since Open, headers included
-  uint64_t segments = 0;  // files in use, spares not counted
+  uint64_t records = 0;       // written since Open
+  uint64_t syncs = 0;         // fdatasyncs since Open
+  uint64_t bytes = 0;         // written since Open, headers included
+  uint64_t segments = 0;      // files in use, spares not counted
+  bool lacks_spares = false;  // fewer than LogOptions::spare_segments
 };
 
 // Thread-safe.
@@ -118,6 +123,10 @@ class Log {
 
   // Lets go of everything before `keep_from`: whole segments are recycled as spares or removed.
   virtual Status TruncateBefore(Lsn keep_from) = 0;
+
+  // Allocates the spares that are lacking, as far as the disk has space. Appends and syncs go on
+  // meanwhile. After a failure of the disk they are kIo.
+  virtual void Replenish() = 0;
 
   virtual LogStats stats() const = 0;
 };

@@ -40,7 +40,8 @@ Status EngineLoop::Start(const strong::EngineOptions& options) {
     ::pthread_setname_np(thread.native_handle(), name);
   };
   start(log_thread_, "log", [this] { WriteLog(); });
-  start(store_thread_, "store", [this] { TendStore(); });
+  start(segments_thread_, "segments", [this] { TendSegments(); });
+  start(store_thread_, "store", [this] { FlushStore(); });
   start(engine_thread_, "engine", [this] { RunEngine(); });
   return {};
 }
@@ -56,9 +57,11 @@ void EngineLoop::Stop() {
     const MutexLock lock(disk_mutex_);
     disks_end_ = true;
     log_wanted_.NotifyOne();
+    segments_wanted_.NotifyOne();
     store_wanted_.NotifyOne();
   }
   log_thread_.join();
+  segments_thread_.join();
   store_thread_.join();
 }
 
@@ -80,14 +83,14 @@ bool EngineLoop::Post(Task task) {
 
 // --- who runs the engine -------------------------------------------------------------------------
 
-void EngineLoop::Run(const std::deque<Task>& tasks) {
+void EngineLoop::Run(const std::vector<Task>& tasks) {
   const WakeBatch together;  // what a round sends goes out when it is over
   for (const Task& task : tasks) task(*engine_);
   timers_.RunDue(parts_.clock.MonotonicNanos());
 }
 
 void EngineLoop::Visit() {
-  std::deque<Task> tasks;
+  std::vector<Task> tasks;
   {
     const MutexLock lock(mutex_);
     if (running_ || !open_) return;
@@ -110,12 +113,12 @@ void EngineLoop::Visit() {
 }
 
 void EngineLoop::RunEngine() {
-  while (const std::optional<std::deque<Task>> tasks = AwaitTasks()) Run(*tasks);
+  while (const std::optional<std::vector<Task>> tasks = AwaitTasks()) Run(*tasks);
   engine_.reset();
   timers_.Clear();
 }
 
-std::optional<std::deque<EngineLoop::Task>> EngineLoop::AwaitTasks() {
+std::optional<std::vector<EngineLoop::Task>> EngineLoop::AwaitTasks() {
   const MutexLock lock(mutex_);
   running_ = false;
   while (running_ || (tasks_.empty() && open_)) {
@@ -153,7 +156,7 @@ void EngineLoop::Sync(log::Lsn end) {
 void EngineLoop::TruncateBefore(log::Lsn keep_from) {
   const MutexLock lock(disk_mutex_);
   truncate_ = std::max(keep_from, truncate_.value_or(keep_from));
-  store_wanted_.NotifyOne();
+  segments_wanted_.NotifyOne();
 }
 
 void EngineLoop::Flush() {
@@ -165,7 +168,7 @@ void EngineLoop::Flush() {
 // --- the disks' threads --------------------------------------------------------------------------
 
 void EngineLoop::WriteLog() {
-  uint64_t records = parts_.log.stats().records;
+  log::LogStats before = parts_.log.stats();
   for (;;) {
     log::Lsn end;
     {
@@ -177,31 +180,47 @@ void EngineLoop::WriteLog() {
     const int64_t began_ns = parts_.clock.MonotonicNanos();
     if (const Status synced = parts_.log.Sync(end); !synced) return parts_.fatal(synced.error());
     sync_micros_.Add(static_cast<uint64_t>(parts_.clock.MonotonicNanos() - began_ns) / 1000);
-    const uint64_t written = parts_.log.stats().records;
-    if (written > records) sync_records_.Add(written - std::exchange(records, written));
+    const log::LogStats stats = parts_.log.stats();
+    if (stats.records > before.records) sync_records_.Add(stats.records - before.records);
+    // Once for a new segment: on a full disk the engine asks for space, when it needs some.
+    if (stats.lacks_spares && (!before.lacks_spares || stats.segments > before.segments)) {
+      const MutexLock lock(disk_mutex_);
+      replenish_ = true;
+      segments_wanted_.NotifyOne();
+    }
+    before = stats;
     const WakeBatch together;
     Post([durable = parts_.log.durable()](strong::Engine& engine) { engine.LogDurable(durable); });
   }
 }
 
-// Truncating is file work, too, that no sync is to wait for.
-void EngineLoop::TendStore() {
+// File work that no sync is to wait for.
+void EngineLoop::TendSegments() {
   for (;;) {
     std::optional<log::Lsn> truncate;
-    bool flush = false;
     {
       const MutexLock lock(disk_mutex_);
-      while (!truncate_ && !flush_ && !disks_end_) store_wanted_.Wait(disk_mutex_);
-      if (!truncate_ && !flush_) return;
+      while (!truncate_ && !replenish_ && !disks_end_) segments_wanted_.Wait(disk_mutex_);
+      if (!truncate_ && disks_end_) return;
       truncate = std::exchange(truncate_, std::nullopt);
-      flush = std::exchange(flush_, false);
+      replenish_ = false;
     }
     if (truncate) {
       if (const Status done = parts_.log.TruncateBefore(*truncate); !done) {
         LogWarn("server", "the log cannot be truncated now: {}", done.error().message);
       }
     }
-    if (!flush) continue;
+    parts_.log.Replenish();
+  }
+}
+
+void EngineLoop::FlushStore() {
+  for (;;) {
+    {
+      const MutexLock lock(disk_mutex_);
+      while (!flush_ && !disks_end_) store_wanted_.Wait(disk_mutex_);
+      if (!std::exchange(flush_, false)) return;
+    }
     if (const Status flushed = parts_.store.Flush(); !flushed) {
       LogWarn("server", "the store cannot be flushed now: {}", flushed.error().message);
     }

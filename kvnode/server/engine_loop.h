@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // EngineLoop: the threads on which a node runs a strong::Engine, and the world that it sees from
-// there: "engine" runs it, "log" waits for the log's disk, "store" for whatever else does.
+// there: "engine" runs it, "log" waits for the log's syncs, "segments" allocates and lets go of its
+// files, "store" waits for flushes.
 //
 // Everybody else gives the engine tasks. All that have come by then run before the engine's next
 // round, so that they share its log write, its messages and its transaction of the store.
@@ -14,11 +15,11 @@
 #define METARING_KVNODE_SERVER_ENGINE_LOOP_H_
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <thread>
+#include <vector>
 
 #include "kvnode/base/histogram.h"
 #include "kvnode/base/mutex.h"
@@ -82,13 +83,14 @@ class EngineLoop : public EngineQueue,
 
   void RunEngine();
   // Runs the tasks and what is due. Of who has set running_.
-  void Run(const std::deque<Task>& tasks);
+  void Run(const std::vector<Task>& tasks);
   // On any thread that may: runs what there is, if nobody does.
   void Visit() EXCLUDES(mutex_);
   // Waits for tasks or a timer. Absent: it is to end, and there are no more.
-  std::optional<std::deque<Task>> AwaitTasks() EXCLUDES(mutex_);
+  std::optional<std::vector<Task>> AwaitTasks() EXCLUDES(mutex_);
   void WriteLog() EXCLUDES(disk_mutex_);
-  void TendStore() EXCLUDES(disk_mutex_);
+  void TendSegments() EXCLUDES(disk_mutex_);
+  void FlushStore() EXCLUDES(disk_mutex_);
 
   const Parts parts_;
   const strong::World world_;
@@ -103,21 +105,24 @@ class EngineLoop : public EngineQueue,
 
   Mutex mutex_;
   CondVar posted_;
-  std::deque<Task> tasks_ GUARDED_BY(mutex_);
+  std::vector<Task> tasks_ GUARDED_BY(mutex_);
   bool open_ GUARDED_BY(mutex_) = false;
   bool running_ GUARDED_BY(mutex_) = false;     // somebody runs the engine, and will look for more
   int64_t wakes_at_ns_ GUARDED_BY(mutex_) = 0;  // "engine" by itself, when it waits
 
   Mutex disk_mutex_;
   CondVar log_wanted_;
+  CondVar segments_wanted_;
   CondVar store_wanted_;
   std::optional<log::Lsn> sync_ GUARDED_BY(disk_mutex_);
   std::optional<log::Lsn> truncate_ GUARDED_BY(disk_mutex_);
+  bool replenish_ GUARDED_BY(disk_mutex_) = false;
   bool flush_ GUARDED_BY(disk_mutex_) = false;
   bool disks_end_ GUARDED_BY(disk_mutex_) = false;
 
   std::thread engine_thread_;
   std::thread log_thread_;
+  std::thread segments_thread_;
   std::thread store_thread_;
 };
 

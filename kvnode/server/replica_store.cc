@@ -21,6 +21,10 @@ log::LogOptions LogOptionsOf(const Config& config, const strong::EngineOptions& 
   log::LogOptions options;
   options.segment_bytes = Bytes64(config.segment_bytes);
   options.spare_segments = Bytes64(config.spare_segments);
+  // The engine lets go of an eighth of its log at a time, and of more after a slow flush. What is
+  // removed then would have to be written with zeros again a moment later.
+  options.recycled_segments_max = 1 + engine.log_keep_bytes / 4 / options.segment_bytes;
+  options.sync_replenishes = false;  // EngineLoop does
   options.payload_bytes_max = strong::kLogPayloadBytesMax;
   // What the engine stages is bounded by itself, and must never wait for a sync (world.h).
   options.queued_bytes_max =

@@ -37,6 +37,33 @@ TEST(LogSpace, FullDiskRefusesNormalUseAndLeavesTheReserve) {
   EXPECT_EQ(log->durable().value(), refused_at + reserve);
 }
 
+TEST(LogSpace, NoSyncAllocatesWhereTheOwnerReplenishes) {
+  sim::SimDisk disk;
+  LogOptions options = SmallOptions();
+  options.sync_replenishes = false;
+  auto log = MustOpen(disk, options);
+  const uint64_t used = disk.used_bytes();
+  while (log->stats().segments == 1) ASSERT_TRUE(Write(*log, SpaceUse::kNormal));
+  EXPECT_EQ(disk.used_bytes(), used);
+  EXPECT_TRUE(log->stats().lacks_spares);
+  log->Replenish();
+  EXPECT_GT(disk.used_bytes(), used);
+  EXPECT_FALSE(log->stats().lacks_spares);
+}
+
+TEST(LogSpace, SegmentsThatAreLetGoTogetherAreAllUsedAgain) {
+  sim::SimDisk disk;
+  LogOptions options = SmallOptions();
+  options.recycled_segments_max = 3;
+  auto log = MustOpen(disk, options);
+  while (log->stats().segments < 4) ASSERT_TRUE(Write(*log, SpaceUse::kNormal));
+  const uint64_t used = disk.used_bytes();
+  ASSERT_TRUE(log->TruncateBefore(log->durable()));
+  EXPECT_EQ(disk.used_bytes(), used);
+  while (log->stats().segments < 4) ASSERT_TRUE(Write(*log, SpaceUse::kNormal));
+  EXPECT_EQ(disk.used_bytes(), used);
+}
+
 TEST(LogSpace, EverythingAcceptedOnAFullDiskIsThere) {
   sim::SimDisk disk;
   auto log = MustOpen(disk);
