@@ -79,7 +79,7 @@ class PoolTime {
 
 struct PoolOptions {
   size_t stack_bytes = size_t{256} << 10;  // of address space; memory is taken as it is used
-  size_t idle_max = 64;                    // stacks kept for the next tasks
+  size_t idle_max = 64;                    // stacks kept for good; more while tasks need them
   PoolTime* time = nullptr;  // outlives the pool, for which there is neither Start nor Stop then
 };
 
@@ -110,6 +110,8 @@ class Pool {
 
   // Tasks that have not ended.
   size_t live() const;
+  // Stacks that are kept for the next tasks.
+  size_t idle() const;
 
  private:
   const std::unique_ptr<PoolCore> core_;

@@ -3,6 +3,7 @@
 // Pool: fibers that are kept for the next task, and the thread that serves timers.
 #include <pthread.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/check.h"
@@ -23,15 +24,19 @@ class FunctionTask : public Task {
   const std::function<void()> body_;
 };
 
+void EndFibers(const std::vector<Fiber*>& idle) {
+  for (Fiber* const fiber : idle) {
+    fiber->End();
+    delete fiber;
+  }
+}
+
 }  // namespace
 
 PoolCore::~PoolCore() {
   MutexLock lock(mutex_);
   CHECK(live_ == 0);
-  for (Fiber* const fiber : idle_) {
-    fiber->End();
-    delete fiber;
-  }
+  EndFibers(idle_);
 }
 
 void PoolCore::Start(const std::string& thread_name) {
@@ -56,6 +61,11 @@ size_t PoolCore::live() const {
   return live_;
 }
 
+size_t PoolCore::idle() const {
+  MutexLock lock(mutex_);
+  return idle_.size();
+}
+
 Fiber& PoolCore::Take(Task& task) {
   Fiber* fiber = nullptr;
   {
@@ -64,6 +74,7 @@ Fiber& PoolCore::Take(Task& task) {
     if (!idle_.empty()) {
       fiber = idle_.back();
       idle_.pop_back();
+      idle_min_ = std::min(idle_min_, idle_.size());
     }
   }
   if (fiber == nullptr) fiber = new Fiber(*this);
@@ -72,17 +83,29 @@ Fiber& PoolCore::Take(Task& task) {
 }
 
 void PoolCore::GiveBack(Fiber& fiber) {
-  bool keep = false;
-  {
-    MutexLock lock(mutex_);
-    keep = idle_.size() < options_.idle_max;
-    if (keep) idle_.push_back(&fiber);
-    // With the mutex held, so that the pool is still there.
-    if (--live_ == 0) ended_.NotifyAll();
+  MutexLock lock(mutex_);
+  idle_.push_back(&fiber);
+  if (idle_.size() > options_.idle_max && spares_end_ == TimedWait::TimePoint::max()) {
+    spares_end_ = Now() + kSpareTime;
+    idle_min_ = idle_.size();
+    changed_.NotifyOne();
   }
-  if (keep) return;
-  fiber.End();
-  delete &fiber;
+  // With the mutex held, so that the pool is still there.
+  if (--live_ == 0) ended_.NotifyAll();
+}
+
+void PoolCore::EndSpares() {
+  const TimedWait::TimePoint now = Now();
+  if (now < spares_end_) return;
+  const size_t count = idle_min_ - std::min(idle_min_, options_.idle_max);
+  const auto end = idle_.begin() + static_cast<ptrdiff_t>(count);
+  const std::vector<Fiber*> spares(idle_.begin(), end);
+  idle_.erase(idle_.begin(), end);
+  idle_min_ = idle_.size();
+  spares_end_ = idle_min_ > options_.idle_max ? now + kSpareTime : TimedWait::TimePoint::max();
+  mutex_.Unlock();
+  EndFibers(spares);
+  mutex_.Lock();
 }
 
 TimedWait::TimePoint PoolCore::Now() const {
@@ -128,19 +151,21 @@ std::vector<Fiber*> PoolCore::TakeHandedAndExpired() {
 
 std::vector<Fiber*> PoolCore::TakeReady() {
   MutexLock lock(mutex_);
+  EndSpares();
   return TakeHandedAndExpired();
 }
 
 std::vector<Fiber*> PoolCore::AwaitReady() {
   MutexLock lock(mutex_);
   for (;;) {
+    EndSpares();
     std::vector<Fiber*> ready = TakeHandedAndExpired();
     if (!ready.empty() || stop_) return ready;
-    if (timers_.empty()) {
+    const auto next = timers_.empty() ? spares_end_ : std::min(spares_end_, timers_.begin()->first);
+    if (next == TimedWait::TimePoint::max()) {
       changed_.Wait(mutex_);
     } else {
-      const auto left = timers_.begin()->first - std::chrono::steady_clock::now();
-      changed_.WaitFor(mutex_, left);
+      changed_.WaitFor(mutex_, next - std::chrono::steady_clock::now());
     }
   }
 }
@@ -174,6 +199,10 @@ void Pool::RunDue() {
 
 size_t Pool::live() const {
   return core_->live();
+}
+
+size_t Pool::idle() const {
+  return core_->idle();
 }
 
 void Pool::Run(Task& task) {

@@ -99,6 +99,7 @@ class PoolCore {
 
   size_t stack_bytes() const { return options_.stack_bytes; }
   size_t live() const;
+  size_t idle() const;
   Fiber& Take(Task& task);
   // Its task has ended.
   void GiveBack(Fiber& fiber);
@@ -113,7 +114,13 @@ class PoolCore {
   std::vector<Fiber*> TakeReady();
 
  private:
+  // Stacks beyond idle_max go when no task has needed them for so long. To map one and to touch it
+  // costs more than most tasks do.
+  static constexpr std::chrono::seconds kSpareTime{1};
+
   void Serve();
+  // Ends those fibers, when it is time. Lets go of the mutex meanwhile.
+  void EndSpares() REQUIRES(mutex_);
   // What is to be run now; waits until there is something. Empty: the pool stops.
   std::vector<Fiber*> AwaitReady();
   std::vector<Fiber*> TakeHandedAndExpired() REQUIRES(mutex_);
@@ -125,6 +132,8 @@ class PoolCore {
   metaring::CondVar changed_;  // for the pool's thread
   metaring::CondVar ended_;    // for Stop
   std::vector<Fiber*> idle_ GUARDED_BY(mutex_);
+  TimedWait::TimePoint spares_end_ GUARDED_BY(mutex_) = TimedWait::TimePoint::max();  // max: none
+  size_t idle_min_ GUARDED_BY(mutex_) = 0;  // since spares_end_ was set
   size_t live_ GUARDED_BY(mutex_) = 0;
   std::vector<Fiber*> handed_ GUARDED_BY(mutex_);
   std::multimap<TimedWait::TimePoint, TimedWait*> timers_ GUARDED_BY(mutex_);

@@ -252,7 +252,7 @@ TEST_F(FiberTest, ExceptionsAreCaughtOnTheFiber) {
   EXPECT_EQ(caught, "thrown");
 }
 
-TEST(FiberPool, KeepsNoMoreIdleStacksThanItMay) {
+TEST(FiberPool, EndsWithMoreIdleStacksThanItKeeps) {
   PoolOptions options;
   options.idle_max = 2;
   Pool pool(options);
@@ -285,6 +285,24 @@ class JumpingTime : public PoolTime {
   TimePoint now_{};
   std::vector<TimePoint> wakes_;
 };
+
+TEST(FiberPoolTime, StacksAreKeptAsLongAsBatchesOfTasksNeedThem) {
+  JumpingTime time;
+  Pool pool({.idle_max = 2, .time = &time});
+  const auto for_seconds = [&](size_t tasks) {
+    for (int i = 0; i < 10; ++i) {
+      std::vector<Baton> batons(tasks);
+      for (Baton& baton : batons) pool.Spawn([&] { baton.Wait(); });
+      for (Baton& baton : batons) baton.Post();
+      time.WakeAt(time.Now() + std::chrono::milliseconds(300));
+      time.Go(pool);
+    }
+  };
+  for_seconds(16);
+  EXPECT_EQ(pool.idle(), 16u);
+  for_seconds(0);
+  EXPECT_EQ(pool.idle(), 2u);
+}
 
 TEST(FiberPoolTime, WaitsGoByTheTimeThatThePoolWasGiven) {
   JumpingTime time;
