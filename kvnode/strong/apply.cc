@@ -24,6 +24,19 @@ void NoteKeyspace(store::Txn& txn, GroupId group, ApplyCache& cache, KeyspaceId 
   PutKeyspace(txn, group, keyspace);
 }
 
+// Of what is applied and, as far as a leader knows, at all members: their memory is used again
+// while the processor still has it. A follower that comes to lead reads back what another one
+// lacks.
+void DropPayloads(PayloadCache& payloads, Group& group) {
+  LogIndex last = group.applied;
+  for (const raft::Progress& member : group.core.progress()) last = std::min(last, member.match());
+  for (; last > group.entries.base(); last = raft::Previous(last)) {
+    Entries::Slot* const slot = group.entries.Find(last);
+    if (!slot->placed || !slot->entry.payload) return;
+    group.entries.DropPayload(payloads, *slot);
+  }
+}
+
 }  // namespace
 
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache, LogIndex index,
@@ -141,6 +154,7 @@ Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
     group.applied = index;
     group.applied_term = *group.core.log().TermAt(index);
   }
+  DropPayloads(shared_.payloads, group);
   return {};
 }
 
@@ -163,11 +177,6 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, ui
     return false;
   }
   ++shared_.counters.entries_applied;
-  const bool alone = group.core.configuration().members().size() == 1;
-  Entries::Slot* const slot = group.entries.Find(index);
-  if (alone && slot->placed && slot->entry.payload) {
-    group.entries.DropPayload(shared_.payloads, *slot);
-  }
   AnswerProposal(group, index, std::move(reply));
   return true;
 }
@@ -183,7 +192,7 @@ Result<ApplyCache*> Applier::CacheOf(const store::View& view, Group& group) {
 
 void Applier::AnswerProposal(Group& group, LogIndex index, Result<state::Applied> reply) {
   if (!group.waiting || group.waiting->proposals.empty()) return;
-  std::deque<Proposal>& proposals = group.waiting->proposals;
+  std::list<Proposal>& proposals = group.waiting->proposals;
   // A new leader applies entries of others first. Those of its own it applies in their order, and
   // what waits here is of its own term: whoever waited longer was answered when that ended.
   if (proposals.front().index != index) return;

@@ -3,7 +3,7 @@
 // Entries: where the entries of one group are. Each has a place in the node's log and, while it may
 // be needed soon, its payload in memory. PayloadCache bounds those payloads for the whole node:
 // beyond its limits the oldest that are applied go, and are read back from the log when a follower
-// wants them after all. Those of a group without followers go when they are applied. What is not
+// wants them after all. Those that no follower lacks go when they are applied. What is not
 // applied stays; its bytes are bounded where it comes in.
 #ifndef METARING_KVNODE_STRONG_ENTRIES_H_
 #define METARING_KVNODE_STRONG_ENTRIES_H_

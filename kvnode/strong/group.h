@@ -6,8 +6,8 @@
 #define METARING_KVNODE_STRONG_GROUP_H_
 
 #include <cstdint>
-#include <deque>
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -49,9 +49,9 @@ struct WaitingRead {
 
 // Clients of a leader; null while there are none.
 struct Waiting {
-  raft::Term term;                 // all of it is of this leadership, and ends with it
-  std::deque<Proposal> proposals;  // in the order of their indices
-  uint64_t proposed_bytes = 0;     // and held
+  raft::Term term;                // all of it is of this leadership, and ends with it
+  std::list<Proposal> proposals;  // in the order of their indices
+  uint64_t proposed_bytes = 0;    // and held
   std::vector<HeldProposal> held;
   std::vector<WaitingRead> reads;
   uint32_t read_ticks = 0;     // since the reads joined their round

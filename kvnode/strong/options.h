@@ -34,7 +34,7 @@ struct EngineOptions {
   std::function<uint8_t(GroupId group, NodeId leader, NodeId node)> election_rank;
 
   uint64_t payload_bytes_max = 64 << 20;      // of applied entries in memory, for followers
-  size_t payloads_max = 1 << 20;              // their number
+  size_t payloads_max = 1 << 18;              // their number
   uint64_t staged_bytes_max = 16 << 20;       // not yet durable; then proposals are refused
   uint64_t uncommitted_bytes_max = 16 << 20;  // of one group's leader; then its are
   uint64_t log_keep_bytes = 256 << 20;        // of applied entries in the log, for followers

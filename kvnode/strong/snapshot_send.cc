@@ -191,7 +191,11 @@ void SnapshotSender::Drop(NodeId peer) {
 
 void SnapshotSender::Forget(const Group& group) {
   std::erase_if(queue_, [&](const Key& key) { return key.first == group.id(); });
-  std::erase_if(transfers_, [&](const auto& item) { return item.first.first == group.id(); });
+  std::erase_if(transfers_, [&](const auto& item) {
+    const auto& [key, transfer] = item;
+    if (key.first == group.id()) (void)shared_.world.spool.Remove(transfer.name);
+    return key.first == group.id();
+  });
 }
 
 }  // namespace metaring::strong
