@@ -216,6 +216,7 @@ struct Op {
 // At most 2 MiB of keys and values together, and 8192 compares, ops and reads. The keys may be
 // anywhere in the keyspace, in 64 slots at most; the node that leads the first one's, in the order
 // of the fields, is to be asked. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
+// INVALID_ARGUMENT: two compares of one key cannot both hold.
 // BUSY: others had their locks in the way all the time.
 struct TransactRequest {
   1: optional Target target

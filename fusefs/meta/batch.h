@@ -83,7 +83,7 @@ class Batch {
   size_t bytes() const { return bytes_; }
   size_t items() const { return transaction_.compares.size() + transaction_.then_ops.size(); }
 
-  Result<client::TransactReply> Commit(client::Kv& kv) const { return kv.Transact(transaction_); }
+  Result<client::TransactReply> Commit(client::Kv& kv) const;
 
  private:
   void AddUsage(Counting counting, const Place& place, Usage change, Usage noted);

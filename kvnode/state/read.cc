@@ -4,12 +4,21 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "kvnode/state/codec.h"
 
 namespace metaring::state {
 namespace {
+
+// Both are of one key.
+bool Contradict(const Compare& a, const Compare& b) {
+  using Kind = Compare::Kind;
+  if (a.kind != b.kind) return a.kind == Kind::kAbsent || b.kind == Kind::kAbsent;
+  if (a.kind == Kind::kVersion) return a.version != b.version;
+  return a.kind == Kind::kValue && a.value != b.value;
+}
 
 constexpr size_t kScanItemsReserved = 1024;
 
@@ -312,6 +321,22 @@ Status ValidateKey(ByteView key) {
               fmt::format("key has {} bytes; the limit is {}", key.size(), kKeyBytesMax));
 }
 
+std::optional<Contradiction> FindContradiction(const std::vector<Compare>& compares) {
+  using Kind = Compare::Kind;
+  if (compares.size() < 2) return std::nullopt;
+  std::map<std::pair<ByteView, Kind>, size_t> firsts;
+  for (size_t i = 0; i < compares.size(); ++i) {
+    const Compare& next = compares[i];
+    if (next.kind == Kind::kRangeEmpty) continue;
+    auto at = firsts.lower_bound({next.key, Kind::kExists});
+    for (; at != firsts.end() && at->first.first == next.key; ++at) {
+      if (Contradict(compares[at->second], next)) return Contradiction{at->second, i};
+    }
+    firsts.try_emplace({next.key, next.kind}, i);
+  }
+  return std::nullopt;
+}
+
 Status Validate(const Transaction& transaction) {
   const size_t items =
       transaction.compares.size() + transaction.then_ops.size() + transaction.else_reads.size();
@@ -339,6 +364,12 @@ Status Validate(const Transaction& transaction) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("transaction has {} bytes of keys and values; the limit is {}", bytes,
                             kTransactionBytesMax));
+  }
+  if (const auto both = FindContradiction(transaction.compares)) {
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format("compares {} and {} (from 0), of key \"{}\", cannot both hold", both->first,
+                    both->second, Escaped(transaction.compares[both->first].key)));
   }
   return ValidateRequestId(transaction.request_id);
 }

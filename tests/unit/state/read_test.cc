@@ -133,6 +133,30 @@ TEST_F(ReadTest, DamagedRecordIsCorruptAndTheRestGoesOn) {
   EXPECT_EQ(Get("bad")->value, "healed");
 }
 
+TEST(Validate, ComparesThatCannotBothHoldAreNamed) {
+  const auto version = [](uint64_t number) {
+    return Compare{Compare::Kind::kVersion, "k", number, {}, {}};
+  };
+  const auto value = [](Bytes bytes) {
+    return Compare{Compare::Kind::kValue, "k", 0, std::move(bytes), {}};
+  };
+  Transaction possible;
+  possible.compares = {MakeCompare(kExists, "k"),     version(1), value("a"),
+                       MakeCompare(kAbsent, "other"), version(1), value("a")};
+  EXPECT_TRUE(Validate(possible));
+  int first = 0;
+  for (const Compare& last :
+       {MakeCompare(kAbsent, "k"), version(2), value("b"), MakeCompare(kExists, "other")}) {
+    Transaction impossible = possible;
+    impossible.compares.push_back(last);
+    const Status refused = Validate(impossible);
+    ASSERT_FALSE(refused);
+    EXPECT_EQ(refused.error().code, ErrorCode::kInvalidArgument);
+    EXPECT_TRUE(
+        refused.error().message.starts_with("compares " + std::to_string(first++) + " and 6"));
+  }
+}
+
 TEST(Validate, LimitsAreNamed) {
   const auto key = ValidateKey(Bytes(kKeyBytesMax + 1, 'k'));
   ASSERT_FALSE(key);

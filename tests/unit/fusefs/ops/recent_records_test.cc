@@ -6,6 +6,7 @@
 
 #include <gtest/gtest.h>
 
+#include "fusefs/meta/batch.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/attributes.h"
 #include "kvnode/client/passing_kv.h"
@@ -79,6 +80,35 @@ class RecentRecordsTest : public testing::Test {
 };
 
 using Asked = std::pair<int, int>;
+
+TEST_F(RecentRecordsTest, APageOfSubdirectoriesIsAScanAndOneReadOfAll) {
+  for (int i = 0; i < 200; ++i) fs_.MakeDirectory(std::to_string(i));
+  ReadDirRequest request;
+  request.directory = kRootIno;
+  request.attributes = true;
+  request.limit = 200;
+  const auto page = ReadDir(one_.ctx, request);
+  ASSERT_OK(page);
+  ASSERT_EQ(page->entries.size(), 200u);
+  for (const DirectoryEntry& entry : page->entries) EXPECT_TRUE(entry.node);
+  EXPECT_EQ(one_.Asked(), Asked(2, 0));
+}
+
+TEST_F(RecentRecordsTest, WhoHasSeenTwoVersionsOfOneRecordHasLostARace) {
+  const uint64_t old = *two_.store.Put("k", "old");
+  const uint64_t now = *two_.store.Put("k", "new");
+  for (const bool old_first : {true, false}) {
+    Batch batch;
+    batch.RequireVersion("k", old_first ? old : now);
+    batch.RequireVersion("k", old_first ? now : old);
+    batch.Delete("k");
+    const auto reply = batch.Commit(one_.recent);
+    ASSERT_OK(reply);
+    EXPECT_FALSE(reply->succeeded);
+    EXPECT_EQ(reply->failed_compare, old_first ? 0u : 1u);
+  }
+  EXPECT_EQ(fs_.CountKeys("k"), 1u);
+}
 
 TEST_F(RecentRecordsTest, AChangeOfWhatIsKnownIsOneRequest) {
   const Node file = *one_.MakeFile("f");
