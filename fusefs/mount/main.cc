@@ -4,6 +4,7 @@
 // be checked without the store, goes into the background, opens the volume, mounts and serves.
 // As mount.metaring it takes the command line of mount(8)'s helpers and does the same.
 #include <fmt/format.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -332,6 +333,7 @@ int Main(int argc, char** argv) {
 }  // namespace metaring::fusefs::mount
 
 int main(int argc, char** argv) {
+  ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
   if (metaring::fusefs::mount::IsMountCommand(argv[0])) {
     return metaring::fusefs::mount::MountForMount(argc, argv);
   }

@@ -2,6 +2,8 @@
 //
 // kvctl: the operator's and the scripter's tool. It only puts the command groups together: each
 // group declares its subcommands and gives what to run; exactly one runs.
+#include <sys/prctl.h>
+
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
@@ -50,6 +52,7 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
   // A reader of our output that went away must not keep us from cleaning up.
   std::signal(SIGPIPE, SIG_IGN);
   CLI::App app("Metaring's tool for operators and scripts", "kvctl");
