@@ -88,6 +88,10 @@ if(NOT METARING_ANALYSIS_ONLY AND TARGET fusefs)
                           METARING_CHECK_HISTORY=$<TARGET_FILE:check_history>
                           METARING_PYTHON=${CMAKE_BINARY_DIR}/python METARING_FAULT_ROUNDS=30)
   endforeach()
+  metaring_cluster_test(soak_cluster_mount_faults test_mount_faults.py soak
+                        METARING_KVNODE=$<TARGET_FILE:kvnode> METARING_KVCTL=$<TARGET_FILE:kvctl>
+                        METARING_PYTHON=${CMAKE_BINARY_DIR}/python METARING_FAULT_ROUNDS=6
+                        METARING_FAULT_SECONDS=10)
   metaring_cluster_test(soak_crash test_crash.py soak METARING_CRASH_ROUNDS=300)
 endif()
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/posix/CMakeLists.txt)

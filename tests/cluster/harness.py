@@ -6,6 +6,7 @@
 """Mounts for tests."""
 
 import contextlib
+import itertools
 import os
 import pathlib
 import shutil
@@ -13,6 +14,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 
@@ -210,6 +212,43 @@ class ClusterTest(unittest.TestCase):
         with self.assertRaises(OSError) as caught:
             function(*arguments, **options)
         self.assertEqual(os.strerror(caught.exception.errno), os.strerror(number))
+
+
+class Worker:
+    """Repeats `task(number)` until it is told to end; an error of it ends it too."""
+
+    def __init__(self, test, name, task):
+        self.name, self.done, self.error, self._stop = name, 0, None, threading.Event()
+        self._task = task
+        self._thread = threading.Thread(target=self._run, name=name)
+        self._thread.start()
+        test.addCleanup(self.end)
+
+    def _run(self):
+        try:
+            for number in itertools.count():
+                if self._stop.is_set():
+                    return
+                self._task(number)
+                self.done = number + 1
+        except BaseException as error:  # pylint: disable=broad-exception-caught
+            self.error = error
+
+    def goes_on(self):
+        """Until it has done one that was begun after this."""
+        enough = self.done + 2
+        wait_until(lambda: self.done >= enough or self.error, f'{self.name} goes on')
+        if self.error:
+            raise self.error
+
+    def end(self):
+        self._stop.set()
+        self._thread.join()
+
+    def join(self):
+        self.end()
+        if self.error:
+            raise self.error
 
 
 @contextlib.contextmanager

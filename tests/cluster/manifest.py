@@ -9,6 +9,7 @@
 usage: manifest.py DIRECTORY NOTES SEED
 """
 
+import ctypes
 import json
 import os
 import random
@@ -16,6 +17,7 @@ import stat
 import sys
 
 NAMES_MAX = 40  # of files and directories each, so that names meet again
+LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 class Model:
@@ -62,6 +64,10 @@ class Model:
                       if old != path and not old.startswith(path + '/')}
         self.nodes.update(moved)
 
+    def _exchange(self, path, new):
+        for old, then in ((path, 'aside'), (new, path), ('aside', new)):
+            self._rename(old, then)
+
     def paths(self, kind):
         return [path for path, node in self.nodes.items() if path and node['type'] == kind]
 
@@ -77,6 +83,12 @@ def write_content(path, content, sync):
             os.fsync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def exchange(one, other):
+    at_cwd, rename_exchange = -100, 2
+    if LIBC.renameat2(at_cwd, os.fsencode(one), at_cwd, os.fsencode(other), rename_exchange):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), one, None, other)
 
 
 def perform(root, change):
@@ -95,6 +107,7 @@ def perform(root, change):
         'setxattr': lambda: os.setxattr(path, 'user.a', change['value'].encode()),
         'truncate': lambda: os.truncate(path, change['size']),
         'rename': lambda: os.rename(path, at['new']),
+        'exchange': lambda: exchange(path, at['new']),
     }
     calls[change['do']]()
 
@@ -108,7 +121,7 @@ def choose(model, chance):
     free = new not in model.nodes
     kind = chance.choice(['mkdir', 'create', 'create', 'create', 'write', 'write', 'symlink',
                           'link', 'remove', 'remove', 'chmod', 'setxattr', 'truncate', 'rename',
-                          'rename'])
+                          'rename', 'exchange'])
     if kind in ('mkdir', 'create') and free and (kind == 'create' or len(directories) < NAMES_MAX):
         return {'do': kind, 'path': new}
     if kind == 'symlink' and free:
@@ -119,6 +132,9 @@ def choose(model, chance):
             return {'do': 'remove', 'path': chance.choice(files + symlinks + empty)}
     if kind == 'rename' and len(model.nodes) > 1:
         return choose_rename(model, chance, new)
+    if kind == 'exchange' and len(model.nodes) > 2:
+        path, other = sorted(chance.sample([path for path in model.nodes if path], 2))
+        return None if other.startswith(path + '/') else {'do': kind, 'path': path, 'new': other}
     if files:
         path = chance.choice(files)
         size = chance.choice((0, 5, 2000, 5000, 90_000))

@@ -91,6 +91,11 @@ class Network:
                 self.cut_one_way(host, other)
                 self.cut_one_way(other, host)
 
+    def unplug(self, host):
+        """Nothing arrives there, not from the test either."""
+        self.isolate(host)
+        host.run('nft', 'add rule inet faults arriving drop')
+
     def lose(self, percent):
         """That much of what hosts send each other."""
         for receiver in self.hosts:

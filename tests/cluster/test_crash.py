@@ -24,13 +24,18 @@ def first_difference(expected, actual):
 
 
 class Crash(ClusterTest):
+    rounds = ROUNDS
+
+    def victim(self):
+        return self.mount()
+
     def test_acknowledged_changes_survive(self):
         seed = int(os.environ.get('METARING_SEED', str(random.randrange(10**9))))
         print(f'METARING_SEED={seed}', flush=True)
         chance = random.Random(seed)
-        mount = self.mount()
+        mount = self.victim()
         verified = 0
-        for number in range(ROUNDS):
+        for number in range(self.rounds):
             directories = self.crash_while_working(mount, number, chance)
             mount.check()
             mount.start()
@@ -39,8 +44,8 @@ class Crash(ClusterTest):
             if number % 5 == 4:  # old rounds stay for a while, then make room
                 for folder in os.listdir(mount.path):
                     self.remove(mount.path / folder)
-        print(f'{verified} acknowledged changes verified in {ROUNDS} rounds', flush=True)
-        self.assertGreater(verified, ROUNDS * 10)
+        print(f'{verified} acknowledged changes verified in {self.rounds} rounds', flush=True)
+        self.assertGreater(verified, self.rounds * 10)
 
     def crash_while_working(self, mount, number, chance):
         names = [f'{number}-{who}' for who in range(WORKERS)]
@@ -54,7 +59,7 @@ class Crash(ClusterTest):
             self.addCleanup(worker.__exit__, None, None, None)
         # A worker that began after the crash would work below the mountpoint, without end.
         for _, notes in directories:
-            wait_until(lambda notes=notes: notes.exists() and notes.stat().st_size > 0,
+            wait_until(lambda notes=notes: notes.exists() and notes.read_text().count('"done"') > 2,
                        'the workers have begun')
         # The moment of the crash is the only thing that this time decides.
         time.sleep(chance.uniform(0.3, 2.0))

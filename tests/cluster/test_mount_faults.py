@@ -4,56 +4,59 @@
 import errno
 import itertools
 import os
-import threading
+import random
 import time
 
-from harness import main, run, wait_until
+import manifest
+import test_crash
+from harness import IS_ROOT, READY_SECONDS, Worker, main, run, started, wait_until
 from mount_cluster_harness import ThreeNodesTest
 from mount_harness import patiently
+from network import enter_own_network
+from test_mount_waits import is_blocked
 
 ROUNDS = int(os.environ.get('METARING_FAULT_ROUNDS', '1'))
 # No operation may take longer than op_timeout, by far; only to tell waiting from hanging.
 OPERATION_SECONDS = 60
+# At least so long: a fault of one node, and the loss of two.
+FAULT_SECONDS = float(os.environ.get('METARING_FAULT_SECONDS', '0'))
+OUTAGE_SECONDS = 6 * FAULT_SECONDS
 
 
-class Worker:
-    """Repeats `task(number)` until it is told to end; an error of it ends it too."""
+class Fuzzer:
+    """Changes a tree at random, by renames above all. Nobody else touches it and each change is
+    legal, so an error is of a retry that did something twice, or of an operation whose op_timeout
+    has passed."""
 
-    def __init__(self, test, name, task):
-        self.name, self.done, self.error, self._stop = name, 0, None, threading.Event()
-        self._task = task
-        self._thread = threading.Thread(target=self._run, name=name)
-        self._thread.start()
-        test.addCleanup(self.end)
+    def __init__(self, root):
+        seed = random.randrange(10**9)
+        print(f'{root.name}: seed {seed}', flush=True)
+        self.root, self.model, self.chance = root, manifest.Model(), random.Random(seed)
+        self.longest = 0.0
+        root.mkdir()
 
-    def _run(self):
-        try:
-            for number in itertools.count():
-                if self._stop.is_set():
-                    return
-                self._task(number)
-                self.done = number + 1
-        except BaseException as error:  # pylint: disable=broad-exception-caught
-            self.error = error
-
-    def goes_on(self):
-        """Until it has done one that was begun after this."""
-        enough = self.done + 2
-        wait_until(lambda: self.done >= enough or self.error, f'{self.name} goes on')
-        if self.error:
-            raise self.error
-
-    def end(self):
-        self._stop.set()
-        self._thread.join()
-
-    def join(self):
-        self.end()
-        if self.error:
-            raise self.error
+    def step(self, number):
+        wanted = ('rename', 'exchange') if number % 2 and len(self.model.nodes) > 2 else None
+        change = None
+        while change is None or (wanted and change['do'] not in wanted):
+            change = manifest.choose(self.model, self.chance)
+        if len(self.model.nodes) > 200:
+            change = {'do': 'remove', 'path': max(self.model.nodes, key=len)}
+        begun = time.monotonic()
+        if change['do'] == 'mkdir':
+            # What is made in the volume's root has a slot of its own.
+            made = self.root.with_suffix('.new')
+            made.mkdir(0o755)
+            made.rename(self.root / change['path'])
+        else:
+            manifest.perform(self.root, change)
+        self.longest = max(self.longest, time.monotonic() - begun)
+        self.model.apply(change)
 
 
 class Faults(ThreeNodesTest):
+    on_hosts = IS_ROOT
+
     def setUp(self):
         super().setUp()
         self.source = self.directory / 'source'
@@ -102,19 +105,39 @@ class Faults(ThreeNodesTest):
 
     # --- what happens ---
 
+    def faults_of(self, node):
+        """Each as what brings it about and what ends it."""
+        faults = [(node.kill, node.start), (node.freeze, node.thaw)]
+        if self.network:
+            faults += [(lambda: self.network.isolate(node.host), self.network.heal),
+                       (lambda: self.network.unplug(node.host), self.network.heal)]
+        return faults
+
     def test_nodes_die_in_turn(self):
+        fuzzers = [Fuzzer(mount.path / f'fuzz-{mount.path.name}') for mount in self.mounts]
         workers = [Worker(self, task.__name__, task)
-                   for task in (self.untar, self.copy, self.commit, self.rename)]
+                   for task in (self.untar, self.copy, self.commit, self.rename,
+                                *(fuzzer.step for fuzzer in fuzzers))]
         for number in range(4 * ROUNDS):
-            node = self.nodes[number % len(self.nodes)]
-            fail, heal = ((node.kill, node.start), (node.freeze, node.thaw))[number % 2]
+            faults = self.faults_of(self.nodes[number % len(self.nodes)])
+            fail, heal = faults[number % len(faults)]
+            end = time.monotonic() + FAULT_SECONDS
             fail()
             for worker in workers:
                 worker.goes_on()
+            wait_until(lambda end=end: time.monotonic() >= end, 'the fault has lasted')
             heal()
             self.cluster.await_whole()
         for worker in workers:
             worker.join()
+        print(*(f'{worker.name} {worker.done},' for worker in workers),
+              f'the longest step {max(fuzzer.longest for fuzzer in fuzzers):.1f} s', flush=True)
+        witness = self.mounted('witness').path  # has nothing in its memory
+        for copy in (*witness.glob('tar-*'), *witness.glob('rsync-*')):
+            run('diff', '-r', self.source, copy)
+        for fuzzer in fuzzers:
+            self.assertEqual(manifest.actual_tree(witness / fuzzer.root.name),
+                             manifest.describe(fuzzer.model))
         run('git', '-C', self.one.path / 'repository', 'fsck', '--strict')
         ring = self.one.path / 'ring'
         files = [path for path in ring.rglob('*') if path.is_file()]
@@ -124,19 +147,51 @@ class Faults(ThreeNodesTest):
     def test_without_a_majority_callers_get_their_error_and_it_heals(self):
         mount = self.one
         mount.remount(mount.options + ',op_timeout=2,attr_timeout=0,entry_timeout=0')
+        self.two.remount(self.two.options + ',hard')
         patiently((mount.path / 'before').write_text, 'x')
         for node in self.nodes[1:]:
             node.kill()
-        for path in ('before', 'new'):
+        end = time.monotonic() + OUTAGE_SECONDS
+        for number in itertools.takewhile(lambda number: number < 2 or time.monotonic() < end,
+                                          itertools.count()):
+            begun = time.monotonic()
             with self.assertRaises(OSError) as caught:
-                (mount.path / path).write_text('y' * 10_000)
+                (mount.path / ('before', 'new')[number % 2]).write_text('y' * 10_000)
             self.assertIn(caught.exception.errno, (errno.ETIMEDOUT, errno.EIO))
+            self.assertLess(time.monotonic() - begun, OPERATION_SECONDS)
+        with started('mkdir', self.two.path / 'never') as caller:
+            wait_until(lambda: is_blocked(caller.pid), 'mkdir waits')
+            caller.kill()
+            caller.wait(READY_SECONDS)
         for node in self.nodes[1:]:
             node.start()
         self.cluster.await_whole()
         patiently((mount.path / 'after').write_text, 'z')
         self.assertEqual((self.two.path / 'after').read_text(), 'z')
 
+    def test_any_node_of_the_list_will_do(self):
+        (self.one.path / 'f').write_text('x')
+        for node in self.nodes:
+            alone = self.mounted(f'from-{node.name}', node.address)
+            self.assertEqual((alone.path / 'f').read_text(), 'x')
+        for number, (fail, heal) in enumerate(self.faults_of(self.nodes[0])):
+            fail()
+            (self.mounted(f'without-{number}').path / f'd{number}').mkdir()
+            heal()
+            self.cluster.await_whole()
+
+
+class Crash(ThreeNodesTest, test_crash.Crash):
+    """kill -9 of one mount again and again, while the other sweeps what it leaves."""
+
+    on_hosts = IS_ROOT
+    options = 'lease=2'
+    rounds = 4 * ROUNDS
+
+    def victim(self):
+        return self.one
+
 
 if __name__ == '__main__':
+    enter_own_network()
     main()

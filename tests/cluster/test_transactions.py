@@ -5,9 +5,8 @@ import json
 import os
 import signal
 import sys
-import threading
 
-from harness import ROOT, ClusterTest, main
+from harness import ROOT, ClusterTest, Worker, main
 from test_kvctl_cluster import Kvctl
 
 sys.path.insert(0, os.environ.get('METARING_PYTHON', str(ROOT / 'build/release/python')))
@@ -58,29 +57,40 @@ class Transactions(Kvctl, ClusterTest):
         for account in ACCOUNTS:
             opened.add(account, BALANCE)
         self.assertTrue(bank.transact(opened))
-        failed = []
+        moves = []
 
         def work(worker):
             keyspace = self.client()
-            try:
-                for turn in range(60):
-                    start, end = (turn * 7 + worker) % 16, (turn * 3 + worker * 5 + 1) % 16
-                    keyspace.transact(Transaction().add(ACCOUNTS[start], -1).add(ACCOUNTS[end], 1))
-            except metaring.Error as error:
-                failed.append(error)
 
-        workers = [threading.Thread(target=work, args=(worker,)) for worker in range(4)]
-        for worker in workers:
-            worker.start()
-        for node in self.nodes[:2]:
+            def move(turn):
+                start, end = (turn * 7 + worker) % 16, (turn * 3 + worker * 5 + 1) % 16
+                keyspace.transact(Transaction().add(ACCOUNTS[start], -1).add(ACCOUNTS[end], 1))
+                moves.append((start, end))
+            return Worker(self, f'worker {worker}', move)
+
+        workers = [work(worker) for worker in range(4)]
+        for node in self.nodes:
+            enough = len(moves) + 80
+            while len(moves) < enough:
+                for worker in workers:
+                    worker.goes_on()
             os.kill(node['pid'], signal.SIGKILL)
+            for worker in workers:
+                worker.goes_on()
             self.up()
         for worker in workers:
             worker.join()
-        self.assertEqual(failed, [])
-        total = sum(int.from_bytes(bank.get(account), 'little', signed=True)
-                    for account in ACCOUNTS)
-        self.assertEqual(total, BALANCE * len(ACCOUNTS))
+        expected = [BALANCE] * len(ACCOUNTS)
+        for start, end in moves:
+            expected[start] -= 1
+            expected[end] += 1
+        self.assertEqual([int.from_bytes(bank.get(account), 'little', signed=True)
+                          for account in ACCOUNTS], expected)
+
+    def test_compares_that_cannot_both_hold(self):
+        with self.assertRaisesRegex(metaring.InvalidArgument, 'compares 0 and 2 .* both hold'):
+            self.client().transact(
+                Transaction().require_absent('a').require_absent('b').require_version('a', 1))
 
 
 if __name__ == '__main__':

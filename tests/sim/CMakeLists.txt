@@ -35,11 +35,11 @@ metaring_test(thousand_nodes_test ONE_THREAD
   DEPS metaring_cluster metaring_sim_cluster
   LABEL sim)
 
-# The same seeds in each run of CI, so that what fails there fails everywhere: a minute of them.
+# The same seeds in each run of CI, so that what fails there fails everywhere: 500 of them.
 # Soak has others. There is one thread, which ThreadSanitizer need not see.
 if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
-  set(seeds_keys 150)
-  set(seeds_transactions 60)
+  set(seeds_keys 250)
+  set(seeds_transactions 100)
   set(seeds_files 150)
   foreach(load keys transactions files)
     if(METARING_SANITIZE)

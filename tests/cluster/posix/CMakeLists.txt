@@ -12,7 +12,9 @@ if(NOT METARING_ANALYSIS_ONLY)
   set(tests posix_on_host)
   if(TARGET fusefs)
     add_test(NAME posix_on_fusefs COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>)
-    list(APPEND tests posix_on_fusefs)
+    add_test(NAME posix_on_three_nodes COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>
+             --kvctl $<TARGET_FILE:kvctl> --mount-options locks=local)
+    list(APPEND tests posix_on_fusefs posix_on_three_nodes)
   endif()
   # 77: this machine cannot (not root, no /dev/fuse, or a host filesystem that is no reference).
   set_tests_properties(${tests} PROPERTIES LABELS cluster TIMEOUT 1200 SKIP_RETURN_CODE 77)

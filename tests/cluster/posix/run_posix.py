@@ -10,6 +10,7 @@ The mount lives in a temporary directory and is gone when this ends, however it 
 """
 
 import argparse
+import contextlib
 import os
 import signal
 import subprocess
@@ -78,16 +79,30 @@ def stop(process, mountpoint):
             subprocess.run(["umount", "-l", mountpoint], check=False)
 
 
+@contextlib.contextmanager
+def volume(kvctl, store):
+    """Yields what names it to fusefs: an embedded one, or with kvctl one of three nodes."""
+    if not kvctl:
+        os.mkdir(store)
+        yield [f"embedded:{store}"]
+        return
+    try:
+        subprocess.run([kvctl, "dev", "up", "--nodes", "3", "--dir", store], check=True,
+                       stdout=subprocess.DEVNULL)
+        yield ["-o", f"config={store}/kvctl.toml", "/posix"]
+    finally:
+        subprocess.run([kvctl, "dev", "down", "--dir", store], check=False)
+
+
 def on_fusefs(arguments):
     if not os.path.exists("/dev/fuse"):
         return skip("no /dev/fuse")
-    with tempfile.TemporaryDirectory(prefix="metaring-posix-") as base:
-        store, mountpoint = os.path.join(base, "store"), os.path.join(base, "mnt")
-        os.mkdir(store)
+    with (tempfile.TemporaryDirectory(prefix="metaring-posix-") as base,
+          volume(arguments.kvctl, os.path.join(base, "store")) as source):
+        mountpoint = os.path.join(base, "mnt")
         os.mkdir(mountpoint)
         options = ",".join(filter(None, [MOUNT_OPTIONS, arguments.mount_options]))
-        process = subprocess.Popen(
-            [arguments.fusefs, "-f", "-o", options, f"embedded:{store}", mountpoint])
+        process = subprocess.Popen([arguments.fusefs, "-f", "-o", options, *source, mountpoint])
         status = 1
         try:
             if wait_for_mount(process, mountpoint):
@@ -102,7 +117,7 @@ def on_fusefs(arguments):
                 print("fusefs did not end by itself with status 0")
                 status = status or 1
         if status == 0:
-            status = subprocess.run([arguments.fusefs, "check", f"embedded:{store}"]).returncode
+            status = subprocess.run([arguments.fusefs, "check", *source]).returncode
         return status
 
 
@@ -113,6 +128,7 @@ def main():
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument("--fusefs")
     where.add_argument("--host")
+    parser.add_argument("--kvctl", help="with it the volume is one of three nodes")
     parser.add_argument("--filter", default="")
     parser.add_argument("--mount-options", default="")
     arguments = parser.parse_args()
