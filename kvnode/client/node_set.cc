@@ -132,6 +132,7 @@ void NodeSet::MakeChannels(size_t number, Node& node) {
   to.server_name =
       options_.server_name.empty() ? node.endpoint.certificate_name : options_.server_name;
   to.connect_deadline = options_.connect_deadline;
+  to.silence_max = options_.silence_max;
   to.backoff_max = options_.retry.backoff_max;
   to.greeting = rpc::Greeting{
       kHello.name, [this] { return MakeHello(); },
@@ -155,10 +156,15 @@ const std::shared_ptr<rpc::Channel>& NodeSet::ChannelOf(const Node& node) const 
 
 // --- which node ----------------------------------------------------------------------------------
 
+bool NodeSet::Node::IsSilent() const {
+  return std::any_of(channels.begin(), channels.end(),
+                     [](const auto& each) { return each->silent(); });
+}
+
 bool NodeSet::Suits(size_t node, const Wish& wish, TimePoint now) const {
   const auto found = nodes_.find(node);
   if (found == nodes_.end()) return false;
-  if (found->second.failures > 0 && now < found->second.down_until) return false;
+  if (found->second.IsDown(now)) return false;
   return std::find(wish.tried.begin(), wish.tried.end(), node) == wish.tried.end();
 }
 
@@ -177,13 +183,16 @@ bool NodeSet::IsCalled(size_t node, NodeId id) const {
 }
 
 size_t NodeSet::Anybody(const Wish& wish, TimePoint now) const {
-  if (wish.tried.empty()) return preferred_;
+  std::optional<size_t> heard;
   auto node = nodes_.find(preferred_);
   for (size_t i = 0; i < nodes_.size(); ++i) {
-    if (Suits(node->first, wish, now)) return node->first;
+    if (!node->second.IsSilent()) {
+      if (wish.tried.empty() || Suits(node->first, wish, now)) return node->first;
+      heard = heard.value_or(node->first);
+    }
     if (++node == nodes_.end()) node = nodes_.begin();
   }
-  return preferred_;
+  return heard.value_or(preferred_);
 }
 
 // The clock is only looked at when it counts.
@@ -329,7 +338,7 @@ bool NodeSet::IsDown(size_t node) const {
   const TimePoint now = NowIfAnyIsDown();
   const MutexLock lock(mutex_);
   const auto found = nodes_.find(node);
-  return found != nodes_.end() && found->second.failures > 0 && now < found->second.down_until;
+  return found != nodes_.end() && found->second.IsDown(now);
 }
 
 void NodeSet::NoteAnswer(size_t node) {

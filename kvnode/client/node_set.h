@@ -55,6 +55,8 @@ struct NodeSetOptions {
   unsigned calls_per_channel = 64;
   unsigned io_threads = 1;
   std::chrono::milliseconds connect_deadline{5'000};
+  // A node that gives no sign of life for so long is passed over until it does (rpc::Waits).
+  std::chrono::milliseconds silence_max{1'500};
   RetryLimits retry;
 };
 
@@ -174,6 +176,9 @@ class NodeSet {
     std::vector<std::shared_ptr<rpc::Channel>> channels;  // empty: not asked yet
     unsigned failures = 0;                                // in a row
     TimePoint down_until;                                 // with failures > 0
+
+    bool IsSilent() const;
+    bool IsDown(TimePoint now) const { return (failures > 0 && now < down_until) || IsSilent(); }
   };
   using Nodes = std::map<size_t, Node>;
 

@@ -73,10 +73,14 @@ void RemoteCall::Attempt(TimePoint now) {
       retry_.Begin(now);
       attempt_is_short_ = end < nodes_.EndOf(deadline_);
       self_ = shared_from_this();
+      // Once: on a slow line a large request may keep the question for a sign of life back.
+      const bool goes_elsewhere =
+          leaves_others && attempt_is_short_ && !timed_out_ && nodes_.size() > 1;
       // The reply waits for the mutex until this is noted.
       call_id_ = in_flight_.channel->CallEncoded(
           method(), std::move(frame), end,
-          [this](const Result<ByteView>& reply) { AttemptEnded(reply); });
+          [this](const Result<ByteView>& reply) { AttemptEnded(reply); },
+          goes_elsewhere ? rpc::Waits::kWhileHeard : rpc::Waits::kUntilDeadline);
       return;
     }
     if (!cancelled_) why = {ErrorCode::kUnavailable, "the client is closed"};
@@ -184,6 +188,7 @@ void RemoteCall::NoteAttemptTimedOut(Failure& failure) {
   {
     const MutexLock lock(mutex_);
     if (!attempt_is_short_) return;
+    timed_out_ = true;
   }
   if (Clock::now() >= nodes_.EndOf(deadline_)) return;
   failure.silent = failure.maybe_done;

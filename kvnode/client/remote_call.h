@@ -90,6 +90,7 @@ class RemoteCall : public fiber::Cancellable, public std::enable_shared_from_thi
   std::optional<size_t> asked_ GUARDED_BY(mutex_);    // that the last node has named
   std::vector<size_t> tried_ GUARDED_BY(mutex_);      // to no avail, since the last wait
   bool attempt_is_short_ GUARDED_BY(mutex_) = false;  // its end is not that of the call
+  bool timed_out_ GUARDED_BY(mutex_) = false;         // such an attempt has
   // While an attempt is in flight: where, and itself, so that it is there when the reply comes.
   NodeSet::Pick in_flight_ GUARDED_BY(mutex_);
   rpc::CallId call_id_ GUARDED_BY(mutex_) = 0;

@@ -22,8 +22,9 @@ void Channel::Close() {
   core_->Shut();
 }
 
-CallId Channel::CallEncoded(ByteView method, Bytes frame, TimePoint deadline, Callback callback) {
-  return core_->Start(method, std::move(frame), deadline, std::move(callback));
+CallId Channel::CallEncoded(ByteView method, Bytes frame, TimePoint deadline, Callback callback,
+                            Waits waits) {
+  return core_->Start(method, std::move(frame), deadline, std::move(callback), waits);
 }
 
 bool Channel::Tell(Bytes& frame) {
@@ -40,6 +41,10 @@ void Channel::Disconnect() {
 
 size_t Channel::load() const {
   return core_->load();
+}
+
+bool Channel::silent() const {
+  return core_->silent();
 }
 
 bool Channel::connected() const {

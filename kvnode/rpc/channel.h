@@ -68,8 +68,17 @@ struct ChannelOptions {
   size_t queue_bytes_max = size_t{64} << 20;          // requests not written yet; over it kBusy
   std::chrono::milliseconds connect_deadline{5'000};  // with handshake and greeting
   std::chrono::milliseconds write_deadline{30'000};   // as ServerLimits::write_deadline
+  std::chrono::milliseconds silence_max{1'500};       // see Waits::kWhileHeard
   std::chrono::milliseconds backoff_min{50};
   std::chrono::milliseconds backoff_max{5'000};
+};
+
+// How long a call waits for its reply. A server that is stopped, or whose machine is off, closes no
+// connection. So one that says nothing for a third of silence_max is greeted again, and is *silent*
+// from when all of it has passed until it answers. One that is slow with a call is not.
+enum class Waits : uint8_t {
+  kUntilDeadline,
+  kWhileHeard,  // its deadline has come, too, when the server is silent; only with a greeting
 };
 
 // Names a call of one channel; never used again by it.
@@ -103,7 +112,8 @@ class Channel {
     return CallEncoded(method, std::move(frame), deadline, std::move(callback));
   }
   // The same with a frame that was begun by BeginFrame(kCall, method, 0) and has its body.
-  CallId CallEncoded(ByteView method, Bytes frame, TimePoint deadline, Callback callback);
+  CallId CallEncoded(ByteView method, Bytes frame, TimePoint deadline, Callback callback,
+                     Waits waits = Waits::kUntilDeadline);
   // Sends the frame of a call, as CallEncoded takes it, as one that nobody answers (Thrift's
   // oneway). It goes in the order of the calls, and is lost when the connection breaks before it
   // has arrived (Broken). False: nothing was done, as no connection is ready.
@@ -120,6 +130,8 @@ class Channel {
   size_t load() const;
   // A connection is there and its handshake is done.
   bool connected() const;
+  // As Waits has it. The channel finds out by itself when that ends.
+  bool silent() const;
 
  private:
   const std::shared_ptr<ChannelCore> core_;

@@ -18,6 +18,9 @@ using Clock = std::chrono::steady_clock;
 // A length over it is taken for what it most likely is: the words of another protocol.
 constexpr size_t kSkippedReplyBytesMax = size_t{256} << 20;
 
+// That make up ChannelOptions::silence_max.
+constexpr int kQuietLooksMax = 3;
+
 LinkLimits LimitsOf(const ChannelOptions& options) {
   LinkLimits limits;
   limits.frames = {options.frame_bytes_max, kSkippedReplyBytesMax};
@@ -134,7 +137,7 @@ std::optional<Error> ChannelCore::Refusal(const Bytes& frame) const {
 }
 
 CallId ChannelCore::Start(ByteView method, Bytes frame, Channel::TimePoint deadline,
-                          Channel::Callback callback) {
+                          Channel::Callback callback, Waits waits) {
   EndFrame(frame);
   const WakeBatch together;  // nothing is written with the mutex held
   const MutexLock lock(mutex_);
@@ -144,7 +147,7 @@ CallId ChannelCore::Start(ByteView method, Bytes frame, Channel::TimePoint deadl
     return id;
   }
   SetSeqid(frame, method.size(), PendingCalls::SeqidOf(id));
-  PendingCall& call = pending_.Add(id, {method, deadline, std::move(callback), {}});
+  PendingCall& call = pending_.Add(id, {method, deadline, std::move(callback), {}, waits});
   if (state_ == State::kConnected) {
     // Zero when it is just breaking: then the call fails with all others, as not sent.
     if (const uint64_t end = link_->Send(std::move(frame)); end != 0) call.end = end;
@@ -159,6 +162,9 @@ CallId ChannelCore::Start(ByteView method, Bytes frame, Channel::TimePoint deadl
   if (deadline < timer_for_ && !timer_due_) {
     timer_due_ = true;
     Post(&ChannelCore::ArmTimer);
+  }
+  if (waits == Waits::kWhileHeard && options_.greeting && !std::exchange(listening_, true)) {
+    Post(&ChannelCore::Listen);
   }
   return id;
 }
@@ -330,6 +336,7 @@ Status ChannelCore::Complete(ByteView frame, bool skipped) {
   if (message.type != MessageType::kReply && message.type != MessageType::kException) {
     return Fail(ErrorCode::kInvalidArgument, "the message is not a reply");
   }
+  silent_.store(false, std::memory_order_relaxed);
   // One that was cut off does not decode.
   if (io_ && io_->greeting == message.seqid) return AcceptGreeting(message);
   std::optional<PendingCall> call;
@@ -442,7 +449,7 @@ void ChannelCore::ExpireCalls() {
   std::vector<PendingCall> expired;
   {
     const MutexLock lock(mutex_);
-    expired = pending_.TakeExpired(Clock::now());
+    expired = pending_.TakeExpired(Clock::now(), silent());
   }
   ArmTimer();
   for (PendingCall& call : expired) {
@@ -450,6 +457,46 @@ void ChannelCore::ExpireCalls() {
         Fail(ErrorCode::kDeadlineExceeded,
              call.sent() ? "no reply in time" : "not connected in time, before it was sent"));
   }
+}
+
+void ChannelCore::Listen() {
+  if (!io_) return;
+  io_->silence_timer.expires_after(options_.silence_max / kQuietLooksMax);
+  io_->silence_timer.async_wait(
+      [self = shared_from_this(), since = Clock::now()](const auto& error) {
+        if (!error && self->io_) self->Listened(since);
+      });
+}
+
+void ChannelCore::Listened(Channel::TimePoint since) {
+  {
+    const MutexLock lock(mutex_);
+    if (pending_.size() == 0 && !silent()) {
+      listening_ = false;
+      io_->quiet_looks = 0;
+      return;
+    }
+  }
+  // Bytes count: the greeting's answer may be behind a large one.
+  const bool heard = io_->link != nullptr && io_->link->last_read() >= since;
+  io_->quiet_looks = heard ? 0 : std::min(io_->quiet_looks + 1, kQuietLooksMax);
+  silent_.store(io_->quiet_looks == kQuietLooksMax, std::memory_order_relaxed);
+  Listen();
+  if (!heard) Probe();
+  if (silent()) ExpireCalls();
+}
+
+void ChannelCore::Probe() {
+  if (std::exchange(io_->probing, true)) return;
+  const auto ended = [self = shared_from_this()](const Result<ByteView>&) {
+    if (!self->io_) return;
+    self->io_->probing = false;
+    // TCP repeats ever more seldom; a new connection finds out sooner that the server is back.
+    const MutexLock lock(self->mutex_);
+    if (self->silent() && self->pending_.size() == 0) self->Disconnect();
+  };
+  Start(options_.greeting->method, options_.greeting->make(),
+        Clock::now() + options_.connect_deadline, ended, Waits::kUntilDeadline);
 }
 
 // Ends everything that keeps the reactor waiting.

@@ -5,6 +5,7 @@
 #ifndef METARING_KVNODE_RPC_CHANNEL_CORE_H_
 #define METARING_KVNODE_RPC_CHANNEL_CORE_H_
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -23,6 +24,7 @@ class ChannelLink : public Link {
   ChannelLink(IoLoop& loop, const LinkLimits& limits, std::shared_ptr<ChannelCore> core)
       : Link(loop, limits), core_(std::move(core)) {}
   ~ChannelLink() override = default;
+  using Link::last_read;
   using Link::queued_bytes;
 
  protected:
@@ -36,18 +38,20 @@ class ChannelLink : public Link {
   bool heard_ = false;                 // a frame of the server
 };
 
-// Start, Tell, Cancel, Shut, Disconnect, connected, load: any thread. The rest: the loop's thread.
+// Start, Tell, Cancel, Shut, Disconnect, connected, silent, load: any thread. The rest: the loop's
+// thread.
 class ChannelCore : public std::enable_shared_from_this<ChannelCore> {
  public:
   ChannelCore(IoLoop& loop, ChannelOptions options, Channel::Broken broken);
 
   CallId Start(ByteView method, Bytes frame, Channel::TimePoint deadline,
-               Channel::Callback callback);
+               Channel::Callback callback, Waits waits);
   bool Tell(Bytes& frame);
   void Cancel(CallId id);
   void Shut();
   void Disconnect();
   bool connected() const;
+  bool silent() const { return silent_.load(std::memory_order_relaxed); }
   size_t load() const;
 
   // Of the link.
@@ -63,9 +67,13 @@ class ChannelCore : public std::enable_shared_from_this<ChannelCore> {
 
   // What belongs to the reactor; gone when the channel is shut.
   struct Io {
-    explicit Io(asio::io_context& context) : calls_timer(context), connect_timer(context) {}
+    explicit Io(asio::io_context& context)
+        : calls_timer(context), connect_timer(context), silence_timer(context) {}
     asio::steady_timer calls_timer;    // for the earliest deadline of a call
     asio::steady_timer connect_timer;  // for the attempt to connect
+    asio::steady_timer silence_timer;  // for the next look whether the server was heard
+    int quiet_looks = 0;   // in a row; counted, since a pause of this process tells nothing
+    bool probing = false;  // it was greeted again
     std::optional<Channel::TimePoint> armed_for;
     std::shared_ptr<NameLookup> lookup;  // while one is under way, also one of an earlier attempt
     std::shared_ptr<asio::ip::tcp::socket> connecting;
@@ -92,6 +100,9 @@ class ChannelCore : public std::enable_shared_from_this<ChannelCore> {
   void FailAll(const std::vector<PendingCall>& calls, uint64_t written, const Error& why);
   void ArmTimer();
   void ExpireCalls();
+  void Listen();
+  void Listened(Channel::TimePoint since);
+  void Probe();
   void Close();
   void Post(void (ChannelCore::*step)());
   void PostFailure(Channel::Callback callback, Error error);
@@ -103,6 +114,7 @@ class ChannelCore : public std::enable_shared_from_this<ChannelCore> {
 
   // Of the loop's thread.
   std::optional<Io> io_;
+  std::atomic<bool> silent_{false};  // read by all
 
   mutable Mutex mutex_;  // before Link's
   State state_ GUARDED_BY(mutex_) = State::kIdle;
@@ -111,6 +123,7 @@ class ChannelCore : public std::enable_shared_from_this<ChannelCore> {
   std::shared_ptr<ChannelLink> link_ GUARDED_BY(mutex_);  // while connected
   bool timer_due_ GUARDED_BY(mutex_) = false;             // ArmTimer was asked for
   Channel::TimePoint timer_for_ GUARDED_BY(mutex_) = Channel::TimePoint::max();
+  bool listening_ GUARDED_BY(mutex_) = false;  // Listen was asked for, or its timer runs
   Random random_ GUARDED_BY(mutex_);
   std::chrono::nanoseconds backoff_ GUARDED_BY(mutex_){0};  // zero: the server answers
   Channel::TimePoint retry_at_ GUARDED_BY(mutex_){};

@@ -23,6 +23,7 @@ struct PendingCall {
   Channel::TimePoint deadline;
   Channel::Callback callback;
   Bytes waiting_frame;  // until there is a connection; empty then
+  Waits waits = Waits::kUntilDeadline;
   // Where its frame ends in the connection's stream of bytes.
   uint64_t end = std::numeric_limits<uint64_t>::max();
 
@@ -62,11 +63,11 @@ class PendingCalls {
   }
   // Those whose deadline has passed. Costs as much as there are calls, and is due once earliest()
   // has passed: about once a deadline's length, however many calls come and go meanwhile.
-  std::vector<PendingCall> TakeExpired(Channel::TimePoint now) {
+  std::vector<PendingCall> TakeExpired(Channel::TimePoint now, bool silent = false) {
     std::vector<PendingCall> expired;
     earliest_ = Channel::TimePoint::max();
     for (auto it = calls_.begin(); it != calls_.end();) {
-      if (it->second.deadline <= now) {
+      if (it->second.deadline <= now || (silent && it->second.waits == Waits::kWhileHeard)) {
         expired.push_back(std::move(it->second));
         it = calls_.erase(it);
       } else {

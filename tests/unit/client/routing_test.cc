@@ -192,6 +192,29 @@ TEST_F(RoutingTest, ALeaderThatFallsSilentDoesNotTakeAllTheTime) {
   EXPECT_TRUE(put.get_future().get());
 }
 
+TEST_F(RoutingTest, ANodeWithoutASignOfLifeIsPassedOverUntilItGivesOne) {
+  RemoteOptions options = nodes_.ClientOptions({0, 1, 2});
+  options.deadline = std::chrono::hours(3);  // nothing ends by it
+  Open(options);
+  AwaitMap();
+  std::vector<Bytes> keys(8);
+  for (size_t i = 0; i < keys.size(); ++i) keys[i] = nodes_.KeyAt(info_, 0, std::to_string(i));
+  ASSERT_TRUE(kv_->Get(keys[0]));
+  nodes_.node(0).SpoilBy([](const std::string&) { return Spoil{How::kHold}; });
+  nodes_.node(0).HoldGreetings(true);
+  nodes_.MoveAllFrom(0, info_);
+  ASSERT_TRUE(kv_->Put(keys[0], Plain("v"), std::nullopt));
+  for (const Bytes& key : keys) EXPECT_TRUE(kv_->Delete(key, std::nullopt));
+  EXPECT_EQ(nodes_.node(0).Count("delete_key"), 0);
+  EXPECT_GE(nodes_.Count("delete_key"), 8);
+  const size_t node = *cluster_->nodes().Find(NodeId(1));
+  EXPECT_TRUE(cluster_->nodes().IsDown(node));
+  nodes_.node(0).Kill();
+  nodes_.node(0).HoldGreetings(false);
+  nodes_.node(0).Start();
+  while (cluster_->nodes().IsDown(node)) std::this_thread::yield();
+}
+
 TEST_F(RoutingTest, WhatDiedIsNotAskedFirstForOtherKeys) {
   AwaitMap();
   nodes_.MoveAllFrom(0, info_);

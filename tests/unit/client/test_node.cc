@@ -269,6 +269,7 @@ void TestNode::AddHello() {
           const MutexLock lock(mutex_);
           ++counts_[kHello.name];
         }
+        if (holds_greetings_) return Keep(std::move(call));
         wire::Kv_hello_result result;
         result.__isset.success = true;
         result.success.__set_version(options_.version);

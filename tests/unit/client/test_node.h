@@ -7,6 +7,7 @@
 #ifndef METARING_TESTS_UNIT_CLIENT_TEST_NODE_H_
 #define METARING_TESTS_UNIT_CLIENT_TEST_NODE_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -68,6 +69,8 @@ class TestNode {
 
   void Start();
   void Kill();
+  // From now on `hello` is held, or is answered again.
+  void HoldGreetings(bool holds) { holds_greetings_ = holds; }
   uint16_t port() const { return port_.number(); }
   Endpoint endpoint() const { return {"127.0.0.1", port()}; }
   Embedded& store() { return options_.store != nullptr ? *options_.store : *store_; }
@@ -113,6 +116,7 @@ class TestNode {
   std::unique_ptr<Embedded> store_;
   rpc::Dispatcher dispatcher_;
   const rpc::HeldPort port_;
+  std::atomic<bool> holds_greetings_{false};
   std::unique_ptr<rpc::Server> server_;
 
   mutable Mutex mutex_;
