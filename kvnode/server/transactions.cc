@@ -220,6 +220,36 @@ SlotStep Transactions::StepOf(const TransactionGround& ground, const Message& me
 
 Result<TransactReply> Transactions::Run(const TransactionGround& ground,
                                         std::vector<TransactionPart> parts) {
+  const std::optional<state::RequestId> id = parts.front().part.request_id;
+  if (!id) return Coordinate(ground, std::move(parts));
+  const RequestKey key{ground, parts.front().slot, id->client, id->sequence};
+  Repeated self;
+  bool is_first = false;
+  {
+    const MutexLock lock(mutex_);
+    const auto [at, added] = under_way_.try_emplace(key);
+    is_first = added;
+    if (!is_first) at->second.push_back(&self);
+  }
+  if (!is_first) {
+    self.answered.Wait();
+    return std::move(self.reply);
+  }
+  Result<TransactReply> reply = Coordinate(ground, std::move(parts));
+  std::vector<Repeated*> repeated;
+  {
+    const MutexLock lock(mutex_);
+    repeated = std::move(under_way_.extract(key).mapped());
+  }
+  for (Repeated* const each : repeated) {
+    each->reply = reply;
+    each->answered.Post();
+  }
+  return reply;
+}
+
+Result<TransactReply> Transactions::Coordinate(const TransactionGround& ground,
+                                               std::vector<TransactionPart> parts) {
   const auto attempts = std::make_shared<Attempts>(*this, ground, std::move(parts));
   // It is under way until it is settled.
   const WriteGate::Pass pass(parts_.steps.gate(), ground.keyspace);

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <functional>
 #include <map>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -61,7 +62,8 @@ class Transactions {
 
   // `parts` are at least two; the first is home, and led here. Waits. The reads of what has failed
   // are the caller's. kUnavailable, kBusy, kNoSpace: surely not done. kUnknownOutcome: leadership
-  // of the home ended; a retry under the same request id tells.
+  // of the home ended; a retry under the same request id tells. One that comes while the request is
+  // still under way gets the answer of that: side by side they would be in each other's way.
   Result<state::TransactReply> Run(const TransactionGround& ground,
                                    std::vector<TransactionPart> parts);
 
@@ -82,6 +84,15 @@ class Transactions {
   class Attempts;
   static constexpr size_t kForgottenTogether = 64;
 
+  // Where its outcome is kept, its client and its sequence.
+  using RequestKey = std::tuple<TransactionGround, SlotId, uint64_t, uint64_t>;
+  struct Repeated {
+    fiber::Baton answered;
+    Result<state::TransactReply> reply;
+  };
+
+  Result<state::TransactReply> Coordinate(const TransactionGround& ground,
+                                          std::vector<TransactionPart> parts);
   state::TxnId NewId(uint64_t born);
   cluster::SlotStep StepOf(const TransactionGround& ground, const txn::Message& message) const;
   void Forget(const TransactionGround& ground, SlotId home, std::vector<state::TxnId> ids) const;
@@ -89,6 +100,7 @@ class Transactions {
   const Parts parts_;
   std::atomic<uint64_t> ids_{0};
   Mutex mutex_;
+  std::map<RequestKey, std::vector<Repeated*>> under_way_ GUARDED_BY(mutex_);
   std::map<std::pair<TransactionGround, SlotId>, std::vector<state::TxnId>> forgotten_
       GUARDED_BY(mutex_);
 };

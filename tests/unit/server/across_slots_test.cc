@@ -128,6 +128,29 @@ TEST_F(AcrossSlotsTest, ARequestIsDoneOnce) {
   EXPECT_EQ(Sum(), kAccounts * kBalance + 10);
 }
 
+// Else clients that lose patience multiply what stands in their way, and it goes on long after its
+// cause (`simulate transactions 322` has found it).
+TEST_F(AcrossSlotsTest, ARetryWaitsForItsRequestThatIsStillUnderWay) {
+  constexpr uint64_t kCopies = 16;
+  const auto log_index = [&] { return *kv_.Put(Account(0), {}, std::nullopt); };
+  const uint64_t before = log_index();
+  Transaction transaction;
+  transaction.request_id = state::RequestId{77, 1, 1};
+  transaction.then_ops = {NumberOp(Op::Kind::kPut, Account(0), 5),
+                          NumberOp(Op::Kind::kAdd, Account(1), 5)};
+  const auto all_have_come = std::make_shared<fiber::Baton>();
+  replicas_.parts().loop.Post([all_have_come](strong::Engine&) { all_have_come->Wait(); });
+  fiber::Pool clients;
+  clients.Start("clients");
+  for (uint64_t i = 0; i < kCopies; ++i) {
+    clients.Spawn([&] { EXPECT_TRUE(kv_.Transact(transaction)); });
+  }
+  all_have_come->Post();
+  clients.Stop();
+  EXPECT_EQ(Number(Account(1)), 5);
+  EXPECT_LE(log_index() - before, 3U) << "one decision, that it is forgotten, and this put";
+}
+
 TEST_F(AcrossSlotsTest, LimitsAreNamed) {
   Transaction wide;
   for (int i = 0; i < 400; ++i) {
