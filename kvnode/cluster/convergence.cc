@@ -13,6 +13,8 @@ using strong::MemberStatus;
 
 // A replica that is so few entries behind takes over without a pause.
 constexpr uint64_t kCloseEntries = 64;
+// More than are on their way to one that keeps up.
+constexpr uint64_t kFarEntries = 1024;
 // A node leads so small a part more than its share before it hands anything over.
 constexpr size_t kExcessPart = 8;
 
@@ -158,6 +160,11 @@ class Planner {
     }
     if (status->role != raft::Role::kLeader) return;
     ++leads_;
+    for (const MemberStatus& member : status->members) {
+      if (member.state == raft::ProgressState::kSnapshot || LagOf(*status, member) > kFarEntries) {
+        catching_up_.insert(member.node);
+      }
+    }
     if (!status->target.empty()) {
       ++changing_;
       work_.settled = false;
@@ -179,6 +186,7 @@ class Planner {
 
   bool Handover(const GroupStatus& status, NodeId to) {
     if (!input_.is_alive(to) || work_.transfer.size() >= kTransfersMax) return false;
+    if (catching_up_.contains(to)) return false;
     const auto member = std::find_if(status.members.begin(), status.members.end(),
                                      [&](const MemberStatus& each) { return each.node == to; });
     if (member == status.members.end() || member->role != raft::MemberRole::kVoter) return false;
@@ -193,6 +201,8 @@ class Planner {
   const ConvergenceInput& input_;
   ConvergenceWork work_;
   size_t changing_ = 0;
+  // In any group: their loops and stores are busy with that, and clients would wait behind it.
+  std::set<NodeId> catching_up_;
   // Of the class that is being planned.
   std::vector<NodeId> founders_;  // empty: this node is none of them
   bool founding_ = false;

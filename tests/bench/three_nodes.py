@@ -104,8 +104,8 @@ def writing(client, keys, pause=0.0):
             writer.join()
 
 
-def start(run, ring_size=16, keyspaces=(KEYSPACE,)):
-    cluster = Cluster(run, ring_size=ring_size)
+def start(run, ring_size=16, keyspaces=(KEYSPACE,), data=None):
+    cluster = Cluster(run, ring_size=ring_size, data=data)
     client = run.enter_context(cluster.client(timeout=30))
     for keyspace in keyspaces:
         client.keyspace_create(keyspace)
@@ -200,13 +200,20 @@ def lag(cluster):
     return max(cluster.status(node)[LAG] for node in cluster.nodes)
 
 
+def has_caught_up(cluster):
+    time.sleep(0.25)  # a look takes handshakes: one after the other they took half a processor
+    return cluster.is_whole() and lag(cluster) < FEW_ENTRIES
+
+
 def put_times(writers, begin, end):
     return [(done - began) * 1000 for writer in writers for began, done in writer.puts
             if begin <= began and done <= end]
 
 
 def catch_up(args, run):
-    cluster, client = start(run)
+    elsewhere = run.enter_context(Run(args.away_scratch or args.scratch)).directory
+    data = [run.directory / "data-1", run.directory / "data-2", elsewhere / "data-3"]
+    cluster, client = start(run, data=data)
     away = cluster.nodes[2]
     away.kill()
     pki = cluster.nodes[0].pki
@@ -222,7 +229,7 @@ def catch_up(args, run):
         time.sleep(args.settle)
         returned = time.monotonic()
         away.start()
-        wait_until(lambda: cluster.is_whole() and lag(cluster) < FEW_ENTRIES, "it has everything")
+        wait_until(lambda: has_caught_up(cluster), "it has everything")
         whole = time.monotonic()
     alone = summary(put_times(writers, quiet, returned))
     meanwhile = summary(put_times(writers, returned, whole))
@@ -244,6 +251,7 @@ def main():
     parser.add_argument("--megabytes", type=int, default=1024)
     parser.add_argument("--value-bytes", type=int, default=16_384)
     parser.add_argument("--scratch", help="where the nodes' directories are made")
+    parser.add_argument("--away-scratch", help="catch-up: that of who returns, on another disk")
     args = parser.parse_args()
     # So that nothing is left running.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -278,6 +278,16 @@ TEST_F(ConvergenceTest, NobodyIsGivenWhatItCannotLeadAtOnce) {
   EXPECT_TRUE(Plan().transfer.empty());
 }
 
+TEST_F(ConvergenceTest, NobodyIsGivenAnythingWhileItCatchesUpInAnotherGroup) {
+  Map(3, true);
+  Has(kMapGroup, Role::kLeader, {1, 2, 3});
+  for (uint32_t slot = 0; slot < kRingSize; ++slot) Has(GroupAt(slot), Role::kLeader, {1, 2, 3});
+  groups_[GroupAt(kRingSize - 1)].members[1].state = raft::ProgressState::kSnapshot;
+  const ConvergenceWork work = Plan();
+  EXPECT_FALSE(work.transfer.empty());
+  for (const auto& each : work.transfer) EXPECT_EQ(each.to, NodeId(3));
+}
+
 TEST_F(ConvergenceTest, WhatIsAsItShouldBeIsSettledAndCounted) {
   Map(3, true);
   std::vector<GroupId> all{kMapGroup};
