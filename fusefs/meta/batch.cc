@@ -2,7 +2,7 @@
 #include "fusefs/meta/batch.h"
 
 #include "fusefs/meta/keys.h"
-#include "kvnode/state/read.h"
+#include "kvnode/state/contradiction.h"
 
 namespace metaring::fusefs {
 

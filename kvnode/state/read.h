@@ -52,14 +52,6 @@ Result<std::optional<size_t>> FirstFailed(const store::View& view, Scope scope,
 // Whether it may be written when the store is full: it gives space back, or says so.
 bool MayUseReserve(const Transaction& transaction);
 
-// Two compares of one key that no record can meet both, by their places: absent and anything else,
-// two versions, two values. Of several such pairs the one that is complete first.
-struct Contradiction {
-  size_t first = 0;
-  size_t second = 0;
-};
-std::optional<Contradiction> FindContradiction(const std::vector<Compare>& compares);
-
 // kInvalidArgument, naming the field and its limit, for what no form accepts.
 Status Validate(const Transaction& transaction);
 Status Validate(const ScanRequest& request);

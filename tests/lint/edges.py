@@ -48,7 +48,8 @@ ALLOWED = {
                    'fusefs/path', 'fusefs/ops', 'fusefs/meta'],
     # client -> state: kv.h takes its vocabulary from the state machine.
     # meta, ops, cache -> fiber: what they wait for must not hold the thread of a request.
-    'fusefs/meta': ['kvnode/client/kv.h', 'kvnode/fiber', 'thrift'],
+    # meta -> contradiction.h: to a batch that is a lost race, not a mistake.
+    'fusefs/meta': ['kvnode/client/kv.h', 'kvnode/state/contradiction.h', 'kvnode/fiber', 'thrift'],
     'fusefs/ops': ['fusefs/meta', 'kvnode/client/kv.h', 'kvnode/fiber'],
     # session -> fiber: who wants to change something may have to wait until others know.
     'fusefs/session': ['fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h',
