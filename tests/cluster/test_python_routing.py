@@ -6,6 +6,7 @@ import os
 import sys
 import time
 import unittest
+import unittest.mock
 
 from harness import ROOT, main, unless
 
@@ -189,6 +190,25 @@ class RoutingTest(unittest.TestCase):
                if method == 'put']
         self.assertGreater(len(ids), 1)
         self.assertEqual(len({(each.client, each.sequence) for each in ids}), 1)
+
+    def test_a_node_that_fell_silent_is_asked_when_the_others_name_it(self):
+        self.know_the_map()
+        keys = [key for key in KEYS if self.nodes.leader(self.nodes.slot(key)) == 1]
+
+        def hangs(node, method, request):
+            if node == 1:
+                self.nodes.nodes[1].closing.wait()
+                raise Close
+        self.nodes.hook = hangs
+        self.nodes.move_all_from(1)
+        # As if each moment for which it is passed over anyway had gone by.
+        with unittest.mock.patch('metaring.node_set._DOWN_SECONDS_MAX', 0):
+            for key in keys:
+                self.client.put('ks', key, 'v')
+        self.assertEqual(self.nodes.count('put', 1), 1)
+        self.nodes.hook, self.nodes.moved = None, {}
+        self.client.put('ks', keys[0], 'v')
+        self.assertEqual(self.nodes.count('put', 1), 2)
 
     def test_multi_get_is_split_and_put_together_in_order(self):
         keys = [KEYS[7], b'none', *KEYS, KEYS[7]]

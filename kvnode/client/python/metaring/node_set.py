@@ -83,6 +83,7 @@ class NodeSet:
         self._endpoints = self._seeds  # and members
         self._met: dict[int, Endpoint] = {}  # by the id of the node
         self._down: dict[Endpoint, tuple[float, float]] = {}  # until when, and for how long
+        self._silent: set[Endpoint] = set()  # have let a time pass, and not answered since
         self._preferred = 0
         self._idle: list[Connection] = []
         self._cluster_id = config.cluster_id
@@ -158,6 +159,8 @@ class NodeSet:
                                    and failure.error.code is not ErrorCode.TOO_BIG):
             self._note_down(node)
             self._avoid(node)
+            if isinstance(failure.__cause__, TimeoutError):
+                self._silent.add(node)
             if route.keyspace:
                 self.router.note_down(route.place, node)
 
@@ -184,6 +187,7 @@ class NodeSet:
         finally:
             self._slots.release()
         self._down.pop(connection.endpoint, None)
+        self._silent.discard(connection.endpoint)
         if route.place is not None and not first_choice and not route.any_replica:
             self.router.note_leads(route.place, connection.endpoint)
         return reply
@@ -209,7 +213,7 @@ class NodeSet:
             met = dict(self._met)
             endpoints = self._endpoints
         order = self.router.order_of(route.place, route.any_replica, met)
-        for each in (*order, *endpoints):
+        for each in (*self._silent_last(order), *endpoints):
             if each not in route.tried and not self._is_down(each):
                 return each, order[:1] == [each]
         return None, False
@@ -219,7 +223,12 @@ class NodeSet:
         with self._lock:
             met = dict(self._met)
         order = self.router.order_of(place, any_replica, met)
-        return next((each for each in order if not self._is_down(each)), None)
+        return next((each for each in self._silent_last(order) if not self._is_down(each)), None)
+
+    def _silent_last(self, replicas: list[Endpoint]) -> list[Endpoint]:
+        """To ask one again would take as long, for each of its slots. The others say when it leads
+        again."""
+        return sorted(replicas, key=lambda each: each in self._silent)
 
     def is_down(self, node: Endpoint) -> bool:
         return self._is_down(node)
@@ -268,6 +277,7 @@ class NodeSet:
             self._know(self._seeds)
             known = set(self._endpoints)
             self._down = {node: down for node, down in self._down.items() if node in known}
+            self._silent &= known
 
     def _know(self, seeds: tuple[Endpoint, ...]) -> None:
         """With the lock."""
