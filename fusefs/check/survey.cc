@@ -373,7 +373,7 @@ class Readers {
   void Tell(uint64_t more) {
     const MutexLock lock(mutex_);
     records_ += more;
-    if (!progress_ || records_ - told_ < kProgressEvery) return;
+    if (!progress_ || (told_ > 0 && records_ - told_ < kProgressEvery)) return;
     progress_(records_);
     told_ = records_;
   }

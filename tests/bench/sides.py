@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the benchmarks run on: nullfs, fusefs (embedded, or on kvnodes over mutual TLS), MooseFS and a
-plain directory, as context managers.
+"""What the benchmarks run on: nullfs, fusefs (embedded, or on kvnodes over mutual TLS), MooseFS
+and a plain directory, as context managers.
 
 A side gives a directory to work in and takes everything away at its end, also after an error,
 SIGINT, SIGTERM or SIGHUP: its mount, its process (known by its process id, never by name) and its

@@ -58,6 +58,7 @@ if(NOT METARING_ANALYSIS_ONLY AND TARGET fusefs)
                         METARING_BUILD=${CMAKE_BINARY_DIR})
   metaring_cluster_test(cluster_install test_install.py cluster
                         METARING_BUILD=${CMAKE_BINARY_DIR})
+  metaring_cluster_test(cluster_readme test_readme.py cluster METARING_BUILD=${CMAKE_BINARY_DIR})
   metaring_cluster_test(cluster_packages test_packages.py cluster
                         METARING_BUILD=${CMAKE_BINARY_DIR})
   # The Python client: with Debian's interpreter, which has Debian's python3-thrift.

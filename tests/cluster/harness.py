@@ -9,6 +9,7 @@ import contextlib
 import itertools
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -61,6 +62,13 @@ def unless(error, action):
             return action()
         except error:
             pass
+
+
+def commands(title):
+    """The blocks of commands of a section of README.md."""
+    text = (ROOT / 'README.md').read_text().partition(f'\n## {title}\n')[2].partition('\n## ')[0]
+    return [re.sub('^    ', '', block, flags=re.M)
+            for block in re.findall(r'(?:^    .*\n)(?:^(?:    .*)?\n)*', text, re.M)]
 
 
 def held_port():

@@ -295,12 +295,17 @@ class Dev(DevTest):
         mix, gets, puts = report['results']
         self.assertEqual((mix['phase'], mix['ops']), ('mix', 1000))
         self.assertEqual(gets['ops'] + puts['ops'], 1000)
+        self.kvctl('put', 'demo', 'k', 'v', *self.client)
+        for mode in ('lease', 'read_index'):
+            self.assertEqual(self.kvctl('get', 'demo', 'k', '--read-mode', mode, *self.client),
+                             b'v')
+        self.kvctl('delete', 'demo', 'k', *self.client)
         bench = ('bench', 'kv', 'demo', '--operations', '100', '--in-flight', '4', *self.client)
         report = self.kvctl_json(*bench, '--keys', '200', '--phases', 'create,txn-across,txn')
         self.assertEqual([(each['phase'], each['ops']) for each in report['results']],
                          [('txn', 100), ('txn-across', 100), ('create', 100)])
         self.assertEqual(self.kvctl('scan', 'demo', *self.client), b'')
-        self.kvctl(*bench, '--keys', '1', '--phases', 'txn', status=1)
+        self.kvctl(*bench, '--keys', '1', '--phases', 'txn', status=2)
         self.assertIn('no two of 1 keys lie in one slot', self.said)
 
 

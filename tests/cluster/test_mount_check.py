@@ -4,7 +4,7 @@
 import os
 import threading
 
-from harness import main, run, wait_until
+from harness import FUSEFS, main, run, wait_until
 from mount_cluster_harness import ThreeNodesTest
 from node_harness import KVCTL
 
@@ -54,6 +54,11 @@ class LiveCheck(ThreeNodesTest):
             stop.set()
             for worker in workers:
                 worker.join()
+
+    def test_progress_is_for_terminals(self):
+        command = f'{FUSEFS} check -o {self.one.identity} {self.one.source}'
+        self.assertIn('records read', run('script', '-qec', command, '/dev/null'))
+        self.assertNotIn('records read', self.one.check())
 
     def test_what_is_damaged_is_mended_below_the_mounts(self):
         directory = self.one.path / 'directory'

@@ -174,6 +174,8 @@ class Faults(ThreeNodesTest):
         for node in self.nodes:
             alone = self.mounted(f'from-{node.name}', node.address)
             self.assertEqual((alone.path / 'f').read_text(), 'x')
+        alone.remount(alone.options + ',read_mode=read_index')
+        self.assertEqual((alone.path / 'f').read_text(), 'x')
         for number, (fail, heal) in enumerate(self.faults_of(self.nodes[0])):
             fail()
             (self.mounted(f'without-{number}').path / f'd{number}').mkdir()

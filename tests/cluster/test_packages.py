@@ -17,7 +17,7 @@ import unittest
 
 import network
 import unit_directives
-from harness import IS_ROOT, ROOT, ClusterTest, main, needs, run, wait_until
+from harness import IS_ROOT, ROOT, ClusterTest, commands, main, needs, run, wait_until
 from machine import Machine, make_root
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
@@ -59,13 +59,6 @@ def older(package, directory):
         sample.write('# of an older version\n')
     run('dpkg-deb', '--build', '--root-owner-group', '-Znone', content, directory / 'older.deb')
     shutil.rmtree(content)
-
-
-def commands(title):
-    """The blocks of commands of a section of README.md."""
-    text = (ROOT / 'README.md').read_text().partition(f'\n## {title}\n')[2].partition('\n## ')[0]
-    return [re.sub('^    ', '', block, flags=re.M)
-            for block in re.findall(r'(?:^    .*\n)(?:^(?:    .*)?\n)*', text, re.M)]
 
 
 @unittest.skipUnless(IS_ROOT, 'only root can boot machines')

@@ -20,6 +20,7 @@
 #include "kvnode/client/remote_admin.h"
 #include "kvnode/client/remote_kv.h"
 #include "kvnode/client/wire_admin.h"
+#include "kvnode/client/wire_status.h"
 #include "kvnode/rpc/server.h"
 #include "tests/fuzz/fuzz_target.h"
 
@@ -157,7 +158,7 @@ void ReadPage(World& world, bool keep_damaged) {
 
 using Operation = void (*)(World&);
 
-constexpr std::array<Operation, 16> kOperations = {
+constexpr std::array<Operation, 21> kOperations = {
     Greet,
     [](World& world) { Ended(world.kv->Get("k")); },
     ReadMany,
@@ -176,6 +177,13 @@ constexpr std::array<Operation, 16> kOperations = {
       Ended(world.admin->SetGrant({"alice", "ks", Access::kRead}, world.deadline()));
     },
     [](World& world) { Ended(world.admin->ListGrants("", world.deadline())); },
+    [](World& world) { Ended(world.admin->GetNodeStatus(world.deadline())); },
+    [](World& world) { Ended(world.admin->GetSlotStatus("ks", "k", world.deadline())); },
+    [](World& world) { Ended(world.admin->InitCluster(16, world.deadline())); },
+    [](World& world) { Ended(world.admin->AddNode("127.0.0.1:7401", world.deadline())); },
+    [](World& world) {
+      Ended(world.admin->CreateCheckpoint({}, std::chrono::seconds(10), world.deadline()));
+    },
 };
 
 // Seeds ---------------------------------------------------------------------------------------
@@ -283,6 +291,8 @@ std::vector<Bytes> Seeds() {
       RefusalOf(7, ErrorCode::kUnknownOutcome, {})};
   const std::vector<Bytes> admin = AdminSeeds();
   all.insert(all.end(), admin.begin(), admin.end());
+  all.push_back(ResultOf(16, kNodeStatus, ToWire(NodeStatus())));
+  all.push_back(ResultOf(17, kSlotStatus, ToWire(SlotStatus())));
   return all;
 }
 

@@ -194,7 +194,7 @@ TEST_F(RoutingTest, ALeaderThatFallsSilentDoesNotTakeAllTheTime) {
 
 TEST_F(RoutingTest, ANodeWithoutASignOfLifeIsPassedOverUntilItGivesOne) {
   RemoteOptions options = nodes_.ClientOptions({0, 1, 2});
-  options.deadline = std::chrono::hours(3);  // nothing ends by it
+  options.deadline = std::chrono::hours(1);  // nothing ends by it
   Open(options);
   AwaitMap();
   std::vector<Bytes> keys(8);

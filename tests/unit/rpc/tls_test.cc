@@ -340,6 +340,32 @@ TEST_F(Tls, ReloadIsForNewConnectionsAndOldOnesStay) {
   EXPECT_GE(server.server().tls_expiry()->certificate_at, expiry->certificate_at);
 }
 
+TEST_F(Tls, ACaIsReplacedInThreeStepsAndNobodyIsLockedOutMeanwhile) {
+  const auto believe = [&](std::initializer_list<const char*> files) {
+    std::ofstream bundle(pki_.PathOf("bundle.crt"));
+    for (const char* file : files) bundle << std::ifstream(pki_.PathOf(file)).rdbuf();
+  };
+  believe({"ca.crt"});
+  ServerOptions options;
+  options.tls = pki_.OptionsOf("node", "bundle");
+  TestServer server(options);
+  const auto gets_in = [&](const std::string& client) {
+    EXPECT_TRUE(server.server().Reload());
+    Channel channel(threads_, To(server.port(), pki_.ClientContext(client, "bundle")));
+    return EchoCall(channel, "x").Await().has_value();
+  };
+  ASSERT_TRUE(CreateCa("next", 30, pki_.FilesOf("next"), true));
+  pki_.Issue("bob", Role::kClient, "next");
+  EXPECT_FALSE(gets_in("bob"));
+  believe({"ca.crt", "next.crt"});
+  EXPECT_TRUE(gets_in("alice") && gets_in("bob"));
+  pki_.Issue("node", Role::kNode, "next");
+  EXPECT_TRUE(gets_in("alice") && gets_in("bob"));
+  believe({"next.crt"});
+  EXPECT_TRUE(gets_in("bob"));
+  EXPECT_FALSE(gets_in("alice"));
+}
+
 TEST_F(Tls, ReloadThatFailsChangesNothing) {
   TestServer server(Options());
   std::filesystem::remove(pki_.PathOf("node.key"));
