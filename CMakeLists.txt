@@ -21,6 +21,9 @@ if(CCACHE)
       CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
       CCACHE_NOHASHDIR=1 ${CCACHE})
 endif()
+# A unity build includes sources by their whole paths, which __FILE__ would put into every object:
+# no other clone could use it.
+add_compile_options(-fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 
 include(GNUInstallDirs)
 # Where Debian looks for libraries, below any prefix: its packages are made of any build.

@@ -60,7 +60,8 @@ def tool_fingerprint():
 
 @functools.cache
 def digest(path):
-    return hashlib.sha256(pathlib.Path(path).read_bytes()).digest()
+    """The same in every clone, also of what a unity build has made of paths."""
+    return hashlib.sha256(pathlib.Path(path).read_bytes().replace(bytes(ROOT), b'')).digest()
 
 
 def fingerprint(command, directory):
