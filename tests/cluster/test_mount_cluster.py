@@ -8,6 +8,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import resource
 import signal
 import subprocess
 import threading
@@ -320,6 +321,18 @@ class Refusals(MountTest):
         said = self.refusal(f'{self.kvnode.address}/vol',
                             f'ca={other}/ca.crt,cert={other}/root.crt,key={other}/root.key')
         self.assertIn('certificate', said)
+
+
+class Secrets(MountTest):
+    def test_who_has_a_key_leaves_no_core_file(self):
+        for holder in (self.mounted(), self.kvnode):
+            pid = holder.process.pid
+            _, most = resource.prlimit(pid, resource.RLIMIT_CORE)
+            resource.prlimit(pid, resource.RLIMIT_CORE, (most, most))
+            os.kill(pid, signal.SIGABRT)
+            self.assertEqual(os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_code,
+                             os.CLD_KILLED)
+            holder.kill()
 
 
 if __name__ == '__main__':
