@@ -14,6 +14,7 @@
 #include "kvnode/placement/fair_share.h"
 #include "kvnode/placement/preference.h"
 #include "kvnode/placement/rack_share.h"
+#include "kvnode/placement/refinement.h"
 #include "kvnode/placement/ring.h"
 #include "kvnode/placement/unit_ring.h"
 
@@ -24,6 +25,8 @@ namespace {
 // number of nodes.
 constexpr double kLoadMax = 1.15;
 constexpr double kMovedMax = 1.20;
+// Above it, a change also relieves the fullest, as far as it may move anything more.
+constexpr double kLoadEasy = 1.11;
 
 // How uneven it may be before something moves only to mend that.
 struct Tolerance {
@@ -51,6 +54,7 @@ constexpr std::array<Tolerance, 4> kOthers = {{
 struct Problem {
   std::vector<const ClusterNode*> nodes;
   std::vector<WeightedMember> members;  // the same, with racks numbered by name
+  std::unordered_map<NodeId, Member> numbers;
   size_t rack_count = 0;
   uint32_t replicas = 0;
   std::vector<double> fair_loads;  // by node
@@ -58,6 +62,10 @@ struct Problem {
   uint32_t empty_slots = 0;        // of kNobody
 
   Member node_count() const { return static_cast<Member>(nodes.size()); }
+  Member NumberOf(NodeId node) const {
+    const auto found = numbers.find(node);
+    return found == numbers.end() ? kNobody : found->second;
+  }
   // Whether there are enough racks for all replicas of a slot.
   bool ByRacks() const { return rack_count >= replicas; }
 };
@@ -75,9 +83,8 @@ Problem ProblemOf(const ClusterMap& map) {
   for (auto& [name, index] : racks) index = next_rack++;
   problem.rack_count = racks.size();
 
-  std::unordered_map<NodeId, Member> index_of;
   for (const ClusterNode* node : problem.nodes) {
-    index_of.emplace(node->id, static_cast<Member>(problem.members.size()));
+    problem.numbers.emplace(node->id, static_cast<Member>(problem.members.size()));
     problem.members.push_back({double(node->weight), racks.at(node->rack)});
   }
   problem.replicas = std::min(kBalancedReplicas, static_cast<uint32_t>(problem.nodes.size()));
@@ -85,9 +92,9 @@ Problem ProblemOf(const ClusterMap& map) {
   problem.holders.assign(map.ring_size, kNobody);
   problem.empty_slots = map.ring_size;
   for (const Token& token : map.tokens) {
-    const auto found = index_of.find(token.node);
-    if (found == index_of.end()) continue;
-    problem.holders[token.slot.value()] = found->second;
+    const Member holder = problem.NumberOf(token.node);
+    if (holder == kNobody) continue;
+    problem.holders[token.slot.value()] = holder;
     --problem.empty_slots;
   }
   return problem;
@@ -179,10 +186,13 @@ std::vector<Member> AllocateToRacks(const ClusterMap& map, const Problem& proble
   return holders;
 }
 
-std::vector<Token> Allocate(const ClusterMap& map, const Problem& problem,
-                            const Tolerance& tolerance) {
-  const std::vector<Member> holders = problem.ByRacks() ? AllocateToRacks(map, problem, tolerance)
-                                                        : AllocateToNodes(problem, tolerance);
+std::vector<Member> Allocate(const ClusterMap& map, const Problem& problem,
+                             const Tolerance& tolerance) {
+  return problem.ByRacks() ? AllocateToRacks(map, problem, tolerance)
+                           : AllocateToNodes(problem, tolerance);
+}
+
+std::vector<Token> TokensOf(const Problem& problem, const std::vector<Member>& holders) {
   std::vector<Token> tokens;
   tokens.reserve(holders.size());
   for (size_t slot = 0; slot < holders.size(); ++slot) {
@@ -211,7 +221,7 @@ class Before {
     ring_ = Ring(map_);
   }
 
-  uint32_t node_count() const { return ring_.node_count(); }
+  const Ring& ring() const { return ring_; }
 
   Outcome With(std::vector<Token> tokens) const {
     ClusterMap after = map_;
@@ -227,30 +237,58 @@ class Before {
   Ring ring_{map_};
 };
 
+RefinementGoal GoalOf(const Problem& problem, const Ring& before, double moved_max) {
+  RefinementGoal goal;
+  for (const WeightedMember& member : problem.members) goal.racks.push_back(member.rack);
+  goal.fair_loads = problem.fair_loads;
+  goal.replicas = problem.replicas;
+  for (uint32_t slot = 0; slot < before.ring_size(); ++slot) {
+    std::vector<Member>& list = goal.lists_before.emplace_back();
+    for (const NodeId node :
+         before.ReplicasOf(SlotId(static_cast<uint16_t>(slot)), kBalancedReplicas)) {
+      list.push_back(problem.NumberOf(node));
+    }
+  }
+  goal.load_min = kUsual.load_min;
+  goal.load_easy = kLoadEasy;
+  goal.load_max = kLoadMax;
+  goal.moved_max = static_cast<uint32_t>(moved_max * before.ring_size() * problem.replicas);
+  return goal;
+}
+
 }  // namespace
 
 std::vector<Token> AllocateTokens(const ClusterMap& map) {
   const Problem problem = ProblemOf(map);
   if (problem.nodes.empty()) return {};
-  std::vector<Token> best = Allocate(map, problem, kUsual);
-  if (problem.empty_slots == map.ring_size) return best;
+  std::vector<Member> best = Allocate(map, problem, kUsual);
+  if (problem.empty_slots == map.ring_size) return TokensOf(problem, best);
   const Before before(map);
   const double moved_max =
-      kMovedMax / std::max<uint32_t>(before.node_count(), problem.node_count());
-  Outcome best_outcome = before.With(best);
+      kMovedMax / std::max<uint32_t>(before.ring().node_count(), problem.node_count());
+  const auto keeps = [&](const Outcome& outcome) {
+    return outcome.load <= kLoadMax && outcome.moved <= moved_max;
+  };
+  Outcome best_outcome = before.With(TokensOf(problem, best));
   for (const Tolerance& tolerance : kOthers) {
-    if (best_outcome.load <= kLoadMax && best_outcome.moved <= moved_max) break;
-    std::vector<Token> tokens = Allocate(map, problem, tolerance);
-    const Outcome outcome = before.With(tokens);
+    if (keeps(best_outcome)) break;
+    std::vector<Member> holders = Allocate(map, problem, tolerance);
+    const Outcome outcome = before.With(TokensOf(problem, holders));
     // The load comes first: what moves too much now does so once, what is too full stays so.
     const bool better = best_outcome.load > kLoadMax
                             ? outcome.load < best_outcome.load
                             : outcome.load <= kLoadMax && outcome.moved < best_outcome.moved;
     if (!better) continue;
-    best = std::move(tokens);
+    best = std::move(holders);
     best_outcome = outcome;
   }
-  return best;
+  const bool promised = map.ring_size >= kSlotsPerNodeMin * problem.node_count();
+  if (promised && (best_outcome.load > kLoadEasy || !keeps(best_outcome))) {
+    std::vector<Token> refined =
+        TokensOf(problem, Refine(best, GoalOf(problem, before.ring(), moved_max)));
+    if (keeps(before.With(refined))) return refined;
+  }
+  return TokensOf(problem, best);
 }
 
 }  // namespace metaring::placement

@@ -199,6 +199,19 @@ TEST(AllocationBalance, HoldsWhileAClusterGrowsAndShrinksInFiveRacks) {
   GrowAndShrink(1024, 64, 5);
 }
 
+// In racks of one or two nodes the rules alone move too much.
+TEST(AllocationBalance, HoldsWhicheverNodeLeavesFourSmallRacks) {
+  Cluster grown(Allocated(1024, 1, 4));
+  for (uint64_t id = 2; id <= 16; ++id) grown.Join(RackOf(id, 4));
+  for (uint64_t seed = 0; seed < 6; ++seed) {
+    Random random(seed);
+    for (Cluster cluster = grown; cluster.size() > 4;) {
+      cluster.LeaveOne(random);
+      ExpectPromise(cluster, "leave to " + std::to_string(cluster.size()));
+    }
+  }
+}
+
 TEST(AllocationBalance, HoldsUnderRandomJoinsAndLeaves) {
   for (const uint32_t racks : {0U, 3U, 4U}) {
     Random random(100 + racks);
