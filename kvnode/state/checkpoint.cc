@@ -59,7 +59,7 @@ Result<SomeKept> TakeSome(const store::View& view, Scope scope, uint64_t mark) {
   size_t bytes = 0;
   const Bytes range = KeptKey(scope, mark, "");
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+  for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     if (some.items.size() >= kEndedItemsMax || bytes >= kEndedBytesMax) {
       some.all = false;
       break;
@@ -92,7 +92,7 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
   std::vector<Checkpoint> all;
   const Bytes range = StoreKey(scope, KeyKind::kCheckpoint, "");
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+  for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     Reader name(cursor->key().substr(kScopePrefixBytes));
     Reader reader(cursor->value());
     Checkpoint& each = all.emplace_back();

@@ -105,7 +105,7 @@ Result<std::vector<RangeLock>> RangeLocksOf(const store::View& view, Scope scope
   std::vector<RangeLock> locks;
   const Bytes range = StoreKey(scope, KeyKind::kRangeLock, "");
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+  for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     Reader name(cursor->key().substr(kScopePrefixBytes));
     Reader reader(cursor->value());
     RangeLock lock;
@@ -148,7 +148,7 @@ Status AddWriters(Holders& holders, const store::View& view, Scope scope, ByteVi
   const Bytes from = StoreKey(scope, KeyKind::kKeyLock, begin);
   const Bytes to = end.empty() ? PrefixEnd(from) : StoreKey(scope, KeyKind::kKeyLock, end);
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(from); cursor->Valid() && cursor->key() < to; cursor->Next()) {
+  for (cursor->Seek(from, to); cursor->Valid(); cursor->Next()) {
     ASSIGN_OR_RETURN(const std::vector<KeyLock> locks, DecodeLocks(cursor->value()));
     for (const KeyLock& lock : locks) {
       if (Writes(lock.modes) && lock.holder.id != own) holders.Add(lock.holder);
@@ -161,9 +161,10 @@ Status AddWriters(Holders& holders, const store::View& view, Scope scope, ByteVi
 
 Result<bool> HasLocks(const store::View& view, Scope scope) {
   const auto cursor = view.NewCursor();
-  cursor->Seek(StoreKey(scope, KeyKind::kKeyLock, ""));
+  cursor->Seek(StoreKey(scope, KeyKind::kKeyLock, ""),
+               PrefixEnd(StoreKey(scope, KeyKind::kRangeLock, "")));
   RETURN_IF_ERROR(cursor->status());
-  return cursor->Valid() && cursor->key() < PrefixEnd(StoreKey(scope, KeyKind::kRangeLock, ""));
+  return cursor->Valid();
 }
 
 Result<std::vector<LockHolder>> HoldersInTheWay(const store::View& view, Scope scope,

@@ -45,7 +45,7 @@ Status DropOneOldUpload(store::Txn& txn, Scope scope, int64_t log_time_nanos) {
   Bytes upload_key;
   {
     auto cursor = txn.NewCursor();
-    for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+    for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
       const auto begun = DecodeI64(cursor->value());
       if (begun && log_time_nanos - *begun <= kUploadAgeMaxNanos) continue;
       upload_key = Bytes(cursor->key());
@@ -72,9 +72,9 @@ Result<bool> Machine::MayHaveChunks(const store::View& view, Scope scope) {
   if (known.chunks) return *known.chunks;
   const Bytes range = StoreKey(scope, KeyKind::kChunk, "");
   auto cursor = view.NewCursor();
-  cursor->Seek(range);
+  cursor->SeekPrefix(range);
   RETURN_IF_ERROR(cursor->status());
-  known.chunks = cursor->Valid() && cursor->key().starts_with(range);
+  known.chunks = cursor->Valid();
   return *known.chunks;
 }
 
@@ -82,10 +82,11 @@ Result<std::vector<LockHolder>> Machine::InTheWay(const store::View& view, Scope
                                                   const Transaction& transaction,
                                                   std::optional<TxnId> own) {
   Known& known = KnownOf(scope);
-  if (!known.locks) {
+  // That look passes all locks that went lately, and one of several slots seldom comes alone.
+  if (!known.locks && !own) {
     ASSIGN_OR_RETURN(known.locks, HasLocks(view, scope));
   }
-  if (!*known.locks) return std::vector<LockHolder>();
+  if (known.locks == false) return std::vector<LockHolder>();
   return HoldersInTheWay(view, scope, transaction, own);
 }
 

@@ -9,10 +9,10 @@ namespace {
 // Looks at the outcomes of the next client from `start` on, and drops them when they are too old.
 void DropOneOldClient(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t start) {
   auto cursor = txn.NewCursor();
-  cursor->Seek(OutcomesKey(scope, start));
   const Bytes range = StoreKey(scope, KeyKind::kOutcomes, "");
-  if (!cursor->Valid() || !cursor->key().starts_with(range)) cursor->Seek(range);
-  if (!cursor->Valid() || !cursor->key().starts_with(range)) return;
+  cursor->Seek(OutcomesKey(scope, start), PrefixEnd(range));
+  if (!cursor->Valid()) cursor->SeekPrefix(range);
+  if (!cursor->Valid()) return;
   const auto outcomes = DecodeOutcomes(cursor->value());
   if (outcomes && log_time_nanos - outcomes->log_time_nanos <= kOutcomesAgeMaxNanos) return;
   const Bytes key(cursor->key());

@@ -61,9 +61,10 @@ Bytes RangeEnd(Scope scope, ByteView begin, ByteView end) {
 Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare) {
   if (compare.kind == Compare::Kind::kRangeEmpty) {
     auto cursor = view.NewCursor();
-    cursor->Seek(StoreKey(scope, KeyKind::kData, compare.key));
+    cursor->Seek(StoreKey(scope, KeyKind::kData, compare.key),
+                 RangeEnd(scope, compare.key, compare.end));
     RETURN_IF_ERROR(cursor->status());
-    return !cursor->Valid() || cursor->key() >= RangeEnd(scope, compare.key, compare.end);
+    return !cursor->Valid();
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, compare.key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(key));
@@ -131,15 +132,14 @@ class SlotScan {
  private:
   struct Layer {
     std::unique_ptr<store::Cursor> cursor;
-    Bytes end;
     size_t prefix_bytes = 0;
-    bool Valid() const { return cursor->Valid() && cursor->key() < end; }
+    bool Valid() const { return cursor->Valid(); }
     ByteView key() const { return cursor->key().substr(prefix_bytes); }
   };
 
   void AddLayer(const store::View& view, const Bytes& from, Bytes end, size_t prefix_bytes) {
-    layers_.push_back({view.NewCursor(), std::move(end), prefix_bytes});
-    layers_.back().cursor->Seek(from);
+    layers_.push_back({view.NewCursor(), prefix_bytes});
+    layers_.back().cursor->Seek(from, std::move(end));
   }
   // The lowest key; of a key that is in several, the first counts.
   void FindFirst() {

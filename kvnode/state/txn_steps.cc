@@ -79,7 +79,7 @@ Status PutMark(store::Txn& txn, Scope scope, TxnId id, const Mark& mark) {
   const Bytes range = StoreKey(scope, KeyKind::kTxnMark, "");
   std::vector<Bytes> old;
   const auto cursor = txn.NewCursor();
-  for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+  for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     if (old.size() >= kMarksDroppedMax) break;
     const auto found = DecodeMark(cursor->value());
     if (found && mark.log_time_nanos - found->log_time_nanos <= kTxnMarkAgeMaxNanos) break;
@@ -135,7 +135,7 @@ Result<std::vector<Leftover>> ReadLeftovers(const store::View& view, Scope scope
   const auto cursor = view.NewCursor();
   const auto look = [&](KeyKind kind, const auto& take) -> Status {
     const Bytes range = StoreKey(scope, kind, "");
-    for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+    for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
       if (all.size() >= limit) break;
       Reader name(cursor->key().substr(kScopePrefixBytes));
       RETURN_IF_ERROR(take(TakeTxnId(name), cursor->value()));

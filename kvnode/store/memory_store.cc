@@ -92,11 +92,12 @@ class TreeCursor : public Cursor {
  public:
   explicit TreeCursor(const Tree& tree) : tree_(tree) {}
 
-  void Seek(ByteView key) override {
+  void Seek(ByteView begin, Bytes end) override {
+    end_ = std::move(end);
     root_ = tree_.root;
     path_.clear();
     for (const Node* node = root_.get(); node != nullptr;) {
-      if (key <= node->entry->key) {
+      if (begin <= node->entry->key) {
         path_.push_back(node);
         node = node->left.get();
       } else {
@@ -109,7 +110,7 @@ class TreeCursor : public Cursor {
     path_.pop_back();
     for (; node != nullptr; node = node->left.get()) path_.push_back(node);
   }
-  bool Valid() const override { return !path_.empty(); }
+  bool Valid() const override { return !path_.empty() && (end_.empty() || key() < end_); }
   ByteView key() const override { return path_.back()->entry->key; }
   ByteView value() const override { return path_.back()->entry->value; }
   Status status() const override { return {}; }
@@ -117,6 +118,7 @@ class TreeCursor : public Cursor {
  private:
   const Tree& tree_;
   Root root_;
+  Bytes end_;
   std::vector<const Node*> path_;  // the nodes at or after the position that are still to come
 };
 

@@ -9,10 +9,11 @@ MergeCursor::MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t 
   if (frozen != nullptr) frozen_.emplace(*frozen, sequence);
 }
 
-void MergeCursor::Seek(ByteView key) {
-  active_.Seek(key);
-  if (frozen_) frozen_->Seek(key);
-  base_.Seek(key);
+void MergeCursor::Seek(ByteView begin, Bytes end) {
+  end_ = std::move(end);
+  active_.Seek(begin);
+  if (frozen_) frozen_->Seek(begin);
+  base_.Seek(begin);
   Settle();
 }
 
@@ -56,7 +57,7 @@ void MergeCursor::StepPastKey() {
 void MergeCursor::Settle() {
   for (;;) {
     Choose();
-    if (base_.error()) source_ = Source::kNone;
+    if (base_.error() || (Valid() && !end_.empty() && key_ >= end_)) source_ = Source::kNone;
     switch (source_) {
       case Source::kNone:
         return;

@@ -21,7 +21,7 @@ class MergeCursor : public Cursor {
   // `frozen` may be null.
   MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence, LmdbCursor base);
 
-  void Seek(ByteView key) override;
+  void Seek(ByteView begin, Bytes end) override;
   void Next() override;
   bool Valid() const override { return source_ != Source::kNone; }
   ByteView key() const override { return key_; }
@@ -38,6 +38,7 @@ class MergeCursor : public Cursor {
   OverlayCursor active_;
   std::optional<OverlayCursor> frozen_;
   KeyTreeCursor base_;
+  Bytes end_;
   Source source_ = Source::kNone;  // whose entry this is
   ByteView key_;
   ByteView value_;

@@ -11,7 +11,7 @@ namespace {
 class FailedCursor : public Cursor {
  public:
   explicit FailedCursor(Error error) : error_(std::move(error)) {}
-  void Seek(ByteView) override {}
+  void Seek(ByteView, Bytes) override {}
   void Next() override {}
   bool Valid() const override { return false; }
   ByteView key() const override { return {}; }

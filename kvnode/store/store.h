@@ -31,16 +31,18 @@ inline constexpr size_t kValueBytesMax = (16 << 20) + 64;
 
 // One caller. A position in the keys of a View, in byte order. Usage:
 //   auto cursor = view->NewCursor();
-//   for (cursor->Seek(prefix); cursor->Valid() && cursor->key() < end; cursor->Next()) ...
+//   for (cursor->SeekPrefix(prefix); cursor->Valid(); cursor->Next()) ...
 //   RETURN_IF_ERROR(cursor->status());
 class Cursor {
  public:
   virtual ~Cursor() = default;
-  // To the first key that is not before `key`.
-  virtual void Seek(ByteView key) = 0;
+  // To the first key in [begin, end); an empty end is none. What was deleted lately costs a step
+  // for each key that is passed, so whoever knows an end says it.
+  virtual void Seek(ByteView begin, Bytes end) = 0;
+  void SeekPrefix(ByteView prefix) { Seek(prefix, PrefixEnd(prefix)); }
   // Valid() must hold.
   virtual void Next() = 0;
-  // False past the last key and after an error.
+  // False past the last key of the range and after an error.
   virtual bool Valid() const = 0;
   // Views are valid until the cursor moves or its View ends.
   virtual ByteView key() const = 0;

@@ -12,8 +12,7 @@ Result<std::vector<Bytes>> SomeKeys(const store::View& view, const Bytes& prefix
   std::vector<Bytes> keys;
   uint64_t bytes = 0;
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(prefix);
-       cursor->Valid() && cursor->key().starts_with(prefix) && bytes < bytes_max; cursor->Next()) {
+  for (cursor->SeekPrefix(prefix); cursor->Valid() && bytes < bytes_max; cursor->Next()) {
     keys.emplace_back(cursor->key());
     bytes += keys.back().size();
   }

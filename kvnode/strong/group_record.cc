@@ -121,7 +121,7 @@ Result<std::vector<KeyspaceId>> ReadKeyspaces(const store::View& view, GroupId g
   const Bytes prefix = SystemKey(Part::kKeyspace, group);
   std::vector<KeyspaceId> keyspaces;
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(prefix); cursor->Valid() && cursor->key().starts_with(prefix); cursor->Next()) {
+  for (cursor->SeekPrefix(prefix); cursor->Valid(); cursor->Next()) {
     Reader reader(cursor->key().substr(prefix.size()));
     keyspaces.emplace_back(reader.BigU32());
     if (!reader.Done()) return Damaged(group, "has a strange keyspace");
@@ -134,7 +134,7 @@ Result<std::vector<GroupId>> ListGroups(const store::View& view) {
   const Bytes prefix = PartPrefix(Part::kGroup);
   std::vector<GroupId> groups;
   const auto cursor = view.NewCursor();
-  for (cursor->Seek(prefix); cursor->Valid() && cursor->key().starts_with(prefix); cursor->Next()) {
+  for (cursor->SeekPrefix(prefix); cursor->Valid(); cursor->Next()) {
     Reader reader(cursor->key().substr(prefix.size()));
     groups.emplace_back(reader.BigU32());
     if (!reader.Done() || cursor->key().size() != kKeyBytes) {

@@ -52,8 +52,8 @@ Result<std::unique_ptr<SnapshotSource>> SnapshotSource::Open(const store::Store&
 Result<Bytes> SnapshotSource::Next(uint64_t bytes_wanted) {
   Bytes out;
   while (at_ < prefixes_.size() && out.size() < bytes_wanted) {
-    if (std::exchange(seek_, false)) cursor_->Seek(prefixes_[at_]);
-    if (cursor_->Valid() && cursor_->key().starts_with(prefixes_[at_])) {
+    if (std::exchange(seek_, false)) cursor_->SeekPrefix(prefixes_[at_]);
+    if (cursor_->Valid()) {
       RETURN_IF_ERROR(CheckPair(cursor_->key(), cursor_->value()));
       const bool left_out = IsPlanted(Plant::kOutcomesLeftOut) && IsOutcomes(cursor_->key());
       if (!left_out) AppendLengthPrefixed(out, cursor_->key());

@@ -97,7 +97,7 @@ void SimStore::Crash() {
   const auto view = medium_->store().NewView();
   CHECK(view);
   const auto cursor = (*view)->NewCursor();
-  for (cursor->Seek(Bytes(1, '\0')); cursor->Valid(); cursor->Next()) {
+  for (cursor->Seek(Bytes(1, '\0'), {}); cursor->Valid(); cursor->Next()) {
     if (SlotOfKey(cursor->key()) == kEngineSlot) continue;
     digests_[SlotOfKey(cursor->key())] += DigestOfPair(cursor->key(), cursor->value());
   }

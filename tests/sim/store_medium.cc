@@ -36,7 +36,7 @@ class MemoryMedium : public StoreMedium {
     const auto txn = store_->Begin();
     CHECK(txn);
     const auto cursor = flushed_.state->NewCursor();
-    for (cursor->Seek(""); cursor->Valid(); cursor->Next()) {
+    for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
       (*txn)->Put(cursor->key(), cursor->value());
     }
     (*txn)->Commit(flushed_.applied);

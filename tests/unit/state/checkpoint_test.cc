@@ -69,7 +69,7 @@ class CheckpointTest : public MachineFixture {
     const Bytes range = StoreKey(kScope, kind, "");
     const auto view = store_->NewView();
     const auto cursor = (*view)->NewCursor();
-    for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+    for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
       ++count;
     }
     return count;

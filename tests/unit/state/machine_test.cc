@@ -116,7 +116,7 @@ TEST_F(MachineTest, OutcomesOfSilentClientsAreSwept) {
   const Bytes range = StoreKey(kScope, KeyKind::kOutcomes, "");
   auto cursor = (*view)->NewCursor();
   int left = 0;
-  for (cursor->Seek(range); cursor->Valid() && cursor->key().starts_with(range); cursor->Next()) {
+  for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     ++left;
   }
   EXPECT_EQ(left, 1);
@@ -126,7 +126,7 @@ size_t KeysOf(const store::Store& store) {
   const auto view = store.NewView();
   auto cursor = (*view)->NewCursor();
   size_t count = 0;
-  for (cursor->Seek(""); cursor->Valid(); cursor->Next()) ++count;
+  for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) ++count;
   return count;
 }
 
@@ -211,8 +211,8 @@ TEST_F(MachineTest, ReplayedCommandsGiveTheSameState) {
   const auto view_b = other->NewView();
   auto left = (*view_a)->NewCursor();
   auto right = (*view_b)->NewCursor();
-  left->Seek("");
-  right->Seek("");
+  left->Seek("", {});
+  right->Seek("", {});
   for (; left->Valid(); left->Next(), right->Next()) {
     ASSERT_TRUE(right->Valid());
     EXPECT_EQ(left->key(), right->key());

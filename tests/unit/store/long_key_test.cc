@@ -68,7 +68,7 @@ TEST_F(LongKeys, AreScannedInByteOrderFromEachOfThem) {
   for (const Bytes& key : keys_) {
     EXPECT_EQ(GetOr(*view, key, "-"), model_[key]);
     for (const Bytes& from : {key, key + '\0', key.substr(0, key.size() - 1), key + "\xff"}) {
-      cursor->Seek(from);
+      cursor->Seek(from, {});
       auto expected = model_.lower_bound(from);
       // To the next piece's border and a little beyond.
       for (int steps = 0; steps < 8 && expected != model_.end(); ++steps, ++expected) {

@@ -71,7 +71,7 @@ inline Model Scan(const View& view, ByteView begin = {}) {
   Model found;
   const auto cursor = view.NewCursor();
   Bytes last;
-  for (cursor->Seek(begin); cursor->Valid(); cursor->Next()) {
+  for (cursor->Seek(begin, {}); cursor->Valid(); cursor->Next()) {
     EXPECT_TRUE(found.empty() || last < cursor->key()) << "out of order";
     last = cursor->key();
     found.emplace(cursor->key(), cursor->value());

@@ -193,16 +193,39 @@ TEST_P(StoreModel, ACursorOfATransactionSeesItsWritesAfterSeek) {
   PutOne(subject_.store(), "b", "1");
   auto txn = BeginOf(subject_.store());
   const auto cursor = txn->NewCursor();
-  cursor->Seek("");
+  cursor->Seek("", {});
   ASSERT_TRUE(cursor->Valid());
   EXPECT_EQ(cursor->key(), "b");
   txn->Put("a", "2");
   txn->Delete("b");
-  cursor->Seek("");
+  cursor->Seek("", {});
   ASSERT_TRUE(cursor->Valid());
   EXPECT_EQ(cursor->key(), "a");
   cursor->Next();
   EXPECT_FALSE(cursor->Valid());
+}
+
+TEST_P(StoreModel, ACursorEndsWhereItIsTold) {
+  for (const char* key : {"a", "b1", "c"}) PutOne(subject_.store(), key, "1");
+  ASSERT_TRUE(subject_.store().Flush().has_value());
+  auto txn = BeginOf(subject_.store());
+  txn->Put("b2", "2");
+  txn->Put("\xff", "2");
+  txn->Delete("a");
+  const auto cursor = txn->NewCursor();
+  const auto rest = [&] {
+    Bytes keys;
+    for (; cursor->Valid(); cursor->Next()) keys += cursor->key();
+    return keys;
+  };
+  cursor->Seek("", "b2");
+  EXPECT_EQ(rest(), "b1");
+  cursor->SeekPrefix("a");
+  EXPECT_EQ(rest(), "");
+  cursor->SeekPrefix("b");
+  EXPECT_EQ(rest(), "b1b2");
+  cursor->SeekPrefix("\xff");
+  EXPECT_EQ(rest(), "\xff");
 }
 
 INSTANTIATE_TEST_SUITE_P(Forms, StoreModel, testing::Values(false, true),
