@@ -177,6 +177,9 @@ Progress Stream::Handshake() {
 Progress Stream::Read(std::span<char> space) {
   errno = 0;
   if (ssl_ != nullptr) {
+    // Each turn ends so, and the library goes a long way to find it out.
+    const bool idle = SSL_has_pending(ssl_.get()) == 0 && SSL_is_init_finished(ssl_.get()) == 1;
+    if (end_.drained && idle) return {Outcome::kWantRead};
     ForgetErrors();
     size_t got = 0;
     const int result = SSL_read_ex(ssl_.get(), space.data(), space.size(), &got);

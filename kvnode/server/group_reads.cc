@@ -61,7 +61,7 @@ Status GroupReads::CheckLeads(GroupId group, ReadMode mode,
 }
 
 Status GroupReads::Ask(std::span<const GroupId> groups, ReadMode mode,
-                       std::vector<std::optional<ReadTicket>>& tickets) const {
+                       std::span<std::optional<ReadTicket>> tickets) const {
   std::vector<size_t> missing;
   for (size_t i = 0; i < groups.size(); ++i) {
     if (!tickets[i]) missing.push_back(i);
@@ -87,6 +87,12 @@ Status GroupReads::Ask(std::span<const GroupId> groups, ReadMode mode,
   if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
   ended.Wait();
   return status;
+}
+
+Result<ReadTicket> GroupReads::AwaitTicket(GroupId group, ReadMode mode) const {
+  std::optional<ReadTicket> ticket;
+  RETURN_IF_ERROR(Ask(std::span(&group, 1), mode, std::span(&ticket, 1)));
+  return *ticket;
 }
 
 Error GroupReads::Seen(std::span<const GroupId> groups, Error error) const {

@@ -40,13 +40,17 @@ class GroupReads {
   // wait, so Read is to be asked. kUnavailable as Elsewhere says.
   template <typename T, typename Body>
   std::optional<Result<T>> Try(GroupId group, ReadMode mode, const Body& body) const {
-    return Try<T>(group, mode, StandingOf(group), body);
+    return Try<T>(group, mode, std::nullopt, StandingOf(group), body);
   }
-  // `standing`: what StandingOf said before. What is answered is judged by that, and not older.
+  // `ticket`: of AwaitTicket, if it was asked. `standing`: what StandingOf said since. What is
+  // answered is judged by that, and not older.
   template <typename T, typename Body>
-  std::optional<Result<T>> Try(GroupId group, ReadMode mode, const strong::Standing& standing,
-                               const Body& body) const;
-  // The same for groups, which may be several, whose states are all in one View; waits as a fiber
+  std::optional<Result<T>> Try(GroupId group, ReadMode mode,
+                               std::optional<strong::ReadTicket> ticket,
+                               const strong::Standing& standing, const Body& body) const;
+  // Waits until the engine says that a read may be tried.
+  Result<strong::ReadTicket> AwaitTicket(GroupId group, ReadMode mode) const;
+  // As Try for groups, which may be several, whose states are all in one View; waits as a fiber
   // or a thread does. `body` may run more than once.
   template <typename T, typename Body>
   Result<T> Read(std::span<const GroupId> groups, ReadMode mode, const Body& body) const;
@@ -66,7 +70,7 @@ class GroupReads {
 
   // Asks the engine for all that have none.
   Status Ask(std::span<const GroupId> groups, ReadMode mode,
-             std::vector<std::optional<strong::ReadTicket>>& tickets) const;
+             std::span<std::optional<strong::ReadTicket>> tickets) const;
   // Takes away those tickets that did not do. True: all did.
   Result<bool> Judge(std::span<const GroupId> groups,
                      std::vector<std::optional<strong::ReadTicket>>& tickets,
@@ -83,9 +87,10 @@ class GroupReads {
 
 template <typename T, typename Body>
 std::optional<Result<T>> GroupReads::Try(GroupId group, ReadMode mode,
+                                         std::optional<strong::ReadTicket> ticket,
                                          const strong::Standing& standing, const Body& body) const {
   if (const Status leads = CheckLeads(group, mode, standing); !leads) return Fail(leads.error());
-  const auto ticket = strong::ReadTable::TicketAtOnce(group, mode, standing);
+  if (!ticket) ticket = strong::ReadTable::TicketAtOnce(group, mode, standing);
   if (!ticket) return std::nullopt;
   const Result<BatchView> view = BatchView::Take(parts_.store);
   if (!view) return Fail(view.error());

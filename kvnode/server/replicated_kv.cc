@@ -157,8 +157,14 @@ std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGet(ByteView k
 
 Result<ReplicatedKv::MaybeRecord> ReplicatedKv::Get(ByteView key, const ReadWay& way) const {
   if (way.mode != ReadMode::kStale && !way.at) {
+    RETURN_IF_ERROR(state::ValidateKey(key));
     ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
     RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+    ASSIGN_OR_RETURN(const auto ticket, parts_.reads.AwaitTicket(GroupOf(slot), way.mode));
+    // Most often that was all that it lacked.
+    if (auto record = settled().TryGet(class_, ScopeOf(slot), key, way, ticket)) {
+      return *std::move(record);
+    }
   }
   const Bytes one(key);
   ASSIGN_OR_RETURN(std::vector<MaybeRecord> records, MultiGet(std::span(&one, 1), way));
@@ -380,9 +386,6 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
 Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> commands,
                                              log::SpaceUse use) const {
   const GroupId group = GroupOf(slot);
-  if (use == log::SpaceUse::kNormal && parts_.store.usage().Full()) {
-    return Fail(ErrorCode::kNoSpace, "the store is full: only reads and deletes are accepted");
-  }
   fiber::Baton ended;
   std::optional<Error> failed;
   state::Applied last;

@@ -98,9 +98,9 @@ Result<bool> SettledReads::SettleDecided(KeyspaceId keyspace,
   return true;
 }
 
-std::optional<Result<MaybeRecord>> SettledReads::TryGet(strong::ClassId replica_class,
-                                                        state::Scope scope, ByteView key,
-                                                        const ReadWay& way) const {
+std::optional<Result<MaybeRecord>> SettledReads::TryGet(
+    strong::ClassId replica_class, state::Scope scope, ByteView key, const ReadWay& way,
+    const std::optional<strong::ReadTicket>& ticket) const {
   if (way.at) return std::nullopt;
   const ReadMode mode = way.mode;
   const GroupId group = strong::GroupOf(replica_class, scope.slot);
@@ -109,7 +109,7 @@ std::optional<Result<MaybeRecord>> SettledReads::TryGet(strong::ClassId replica_
       mode == ReadMode::kStale || steps_.quiet().Has(group, scope.keyspace, standing.applied);
   bool locked = false;
   auto record = reads_.Try<MaybeRecord>(
-      group, mode, standing, [&](const store::View& view) -> Result<MaybeRecord> {
+      group, mode, ticket, standing, [&](const store::View& view) -> Result<MaybeRecord> {
         if (!quiet) {
           ASSIGN_OR_RETURN(locked, state::HasLocks(view, scope));
           if (!locked) steps_.quiet().Note(group, scope.keyspace, standing.applied);

@@ -50,9 +50,10 @@ class SettledReads {
 
   SettledReads(const GroupReads& reads, const SlotSteps& steps) : reads_(reads), steps_(steps) {}
 
-  // Nothing: it would have to wait.
-  std::optional<Result<MaybeRecord>> TryGet(strong::ClassId replica_class, state::Scope scope,
-                                            ByteView key, const ReadWay& way) const;
+  // Nothing: it would have to wait. `ticket`: as GroupReads::Try has it.
+  std::optional<Result<MaybeRecord>> TryGet(
+      strong::ClassId replica_class, state::Scope scope, ByteView key, const ReadWay& way,
+      const std::optional<strong::ReadTicket>& ticket = {}) const;
   // `slots` has the one of each key; as state::ReadAll.
   Result<std::vector<MaybeRecord>> MultiGet(strong::ClassId replica_class, KeyspaceId keyspace,
                                             std::span<const SlotId> slots,

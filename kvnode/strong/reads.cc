@@ -24,48 +24,45 @@ void Reads::Read(Group& group, ReadMode mode, ReadCallback done) {
   if (!group.Leads()) {
     return Answer(read, Fail(ErrorCode::kUnavailable, "this replica does not lead the group"));
   }
+  if (Advance(group, read)) return;
   shared_.WaitingOf(group).reads.push_back(std::move(read));
   shared_.Tick(group);
-  Serve(group);
 }
 
 void Reads::Serve(Group& group) {
-  if (!group.waiting || group.waiting->reads.empty()) return;
-  // Looked at for the first that goes by it.
-  std::optional<ReadVerdict> known;
-  const auto lease = [&] {
-    if (!known) {
-      known = group.core.Gate().ByLease(group.applied, shared_.Now(), shared_.host.received);
-    }
-    return *known;
-  };
-  std::vector<WaitingRead> left;
-  bool joins = false;
-  for (WaitingRead& read : std::exchange(group.waiting->reads, {})) {
-    if (read.confirmed) {
-      if (group.applied >= read.confirmed->read_index) {
-        Answer(read, ReadTicket{group.id(), ReadMode::kReadIndex, *read.confirmed});
-        continue;
-      }
-    } else if (read.round == raft::RoundId()) {
-      if (read.mode == ReadMode::kLease && lease() == ReadVerdict::kServe) {
-        Answer(read, ReadTicket{group.id(), ReadMode::kLease, {}});
-        continue;
-      }
-      if (read.mode != ReadMode::kLease || lease() != ReadVerdict::kBehind) {
-        read.round = rounds_.open();
-        joins = true;
-      }
-    }
-    left.push_back(std::move(read));
+  if (!group.waiting) return;
+  std::vector<WaitingRead>& reads = group.waiting->reads;
+  for (WaitingRead& read : reads) {
+    if (Advance(group, read)) read.done = nullptr;
   }
-  group.waiting->reads = std::move(left);
-  if (joins) Join(group, false);
+  std::erase_if(reads, [](const WaitingRead& read) { return !read.done; });
+}
+
+bool Reads::Advance(Group& group, WaitingRead& read) {
+  if (read.confirmed) {
+    if (group.applied < read.confirmed->read_index) return false;
+    Answer(read, ReadTicket{group.id(), ReadMode::kReadIndex, *read.confirmed});
+    return true;
+  }
+  if (read.round != raft::RoundId()) return false;
+  if (read.mode == ReadMode::kLease) {
+    const ReadVerdict lease =
+        group.core.Gate().ByLease(group.applied, shared_.Now(), shared_.host.received);
+    if (lease == ReadVerdict::kBehind) return false;
+    if (lease == ReadVerdict::kServe) {
+      Answer(read, ReadTicket{group.id(), ReadMode::kLease, {}});
+      return true;
+    }
+  }
+  read.round = rounds_.open();
+  Join(group, false);
+  return false;
 }
 
 void Reads::Join(Group& group, bool everybody) {
   const auto joined = group.core.ReadIndex(rounds_.open());
-  shared_.Touch(group);
+  if (group.core.HasOutput()) shared_.Touch(group);
+  shared_.Schedule();
   if (!joined) return;  // it leads no more; the round that follows answers who waits
   if (*joined == raft::ReadJoin::kAsk || everybody) {
     const raft::Electorate electorate = group.core.Confirmers(everybody);

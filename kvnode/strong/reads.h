@@ -50,6 +50,8 @@ class Reads {
     std::vector<GroupId> groups;  // for each of whom it was asked
   };
 
+  // Lets it join the open round, if it needs one. True: it is answered.
+  bool Advance(Group& group, WaitingRead& read);
   void Join(Group& group, bool everybody);
   // Reads whose round has not confirmed them join the open one, too; either may do it.
   void Repeat(Group& group);
