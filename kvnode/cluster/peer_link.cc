@@ -329,6 +329,10 @@ void PeerLink::Pause() {
   });
 }
 
+void PeerLink::Hurry() {
+  if (pause_ != nullptr) pause_->Cut();
+}
+
 void PeerLink::Probe() {
   pause_.reset();
   CallHeartbeat([](PeerLink& here, const Status& answer) { here.Probed(answer); });

@@ -33,6 +33,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void Send(strong::PeerMessage&& message);
   uint64_t Room() const;
   void Beat();
+  void Hurry();
   // `done` comes on the loop in every case, also when the link is gone by then.
   void FetchMap(int64_t have_epoch, PeerLinks::MapCallback done);
   void Ask(const SlotStep& step, PeerLinks::StepCallback done);

@@ -61,6 +61,11 @@ void PeerLinks::Beat(NodeId to) {
   if (link != links_.end()) link->second->Beat();
 }
 
+void PeerLinks::Hurry(NodeId to) {
+  const auto link = links_.find(to);
+  if (link != links_.end()) link->second->Hurry();
+}
+
 void PeerLinks::FetchMap(NodeId from, int64_t have_epoch, MapCallback done) {
   const MapCallback tell = [alive = std::weak_ptr(alive_), done = std::move(done)](auto fetched) {
     if (!alive.expired()) done(std::move(fetched));

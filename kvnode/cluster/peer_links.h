@@ -135,6 +135,8 @@ class PeerLinks : public strong::Peers {
   uint64_t Room(NodeId to) const override;
   // Asks for a sign of life, unless that is under way.
   void Beat(NodeId to);
+  // It was heard of again: the pause before the next attempt to reach it, if there is one, ends.
+  void Hurry(NodeId to);
   // Asks for its map, if that is newer than `have_epoch`; nothing: it is not. What is given has a
   // valid map of this cluster; whether it may follow the one at hand is placement::ValidateChange's
   // to say. Called once on the loop, whatever SetPeers does meanwhile; not any more after the

@@ -126,6 +126,7 @@ void Member::TellOfChanges(int64_t now_ns) {
   for (const LivenessChange& change : detector_.Advance(now_ns)) {
     if (!expected_.contains(change.node)) continue;
     const bool good = change.to == Liveness::kAlive;
+    if (good) loop().Post([this, node = change.node](strong::Engine&) { links_->Hurry(node); });
     LogLine(good ? LogLevel::kInfo : LogLevel::kWarn, kTendLog, "a node's liveness has changed",
             {{"node", change.node.value()},
              {"from", cluster::LivenessName(change.from)},

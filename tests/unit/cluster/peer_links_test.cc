@@ -107,6 +107,20 @@ TEST_F(PeerLinksTest, ANodeThatStopsIsUnreachableUntilItIsBack) {
   });
 }
 
+TEST_F(PeerLinksTest, ANodeThatIsHeardOfAgainIsTriedAtOnce) {
+  LinkNode& one = Add(1, "node-1");
+  LinkNode& two = Add(2, "node-2");
+  PeerLinksOptions options;
+  options.pause_min = options.pause_max = std::chrono::hours(1);
+  Connect(options);
+  two.Stop();
+  Send(one, two, Beat(1));
+  EXPECT_EQ(one.events.Await(1)[0], "2 unreachable");
+  two.Start();
+  one.loop.Run([&] { one.links->Hurry(two.id()); });
+  EXPECT_EQ(one.events.Await(2)[1], "2 reachable");
+}
+
 TEST_F(PeerLinksTest, WhatWasNotAnsweredWhenTheConnectionBreaksIsALoss) {
   LinkNode& one = Add(1, "node-1");
   LinkNode& two = Add(2, "node-2");
