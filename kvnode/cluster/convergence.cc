@@ -190,6 +190,7 @@ class Planner {
     const auto member = std::find_if(status.members.begin(), status.members.end(),
                                      [&](const MemberStatus& each) { return each.node == to; });
     if (member == status.members.end() || member->role != raft::MemberRole::kVoter) return false;
+    if (member->disk_blocked) return false;
     if (!member->reachable || !member->in_sync || LagOf(status, *member) > kCloseEntries) {
       return false;
     }

@@ -80,6 +80,7 @@ void Write(Fields& to, const strong::HeartbeatReply& reply) {
   to.I64(1, reply.incarnation);
   to.I64(2, reply.sequence);
   to.I64(3, reply.epoch.value());
+  to.Bool(4, reply.disk_blocked);
 }
 
 void Write(Fields& to, const raft::InstallSnapshot& snapshot) {

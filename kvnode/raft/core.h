@@ -175,6 +175,8 @@ class Core {
   bool HasLeft() const;
   // Of a leader: the other members. Empty otherwise.
   const std::vector<Progress>& progress() const;
+  // Of one of them: a voter that takes entries, counts, and supports this leader.
+  bool Serves(const Progress& member) const;
 
  private:
   // What few followers have.

@@ -20,11 +20,15 @@ void Core::OrderMembers(const std::function<uint8_t(NodeId)>& rank_of) {
   });
 }
 
+bool Core::Serves(const Progress& member) const {
+  return member.reachable && member.counts() && member.state() == ProgressState::kReplicate &&
+         configurations_.latest().IsVoter(member.node()) &&
+         host_->received.Stands(member.node(), member.support);
+}
+
 // A voter that will soon acknowledge what it is sent, as far as anybody can tell.
 bool Core::KeepsUp(const Progress& member) const {
-  return member.reachable && member.counts() && member.state() == ProgressState::kReplicate &&
-         member.match() >= commit_ && configurations_.latest().IsVoter(member.node()) &&
-         host_->received.Stands(member.node(), member.support);
+  return member.match() >= commit_ && Serves(member);
 }
 
 // Whether the newest entries are on their way to a majority without this member. One that lacks

@@ -190,7 +190,6 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
     }
   }
   member->silent_ticks = 0;
-  member->behind_ticks = 0;
   member->reachable = true;
   member->support = std::max(member->support, reply.support);
   member->commit = std::max(member->commit, reply.commit);
@@ -200,6 +199,8 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
         member->Rejected(reply.rejected_base, log_.LastAtMost(reply.match, reply.hint_term));
     return news ? Dropped::kNo : Dropped::kStale;
   }
+  // One whose disk takes nothing answers all the same.
+  if (reply.match > member->match()) member->behind_ticks = 0;
   if (member->Acknowledged(reply.match)) MaybeCommit();
   if (leading_) MaybeHandOver();
   return Dropped::kNo;

@@ -69,7 +69,7 @@ class Progress {
   RepairId repair;           // the damage of the member's log that this leader knows of
   LogIndex commit;           // what the member said that it knows to be committed
   uint8_t silent_ticks = 0;  // since it was heard from or its support stood; up to 255
-  uint8_t behind_ticks = 0;  // since it was heard from, while entries wait for it; up to 255
+  uint8_t behind_ticks = 0;  // since it last got further, while entries wait for it; up to 255
   bool reachable = true;     // as the driver says; nothing is sent while it is not
   bool notify = true;        // an append is due although there may be no entries for it
   // Bits, since this is kept for each member of each group.

@@ -20,8 +20,9 @@ constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
 }  // namespace
 
 EngineLoop::EngineLoop(Parts parts)
-    : parts_(std::move(parts)), world_{parts_.clock, *this, parts_.peers, parts_.log,  *this,
-                                       parts_.store, *this, parts_.spool, parts_.fatal} {}
+    : parts_(std::move(parts)), world_{parts_.clock, *this,        parts_.peers, parts_.log,
+                                       *this,        parts_.store, *this,        parts_.spool,
+                                       *this,        parts_.fatal} {}
 
 EngineLoop::~EngineLoop() {
   CHECK(!engine_thread_.joinable());
@@ -42,6 +43,7 @@ Status EngineLoop::Start(const strong::EngineOptions& options) {
   start(log_thread_, "log", [this] { WriteLog(); });
   start(segments_thread_, "segments", [this] { TendSegments(); });
   start(store_thread_, "store", [this] { FlushStore(); });
+  start(spool_thread_, "spool", [this] { WorkOnSpool(); });
   start(engine_thread_, "engine", [this] { RunEngine(); });
   return {};
 }
@@ -59,10 +61,12 @@ void EngineLoop::Stop() {
     log_wanted_.NotifyOne();
     segments_wanted_.NotifyOne();
     store_wanted_.NotifyOne();
+    spool_wanted_.NotifyOne();
   }
   log_thread_.join();
   segments_thread_.join();
   store_thread_.join();
+  spool_thread_.join();
 }
 
 bool EngineLoop::Post(Task task) {
@@ -165,6 +169,15 @@ void EngineLoop::Flush() {
   store_wanted_.NotifyOne();
 }
 
+void EngineLoop::Work(std::function<void()> work, std::function<void()> done) {
+  const MutexLock lock(disk_mutex_);
+  spool_work_.emplace_back([this, work = std::move(work), done = std::move(done)] {
+    work();
+    Post([done](strong::Engine&) { done(); });
+  });
+  spool_wanted_.NotifyOne();
+}
+
 // --- the disks' threads --------------------------------------------------------------------------
 
 void EngineLoop::WriteLog() {
@@ -225,6 +238,20 @@ void EngineLoop::FlushStore() {
       LogWarn("server", "the store cannot be flushed now: {}", flushed.error().message);
     }
     Post([](strong::Engine& engine) { engine.StoreFlushed(); });
+  }
+}
+
+void EngineLoop::WorkOnSpool() {
+  for (;;) {
+    std::function<void()> work;
+    {
+      const MutexLock lock(disk_mutex_);
+      while (spool_work_.empty() && !disks_end_) spool_wanted_.Wait(disk_mutex_);
+      if (spool_work_.empty()) return;
+      work = std::move(spool_work_.front());
+      spool_work_.pop_front();
+    }
+    work();
   }
 }
 

@@ -2,7 +2,7 @@
 //
 // EngineLoop: the threads on which a node runs a strong::Engine, and the world that it sees from
 // there: "engine" runs it, "log" waits for the log's syncs, "segments" allocates and lets go of its
-// files, "store" waits for flushes.
+// files, "store" waits for flushes, "spool" copies snapshots.
 //
 // Everybody else gives the engine tasks. All that have come by then run before the engine's next
 // round, so that they share its log write, its messages and its transaction of the store.
@@ -15,6 +15,7 @@
 #define METARING_KVNODE_SERVER_ENGINE_LOOP_H_
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -40,7 +41,8 @@ struct LogSyncs {
 class EngineLoop : public EngineQueue,
                    private strong::Timers,
                    private strong::LogWriter,
-                   private strong::StoreFlusher {
+                   private strong::StoreFlusher,
+                   private strong::SpoolWorker {
  public:
   // What the engine works with. All outlive the loop; world.h says what it asks of the log.
   struct Parts {
@@ -77,6 +79,7 @@ class EngineLoop : public EngineQueue,
   void Sync(log::Lsn end) override EXCLUDES(disk_mutex_);
   void TruncateBefore(log::Lsn keep_from) override EXCLUDES(disk_mutex_);
   void Flush() override EXCLUDES(disk_mutex_);
+  void Work(std::function<void()> work, std::function<void()> done) override EXCLUDES(disk_mutex_);
 
   // So many batches one after the other, then a visitor has other things to do.
   static constexpr int kVisitBatchesMax = 4;
@@ -91,6 +94,7 @@ class EngineLoop : public EngineQueue,
   void WriteLog() EXCLUDES(disk_mutex_);
   void TendSegments() EXCLUDES(disk_mutex_);
   void FlushStore() EXCLUDES(disk_mutex_);
+  void WorkOnSpool() EXCLUDES(disk_mutex_);
 
   const Parts parts_;
   const strong::World world_;
@@ -114,6 +118,8 @@ class EngineLoop : public EngineQueue,
   CondVar log_wanted_;
   CondVar segments_wanted_;
   CondVar store_wanted_;
+  CondVar spool_wanted_;
+  std::deque<std::function<void()>> spool_work_ GUARDED_BY(disk_mutex_);
   std::optional<log::Lsn> sync_ GUARDED_BY(disk_mutex_);
   std::optional<log::Lsn> truncate_ GUARDED_BY(disk_mutex_);
   bool replenish_ GUARDED_BY(disk_mutex_) = false;
@@ -124,6 +130,7 @@ class EngineLoop : public EngineQueue,
   std::thread log_thread_;
   std::thread segments_thread_;
   std::thread store_thread_;
+  std::thread spool_thread_;
 };
 
 }  // namespace metaring::server

@@ -150,6 +150,9 @@ void Member::HandOver(TimePoint deadline) {
 
 // How many groups it leads that somebody else can.
 size_t Member::HandOverIn(strong::Engine& engine, NodeId self) {
+  const auto worth = [](const strong::MemberStatus& member) {
+    return std::pair(!member.disk_blocked, member.match);
+  };
   size_t led = 0;
   for (const GroupId group : engine.Groups()) {
     const auto status = engine.Look(group);
@@ -158,7 +161,7 @@ size_t Member::HandOverIn(strong::Engine& engine, NodeId self) {
     for (const strong::MemberStatus& member : status->members) {
       const bool can = member.node != self && member.role == raft::MemberRole::kVoter &&
                        member.reachable && member.in_sync;
-      if (can && (best == nullptr || member.match > best->match)) best = &member;
+      if (can && (best == nullptr || worth(member) > worth(*best))) best = &member;
     }
     if (best == nullptr) continue;
     ++led;

@@ -84,10 +84,6 @@ void SlotSteps::Route(const SharedStep& step, NodeId to, int hops, Done done) co
 }
 
 void SlotSteps::Propose(const SharedStep& step, Done done) const {
-  if (!step->uses_reserve && parts_.store.usage().Full()) {
-    return done(
-        Fail(ErrorCode::kNoSpace, "the store is full: only reads and deletes are accepted"));
-  }
   const auto use = step->uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
   const auto shared = std::make_shared<const Done>(std::move(done));
   const bool posted = parts_.loop.Post([this, step, use, shared](strong::Engine& engine) {

@@ -31,7 +31,6 @@ class SlotSteps {
   struct Parts {
     NodeId self;
     EngineQueue& loop;
-    const store::Store& store;
     const cluster::CurrentMap& map;
     const GroupReads& reads;
     fiber::Pool& fibers;

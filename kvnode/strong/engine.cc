@@ -171,9 +171,10 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
   if (command.size() > kEntryBytesMax) {
     return refuse({ErrorCode::kInvalidArgument, "command: larger than an entry may be"});
   }
-  const bool short_of_space = use == log::SpaceUse::kNormal && parts_->SpaceIsShort();
-  if (group->Leads() && short_of_space) {
-    return refuse({ErrorCode::kNoSpace, "the disk or the quota is full"});
+  const bool short_of_space = use == log::SpaceUse::kNormal && parts_->disk.SpaceIsShort();
+  if (group->Leads() && short_of_space && !parts_->disk.Yield(*group)) {
+    return refuse({ErrorCode::kNoSpace,
+                   "the disk or the quota is full: only reads and deletes are accepted"});
   }
   const uint64_t waiting = group->waiting ? group->waiting->proposed_bytes : 0;
   const bool too_much = waiting + command.size() > shared.options.uncommitted_bytes_max;
@@ -271,6 +272,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
       known.state = progress.state();
       known.reachable = progress.reachable;
     }
+    known.disk_blocked = parts_->shared.blocked.contains(member.node);
     status.members.push_back(known);
   }
   if (group->waiting) status.target = group->waiting->target;

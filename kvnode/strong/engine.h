@@ -14,7 +14,7 @@
 //
 // Implementation: engine.cc (the API), engine_round.cc (the round), and a part for each subject:
 // apply, reads, support_driver, replication, truncation, snapshot_send, snapshot_receive,
-// membership, lifecycle; recovery.h is the start. What they share is in shared.h.
+// membership, lifecycle, disk_watch; recovery.h is the start. What they share is in shared.h.
 #ifndef METARING_KVNODE_STRONG_ENGINE_H_
 #define METARING_KVNODE_STRONG_ENGINE_H_
 

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "kvnode/strong/apply.h"
+#include "kvnode/strong/disk_watch.h"
 #include "kvnode/strong/engine.h"
 #include "kvnode/strong/leader_waits.h"
 #include "kvnode/strong/lifecycle.h"
@@ -30,9 +31,6 @@ struct Engine::Parts {
   void RunRound();
   // Takes the group out of everything but its map.
   void Forget(Group& group);
-  // Whether a proposal that frees nothing has to be refused for want of space. Looked up once a
-  // round.
-  bool SpaceIsShort();
 
   Shared shared;
   Applier applier{shared};
@@ -44,6 +42,7 @@ struct Engine::Parts {
   SnapshotSender sender{shared};
   SnapshotReceiver receiver{shared};
   LeaderWaits waits{shared};
+  DiskWatch disk{shared};
 
  private:
   void PerformAll();
@@ -57,7 +56,6 @@ struct Engine::Parts {
   void ArmLook();
   void OnLook();
 
-  std::optional<bool> space_is_short_;  // as found in this round
   std::optional<TimerId> tick_;
   std::optional<TimerId> look_;
 };

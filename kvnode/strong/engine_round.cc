@@ -25,7 +25,7 @@ void Engine::Parts::RunRound() {
   if (shared.failed) return;
   ++shared.counters.rounds;
   shared.read_back_bytes = 0;
-  space_is_short_.reset();
+  disk.Run();
   replication.GoOn();
   PerformAll();
   support.Refresh();
@@ -165,17 +165,10 @@ void Engine::Parts::ArmLook() {
 
 void Engine::Parts::OnLook() {
   shared.host.late = shared.peer_pace.Late(shared.Now());
+  shared.host.late.merge(sender.Receivers());
   replication.SendDeferred();
   reads.AskOthers();
   ArmLook();
-}
-
-bool Engine::Parts::SpaceIsShort() {
-  if (!space_is_short_) {
-    space_is_short_ = shared.world.store.usage().Full() ||
-                      !shared.world.log.CheckSpace(kLogPayloadBytesMax, log::SpaceUse::kNormal);
-  }
-  return *space_is_short_;
 }
 
 void Engine::Parts::Forget(Group& group) {

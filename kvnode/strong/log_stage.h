@@ -55,6 +55,9 @@ class LogStage {
   // What must be synced for all marks whose records the log has; nothing when all are.
   std::optional<log::Lsn> SyncWanted();
 
+  // A write is not durable yet.
+  bool Awaited() const { return !writes_.empty(); }
+
   // One past the last record in the log.
   log::Lsn end() const { return end_; }
   // Bytes that are added and not yet durable.

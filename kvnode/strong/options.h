@@ -56,6 +56,7 @@ struct MemberStatus {
   raft::LogIndex match;
   raft::ProgressState state = raft::ProgressState::kProbe;
   bool reachable = true;
+  bool disk_blocked = false;  // it is full or hangs
 };
 
 struct GroupStatus {

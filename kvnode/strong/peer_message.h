@@ -59,6 +59,7 @@ struct HeartbeatReply {
   uint64_t incarnation = 0;
   uint64_t sequence = 0;
   raft::SupportEpoch epoch;
+  bool disk_blocked = false;  // of who answers (disk_watch.h)
 };
 
 // raft/confirm.h: a question, or the answer, which has those groups that still follow.

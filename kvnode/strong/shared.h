@@ -78,6 +78,7 @@ struct Shared {
   std::vector<Group*> touched;   // in order
   std::vector<Group*> applied_in_round;
   std::set<GroupId> ticking;
+  std::set<NodeId> blocked;      // whose disks are, this node among them (disk_watch.h)
   bool heartbeats_stale = true;  // who is led with whom has changed
   bool failed = false;
 

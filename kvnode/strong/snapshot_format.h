@@ -29,7 +29,7 @@ class SnapshotSource {
 
   // What it is a snapshot of.
   const raft::InstallSnapshot& head() const { return head_; }
-  // The next bytes of the stream, at least one pair; empty at its end. kCorrupt: a record is
+  // The next bytes of the stream, fewer than wanted only at its end. kCorrupt: a record is
   // damaged, and must not get into other replicas.
   Result<Bytes> Next(uint64_t bytes_wanted);
 

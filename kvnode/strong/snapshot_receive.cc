@@ -30,7 +30,8 @@ void SnapshotReceiver::End(GroupId group, SnapshotAnswer answer) {
   Reply(at->second.from, at->second.head, answer);
   at->second.file.reset();
   // Scratch: what stays behind goes at the next start.
-  (void)shared_.world.spool.Remove(at->second.name);
+  shared_.world.spool_worker.Work(
+      [&spool = shared_.world.spool, name = at->second.name] { (void)spool.Remove(name); }, [] {});
   transfers_.erase(at);
   if (waiting_.empty()) return;
   const auto [next, head] = std::move(waiting_.front());
@@ -199,19 +200,21 @@ void SnapshotReceiver::Run() {
 }
 
 Status SnapshotReceiver::Step(Group& group, Transfer& transfer) {
+  // A log waits for all that is queued at its disk. So each piece is flushed by itself, and while
+  // one is, only the next is made.
+  const bool is_piece = transfer.marked && transfer.erased;
+  const bool too_soon = is_piece && shared_.world.store.flushed() < pieces_.front();
   // Entries that the snapshot voids must be in the log before the place that says so.
-  if (shared_.stage.Stuck() || shared_.world.store.BeginWaits()) {
+  if (too_soon || shared_.stage.Stuck() || shared_.world.store.BeginWaits()) {
     shared_.RetryLater();
     return {};
   }
   ASSIGN_OR_RETURN(const auto txn, shared_.world.store.Begin());
   RETURN_IF_ERROR(StepIn(*txn, group, transfer));
   txn->Commit(transfer.txn = ++shared_.store_txns);
-  if (transfer.stage == Stage::kFlushing) {
-    shared_.world.store_flusher.Flush();
-  } else {
-    shared_.Schedule();
-  }
+  if (is_piece) pieces_ = {pieces_.back(), transfer.txn};
+  if (is_piece || transfer.stage == Stage::kFlushing) shared_.world.store_flusher.Flush();
+  shared_.Schedule();
   return {};
 }
 
@@ -234,15 +237,15 @@ Status SnapshotReceiver::StepIn(store::Txn& txn, Group& group, Transfer& transfe
 }
 
 Status SnapshotReceiver::PutSome(store::Txn& txn, Transfer& transfer) const {
-  for (uint64_t put = 0; put < shared_.options.install_bytes_max;) {
+  // All of it, or one piece.
+  do {
     ASSIGN_OR_RETURN(const Bytes bytes,
                      transfer.file->ReadAt(transfer.bytes, kSnapshotChunkBytesMax));
     if (bytes.empty()) break;
     RETURN_IF_ERROR(
         transfer.parser.Feed(bytes, [&](ByteView key, ByteView value) { txn.Put(key, value); }));
     transfer.bytes += bytes.size();
-    put += bytes.size();
-  }
+  } while (!transfer.marked);
   return {};
 }
 

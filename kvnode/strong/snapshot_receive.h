@@ -9,6 +9,7 @@
 #ifndef METARING_KVNODE_STRONG_SNAPSHOT_RECEIVE_H_
 #define METARING_KVNODE_STRONG_SNAPSHOT_RECEIVE_H_
 
+#include <array>
 #include <deque>
 #include <map>
 #include <memory>
@@ -80,6 +81,7 @@ class SnapshotReceiver {
   // are told that the beginning is wanted when they ask, and again when there is a place.
   std::deque<std::pair<NodeId, SnapshotChunk>> waiting_;
   uint64_t number_ = 0;
+  std::array<uint64_t, 2> pieces_{};  // the Txns of the last two
 };
 
 }  // namespace metaring::strong

@@ -33,52 +33,59 @@ Status SnapshotSender::Begin(const Key& key) {
   Transfer transfer;
   transfer.id = {shared_.node.incarnation, ++number_};
   transfer.term = shared_.Find(key.first)->core.term();
-  ASSIGN_OR_RETURN(transfer.source, SnapshotSource::Open(shared_.world.store, key.first));
-  transfer.head = transfer.source->head();
-  transfer.name = fmt::format("out-{:08x}-{}", key.first.value(), number_);
-  ASSIGN_OR_RETURN(transfer.file, shared_.world.spool.Create(transfer.name));
+  ASSIGN_OR_RETURN(auto source, SnapshotSource::Open(shared_.world.store, key.first));
+  transfer.head = source->head();
+  transfer.copy = std::make_shared<SnapshotCopy>(
+      std::move(source), shared_.world.spool,
+      fmt::format("out-{:08x}-{}", key.first.value(), number_), shared_.options.snapshot_bytes_max);
   transfers_.emplace(key, std::move(transfer));
   return {};
 }
 
-Status SnapshotSender::WriteChunk(Transfer& transfer, ByteView chunk) const {
-  if (transfer.bytes + chunk.size() > shared_.options.snapshot_bytes_max) {
-    return Fail(ErrorCode::kTooBig, "the snapshot is larger than the spool may hold");
-  }
-  RETURN_IF_ERROR(transfer.file->WriteAt(transfer.bytes, chunk));
-  transfer.checksum = ChainChecksum(transfer.checksum, chunk);
-  transfer.bytes += chunk.size();
-  return {};
+template <typename T, typename Work, typename Done>
+void SnapshotSender::OnCopy(const Key& key, Work work, Done done) {
+  Transfer& transfer = transfers_.at(key);
+  transfer.at_work = true;
+  const auto result = std::make_shared<Result<T>>();
+  const auto worked = [this, key, id = transfer.id, result, done] {
+    const auto at = transfers_.find(key);
+    if (at == transfers_.end() || at->second.id != id) return;
+    at->second.at_work = false;
+    shared_.Schedule();
+    if (*result) return done(at->second, std::move(**result));
+    LogWarn("strong", "a snapshot of group {:#x} was given up: {}", key.first.value(),
+            result->error().message);
+    Distrust(shared_, *shared_.Find(key.first), result->error());
+    End(key, false);
+  };
+  shared_.world.spool_worker.Work([copy = transfer.copy, result, work] { *result = work(*copy); },
+                                  worked);
 }
 
-Status SnapshotSender::Copy(Transfer& transfer) {
-  const uint64_t bytes = std::min(shared_.options.install_bytes_max, kSnapshotChunkBytesMax);
-  ASSIGN_OR_RETURN(const Bytes more, transfer.source->Next(bytes));
-  transfer.tail.append(more);
-  size_t used = 0;
-  for (; transfer.tail.size() - used >= kSnapshotChunkBytesMax; used += kSnapshotChunkBytesMax) {
-    const ByteView chunk = ByteView(transfer.tail).substr(used, kSnapshotChunkBytesMax);
-    RETURN_IF_ERROR(WriteChunk(transfer, chunk));
-  }
-  transfer.tail.erase(0, used);
-  shared_.Schedule();
-  if (!more.empty()) return {};
-  if (!transfer.tail.empty()) RETURN_IF_ERROR(WriteChunk(transfer, transfer.tail));
-  transfer.tail = {};
-  transfer.source.reset();
-  transfer.due = true;
-  return {};
+void SnapshotSender::Copy(const Key& key) {
+  OnCopy<SnapshotCopy::Progress>(
+      key, [](SnapshotCopy& copy) { return copy.CopySome(); },
+      [](Transfer& transfer, SnapshotCopy::Progress copied) {
+        transfer.copied = copied;
+        transfer.due = copied.whole;
+      });
 }
 
-Status SnapshotSender::SendChunk(const Key& key, Transfer& transfer) {
-  ASSIGN_OR_RETURN(Bytes data, transfer.file->ReadAt(transfer.offset, kSnapshotChunkBytesMax));
-  SnapshotChunk chunk{key.first,       transfer.id,
-                      transfer.term,   transfer.head,
-                      transfer.bytes,  transfer.checksum,
-                      transfer.offset, std::make_shared<const Bytes>(std::move(data))};
-  shared_.outbox.Add(key.second, std::move(chunk));
+void SnapshotSender::SendChunk(const Key& key, Transfer& transfer) {
   transfer.due = transfer.waits = false;
-  return {};
+  const uint64_t offset = transfer.offset;
+  OnCopy<Bytes>(
+      key, [offset](const SnapshotCopy& copy) { return copy.Read(offset); },
+      [this, key, offset](const Transfer& of, Bytes data) {
+        shared_.outbox.Add(
+            key.second,
+            SnapshotChunk{key.first, of.id, of.term, of.head, of.copied.bytes, of.copied.checksum,
+                          offset, std::make_shared<const Bytes>(std::move(data))});
+      });
+}
+
+void SnapshotSender::Discard(const Transfer& transfer) {
+  shared_.world.spool_worker.Work([copy = transfer.copy] { copy->Discard(); }, [] {});
 }
 
 void SnapshotSender::Run() {
@@ -94,30 +101,32 @@ void SnapshotSender::Run() {
   }
   std::vector<Key> keys;
   for (const auto& [key, transfer] : transfers_) keys.push_back(key);
-  bool copies = false;  // one in a round
   for (const Key& key : keys) {
     Transfer& transfer = transfers_.at(key);
     if (!Stands(key, transfer.term)) {
       End(key, false);
       continue;
     }
-    Status status;
-    if (transfer.source && !std::exchange(copies, true)) status = Copy(transfer);
-    const bool sends = status && transfer.due && shared_.outbox.Room(key.second) > 0;
-    if (sends) status = SendChunk(key, transfer);
-    if (status) continue;
-    LogWarn("strong", "a snapshot of group {:#x} was given up: {}", key.first.value(),
-            status.error().message);
-    Distrust(shared_, *shared_.Find(key.first), status.error());
-    End(key, false);
+    if (transfer.at_work) continue;
+    if (!transfer.copied.whole) {
+      Copy(key);
+    } else if (transfer.due && shared_.outbox.Room(key.second) > 0) {
+      SendChunk(key, transfer);
+    }
   }
+}
+
+std::set<NodeId> SnapshotSender::Receivers() const {
+  std::set<NodeId> receivers;
+  for (const auto& [key, transfer] : transfers_) receivers.insert(key.second);
+  return receivers;
 }
 
 void SnapshotSender::Receive(NodeId from, const SnapshotReply& reply) {
   const Key key{reply.group, from};
   if (reply.answer == SnapshotAnswer::kWanted) return Renew(key);
   const auto at = transfers_.find(key);
-  if (at == transfers_.end() || at->second.id != reply.transfer || at->second.source) return;
+  if (at == transfers_.end() || at->second.id != reply.transfer || !at->second.copied.whole) return;
   Transfer& transfer = at->second;
   transfer.silent_ticks = 0;
   if (reply.answer == SnapshotAnswer::kInstalled) {
@@ -130,16 +139,16 @@ void SnapshotSender::Receive(NodeId from, const SnapshotReply& reply) {
     transfer.due = std::exchange(transfer.waits, true);
     return shared_.Schedule();
   }
-  if (reply.offset <= transfer.offset || reply.offset > transfer.bytes) return;
+  if (reply.offset <= transfer.offset || reply.offset > transfer.copied.bytes) return;
   transfer.offset = reply.offset;
-  transfer.due = transfer.offset < transfer.bytes;
+  transfer.due = transfer.offset < transfer.copied.bytes;
   shared_.Schedule();
 }
 
 void SnapshotSender::Tick() {
   std::vector<Key> lost;
   for (auto& [key, transfer] : transfers_) {
-    if (transfer.source) continue;
+    if (!transfer.copied.whole) continue;
     if (++transfer.silent_ticks >= kGiveUpTicks) lost.push_back(key);
     if (transfer.silent_ticks % kResendTicks == 0) transfer.due = true;
   }
@@ -154,9 +163,7 @@ void SnapshotSender::End(const Key& key, bool delivered) {
   if (const auto at = transfers_.find(key); at != transfers_.end()) {
     index = at->second.head.index;
     stands = Stands(key, at->second.term);
-    at->second.file.reset();
-    // Scratch: what stays behind goes at the next start.
-    (void)shared_.world.spool.Remove(at->second.name);
+    Discard(at->second);
     transfers_.erase(at);
   }
   if (!stands) return;
@@ -193,7 +200,7 @@ void SnapshotSender::Forget(const Group& group) {
   std::erase_if(queue_, [&](const Key& key) { return key.first == group.id(); });
   std::erase_if(transfers_, [&](const auto& item) {
     const auto& [key, transfer] = item;
-    if (key.first == group.id()) (void)shared_.world.spool.Remove(transfer.name);
+    if (key.first == group.id()) Discard(transfer);
     return key.first == group.id();
   });
 }

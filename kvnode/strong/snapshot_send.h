@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// SnapshotSender: copies groups' states from one View to the spool, at the disk's speed and some in
-// each round, and then sends them from there, one chunk at a time, at the receiver's speed. So a
+// SnapshotSender: copies groups' states from one View to the spool, at the disk's speed and beside
+// the loop, and then sends them from there, one chunk at a time, at the receiver's speed. So a
 // slow receiver pins no old pages of the store. Peers wait in a queue for their turn.
 #ifndef METARING_KVNODE_STRONG_SNAPSHOT_SEND_H_
 #define METARING_KVNODE_STRONG_SNAPSHOT_SEND_H_
@@ -9,12 +9,12 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <string>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "kvnode/strong/shared.h"
-#include "kvnode/strong/snapshot_format.h"
+#include "kvnode/strong/snapshot_copy.h"
 
 namespace metaring::strong {
 
@@ -31,6 +31,8 @@ class SnapshotSender {
   void Tick();
   void Drop(NodeId peer);
   void Forget(const Group& group);
+  // Who gets one now.
+  std::set<NodeId> Receivers() const;
 
  private:
   static constexpr uint32_t kResendTicks = 5;
@@ -41,24 +43,25 @@ class SnapshotSender {
     TransferId id;
     raft::Term term;
     raft::InstallSnapshot head;
-    std::unique_ptr<SnapshotSource> source;  // while it is copied
-    std::string name;
-    std::unique_ptr<File> file;
-    Bytes tail;          // copied, and not yet a whole chunk
-    uint64_t bytes = 0;  // written
-    uint64_t checksum = 0;
-    uint64_t offset = 0;  // of the chunk that is due or under way
-    bool due = false;     // it is to be sent
-    bool waits = false;   // for a place at the receiver
+    std::shared_ptr<SnapshotCopy> copy;  // the worker's
+    SnapshotCopy::Progress copied;
+    bool at_work = false;  // the worker has something of it to do
+    uint64_t offset = 0;   // of the chunk that is due or under way
+    bool due = false;      // it is to be sent
+    bool waits = false;    // for a place at the receiver
     uint32_t silent_ticks = 0;
   };
 
   // A replica of a group that is led here asks for its state (SnapshotAnswer::kWanted).
   void Renew(const Key& key);
   Status Begin(const Key& key);
-  Status Copy(Transfer& transfer);
-  Status WriteChunk(Transfer& transfer, ByteView chunk) const;
-  Status SendChunk(const Key& key, Transfer& transfer);
+  // `work(SnapshotCopy&) -> Result<T>` beside the loop; then, if the transfer is still there,
+  // `done(Transfer&, T)`, or it is given up.
+  template <typename T, typename Work, typename Done>
+  void OnCopy(const Key& key, Work work, Done done);
+  void Copy(const Key& key);
+  void SendChunk(const Key& key, Transfer& transfer);
+  void Discard(const Transfer& transfer);
   // Ends one, whether it exists or not. Its core hears of success at once and of failure at the
   // next tick, so that what cannot be done is not tried without end.
   void End(const Key& key, bool delivered);

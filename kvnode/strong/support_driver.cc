@@ -59,7 +59,8 @@ void SupportDriver::TellGroups() {
 void SupportDriver::Receive(NodeId from, const Heartbeat& heartbeat) {
   const auto epoch = shared_.host.given.Extend(from, heartbeat.incarnation, shared_.Now());
   shared_.outbox.To(from).heartbeat_reply = HeartbeatReply{
-      heartbeat.incarnation, heartbeat.sequence, epoch.value_or(raft::SupportEpoch())};
+      heartbeat.incarnation, heartbeat.sequence, epoch.value_or(raft::SupportEpoch()),
+      shared_.blocked.contains(shared_.host.self)};
   shared_.Schedule();
   Advance();
   Arm();
@@ -71,7 +72,13 @@ void SupportDriver::Receive(NodeId from, const HeartbeatReply& reply) {
   std::deque<Sent>& sent = at->second;
   const auto asked = std::find_if(
       sent.begin(), sent.end(), [&](const Sent& beat) { return beat.sequence == reply.sequence; });
-  if (asked == sent.end() || reply.epoch == raft::SupportEpoch()) return;
+  if (asked == sent.end()) return;
+  if (reply.disk_blocked) {
+    shared_.blocked.insert(from);
+  } else {
+    shared_.blocked.erase(from);
+  }
+  if (reply.epoch == raft::SupportEpoch()) return;
   shared_.host.received.Granted(from, reply.epoch, asked->at_ns);
   sent.erase(sent.begin(), asked + 1);
   Advance();

@@ -64,6 +64,15 @@ class StoreFlusher {
   virtual void Flush() = 0;
 };
 
+// The thread that waits for the spool's disk, and for cold pages of the store. One caller.
+class SpoolWorker {
+ public:
+  virtual ~SpoolWorker() = default;
+  // Runs `work`, which touches nothing of the engine, behind all that was given before; then `done`
+  // on the loop. Once the engine has ended, `done` is not run, and `work` need not be.
+  virtual void Work(std::function<void()> work, std::function<void()> done) = 0;
+};
+
 // All outlive the engine.
 struct World {
   const Clock& clock;
@@ -77,6 +86,7 @@ struct World {
   StoreFlusher& store_flusher;
   // Scratch files of snapshots. What is there at the start is removed.
   Disk& spool;
+  SpoolWorker& spool_worker;
   // Ends the process; in a simulation, the node: the engine is then only destroyed.
   std::function<void(const Error&)> fatal;
 };

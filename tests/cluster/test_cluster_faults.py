@@ -2,10 +2,10 @@
 """Three real kvnodes as one store, under a workload that is recorded and judged, while they are
 killed and stopped: what was acknowledged stays, what is read is never old, and work goes on."""
 
-from cluster_harness import RING_SIZE, Cluster, metaring
-from harness import ClusterTest, main
+from cluster_harness import LEADERS, RING_SIZE, Cluster, metaring
+from harness import ClusterTest, main, wait_until
 from history import ROUNDS, Workload, clients_of
-from kv_wire import I32
+from kv_wire import I32, UNAVAILABLE, Refused
 
 STALE = 3  # ReadMode
 
@@ -65,6 +65,24 @@ class Faults(ClusterTest):
                 node.thaw()
         self.workload.goes_on()
         self.check()
+
+    def test_who_is_left_alone_says_unavailable(self):
+        """The node itself, so before the deadline; and what it has refused is not done."""
+        keys = [f'refused-{number}' for number in range(RING_SIZE)]
+        for node in self.nodes[1:]:
+            node.kill()
+        wait_until(lambda: self.cluster.status(self.nodes[0])[LEADERS] == 0, 'it leads nothing')
+        with self.nodes[0].connect() as one:
+            for key in keys:
+                for method, more in (('put', {3: 'x'}), ('get', {})):
+                    with self.assertRaises(Refused) as raised:
+                        one.call(method, {1: {1: 'ks'}, 2: key, **more})
+                    self.assertEqual(raised.exception.code, UNAVAILABLE)
+        for node in self.nodes[1:]:
+            node.start()
+        self.check()
+        with self.cluster.client() as client:
+            self.assertEqual([client.get('ks', key) for key in keys], [None] * len(keys))
 
     def test_any_node_may_die_once_a_keyspace_is_made(self):
         with self.cluster.client() as client:

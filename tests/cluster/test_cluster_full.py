@@ -1,17 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Three kvnodes, each on a small disk of its own, that fills up: on one replica, on leaders, on all
-(root only). What cannot be stored is refused as NO_SPACE, the rest goes on, and all of it heals
-without a restart."""
+"""Three kvnodes, each on a small disk of its own, that fills up or hangs (root only). What no
+majority can store is refused as NO_SPACE, the rest goes on, and all of it heals without a
+restart."""
 
 import os
 import subprocess
 
-from cluster_harness import Cluster, metaring
-from harness import ClusterTest, main, needs_root, wait_until
+from cluster_harness import LEADERS, Cluster, metaring
+from harness import ClusterTest, main, needs_root, run, wait_until
 from node_harness import KVCTL
 from test_full import Filling, mount_image
 
 VALUE = b'x' * 200_000
+DISK_BYTES = 320 << 20
 KEYS = 64  # more than slots, so that every node leads some
 
 
@@ -19,7 +20,7 @@ KEYS = 64  # more than slots, so that every node leads some
 class FullDisks(Filling, ClusterTest):
     def setUp(self):
         super().setUp()
-        self.disks = [mount_image(self, f'disk-{number}') for number in (1, 2, 3)]
+        self.disks = [mount_image(self, f'disk-{number}', DISK_BYTES) for number in (1, 2, 3)]
         self.cluster = Cluster(self, data=[disk / 'data' for disk in self.disks],
                                commit_log={'segment_bytes': '4M'})
         self.client = self.cluster.client()
@@ -53,13 +54,19 @@ class FullDisks(Filling, ClusterTest):
             self.assertIsNone(node.process.poll(), node.said()[-2000:])
 
     def test_one_disk_is_full(self):
-        ballast = self.fill_with_ballast(self.disks[2])
-        stored = self.put_all('new')
-        # Of the slots that the others lead nothing is refused.
-        self.assertGreaterEqual(stored, KEYS // 3)
+        """Of a node that leads, and then only follows; it is given more than its reserves take."""
+        full = self.cluster.leaders()[0]
+        ballast = self.fill_with_ballast(self.disks[self.cluster.nodes.index(full)])
+        for _ in range(4):
+            wait_until(lambda: self.put_all('new') == KEYS, 'the two others take everything')
+        wait_until(lambda: self.cluster.status(full)[LEADERS] == 0, 'it leads nothing')
+        self.assertEqual(self.put_all('new'), KEYS)
+        for number in range(KEYS):
+            self.assertTrue(self.keyspace.delete(f'new-{number}'))
         self.assert_old_is_there()
         ballast.unlink()
         self.assert_heals()
+        wait_until(lambda: self.cluster.status(full)[LEADERS] > 0, 'it leads again')
 
     def test_all_disks_are_full(self):
         ballasts = [self.fill_with_ballast(disk) for disk in self.disks]
@@ -86,6 +93,28 @@ class FullDisks(Filling, ClusterTest):
             return True
         except metaring.NoSpace:
             return False
+
+
+@needs_root
+class HangingDisks(ClusterTest):
+    def test_the_others_go_on(self):
+        """A disk hangs while the filesystem that has its image is frozen."""
+        below = mount_image(self, 'below', 2 * DISK_BYTES)
+        disk = mount_image(self, 'below/disk', DISK_BYTES)
+        cluster = Cluster(self, data=[disk / 'data', self.directory / '2', self.directory / '3'])
+        keys = [f'key-{number}' for number in range(KEYS)]
+        with cluster.client() as client:
+            client.keyspace_create('ks')
+            cluster.await_whole()
+            run('fsfreeze', '--freeze', below)
+            try:
+                for key in keys:
+                    client.put('ks', key, 'meanwhile')
+            finally:
+                run('fsfreeze', '--unfreeze', below)
+            cluster.await_whole()
+            cluster.nodes[1].kill()
+            self.assertEqual({client.get('ks', key) for key in keys}, {b'meanwhile'})
 
 
 class FullStores(ClusterTest):

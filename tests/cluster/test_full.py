@@ -10,11 +10,11 @@ IMAGE_BYTES = 160 << 20
 PIECE = 1 << 20
 
 
-def mount_image(test, name='disk'):
+def mount_image(test, name='disk', size=IMAGE_BYTES):
     """A small disk in test.directory, mounted until the test has ended; its path."""
     image = test.directory / f'{name}.image'
     with open(image, 'wb') as file:
-        file.truncate(IMAGE_BYTES)
+        file.truncate(size)
     run('mkfs.ext4', '-q', '-m', '0', image)
     disk = test.directory / name
     disk.mkdir()

@@ -41,7 +41,7 @@ std::unique_ptr<StoreMedium> SimNode::NewMedium() const {
 }
 
 SimNode::~SimNode() {
-  engine_.reset();
+  StopEngine();
 }
 
 // -------------------------------------------------------------------------------------------------
@@ -55,7 +55,7 @@ void SimNode::Start() {
   if (!log) return End("the log does not open: " + log.error().message);
   log_ = std::move(*log);
   world_ = std::make_unique<strong::World>(
-      strong::World{clock_, *this, *this, *log_, *this, store_, *this, spool_,
+      strong::World{clock_, *this, *this, *log_, *this, store_, *this, spool_, *this,
                     [this](const Error& error) { End(error.message); }});
   strong::EngineOptions options = options_.engine;
   options.self = id_;
@@ -67,10 +67,15 @@ void SimNode::Start() {
   if (on_start) on_start();
 }
 
+void SimNode::StopEngine() {
+  engine_.reset();
+  spool_work_.clear();
+}
+
 void SimNode::Crash() {
   if (up() && on_crash) on_crash();
   ++life_;
-  engine_.reset();
+  StopEngine();
   timers_.clear();
   held_.clear();
   held_reads_.clear();
@@ -188,6 +193,22 @@ void SimNode::EndFlushLater() {
   In(flush_lag.Draw(random_), [this] {
     store_.EndFlush();
     engine_->StoreFlushed();
+  });
+}
+
+void SimNode::Work(Task work, Task done) {
+  spool_work_.emplace_back(std::move(work), std::move(done));
+  WorkLater();
+}
+
+void SimNode::WorkLater() {
+  In(sync_lag.Draw(random_), [this] {
+    if (spool_work_.empty()) return;  // it was of an engine that has ended
+    if (spool_held) return WorkLater();
+    const auto [work, done] = std::move(spool_work_.front());
+    spool_work_.pop_front();
+    work();
+    done();
   });
 }
 

@@ -7,6 +7,7 @@
 #define METARING_TESTS_SIM_SIM_NODE_H_
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -40,7 +41,8 @@ log::LogOptions SmallLogOptions();
 class SimNode : public strong::Timers,
                 public strong::Peers,
                 public strong::LogWriter,
-                public strong::StoreFlusher {
+                public strong::StoreFlusher,
+                public strong::SpoolWorker {
  public:
   using Task = VirtualTime::Task;
   using TimerId = strong::TimerId;
@@ -54,7 +56,7 @@ class SimNode : public strong::Timers,
   // Recovers from the disks. What goes wrong is in fatal(), and the node stays down.
   void Start();
   // Ends the engine in an orderly way, and nothing else.
-  void StopEngine() { engine_.reset(); }
+  void StopEngine();
   // The machine loses power: what was not on its disks is gone.
   void Crash();
   // The same, and its disks are replaced by empty ones.
@@ -90,8 +92,9 @@ class SimNode : public strong::Timers,
   void Sync(log::Lsn end) override;
   void TruncateBefore(log::Lsn keep_from) override;
   void Flush() override;
+  void Work(Task work, Task done) override;
 
-  Lag sync_lag{200'000, 200'000};       // of the log's disk
+  Lag sync_lag{200'000, 200'000};       // of the log's disk, and the spool's
   Lag flush_lag{1'000'000, 1'000'000};  // of the store's
   Lag wake_lag;                         // that the loop is behind with what is due
   Lag resume_lag;                       // that it is behind the threads that read, after a pause
@@ -99,6 +102,7 @@ class SimNode : public strong::Timers,
   uint32_t flush_one_in = 0;
   bool syncs_held = false;          // no sync ends while it is set
   bool flushes_held = false;        // likewise
+  bool spool_held = false;          // likewise
   std::set<NodeId> full;            // ways that take nothing
   std::function<void()> on_step;    // called behind each task that the process has done
   std::function<void()> on_start;   // called when the engine is there
@@ -111,6 +115,7 @@ class SimNode : public strong::Timers,
   void LoopGoesOn();
   void End(const std::string& why);
   void EndFlushLater();
+  void WorkLater();
 
   const NodeId id_;
   const NodeOptions options_;
@@ -126,6 +131,7 @@ class SimNode : public strong::Timers,
   std::vector<Task> held_reads_;
   uint64_t timer_ = 0;  // the last
   std::map<uint64_t, Task> timers_;
+  std::deque<std::pair<Task, Task>> spool_work_;
   std::string fatal_;
   SimDisk disk_;
   SimDisk spool_;

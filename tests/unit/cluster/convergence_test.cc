@@ -288,6 +288,16 @@ TEST_F(ConvergenceTest, NobodyIsGivenAnythingWhileItCatchesUpInAnotherGroup) {
   for (const auto& each : work.transfer) EXPECT_EQ(each.to, NodeId(3));
 }
 
+TEST_F(ConvergenceTest, NobodyIsGivenAnythingWhileItsDiskIsBlocked) {
+  Map(3, true);
+  Has(kMapGroup, Role::kLeader, {1, 2, 3});
+  for (uint32_t slot = 0; slot < kRingSize; ++slot) {
+    Has(GroupAt(slot), Role::kLeader, {1, 2, 3});
+    for (auto& member : groups_[GroupAt(slot)].members) member.disk_blocked = true;
+  }
+  EXPECT_TRUE(Plan().transfer.empty());
+}
+
 TEST_F(ConvergenceTest, WhatIsAsItShouldBeIsSettledAndCounted) {
   Map(3, true);
   std::vector<GroupId> all{kMapGroup};

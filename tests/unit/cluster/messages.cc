@@ -85,7 +85,7 @@ strong::PeerMessage Beat(uint64_t sequence) {
 strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   strong::PeerMessage message;
   message.heartbeat = strong::Heartbeat{11, 12};
-  message.heartbeat_reply = strong::HeartbeatReply{13, 14, raft::SupportEpoch(15)};
+  message.heartbeat_reply = strong::HeartbeatReply{13, 14, raft::SupportEpoch(15), true};
   const auto add = [&](auto body) { message.groups.push_back(OfGroup(from, to, std::move(body))); };
   add(raft::VoteRequest{true, false, LogIndex(21), Term(5)});
   add(raft::VoteRequest{false, true, LogIndex(22), Term(4)});
@@ -131,8 +131,8 @@ std::string Text(const strong::PeerMessage& message) {
         fmt::format("beat {} {}\n", message.heartbeat->incarnation, message.heartbeat->sequence);
   }
   if (const auto& reply = message.heartbeat_reply) {
-    text +=
-        fmt::format("beaten {} {} {}\n", reply->incarnation, reply->sequence, reply->epoch.value());
+    text += fmt::format("beaten {} {} {} {}\n", reply->incarnation, reply->sequence,
+                        reply->epoch.value(), reply->disk_blocked);
   }
   for (const strong::GroupMessage& group : message.groups) {
     const raft::Message& raft = group.message;

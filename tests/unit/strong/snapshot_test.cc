@@ -197,6 +197,51 @@ TEST(Snapshot, ACrashInTheMiddleOfItLeavesAnEmptyReplicaThatComesBack) {
   ExpectEqualData(cluster, leader, away);
 }
 
+// Node 3 lacks more than the log of its leader, 1, has; and is back.
+void MissMuch(Cluster& cluster) {
+  cluster.Create({1, 2, 3});
+  ASSERT_EQ(cluster.Leader(), 1u);
+  cluster.Run(1'000);
+  cluster.Isolate(3);
+  WriteMuch(cluster, 1, 500);
+  cluster.Isolate(3, false);
+}
+
+TEST(Snapshot, NoWriteWaitsForTheSpool) {
+  Cluster cluster(3, SmallLog());
+  cluster.node(1).spool_held = true;
+  MissMuch(cluster);
+  cluster.Run(3'000);
+  EXPECT_TRUE(cluster.Put(1, "meanwhile", "x"));
+  EXPECT_TRUE(cluster.node(1).spool().List()->empty());
+  cluster.node(1).spool_held = false;
+  cluster.Run(10'000);
+  ExpectEqualData(cluster, 1, 3);
+}
+
+TEST(Snapshot, AGroupThatGoesWhileItIsCopiedLeavesNoFile) {
+  Cluster cluster(3, SmallLog());
+  cluster.node(1).spool_held = true;
+  MissMuch(cluster);
+  cluster.node(1).spool_held = false;
+  ASSERT_TRUE(cluster.StepUntil([&] { return !cluster.node(1).spool().List()->empty(); }));
+  cluster.engine(1).DestroyGroup(kGroup, [](const Status&) {});
+  cluster.Run(1'000);
+  EXPECT_TRUE(cluster.node(1).spool().List()->empty());
+}
+
+TEST(Snapshot, IsInstalledNoFasterThanItIsFlushed) {
+  Cluster cluster(3, SmallLog());
+  MissMuch(cluster);
+  cluster.node(3).flushes_held = true;
+  cluster.Run(5'000);
+  EXPECT_TRUE(cluster.Stored(3, "key0"));
+  EXPECT_FALSE(cluster.Stored(3, "key99"));
+  cluster.node(3).flushes_held = false;
+  cluster.Run(10'000);
+  ExpectEqualData(cluster, 1, 3);
+}
+
 TEST(Snapshot, OneThatTakesLongIsNotBegunAnew) {
   Cluster cluster(3, SmallLog());
   cluster.Create({1, 2, 3});

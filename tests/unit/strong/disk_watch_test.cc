@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One disk that is full or hangs stops nothing that a majority can do.
+#include <gtest/gtest.h>
+
+#include "tests/unit/strong/cluster.h"
+
+namespace metaring::strong {
+namespace {
+
+// Three replicas, led by 1.
+class DiskWatchTest : public testing::Test {
+ protected:
+  void Found(raft::WriteAck write_ack = raft::WriteAck::kMajority) {
+    cluster_.Create({1, 2, 3}, kGroup, write_ack);
+    ASSERT_EQ(cluster_.Leader(), 1u);
+    ASSERT_TRUE(cluster_.Put(1, "key", "old"));
+    cluster_.Run(2'000);
+  }
+  GroupStatus At(uint64_t node) { return *cluster_.engine(node).Look(kGroup); }
+  std::optional<ErrorCode> RefusalOfPut(uint64_t node) {
+    const auto put = cluster_.Put(node, "key", "new");
+    return put ? std::nullopt : std::optional(put.error().code);
+  }
+
+  Cluster cluster_{3};
+};
+
+TEST_F(DiskWatchTest, AFullLeaderSendsWritersToWhoHasRoom) {
+  Found();
+  cluster_.node(1).store().full = true;
+  EXPECT_EQ(RefusalOfPut(1), ErrorCode::kUnavailable);
+  ASSERT_EQ(cluster_.Leader(), 2u);
+  EXPECT_EQ(RefusalOfPut(2), std::nullopt);
+  cluster_.Run(1'000);
+  EXPECT_TRUE(At(2).members[0].disk_blocked);
+  cluster_.node(1).store().full = false;
+  cluster_.Run(1'000);
+  EXPECT_FALSE(At(2).members[0].disk_blocked);
+}
+
+TEST_F(DiskWatchTest, WithoutAMajorityThatHasRoomItStaysAndSaysSo) {
+  Found();
+  const raft::Term term = At(1).term;
+  cluster_.node(1).store().full = cluster_.node(3).store().full = true;
+  cluster_.Run(10'000);
+  EXPECT_EQ(RefusalOfPut(1), ErrorCode::kNoSpace);
+  EXPECT_EQ(At(1).term, term);
+  EXPECT_EQ(*cluster_.Get(1, ReadMode::kLease, "key"), "old");
+}
+
+TEST_F(DiskWatchTest, ALeaderWhoseDiskHangsHandsOver) {
+  Found();
+  cluster_.node(1).syncs_held = true;
+  const int64_t began_ns = cluster_.time.now_ns();
+  ASSERT_EQ(RefusalOfPut(1), ErrorCode::kUnknownOutcome);
+  ASSERT_EQ(cluster_.Leader(), 2u);
+  EXPECT_LE(cluster_.time.now_ns() - began_ns, 3'000'000'000);
+  EXPECT_TRUE(cluster_.Put(2, "key", "later"));
+  cluster_.node(1).syncs_held = false;
+  EXPECT_TRUE(cluster_.RunUntil([&] { return cluster_.Stored(1, "key") == "later"; }));
+}
+
+TEST_F(DiskWatchTest, WhenAllDisksHangNothingIsHandedOver) {
+  Found();
+  const raft::Term term = At(1).term;
+  for (const uint64_t node : {1, 2, 3}) cluster_.node(node).syncs_held = true;
+  EXPECT_EQ(RefusalOfPut(1), ErrorCode::kDeadlineExceeded);
+  EXPECT_EQ(*cluster_.Get(1, ReadMode::kLease, "key"), "old");
+  for (const uint64_t node : {1, 2, 3}) cluster_.node(node).syncs_held = false;
+  EXPECT_EQ(RefusalOfPut(1), std::nullopt);
+  EXPECT_EQ(At(1).term, term);
+}
+
+TEST_F(DiskWatchTest, AFollowerThatAnswersAndStoresNothingIsNotInSync) {
+  Found(raft::WriteAck::kAllInSync);
+  cluster_.node(3).syncs_held = true;
+  EXPECT_EQ(RefusalOfPut(1), std::nullopt);
+  EXPECT_FALSE(At(1).members[2].in_sync);
+  cluster_.node(3).syncs_held = false;
+  EXPECT_TRUE(cluster_.RunUntil([&] { return At(1).members[2].in_sync; }));
+}
+
+}  // namespace
+}  // namespace metaring::strong
