@@ -37,6 +37,10 @@ def measure(setup, config, load, args):
     report = kvctl(setup, config, "bench", "kv", "bench", "-o", "json", "--phases", phases,
                    "--connections", 1, "--in-flight", in_flight, "--read-mode", read_mode,
                    "--keys", keys, "--value-bytes", 256, "--seconds", args.seconds)  # fmt: skip
+    return figures_of(report, in_flight, read_mode)
+
+
+def figures_of(report, in_flight, read_mode):
     figures = {}
     for result in json.loads(report)["results"]:
         phase = f"get by {read_mode}" if result["phase"] == "get" else result["phase"]
@@ -47,14 +51,18 @@ def measure(setup, config, load, args):
     return figures
 
 
-def main():
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+def add_arguments(parser):
     parser.add_argument("--rounds", type=int, default=3, help="(default: %(default)s)")
     parser.add_argument("--seconds", type=int, default=2, help="each (default: %(default)s)")
     parser.add_argument("--keys", type=int, default=10_000, help="(default: %(default)s)")
     sides.add_setup_arguments(parser)
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add_arguments(parser)
     args = parser.parse_args()
     setup = sides.setup_from(args)
     rows = {}
