@@ -66,7 +66,8 @@ struct SupportReply {
   1: optional i64 incarnation     // of the request
   2: optional i64 sequence
   3: optional i64 epoch           // that supports the asking node now; absent: none
-  4: optional bool disk_blocked   // of who answers: it is full or hangs
+  4: optional bool disk_full      // of who answers; or its quota is
+  5: optional bool disk_hangs     // now or lately
 }
 
 struct VoteRequest {

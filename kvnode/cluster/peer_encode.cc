@@ -80,7 +80,8 @@ void Write(Fields& to, const strong::HeartbeatReply& reply) {
   to.I64(1, reply.incarnation);
   to.I64(2, reply.sequence);
   to.I64(3, reply.epoch.value());
-  to.Bool(4, reply.disk_blocked);
+  to.Bool(4, reply.disk == strong::DiskState::kFull);
+  to.Bool(5, reply.disk == strong::DiskState::kHangs);
 }
 
 void Write(Fields& to, const raft::InstallSnapshot& snapshot) {

@@ -220,10 +220,12 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   }
   if (request.__isset.support_reply) {
     const wire::SupportReply& from = request.support_reply;
-    message.heartbeat_reply = strong::HeartbeatReply{
-        checks.Number("support_reply.incarnation", from.incarnation),
-        checks.Number("support_reply.sequence", from.sequence),
-        checks.IdOf<raft::SupportEpoch>("support_reply.epoch", from.epoch), from.disk_blocked};
+    message.heartbeat_reply =
+        strong::HeartbeatReply{checks.Number("support_reply.incarnation", from.incarnation),
+                               checks.Number("support_reply.sequence", from.sequence),
+                               checks.IdOf<raft::SupportEpoch>("support_reply.epoch", from.epoch)};
+    if (from.disk_hangs) message.heartbeat_reply->disk = strong::DiskState::kHangs;
+    if (from.disk_full) message.heartbeat_reply->disk = strong::DiskState::kFull;
   }
   FillFrom(checks, "groups", request.groups, message.groups, [&](Checks& to, auto&& item) {
     return GroupMessageFrom(to, std::forward<decltype(item)>(item), envelope);

@@ -7,13 +7,24 @@
 
 namespace metaring::strong {
 
-bool DiskWatch::SpaceIsShort() {
-  if (!space_is_short_) {
-    space_is_short_ = shared_.world.store.usage().Full() ||
-                      !shared_.world.log.CheckSpace(kLogPayloadBytesMax, log::SpaceUse::kNormal);
+void DiskWatch::LookAtSpace() {
+  const bool is_full = shared_.world.store.usage().Full() ||
+                       !shared_.world.log.CheckSpace(kLogPayloadBytesMax, log::SpaceUse::kNormal);
+  const DiskState else_it = bad_looks_ >= kLooksToTell ? DiskState::kHangs : DiskState::kWell;
+  shared_.disks[shared_.host.self] = is_full ? DiskState::kFull : else_it;
+}
+
+bool DiskWatch::FindRoom(Group& group) {
+  if (!std::exchange(space_is_known_, true)) LookAtSpace();
+  if (shared_.DiskOf(shared_.host.self) == DiskState::kFull) return Yield(group);
+  // Followers take what they are sent, and deletes need the reserves of a majority.
+  const raft::Configuration& configuration = group.core.configuration();
+  size_t roomy = configuration.voters();
+  for (const raft::Member& member : configuration.members()) {
+    const bool votes = member.role == raft::MemberRole::kVoter;
+    if (votes && shared_.DiskOf(member.node) == DiskState::kFull) --roomy;
   }
-  if (*space_is_short_) shared_.blocked.insert(shared_.host.self);
-  return *space_is_short_;
+  return roomy >= configuration.majority();
 }
 
 bool DiskWatch::StandsStill() {
@@ -25,25 +36,21 @@ bool DiskWatch::StandsStill() {
 }
 
 void DiskWatch::Run() {
-  space_is_short_.reset();
+  space_is_known_ = false;
   const int64_t now_ns = shared_.Now();
   if (now_ns < look_at_ns_) return;
   look_at_ns_ = now_ns + shared_.options.lease.lease_ns / 4;
   const bool stands_still = StandsStill();
-  const bool is_full = SpaceIsShort();
-  space_is_short_.reset();  // the next proposal may be far off
-  if (!stands_still && !is_full) {
-    if (bad_looks_ == kLooksToYield) LogInfo("strong", "the disk takes writes again");
-    bad_looks_ = 0;
-    shared_.blocked.erase(shared_.host.self);
-    return;
+  if (stands_still) {
+    ++bad_looks_;
+  } else if (bad_looks_ > 0) {
+    --bad_looks_;
   }
-  if (bad_looks_ < kLooksToYield && ++bad_looks_ == kLooksToYield) {
-    LogWarn("strong", "the disk {}: other nodes lead, where a majority of them can",
-            is_full ? "or the quota is full" : "does not answer");
+  LookAtSpace();
+  if (!stands_still || bad_looks_ < kLooksToYield) return;
+  if (std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
+    LogWarn("strong", "the disk takes no writes: other nodes lead, where a majority of them can");
   }
-  if (bad_looks_ >= kLooksToTell) shared_.blocked.insert(shared_.host.self);
-  if (bad_looks_ < kLooksToYield) return;
   for (auto& [id, group] : shared_.groups) {
     if (group.Leads()) Yield(group);
   }
@@ -52,13 +59,15 @@ void DiskWatch::Run() {
 bool DiskWatch::Yield(Group& group) {
   raft::Core& core = group.core;
   if (core.HandsOver()) return true;
-  NodeId heir;  // who would campaign first, whom clients ask next
+  const raft::Progress* heir = nullptr;  // of those who have most, whom clients ask next
   size_t well = 0;
   for (const raft::Progress& member : core.progress()) {
-    if (!core.Serves(member) || shared_.blocked.contains(member.node())) continue;
-    if (well++ == 0) heir = member.node();
+    if (!core.Serves(member) || shared_.IsBlocked(member.node())) continue;
+    ++well;
+    if (heir == nullptr || member.match() > heir->match()) heir = &member;
   }
-  if (well < core.configuration().majority() || !core.TransferLeadership(heir)) return false;
+  if (heir == nullptr || well < core.configuration().majority()) return false;
+  if (!core.TransferLeadership(heir->node())) return false;
   shared_.Touch(group);
   return true;
 }

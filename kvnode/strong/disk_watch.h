@@ -21,27 +21,31 @@ class DiskWatch {
 
   // At the beginning of each round; heartbeats see to it that there are some.
   void Run();
-  // Whether a proposal that frees nothing cannot be taken here. Looked up once a round.
-  bool SpaceIsShort();
-  // Of a leader: begins to hand over, if a majority is well. True: it hands over.
-  bool Yield(Group& group);
+  // Of a leader, for a proposal that frees nothing. True: a majority has room for it, and this node
+  // has some too, or hands over.
+  bool FindRoom(Group& group);
 
  private:
   // Looks are a quarter of a lease apart or more. They are counted, since a pause of the process
-  // says nothing of its disk. Others have heard of it long before anything is handed over, so that
-  // nodes on one disk do not pass their groups around.
+  // says nothing of its disk: up when it stood still, else down. Others have heard of it long
+  // before anything is handed over, so that nodes on one disk do not pass their groups around.
   static constexpr uint32_t kLooksToTell = 2;
   static constexpr uint32_t kLooksToYield = 6;
+  static constexpr uint32_t kLooksToRecover = 40;  // after that
 
   // Something waits for the log or the store, which is where it was at the last look.
   bool StandsStill();
+  // Brings this node's DiskState up to date.
+  void LookAtSpace();
+  // Begins to hand over, if a majority is well. True: it hands over.
+  bool Yield(Group& group);
 
   Shared& shared_;
-  std::optional<bool> space_is_short_;  // as found in this round
+  bool space_is_known_ = false;  // since the last round
   int64_t look_at_ns_ = 0;
-  uint32_t bad_looks_ = 0;  // in a row; at most kLooksToYield
-  log::Lsn durable_;        // at the last look
-  uint64_t flushed_ = 0;    // too
+  uint32_t bad_looks_ = 0;
+  log::Lsn durable_;      // at the last look
+  uint64_t flushed_ = 0;  // too
 };
 
 }  // namespace metaring::strong

@@ -171,8 +171,7 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
   if (command.size() > kEntryBytesMax) {
     return refuse({ErrorCode::kInvalidArgument, "command: larger than an entry may be"});
   }
-  const bool short_of_space = use == log::SpaceUse::kNormal && parts_->disk.SpaceIsShort();
-  if (group->Leads() && short_of_space && !parts_->disk.Yield(*group)) {
+  if (group->Leads() && use == log::SpaceUse::kNormal && !parts_->disk.FindRoom(*group)) {
     return refuse({ErrorCode::kNoSpace,
                    "the disk or the quota is full: only reads and deletes are accepted"});
   }
@@ -272,7 +271,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
       known.state = progress.state();
       known.reachable = progress.reachable;
     }
-    known.disk_blocked = parts_->shared.blocked.contains(member.node);
+    known.disk_blocked = parts_->shared.IsBlocked(member.node);
     status.members.push_back(known);
   }
   if (group->waiting) status.target = group->waiting->target;

@@ -54,12 +54,18 @@ struct Heartbeat {
   uint64_t sequence = 0;
 };
 
+enum class DiskState : uint8_t {
+  kWell = 0,
+  kFull = 1,   // or the quota is
+  kHangs = 2,  // now or lately
+};
+
 // The heartbeat's numbers, and the epoch that now supports its sender; zero: none.
 struct HeartbeatReply {
   uint64_t incarnation = 0;
   uint64_t sequence = 0;
   raft::SupportEpoch epoch;
-  bool disk_blocked = false;  // of who answers (disk_watch.h)
+  DiskState disk = DiskState::kWell;  // of who answers (disk_watch.h)
 };
 
 // raft/confirm.h: a question, or the answer, which has those groups that still follow.

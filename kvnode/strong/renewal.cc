@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/renewal.h"
 
-#include <utility>
+#include <tuple>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/state/layout.h"
@@ -13,8 +13,8 @@ namespace {
 constexpr uint8_t kAskTicks = 10;
 
 // To the next voter by node id that lacks the newest entries at most: where several replicas are
-// damaged, each has its turn, and one that is whole comes to lead.
-void HandOver(Group& group) {
+// damaged, each has its turn, and one that is whole comes to lead. A blocked disk would hand back.
+void HandOver(const Shared& shared, Group& group) {
   const NodeId self = group.core.leader();
   const raft::Progress* heir = nullptr;
   for (const raft::Progress& member : group.core.progress()) {
@@ -22,7 +22,9 @@ void HandOver(Group& group) {
                       group.core.configuration().IsVoter(member.node()) &&
                       member.state() == raft::ProgressState::kReplicate && !member.flows;
     if (!able) continue;
-    const auto place = [&](NodeId node) { return std::pair(node < self, node); };
+    const auto place = [&](NodeId node) {
+      return std::tuple(shared.IsBlocked(node), node < self, node);
+    };
     if (heir == nullptr || place(member.node()) < place(heir->node())) heir = &member;
   }
   // Refused while one is under way.
@@ -48,7 +50,7 @@ void Distrust(Shared& shared, Group& group, const Error& error) {
 
 void StepToRenewal(Shared& shared, Group& group) {
   if (!group.distrusted || group.erasing) return;
-  if (group.Leads()) return HandOver(group);
+  if (group.Leads()) return HandOver(shared, group);
   const NodeId leader = group.core.leader();
   if (leader == NodeId()) return;
   if (group.renewal_ticks == 0) {

@@ -40,6 +40,11 @@ Group* Shared::Find(GroupId group) {
   return at == groups.end() ? nullptr : &at->second;
 }
 
+DiskState Shared::DiskOf(NodeId of) const {
+  const auto at = disks.find(of);
+  return at == disks.end() ? DiskState::kWell : at->second;
+}
+
 // The only entry that a core adds by itself is a new leader's no-op.
 void Shared::AddNoOps(Group& group, raft::LogIndex last) {
   while (group.entries.last() < last) {

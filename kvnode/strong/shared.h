@@ -32,6 +32,8 @@ struct Shared {
 
   int64_t Now() const { return world.clock.MonotonicNanos(); }
   Group* Find(GroupId group);
+  DiskState DiskOf(NodeId of) const;
+  bool IsBlocked(NodeId of) const { return DiskOf(of) != DiskState::kWell; }
   // After each input to a core: what it says is done in the next round. Brings the entries in line
   // with the core's log.
   void Touch(Group& group);
@@ -78,8 +80,8 @@ struct Shared {
   std::vector<Group*> touched;   // in order
   std::vector<Group*> applied_in_round;
   std::set<GroupId> ticking;
-  std::set<NodeId> blocked;      // whose disks are, this node among them (disk_watch.h)
-  bool heartbeats_stale = true;  // who is led with whom has changed
+  std::map<NodeId, DiskState> disks;  // of this node, and as its supporters said last
+  bool heartbeats_stale = true;       // who is led with whom has changed
   bool failed = false;
 
   std::function<void()> run_round;  // set by the engine

@@ -102,7 +102,11 @@ void SnapshotReceiver::Receive(NodeId from, const SnapshotChunk& chunk) {
   if (!same && chunk.offset == 0 && !HasPlace()) return Wait(from, chunk);
   Transfer* const transfer = same ? &at->second : Begin(from, chunk);
   if (transfer == nullptr) return Reply(from, chunk, SnapshotAnswer::kRefused);
-  if (transfer->stage != Stage::kReceiving) return;  // its answer comes when it is done
+  if (transfer->stage != Stage::kReceiving) {
+    // Its answer comes when it is done; its sender is not to give up before.
+    if (group->erasing) Reply(from, chunk, SnapshotAnswer::kContinue, chunk.offset);
+    return;
+  }
   transfer->heard_ns = shared_.Now();
   if (chunk.offset == transfer->bytes) {
     if (const Status taken = Take(*transfer, chunk); !taken) {

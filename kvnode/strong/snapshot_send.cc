@@ -18,6 +18,8 @@ bool SnapshotSender::Stands(const Key& key, raft::Term term) {
 void SnapshotSender::Want(const Group& group, NodeId peer) {
   const Key key{group.id(), peer};
   if (transfers_.contains(key)) End(key, false);
+  // The core would take that for the end of the new one, and want another.
+  std::erase(failed_, key);
   if (std::find(queue_.begin(), queue_.end(), key) == queue_.end()) queue_.push_back(key);
   shared_.Schedule();
 }
@@ -88,10 +90,25 @@ void SnapshotSender::Discard(const Transfer& transfer) {
   shared_.world.spool_worker.Work([copy = transfer.copy] { copy->Discard(); }, [] {});
 }
 
+// Whose disk is blocked may never come to an end. But it is tried: what it lacks may be deletions.
+std::optional<SnapshotSender::Key> SnapshotSender::TakeNext() {
+  const auto is_blocked = [this](const Key& key) { return shared_.IsBlocked(key.second); };
+  const bool has_place = transfers_.size() < shared_.options.snapshots_max;
+  const auto yields = std::find_if(transfers_.begin(), transfers_.end(),
+                                   [&](const auto& each) { return is_blocked(each.first); });
+  if (!has_place && yields == transfers_.end()) return std::nullopt;
+  auto next = std::find_if_not(queue_.begin(), queue_.end(), is_blocked);
+  if (next == queue_.end() && has_place && shared_.Now() >= rest_until_ns_) next = queue_.begin();
+  if (next == queue_.end()) return std::nullopt;
+  const Key key = *next;
+  queue_.erase(next);
+  if (!has_place) End(Key(yields->first), false);
+  return key;
+}
+
 void SnapshotSender::Run() {
-  while (!queue_.empty() && transfers_.size() < shared_.options.snapshots_max) {
-    const Key key = queue_.front();
-    queue_.pop_front();
+  while (const std::optional<Key> next = TakeNext()) {
+    const Key& key = *next;
     Group* const group = shared_.Find(key.first);
     if (group == nullptr || !group->Leads()) continue;
     if (const Status begun = Begin(key); !begun) {
@@ -169,6 +186,7 @@ void SnapshotSender::End(const Key& key, bool delivered) {
   if (!stands) return;
   if (delivered) return Tell(key, index, true);
   failed_.push_back(key);
+  if (shared_.IsBlocked(key.second)) rest_until_ns_ = shared_.Now() + kRestNanos;
 }
 
 void SnapshotSender::Tell(const Key& key, raft::LogIndex index, bool delivered) {

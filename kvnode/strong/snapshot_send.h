@@ -9,6 +9,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -36,7 +37,8 @@ class SnapshotSender {
 
  private:
   static constexpr uint32_t kResendTicks = 5;
-  static constexpr uint32_t kGiveUpTicks = 300;  // without any answer
+  static constexpr uint32_t kGiveUpTicks = 300;         // without any answer
+  static constexpr int64_t kRestNanos = 5'000'000'000;  // after one to a blocked disk has failed
 
   using Key = std::pair<GroupId, NodeId>;
   struct Transfer {
@@ -54,6 +56,8 @@ class SnapshotSender {
 
   // A replica of a group that is led here asks for its state (SnapshotAnswer::kWanted).
   void Renew(const Key& key);
+  // Out of the queue, with a place for it.
+  std::optional<Key> TakeNext();
   Status Begin(const Key& key);
   // `work(SnapshotCopy&) -> Result<T>` beside the loop; then, if the transfer is still there,
   // `done(Transfer&, T)`, or it is given up.
@@ -73,6 +77,7 @@ class SnapshotSender {
   std::vector<Key> failed_;
   std::map<Key, Transfer> transfers_;  // at most EngineOptions::snapshots_max
   uint64_t number_ = 0;
+  int64_t rest_until_ns_ = 0;
 };
 
 }  // namespace metaring::strong

@@ -58,9 +58,9 @@ void SupportDriver::TellGroups() {
 
 void SupportDriver::Receive(NodeId from, const Heartbeat& heartbeat) {
   const auto epoch = shared_.host.given.Extend(from, heartbeat.incarnation, shared_.Now());
-  shared_.outbox.To(from).heartbeat_reply = HeartbeatReply{
-      heartbeat.incarnation, heartbeat.sequence, epoch.value_or(raft::SupportEpoch()),
-      shared_.blocked.contains(shared_.host.self)};
+  shared_.outbox.To(from).heartbeat_reply =
+      HeartbeatReply{heartbeat.incarnation, heartbeat.sequence,
+                     epoch.value_or(raft::SupportEpoch()), shared_.DiskOf(shared_.host.self)};
   shared_.Schedule();
   Advance();
   Arm();
@@ -73,11 +73,7 @@ void SupportDriver::Receive(NodeId from, const HeartbeatReply& reply) {
   const auto asked = std::find_if(
       sent.begin(), sent.end(), [&](const Sent& beat) { return beat.sequence == reply.sequence; });
   if (asked == sent.end()) return;
-  if (reply.disk_blocked) {
-    shared_.blocked.insert(from);
-  } else {
-    shared_.blocked.erase(from);
-  }
+  shared_.disks[from] = reply.disk;
   if (reply.epoch == raft::SupportEpoch()) return;
   shared_.host.received.Granted(from, reply.epoch, asked->at_ns);
   sent.erase(sent.begin(), asked + 1);
@@ -98,6 +94,9 @@ void SupportDriver::Refresh() {
     if (!supporters.contains(peer)) Beat(peer);
   }
   std::erase_if(unanswered_, [&](const auto& item) { return !supporters_.contains(item.first); });
+  std::erase_if(shared_.disks, [&](const auto& item) {
+    return item.first != shared_.host.self && !supporters_.contains(item.first);
+  });
   if (supporters.empty()) next_beat_ns_ = shared_.Now() + shared_.options.lease.lease_ns / 3;
   Arm();
 }

@@ -85,7 +85,8 @@ strong::PeerMessage Beat(uint64_t sequence) {
 strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   strong::PeerMessage message;
   message.heartbeat = strong::Heartbeat{11, 12};
-  message.heartbeat_reply = strong::HeartbeatReply{13, 14, raft::SupportEpoch(15), true};
+  message.heartbeat_reply =
+      strong::HeartbeatReply{13, 14, raft::SupportEpoch(15), strong::DiskState::kHangs};
   const auto add = [&](auto body) { message.groups.push_back(OfGroup(from, to, std::move(body))); };
   add(raft::VoteRequest{true, false, LogIndex(21), Term(5)});
   add(raft::VoteRequest{false, true, LogIndex(22), Term(4)});
@@ -132,7 +133,7 @@ std::string Text(const strong::PeerMessage& message) {
   }
   if (const auto& reply = message.heartbeat_reply) {
     text += fmt::format("beaten {} {} {} {}\n", reply->incarnation, reply->sequence,
-                        reply->epoch.value(), reply->disk_blocked);
+                        reply->epoch.value(), static_cast<int>(reply->disk));
   }
   for (const strong::GroupMessage& group : message.groups) {
     const raft::Message& raft = group.message;

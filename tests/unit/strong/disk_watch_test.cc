@@ -49,6 +49,27 @@ TEST_F(DiskWatchTest, WithoutAMajorityThatHasRoomItStaysAndSaysSo) {
   EXPECT_EQ(*cluster_.Get(1, ReadMode::kLease, "key"), "old");
 }
 
+TEST_F(DiskWatchTest, TheReservesOfAMajorityAreKeptForDeletes) {
+  Found();
+  cluster_.node(2).store().full = cluster_.node(3).store().full = true;
+  cluster_.Run(1'000);
+  EXPECT_EQ(RefusalOfPut(1), ErrorCode::kNoSpace);
+  cluster_.node(2).store().full = false;
+  cluster_.Run(1'000);
+  EXPECT_EQ(RefusalOfPut(1), std::nullopt);
+}
+
+TEST_F(DiskWatchTest, ADiskThatTakesASecondEachTimeIsNotTrustedAgainAtOnce) {
+  Found();
+  const sim::Lag good = std::exchange(cluster_.node(1).sync_lag, {1'200'000'000, 1'200'000'000});
+  for (int i = 0; i < 10 && cluster_.Leader() == 1; ++i) RefusalOfPut(1);
+  ASSERT_EQ(cluster_.Leader(), 2u);
+  cluster_.node(1).sync_lag = good;
+  cluster_.Run(5'000);
+  EXPECT_TRUE(At(2).members[0].disk_blocked);
+  EXPECT_TRUE(cluster_.RunUntil([&] { return !At(2).members[0].disk_blocked; }));
+}
+
 TEST_F(DiskWatchTest, ALeaderWhoseDiskHangsHandsOver) {
   Found();
   cluster_.node(1).syncs_held = true;

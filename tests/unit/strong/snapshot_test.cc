@@ -242,6 +242,53 @@ TEST(Snapshot, IsInstalledNoFasterThanItIsFlushed) {
   ExpectEqualData(cluster, 1, 3);
 }
 
+TEST(Snapshot, OneThatIsWantedAgainIsBegunAgainOnce) {
+  Cluster cluster(3, SmallLog());
+  MissMuch(cluster);
+  cluster.node(3).flushes_held = true;
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Stored(3, "key0").has_value(); }));
+  ASSERT_TRUE(cluster.node(3).store().Flush());
+  cluster.node(1).sync_lag = {50'000'000, 50'000'000};  // a copy takes longer than a tick
+  cluster.node(3).Crash();
+  cluster.node(3).flushes_held = false;
+  cluster.node(3).Start();
+  cluster.Run(20'000);
+  ExpectEqualData(cluster, 1, 3);
+}
+
+TEST(Snapshot, OneThatIsInstalledSlowlyIsWaitedFor) {
+  Cluster cluster(3, SmallLog());
+  MissMuch(cluster);
+  cluster.node(3).flushes_held = true;
+  cluster.Run(60'000);
+  ASSERT_TRUE(cluster.engine(3).Look(kGroup)->installing);
+  EXPECT_EQ(cluster.engine(3).counters().snapshots_refused, 0u);
+}
+
+TEST(Snapshot, WhoCannotStoreOneMakesRoomForWhoCan) {
+  EngineOptions options = SmallLog();
+  options.snapshots_max = 1;
+  Cluster cluster(4, options);
+  MissMuch(cluster);
+  cluster.node(3).flushes_held = cluster.node(3).store().full = true;
+  cluster.Run(3'000);
+  cluster.engine(4).CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
+  ASSERT_TRUE(cluster.engine(1).SetVoters(kGroup, {NodeId(1), NodeId(2), NodeId(4)}));
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(4, "key99").has_value(); }));
+}
+
+TEST(Snapshot, WhoHasNoRoomForOneIsSeldomOfferedAnother) {
+  Cluster cluster(3, SmallLog());
+  cluster.node(3).spool().SetCapacity(0);
+  MissMuch(cluster);
+  cluster.node(3).store().full = true;
+  cluster.Run(30'000);
+  EXPECT_LE(cluster.engine(3).counters().snapshots_refused, 15u);
+  cluster.node(3).spool().SetCapacity(UINT64_MAX);
+  cluster.Run(10'000);
+  ExpectEqualData(cluster, 1, 3);
+}
+
 TEST(Snapshot, OneThatTakesLongIsNotBegunAnew) {
   Cluster cluster(3, SmallLog());
   cluster.Create({1, 2, 3});
