@@ -73,7 +73,7 @@ class Checkpoints {
   void End(const TransactionGround& ground, std::vector<SlotId> slots,
            state::CheckpointId id) const;
 
-  // Those in a slot that this node leads which are to end.
+  // Those in a slot that this node leads, or has no room for, which are to end.
   std::vector<state::CheckpointId> FindLeft(const store::View& view, state::Scope scope) const;
 
  private:

@@ -24,6 +24,7 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
   const auto view = parts_.store.NewView();
   if (!view) return found;
   const int64_t now_ns = parts_.clock.MonotonicNanos();
+  const bool is_full = parts_.store.usage().Full();  // then it lets others lead
   const uint64_t all = keyspaces.size() * ring_size;
   for (uint64_t i = 0; i < std::min<uint64_t>(all, kSlotsAtATime); ++i, ++next_) {
     const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
@@ -31,10 +32,12 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     const TransactionGround ground{
         cluster::ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack), keyspace.id};
     const auto known = seen_.extract({ground, slot});
-    if (parts_.loop.reads().Leader(ground.GroupOf(slot)) != parts_.self) continue;
+    const bool leads = parts_.loop.reads().Leader(ground.GroupOf(slot)) == parts_.self;
+    if (!leads && !is_full) continue;
     for (const auto id : parts_.checkpoints.FindLeft(**view, ground.In(slot))) {
       found.push_back({ground, slot, {}, id});
     }
+    if (!leads) continue;
     auto leftovers = state::ReadLeftovers(**view, ground.In(slot), kLeftoversAtATime);
     if (!leftovers) {
       LogWarn("transactions", "slot {} cannot be looked at: {}", slot.value(),

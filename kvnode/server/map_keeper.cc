@@ -42,6 +42,10 @@ state::Transaction PutOf(uint64_t version, state::Encoded&& value) {
   return transaction;
 }
 
+bool HasSameReplicas(const placement::ClusterMap& one, const placement::ClusterMap& other) {
+  return one.nodes == other.nodes && one.tokens == other.tokens && one.classes == other.classes;
+}
+
 }  // namespace
 
 MapKeeper::MapKeeper(const Parts& parts)
@@ -52,6 +56,7 @@ void MapKeeper::Begin(ClusterState&& state) {
 }
 
 bool MapKeeper::Follow() {
+  if (unsaved_) unsaved_ = !cluster::SaveMap(parts_.disk, parts_.map.Get()->state());
   const raft::LogIndex applied = parts_.replicated.loop.reads().Applied(kMapGroup);
   if (applied == followed_ || applied == raft::LogIndex()) return false;
   const auto view = parts_.replicated.store.NewView();
@@ -79,14 +84,27 @@ bool MapKeeper::Take(ClusterState&& state) {
              follows.error().message);
     return false;
   }
-  if (const Status saved = cluster::SaveMap(parts_.disk, state); !saved) {
+  // No right outlasts its end for a disk's sake.
+  const bool is_news = state.map.epoch > granted_epoch_;
+  PublishGrants(state);
+  const Status saved = cluster::SaveMap(parts_.disk, state);
+  if (!saved && is_news) {
     LogError(kMapLog, "the map of epoch {} cannot be saved now: {}", state.map.epoch,
              saved.error().message);
+  }
+  if (!saved && (now == nullptr || !HasSameReplicas(now->map(), state.map))) {
     followed_ = raft::LogIndex();
     return false;
   }
+  unsaved_ = !saved;
   Publish(std::move(state));
   return true;
+}
+
+void MapKeeper::PublishGrants(const ClusterState& state) {
+  if (state.map.epoch <= granted_epoch_) return;
+  granted_epoch_ = state.map.epoch;
+  parts_.grants.Publish(state.grants);
 }
 
 void MapKeeper::Publish(ClusterState&& state) {
@@ -94,7 +112,7 @@ void MapKeeper::Publish(ClusterState&& state) {
   parts_.map.Publish(std::move(state));
   const auto view = parts_.map.Get();
   parts_.keyspaces.Publish(view->map().keyspaces, parts_.replicated);
-  parts_.grants.Publish(view->state().grants);
+  PublishGrants(view->state());
   LogDebug(kMapLog, "epoch {} is in force", epoch);
   const MutexLock lock(mutex_);
   published_.NotifyAll();

@@ -5,7 +5,9 @@
 // The state is one record of keyspace 0 (cluster/map_record.h), replicated by the map's group. It
 // is changed where that group is led: read, edited, its epoch counted, and written back if it is
 // still what was read. Nodes with a replica of the group see it applied, all others fetch it from
-// whoever names a newer epoch. What is taken is saved first and in force then.
+// whoever names a newer epoch. What is taken is saved first and in force then. On a full
+// disk keyspaces and grants do not wait for that: to drop one is how room is made, and a node that
+// starts without them is like one that was away.
 #ifndef METARING_KVNODE_SERVER_MAP_KEEPER_H_
 #define METARING_KVNODE_SERVER_MAP_KEEPER_H_
 
@@ -63,11 +65,16 @@ class MapKeeper {
   };
   Result<Read> ReadState() const;
   Error Elsewhere() const;
+  void PublishGrants(const cluster::ClusterState& state);
   void Publish(cluster::ClusterState&& state);
 
   const Parts parts_;
   const std::unique_ptr<ReplicatedKv> system_;
-  raft::LogIndex followed_;  // of one caller
+
+  // Of one caller.
+  raft::LogIndex followed_;
+  int64_t granted_epoch_ = -1;  // whose grants are in force
+  bool unsaved_ = false;        // what is in force
 
   Mutex mutex_;
   CondVar published_;

@@ -8,6 +8,7 @@ import subprocess
 
 from cluster_harness import LEADERS, Cluster, metaring
 from harness import ClusterTest, main, needs_root, run, wait_until
+from kv_wire import PERMISSION_DENIED, Refused
 from node_harness import KVCTL
 from test_full import Filling, mount_image
 
@@ -67,6 +68,25 @@ class FullDisks(Filling, ClusterTest):
         ballast.unlink()
         self.assert_heals()
         wait_until(lambda: self.cluster.status(full)[LEADERS] > 0, 'it leads again')
+
+    def test_keyspaces_and_grants_change_also_where_the_disk_is_full(self):
+        full = self.cluster.nodes[2]
+        self.client.grant_set('alice', 'ks', metaring.Access.READ)
+        ballast = self.fill_with_ballast(self.disks[2])
+        # To the last block, which large writes leave.
+        run('dd', 'if=/dev/zero', f'of={self.disks[2]}/rest', 'bs=1k', 'oflag=sync', status=None)
+        saved = self.disks[2] / 'data/MAP'
+        before = saved.read_bytes()
+        self.client.keyspace_create('new')
+        self.client.grant_set('alice', 'ks', None)
+        full.await_said('cannot be saved now')
+        with full.connect('alice') as alice, self.assertRaises(Refused) as raised:
+            alice.call('get', {1: {1: 'ks'}, 2: 'old-0'})
+        self.assertEqual(raised.exception.code, PERMISSION_DENIED)
+        for number in range(KEYS):
+            self.assertIsNone(self.client.get('new', f'key-{number}'))
+        ballast.unlink()
+        wait_until(lambda: saved.read_bytes() != before, 'the map is saved')
 
     def test_all_disks_are_full(self):
         ballasts = [self.fill_with_ballast(disk) for disk in self.disks]
@@ -139,8 +159,8 @@ class FullStores(ClusterTest):
                 with self.assertRaises(metaring.NoSpace):
                     for attempt in range(100):
                         put_all(f'new-{attempt}')
-                for node in cluster.nodes:
-                    node.await_said('ended what nobody used any more')
+                wait_until(lambda: any('ended what nobody used any more' in node.said()
+                                       for node in cluster.nodes), 'a full one ends it everywhere')
                 _, said = backup.communicate(timeout=120)
             self.assertEqual(backup.returncode, 1)
             self.assertIn(b"a node's store got full, which ends a backup", said)
