@@ -42,6 +42,8 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     if (!leftovers) {
       LogWarn("transactions", "slot {} cannot be looked at: {}", slot.value(),
               leftovers.error().message);
+      parts_.loop.Post([group = ground.GroupOf(slot), error = leftovers.error()](
+                           strong::Engine& engine) { engine.Distrust(group, error); });
       continue;
     }
     if (leftovers->empty()) continue;

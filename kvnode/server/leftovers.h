@@ -28,7 +28,7 @@ class LeftoverSweep {
   // All outlive it.
   struct Parts {
     NodeId self;
-    const EngineQueue& loop;
+    EngineQueue& loop;
     const store::Store& store;
     const cluster::CurrentMap& map;
     const Clock& clock;

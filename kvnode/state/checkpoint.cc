@@ -26,7 +26,7 @@ void PutCheckpoint(store::Txn& txn, Scope scope, const Checkpoint& checkpoint) {
   AppendLittleU32(raw, checkpoint.idle_seconds);
   AppendU8(raw, static_cast<uint8_t>((checkpoint.still ? kStillFlag : 0) |
                                      (checkpoint.ending ? kEndingFlag : 0)));
-  txn.Put(CheckpointKey(scope, checkpoint.id), raw);
+  PutSealed(txn, CheckpointKey(scope, checkpoint.id), raw);
 }
 
 std::vector<Checkpoint>::iterator FindIn(std::vector<Checkpoint>& all, CheckpointId id) {
@@ -94,7 +94,8 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
   const auto cursor = view.NewCursor();
   for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     Reader name(cursor->key().substr(kScopePrefixBytes));
-    Reader reader(cursor->value());
+    ASSIGN_OR_RETURN(const ByteView value, Unseal(cursor->key(), cursor->value()));
+    Reader reader(value);
     Checkpoint& each = all.emplace_back();
     each.id = CheckpointId(name.BigU64());
     each.mark = reader.LittleU64();
@@ -103,7 +104,7 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
     each.still = (flags & kStillFlag) != 0;
     each.ending = (flags & kEndingFlag) != 0;
     if (!name.Done() || !reader.Done()) {
-      return Fail(ErrorCode::kCorrupt, "the record of a checkpoint is damaged");
+      return Damaged(cursor->key(), "is no checkpoint");
     }
   }
   RETURN_IF_ERROR(cursor->status());

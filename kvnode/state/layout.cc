@@ -8,6 +8,8 @@
 namespace metaring::state {
 namespace {
 
+constexpr ByteView kSealEnd = "\x5e\xa1\xed\xc5";
+constexpr size_t kSealBytes = sizeof(uint64_t) + kSealEnd.size();
 constexpr uint8_t kCodecMask = 0x0f;
 constexpr uint8_t kChunkedFlag = 0x10;
 
@@ -23,13 +25,6 @@ Bytes Encode(ByteView store_key, uint8_t flags, uint64_t version, ByteView paylo
   AppendLittleU64(raw, Checksum(store_key, flags, version, payload));
   raw.append(payload);
   return raw;
-}
-
-tl::unexpected<Error> Damaged(ByteView store_key, const char* what) {
-  Error error{ErrorCode::kCorrupt,
-              fmt::format("the record of key \"{}\" {}", Escaped(store_key), what)};
-  error.ask = store_key;
-  return Fail(std::move(error));
 }
 
 Bytes WithScope(Scope scope, KeyKind kind, size_t rest_bytes) {
@@ -66,6 +61,13 @@ Bytes OutcomesKey(Scope scope, uint64_t client) {
   Bytes key = WithScope(scope, KeyKind::kOutcomes, 8);
   AppendBigU64(key, client);
   return key;
+}
+
+tl::unexpected<Error> Damaged(ByteView store_key, const char* what) {
+  Error error{ErrorCode::kCorrupt,
+              fmt::format("the record of key \"{}\" {}", Escaped(store_key), what)};
+  error.ask = store_key;
+  return Fail(std::move(error));
 }
 
 ByteView DamagedKey(const Error& error) {
@@ -110,6 +112,30 @@ Result<ChunkedHead> DecodeHead(ByteView store_key, const StoredRecord& stored) {
     return Damaged(store_key, "has a damaged chunk head");
   }
   return head;
+}
+
+void PutSealed(store::Txn& txn, ByteView store_key, Bytes value) {
+  AppendLittleU64(value, Xxh3(value, Xxh3(store_key)));
+  txn.Put(store_key, value.append(kSealEnd));
+}
+
+Result<ByteView> Unseal(ByteView store_key, ByteView raw) {
+  if (raw.size() < kSealBytes) return raw;
+  const ByteView value = raw.substr(0, raw.size() - kSealBytes);
+  if (Reader(raw.substr(value.size())).LittleU64() == Xxh3(value, Xxh3(store_key))) return value;
+  if (raw.ends_with(kSealEnd)) return Damaged(store_key, "has a wrong checksum");
+  return raw;
+}
+
+Status Verify(ByteView store_key, ByteView raw) {
+  if (store_key.size() < kScopePrefixBytes) return {};
+  const auto kind = static_cast<KeyKind>(store_key[kScopePrefixBytes - 1]);
+  if (kind == KeyKind::kData || kind == KeyKind::kChunk) {
+    RETURN_IF_ERROR(DecodeStored(store_key, raw));
+  } else if (kind != KeyKind::kKept) {  // whose checksum is of another key, and looked at by reads
+    RETURN_IF_ERROR(Unseal(store_key, raw));
+  }
+  return {};
 }
 
 }  // namespace metaring::state

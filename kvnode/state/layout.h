@@ -23,6 +23,11 @@
 // the key "a" = "hi" of keyspace 1, slot 0, version 7:
 //   key   00 00 | 00 00 00 01 | 64 | 61
 //   value 00 | 07 | <8 bytes of checksum> | 68 69
+//
+// What the machine keeps for itself (outcomes, transactions, kind 's') is sealed:
+//   sealed value  = value checksum(u64 LE) 5e a1 ed c5        checksum = xxh3(value, xxh3(store
+//   key))
+// One that ends in neither was written before there were seals, and is taken as it is.
 #ifndef METARING_KVNODE_STATE_LAYOUT_H_
 #define METARING_KVNODE_STATE_LAYOUT_H_
 
@@ -30,6 +35,7 @@
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
 #include "kvnode/state/command.h"
+#include "kvnode/store/store.h"
 
 namespace metaring::state {
 
@@ -87,6 +93,23 @@ Result<ChunkedHead> DecodeHead(ByteView store_key, const StoredRecord& stored);
 // The store's key of the record whose damage is the error; empty: something else is wrong. Another
 // replica may have the record whole.
 ByteView DamagedKey(const Error& error);
+// Such an error; `what` is said of the record.
+tl::unexpected<Error> Damaged(ByteView store_key, const char* what);
+
+void PutSealed(store::Txn& txn, ByteView store_key, Bytes value);
+// The value, in `raw`. kCorrupt, with its DamagedKey.
+Result<ByteView> Unseal(ByteView store_key, ByteView raw);
+// The same, and what `decode` makes of it.
+template <typename T>
+Result<T> Unseal(ByteView store_key, ByteView raw, Result<T> (*decode)(ByteView)) {
+  ASSIGN_OR_RETURN(const ByteView value, Unseal(store_key, raw));
+  Result<T> decoded = decode(value);
+  if (!decoded) return Damaged(store_key, "does not decode");
+  return decoded;
+}
+
+// Whether a pair of any kind is whole, as far as it has a checksum. kCorrupt, with its DamagedKey.
+Status Verify(ByteView store_key, ByteView raw);
 
 }  // namespace metaring::state
 

@@ -88,7 +88,7 @@ Result<std::vector<KeyLock>> DecodeLocks(ByteView raw) {
 Result<std::vector<KeyLock>> LocksOf(const store::View& view, ByteView lock_key) {
   ASSIGN_OR_RETURN(const auto raw, view.Get(lock_key));
   if (!raw) return std::vector<KeyLock>();
-  return DecodeLocks(*raw);
+  return Unseal(lock_key, *raw, DecodeLocks);
 }
 
 struct RangeLock {
@@ -107,14 +107,15 @@ Result<std::vector<RangeLock>> RangeLocksOf(const store::View& view, Scope scope
   const auto cursor = view.NewCursor();
   for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     Reader name(cursor->key().substr(kScopePrefixBytes));
-    Reader reader(cursor->value());
+    ASSIGN_OR_RETURN(const ByteView value, Unseal(cursor->key(), cursor->value()));
+    Reader reader(value);
     RangeLock lock;
     lock.holder.id = TakeTxnId(name);
     lock.holder.home = SlotId(reader.BigU16());
     lock.begin = Bytes(reader.LengthPrefixed());
     lock.end = Bytes(reader.LengthPrefixed());
     if (!name.ok() || !reader.Done()) {
-      return Fail(ErrorCode::kCorrupt, "the lock of a range is damaged");
+      return Damaged(cursor->key(), "is no lock of a range");
     }
     locks.push_back(std::move(lock));
   }
@@ -149,7 +150,8 @@ Status AddWriters(Holders& holders, const store::View& view, Scope scope, ByteVi
   const Bytes to = end.empty() ? PrefixEnd(from) : StoreKey(scope, KeyKind::kKeyLock, end);
   const auto cursor = view.NewCursor();
   for (cursor->Seek(from, to); cursor->Valid(); cursor->Next()) {
-    ASSIGN_OR_RETURN(const std::vector<KeyLock> locks, DecodeLocks(cursor->value()));
+    ASSIGN_OR_RETURN(const std::vector<KeyLock> locks,
+                     Unseal(cursor->key(), cursor->value(), DecodeLocks));
     for (const KeyLock& lock : locks) {
       if (Writes(lock.modes) && lock.holder.id != own) holders.Add(lock.holder);
     }
@@ -216,7 +218,7 @@ Status TakeLocks(store::Txn& txn, Scope scope, const LockHolder& holder,
     locks.push_back({wanted.modes, holder});
     changed.emplace_back(std::move(key), std::move(locks));
   }
-  for (const auto& [key, locks] : changed) txn.Put(key, EncodeLocks(locks));
+  for (const auto& [key, locks] : changed) PutSealed(txn, key, EncodeLocks(locks));
   for (size_t i = 0; i < transaction.compares.size(); ++i) {
     const Compare& compare = transaction.compares[i];
     if (compare.kind != Compare::Kind::kRangeEmpty) continue;
@@ -224,7 +226,7 @@ Status TakeLocks(store::Txn& txn, Scope scope, const LockHolder& holder,
     AppendBigU16(raw, holder.home.value());
     AppendLengthPrefixed(raw, compare.key);
     AppendLengthPrefixed(raw, compare.end);
-    txn.Put(RangeLockKey(scope, holder.id, i), raw);
+    PutSealed(txn, RangeLockKey(scope, holder.id, i), raw);
   }
   return {};
 }
@@ -241,7 +243,7 @@ Status DropLocks(store::Txn& txn, Scope scope, TxnId id, const Transaction& tran
     if (locks.empty()) {
       txn.Delete(key);
     } else {
-      txn.Put(key, EncodeLocks(locks));
+      PutSealed(txn, key, EncodeLocks(locks));
     }
   }
   for (size_t i = 0; i < transaction.compares.size(); ++i) {

@@ -13,8 +13,9 @@ void DropOneOldClient(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint
   cursor->Seek(OutcomesKey(scope, start), PrefixEnd(range));
   if (!cursor->Valid()) cursor->SeekPrefix(range);
   if (!cursor->Valid()) return;
-  const auto outcomes = DecodeOutcomes(cursor->value());
-  if (outcomes && log_time_nanos - outcomes->log_time_nanos <= kOutcomesAgeMaxNanos) return;
+  const auto outcomes = Unseal(cursor->key(), cursor->value(), DecodeOutcomes);
+  // What is damaged stays: without it a retry would be applied here, and not at other replicas.
+  if (!outcomes || log_time_nanos - outcomes->log_time_nanos <= kOutcomesAgeMaxNanos) return;
   const Bytes key(cursor->key());
   cursor.reset();
   txn.Delete(key);
@@ -87,9 +88,10 @@ Result<ClientOutcomes> DecodeOutcomes(ByteView raw) {
 
 Result<Repetition> LoadRepetition(const store::View& view, Scope scope, const RequestId& id) {
   Repetition repetition;
-  ASSIGN_OR_RETURN(const auto raw, view.Get(OutcomesKey(scope, id.client)));
+  const Bytes key = OutcomesKey(scope, id.client);
+  ASSIGN_OR_RETURN(const auto raw, view.Get(key));
   if (raw) {
-    ASSIGN_OR_RETURN(repetition.outcomes, DecodeOutcomes(*raw));
+    ASSIGN_OR_RETURN(repetition.outcomes, Unseal(key, *raw, DecodeOutcomes));
     repetition.new_client = false;
   }
   if (const Outcome* first = repetition.outcomes.Find(id.sequence)) {
@@ -106,7 +108,7 @@ void Remember(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t ver
   outcomes.Add({id.sequence, reply.succeeded, reply.version, reply.failed_compare},
                id.lowest_outstanding);
   outcomes.log_time_nanos = log_time_nanos;
-  txn.Put(OutcomesKey(scope, id.client), EncodeOutcomes(outcomes));
+  PutSealed(txn, OutcomesKey(scope, id.client), EncodeOutcomes(outcomes));
   Sweep(txn, scope, log_time_nanos, repetition.new_client, version);
 }
 

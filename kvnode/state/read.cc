@@ -20,7 +20,7 @@ Result<Bytes> ReadChunks(const store::View& view, Scope scope, const ChunkedHead
   for (uint32_t i = 0; i < head.chunks; ++i) {
     const Bytes key = ChunkKey(scope, head.upload, i);
     ASSIGN_OR_RETURN(const auto raw, view.Get(key));
-    if (!raw) return Fail(ErrorCode::kCorrupt, "a chunk of a large value is missing");
+    if (!raw) return Damaged(key, "is missing, a chunk of a large value");
     ASSIGN_OR_RETURN(const StoredRecord chunk, DecodeStored(key, *raw));
     value.append(chunk.payload);
   }

@@ -39,7 +39,7 @@ Result<Mark> DecodeMark(ByteView raw) {
 
 struct PreparedPart {
   SlotId home;
-  ByteView part;  // of what it was decoded from
+  Transaction part;
 };
 
 Bytes EncodePrepared(const Prepare& prepare) {
@@ -53,7 +53,7 @@ Result<PreparedPart> DecodePrepared(ByteView raw) {
   Reader reader(raw);
   PreparedPart prepared;
   prepared.home = SlotId(reader.BigU16());
-  prepared.part = reader.rest();
+  ASSIGN_OR_RETURN(prepared.part, DecodeTransaction(reader.rest()));
   if (reader.ok()) return prepared;
   return Fail(ErrorCode::kCorrupt, "a prepared transaction is damaged");
 }
@@ -81,8 +81,9 @@ Status PutMark(store::Txn& txn, Scope scope, TxnId id, const Mark& mark) {
   const auto cursor = txn.NewCursor();
   for (cursor->SeekPrefix(range); cursor->Valid(); cursor->Next()) {
     if (old.size() >= kMarksDroppedMax) break;
-    const auto found = DecodeMark(cursor->value());
-    if (found && mark.log_time_nanos - found->log_time_nanos <= kTxnMarkAgeMaxNanos) break;
+    const auto found = Unseal(cursor->key(), cursor->value(), DecodeMark);
+    if (!found) continue;  // its age is not known
+    if (mark.log_time_nanos - found->log_time_nanos <= kTxnMarkAgeMaxNanos) break;
     old.emplace_back(cursor->key());
   }
   RETURN_IF_ERROR(cursor->status());
@@ -90,10 +91,10 @@ Status PutMark(store::Txn& txn, Scope scope, TxnId id, const Mark& mark) {
     Reader last(ByteView(old.back()).substr(kScopePrefixBytes));
     Bytes raw;
     AppendTxnId(raw, std::max(floor, TakeTxnId(last)));
-    txn.Put(StoreKey(scope, KeyKind::kTxnFloor, ""), raw);
+    PutSealed(txn, StoreKey(scope, KeyKind::kTxnFloor, ""), raw);
     for (const Bytes& key : old) txn.Delete(key);
   }
-  txn.Put(TxnKey(scope, KeyKind::kTxnMark, id), EncodeMark(mark));
+  PutSealed(txn, TxnKey(scope, KeyKind::kTxnMark, id), EncodeMark(mark));
   return {};
 }
 
@@ -110,20 +111,23 @@ Result<Applied> Over(const store::View& view, Scope scope, TxnState state) {
 // --- looks ---------------------------------------------------------------------------------------
 
 Result<TxnId> ReadFloor(const store::View& view, Scope scope) {
-  ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kTxnFloor, "")));
+  const Bytes key = StoreKey(scope, KeyKind::kTxnFloor, "");
+  ASSIGN_OR_RETURN(const auto raw, view.Get(key));
   if (!raw) return TxnId();
-  Reader reader(*raw);
+  ASSIGN_OR_RETURN(const ByteView value, Unseal(key, *raw));
+  Reader reader(value);
   const TxnId floor = TakeTxnId(reader);
   if (reader.Done()) return floor;
-  return Fail(ErrorCode::kCorrupt, "the floor of transactions is damaged");
+  return Damaged(key, "is no floor of transactions");
 }
 
 Result<TxnState> StateOf(const store::View& view, Scope scope, TxnId id) {
   ASSIGN_OR_RETURN(const auto owed, view.Get(TxnKey(scope, KeyKind::kOwed, id)));
   if (owed) return TxnState::kCommitted;
-  ASSIGN_OR_RETURN(const auto raw, view.Get(TxnKey(scope, KeyKind::kTxnMark, id)));
+  const Bytes key = TxnKey(scope, KeyKind::kTxnMark, id);
+  ASSIGN_OR_RETURN(const auto raw, view.Get(key));
   if (raw) {
-    ASSIGN_OR_RETURN(const Mark mark, DecodeMark(*raw));
+    ASSIGN_OR_RETURN(const Mark mark, Unseal(key, *raw, DecodeMark));
     return mark.state;
   }
   ASSIGN_OR_RETURN(const TxnId floor, ReadFloor(view, scope));
@@ -143,12 +147,12 @@ Result<std::vector<Leftover>> ReadLeftovers(const store::View& view, Scope scope
     return cursor->status();
   };
   RETURN_IF_ERROR(look(KeyKind::kPrepared, [&](TxnId id, ByteView raw) -> Status {
-    ASSIGN_OR_RETURN(const PreparedPart prepared, DecodePrepared(raw));
+    ASSIGN_OR_RETURN(const PreparedPart prepared, Unseal(cursor->key(), raw, DecodePrepared));
     all.push_back({{id, prepared.home}, {}});
     return {};
   }));
   RETURN_IF_ERROR(look(KeyKind::kOwed, [&](TxnId id, ByteView raw) -> Status {
-    ASSIGN_OR_RETURN(std::vector<SlotId> others, DecodeOwed(raw));
+    ASSIGN_OR_RETURN(std::vector<SlotId> others, Unseal(cursor->key(), raw, DecodeOwed));
     all.push_back({{id, scope.slot}, std::move(others)});
     return {};
   }));
@@ -177,7 +181,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   if (failed) return TransactReply{false, 0, *failed, {}};
   RETURN_IF_ERROR(CheckNumbers(txn, scope, prepare.part.then_ops));
   RETURN_IF_ERROR(TakeLocks(txn, scope, {prepare.id, prepare.home}, prepare.part));
-  txn.Put(key, EncodePrepared(prepare));
+  PutSealed(txn, key, EncodePrepared(prepare));
   KnownOf(scope).locks = true;
   return reply;
 }
@@ -196,8 +200,8 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
     if (state == TxnState::kUndecided) RETURN_IF_ERROR(PutMark(txn, scope, settle.id, mark));
     return reply;
   }
-  ASSIGN_OR_RETURN(const PreparedPart prepared, DecodePrepared(*raw));
-  ASSIGN_OR_RETURN(const Transaction part, DecodeTransaction(prepared.part));
+  ASSIGN_OR_RETURN(const PreparedPart prepared, Unseal(key, *raw, DecodePrepared));
+  const Transaction& part = prepared.part;
   if (settle.commit) RETURN_IF_ERROR(CheckNumbers(txn, scope, part.then_ops));
   RETURN_IF_ERROR(DropLocks(txn, scope, settle.id, part));
   // With this it is applied once, however often it is said.
@@ -252,7 +256,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
     RETURN_IF_ERROR(PutMark(txn, scope, decide.id, aborted));
   } else {
     RETURN_IF_ERROR(ApplyOps(txn, scope, version, decide.part.then_ops));
-    txn.Put(TxnKey(scope, KeyKind::kOwed, decide.id), EncodeOwed(decide.others));
+    PutSealed(txn, TxnKey(scope, KeyKind::kOwed, decide.id), EncodeOwed(decide.others));
   }
   if (request_id) Remember(txn, scope, log_time_nanos, version, *request_id, repetition, reply);
   return reply;

@@ -18,13 +18,9 @@ bool IsOutcomes(ByteView key) {
          key[state::kScopePrefixBytes - 1] == static_cast<char>(state::KeyKind::kOutcomes);
 }
 
-// Records have checksums; what else there is has none.
 Status CheckPair(ByteView key, ByteView value) {
-  if (key.size() < state::kScopePrefixBytes || key.starts_with("\xff\xff")) return {};
-  const auto kind = static_cast<state::KeyKind>(key[state::kScopePrefixBytes - 1]);
-  if (kind != state::KeyKind::kData && kind != state::KeyKind::kChunk) return {};
-  RETURN_IF_ERROR(state::DecodeStored(key, value));
-  return {};
+  const bool is_of_engine = key.starts_with("\xff\xff");
+  return is_of_engine ? Status() : state::Verify(key, value);
 }
 
 }  // namespace

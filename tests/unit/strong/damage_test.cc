@@ -46,13 +46,16 @@ class Damage : public testing::Test {
 
   // A bit of the stored value, while the node is down; then it starts.
   void DamageStore(uint64_t id, const Bytes& key) {
+    FlipBit(id, state::StoreKey(kScope, state::KeyKind::kData, key), "value");
+  }
+  // Of the first byte of `text` in what is stored.
+  void FlipBit(uint64_t id, const Bytes& store_key, ByteView text) {
     store::Store& store = cluster.node(id).store();
     ASSERT_TRUE(store.Flush());
     cluster.node(id).Crash();
-    const Bytes store_key = state::StoreKey(kScope, state::KeyKind::kData, key);
     const auto txn = store.Begin();
     Bytes raw(**(*txn)->Get(store_key));
-    raw.back() ^= 0x04;
+    raw.at(raw.find(text)) ^= 0x04;
     (*txn)->Put(store_key, raw);
     (*txn)->Commit(store.applied() + 1);
     ASSERT_TRUE(store.Flush());
@@ -61,6 +64,15 @@ class Damage : public testing::Test {
   // What a read would bring.
   Result<std::optional<state::Record>> Look(uint64_t id, const Bytes& key) {
     return state::Read(**cluster.node(id).store().NewView(), kScope, key);
+  }
+
+  template <typename Body>
+  void Do(const Body& body) {
+    cluster.engine(cluster.Leader())
+        .Propose(
+            kGroup, state::EncodeCommand(kScope, 1, body), log::SpaceUse::kNormal,
+            [](const Result<state::Applied>& reply) { EXPECT_TRUE(reply && reply->succeeded); });
+    cluster.Run(1'000);
   }
 
   bool IsRenewed() { return cluster.engine(follower).counters().snapshots_installed == 1; }
@@ -178,6 +190,33 @@ TEST_F(Damage, WhatCannotBeReadIsNotApplied) {
   EXPECT_TRUE(cluster.RunUntil([&] { return IsRenewed(); }));
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(follower, "swapped") == "yes"; }));
   ExpectEqualData();
+}
+
+TEST_F(Damage, OfWhatIsPreparedDoesNotBecomeAValue) {
+  state::Prepare prepare{{1, 1}, SlotId(1), {}};
+  prepare.part.then_ops.push_back({.key = "new", .value = "prepared"});
+  Do(prepare);
+  FlipBit(follower, state::TxnKey(kScope, state::KeyKind::kPrepared, prepare.id), "prepared");
+  EXPECT_FALSE((*SnapshotSource::Open(cluster.node(follower).store(), kGroup))->Next(UINT64_MAX));
+  Do(state::Settle{prepare.id, true});
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(follower, "new") == "prepared"; }));
+  ExpectEqualData();
+}
+
+TEST(Seal, LetsNoFlippedBitChangeTheValue) {
+  const auto store = store::NewMemoryStore();
+  const auto txn = store->Begin();
+  state::PutSealed(**txn, "key", "value");
+  const Bytes sealed(**(*txn)->Get("key"));
+  EXPECT_EQ(*state::Unseal("key", sealed), "value");
+  EXPECT_FALSE(state::Unseal("kez", sealed));
+  for (size_t bit = 0; bit < 8 * sealed.size(); ++bit) {
+    Bytes raw = sealed;
+    raw[bit / 8] = static_cast<char>(raw[bit / 8] ^ 1 << bit % 8);
+    const auto value = state::Unseal("key", raw);
+    EXPECT_TRUE(value ? *value == "value" : state::DamagedKey(value.error()) == "key") << bit;
+  }
+  EXPECT_EQ(*state::Unseal("key", "written before seals"), "written before seals");
 }
 
 TEST(DamageAlone, IsAnOutcomeWhereNobodyElseHasTheRecord) {
