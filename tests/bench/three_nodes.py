@@ -169,7 +169,9 @@ def cpu_seconds(node):
 
 def peer_messages(node):
     with node.connect() as connection:
-        return connection.stats()["nodes.requests"]
+        stats = connection.stats()
+    return sum(stats[f'metaring_requests_total{{method="{method}",outcome="done"}}']
+               for method in ("deliver", "heartbeat"))
 
 
 def idle(args, run):
