@@ -84,7 +84,7 @@ bool MapKeeper::Take(ClusterState&& state) {
              follows.error().message);
     return false;
   }
-  // No right outlasts its end for a disk's sake.
+  // A grant that was taken away ends, whether that can be saved or not.
   const bool is_news = state.map.epoch > granted_epoch_;
   PublishGrants(state);
   const Status saved = cluster::SaveMap(parts_.disk, state);

@@ -25,8 +25,8 @@
 //   value 00 | 07 | <8 bytes of checksum> | 68 69
 //
 // What the machine keeps for itself (outcomes, transactions, kind 's') is sealed:
-//   sealed value  = value checksum(u64 LE) 5e a1 ed c5        checksum = xxh3(value, xxh3(store
-//   key))
+//   sealed value  = value checksum(u64 LE) 5e a1 ed c5
+//   checksum      = xxh3(value, seed = xxh3(store key))
 // One that ends in neither was written before there were seals, and is taken as it is.
 #ifndef METARING_KVNODE_STATE_LAYOUT_H_
 #define METARING_KVNODE_STATE_LAYOUT_H_

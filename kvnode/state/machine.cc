@@ -82,7 +82,7 @@ Result<std::vector<LockHolder>> Machine::InTheWay(const store::View& view, Scope
                                                   const Transaction& transaction,
                                                   std::optional<TxnId> own) {
   Known& known = KnownOf(scope);
-  // That look passes all locks that went lately, and one of several slots seldom comes alone.
+  // HasLocks steps over all that were dropped lately: not for each transaction of several slots.
   if (!known.locks && !own) {
     ASSIGN_OR_RETURN(known.locks, HasLocks(view, scope));
   }

@@ -10,8 +10,8 @@ namespace metaring::strong {
 void DiskWatch::LookAtSpace() {
   const bool is_full = shared_.world.store.usage().Full() ||
                        !shared_.world.log.CheckSpace(kLogPayloadBytesMax, log::SpaceUse::kNormal);
-  const DiskState else_it = bad_looks_ >= kLooksToTell ? DiskState::kHangs : DiskState::kWell;
-  shared_.disks[shared_.host.self] = is_full ? DiskState::kFull : else_it;
+  const DiskState by_pace = bad_looks_ >= kLooksToTell ? DiskState::kHangs : DiskState::kWell;
+  shared_.disks[shared_.host.self] = is_full ? DiskState::kFull : by_pace;
 }
 
 bool DiskWatch::FindRoom(Group& group) {

@@ -8,7 +8,6 @@
 #define METARING_KVNODE_STRONG_DISK_WATCH_H_
 
 #include <cstdint>
-#include <optional>
 
 #include "kvnode/strong/shared.h"
 

@@ -74,6 +74,7 @@ class FullDisks(Filling, ClusterTest):
         self.client.grant_set('alice', 'ks', metaring.Access.READ)
         ballast = self.fill_with_ballast(self.disks[2])
         # To the last block, which large writes leave.
+        run('sync', '-f', self.disks[2])
         run('dd', 'if=/dev/zero', f'of={self.disks[2]}/rest', 'bs=1k', 'oflag=sync', status=None)
         saved = self.disks[2] / 'data/MAP'
         before = saved.read_bytes()
