@@ -51,7 +51,8 @@ struct HeartbeatReply {
 }
 
 // --- what the engines of two nodes say to each other ---------------------------------------------
-// kvnode/strong/peer_message.h says what it means, kvnode/cluster/peer_wire.h what is refused.
+// kvnode/strong/group/peer_message.h says what it means, kvnode/cluster/peer_wire.h what is
+// refused.
 // Numbers are unsigned: a negative one is refused, but for checksums, which are 64 bits. Absent is
 // zero, false or empty. Terms and log indexes are at most 2^62. Lists have at most 65,536 elements;
 // lists that belong together have equal lengths, and stand for a list of structs, whose elements
@@ -111,8 +112,8 @@ struct AppendReply {
 struct SnapshotHead {
   1: optional i64 last_index      // that it covers
   2: optional i64 last_term
-  3: optional binary configuration  // as an entry has it (kvnode/strong/record_codec.h); absent:
-                                    // of nobody
+  3: optional binary configuration  // as an entry has it (kvnode/strong/group/record_codec.h);
+                                    // absent: of nobody
 }
 
 // Exactly one of the fields from 3 on is there.
@@ -220,7 +221,7 @@ struct LockHolder {
   1: optional TransactionId id
   2: optional i32 home            // slot
 }
-// About a checkpoint of the keyspace (kvnode/server/checkpoints.h).
+// About a checkpoint of the keyspace (kvnode/server/replicated/checkpoints.h).
 struct CheckpointStep {
   1: optional i64 id
   // Said to any node: somebody uses it, and new writes of clients wait for so long; 0: not any

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
-  SOURCES attribute_handlers.cc background.cc caller_state.cc calling_syscall.cc
-          cluster_refusals.cc content_handlers.cc daemon.cc doubts.cc directory_handlers.cc
-          errno_table.cc filesystem.cc init_handler.cc interrupts.cc invalidator.cc kernel_io.cc
-          lock_handlers.cc lookup_handlers.cc mount_command.cc mount_metrics.cc
-          mountpoint.cc namespace_handlers.cc open_handlers.cc options.cc removal_handlers.cc
-          renewal.cc reply.cc request_loop.cc session.cc source.cc volume_parts.cc
-          xattr_handlers.cc
+  SOURCES cluster_refusals.cc daemon.cc mount_command.cc mountpoint.cc options.cc session.cc
+          source.cc volume_parts.cc
+          filesystem/background.cc filesystem/doubts.cc filesystem/filesystem.cc
+          filesystem/mount_metrics.cc filesystem/renewal.cc
+          handlers/attribute_handlers.cc handlers/content_handlers.cc
+          handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
+          handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
+          handlers/removal_handlers.cc handlers/xattr_handlers.cc
+          kernel/caller_state.cc kernel/calling_syscall.cc kernel/errno_table.cc
+          kernel/interrupts.cc kernel/invalidator.cc kernel/kernel_io.cc kernel/reply.cc
+          kernel/request_loop.cc
   DEPS metaring_fs_cache metaring_fs_session metaring_fs_ops metaring_fs_meta metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3)

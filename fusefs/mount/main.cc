@@ -19,16 +19,16 @@
 
 #include "fusefs/check/check_main.h"
 #include "fusefs/mount/daemon.h"
+#include "fusefs/mount/filesystem/mount_metrics.h"
+#include "fusefs/mount/filesystem/renewal.h"
 #include "fusefs/mount/mount_command.h"
-#include "fusefs/mount/mount_metrics.h"
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/options.h"
-#include "fusefs/mount/renewal.h"
 #include "fusefs/mount/session.h"
 #include "fusefs/mount/source.h"
 #include "fusefs/mount/volume_parts.h"
 #include "kvnode/base/logging.h"
-#include "kvnode/client/frozen_kv.h"
+#include "kvnode/client/remote/frozen_kv.h"
 
 namespace metaring::fusefs::mount {
 namespace {

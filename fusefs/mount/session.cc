@@ -14,7 +14,7 @@
 #include <thread>
 #include <vector>
 
-#include "fusefs/mount/handlers.h"
+#include "fusefs/mount/handlers/handlers.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

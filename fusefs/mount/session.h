@@ -8,10 +8,10 @@
 #include <memory>
 #include <string>
 
-#include "fusefs/mount/filesystem.h"
-#include "fusefs/mount/fuse_api.h"
+#include "fusefs/mount/filesystem/filesystem.h"
+#include "fusefs/mount/kernel/fuse_api.h"
+#include "fusefs/mount/kernel/request_loop.h"
 #include "fusefs/mount/options.h"
-#include "fusefs/mount/request_loop.h"
 
 namespace metaring::fusefs::mount {
 

@@ -14,8 +14,8 @@
 
 #include "fusefs/mount/cluster_refusals.h"
 #include "fusefs/mount/mountpoint.h"
-#include "kvnode/client/client_config.h"
-#include "kvnode/client/remote_admin.h"
+#include "kvnode/client/config/client_config.h"
+#include "kvnode/client/remote/remote_admin.h"
 
 namespace metaring::fusefs::mount {
 namespace {

@@ -11,9 +11,9 @@
 
 #include "fusefs/meta/volume.h"
 #include "fusefs/mount/options.h"
-#include "kvnode/client/embedded.h"
-#include "kvnode/client/node_list.h"
-#include "kvnode/client/remote_cluster.h"
+#include "kvnode/client/discovery/node_list.h"
+#include "kvnode/client/embedded/embedded.h"
+#include "kvnode/client/remote/remote_cluster.h"
 
 namespace metaring::fusefs::mount {
 

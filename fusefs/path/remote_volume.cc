@@ -9,7 +9,7 @@
 #include "fusefs/path/files.h"
 #include "kvnode/client/metaring/cores.h"
 #include "kvnode/client/metaring/volume.h"
-#include "kvnode/client/remote_admin.h"
+#include "kvnode/client/remote/remote_admin.h"
 
 namespace metaring {
 

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_client
-  SOURCES client_config.cc commit_queue.cc compression.cc decoding_kv.cc embedded.cc
-          embedded_kv.cc endpoint.cc frozen_kv.cc keyspace_info.cc keyspaces.cc map_fetcher.cc
-          node_finder.cc node_list.cc node_set.cc read_cache.cc remote_admin.cc remote_call.cc
-          remote_cluster.cc remote_kv.cc request_ids.cc retry.cc router.cc scan_pages.cc
-          slot_multi_get.cc slot_reads.cc slot_scan.cc toml_file.cc typed_call.cc wire.cc
-          wire_admin.cc wire_map.cc wire_status.cc
+  SOURCES compression.cc decoding_kv.cc keyspace_info.cc keyspaces.cc scan_pages.cc
+          config/client_config.cc config/toml_file.cc
+          discovery/endpoint.cc discovery/node_finder.cc discovery/node_list.cc
+          embedded/commit_queue.cc embedded/embedded.cc embedded/embedded_kv.cc
+          remote/frozen_kv.cc remote/map_fetcher.cc remote/node_set.cc remote/read_cache.cc
+          remote/remote_admin.cc remote/remote_call.cc remote/remote_cluster.cc
+          remote/remote_kv.cc remote/request_ids.cc remote/retry.cc remote/router.cc
+          remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
+          wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
        metaring_placement metaring_wire toml11::toml11)
 

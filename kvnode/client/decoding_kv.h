@@ -7,8 +7,8 @@
 
 #include <memory>
 
-#include "kvnode/client/embedded.h"
 #include "kvnode/client/encoded_kv.h"
+#include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
 
 namespace metaring::client {

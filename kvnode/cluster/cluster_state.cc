@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "kvnode/client/wire_admin.h"
+#include "kvnode/client/wire/wire_admin.h"
 
 namespace metaring::cluster {
 

@@ -26,7 +26,7 @@
 
 #include "kvnode/cluster/current_map.h"
 #include "kvnode/cluster/groups.h"
-#include "kvnode/strong/options.h"
+#include "kvnode/strong/group/options.h"
 
 namespace metaring::cluster {
 

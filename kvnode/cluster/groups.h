@@ -9,8 +9,8 @@
 
 #include "kvnode/cluster/current_map.h"
 #include "kvnode/placement/cluster_map.h"
-#include "kvnode/strong/ids.h"
-#include "kvnode/strong/options.h"
+#include "kvnode/strong/group/ids.h"
+#include "kvnode/strong/group/options.h"
 
 namespace metaring::cluster {
 

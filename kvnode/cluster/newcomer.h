@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "kvnode/base/clock.h"
-#include "kvnode/client/endpoint.h"
+#include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/cluster/agreement.h"
 #include "kvnode/cluster/cluster_state.h"
 #include "kvnode/rpc/channel.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "kvnode/base/result.h"
-#include "kvnode/client/wire.h"
+#include "kvnode/client/wire/wire.h"
 #include "kvnode/rpc/codec.h"
 
 namespace metaring::cluster {

@@ -7,7 +7,7 @@
 #include "kvnode/cluster/peer_wire.h"
 #include "kvnode/rpc/codec.h"
 #include "kvnode/rpc/frame.h"
-#include "kvnode/strong/record_codec.h"
+#include "kvnode/strong/group/record_codec.h"
 
 namespace metaring::cluster {
 namespace {

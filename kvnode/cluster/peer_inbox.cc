@@ -7,8 +7,8 @@
 #include <memory>
 #include <utility>
 
-#include "kvnode/client/endpoint.h"
-#include "kvnode/client/wire_admin.h"
+#include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/client/wire/wire_admin.h"
 
 namespace metaring::cluster {
 

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
-#include "kvnode/client/wire_admin.h"
+#include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/cluster/peer_call.h"
 
 namespace metaring::cluster {

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "kvnode/base/random.h"
-#include "kvnode/client/endpoint.h"
+#include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/cluster/peer_links.h"
 #include "kvnode/cluster/peer_wire.h"
 #include "kvnode/rpc/channel.h"

@@ -36,7 +36,7 @@
 #include "kvnode/cluster/slot_step.h"
 #include "kvnode/rpc/io_threads.h"
 #include "kvnode/rpc/tls.h"
-#include "kvnode/strong/world.h"
+#include "kvnode/strong/group/world.h"
 
 namespace metaring::cluster {
 

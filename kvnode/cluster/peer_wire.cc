@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "kvnode/cluster/wire_checks.h"
-#include "kvnode/strong/record_codec.h"
+#include "kvnode/strong/group/record_codec.h"
 
 namespace metaring::cluster {
 namespace {

@@ -19,7 +19,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
-#include "kvnode/strong/peer_message.h"
+#include "kvnode/strong/group/peer_message.h"
 
 namespace metaring::cluster {
 

@@ -4,12 +4,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvnode/client/wire.h"
+#include "kvnode/client/wire/wire.h"
 #include "kvnode/cluster/wire_checks.h"
 #include "kvnode/state/locks.h"
 #include "kvnode/state/machine.h"
 #include "kvnode/state/read.h"
-#include "kvnode/strong/ids.h"
+#include "kvnode/strong/group/ids.h"
 
 namespace metaring::cluster {
 namespace {

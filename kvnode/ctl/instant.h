@@ -10,8 +10,8 @@
 #include <optional>
 #include <string>
 
-#include "kvnode/client/embedded.h"
-#include "kvnode/client/remote_admin.h"
+#include "kvnode/client/embedded/embedded.h"
+#include "kvnode/client/remote/remote_admin.h"
 
 namespace metaring::ctl {
 

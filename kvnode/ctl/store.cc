@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "kvnode/client/decoding_kv.h"
-#include "kvnode/client/remote_admin.h"
-#include "kvnode/client/remote_kv.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/client/remote/remote_kv.h"
 
 namespace metaring::ctl {
 namespace {

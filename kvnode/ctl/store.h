@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "kvnode/base/clock.h"
-#include "kvnode/client/embedded.h"
-#include "kvnode/client/remote_cluster.h"
+#include "kvnode/client/embedded/embedded.h"
+#include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/ctl/instant.h"
 
 namespace metaring::ctl {

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "kvnode/base/logging.h"
-#include "kvnode/client/client_config.h"
+#include "kvnode/client/config/client_config.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 

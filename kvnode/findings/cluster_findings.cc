@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "kvnode/base/bytes.h"
-#include "kvnode/client/endpoint.h"
+#include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/findings/setting_findings.h"
 
 namespace metaring::findings {

@@ -16,7 +16,7 @@
 #include <optional>
 #include <string>
 
-#include "kvnode/server/config.h"
+#include "kvnode/server/config/config.h"
 #include "kvnode/server/node.h"
 
 namespace metaring::server {

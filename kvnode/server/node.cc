@@ -6,10 +6,10 @@
 #include <algorithm>
 
 #include "kvnode/base/check.h"
-#include "kvnode/server/admin_service.h"
-#include "kvnode/server/kv_service.h"
-#include "kvnode/server/status_service.h"
-#include "kvnode/server/tls_options.h"
+#include "kvnode/server/api/admin_service.h"
+#include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/status_service.h"
+#include "kvnode/server/config/tls_options.h"
 
 namespace metaring::server {
 namespace {

@@ -17,11 +17,11 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/rpc/server.h"
-#include "kvnode/server/config.h"
-#include "kvnode/server/expiry.h"
-#include "kvnode/server/front.h"
-#include "kvnode/server/node_service.h"
-#include "kvnode/server/operators.h"
+#include "kvnode/server/api/expiry.h"
+#include "kvnode/server/api/front.h"
+#include "kvnode/server/api/node_service.h"
+#include "kvnode/server/config/config.h"
+#include "kvnode/server/status/operators.h"
 
 namespace metaring::server {
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
-#include "kvnode/strong/group_data.h"
-#include "kvnode/strong/ids.h"
-#include "kvnode/strong/renewal.h"
+#include "kvnode/strong/group/group_data.h"
+#include "kvnode/strong/group/ids.h"
+#include "kvnode/strong/group/renewal.h"
 
 namespace metaring::strong {
 namespace {

@@ -9,7 +9,7 @@
 
 #include <cstdint>
 
-#include "kvnode/strong/shared.h"
+#include "kvnode/strong/group/shared.h"
 
 namespace metaring::strong {
 

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "kvnode/strong/engine_parts.h"
+#include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/membership.h"
-#include "kvnode/strong/renewal.h"
 
 namespace metaring::strong {
 namespace {

@@ -23,11 +23,11 @@
 #include <optional>
 #include <vector>
 
-#include "kvnode/strong/group.h"
-#include "kvnode/strong/ids.h"
-#include "kvnode/strong/options.h"
-#include "kvnode/strong/read_table.h"
-#include "kvnode/strong/world.h"
+#include "kvnode/strong/group/group.h"
+#include "kvnode/strong/group/ids.h"
+#include "kvnode/strong/group/options.h"
+#include "kvnode/strong/group/read_table.h"
+#include "kvnode/strong/group/world.h"
 
 namespace metaring::strong {
 

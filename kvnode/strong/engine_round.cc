@@ -6,8 +6,8 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/base/wake_batch.h"
 #include "kvnode/strong/engine_parts.h"
+#include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/membership.h"
-#include "kvnode/strong/renewal.h"
 
 namespace metaring::strong {
 

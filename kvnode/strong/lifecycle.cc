@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
-#include "kvnode/strong/group_data.h"
+#include "kvnode/strong/group/group_data.h"
 
 namespace metaring::strong {
 

@@ -8,8 +8,8 @@
 #include <map>
 #include <optional>
 
+#include "kvnode/strong/group/shared.h"
 #include "kvnode/strong/recovery.h"
-#include "kvnode/strong/shared.h"
 
 namespace metaring::strong {
 

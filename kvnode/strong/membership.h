@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "kvnode/strong/shared.h"
+#include "kvnode/strong/group/shared.h"
 
 namespace metaring::strong {
 

@@ -8,9 +8,9 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/strong/apply.h"
-#include "kvnode/strong/group_data.h"
+#include "kvnode/strong/group/group_data.h"
+#include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/log_shape.h"
-#include "kvnode/strong/renewal.h"
 
 namespace metaring::strong {
 namespace {

@@ -16,8 +16,8 @@
 
 #include "kvnode/log/log.h"
 #include "kvnode/store/store.h"
-#include "kvnode/strong/group.h"
-#include "kvnode/strong/record_codec.h"
+#include "kvnode/strong/group/group.h"
+#include "kvnode/strong/group/record_codec.h"
 
 namespace metaring::strong {
 

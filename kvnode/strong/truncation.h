@@ -8,8 +8,8 @@
 #ifndef METARING_KVNODE_STRONG_TRUNCATION_H_
 #define METARING_KVNODE_STRONG_TRUNCATION_H_
 
+#include "kvnode/strong/group/shared.h"
 #include "kvnode/strong/replication.h"
-#include "kvnode/strong/shared.h"
 
 namespace metaring::strong {
 

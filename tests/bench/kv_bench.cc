@@ -16,7 +16,7 @@
 
 #include "kvnode/base/clock.h"
 #include "kvnode/base/random.h"
-#include "kvnode/client/embedded.h"
+#include "kvnode/client/embedded/embedded.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/lanes.h"
 

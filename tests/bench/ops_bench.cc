@@ -19,7 +19,7 @@
 
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/clock.h"
-#include "kvnode/client/embedded.h"
+#include "kvnode/client/embedded/embedded.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/lanes.h"
 

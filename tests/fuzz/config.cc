@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // config: a configuration file. It loads, or the error names the file and the line.
-#include "kvnode/server/config.h"
+#include "kvnode/server/config/config.h"
 
 #include <sys/mman.h>
 #include <unistd.h>

@@ -18,7 +18,7 @@
 #include "kvnode/rpc/codec.h"
 #include "kvnode/rpc/frame.h"
 #include "kvnode/state/machine.h"
-#include "kvnode/strong/ids.h"
+#include "kvnode/strong/group/ids.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/unit/cluster/messages.h"
 

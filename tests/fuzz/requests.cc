@@ -17,10 +17,10 @@
 #include <node_types.tcc>
 
 #include "kvnode/base/check.h"
-#include "kvnode/server/admin_service.h"
-#include "kvnode/server/kv_service.h"
-#include "kvnode/server/node_service.h"
-#include "kvnode/server/status_service.h"
+#include "kvnode/server/api/admin_service.h"
+#include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/node_service.h"
+#include "kvnode/server/api/status_service.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/unit/server/alone_replicas.h"
 

@@ -5,6 +5,7 @@
 # with a sentence in the README of the folder that wants it.
 """Rules about #include."""
 
+import graphlib
 import re
 
 # Folder -> the folders (or single headers) that it may include. Everybody may include its own
@@ -148,6 +149,24 @@ def _mutual(graph):
                 yield file.find('edges', f'{owner} and {target} include each other', line)
 
 
+def _cycle(code):
+    """A cycle among the subfolders of one row. A program's main.cc may include all of them."""
+    graph = {}
+    for file in code:
+        if file.name == 'main.cc' or _owner(file.path) == 'tests':
+            continue
+        for line, _, target in includes(file):
+            folder = target.rpartition('/')[0]
+            if folder != file.folder and _owner(target) == _owner(file.path):
+                graph.setdefault(file.folder, {}).setdefault(folder, (file, line))
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        folders = error.args[1][::-1]
+        file, line = graph[folders[0]][folders[1]]
+        yield file.find('edges', 'a cycle: ' + ' -> '.join(folders), line)
+
+
 def check(files):
     code = [file for file in files if file.is_code()]
     paths = {file.path for file in code}
@@ -168,6 +187,7 @@ def check(files):
             yield from filter(None, [check_edge(file, line, target)])
             graph.setdefault(_owner(file.path), {}).setdefault(_owner(target), (file, line))
     yield from _mutual(graph)
+    yield from _cycle(code)
     for header in ONE_INCLUDER:
         for file, line in includers.get(header, [])[1:]:
             yield file.find('edges', f'{includers[header][0][0].path} includes {header} already',

@@ -121,7 +121,7 @@ class Edges(unittest.TestCase):
     def test_one_header_of_a_folder_is_not_the_folder(self):
         good = self.check('fusefs/ops/a.cc', '#include "kvnode/client/kv.h"\n',
                           'kvnode/client/kv.h')
-        bad = self.check('fusefs/ops/a.cc', '#include "kvnode/client/embedded.h"\n')
+        bad = self.check('fusefs/ops/a.cc', '#include "kvnode/client/embedded/embedded.h"\n')
         self.assertEqual((good, len(bad)), ([], 1))
 
     def test_libraries_have_their_places(self):
@@ -145,6 +145,15 @@ class Edges(unittest.TestCase):
                         File('kvnode/store/b.cc', '#include "kvnode/state/c.h"\n'))
         self.assertIn('kvnode/state and kvnode/store include each other', hit)
 
+    def test_a_cycle_through_subfolders(self):
+        files = [File('kvnode/ctl/a/a.cc', '#include "kvnode/ctl/b/b.h"\n'),
+                 File('kvnode/ctl/b/b.cc', '#include "kvnode/ctl/c.h"\n')]
+        back = '#include "kvnode/ctl/a/a.h"\n'
+        self.assertEqual(rules_hit(edges.check, *files, File('kvnode/ctl/main.cc', back)), [])
+        hit = rules_hit(edges.check, *files, File('kvnode/ctl/c.cc', back))
+        self.assertEqual(len(hit), 1)
+        self.assertIn('kvnode/ctl/a -> kvnode/ctl/b', hit[0])
+
 
 class Sizes(unittest.TestCase):
     def check(self, path, body):
@@ -164,10 +173,6 @@ class Sizes(unittest.TestCase):
     def test_columns(self):
         self.assertEqual(self.check('a.cc', 'x' * 100), [])
         self.assertEqual(len(self.check('a.cc', 'x' * 101)), 1)
-
-    def test_readmes_of_folders_are_one_page(self):
-        self.assertEqual(len(self.check('kvnode/log/README.md', 'x\n' * 61)), 1)
-        self.assertEqual(self.check('README.md', 'x\n' * 61), [])
 
 
 class Text(unittest.TestCase):
@@ -198,6 +203,12 @@ class Text(unittest.TestCase):
         self.assertEqual(len(self.hits('kvnode/log/a.cc', HEAD + '// TODO: later\n')), 1)
         dated = HEAD + '// TODO(2026-11-21): when the kernel has it\n'
         self.assertEqual(self.hits('kvnode/log/a.cc', dated), [])
+
+    def test_a_subfolder_is_described_by_its_parent(self):
+        source = File('kvnode/ctl/data/a.cc', '')
+        for body, findings in (('`data/` has it.', 0), ('Nothing.', 1)):
+            hit = rules_hit(text.check_readmes, source, File('kvnode/ctl/README.md', body))
+            self.assertEqual(len(hit), findings)
 
     def test_folders_with_code_have_a_readme(self):
         hit = rules_hit(text.check, File('kvnode/log/a.cc', HEAD))

@@ -108,7 +108,8 @@ def check_daemons(programs, pages):
 def check_client_config(pages, files):
     """The keys are those that the head of client_config.h explains."""
     page = pages['kvctl.toml.5']
-    keys = set(re.findall(r'^//   (\w+) = ', files['kvnode/client/client_config.h'].text, re.M))
+    header = files['kvnode/client/config/client_config.h'].text
+    keys = set(re.findall(r'^//   (\w+) = ', header, re.M))
     yield from differences(page, 'keys', keys, page.names('DESCRIPTION', macro='Va'))
     variables = {name for path, file in files.items() if path.startswith('kvnode/ctl/')
                  for name in re.findall(r'"(METARING_[A-Z]+)"', file.text)}
@@ -121,7 +122,7 @@ def check_error_codes(pages, files):
     """With the errno that a mount makes of each."""
     page = pages['metaring.7']
     errno, waiting = set(), []
-    for line in files['fusefs/mount/errno_table.cc'].lines:
+    for line in files['fusefs/mount/kernel/errno_table.cc'].lines:
         if code := re.search(r'case ErrorCode::k(\w+):', line):
             waiting.append(re.sub(r'(?<!^)([A-Z])', r'_\1', code.group(1)).lower())
         elif number := re.search(r'return (E\w+);', line):

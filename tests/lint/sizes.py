@@ -13,7 +13,6 @@ REASON = 'Why so long'
 REASON_WITHIN_LINES = 40
 FUNCTION_LINES_MAX = 70
 COLUMNS_MAX = 100
-README_LINES_MAX = 60
 
 
 def functions_of(file):
@@ -43,18 +42,10 @@ def check_file(file):
                             f'{FUNCTION_LINES_MAX}', function.line)
 
 
-def check_readme(file):
-    if len(file.lines) > README_LINES_MAX:
-        yield file.find('sizes', f'{len(file.lines)} lines: a README of a folder is one page, '
-                        f'{README_LINES_MAX}')
-
-
 def check(files):
     for file in files:
         if file.is_source():
             yield from check_file(file)
-        elif file.name == 'README.md' and file.folder:
-            yield from check_readme(file)
 
 
 def _quantiles(values):

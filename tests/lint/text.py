@@ -83,10 +83,13 @@ def check_spaces(file):
 
 
 def check_readmes(files):
-    paths = {file.path for file in files}
+    """A folder with code has a README, or its parent's README describes it as `name/`."""
+    paths = {file.path: file.text for file in files}
     for folder in sorted({file.folder for file in files if file.is_source() and file.folder}):
         needed = not folder.startswith('.') and not folder.startswith(README_NOT_NEEDED)
-        if needed and folder + '/README.md' not in paths:
+        parent, _, name = folder.rpartition('/')
+        described = f'`{name}/`' in paths.get(parent + '/README.md', '')
+        if needed and not described and folder + '/README.md' not in paths:
             yield next(f for f in files if f.folder == folder).find(
                 'text', f'{folder} has no README.md')
 

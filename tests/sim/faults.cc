@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "kvnode/log/format.h"
-#include "kvnode/strong/group_record.h"
+#include "kvnode/strong/group/group_record.h"
 
 namespace metaring::sim {
 namespace {

@@ -2,7 +2,7 @@
 //
 // SimKv: a keyspace as a program sees it over the simulated network: reads and transactions that
 // wait on a fiber, sent to who seems to lead the first key, and again by production's own rule
-// (kvnode/client/retry.h), under one request id.
+// (kvnode/client/remote/retry.h), under one request id.
 #ifndef METARING_TESTS_SIM_SIM_KV_H_
 #define METARING_TESTS_SIM_SIM_KV_H_
 
@@ -12,8 +12,8 @@
 #include <span>
 #include <vector>
 
-#include "kvnode/client/request_ids.h"
-#include "kvnode/client/retry.h"
+#include "kvnode/client/remote/request_ids.h"
+#include "kvnode/client/remote/retry.h"
 #include "tests/sim/sim_server.h"
 
 namespace metaring::sim {

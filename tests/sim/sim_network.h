@@ -14,7 +14,7 @@
 
 #include "kvnode/base/ids.h"
 #include "kvnode/base/random.h"
-#include "kvnode/strong/peer_message.h"
+#include "kvnode/strong/group/peer_message.h"
 #include "tests/sim/virtual_time.h"
 
 namespace metaring::sim {

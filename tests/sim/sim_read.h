@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "kvnode/state/layout.h"
-#include "kvnode/strong/read_table.h"
+#include "kvnode/strong/group/read_table.h"
 #include "tests/sim/sim_node.h"
 
 namespace metaring::sim {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // SimServer: what serves a keyspace on a simulated node, in one life of its process: production's
-// own classes (kvnode/server/replicated_parts.h), on fibers that go by the node's clock, and steps
-// of transactions that go over the simulated network. It is the thread "tend" of a node, too.
+// own classes (kvnode/server/replicated/replicated_parts.h), on fibers that go by the node's clock,
+// and steps of transactions that go over the simulated network. It is the thread "tend" of a node,
+// too.
 //
 // A crash lets nothing out any more. What was under way is told that it failed and comes to its
 // end in the dark, so that its stacks are free.
@@ -13,7 +14,7 @@
 #include <map>
 #include <memory>
 
-#include "kvnode/server/replicated_kv.h"
+#include "kvnode/server/replicated/replicated_kv.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace metaring::sim {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kvnode/client/metaring/cores.h"
-#include "kvnode/client/remote_admin.h"
+#include "kvnode/client/remote/remote_admin.h"
 
 namespace metaring {
 namespace {

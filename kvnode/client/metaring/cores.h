@@ -7,13 +7,13 @@
 #include <memory>
 #include <utility>
 
-#include "kvnode/client/client_config.h"
+#include "kvnode/client/config/client_config.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/metaring/client.h"
 #include "kvnode/client/metaring/keyspace.h"
 #include "kvnode/client/metaring/transaction.h"
-#include "kvnode/client/remote_cluster.h"
-#include "kvnode/client/remote_kv.h"
+#include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/client/remote/remote_kv.h"
 
 namespace metaring {
 

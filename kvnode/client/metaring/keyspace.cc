@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvnode/client/await.h"
 #include "kvnode/client/compression.h"
 #include "kvnode/client/metaring/cores.h"
+#include "kvnode/client/remote/await.h"
 #include "kvnode/state/codec.h"
 
 namespace metaring {

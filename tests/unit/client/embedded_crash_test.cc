@@ -6,7 +6,7 @@
 #include <map>
 
 #include "kvnode/base/random.h"
-#include "kvnode/client/embedded.h"
+#include "kvnode/client/embedded/embedded.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::client {

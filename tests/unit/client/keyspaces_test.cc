@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kvnode/client/embedded.h"
+#include "kvnode/client/embedded/embedded.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::client {

@@ -6,7 +6,7 @@
 
 #include <thread>
 
-#include "kvnode/client/remote_kv.h"
+#include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/fiber/fiber.h"
 #include "tests/unit/client/calls.h"
 #include "tests/unit/client/test_node.h"

@@ -6,8 +6,8 @@
 #include <future>
 #include <thread>
 
-#include "kvnode/client/remote_admin.h"
-#include "kvnode/client/remote_kv.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/placement/allocation.h"
 #include "tests/unit/client/calls.h"
 #include "tests/unit/client/test_cluster.h"

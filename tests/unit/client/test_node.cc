@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
-#include "kvnode/client/methods.h"
-#include "kvnode/client/wire_admin.h"
-#include "kvnode/client/wire_status.h"
+#include "kvnode/client/wire/methods.h"
+#include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_status.h"
 
 namespace metaring::client {
 namespace {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
-#include "kvnode/client/wire.h"
+#include "kvnode/client/wire/wire.h"
 #include "tests/unit/cluster/messages.h"
 
 namespace metaring::cluster {

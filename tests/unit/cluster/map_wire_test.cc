@@ -5,7 +5,7 @@
 
 #include <kv_types.tcc>
 
-#include "kvnode/client/wire_admin.h"
+#include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/rpc/codec.h"
 #include "tests/unit/cluster/maps.h"
 

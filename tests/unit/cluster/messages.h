@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "kvnode/strong/peer_message.h"
+#include "kvnode/strong/group/peer_message.h"
 
 namespace metaring::cluster {
 

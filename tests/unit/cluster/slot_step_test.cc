@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "kvnode/state/machine.h"
-#include "kvnode/strong/ids.h"
+#include "kvnode/strong/group/ids.h"
 
 namespace metaring::cluster {
 namespace {

@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_test(server_test
-  SOURCES access_test.cc across_slots_test.cc alone_replicas.cc batch_view_test.cc
-          checkpoints_test.cc cluster_sight_test.cc cluster_test.cc config_test.cc daemon_test.cc
-          engine_loop_test.cc expiry_test.cc front_test.cc grants_test.cc keyspace_table_test.cc
-          name_table_test.cc node_identity_test.cc node_test.cc operators_test.cc
-          peer_finder_test.cc read_pool_test.cc replicated_kv_test.cc test_node.cc
-          timer_queue_test.cc ../rpc/held_port.cc ../rpc/pki.cc ../rpc/raw_client.cc
+  SOURCES across_slots_test.cc alone_replicas.cc cluster_test.cc daemon_test.cc node_test.cc
+          test_node.cc
+          ../rpc/held_port.cc ../rpc/pki.cc ../rpc/raw_client.cc
+          access/access_test.cc access/grants_test.cc
+          api/expiry_test.cc api/front_test.cc api/name_table_test.cc api/read_pool_test.cc
+          config/config_test.cc
+          member/cluster_sight_test.cc member/node_identity_test.cc member/peer_finder_test.cc
+          replicated/batch_view_test.cc replicated/checkpoints_test.cc
+          replicated/engine_loop_test.cc replicated/keyspace_table_test.cc
+          replicated/replicated_kv_test.cc replicated/timer_queue_test.cc
+          status/operators_test.cc
   DEPS metaring_server metaring_sim metaring_echo)
 if(TARGET server_test)
   target_compile_definitions(server_test PRIVATE METARING_SOURCE_DIR="${CMAKE_SOURCE_DIR}")

@@ -10,8 +10,8 @@
 
 #include "kvnode/base/random.h"
 #include "kvnode/cluster/groups.h"
-#include "kvnode/server/leftovers.h"
-#include "kvnode/server/replicated_kv.h"
+#include "kvnode/server/replicated/leftovers.h"
+#include "kvnode/server/replicated/replicated_kv.h"
 #include "tests/unit/server/alone_replicas.h"
 
 namespace metaring::server {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "kvnode/server/engine_loop.h"
-#include "kvnode/server/keyspace_table.h"
+#include "kvnode/server/replicated/engine_loop.h"
+#include "kvnode/server/replicated/keyspace_table.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::server {

@@ -18,9 +18,9 @@
 #include <node_types.tcc>
 #include <string>
 
-#include "kvnode/client/wire.h"
+#include "kvnode/client/wire/wire.h"
 #include "kvnode/rpc/channel.h"
-#include "kvnode/server/method.h"
+#include "kvnode/server/api/method.h"
 #include "kvnode/server/node.h"
 #include "tests/unit/rpc/pki.h"
 

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_test(strong_test ONE_THREAD
   SOURCES cluster.cc codec_test.cc damage_test.cc deferral_test.cc disk_watch_test.cc
-          engine_test.cc membership_test.cc peer_pace_test.cc recovery_test.cc replaced_test.cc
-          snapshot_test.cc
+          engine_test.cc membership_test.cc recovery_test.cc replaced_test.cc snapshot_test.cc
+          group/peer_pace_test.cc
   DEPS metaring_sim_cluster)
 
 # Replaces operator new, so it stands alone.
 metaring_test(strong_memory_test ONE_THREAD
-  SOURCES cluster.cc memory_test.cc ../base/live_bytes.cc
+  SOURCES cluster.cc memory_test.cc
+          ../base/live_bytes.cc
   DEPS metaring_sim_cluster)

@@ -3,9 +3,9 @@
 // The stored formats: what goes in comes out, and the examples in the headers are true.
 #include <gtest/gtest.h>
 
-#include "kvnode/strong/group_record.h"
-#include "kvnode/strong/ids.h"
-#include "kvnode/strong/record_codec.h"
+#include "kvnode/strong/group/group_record.h"
+#include "kvnode/strong/group/ids.h"
+#include "kvnode/strong/group/record_codec.h"
 
 namespace metaring::strong {
 namespace {

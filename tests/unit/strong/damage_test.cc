@@ -7,7 +7,7 @@
 #include <algorithm>
 
 #include "kvnode/state/layout.h"
-#include "kvnode/strong/snapshot_format.h"
+#include "kvnode/strong/snapshot/snapshot_format.h"
 #include "tests/unit/strong/cluster.h"
 
 namespace metaring::strong {

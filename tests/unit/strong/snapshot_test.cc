@@ -7,7 +7,7 @@
 #include <set>
 #include <utility>
 
-#include "kvnode/strong/snapshot_format.h"
+#include "kvnode/strong/snapshot/snapshot_format.h"
 #include "tests/unit/strong/cluster.h"
 
 namespace metaring::strong {

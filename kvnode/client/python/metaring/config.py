@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Where a cluster is and who this client is, as kvctl.toml says it (kvnode/client/client_config.h):
+"""Where a cluster is and who this client is, as kvctl.toml says it
+(kvnode/client/config/client_config.h):
 kvctl, the mount and the C++ client read the same file.
 
 A key that is not one of Config's fields is an error that names the file and the key.

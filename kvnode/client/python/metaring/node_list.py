@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Where nodes are found, as every configuration spells it (kvnode/client/node_list.h), in entries:
+"""Where nodes are found, as every configuration spells it
+(kvnode/client/discovery/node_list.h), in entries:
 
     HOST:PORT    a node; or several, when the name HOST has several addresses
     file:PATH    those that the file lists, an entry HOST:PORT a line; '#' begins a comment

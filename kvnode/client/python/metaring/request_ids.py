@@ -5,7 +5,7 @@ A node keeps the newest OUTCOMES_PER_CLIENT_MAX outcomes of a client and calls a
 unknown. So the writes of one client id must span no more sequences than that, from the lowest that
 has not ended to the newest; but one write that is retried for long must not stop the others.
 Therefore there are lanes, each a client of its own to the nodes: when the first is full the next is
-used (kvnode/client/request_ids.h).
+used (kvnode/client/remote/request_ids.h).
 """
 
 import contextlib

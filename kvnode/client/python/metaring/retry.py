@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Whether a request that failed is tried again, and when: the rule of kvnode/client/retry.h.
+"""Whether a request that failed is tried again, and when: the rule of kvnode/client/remote/retry.h.
 
 Nothing is applied twice, and nothing is called refused that may have been applied. An attempt that
 was surely not received or not begun (UNAVAILABLE, BUSY) is repeated whatever it is. One that may

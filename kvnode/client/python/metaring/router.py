@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Which node a request for a key is sent to first: kvnode/client/router.h, simply.
+"""Which node a request for a key is sent to first: kvnode/client/remote/router.h, simply.
 
 By the cluster map, whose ring says who normally leads a slot, and by what nodes have said since. It
 is never sure, and need not be: a node that does not lead the slot says who does. When that does not

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads of many slots, split by the nodes that lead them: the rule of kvnode/client/slot_reads.h,
-one request after the other.
+"""Reads of many slots, split by the nodes that lead them: the rule of
+kvnode/client/remote/slot_reads.h, one request after the other.
 
 A node answers for all slots that it is asked for, or for none: then it says who leads the first
 that it does not lead. They are asked of that one, and when that does not lead them all either they

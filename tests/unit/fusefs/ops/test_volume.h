@@ -11,7 +11,7 @@
 #include "fusefs/meta/volume.h"
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/clock.h"
-#include "kvnode/client/embedded.h"
+#include "kvnode/client/embedded/embedded.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::fusefs {

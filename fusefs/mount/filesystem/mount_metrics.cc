@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/filesystem/mount_metrics.h"
+
+#include <algorithm>
+
+#include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/metrics/process.h"
+
+namespace metaring::fusefs::mount {
+
+MountMetrics::~MountMetrics() {
+  if (pages_) pages_->Stop();
+}
+
+Status MountMetrics::Start(const std::string& address) {
+  const auto endpoint = client::ParseEndpoint(address);
+  if (!endpoint) {
+    return Fail(ErrorCode::kInvalidArgument, "option metrics: " + endpoint.error().message);
+  }
+  http::Options options;
+  options.address = endpoint->host;
+  options.port = endpoint->port;
+  auto pages = std::make_unique<http::Listener>(std::move(options));
+  pages->Add("/metrics", [this](const http::Request&) {
+    return http::Response{200, Gather().Text(), metrics::Families::kTextType};
+  });
+  const Status started = pages->Start();
+  if (!started) return Fail(started.error().code, "option metrics: " + started.error().message);
+  pages_ = std::move(pages);
+  return {};
+}
+
+metrics::Families MountMetrics::Gather() const {
+  metrics::Families families;
+  families
+      .Gauge("metaring_mount_info",
+             "Always 1. What is mounted, in its labels: version, source and mountpoint.")
+      .Add(1, {{"version", METARING_VERSION},
+               {"source", parts_.source},
+               {"mountpoint", parts_.mountpoint}});
+  parts_.filesystem.kernel_io.AddTo(families);
+  families
+      .Gauge("metaring_mount_dirty_bytes",
+             "Bytes that were written to files and are not in the volume yet.")
+      .Add(static_cast<double>(parts_.filesystem.files.dirty_bytes()));
+  if (parts_.recent != nullptr) {
+    const auto [hits, misses] = parts_.recent->lookups();
+    families
+        .Counter("metaring_mount_cache_lookups_total",
+                 "Records that a request needed to know: hit, remembered by the mount, or miss, "
+                 "asked of the cluster.")
+        .Add(static_cast<double>(hits), {{"outcome", "hit"}})
+        .Add(static_cast<double>(misses), {{"outcome", "miss"}});
+  }
+  if (parts_.writer != nullptr) {
+    families
+        .Gauge("metaring_mount_delegated",
+               "1 while nobody else changes the volume, and what the mount knows is how it is; "
+               "else 0.")
+        .Add(parts_.writer->is_alone() ? 1 : 0);
+  }
+  if (parts_.cluster != nullptr) {
+    const client::NodeSet& nodes = parts_.cluster->nodes();
+    const size_t down = nodes.down();
+    families
+        .Counter("metaring_mount_retries_total",
+                 "Requests to the cluster that were sent again, to the same node or another.")
+        .Add(static_cast<double>(nodes.retries()));
+    families
+        .Gauge("metaring_mount_nodes",
+               "Nodes of the cluster that the mount knows: up, or down because they did not answer "
+               "it.")
+        .Add(static_cast<double>(nodes.size() - std::min(down, nodes.size())), {{"state", "up"}})
+        .Add(static_cast<double>(down), {{"state", "down"}});
+  }
+  AddProcess(families);
+  return families;
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// MountMetrics: the numbers of a mount as /metrics, for Prometheus, at the loopback address that
+// the option `metrics` names.
+#ifndef METARING_FUSEFS_MOUNT_FILESYSTEM_MOUNT_METRICS_H_
+#define METARING_FUSEFS_MOUNT_FILESYSTEM_MOUNT_METRICS_H_
+
+#include <memory>
+#include <string>
+
+#include "fusefs/meta/recent_records.h"
+#include "fusefs/mount/filesystem/filesystem.h"
+#include "fusefs/session/writer.h"
+#include "kvnode/base/result.h"
+#include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/http/listener.h"
+#include "kvnode/metrics/families.h"
+
+namespace metaring::fusefs::mount {
+
+// Start and the end: one caller.
+class MountMetrics {
+ public:
+  // All outlive it. The pointers are null for a volume of an embedded store, `writer` also for a
+  // mount that changes nothing.
+  struct Parts {
+    const Filesystem& filesystem;
+    const RecentRecords* recent;
+    const Writer* writer;
+    client::RemoteCluster* cluster;
+    std::string source;
+    std::string mountpoint;
+  };
+  explicit MountMetrics(Parts parts) : parts_(std::move(parts)) {}
+  ~MountMetrics();
+  MountMetrics(const MountMetrics&) = delete;
+  MountMetrics& operator=(const MountMetrics&) = delete;
+
+  // "127.0.0.1:9401". kInvalidArgument: it is no loopback address; kUnavailable: it is taken.
+  Status Start(const std::string& address);
+
+  metrics::Families Gather() const;
+
+ private:
+  const Parts parts_;
+  std::unique_ptr<http::Listener> pages_;  // null: it is not started
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_FILESYSTEM_MOUNT_METRICS_H_

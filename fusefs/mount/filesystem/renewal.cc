@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/filesystem/renewal.h"
+
+#include <algorithm>
+#include <unordered_set>
+#include <utility>
+
+#include "fusefs/mount/filesystem/filesystem.h"
+#include "kvnode/base/bytes.h"
+#include "kvnode/base/logging.h"
+
+namespace metaring::fusefs::mount {
+
+Renewal::Renewal(Filesystem& filesystem, Writer& writer, Delegation& delegation,
+                 SessionOptions options)
+    : filesystem_(filesystem),
+      writer_(writer),
+      delegation_(delegation),
+      session_(filesystem.context, *this, std::move(options)) {}
+
+Status Renewal::Start() {
+  filesystem_.context.epochs->NotifyBy([this] {
+    const MutexLock lock(mutex_);
+    left_ = true;
+    changed_.NotifyAll();
+  });
+  delegation_.NotifyBy([this] {
+    const MutexLock lock(mutex_);
+    used_ = true;
+    changed_.NotifyAll();
+  });
+  const Status begun = session_.Begin();
+  if (!begun && begun.error().code == ErrorCode::kPermissionDenied) {
+    LogInfo("mount", "no session: {}", begun.error().message);
+    return {};
+  }
+  RETURN_IF_ERROR(begun);
+  pool_.Start("session");
+  pool_.Run(sessions_);
+  pool_.Run(looks_);
+  started_ = true;
+  return {};
+}
+
+void Renewal::Stop() {
+  if (!std::exchange(started_, false)) return;
+  {
+    const MutexLock lock(mutex_);
+    stop_ = true;
+    changed_.NotifyAll();
+    const auto end = std::chrono::steady_clock::now() + kStopGrace;
+    while (!renewals_ended_ && changed_.WaitFor(mutex_, end - std::chrono::steady_clock::now())) {
+    }
+  }
+  sessions_.Cancel();
+  looks_.Cancel();
+  pool_.Stop();
+}
+
+void Renewal::Finish() {
+  const Status ended = session_.End();
+  if (!ended) {
+    LogInfo("mount", "the session ends by its lease: {}", ended.error().message);
+  }
+}
+
+bool Renewal::AwaitTime(bool behind) {
+  const auto begin = std::chrono::steady_clock::now();
+  const std::chrono::nanoseconds period = session_.options().period();
+  const std::chrono::nanoseconds alone = std::min<std::chrono::nanoseconds>(period, kAloneDelay);
+  MutexLock lock(mutex_);
+  for (;;) {
+    if (stop_) return false;
+    if (behind) break;
+    const auto wait = left_ && session_.alone() ? alone : period;
+    const auto left = begin + wait - std::chrono::steady_clock::now();
+    if (left <= left.zero()) break;
+    changed_.WaitFor(mutex_, left);
+  }
+  left_ = false;
+  return true;
+}
+
+void Renewal::RenewSession() {
+  bool behind = false;
+  while (AwaitTime(behind)) {
+    const Result<uint64_t> erased = session_.Renew();
+    behind = erased && session_.behind();
+    if (!erased) {
+      LogDebug("mount", "the session is not renewed: {}", erased.error().message);
+    } else if (*erased > 0) {
+      filesystem_.background.Sweep();
+    }
+  }
+  const MutexLock lock(mutex_);
+  renewals_ended_ = true;
+  changed_.NotifyAll();
+}
+
+bool Renewal::AwaitLook() {
+  const auto begin = std::chrono::steady_clock::now();
+  const bool was_used = delegation_.TakeUsed();
+  MutexLock lock(mutex_);
+  for (;;) {
+    if (stop_) return false;
+    const auto left =
+        begin + writer_.look_every(was_used || used_) - std::chrono::steady_clock::now();
+    if (left <= left.zero()) break;
+    changed_.WaitFor(mutex_, left);
+  }
+  used_ = false;
+  return true;
+}
+
+void Renewal::KeepPlace() {
+  while (AwaitLook()) {
+    const Status looked = writer_.Look();
+    if (!looked) LogDebug("mount", "who else is there is not known: {}", looked.error().message);
+  }
+}
+
+// --- what is open --------------------------------------------------------------------------------
+
+std::vector<InodeRef> Renewal::List() {
+  std::unordered_set<Ino> inos;
+  for (const Ino ino : filesystem_.opens.OpenInodes()) inos.insert(ino);
+  for (const auto& file : filesystem_.files.PendingBefore(INT64_MAX)) inos.insert(file->ino());
+  std::vector<InodeRef> open;
+  open.reserve(inos.size());
+  for (const Ino ino : inos) {
+    // The kernel may have forgotten what is being closed just now.
+    if (auto ref = filesystem_.inodes.Find(ino)) open.push_back(*std::move(ref));
+  }
+  return open;
+}
+
+void Renewal::Moved(const InodeRef& from, const Place& to) {
+  filesystem_.inodes.MoveFrom(from.ino, from.place, to);
+}
+
+void Renewal::Lost(const InodeRef& ref) {
+  LogWarn(
+      "mount",
+      "inode {} \"{}\" is open here, but another mount has removed or renamed it while this one "
+      "did not answer: who uses it gets ESTALE",
+      ref.ino.value(), Escaped(ref.place.name));
+}
+
+}  // namespace metaring::fusefs::mount

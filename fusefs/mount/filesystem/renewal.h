@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Renewal: the fibers that keep a mount's session, and its place among those who change its volume
+// (fusefs/session), apart from the background, whose writes may take long.
+#ifndef METARING_FUSEFS_MOUNT_FILESYSTEM_RENEWAL_H_
+#define METARING_FUSEFS_MOUNT_FILESYSTEM_RENEWAL_H_
+
+#include <chrono>
+#include <vector>
+
+#include "fusefs/session/volume_session.h"
+#include "fusefs/session/writer.h"
+#include "kvnode/base/mutex.h"
+#include "kvnode/fiber/fiber.h"
+
+namespace metaring::fusefs::mount {
+
+class Filesystem;
+
+// One caller.
+class Renewal : private OpenInodes {
+ public:
+  // All outlive it. `delegation` is the writer's.
+  Renewal(Filesystem& filesystem, Writer& writer, Delegation& delegation, SessionOptions options);
+  ~Renewal() override {
+    Stop();
+    Finish();
+  }
+  Renewal(const Renewal&) = delete;
+  Renewal& operator=(const Renewal&) = delete;
+
+  // Before the first request is served. Who may not write has no session: files that others remove
+  // are gone for it.
+  Status Start();
+  // Returns when the last renewal has ended, which is cut short.
+  void Stop();
+  // After Stop, when all that was open is closed and stored.
+  void Finish();
+
+ private:
+  class Work : public fiber::Task {
+   public:
+    Work(Renewal& renewal, void (Renewal::*run)()) : renewal_(renewal), run_(run) {}
+    void Run() override { (renewal_.*run_)(); }
+
+   private:
+    Renewal& renewal_;
+    void (Renewal::*const run_)();
+  };
+
+  // What was removed is given back so soon when no other mount can need it.
+  static constexpr std::chrono::seconds kAloneDelay{1};
+  // A renewal that is cancelled may yet be made, so the mount could not leave the volume (Writer).
+  // It is waited for so long.
+  static constexpr std::chrono::seconds kStopGrace{1};
+
+  std::vector<InodeRef> List() override;
+  void Moved(const InodeRef& from, const Place& to) override;
+  void Lost(const InodeRef& ref) override;
+
+  void RenewSession();
+  // At once when the last renewal is `behind`. False: the mount ends.
+  bool AwaitTime(bool behind);
+  void KeepPlace();
+  bool AwaitLook();
+
+  Filesystem& filesystem_;
+  Writer& writer_;
+  Delegation& delegation_;
+  VolumeSession session_;
+  // Fibers, as what they wait for can be cancelled there.
+  fiber::Pool pool_;
+  Work sessions_{*this, &Renewal::RenewSession};
+  Work looks_{*this, &Renewal::KeepPlace};
+  bool started_ = false;  // the owner's
+  Mutex mutex_;
+  fiber::CondVar changed_;
+  bool left_ GUARDED_BY(mutex_) = false;  // something was removed since the last renewal
+  bool used_ GUARDED_BY(mutex_) =
+      false;  // somebody has asked for the delegation since the last look
+  bool stop_ GUARDED_BY(mutex_) = false;
+  bool renewals_ended_ GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_FILESYSTEM_RENEWAL_H_

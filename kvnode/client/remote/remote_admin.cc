@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/client/remote/remote_admin.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/client/decoding_kv.h"
+#include "kvnode/client/remote/await.h"
+#include "kvnode/client/remote/typed_call.h"
+#include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_status.h"
+
+namespace metaring::client {
+namespace {
+
+// Asks and waits. `Convert` as TypedCall's.
+template <typename T, typename MethodOf, typename Convert>
+Result<T> Ask(RemoteCluster& cluster, const MethodOf& method, typename MethodOf::Request request,
+              Repeatable repeatable, RemoteCluster::TimePoint deadline, Convert convert) {
+  return Await<T>(cluster.nodes(), [&](auto done) {
+    return BeginCall(cluster.nodes(), method, std::move(request), repeatable, deadline,
+                     std::move(convert), std::move(done));
+  });
+}
+
+// The reply of what only says that it was done.
+struct Done {};
+constexpr auto kNothing = [](const auto&) -> Result<Done> { return Done{}; };
+
+template <typename T, typename From>
+Result<std::vector<T>> ListFromWire(std::vector<From>&& from) {
+  std::vector<T> to;
+  to.reserve(from.size());
+  for (From& item : from) {
+    ASSIGN_OR_RETURN(T converted, FromWire(std::move(item)));
+    to.push_back(std::move(converted));
+  }
+  return to;
+}
+
+Status Ended(const Result<Done>& outcome) {
+  if (!outcome) return Fail(outcome.error());
+  return {};
+}
+
+}  // namespace
+
+Result<HealthReport> RemoteAdmin::HealthCheck(TimePoint deadline) {
+  return Ask<HealthReport>(
+      cluster_, kHealthCheck, {}, Repeatable::kAlways, deadline,
+      [](wire::HealthCheckReply&& reply) { return FromWire(std::move(reply)); });
+}
+
+Result<ClusterMap> RemoteAdmin::GetClusterMap(TimePoint deadline) {
+  return Ask<ClusterMap>(cluster_, kClusterMap, {}, Repeatable::kAlways, deadline,
+                         [](wire::ClusterMapReply&& reply) { return FromWire(std::move(reply)); });
+}
+
+Result<std::map<std::string, int64_t>> RemoteAdmin::Stats(TimePoint deadline) {
+  using Counters = std::map<std::string, int64_t>;
+  return Ask<Counters>(
+      cluster_, kStats, {}, Repeatable::kAlways, deadline,
+      [](wire::StatsReply&& reply) -> Result<Counters> { return std::move(reply.counters); });
+}
+
+// --- keyspaces -----------------------------------------------------------------------------------
+
+Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
+                                                 const KeyspaceOptions& options,
+                                                 TimePoint deadline) {
+  wire::KeyspaceCreateRequest request;
+  request.__set_keyspace(ToWire(KeyspaceInfo{name, KeyspaceId{}, options}));
+  return Ask<KeyspaceInfo>(
+      cluster_, kKeyspaceCreate, std::move(request), Repeatable::kIfNotBegun, deadline,
+      [](wire::KeyspaceCreateReply&& reply) { return FromWire(std::move(reply.keyspace)); });
+}
+
+Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline) {
+  return Ask<std::vector<KeyspaceInfo>>(
+      cluster_, kKeyspaceList, {}, Repeatable::kAlways, deadline,
+      [](wire::KeyspaceListReply&& reply) {
+        return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
+      });
+}
+
+Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
+  ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all, ListKeyspaces(deadline));
+  const auto found = std::find_if(all.begin(), all.end(),
+                                  [&](const KeyspaceInfo& info) { return info.name == name; });
+  if (found != all.end()) return std::move(*found);
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("there is no keyspace '{}' that this client may use", Escaped(name)));
+}
+
+Status RemoteAdmin::DropKeyspace(const std::string& name, TimePoint deadline) {
+  wire::KeyspaceDropRequest request;
+  request.__set_name(name);
+  return Ended(Ask<Done>(cluster_, kKeyspaceDrop, std::move(request), Repeatable::kIfNotBegun,
+                         deadline, kNothing));
+}
+
+Status RemoteAdmin::FinishKeyspace(const std::string& name, TimePoint deadline) {
+  wire::KeyspaceFinishRequest request;
+  request.__set_name(name);
+  return Ended(Ask<Done>(cluster_, kKeyspaceFinish, std::move(request), Repeatable::kAlways,
+                         deadline, kNothing));
+}
+
+// --- checkpoints ---------------------------------------------------------------------------------
+
+namespace {
+
+wire::Target TargetOf(const KeyspaceInfo& keyspace, std::optional<CheckpointId> at) {
+  return ToWire(
+      RequestTarget{keyspace.name, keyspace.id, kRequestDeadlineDefault, std::nullopt, at});
+}
+
+}  // namespace
+
+Result<CheckpointId> RemoteAdmin::CreateCheckpoint(const KeyspaceInfo& keyspace,
+                                                   std::chrono::seconds idle, TimePoint deadline) {
+  wire::CheckpointCreateRequest request;
+  request.__set_target(TargetOf(keyspace, std::nullopt));
+  request.__set_idle_seconds(static_cast<int32_t>(idle.count()));
+  return Ask<CheckpointId>(cluster_, kCheckpointCreate, std::move(request), Repeatable::kIfNotBegun,
+                           deadline,
+                           [](const wire::CheckpointCreateReply& reply) -> Result<CheckpointId> {
+                             if (reply.checkpoint == 0)
+                               return Fail(ErrorCode::kInvalidArgument, "checkpoint: missing");
+                             return CheckpointId(static_cast<uint64_t>(reply.checkpoint));
+                           });
+}
+
+Status RemoteAdmin::RenewCheckpoint(const KeyspaceInfo& keyspace, CheckpointId id,
+                                    TimePoint deadline) {
+  wire::CheckpointRenewRequest request;
+  request.__set_target(TargetOf(keyspace, id));
+  return Ended(Ask<Done>(cluster_, kCheckpointRenew, std::move(request), Repeatable::kAlways,
+                         deadline, kNothing));
+}
+
+Status RemoteAdmin::DropCheckpoint(const KeyspaceInfo& keyspace, CheckpointId id,
+                                   TimePoint deadline) {
+  wire::CheckpointDropRequest request;
+  request.__set_target(TargetOf(keyspace, id));
+  return Ended(Ask<Done>(cluster_, kCheckpointDrop, std::move(request), Repeatable::kAlways,
+                         deadline, kNothing));
+}
+
+// --- grants --------------------------------------------------------------------------------------
+
+Status RemoteAdmin::SetGrant(const Grant& grant, TimePoint deadline) {
+  wire::GrantSetRequest request;
+  request.__set_grant(ToWire(grant));
+  return Ended(Ask<Done>(cluster_, kGrantSet, std::move(request), Repeatable::kIfNotBegun, deadline,
+                         kNothing));
+}
+
+Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, TimePoint deadline) {
+  wire::GrantListRequest request;
+  if (!client.empty()) request.__set_client(client);
+  return Ask<std::vector<Grant>>(
+      cluster_, kGrantList, std::move(request), Repeatable::kAlways, deadline,
+      [](wire::GrantListReply&& reply) { return ListFromWire<Grant>(std::move(reply.grants)); });
+}
+
+// --- nodes ---------------------------------------------------------------------------------------
+
+Result<std::string> RemoteAdmin::InitCluster(std::optional<uint32_t> ring_size,
+                                             TimePoint deadline) {
+  wire::ClusterInitRequest request;
+  if (ring_size) request.__set_ring_size(static_cast<int32_t>(*ring_size));
+  return Ask<std::string>(cluster_, kClusterInit, std::move(request), Repeatable::kIfNotBegun,
+                          deadline, [](wire::ClusterInitReply&& reply) -> Result<std::string> {
+                            if (reply.cluster_id.empty()) {
+                              return Fail(ErrorCode::kInvalidArgument, "cluster_id: missing");
+                            }
+                            return std::move(reply.cluster_id);
+                          });
+}
+
+Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePoint deadline) {
+  wire::NodeAddRequest request;
+  request.__set_peer_address(peer_address);
+  return Ask<ClusterNode>(
+      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
+}
+
+Result<NodeStatus> RemoteAdmin::GetNodeStatus(TimePoint deadline, WithSettings with) {
+  wire::NodeStatusRequest request;
+  if (with == WithSettings::kYes) request.__set_settings(true);
+  return Ask<NodeStatus>(cluster_, kNodeStatus, std::move(request), Repeatable::kAlways, deadline,
+                         [](wire::NodeStatusReply&& reply) { return FromWire(std::move(reply)); });
+}
+
+Result<SlotStatus> RemoteAdmin::GetSlotStatus(const std::string& keyspace, ByteView key,
+                                              TimePoint deadline) {
+  wire::SlotStatusRequest request;
+  request.__set_target(ToWire(RequestTarget{keyspace, std::nullopt}));
+  request.__set_key(std::string(key));
+  return Ask<SlotStatus>(cluster_, kSlotStatus, std::move(request), Repeatable::kAlways, deadline,
+                         [](wire::SlotStatusReply&& reply) { return FromWire(std::move(reply)); });
+}
+
+Status RemoteAdmin::TransferLeader(const std::string& keyspace, ByteView key, NodeId to,
+                                   TimePoint deadline) {
+  wire::TransferLeaderRequest request;
+  request.__set_target(ToWire(RequestTarget{keyspace, std::nullopt}));
+  request.__set_key(std::string(key));
+  request.__set_node(static_cast<int64_t>(to.value()));
+  return Ended(Ask<Done>(cluster_, kTransferLeader, std::move(request), Repeatable::kIfNotBegun,
+                         deadline, kNothing));
+}
+
+// --- opening -------------------------------------------------------------------------------------
+
+Result<OpenedRemote> OpenRemote(RemoteCluster& cluster, const std::string& name,
+                                RemoteCluster::TimePoint deadline) {
+  ASSIGN_OR_RETURN(KeyspaceInfo info, RemoteAdmin(cluster).FindKeyspace(name, deadline));
+  auto kv = std::make_unique<RemoteKv>(cluster, info);
+  return OpenedRemote{std::move(info), std::move(kv)};
+}
+
+Result<std::unique_ptr<Kv>> OpenRemoteKv(RemoteCluster& cluster, const std::string& name) {
+  ASSIGN_OR_RETURN(OpenedRemote opened, OpenRemote(cluster, name, cluster.DefaultDeadline()));
+  return std::make_unique<DecodingKv>(std::move(opened.kv), opened.info.options);
+}
+
+}  // namespace metaring::client

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What is asked of a cluster besides records: keyspaces, grants, health, statistics, its nodes.
+// Each waits, as a fiber or a thread, until `deadline` has passed at the latest. What is asked of
+// one particular node says so: the cluster is then to be opened with that node as its only
+// endpoint.
+//
+// Creating, dropping and granting have no request ids: when the reply is lost they are
+// kUnknownOutcome, and who asked looks what is there.
+#ifndef METARING_KVNODE_CLIENT_REMOTE_REMOTE_ADMIN_H_
+#define METARING_KVNODE_CLIENT_REMOTE_REMOTE_ADMIN_H_
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "kvnode/client/cluster_info.h"
+#include "kvnode/client/keyspace_info.h"
+#include "kvnode/client/node_status.h"
+#include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/client/remote/remote_kv.h"
+
+namespace metaring::client {
+
+enum class WithSettings : bool { kNo, kYes };
+
+// Thread-safe. Its cluster outlives it.
+class RemoteAdmin {
+ public:
+  using TimePoint = RemoteCluster::TimePoint;
+
+  explicit RemoteAdmin(RemoteCluster& cluster) : cluster_(cluster) {}
+
+  Result<HealthReport> HealthCheck(TimePoint deadline);
+  Result<ClusterMap> GetClusterMap(TimePoint deadline);
+  // By name, as metaring(7) lists them.
+  Result<std::map<std::string, int64_t>> Stats(TimePoint deadline);
+
+  // kExists; kInvalidArgument and kUnsupported for name and options.
+  Result<KeyspaceInfo> CreateKeyspace(const std::string& name, const KeyspaceOptions& options,
+                                      TimePoint deadline);
+  // By name; those that the caller may use.
+  Result<std::vector<KeyspaceInfo>> ListKeyspaces(TimePoint deadline);
+  Result<KeyspaceInfo> FindKeyspace(const std::string& name, TimePoint deadline);  // kNotFound
+  Status DropKeyspace(const std::string& name, TimePoint deadline);                // kNotFound
+  // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
+  Status FinishKeyspace(const std::string& name, TimePoint deadline);
+
+  // A keyspace at one instant, for who reads it slowly (RemoteKv): all that was answered before is
+  // in it, and nothing by half. It ends when it is not renewed for `idle`, 10 s to a day. kTooBig:
+  // there are too many; kBusy: writes of others did not come to an end.
+  Result<CheckpointId> CreateCheckpoint(const KeyspaceInfo& keyspace, std::chrono::seconds idle,
+                                        TimePoint deadline);
+  Status RenewCheckpoint(const KeyspaceInfo& keyspace, CheckpointId id,
+                         TimePoint deadline);  // kNotFound: it is over
+  Status DropCheckpoint(const KeyspaceInfo& keyspace, CheckpointId id, TimePoint deadline);
+
+  Status SetGrant(const Grant& grant, TimePoint deadline);
+  // Of one client, or with "" of all.
+  Result<std::vector<Grant>> ListGrants(const std::string& client, TimePoint deadline);
+
+  // Of one node, which waits to be taken into a cluster: it founds one. The cluster's id. Nothing:
+  // the default ring. kExists and kin when it is in a cluster.
+  Result<std::string> InitCluster(std::optional<uint32_t> ring_size, TimePoint deadline);
+  // Takes the node whose nodes' listener is there into the cluster; of one that is in it, it only
+  // makes sure.
+  Result<ClusterNode> AddNode(const std::string& peer_address, TimePoint deadline);
+
+  // Of one node.
+  Result<NodeStatus> GetNodeStatus(TimePoint deadline, WithSettings with = WithSettings::kNo);
+  Result<SlotStatus> GetSlotStatus(const std::string& keyspace, ByteView key, TimePoint deadline);
+  // Of the one node that leads the slot of the key. Done when it returns.
+  Status TransferLeader(const std::string& keyspace, ByteView key, NodeId to, TimePoint deadline);
+
+ private:
+  RemoteCluster& cluster_;
+};
+
+// A keyspace by its name, as FindKeyspace has it.
+struct OpenedRemote {
+  KeyspaceInfo info;
+  std::unique_ptr<RemoteKv> kv;
+};
+Result<OpenedRemote> OpenRemote(RemoteCluster& cluster, const std::string& name,
+                                RemoteCluster::TimePoint deadline);
+// The same with decoded values, within the deadline that the cluster's options have.
+Result<std::unique_ptr<Kv>> OpenRemoteKv(RemoteCluster& cluster, const std::string& name);
+
+}  // namespace metaring::client
+
+#endif  // METARING_KVNODE_CLIENT_REMOTE_REMOTE_ADMIN_H_

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The cluster map of wire_admin.h.
+#include <string>
+#include <utility>
+
+#include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_checks.h"
+
+namespace metaring::client {
+namespace {
+
+using placement::NodeState;
+using placement::ReplicaClass;
+
+wire::ReplicaClass ClassToWire(const ReplicaClass& from) {
+  wire::ReplicaClass to;
+  to.__set_replicas(static_cast<int32_t>(from.replicas));
+  if (from.write_ack != WriteAck::kMajority) {
+    to.__set_write_ack(static_cast<wire::WriteAck::type>(from.write_ack));
+  }
+  for (const NodeId node : from.founders) {
+    to.founders.push_back(static_cast<int64_t>(node.value()));
+  }
+  to.__isset.founders = true;
+  // Nodes of before want one, and act on it only while the class is not founded.
+  const bool is_one = from.founders.size() == 1 || from.founded;
+  if (is_one) to.__set_founder(static_cast<int64_t>(from.founders.front().value()));
+  if (from.founded) to.__set_founded(true);
+  if (from.since != 0) to.__set_since(from.since);
+  return to;
+}
+
+Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
+  ReplicaClass to;
+  ASSIGN_OR_RETURN(to.replicas, Unsigned("class.replicas", from.replicas));
+  RETURN_IF_ERROR(SetEnum("class.write_ack", from.__isset.write_ack, from.write_ack,
+                          WriteAck::kMajority, WriteAck::kAllInSync, to.write_ack));
+  std::vector<int64_t> founders = from.founders;
+  if (!from.__isset.founders) founders = {from.founder};
+  for (const int64_t node : founders) {
+    ASSIGN_OR_RETURN(const uint64_t founder, Unsigned("class.founders", node));
+    to.founders.emplace_back(founder);
+  }
+  to.founded = from.founded;
+  if (from.since < 0) return Wrong("class.since", "negative");
+  to.since = from.since;
+  return to;
+}
+
+Result<placement::Token> TokenFromWire(int32_t slot, int64_t node) {
+  if (slot < 0 || slot >= static_cast<int32_t>(placement::kRingSizeMax)) {
+    return Wrong("token_slots", "there is no slot " + std::to_string(slot));
+  }
+  ASSIGN_OR_RETURN(const uint64_t id, Unsigned("token_nodes", node));
+  return placement::Token{SlotId(static_cast<uint16_t>(slot)), NodeId(id)};
+}
+
+}  // namespace
+
+wire::NodeInfo ToWire(const ClusterNode& node) {
+  wire::NodeInfo to;
+  to.__set_id(static_cast<int64_t>(node.id.value()));
+  to.__set_name(node.name);
+  to.__set_address(node.address);
+  to.__set_rack(node.rack);
+  if (!node.peer_address.empty()) to.__set_peer_address(node.peer_address);
+  if (node.weight != placement::kWeightDefault) to.__set_weight(static_cast<int32_t>(node.weight));
+  if (node.state != NodeState::kUp) {
+    to.__set_state(static_cast<wire::NodeState::type>(node.state));
+  }
+  if (node.directory != 0) to.__set_directory(static_cast<int64_t>(node.directory));
+  if (node.directory_since != 0) to.__set_directory_since(node.directory_since);
+  return to;
+}
+
+Result<ClusterNode> FromWire(wire::NodeInfo&& from) {
+  ClusterNode to;
+  if (!from.__isset.id) return Wrong("node.id", "missing");
+  ASSIGN_OR_RETURN(const uint64_t id, Unsigned("node.id", from.id));
+  to.id = NodeId(id);
+  to.name = std::move(from.name);
+  to.address = std::move(from.address);
+  to.rack = std::move(from.rack);
+  to.peer_address = std::move(from.peer_address);
+  RETURN_IF_ERROR(SetUnsigned("node.weight", from.__isset.weight, from.weight, to.weight));
+  RETURN_IF_ERROR(SetEnum("node.state", from.__isset.state, from.state, NodeState::kJoining,
+                          NodeState::kRemoved, to.state));
+  ASSIGN_OR_RETURN(to.directory, Unsigned("node.directory", from.directory));
+  if (from.directory_since < 0) return Wrong("node.directory_since", "negative");
+  to.directory_since = from.directory_since;
+  return to;
+}
+
+wire::ClusterMapReply ToWire(const ClusterMap& map) {
+  wire::ClusterMapReply to;
+  to.__set_cluster_id(map.cluster_id);
+  to.__set_epoch(map.epoch);
+  to.__set_ring_size(static_cast<int32_t>(map.ring_size));
+  for (const ClusterNode& node : map.nodes) to.nodes.push_back(ToWire(node));
+  to.__isset.nodes = true;
+  for (const placement::Token& token : map.tokens) {
+    to.token_slots.push_back(token.slot.value());
+    to.token_nodes.push_back(static_cast<int64_t>(token.node.value()));
+  }
+  to.__isset.token_slots = to.__isset.token_nodes = !map.tokens.empty();
+  for (const KeyspaceInfo& keyspace : map.keyspaces) to.keyspaces.push_back(ToWire(keyspace));
+  to.__isset.keyspaces = !map.keyspaces.empty();
+  for (const ReplicaClass& each : map.classes) to.classes.push_back(ClassToWire(each));
+  to.__isset.classes = !map.classes.empty();
+  if (map.keyspace_id_next != KeyspaceId(1)) {
+    to.__set_keyspace_id_next(static_cast<int32_t>(map.keyspace_id_next.value()));
+  }
+  return to;
+}
+
+Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
+  ClusterMap to;
+  to.cluster_id = std::move(from.cluster_id);
+  if (from.epoch < 0) return Wrong("epoch", "negative");
+  to.epoch = from.epoch;
+  RETURN_IF_ERROR(SetUnsigned("ring_size", from.__isset.ring_size, from.ring_size, to.ring_size));
+  for (wire::NodeInfo& info : from.nodes) {
+    ASSIGN_OR_RETURN(ClusterNode node, FromWire(std::move(info)));
+    to.nodes.push_back(std::move(node));
+  }
+  if (from.token_slots.size() != from.token_nodes.size()) {
+    return Wrong("token_nodes", "there must be as many as token_slots");
+  }
+  for (size_t i = 0; i < from.token_slots.size(); ++i) {
+    ASSIGN_OR_RETURN(const placement::Token token,
+                     TokenFromWire(from.token_slots[i], from.token_nodes[i]));
+    to.tokens.push_back(token);
+  }
+  for (wire::Keyspace& keyspace : from.keyspaces) {
+    ASSIGN_OR_RETURN(KeyspaceInfo info, FromWire(std::move(keyspace)));
+    to.keyspaces.push_back(std::move(info));
+  }
+  for (const wire::ReplicaClass& each : from.classes) {
+    ASSIGN_OR_RETURN(const ReplicaClass replica_class, ClassFromWire(each));
+    to.classes.push_back(replica_class);
+  }
+  uint32_t id_next = 1;
+  RETURN_IF_ERROR(SetUnsigned("keyspace_id_next", from.__isset.keyspace_id_next,
+                              from.keyspace_id_next, id_next));
+  to.keyspace_id_next = KeyspaceId(id_next);
+  return to;
+}
+
+}  // namespace metaring::client

@@ -1,0 +1,378 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/backup/backup.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdio>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "fusefs/ops/ops.h"
+#include "kvnode/ctl/backup/backup_file.h"
+#include "kvnode/ctl/backup/backup_source.h"
+#include "kvnode/ctl/copy/part_reader.h"
+#include "kvnode/ctl/copy/record_sink.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/files/fs_show.h"
+#include "kvnode/ctl/note.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+struct BackupArguments {
+  StoreOptions store;
+  std::string keyspace;
+  std::string volume;
+  std::string file;
+  bool resumes = false;
+  uint32_t resumable_seconds = 600;
+
+  const std::string& name() const { return volume.empty() ? keyspace : volume; }
+  std::chrono::seconds idle() const { return std::chrono::seconds(resumable_seconds); }
+};
+
+// What is under way, on one line of a terminal. One caller.
+class ProgressLine {
+ public:
+  ProgressLine() = default;
+  ~ProgressLine() {
+    if (is_terminal_) (void)std::fputs("\r\033[K", stderr);
+  }
+  ProgressLine(const ProgressLine&) = delete;
+  ProgressLine& operator=(const ProgressLine&) = delete;
+
+  void Show(uint64_t records, uint64_t bytes) const {
+    if (!is_terminal_) return;
+    const auto took = std::chrono::steady_clock::now() - began_;
+    const double seconds = std::chrono::duration<double>(took).count();
+    (void)std::fputs(fmt::format("\r{} records, {:.1f} MB, {:.0f} records/s\033[K", records,
+                                 static_cast<double>(bytes) / 1e6,
+                                 static_cast<double>(records) / std::max(seconds, 0.1))
+                         .c_str(),
+                     stderr);
+  }
+
+ private:
+  const bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
+  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+};
+
+Status PrintSummary(const BackupArguments& args, const char* what, uint64_t records,
+                    uint64_t bytes) {
+  if (args.file == "-" && std::string_view(what) == "saved") return {};  // stdout is taken
+  if (args.store.json()) return PrintJson({{"records", records}, {"bytes", bytes}});
+  Print(fmt::format("{} records {}, {} bytes\n", records, what, bytes));
+  return {};
+}
+
+// --- backup --------------------------------------------------------------------------------------
+
+Status CheckIsVolume(Store& store, const std::string& name) {
+  ASSIGN_OR_RETURN(const auto kv, store.Open(name));
+  RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
+  return {};
+}
+
+BackupHead HeadOf(const BackupArguments& args, const Instant& instant) {
+  BackupHead head;
+  head.keyspace = instant.info();
+  head.is_volume = !args.volume.empty();
+  head.created_seconds = SystemClock().WallNanos() / 1'000'000'000;
+  head.checkpoint = instant.id().value_or(client::CheckpointId()).value();
+  head.parts = static_cast<uint32_t>(instant.parts());
+  return head;
+}
+
+// Writes what is not there yet. The records of all, or a signal's exit status.
+struct Saved {
+  int exit_status = kExitOk;
+  uint64_t records = 0;
+};
+Result<Saved> SaveParts(const BackupArguments& args, Instant& instant,
+                        const std::vector<PartStart>& starts, uint64_t records_before,
+                        BackupWriter& writer) {
+  std::atomic<uint64_t> records{records_before};
+  std::atomic<uint64_t> bytes{writer.bytes()};
+  Mutex mutex;
+  const ProgressLine line;
+  const auto take = [&](const PartPage& page) -> Status {
+    const Bytes payload = EncodeRecords(page.part, page.ends_part, page.items);
+    const MutexLock lock(mutex);
+    RETURN_IF_ERROR(writer.Append(BackupKind::kRecords, payload));
+    records += page.items.size();
+    bytes = writer.bytes();
+    return {};
+  };
+  ASSIGN_OR_RETURN(const int exit_status, ReadParts(instant, starts, args.idle(), take,
+                                                    [&] { line.Show(records, bytes); }));
+  if (exit_status == kExitOk) RETURN_IF_ERROR(writer.End(records));
+  return Saved{exit_status, records};
+}
+
+// While it is read an instant ends only when a store has no room for it, or with its keyspace.
+bool HasEnded(Store& store, const Instant& instant, const Result<Saved>& saved) {
+  if (saved || saved.error().code != ErrorCode::kNotFound || !instant.id()) return false;
+  const auto now = store.Find(instant.info().name);
+  return now && now->id == instant.info().id;
+}
+
+Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
+                   const BackupWriter& writer, const Result<Saved>& saved) {
+  if (HasEnded(store, instant, saved)) {
+    return Fail(ErrorCode::kNoSpace,
+                fmt::format("a node's store got full, which ends a backup: what is replaced or "
+                            "deleted meanwhile keeps its room until then. Make room on the nodes "
+                            "that `kvctl status` shows as full or nearly so{}, and begin anew",
+                            args.file == "-" ? "" : ", remove " + args.file));
+  }
+  const bool is_done = saved && saved->exit_status == kExitOk;
+  const bool resumable = args.file != "-" && instant.id();
+  if (is_done || !resumable) {
+    (void)instant.End();  // else it ends by itself
+  } else {
+    PrintNote(fmt::format("the same command with --resume completes {}, for {} s from now",
+                          args.file, args.resumable_seconds));
+  }
+  if (!saved) return Fail(saved.error());
+  if (is_done) RETURN_IF_ERROR(PrintSummary(args, "saved", saved->records, writer.bytes()));
+  return saved->exit_status;
+}
+
+Result<int> BeginBackup(Store& store, const BackupArguments& args) {
+  if (args.file != "-" && ::access(args.file.c_str(), F_OK) == 0) {
+    return Fail(ErrorCode::kExists, args.file + " is there already: --resume completes a backup");
+  }
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name()));
+  if (info.options.filled_from != 0) {
+    return Fail(ErrorCode::kUnavailable,
+                fmt::format("keyspace \"{}\" is not whole: a restore or copy into it has not ended",
+                            info.name));
+  }
+  ASSIGN_OR_RETURN(const auto instant, store.OpenInstant(args.name(), {std::nullopt, args.idle()}));
+  auto writer = BackupWriter::Create(args.file, HeadOf(args, *instant));
+  if (!writer) {
+    (void)instant->End();
+    return Fail(std::move(writer).error());
+  }
+  return Finish(store, args, *instant, *writer,
+                SaveParts(args, *instant, FromTheBeginning(*instant), 0, *writer));
+}
+
+Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
+  if (args.file == "-") return Fail(ErrorCode::kInvalidArgument, "--resume wants a file");
+  ASSIGN_OR_RETURN(const BackupProgress progress, ReadProgress(args.file));
+  const BackupHead& head = progress.head;
+  if (head.keyspace.name != args.name()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} is a backup of \"{}\"", args.file, Escaped(head.keyspace.name)));
+  }
+  if (progress.ended) {
+    PrintNote(args.file + " is complete already");
+    return kExitOk;
+  }
+  auto instant = store.OpenInstant(args.name(), {client::CheckpointId(head.checkpoint), {}});
+  if (!instant) {
+    const ErrorCode code = instant.error().code;
+    if (code != ErrorCode::kNotFound && code != ErrorCode::kUnsupported) {
+      return Fail(std::move(instant).error());
+    }
+    return Fail(code, fmt::format("what {0} was taken from is gone, and it cannot be completed: "
+                                  "remove it and begin anew",
+                                  args.file));
+  }
+  if ((*instant)->parts() != progress.parts.size()) {
+    return Fail(ErrorCode::kFormatMismatch, args.file + " is of another cluster");
+  }
+  std::vector<PartStart> starts;
+  for (const BackupProgress::Part& part : progress.parts) {
+    PartStart& start = starts.emplace_back();
+    if (part.ended) continue;
+    start.cursor = part.last_key ? *part.last_key + '\0' : Bytes();
+  }
+  ASSIGN_OR_RETURN(BackupWriter writer, BackupWriter::Resume(args.file, progress));
+  return Finish(store, args, **instant, writer,
+                SaveParts(args, **instant, starts, progress.records, writer));
+}
+
+Result<int> Backup(Store& store, const BackupArguments& args) {
+  if (!args.volume.empty()) RETURN_IF_ERROR(CheckIsVolume(store, args.volume));
+  return args.resumes ? ResumeBackup(store, args) : BeginBackup(store, args);
+}
+
+// --- reading one ---------------------------------------------------------------------------------
+
+// `take` is called by several threads. The exit status as ReadParts has it.
+using TakeItems = std::function<Status(std::vector<client::ScanItem> items)>;
+Result<int> ReadBackup(BackupSource& source, const TakeItems& take) {
+  const auto body = [&](Lane& lane) -> Status {
+    while (!lane.Stopping()) {
+      ASSIGN_OR_RETURN(auto items, source.Next());
+      if (!items) return {};
+      RETURN_IF_ERROR(take(std::move(*items)));
+    }
+    return {};
+  };
+  const ProgressLine line;
+  SignalWatch signals;
+  const auto show = [&](uint64_t /*done*/) { line.Show(source.records(), source.bytes()); };
+  return OutcomeOf(RunLanes(kCopyLanes, body, signals, show), signals);
+}
+
+Result<int> Verify(const BackupArguments& args) {
+  ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(args.file));
+  BackupSource source(std::move(reader));
+  ASSIGN_OR_RETURN(const int exit_status,
+                   ReadBackup(source, [](const auto& /*items*/) -> Status { return {}; }));
+  if (exit_status != kExitOk) return exit_status;
+  const BackupHead& head = source.head();
+  const std::string created = TimeText({head.created_seconds, 0});
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson({{"name", head.keyspace.name},
+                               {"volume", head.is_volume},
+                               {"created", created},
+                               {"records", source.records()},
+                               {"bytes", source.bytes()}}));
+  } else {
+    Print(fmt::format("{} \"{}\" of {}: {} records, {} bytes, whole\n",
+                      head.is_volume ? "volume" : "keyspace", Shown(head.keyspace.name), created,
+                      source.records(), source.bytes()));
+  }
+  return kExitOk;
+}
+
+// --- restore -------------------------------------------------------------------------------------
+
+// Into a keyspace that is there and not whole.
+Result<int> FillFrom(BackupSource& source, Store& store, const BackupArguments& args) {
+  ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
+  ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
+  RecordSink sink(target, ring_size, args.resumes ? Sink::kResumed : Sink::kEmpty);
+  ASSIGN_OR_RETURN(const int exit_status,
+                   ReadBackup(source, [&](std::vector<client::ScanItem> items) {
+                     return sink.Add(std::move(items));
+                   }));
+  if (exit_status != kExitOk) return exit_status;
+  RETURN_IF_ERROR(sink.End());
+  RETURN_IF_ERROR(store.Finish(args.name()));
+  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
+  return kExitOk;
+}
+
+// Makes the keyspace that is to be filled, or sees that it is the one that was.
+Status PrepareTarget(Store& store, const BackupArguments& args, const BackupHead& head) {
+  const uint64_t mark = MarkOf(head);
+  client::KeyspaceOptions options = head.keyspace.options;
+  options.filled_from = mark;
+  if (!args.resumes) {
+    const auto made = store.Create(args.name(), options);
+    if (made) return {};
+    const auto there = store.Find(args.name());
+    const bool was_begun =
+        made.error().code == ErrorCode::kExists && there && there->options.filled_from == mark;
+    if (!was_begun) return Fail(made.error());
+    return Fail(
+        ErrorCode::kExists,
+        fmt::format("\"{0}\" was being restored from this backup: --resume completes it, and "
+                    "`kvctl keyspace drop {0}` removes it",
+                    args.name()));
+  }
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo there, store.Find(args.name()));
+  if (there.options.filled_from == mark) return {};
+  return Fail(ErrorCode::kExists,
+              fmt::format("\"{}\" is {}", args.name(),
+                          there.options.filled_from == 0 ? "whole: there is nothing to resume"
+                                                         : "not being restored from this backup"));
+}
+
+Result<int> Restore(Store& store, const BackupArguments& args) {
+  ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(args.file));
+  if (!args.volume.empty() && !reader.head().is_volume) {
+    return Fail(ErrorCode::kInvalidArgument,
+                args.file + " is no backup of a volume: restore it with --keyspace");
+  }
+  RETURN_IF_ERROR(PrepareTarget(store, args, reader.head()));
+  BackupSource source(std::move(reader));
+  Result<int> filled = FillFrom(source, store, args);
+  if (filled && *filled == kExitOk) return filled;
+  // Of a damaged backup nothing stays; whatever else has happened, the rest may follow.
+  if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
+    (void)store.Drop(args.name());
+  } else {
+    PrintNote(
+        fmt::format("\"{0}\" is not whole: the same command with --resume completes it, and "
+                    "`kvctl keyspace drop {0}` removes it",
+                    args.name()));
+  }
+  return filled;
+}
+
+// --- declarations --------------------------------------------------------------------------------
+
+CLI::App& NameWhat(CLI::App& command, BackupArguments& args, const char* keyspace,
+                   const char* volume) {
+  CLI::App& what = *AddGroup(command, "What");
+  AddOption(what, "--keyspace", args.keyspace, keyspace)->type_name("NAME");
+  AddOption(what, "--volume", args.volume, volume)->type_name("NAME");
+  return what;
+}
+
+}  // namespace
+
+std::vector<Command> AddBackupCommands(CLI::App& root) {
+  const auto backup = std::make_shared<BackupArguments>();
+  CLI::App& save = *AddCommand(root, "backup", "Save a keyspace or volume while it is written to");
+  DeclareStoreOptions(save, backup->store);
+  NameWhat(save, *backup, "The keyspace", "The volume");
+  AddOption(save, "OUT", backup->file, "A new file, or - for stdout");
+  AddFlag(save, "--resume", backup->resumes, "Complete a backup that was interrupted");
+  AddOption(save, "--resumable-for", backup->resumable_seconds,
+            "How long after an interruption it can be completed, in seconds")
+      ->check(InRange(10U, 86'400U))
+      ->capture_default_str();
+  save.footer(
+      "OUT and one of --keyspace and --volume are wanted. What is replaced or deleted meanwhile "
+      "takes\n"
+      "room on the nodes until the backup ends.");
+
+  const auto verified = std::make_shared<BackupArguments>();
+  CLI::App& verify = *AddCommand(save, "verify", "Read a backup, and say whether it is whole");
+  AddOption(verify, "FILE", verified->file, "The backup, or - for stdin")->required();
+  AddOption(verify, "-o,--output", verified->store.output, "table or json")
+      ->check(OneOf({"table", "json"}))
+      ->capture_default_str();
+
+  const auto restored = std::make_shared<BackupArguments>();
+  CLI::App& restore = *AddCommand(root, "restore", "Make a new keyspace or volume of a backup");
+  DeclareStoreOptions(restore, restored->store);
+  AddOption(restore, "FILE", restored->file, "The backup, or - for stdin")->required();
+  NameWhat(restore, *restored, "A keyspace of this name, which must not exist",
+           "The same of a volume")
+      .require_option(1);
+  AddFlag(restore, "--resume", restored->resumes,
+          "Complete a restore that was interrupted, into what is there of it");
+
+  // `verify` is below `backup`, which is named then, too.
+  return {{&verify, [verified] { return ExitStatusOf(Verify(*verified)); }},
+          {&save,
+           [backup] {
+             if (backup->file.empty() || backup->keyspace.empty() == backup->volume.empty()) {
+               PrintError({ErrorCode::kInvalidArgument,
+                           "backup wants one of --keyspace and --volume, and OUT"});
+               return kExitUsage;
+             }
+             return RunOnStore(backup->store, store::IfMissing::kFail,
+                               [&](Store& store) { return Backup(store, *backup); });
+           }},
+          {&restore, [restored] {
+             return RunOnStore(restored->store, store::IfMissing::kCreate,
+                               [&](Store& store) { return Restore(store, *restored); });
+           }}};
+}
+
+}  // namespace metaring::ctl

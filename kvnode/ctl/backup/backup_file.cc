@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/backup/backup_file.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+#include <zstd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "kvnode/client/keyspaces.h"
+
+namespace metaring::ctl {
+namespace {
+
+constexpr ByteView kMagic = "METARING BACKUP 1\n";
+constexpr size_t kFrameBytes = 13;  // of a block, before its payload
+constexpr int kPackLevel = 1;
+constexpr uint8_t kVolumeFlag = 1;
+constexpr uint8_t kEndsPartFlag = 1;
+constexpr size_t kUnpackedBytesMax = 64 << 20;
+
+uint64_t ChecksumOf(BackupKind kind, uint64_t number, ByteView payload) {
+  return Xxh3(payload, static_cast<uint8_t>(kind) | number << 8);
+}
+
+Error SystemError(const std::string& path) {
+  const int error = errno;
+  ErrorCode code = ErrorCode::kIo;
+  if (error == ENOENT) code = ErrorCode::kNotFound;
+  if (error == EEXIST) code = ErrorCode::kExists;
+  if (error == ENOSPC || error == EDQUOT || error == EFBIG) code = ErrorCode::kNoSpace;
+  return {code, fmt::format("{}: {}", path, std::strerror(error))};
+}
+
+Error BadBackup(const char* what) {
+  return {ErrorCode::kCorrupt, std::string("the backup is damaged: ") + what};
+}
+
+}  // namespace
+
+// --- payloads ------------------------------------------------------------------------------------
+
+Bytes EncodeHead(const BackupHead& head) {
+  Bytes raw;
+  AppendU8(raw, head.is_volume ? kVolumeFlag : 0);
+  AppendVarint(raw, static_cast<uint64_t>(head.created_seconds));
+  AppendLittleU64(raw, head.checkpoint);
+  AppendVarint(raw, head.parts);
+  AppendLengthPrefixed(raw, head.keyspace.name);
+  AppendLengthPrefixed(raw, client::EncodeKeyspace(head.keyspace));
+  return raw;
+}
+
+uint64_t MarkOf(const BackupHead& head) {
+  return Xxh3(EncodeHead(head), static_cast<uint8_t>(BackupKind::kHead)) | 1;
+}
+
+Result<BackupHead> DecodeHead(ByteView payload) {
+  Reader reader(payload);
+  BackupHead head;
+  head.is_volume = (reader.U8() & kVolumeFlag) != 0;
+  head.created_seconds = static_cast<int64_t>(reader.Varint());
+  head.checkpoint = reader.LittleU64();
+  const uint64_t parts = reader.Varint();
+  const std::string name(reader.LengthPrefixed());
+  const ByteView keyspace = reader.LengthPrefixed();
+  if (!reader.Done() || parts == 0 || parts > UINT16_MAX + 1) return Fail(BadBackup("its head"));
+  head.parts = static_cast<uint32_t>(parts);
+  ASSIGN_OR_RETURN(head.keyspace, client::DecodeKeyspace(name, keyspace));
+  return head;
+}
+
+Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items) {
+  Bytes plain;
+  for (const client::ScanItem& item : items) {
+    AppendLengthPrefixed(plain, item.key);
+    AppendU8(plain, static_cast<uint8_t>(item.record.codec));
+    AppendLengthPrefixed(plain, item.record.value);
+  }
+  Bytes raw;
+  AppendVarint(raw, part);
+  AppendU8(raw, ends_part ? kEndsPartFlag : 0);
+  AppendVarint(raw, items.size());
+  AppendLengthPrefixed(raw, items.empty() ? ByteView() : ByteView(items.back().key));
+  const size_t head_bytes = raw.size();
+  raw.resize(head_bytes + ZSTD_compressBound(plain.size()));
+  const size_t packed = ZSTD_compress(raw.data() + head_bytes, raw.size() - head_bytes,
+                                      plain.data(), plain.size(), kPackLevel);
+  raw.resize(head_bytes + packed);  // with that much room it cannot fail
+  return raw;
+}
+
+Result<BackupRecords> DecodeRecords(ByteView payload) {
+  Reader reader(payload);
+  BackupRecords records;
+  records.part = static_cast<uint32_t>(reader.Varint());
+  records.ends_part = (reader.U8() & kEndsPartFlag) != 0;
+  records.count = reader.Varint();
+  const ByteView last_key = reader.LengthPrefixed();
+  records.packed = reader.rest();
+  if (!reader.ok()) return Fail(BadBackup("a block of records"));
+  if (records.count > 0) records.last_key = Bytes(last_key);
+  return records;
+}
+
+Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records) {
+  const auto size = ZSTD_getFrameContentSize(records.packed.data(), records.packed.size());
+  if (size > kUnpackedBytesMax) return Fail(BadBackup("a block says that it has too much"));
+  Bytes plain(size, '\0');
+  const size_t done =
+      ZSTD_decompress(plain.data(), plain.size(), records.packed.data(), records.packed.size());
+  if (ZSTD_isError(done) != 0 || done != size) return Fail(BadBackup("a block does not unpack"));
+  std::vector<client::ScanItem> items;
+  Reader reader(plain);
+  while (reader.ok() && !reader.Done()) {
+    client::ScanItem& item = items.emplace_back();
+    item.key = Bytes(reader.LengthPrefixed());
+    item.record.codec = static_cast<state::Codec>(reader.U8());
+    item.record.value = Bytes(reader.LengthPrefixed());
+  }
+  if (!reader.ok() || items.size() != records.count) return Fail(BadBackup("records are missing"));
+  return items;
+}
+
+// --- reading -------------------------------------------------------------------------------------
+
+Error BackupReader::Damaged(const std::string& what) const {
+  return {ErrorCode::kCorrupt,
+          fmt::format("the backup is damaged: block {} at byte {} {}", blocks_, bytes_, what)};
+}
+
+Result<BackupReader> BackupReader::Open(const std::string& path) {
+  std::FILE* const file = path == "-" ? stdin : std::fopen(path.c_str(), "rbe");
+  if (file == nullptr) return Fail(SystemError(path));
+  BackupReader reader(file);
+  Bytes magic(kMagic.size(), '\0');
+  if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() || magic != kMagic) {
+    return Fail(ErrorCode::kFormatMismatch, path + ": it is no backup of this version of kvctl");
+  }
+  reader.bytes_ = kMagic.size();
+  ASSIGN_OR_RETURN(const auto first, reader.Next());
+  if (!first || first->kind != BackupKind::kHead) {
+    return Fail(ErrorCode::kCorrupt, path + ": the backup has no head");
+  }
+  ASSIGN_OR_RETURN(reader.head_, DecodeHead(first->payload));
+  return reader;
+}
+
+Result<std::optional<BackupBlock>> BackupReader::Next() {
+  Bytes frame(kFrameBytes, '\0');
+  if (std::fread(frame.data(), 1, frame.size(), file_.get()) != frame.size()) return std::nullopt;
+  Reader reader(frame);
+  BackupBlock block;
+  block.kind = static_cast<BackupKind>(reader.U8());
+  const uint32_t size = reader.LittleU32();
+  const uint64_t checksum = reader.LittleU64();
+  if (size > kBackupBlockBytesMax) return Fail(Damaged("has a wrong length"));
+  block.payload.resize(size);
+  if (std::fread(block.payload.data(), 1, size, file_.get()) != size) return std::nullopt;
+  if (checksum != ChecksumOf(block.kind, blocks_, block.payload)) {
+    return Fail(Damaged("has a wrong checksum"));
+  }
+  bytes_ += kFrameBytes + size;
+  ++blocks_;
+  return block;
+}
+
+Result<BackupProgress> ReadProgress(const std::string& path) {
+  ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(path));
+  BackupProgress progress;
+  progress.head = reader.head();
+  progress.parts.resize(progress.head.parts);
+  for (;;) {
+    progress.bytes = reader.bytes();
+    progress.blocks = reader.blocks();
+    const auto block = reader.Next();
+    // What was being written when the machine stopped may have any content.
+    if (!block || !*block) return progress;
+    if ((*block)->kind == BackupKind::kEnd) {
+      progress.ended = true;
+      continue;
+    }
+    ASSIGN_OR_RETURN(BackupRecords records, DecodeRecords((*block)->payload));
+    if (records.part >= progress.parts.size()) return Fail(BadBackup("there is no such part"));
+    BackupProgress::Part& part = progress.parts[records.part];
+    part.ended = records.ends_part;
+    if (records.last_key) part.last_key = std::move(records.last_key);
+    progress.records += records.count;
+  }
+}
+
+// --- writing -------------------------------------------------------------------------------------
+
+Result<BackupWriter> BackupWriter::Create(const std::string& path, const BackupHead& head) {
+  const int fd = path == "-" ? ::dup(STDOUT_FILENO)
+                             : ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (fd < 0) return Fail(SystemError(path));
+  BackupWriter writer(fd);
+  RETURN_IF_ERROR(writer.Write(kMagic));
+  RETURN_IF_ERROR(writer.Append(BackupKind::kHead, EncodeHead(head)));
+  return writer;
+}
+
+Result<BackupWriter> BackupWriter::Resume(const std::string& path, const BackupProgress& progress) {
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
+  if (fd < 0) return Fail(SystemError(path));
+  BackupWriter writer(fd);
+  const auto end = static_cast<off_t>(progress.bytes);
+  if (::ftruncate(fd, end) != 0 || ::lseek(fd, end, SEEK_SET) != end) {
+    return Fail(SystemError(path));
+  }
+  writer.bytes_ = progress.bytes;
+  writer.blocks_ = progress.blocks;
+  return writer;
+}
+
+BackupWriter::BackupWriter(BackupWriter&& other) noexcept
+    : fd_(std::exchange(other.fd_, -1)), bytes_(other.bytes_), blocks_(other.blocks_) {}
+
+BackupWriter::~BackupWriter() {
+  if (fd_ >= 0) ::close(fd_);
+}
+
+Status BackupWriter::Write(ByteView raw) {
+  while (!raw.empty()) {
+    const ssize_t written = ::write(fd_, raw.data(), raw.size());
+    if (written < 0 && errno == EINTR) continue;
+    if (written < 0) return Fail(SystemError("writing the backup"));
+    raw.remove_prefix(static_cast<size_t>(written));
+    bytes_ += static_cast<uint64_t>(written);
+  }
+  return {};
+}
+
+Status BackupWriter::Append(BackupKind kind, ByteView payload) {
+  Bytes frame;
+  AppendU8(frame, static_cast<uint8_t>(kind));
+  AppendLittleU32(frame, static_cast<uint32_t>(payload.size()));
+  AppendLittleU64(frame, ChecksumOf(kind, blocks_, payload));
+  ++blocks_;
+  RETURN_IF_ERROR(Write(frame));
+  return Write(payload);
+}
+
+Status BackupWriter::End(uint64_t records) {
+  Bytes payload;
+  AppendVarint(payload, records);
+  RETURN_IF_ERROR(Append(BackupKind::kEnd, payload));
+  // A pipe has no disk.
+  if (::fdatasync(fd_) != 0 && errno != EINVAL && errno != EROFS) {
+    return Fail(SystemError("writing the backup"));
+  }
+  return {};
+}
+
+}  // namespace metaring::ctl

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/cluster.h"
+
+#include <fmt/format.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/cluster/status_report.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/note.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+using nlohmann::json;
+
+json ToJson(const client::HealthReport& report) {
+  return {{"health", findings::HealthName(report.health)},
+          {"message", report.message},
+          {"uptime_seconds", report.uptime.count()},
+          {"warnings", report.warnings}};
+}
+
+std::string Line(const client::HealthReport& report) {
+  return report.message.empty()
+             ? findings::HealthName(report.health)
+             : fmt::format("{}: {}", findings::HealthName(report.health), report.message);
+}
+
+void PrintWarnings(const client::HealthReport& report) {
+  for (const std::string& warning : report.warnings) {
+    Print(fmt::format("warning    {}\n", Shown(warning)));
+  }
+}
+
+Result<int> Health(client::RemoteCluster& cluster, const StoreOptions& options) {
+  client::RemoteAdmin admin(cluster);
+  ASSIGN_OR_RETURN(const auto report, admin.HealthCheck(cluster.DefaultDeadline()));
+  if (options.json()) {
+    RETURN_IF_ERROR(PrintJson(ToJson(report)));
+  } else {
+    Print(Line(report) + "\n");
+    PrintWarnings(report);
+  }
+  return report.health == client::Health::kOk ? kExitOk : kExitFailure;
+}
+
+Result<int> Stats(client::RemoteCluster& cluster, const StoreOptions& options) {
+  client::RemoteAdmin admin(cluster);
+  ASSIGN_OR_RETURN(const auto counters, admin.Stats(cluster.DefaultDeadline()));
+  if (options.json()) {
+    RETURN_IF_ERROR(PrintJson(json(counters)));
+    return kExitOk;
+  }
+  size_t width = 0;
+  for (const auto& [name, value] : counters) width = std::max(width, name.size());
+  for (const auto& [name, value] : counters) Print(fmt::format("{:<{}} {}\n", name, width, value));
+  return kExitOk;
+}
+
+// --- making clusters -----------------------------------------------------------------------------
+
+struct InitArguments {
+  StoreOptions store;
+  std::string nodes;
+  uint32_t ring_size = 0;  // 0: not given
+};
+
+Result<std::vector<std::string>> ParseAddresses(const std::string& list) {
+  std::vector<std::string> addresses;
+  if (list.empty()) return addresses;
+  auto endpoints = client::ParseEndpoints(list);
+  if (!endpoints) {
+    return Fail(ErrorCode::kInvalidArgument, "--nodes: " + endpoints.error().message);
+  }
+  for (const client::Endpoint& endpoint : *endpoints) addresses.push_back(endpoint.ToString());
+  return addresses;
+}
+
+json ToJson(const client::ClusterMap& map) {
+  json nodes = json::array();
+  for (const client::ClusterNode& node : NodesOf(map)) {
+    nodes.push_back({{"id", node.id.value()},
+                     {"name", node.name},
+                     {"address", node.address},
+                     {"peer_address", node.peer_address},
+                     {"rack", node.rack}});
+  }
+  return {{"cluster_id", map.cluster_id},
+          {"epoch", map.epoch},
+          {"ring_size", map.ring_size},
+          {"nodes", std::move(nodes)}};
+}
+
+Result<int> Init(const InitArguments& args) {
+  ASSIGN_OR_RETURN(const client::RemoteOptions options, ClusterOptionsOf(args.store));
+  ClusterSetup wanted;
+  ASSIGN_OR_RETURN(wanted.peer_addresses, ParseAddresses(args.nodes));
+  if (args.ring_size != 0) wanted.ring_size = args.ring_size;
+  const bool as_json = args.store.json();
+  ASSIGN_OR_RETURN(const client::ClusterMap map,
+                   SetUpCluster(options, wanted, [as_json](const std::string& line) {
+                     if (!as_json) Print(line + "\n");
+                   }));
+  const size_t nodes = NodesOf(map).size();
+  if (as_json) {
+    RETURN_IF_ERROR(PrintJson(ToJson(map)));
+  } else {
+    Print(fmt::format("cluster {}: {} slots, nodes: {}\n", Shown(map.cluster_id), map.ring_size,
+                      nodes));
+  }
+  if (const std::string note = NoteOnRing(map.ring_size, nodes); !note.empty()) PrintNote(note);
+  return kExitOk;
+}
+
+Command DeclareInit(CLI::App& group) {
+  CLI::App* app = AddCommand(group, "init", "Make a cluster of nodes that wait for one");
+  auto args = std::make_shared<InitArguments>();
+  DeclareClusterOptions(*app, args->store);
+  AddOption(*app, "--nodes", args->nodes,
+            "HOST:PORT[,HOST:PORT...]: where its nodes listen for nodes (listen.nodes, mostly port "
+            "7401), all of them, the first too [the node of -e alone]");
+  AddOption(*app, "--ring-size", args->ring_size,
+            "Slots, fixed for ever: at least 16 for each node that is ever expected [1024]")
+      ->check(InRange(1U, placement::kRingSizeMax));
+  app->footer(
+      "The node of -e (its clients' listener; the first, when there are several) founds the\n"
+      "cluster; it then takes the other nodes in, at the addresses where nodes talk to nodes\n"
+      "(listen.nodes). Nodes are started before, on new directories.\n"
+      "What was interrupted is completed by the same command. A node that is in another cluster\n"
+      "is refused.");
+  return {app, [args] { return ExitStatusOf(Init(*args)); }};
+}
+
+struct AddArguments {
+  StoreOptions store;
+  std::string address;
+};
+
+Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
+  RETURN_IF_ERROR(RefuseWaiting(cluster));
+  client::RemoteAdmin admin(cluster);
+  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(args.address));
+  ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
+  ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(cluster.options(), map));
+  ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, endpoint.ToString()));
+  const bool was_in = placement::FindNode(map, node.id) != nullptr;
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson({{"id", node.id.value()},
+                               {"name", node.name},
+                               {"address", node.address},
+                               {"peer_address", node.peer_address},
+                               {"rack", node.rack},
+                               {"new", !was_in}}));
+  } else {
+    Print(fmt::format("node {} {} is in cluster {}{}\n", node.id.value(), Shown(node.name),
+                      Shown(map.cluster_id), was_in ? ", as before" : ""));
+  }
+  const size_t nodes = NodesOf(map).size() + static_cast<size_t>(!was_in);
+  if (const std::string note = NoteOnRing(map.ring_size, nodes); !note.empty()) PrintNote(note);
+  return kExitOk;
+}
+
+Command DeclareAdd(CLI::App& group) {
+  CLI::App* app = AddCommand(group, "add", "Take a node that waits into the cluster");
+  auto args = std::make_shared<AddArguments>();
+  DeclareClusterOptions(*app, args->store);
+  AddOption(*app, "ADDRESS", args->address,
+            "HOST:PORT where it listens for nodes (listen.nodes, mostly port 7401)")
+      ->required();
+  return {app, [args] {
+            return RunOnCluster(
+                args->store, [&](client::RemoteCluster& cluster) { return Add(cluster, *args); });
+          }};
+}
+
+using Body = Result<int> (*)(client::RemoteCluster& cluster, const StoreOptions& options);
+
+Command Declare(CLI::App& root, const char* name, const char* what, Body body) {
+  CLI::App* app = AddCommand(root, name, what);
+  auto options = std::make_shared<StoreOptions>();
+  DeclareClusterOptions(*app, *options);
+  return {app, [options, body] {
+            return RunOnCluster(
+                *options, [&](client::RemoteCluster& cluster) { return body(cluster, *options); });
+          }};
+}
+
+}  // namespace
+
+std::vector<Command> AddClusterCommands(CLI::App& root) {
+  CLI::App& group = *AddCommand(root, "cluster", "Make a cluster, and take nodes into it");
+  group.require_subcommand(1);
+  return {DeclareInit(group), DeclareAdd(group),
+          Declare(root, "health", "Exit status 0 when the node that is asked is well", Health),
+          Declare(root, "stats", "The counters of the node that is asked", Stats)};
+}
+
+}  // namespace metaring::ctl

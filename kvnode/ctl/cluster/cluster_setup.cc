@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/cluster_setup.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/placement/slot.h"
+
+namespace metaring::ctl {
+namespace {
+
+constexpr std::chrono::milliseconds kFindMax{5'000};
+
+client::RemoteOptions OnlyEndpoint(client::RemoteOptions options, size_t index) {
+  options.nodes.endpoints = {options.nodes.endpoints[index]};
+  options.nodes.get_node_list = nullptr;
+  return options;
+}
+
+// Another endpoint that answers and is in a cluster. The founder that waits must not make a second
+// one: maybe it has lost its disk.
+Status RefuseSecond(const client::RemoteOptions& options) {
+  for (size_t i = 1; i < options.nodes.endpoints.size(); ++i) {
+    ASSIGN_OR_RETURN(const auto other, client::RemoteCluster::Open(OnlyEndpoint(options, i)));
+    const auto hello = other->Connect(kAskNodeMax);
+    if (!hello || hello->cluster_id.empty()) continue;
+    return Fail(
+        ErrorCode::kExists,
+        fmt::format("{} waits, but {} is in cluster {} already: with -e {}, kvctl cluster "
+                    "add takes nodes into that one",
+                    options.nodes.endpoints[0].ToString(), options.nodes.endpoints[i].ToString(),
+                    Escaped(hello->cluster_id), options.nodes.endpoints[i].ToString()));
+  }
+  return {};
+}
+
+// Of a founder that is in a cluster: whether to go on with it.
+Status AcceptExisting(const client::ClusterMap& map, const client::NodeHello& founder,
+                      const ClusterSetup& wanted) {
+  for (const client::ClusterNode& node : NodesOf(map)) {
+    const bool named = std::find(wanted.peer_addresses.begin(), wanted.peer_addresses.end(),
+                                 node.peer_address) != wanted.peer_addresses.end();
+    if (named || static_cast<int64_t>(node.id.value()) == founder.node_id) continue;
+    return Fail(ErrorCode::kExists,
+                fmt::format("{} is in cluster {} already, which has {} ({}), not one of --nodes; "
+                            "kvctl cluster add takes further nodes into it",
+                            Escaped(founder.node_name), Escaped(map.cluster_id), Escaped(node.name),
+                            Escaped(node.peer_address)));
+  }
+  if (wanted.ring_size_must_match && wanted.ring_size && *wanted.ring_size != map.ring_size) {
+    return Fail(ErrorCode::kExists,
+                fmt::format("cluster {} exists already, and its ring has {} slots for ever, not {}",
+                            Escaped(map.cluster_id), map.ring_size, *wanted.ring_size));
+  }
+  return {};
+}
+
+// The map of the founder's cluster, which is founded if need be.
+Result<client::ClusterMap> Found(const client::RemoteOptions& options, const ClusterSetup& wanted,
+                                 const Say& say) {
+  ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(OnlyEndpoint(options, 0)));
+  ASSIGN_OR_RETURN(const client::NodeHello hello, cluster->Connect(kFindMax));
+  client::RemoteAdmin admin(*cluster);
+  if (hello.cluster_id.empty()) {
+    RETURN_IF_ERROR(RefuseSecond(options));
+    ASSIGN_OR_RETURN(const std::string id,
+                     admin.InitCluster(wanted.ring_size, cluster->DefaultDeadline()));
+    say(fmt::format("cluster {} founded by {}", Escaped(id), Escaped(hello.node_name)));
+    return admin.GetClusterMap(cluster->DefaultDeadline());
+  }
+  ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(cluster->DefaultDeadline()));
+  RETURN_IF_ERROR(AcceptExisting(map, hello, wanted));
+  say(fmt::format("cluster {} is there already", Escaped(map.cluster_id)));
+  return map;
+}
+
+bool HasPeer(const client::ClusterMap& map, const std::string& peer_address) {
+  return std::any_of(map.nodes.begin(), map.nodes.end(), [&](const client::ClusterNode& node) {
+    return node.state != placement::NodeState::kRemoved && node.peer_address == peer_address;
+  });
+}
+
+}  // namespace
+
+Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
+                                        const ClusterSetup& wanted, const Say& say) {
+  ASSIGN_OR_RETURN(client::ClusterMap map, Found(options, wanted, say));
+  const auto first = NodesOf(map);
+  for (const std::string& address : wanted.peer_addresses) {
+    // Alone in its cluster it is the founder, which needs nothing. Of others it is not known
+    // whether they were told that they are in.
+    if (first.size() == 1 && first[0].peer_address == address) continue;
+    const bool was_in = HasPeer(map, address);
+    ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
+    ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, address));
+    if (!was_in) {
+      say(fmt::format("node {} {} ({}) is in it", node.id.value(), Escaped(node.name),
+                      Escaped(address)));
+    }
+  }
+  if (wanted.peer_addresses.empty()) return map;
+  ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
+  ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
+  return client::RemoteAdmin(*cluster).GetClusterMap(cluster->DefaultDeadline());
+}
+
+Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
+                                   const std::string& peer_address) {
+  ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(options));
+  auto node = client::RemoteAdmin(*cluster).AddNode(peer_address, cluster->DefaultDeadline());
+  if (node) return node;
+  return Fail(node.error().code,
+              fmt::format("node at {}: {}", Escaped(peer_address), node.error().message));
+}
+
+Status RefuseWaiting(client::RemoteCluster& cluster) {
+  const auto hello = cluster.nodes().hello();
+  if (!hello || !hello->cluster_id.empty()) return {};
+  return Fail(ErrorCode::kUnavailable, fmt::format("{} is in no cluster yet: kvctl cluster init",
+                                                   Escaped(hello->node_name)));
+}
+
+std::string NoteOnRing(uint32_t ring_size, size_t nodes) {
+  const size_t nodes_max = ring_size / placement::kSlotsPerNodeMin;
+  if (nodes <= nodes_max) return "";
+  return fmt::format("{} slots are evenly shared by {} nodes at most ({} slots a node), not by {}",
+                     ring_size, nodes_max, placement::kSlotsPerNodeMin, nodes);
+}
+
+}  // namespace metaring::ctl

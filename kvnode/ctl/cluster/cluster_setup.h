@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Making a cluster of nodes that wait: one founds it, the others are taken in. `kvctl cluster init`
+// and `kvctl dev up` do it by this. Each step may be done again, so that what was interrupted is
+// completed by doing it all again.
+#ifndef METARING_KVNODE_CTL_CLUSTER_CLUSTER_SETUP_H_
+#define METARING_KVNODE_CTL_CLUSTER_CLUSTER_SETUP_H_
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "kvnode/client/cluster_info.h"
+#include "kvnode/client/remote/remote_cluster.h"
+
+namespace metaring::ctl {
+
+struct ClusterSetup {
+  // HOST:PORT of the nodes' listeners, of all nodes. Empty: the founder alone.
+  std::vector<std::string> peer_addresses;
+  std::optional<uint32_t> ring_size;  // nothing: as the node is set
+  // Whether a cluster that is there already with another one is refused.
+  bool ring_size_must_match = true;
+};
+
+// Told what is done, a line each.
+using Say = std::function<void(const std::string& line)>;
+
+// The first endpoint of `options` is the founder; one that is in a cluster already is kExists,
+// unless that cluster has no other nodes than `wanted` names: then it is completed. So is a founder
+// that waits while another endpoint is in a cluster: two would come of it. The map in the end.
+Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
+                                        const ClusterSetup& wanted, const Say& say);
+
+// Takes a node into the cluster that `options` name.
+Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
+                                   const std::string& peer_address);
+
+// kUnavailable when the node that has answered is in no cluster yet.
+Status RefuseWaiting(client::RemoteCluster& cluster);
+
+// Empty, or that the ring is small for so many nodes.
+std::string NoteOnRing(uint32_t ring_size, size_t nodes);
+
+}  // namespace metaring::ctl
+
+#endif  // METARING_KVNODE_CTL_CLUSTER_CLUSTER_SETUP_H_

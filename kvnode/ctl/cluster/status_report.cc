@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/status_report.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/client/liveness_name.h"
+
+namespace metaring::ctl {
+namespace {
+
+using client::LivenessName;
+using findings::HealthName;
+using findings::SeenBy;
+using findings::ShownBytes;
+using findings::ShownDifference;
+using nlohmann::json;
+
+constexpr auto kNodeRow =
+    "{:>5} {:<16} {:<10} {:<22} {:<12} {:<10} {:>8} {:>8} {:>6} {:>8} {:>17} {:>9}\n";
+
+// The worst of what is said.
+std::string Shown(const SeenBy& seen) {
+  if (seen.all() == 0) return "-";
+  const auto some = [&](const char* name, unsigned count) {
+    return count == seen.all() ? std::string(name)
+                               : fmt::format("{} {}/{}", name, count, seen.all());
+  };
+  if (seen.dead > 0) return some("dead", seen.dead);
+  if (seen.suspect > 0) return some("suspect", seen.suspect);
+  return "alive";
+}
+
+std::string StateOf(const NodeFacts& facts) {
+  if (facts.error) return "unreachable";
+  if (facts.health.health != client::Health::kOk) return HealthName(facts.health.health);
+  return std::string(placement::NodeStateName(facts.node.state));
+}
+
+}  // namespace
+
+std::vector<std::string> StatusReport::TextsWith(Severity severity) const {
+  std::vector<std::string> texts;
+  for (const Finding& finding : findings_) {
+    if (finding.severity == severity) texts.push_back(finding.text);
+  }
+  return texts;
+}
+
+SeenBy StatusReport::SeenAs(const NodeFacts& facts) const {
+  const auto seen = seen_.find(facts.node.id);
+  return seen == seen_.end() ? SeenBy() : seen->second;
+}
+
+// --- text ----------------------------------------------------------------------------------------
+
+std::string StatusReport::Row(const NodeFacts& facts) const {
+  const client::ClusterNode& node = facts.node;
+  const std::string rack = node.rack.empty() ? "-" : Escaped(node.rack);
+  const std::string seen = Shown(SeenAs(facts));
+  if (!facts.status) {
+    return fmt::format(fmt::runtime(kNodeRow), node.id.value(), Escaped(node.name), rack,
+                       Escaped(node.address), StateOf(facts), seen, "-", "-", "-", "-", "-", "-");
+  }
+  const client::NodeStatus& status = *facts.status;
+  const std::string disk =
+      status.bytes_quota == 0
+          ? ShownBytes(status.bytes_used)
+          : fmt::format("{} of {}", ShownBytes(status.bytes_used), ShownBytes(status.bytes_quota));
+  return fmt::format(fmt::runtime(kNodeRow), node.id.value(), Escaped(node.name), rack,
+                     Escaped(node.address), StateOf(facts), seen, status.leaders, status.replicas,
+                     status.under_replicated, status.lag_max, disk,
+                     ShownDifference(facts.clock_difference));
+}
+
+std::string StatusReport::Table() const {
+  const NodeFacts* leader = MapLeaderOf(nodes_);
+  std::string text = fmt::format("cluster    {}\nmap        epoch {}, {} slots{}\n",
+                                 Escaped(map_.cluster_id), map_.epoch, map_.ring_size,
+                                 leader == nullptr ? "" : ", led by " + Escaped(leader->node.name));
+  text += fmt::format(fmt::runtime(kNodeRow), "NODE", "NAME", "RACK", "ADDRESS", "STATE", "SEEN AS",
+                      "LEADS", "REPLICAS", "UNDER", "LAG", "DISK", "CLOCK");
+  for (const NodeFacts& facts : nodes_) text += Row(facts);
+  for (const std::string& warning : Warnings()) text += fmt::format("warning    {}\n", warning);
+  for (const std::string& problem : Problems()) text += fmt::format("problem    {}\n", problem);
+  return text;
+}
+
+// --- JSON ----------------------------------------------------------------------------------------
+
+json StatusReport::NodeJson(const NodeFacts& facts) const {
+  const client::ClusterNode& node = facts.node;
+  const SeenBy seen = SeenAs(facts);
+  json to = {{"id", node.id.value()},
+             {"name", node.name},
+             {"address", node.address},
+             {"peer_address", node.peer_address},
+             {"rack", node.rack},
+             {"weight", node.weight},
+             {"state", placement::NodeStateName(node.state)},
+             {"answers", !facts.error},
+             {"seen_as", {{"alive", seen.alive}, {"suspect", seen.suspect}, {"dead", seen.dead}}}};
+  if (facts.error) {
+    to["error"] = {{"code", ErrorCodeName(facts.error->code)}, {"message", facts.error->message}};
+    return to;
+  }
+  to["software"] = facts.software;
+  to["health"] = HealthName(facts.health.health);
+  to["message"] = facts.health.message;
+  to["uptime_seconds"] = facts.health.uptime.count();
+  to["warnings"] = facts.health.warnings;
+  if (!facts.status) return to;
+  const client::NodeStatus& status = *facts.status;
+  to["map_epoch"] = status.map_epoch;
+  to["leads_map"] = status.leads_map;
+  to["leaders"] = status.leaders;
+  to["replicas"] = status.replicas;
+  to["under_replicated"] = status.under_replicated;
+  to["lag_max"] = status.lag_max;
+  to["damaged"] = status.damaged;
+  to["bytes_used"] = status.bytes_used;
+  to["bytes_quota"] = status.bytes_quota;
+  to["clock_difference_ms"] = facts.clock_difference.count();
+  json peers = json::array();
+  for (const client::PeerView& view : status.peers) {
+    peers.push_back({{"id", view.node.value()},
+                     {"liveness", LivenessName(view.liveness)},
+                     {"silent_ms", view.silent.count()}});
+  }
+  to["peers"] = std::move(peers);
+  return to;
+}
+
+json StatusReport::ToJson() const {
+  json nodes = json::array();
+  for (const NodeFacts& facts : nodes_) nodes.push_back(NodeJson(facts));
+  return {{"cluster_id", map_.cluster_id}, {"epoch", map_.epoch},    {"ring_size", map_.ring_size},
+          {"nodes", std::move(nodes)},     {"warnings", Warnings()}, {"problems", Problems()}};
+}
+
+}  // namespace metaring::ctl

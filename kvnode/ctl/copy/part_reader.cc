@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/copy/part_reader.h"
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <utility>
+
+#include "kvnode/ctl/exit_status.h"
+
+namespace metaring::ctl {
+namespace {
+
+Status ReadPart(Instant& instant, uint32_t part, Bytes cursor, const Lane& lane,
+                const std::function<Status(PartPage page)>& take) {
+  client::ScanRequest request;
+  request.limit = 10'000;
+  request.cursor = std::move(cursor);
+  while (!lane.Stopping()) {
+    ASSIGN_OR_RETURN(client::ScanPage page, instant.Scan(part, request));
+    request.cursor = std::move(page.cursor);
+    const bool ends = request.cursor.empty();
+    RETURN_IF_ERROR(take({part, ends, std::move(page.items)}));
+    if (ends) return {};
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<PartStart> FromTheBeginning(const Instant& instant) {
+  return std::vector<PartStart>(instant.parts(), PartStart{Bytes()});
+}
+
+Result<int> ReadParts(Instant& instant, const std::vector<PartStart>& starts,
+                      std::chrono::seconds idle, const std::function<Status(PartPage page)>& take,
+                      const std::function<void()>& progress) {
+  std::atomic<uint32_t> next{0};
+  const auto body = [&](Lane& lane) -> Status {
+    for (uint32_t part = next++; part < starts.size() && !lane.Stopping(); part = next++) {
+      if (!starts[part].cursor) continue;
+      RETURN_IF_ERROR(ReadPart(instant, part, *starts[part].cursor, lane, take));
+    }
+    return {};
+  };
+  auto renewed = std::chrono::steady_clock::now();
+  const auto look = [&](uint64_t /*done*/) {
+    const auto now = std::chrono::steady_clock::now();
+    // That it is over is told to whoever reads it.
+    if (now - renewed > idle / 4) {
+      (void)instant.Renew();
+      renewed = now;
+    }
+    progress();
+  };
+  SignalWatch signals;
+  const auto lanes =
+      static_cast<unsigned>(std::clamp<size_t>(starts.size(), 1, size_t{kCopyLanes}));
+  return OutcomeOf(RunLanes(lanes, body, signals, look), signals);
+}
+
+Result<int> OutcomeOf(const LanesResult& result, const SignalWatch& signals) {
+  if (result.error) return Fail(*result.error);
+  return result.stopped ? kExitSignalled + *signals.taken() : kExitOk;
+}
+
+}  // namespace metaring::ctl

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/copy/record_sink.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fusefs/meta/keys.h"
+#include "kvnode/placement/slot.h"
+
+namespace metaring::ctl {
+namespace {
+
+// Of one transaction; a larger record goes by itself.
+constexpr size_t kSinkBytesMax = 512 << 10;
+constexpr size_t kSinkItemsMax = 1000;
+
+}  // namespace
+
+Status RecordSink::Write(client::Transaction& transaction) const {
+  if (transaction.then_ops.empty()) return {};
+  RETURN_IF_ERROR(target_.kv->Transact(transaction));
+  transaction.then_ops.clear();
+  return {};
+}
+
+// In the order in which they are written.
+std::vector<RecordSink::PlacedItem> RecordSink::Place(std::vector<client::ScanItem> items) {
+  std::vector<PlacedItem> placed;
+  placed.reserve(items.size());
+  for (client::ScanItem& item : items) {
+    ++records_;
+    bytes_ += item.key.size() + item.record.value.size();
+    if (item.key == fusefs::keys::Volume()) {
+      const MutexLock lock(mutex_);
+      volume_ = std::move(item);
+      continue;
+    }
+    if (item.key == fusefs::keys::Writers()) continue;  // nobody has the new one yet
+    const SlotId slot = placement::SlotOf(target_.info, item.key, ring_size_);
+    placed.push_back({slot, std::move(item)});
+  }
+  std::stable_sort(placed.begin(), placed.end(),
+                   [](const PlacedItem& a, const PlacedItem& b) { return a.slot < b.slot; });
+  return placed;
+}
+
+Status RecordSink::Add(std::vector<client::ScanItem> items) {
+  std::vector<PlacedItem> placed = Place(std::move(items));
+  if (sink_ == Sink::kResumed && !placed.empty()) {
+    // What is written last is there: so is all before it.
+    ASSIGN_OR_RETURN(const auto last, target_.kv->Get(placed.back().item.key));
+    if (last) return {};
+  }
+  client::Transaction batch;
+  size_t batch_bytes = 0;
+  SlotId slot;
+  for (auto& [its_slot, item] : placed) {
+    const size_t bytes = item.key.size() + item.record.value.size();
+    if (bytes > kSinkBytesMax) {
+      RETURN_IF_ERROR(Write(batch));
+      batch_bytes = 0;
+      state::Encoded value{std::move(item.record.value), item.record.codec};
+      RETURN_IF_ERROR(target_.kv->Put(item.key, std::move(value), std::nullopt));
+      continue;
+    }
+    const bool is_full =
+        batch_bytes + bytes > kSinkBytesMax || batch.then_ops.size() >= kSinkItemsMax;
+    if (is_full || its_slot != slot) {
+      RETURN_IF_ERROR(Write(batch));
+      batch_bytes = 0;
+      slot = its_slot;
+    }
+    batch_bytes += bytes;
+    client::Op& op = batch.then_ops.emplace_back();
+    op.key = std::move(item.key);
+    op.value = std::move(item.record.value);
+    op.codec = item.record.codec;
+  }
+  return Write(batch);
+}
+
+Result<bool> RecordSink::End() {
+  std::optional<client::ScanItem> volume;
+  {
+    const MutexLock lock(mutex_);
+    volume.swap(volume_);
+  }
+  if (!volume) return false;
+  state::Encoded value{std::move(volume->record.value), volume->record.codec};
+  RETURN_IF_ERROR(target_.kv->Put(volume->key, std::move(value), std::nullopt));
+  return true;
+}
+
+}  // namespace metaring::ctl

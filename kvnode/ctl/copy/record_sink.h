@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// RecordSink: writes all records of a keyspace into an empty one, in any order and from many
+// threads. Those of one slot go together, so that no transaction is over several.
+//
+// A volume's own record is written last, whenever it comes: so what did not get to its end is no
+// volume, and nobody formats over it or mounts it.
+#ifndef METARING_KVNODE_CTL_COPY_RECORD_SINK_H_
+#define METARING_KVNODE_CTL_COPY_RECORD_SINK_H_
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "kvnode/base/mutex.h"
+#include "kvnode/client/embedded/embedded.h"
+#include "kvnode/ctl/instant.h"
+
+namespace metaring::ctl {
+
+struct Copied {
+  uint64_t records = 0;
+  uint64_t bytes = 0;  // of keys and values as they are stored
+};
+
+enum class Sink : uint8_t {
+  kEmpty,
+  kResumed,  // another sink has begun with the same items, in the same groups
+};
+
+// Thread-safe.
+class RecordSink {
+ public:
+  // `target` outlives it. `ring_size`: Store::RingSize of its store.
+  RecordSink(const client::OpenedKeyspace& target, uint32_t ring_size, Sink sink)
+      : target_(target), ring_size_(ring_size), sink_(sink) {}
+
+  // They are there when it returns, but for a volume's own.
+  Status Add(std::vector<client::ScanItem> items);
+  // After all others. Whether it is a volume now.
+  Result<bool> End();
+  Copied copied() const { return {records_, bytes_}; }
+
+ private:
+  struct PlacedItem {
+    SlotId slot;
+    client::ScanItem item;
+  };
+  std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
+  Status Write(client::Transaction& transaction) const;
+
+  const client::OpenedKeyspace& target_;
+  const uint32_t ring_size_;
+  const Sink sink_;
+  std::atomic<uint64_t> records_{0};
+  std::atomic<uint64_t> bytes_{0};
+  Mutex mutex_;
+  std::optional<client::ScanItem> volume_ GUARDED_BY(mutex_);
+};
+
+}  // namespace metaring::ctl
+
+#endif  // METARING_KVNODE_CTL_COPY_RECORD_SINK_H_

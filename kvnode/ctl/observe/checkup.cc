@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/observe/checkup.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <limits>
+#include <map>
+#include <utility>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/base/clock.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/keyspace_findings.h"
+
+namespace metaring::ctl {
+namespace {
+
+constexpr std::chrono::milliseconds kMountsMax{2'000};
+
+Status AskSeed(client::RemoteCluster& node, SeedFacts& to) {
+  ASSIGN_OR_RETURN(to.hello, node.Connect(kAskNodeMax));
+  if (to.hello.cluster_id.empty()) return {};
+  ASSIGN_OR_RETURN(to.map, client::RemoteAdmin(node).GetClusterMap(node.DefaultDeadline()));
+  return {};
+}
+
+// What names and files stand for now; what they cannot be asked for now stays as it is written.
+std::vector<SeedFacts> AskSeeds(const client::RemoteOptions& options) {
+  std::vector<client::Endpoint> endpoints = options.nodes.endpoints;
+  if (options.nodes.get_node_list) {
+    if (auto found = options.nodes.get_node_list()) endpoints = *std::move(found);
+  }
+  std::vector<SeedFacts> seeds(endpoints.size());
+  std::vector<Result<client::RemoteOptions>> to;
+  for (size_t i = 0; i < endpoints.size(); ++i) {
+    seeds[i].endpoint = endpoints[i];
+    to.push_back(OptionsOfEndpoint(options, endpoints[i]));
+  }
+  const auto outcomes = AskEach(
+      to, [&](size_t index, client::RemoteCluster& node) { return AskSeed(node, seeds[index]); });
+  for (size_t i = 0; i < seeds.size(); ++i) {
+    if (!outcomes[i]) seeds[i].error = outcomes[i].error();
+  }
+  return seeds;
+}
+
+bool IsInMap(const Checkup& checkup, const SeedFacts& seed) {
+  return std::any_of(checkup.nodes.begin(), checkup.nodes.end(), [&](const NodeFacts& facts) {
+    return facts.node.address == seed.endpoint.ToString();
+  });
+}
+
+// Of a node of the map its own facts speak.
+void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
+  for (const SeedFacts& seed : checkup.seeds) {
+    const std::string where = seed.endpoint.ToString();
+    if (seed.error) {
+      if (IsInMap(checkup, seed)) continue;
+      to.push_back({checkup.map ? Severity::kWarning : Severity::kProblem, "endpoint",
+                    fmt::format("endpoint {} does not answer: {}", where, seed.error->message),
+                    "look whether a node runs there, or name another one (-e, or endpoints in "
+                    "kvctl.toml); on that machine",
+                    "systemctl status metaring-node"});
+    } else if (!seed.map) {
+      to.push_back(
+          {Severity::kProblem, "endpoint",
+           fmt::format("{} at {} is in no cluster yet", Escaped(seed.hello.node_name), where),
+           "take it into one by the address that it has for nodes, or make one",
+           checkup.map ? "kvctl cluster add HOST:7401" : "kvctl cluster init"});
+    } else if (checkup.map && seed.map->cluster_id != checkup.map->cluster_id) {
+      to.push_back(
+          {Severity::kProblem, "endpoint",
+           fmt::format("{} is of cluster {}, and others that the configuration names are "
+                       "of cluster {}",
+                       where, Escaped(seed.map->cluster_id), Escaped(checkup.map->cluster_id)),
+           "name nodes of one cluster only, in -e or the configuration",
+           "kvctl status -e " + where});
+    }
+  }
+}
+
+void AddVersions(const Checkup& checkup, std::vector<Finding>& to) {
+  std::map<std::string, std::vector<std::string>> by_version;
+  const auto add = [&](const std::string& software, const std::string& who) {
+    by_version[Escaped(software.substr(software.rfind(' ') + 1))].push_back(who);
+  };
+  for (const NodeFacts& facts : checkup.nodes) {
+    if (!facts.error && !facts.software.empty()) add(facts.software, Escaped(facts.node.name));
+  }
+  if (by_version.empty()) return;
+  add(checkup.software, "kvctl");
+  if (by_version.size() == 1) return;
+  std::vector<std::string> each;
+  for (const auto& [version, who] : by_version) {
+    const std::string more = who.size() == 1 ? "" : fmt::format(" and {} more", who.size() - 1);
+    each.push_back(fmt::format("{} on {}{}", version, who[0], more));
+  }
+  to.push_back(
+      {Severity::kWarning, "version", fmt::format("versions differ: {}", fmt::join(each, ", ")),
+       "upgrade the older ones, a node at a time", "apt install metaring-node metaring-tools"});
+}
+
+void AddReplicas(const Checkup& checkup, std::vector<Finding>& to) {
+  uint32_t wanted = 0;
+  for (const client::KeyspaceInfo& keyspace : checkup.map->keyspaces) {
+    wanted = std::max(wanted, keyspace.options.replicas);
+  }
+  if (wanted <= checkup.nodes.size()) return;
+  to.push_back({Severity::kWarning, "replicas",
+                fmt::format("keyspaces want {} replicas, and the cluster has {} {}", wanted,
+                            checkup.nodes.size(), checkup.nodes.size() == 1 ? "node" : "nodes"),
+                "add nodes, so that fewer failures lose something", "kvctl cluster add HOST:7401"});
+}
+
+void AddRights(const Checkup& checkup, std::vector<Finding>& to) {
+  const bool refused =
+      std::any_of(checkup.nodes.begin(), checkup.nodes.end(),
+                  [](const NodeFacts& facts) { return !facts.error && !facts.status; });
+  if (!refused) return;
+  to.push_back({Severity::kWarning, "rights",
+                "replicas, disks and clocks were not looked at: the nodes show them to admins only",
+                "take an admin's certificate", "kvctl cert create-admin NAME"});
+}
+
+void AddOwnExpiry(const Checkup& checkup, std::vector<Finding>& to) {
+  if (!checkup.expiry) return;
+  const auto check = [&](const char* what, const std::string& file, std::optional<int64_t> at,
+                         const char* command) {
+    constexpr int64_t kDaySeconds = 86'400;
+    const int64_t left = at.value_or(std::numeric_limits<int64_t>::max()) - checkup.now_seconds;
+    if (left > kOwnExpiryDays * kDaySeconds) return;
+    const bool expired = left <= 0;
+    to.push_back(
+        {expired ? Severity::kProblem : Severity::kWarning, "certificate",
+         expired ? fmt::format("{} of this client has expired", what)
+                 : fmt::format("{} of this client expires in {} days", what, left / kDaySeconds),
+         fmt::format("make {} anew where ca.key is", Escaped(file, 1024)), command});
+  };
+  check("the certificate", checkup.files.certificate_file, checkup.expiry->certificate_at,
+        "kvctl cert create-admin NAME --force");
+  check("the revocation list", checkup.files.crl_file, checkup.expiry->crl_at,
+        "kvctl cert revoke --renew");
+  check("a CA certificate", checkup.files.ca_file, checkup.expiry->ca_at, "man kvctl-cert");
+}
+
+void AddMounts(const Checkup& checkup, std::vector<Finding>& to) {
+  for (const LocalMount& mount : checkup.mounts) {
+    if (mount.state == LocalMount::State::kServed) continue;
+    const bool left = mount.state == LocalMount::State::kLeft;
+    const std::string place = Escaped(mount.mountpoint, 1024);
+    to.push_back(
+        {Severity::kProblem, "mount",
+         left ? fmt::format("{} is the place of a mount whose process is gone", place)
+              : fmt::format("{}, where {} is mounted, does not answer", place,
+                            Escaped(mount.source)),
+         left ? "take it away, then mount it again"
+              : "it waits for its nodes; when these are well, take it away, then mount it again",
+         fmt::format("umount {}{}", left ? "" : "--lazy ", place)});
+  }
+}
+
+}  // namespace
+
+size_t Checkup::Answering() const {
+  return static_cast<size_t>(std::count_if(nodes.begin(), nodes.end(),
+                                           [](const NodeFacts& facts) { return !facts.error; }));
+}
+
+Result<Checkup> Examine(const client::RemoteOptions& options) {
+  Checkup checkup;
+  checkup.software = options.nodes.client_name;
+  checkup.now_seconds = SystemClock().WallNanos() / 1'000'000'000;
+  if (options.nodes.tls) {
+    ASSIGN_OR_RETURN(const auto tls, rpc::TlsContext::ForClient(*options.nodes.tls));
+    checkup.expiry = tls->expiry();
+    checkup.files = *options.nodes.tls;
+  }
+  checkup.mounts = FindLocalMounts(kMountsMax);
+  checkup.seeds = AskSeeds(options);
+  for (const SeedFacts& seed : checkup.seeds) {
+    if (!seed.map) continue;
+    const bool newer = !checkup.map || (seed.map->cluster_id == checkup.map->cluster_id &&
+                                        seed.map->epoch > checkup.map->epoch);
+    if (newer) checkup.map = seed.map;
+  }
+  if (checkup.map) checkup.nodes = FactsOf(options, *checkup.map);
+  return checkup;
+}
+
+std::vector<Finding> FindingsOf(const Checkup& checkup) {
+  std::vector<Finding> findings = findings::ClusterFindings(checkup.nodes);
+  AddSeeds(checkup, findings);
+  AddOwnExpiry(checkup, findings);
+  AddMounts(checkup, findings);
+  AddVersions(checkup, findings);
+  if (checkup.map) {
+    AddReplicas(checkup, findings);
+    for (Finding& each : findings::KeyspaceFindings(checkup.map->keyspaces)) {
+      findings.push_back(std::move(each));
+    }
+  }
+  AddRights(checkup, findings);
+  std::stable_sort(findings.begin(), findings.end(), [](const Finding& a, const Finding& b) {
+    return a.severity == Severity::kProblem && b.severity == Severity::kWarning;
+  });
+  return findings;
+}
+
+}  // namespace metaring::ctl

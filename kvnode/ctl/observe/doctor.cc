@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/observe/doctor.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+using nlohmann::json;
+
+size_t CountOf(const std::vector<Finding>& findings, Severity severity) {
+  return static_cast<size_t>(
+      std::count_if(findings.begin(), findings.end(),
+                    [&](const Finding& finding) { return finding.severity == severity; }));
+}
+
+std::string Counted(size_t count, const std::string& what) {
+  return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
+}
+
+Result<int> Diagnose(const StoreOptions& options) {
+  // What cannot be reached is told as a finding, not by the log as well.
+  RETURN_IF_ERROR(InitLogging("", LogLevel::kError));
+  ASSIGN_OR_RETURN(const client::RemoteOptions remote, ClusterOptionsOf(options));
+  ASSIGN_OR_RETURN(const Checkup checkup, Examine(remote));
+  const std::vector<Finding> findings = FindingsOf(checkup);
+  if (options.json()) {
+    RETURN_IF_ERROR(PrintJson(DoctorJson(checkup, findings)));
+  } else {
+    Print(DoctorText(checkup, findings));
+  }
+  return CountOf(findings, Severity::kProblem) == 0 ? kExitOk : kExitFailure;
+}
+
+}  // namespace
+
+std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings) {
+  const std::string cluster = checkup.map ? Shown(checkup.map->cluster_id) : "";
+  const std::string nodes = Counted(checkup.nodes.size(), "node");
+  if (findings.empty()) return fmt::format("all is well: {} of cluster {}\n", nodes, cluster);
+  std::string text;
+  for (const Finding& finding : findings) {
+    text += fmt::format("{}  {}\n         {}:\n             {}\n",
+                        findings::SeverityName(finding.severity), finding.text, finding.advice,
+                        finding.command);
+  }
+  const std::string counts =
+      fmt::format("{}, {}", Counted(CountOf(findings, Severity::kProblem), "problem"),
+                  Counted(CountOf(findings, Severity::kWarning), "warning"));
+  if (!checkup.map) return text + counts + "; no cluster was found\n";
+  return text + fmt::format("{}; {} of {} of cluster {} answer\n", counts, checkup.Answering(),
+                            nodes, cluster);
+}
+
+json DoctorJson(const Checkup& checkup, const std::vector<Finding>& findings) {
+  json all = {{"well", CountOf(findings, Severity::kProblem) == 0},
+              {"nodes", checkup.nodes.size()},
+              {"answering", checkup.Answering()},
+              {"findings", findings::FindingsJson(findings)}};
+  if (checkup.map) all["cluster_id"] = checkup.map->cluster_id;
+  return all;
+}
+
+std::vector<Command> AddDoctorCommand(CLI::App& root) {
+  CLI::App* app = AddCommand(root, "doctor", "What is wrong or will be, and what to do");
+  auto options = std::make_shared<StoreOptions>();
+  DeclareClusterOptions(*app, *options);
+  app->footer(
+      "Looks at every node by itself, at the endpoints and certificates of the configuration and "
+      "at\n"
+      "the mounts of this machine; it changes nothing, and ends within a minute, whatever is "
+      "down.\n"
+      "Exit status 1 when it finds a problem; warnings alone are 0.");
+  return {{app, [options] { return ExitStatusOf(Diagnose(*options)); }}};
+}
+
+}  // namespace metaring::ctl

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/observe/status.h"
+
+#include <fmt/format.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/cluster/status_report.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+using nlohmann::json;
+
+Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& options) {
+  RETURN_IF_ERROR(RefuseWaiting(cluster));
+  client::RemoteAdmin admin(cluster);
+  const auto deadline = cluster.DefaultDeadline();
+  ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(deadline));
+  ASSIGN_OR_RETURN(const auto health, admin.HealthCheck(deadline));
+  ASSIGN_OR_RETURN(const auto keyspaces, admin.ListKeyspaces(deadline));
+  const auto hello = cluster.nodes().hello();
+  auto facts = FactsOf(cluster.options(), map);
+  const StatusReport report(std::move(map), std::move(facts));
+  if (options.json()) {
+    json all = report.ToJson();
+    all["asked"] = {
+        {"name", hello ? hello->node_name : ""},         {"software", hello ? hello->software : ""},
+        {"health", findings::HealthName(health.health)}, {"message", health.message},
+        {"uptime_seconds", health.uptime.count()},       {"warnings", health.warnings}};
+    json names = json::array();
+    for (const client::KeyspaceInfo& info : keyspaces) names.push_back(info.name);
+    all["keyspaces"] = std::move(names);
+    RETURN_IF_ERROR(PrintJson(all));
+  } else {
+    Print(report.Table());
+    for (const client::KeyspaceInfo& info : keyspaces) {
+      Print(fmt::format("keyspace   {}{}\n", info.name,
+                        info.options.filled_from == 0 ? "" : ", unfinished"));
+    }
+    Print(fmt::format("asked      {}, {}, up {} s\n", hello ? Shown(hello->node_name) : "",
+                      hello ? Shown(hello->software) : "", health.uptime.count()));
+  }
+  const auto problems = report.Problems();
+  if (problems.empty()) return kExitOk;
+  const std::string more =
+      problems.size() == 1 ? "" : fmt::format("; and {} more problems", problems.size() - 1);
+  return Fail(ErrorCode::kUnavailable, "the cluster is not well: " + problems[0] + more);
+}
+
+}  // namespace
+
+std::vector<Command> AddStatusCommand(CLI::App& root) {
+  CLI::App* app = AddCommand(root, "status", "The nodes of a cluster, and whether all is well");
+  auto options = std::make_shared<StoreOptions>();
+  DeclareClusterOptions(*app, *options);
+  app->footer(
+      "SEEN AS: what the other nodes say of it. LEADS: slots that it leads; UNDER: of these, "
+      "those\n"
+      "without all of their replicas; LAG: of these, the most entries that a replica is behind.\n"
+      "CLOCK: its clock less this machine's. The figures are for admins.\n"
+      "Exit status 1 when a node does not answer, slots lack replicas or there is damage.");
+  return {{app, [options] {
+             return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {
+               return ShowStatus(cluster, *options);
+             });
+           }}};
+}
+
+}  // namespace metaring::ctl

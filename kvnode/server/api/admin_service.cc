@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/api/admin_service.h"
+
+#include <fmt/format.h>
+
+#include <Kv.tcc>
+#include <algorithm>
+#include <kv_types.tcc>
+
+#include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/cluster/map_edit.h"
+
+namespace metaring::server {
+namespace {
+
+using client::FromWire;
+using client::ToWire;
+
+using cluster::ClusterState;
+
+// What an admin waits for, when the request names no deadline.
+constexpr std::chrono::seconds kAdminDeadline{30};
+
+// So long an answer waits for other nodes to go by what was changed, if they are alive.
+constexpr std::chrono::seconds kPeersWithin{10};
+// What is left of a request's time for its answer.
+constexpr std::chrono::seconds kAnswerWithin{1};
+
+void AwaitPeers(Member& member) {
+  member.AwaitPeers(member.map().epoch(), std::chrono::steady_clock::now() + kPeersWithin);
+}
+
+MapKeeper::TimePoint DeadlineOf(const Exchange& exchange) {
+  return std::min(exchange.call.deadline(), exchange.call.arrived() + kAdminDeadline);
+}
+
+// The keyspace can be used when it returns, and any node may die: the groups of its class are
+// there, and led by who has a majority.
+Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& membership,
+                                         wire::KeyspaceCreateRequest& request) {
+  if (request.keyspace.__isset.id) {
+    return Fail(ErrorCode::kInvalidArgument, "keyspace.id: the cluster makes it");
+  }
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo wanted, FromWire(std::move(request.keyspace)));
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  client::KeyspaceInfo made;
+  const auto deadline = DeadlineOf(exchange);
+  RETURN_IF_ERROR(member->keeper().Change(
+      [&](ClusterState& state) -> Result<bool> {
+        const auto founders = member->FoundersFor(state.map, wanted.options.replicas);
+        ASSIGN_OR_RETURN(made, cluster::AddKeyspace(state, wanted.name, wanted.options, founders));
+        return true;
+      },
+      deadline));
+  AwaitPeers(*member);
+  RETURN_IF_ERROR(member->AwaitLeaders(wanted.options, deadline - kAnswerWithin));
+  wire::KeyspaceCreateReply reply;
+  reply.keyspace = client::ToWire(std::move(made));
+  reply.__isset.keyspace = true;
+  return reply;
+}
+
+Result<wire::KeyspaceDropReply> Drop(const Exchange& exchange, Membership& membership,
+                                     const wire::KeyspaceDropRequest& request) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  const MapKeeper::Edit drop = [&](ClusterState& state) -> Result<bool> {
+    RETURN_IF_ERROR(cluster::DropKeyspace(state, request.name));
+    return true;
+  };
+  RETURN_IF_ERROR(member->keeper().Change(drop, DeadlineOf(exchange)));
+  AwaitPeers(*member);
+  return wire::KeyspaceDropReply();
+}
+
+Result<wire::KeyspaceFinishReply> FinishFilling(const Exchange& exchange, Membership& membership,
+                                                const wire::KeyspaceFinishRequest& request) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  RETURN_IF_ERROR(member->keeper().Change(
+      [&](ClusterState& state) { return cluster::FinishKeyspace(state, request.name); },
+      DeadlineOf(exchange)));
+  return wire::KeyspaceFinishReply();
+}
+
+Result<wire::GrantSetReply> SetGrant(const Exchange& exchange, Membership& membership,
+                                     wire::GrantSetRequest& request) {
+  ASSIGN_OR_RETURN(const Grant grant, FromWire(std::move(request.grant)));
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  RETURN_IF_ERROR(member->keeper().Change(
+      [&](ClusterState& state) { return cluster::SetGrant(state, grant); }, DeadlineOf(exchange)));
+  AwaitPeers(*member);
+  return wire::GrantSetReply();
+}
+
+Result<wire::ClusterInitReply> Init(Membership& membership,
+                                    const wire::ClusterInitRequest& request) {
+  uint32_t ring_size = placement::kRingSizeDefault;
+  if (request.__isset.ring_size) ring_size = static_cast<uint32_t>(request.ring_size);
+  ASSIGN_OR_RETURN(const std::string cluster_id, membership.Found(ring_size));
+  wire::ClusterInitReply reply;
+  reply.__set_cluster_id(cluster_id);
+  return reply;
+}
+
+// In the map first and told then: who is in the map and was not told, waits, and can be added
+// again.
+Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& membership,
+                                   const wire::NodeAddRequest& request) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(request.peer_address));
+  ASSIGN_OR_RETURN(const auto newcomer, member->NewcomerAt(endpoint));
+  const auto deadline = DeadlineOf(exchange);
+  ASSIGN_OR_RETURN(const cluster::NewcomerIdentity identity, newcomer->Identify(deadline));
+  const std::string& cluster_id = member->identity().cluster_id;
+  if (identity.cluster_id && *identity.cluster_id != cluster_id) {
+    return Fail(ErrorCode::kFormatMismatch,
+                fmt::format("{} is a node of cluster {}, not of {}", request.peer_address,
+                            Escaped(*identity.cluster_id), cluster_id));
+  }
+  if (!identity.cluster_id) {
+    RETURN_IF_ERROR(member->CheckNewcomer(identity, endpoint.ToString()));
+  }
+  placement::ClusterNode node;
+  node.id = identity.node;
+  node.name = identity.name;
+  node.address = identity.address;
+  node.peer_address = endpoint.ToString();
+  node.rack = identity.rack;
+  node.directory = identity.directory;
+  const placement::ClusterNode* const known = member->map().Get()->Find(node.id);
+  if (known != nullptr) node.weight = known->weight;
+  if (request.__isset.weight) node.weight = static_cast<uint32_t>(request.weight);
+  RETURN_IF_ERROR(member->keeper().Change(
+      [&](ClusterState& state) -> Result<bool> {
+        ASSIGN_OR_RETURN(const bool put, cluster::PutNode(state, node));
+        if (identity.cluster_id) return put;
+        ASSIGN_OR_RETURN(const bool replaced,
+                         cluster::ReplaceDirectory(state, node.id, node.directory));
+        return put || replaced;
+      },
+      deadline));
+  if (!identity.cluster_id) {
+    RETURN_IF_ERROR(newcomer->Adopt(identity.node, member->map().Get()->state(), deadline));
+  }
+  wire::NodeAddReply reply;
+  reply.__set_node(client::ToWire(node));
+  return reply;
+}
+
+// Clients see what they have a grant for.
+wire::KeyspaceListReply List(const KeyspaceTable& keyspaces, const Grants& grants,
+                             const rpc::Identity& peer) {
+  wire::KeyspaceListReply reply;
+  reply.__isset.keyspaces = true;
+  for (client::KeyspaceInfo& info : keyspaces.List()) {
+    if (peer.role == rpc::Role::kClient && !grants.Of(peer.name, info.name)) continue;
+    reply.keyspaces.push_back(client::ToWire(std::move(info)));
+  }
+  return reply;
+}
+
+wire::GrantListReply ListGrants(const Grants& grants, const wire::GrantListRequest& request) {
+  std::optional<std::string> client;
+  if (request.__isset.client) client = request.client;
+  wire::GrantListReply reply;
+  reply.__isset.grants = true;
+  for (Grant& grant : grants.List(client)) reply.grants.push_back(ToWire(std::move(grant)));
+  return reply;
+}
+
+}  // namespace
+
+void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTable& keyspaces,
+                     const Grants& grants, Membership& membership) {
+  front.Add<Rpc::kKeyspaceCreate>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::KeyspaceCreateRequest& request) {
+        return Create(exchange, membership, request);
+      });
+  front.Add<Rpc::kKeyspaceList>(
+      dispatcher, Runs::kOnReadThread,
+      [&keyspaces, &grants](const Exchange& exchange, wire::KeyspaceListRequest&) {
+        return Result<wire::KeyspaceListReply>(List(keyspaces, grants, exchange.call.peer()));
+      });
+  front.Add<Rpc::kKeyspaceDrop>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::KeyspaceDropRequest& request) {
+        return Drop(exchange, membership, request);
+      });
+  front.Add<Rpc::kKeyspaceFinish>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::KeyspaceFinishRequest& request) {
+        return FinishFilling(exchange, membership, request);
+      });
+  front.Add<Rpc::kGrantSet>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::GrantSetRequest& request) {
+        return SetGrant(exchange, membership, request);
+      });
+  front.Add<Rpc::kGrantList>(dispatcher, Runs::kOnReadThread,
+                             [&grants](const Exchange&, wire::GrantListRequest& request) {
+                               return Result<wire::GrantListReply>(ListGrants(grants, request));
+                             });
+  front.Add<Rpc::kClusterInit>(dispatcher, Runs::kOnAdminThread,
+                               [&membership](const Exchange&, wire::ClusterInitRequest& request) {
+                                 return Init(membership, request);
+                               });
+  front.Add<Rpc::kNodeAdd>(dispatcher, Runs::kOnAdminThread,
+                           [&membership](const Exchange& exchange, wire::NodeAddRequest& request) {
+                             return AddNode(exchange, membership, request);
+                           });
+}
+
+}  // namespace metaring::server

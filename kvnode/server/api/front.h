@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Front: what happens to every request before and after its handler. Handlers are functions from a
+// request to a Result of its reply; they are registered here, by Rpc, and nowhere else:
+//
+//   front.Add<Rpc::kGet>(dispatcher, Runs::kHere, [](const Exchange&, wire::GetRequest&) { ... });
+//
+// Before: allowed by the access table or denied and audited; keyspace found by name and
+// id. Then it runs here, on a thread that may wait or on a fiber, unless nobody waits for it any
+// more.
+// After: it is counted, its reply or its KvError is sent, a slow one is logged, an admin action is
+// audited.
+#ifndef METARING_KVNODE_SERVER_API_FRONT_H_
+#define METARING_KVNODE_SERVER_API_FRONT_H_
+
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "kvnode/base/clock.h"
+#include "kvnode/client/wire/wire.h"
+#include "kvnode/fiber/fiber.h"
+#include "kvnode/rpc/handler.h"
+#include "kvnode/rpc/log_limiter.h"
+#include "kvnode/server/access/grants.h"
+#include "kvnode/server/api/counters.h"
+#include "kvnode/server/api/method.h"
+#include "kvnode/server/api/read_pool.h"
+#include "kvnode/server/replicated/keyspace_table.h"
+
+namespace metaring::server {
+
+enum class Runs {
+  kHere,           // on the IO thread: it never waits
+  kOnReadThread,   // it may take long, and reads only
+  kOnFiber,        // it waits for the engine
+  kOnNodeFiber,    // the same for other nodes, for which clients may be waiting in turn
+  kOnAdminThread,  // it waits for whole nodes, or for disks
+};
+
+// Limits that a reload may change.
+struct FrontLimits {
+  std::atomic<size_t> writes_max{4096};
+  std::atomic<int64_t> slow_request_ms{1000};
+  std::atomic<ReadMode> read_mode{ReadMode::kReadIndex};  // of requests that name none
+};
+
+// A hint for who was told BUSY.
+inline constexpr std::chrono::milliseconds kBusyRetryAfter{20};
+// For a write that a retry under its request id settles, when there is a leader again.
+inline constexpr std::chrono::milliseconds kSettleRetryAfter{20};
+// Who is told where to ask does that at once; who is not waits for about an election's part.
+inline constexpr std::chrono::milliseconds kUnavailableRetryAfter{100};
+
+// The typed exception of any method of both services; empty for a method that is none.
+Bytes EncodeRefusal(ByteView method, const Error& error);
+
+// One request from its arrival to its answer.
+struct Exchange {
+  Exchange(Rpc rpc_in, rpc::Call&& call_in) : rpc(rpc_in), call(std::move(call_in)) {}
+
+  const Rpc rpc;
+  rpc::Call call;
+  std::string about;                             // what it names, for the log
+  std::shared_ptr<const ReplicatedKv> keyspace;  // of requests with a Target
+  ReadMode read_mode = ReadMode::kReadIndex;
+  std::optional<state::CheckpointId> checkpoint;  // of reads, and of what is about one
+};
+
+// Thread-safe, after all Add.
+class Front {
+ public:
+  struct Parts {
+    const Grants& grants;
+    const KeyspaceTable& keyspaces;
+    Counters& counters;
+    fiber::Pool& fibers;
+    fiber::Pool& node_fibers;
+    ReadPool& reads;
+    ReadPool& admins;
+    const Clock& clock;
+  };
+  explicit Front(const Parts& parts);
+
+  FrontLimits& limits() { return limits_; }
+
+  // `body(const Exchange&, Request&) -> Result<Reply>`.
+  template <Rpc kRpc, typename Body>
+  void Add(rpc::Dispatcher& dispatcher, Runs runs, Body body);
+  // The same for what seldom waits: `tried(const Exchange&, Request&) -> optional<Result<Reply>>`
+  // runs here; with nothing, the request is as it was, and `body` runs on a fiber.
+  template <Rpc kRpc, typename Tried, typename Body>
+  void AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body);
+  // A method of the other listener: denied here, whoever asks.
+  template <Rpc kRpc>
+  void AddElsewhere(rpc::Dispatcher& dispatcher);
+
+ private:
+  template <Rpc kRpc, typename Body>
+  class Pending;
+
+  // What a request says about itself, wherever its struct has it.
+  struct Claims {
+    std::string keyspace;
+    std::optional<KeyspaceId> keyspace_id;
+    std::optional<std::chrono::milliseconds> deadline;
+    bool needs_keyspace = false;
+    std::string about;  // empty: the keyspace
+    std::optional<ReadMode> read_mode;
+    std::optional<state::CheckpointId> checkpoint;
+  };
+  template <typename Request>
+  static Result<Claims> ClaimsOf(Request& request);
+  static Result<std::chrono::milliseconds> DeadlineOf(int32_t deadline_ms);
+  static ReadMode ReadModeOf(client::ReadMode mode);
+  static std::string AboutOf(const wire::Grant& grant);
+
+  // Allowed, and its keyspace is there.
+  Status Admit(Exchange& exchange, Result<Claims>&& claims);
+  // Audits it too.
+  Error Denied(const Exchange& exchange);
+  // An error when nobody waits for the answer any more.
+  static Status StillWanted(const Exchange& exchange);
+  // What does not run here; over a bound it stays where it is: false.
+  bool RunElsewhere(Runs runs, std::unique_ptr<Job>& job);
+  template <Rpc kRpc, typename Body>
+  void GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Request&& request,
+            const Body& body);
+  void NoteEnd(const Exchange& exchange, const Error* error);
+  void Refuse(Exchange& exchange, const Error& error);
+  template <Rpc kRpc>
+  void Finish(Exchange& exchange, const Result<typename MethodOf<kRpc>::Reply>& reply);
+
+  const Parts parts_;
+  FrontLimits limits_;
+  rpc::LogLimiter denials_;
+  rpc::LogLimiter slow_;
+};
+
+// --- templates -----------------------------------------------------------------------------------
+
+// A request that goes on elsewhere.
+template <Rpc kRpc, typename Body>
+class Front::Pending : public Job {
+ public:
+  using Request = typename MethodOf<kRpc>::Request;
+
+  Pending(Front& front, Exchange&& exchange, Request&& request, const Body& body)
+      : front_(front), exchange_(std::move(exchange)), request_(std::move(request)), body_(body) {}
+
+  Exchange& exchange() { return exchange_; }
+  std::chrono::steady_clock::time_point deadline() const override {
+    return exchange_.call.deadline();
+  }
+  void Run() override {
+    const Status wanted = StillWanted(exchange_);
+    if (!wanted) return front_.Refuse(exchange_, wanted.error());
+    front_.Finish<kRpc>(exchange_, body_(std::as_const(exchange_), request_));
+  }
+
+ private:
+  Front& front_;
+  Exchange exchange_;
+  Request request_;
+  const Body& body_;  // of the dispatcher
+};
+
+template <typename Request>
+Result<Front::Claims> Front::ClaimsOf(Request& request) {
+  Claims claims;
+  if constexpr (requires { request.target; }) {
+    ASSIGN_OR_RETURN(client::RequestTarget target, client::FromWire(std::move(request.target)));
+    claims.keyspace = std::move(target.keyspace);
+    claims.keyspace_id = target.keyspace_id;
+    claims.deadline = target.deadline;
+    claims.needs_keyspace = true;
+    if (target.read_mode) claims.read_mode = ReadModeOf(*target.read_mode);
+    claims.checkpoint = target.checkpoint;
+  } else if constexpr (requires { request.keyspace.name; }) {
+    claims.keyspace = request.keyspace.name;
+  } else if constexpr (requires { request.name; }) {
+    claims.keyspace = request.name;
+  }
+  if constexpr (requires { request.grant; }) {
+    claims.about = AboutOf(request.grant);
+  }
+  if constexpr (requires { request.deadline_ms; }) {
+    if (request.__isset.deadline_ms) {
+      ASSIGN_OR_RETURN(claims.deadline, DeadlineOf(request.deadline_ms));
+    }
+  }
+  return claims;
+}
+
+template <Rpc kRpc>
+void Front::Finish(Exchange& exchange, const Result<typename MethodOf<kRpc>::Reply>& reply) {
+  if (!reply) return Refuse(exchange, reply.error());
+  Result<Bytes> frame = exchange.call.EncodeSuccess(*reply);
+  if (!frame) return Refuse(exchange, frame.error());
+  NoteEnd(exchange, nullptr);
+  exchange.call.ReplyEncoded(*std::move(frame));
+}
+
+template <Rpc kRpc, typename Body>
+void Front::Add(rpc::Dispatcher& dispatcher, Runs runs, Body body) {
+  using Arguments = typename MethodOf<kRpc>::Arguments;
+  dispatcher.Add<Arguments>(
+      std::string(RowOf(kRpc).method),
+      [this, runs, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
+        Exchange exchange(kRpc, std::move(call));
+        const Status admitted = Admit(exchange, ClaimsOf(arguments.request));
+        if (!admitted) return Refuse(exchange, admitted.error());
+        if (runs == Runs::kHere) {
+          return Finish<kRpc>(exchange, body(std::as_const(exchange), arguments.request));
+        }
+        GoOn<kRpc>(runs, std::move(exchange), std::move(arguments.request), body);
+      });
+}
+
+template <Rpc kRpc, typename Tried, typename Body>
+void Front::AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body) {
+  using Arguments = typename MethodOf<kRpc>::Arguments;
+  dispatcher.Add<Arguments>(
+      std::string(RowOf(kRpc).method), [this, tried = std::move(tried), body = std::move(body)](
+                                           rpc::Call&& call, Arguments& arguments) {
+        Exchange exchange(kRpc, std::move(call));
+        const Status admitted = Admit(exchange, ClaimsOf(arguments.request));
+        if (!admitted) return Refuse(exchange, admitted.error());
+        if (auto reply = tried(std::as_const(exchange), arguments.request)) {
+          return Finish<kRpc>(exchange, *reply);
+        }
+        GoOn<kRpc>(Runs::kOnFiber, std::move(exchange), std::move(arguments.request), body);
+      });
+}
+
+template <Rpc kRpc, typename Body>
+void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Request&& request,
+                 const Body& body) {
+  auto pending =
+      std::make_unique<Pending<kRpc, Body>>(*this, std::move(exchange), std::move(request), body);
+  Exchange& waiting = pending->exchange();
+  std::unique_ptr<Job> job = std::move(pending);
+  if (RunElsewhere(runs, job)) return;
+  Refuse(waiting, Error{ErrorCode::kBusy, "too many requests are waiting"});
+}
+
+template <Rpc kRpc>
+void Front::AddElsewhere(rpc::Dispatcher& dispatcher) {
+  using Arguments = typename MethodOf<kRpc>::Arguments;
+  dispatcher.Add<Arguments>(std::string(RowOf(kRpc).method), [this](rpc::Call&& call, Arguments&) {
+    Exchange exchange(kRpc, std::move(call));
+    Refuse(exchange, Denied(exchange));
+  });
+}
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_API_FRONT_H_

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/member/map_keeper.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/cluster/groups.h"
+#include "kvnode/cluster/map_file.h"
+#include "kvnode/cluster/map_record.h"
+#include "kvnode/state/read.h"
+
+namespace metaring::server {
+namespace {
+
+using cluster::ClusterState;
+using cluster::kMapGroup;
+
+constexpr char kMapLog[] = "map";
+constexpr char kMapKey[] = "map";
+constexpr int kAttemptsMax = 16;
+// With its key and framing it is a transaction still.
+constexpr size_t kRecordBytesMax = state::kTransactionBytesMax - 4096;
+
+Result<ClusterState> StateOf(const state::Record& record) {
+  ASSIGN_OR_RETURN(const Bytes plain, state::Decode(record.codec, record.value));
+  return cluster::DecodeMap(plain);
+}
+
+state::Transaction PutOf(uint64_t version, state::Encoded&& value) {
+  state::Transaction transaction;
+  state::Compare& compare = transaction.compares.emplace_back();
+  compare.key = kMapKey;
+  compare.kind = version == 0 ? state::Compare::Kind::kAbsent : state::Compare::Kind::kVersion;
+  compare.version = version;
+  state::Op& op = transaction.then_ops.emplace_back();
+  op.key = kMapKey;
+  op.value = std::move(value.value);
+  op.codec = value.codec;
+  transaction.frees_space = true;  // a full store must not keep a cluster from being mended
+  return transaction;
+}
+
+bool HasSameReplicas(const placement::ClusterMap& one, const placement::ClusterMap& other) {
+  return one.nodes == other.nodes && one.tokens == other.tokens && one.classes == other.classes;
+}
+
+}  // namespace
+
+MapKeeper::MapKeeper(const Parts& parts)
+    : parts_(parts), system_(ReplicatedKv::System(parts.replicated)) {}
+
+void MapKeeper::Begin(ClusterState&& state) {
+  Publish(std::move(state));
+}
+
+bool MapKeeper::Follow() {
+  if (unsaved_) unsaved_ = !cluster::SaveMap(parts_.disk, parts_.map.Get()->state());
+  const raft::LogIndex applied = parts_.replicated.loop.reads().Applied(kMapGroup);
+  if (applied == followed_ || applied == raft::LogIndex()) return false;
+  const auto view = parts_.replicated.store.NewView();
+  if (!view) return false;
+  const auto record = state::Read(**view, {SlotId(0), KeyspaceId(0)}, kMapKey);
+  if (record && !*record) {
+    followed_ = applied;
+    return false;
+  }
+  auto state = record ? StateOf(**record) : Result<ClusterState>(Fail(record.error()));
+  if (!state) {
+    LogError(kMapLog, "the replica of the map cannot be read: {}", state.error().message);
+    return false;
+  }
+  followed_ = applied;
+  return Take(*std::move(state));
+}
+
+bool MapKeeper::Take(ClusterState&& state) {
+  const auto now = parts_.map.Get();
+  if (now != nullptr && now->epoch() >= state.map.epoch) return false;
+  const Status follows = now == nullptr ? Status() : ValidateChange(now->map(), state.map);
+  if (!follows) {
+    LogError(kMapLog, "the map of epoch {} is refused: {}", state.map.epoch,
+             follows.error().message);
+    return false;
+  }
+  // A grant that was taken away ends, whether that can be saved or not.
+  const bool is_news = state.map.epoch > granted_epoch_;
+  PublishGrants(state);
+  const Status saved = cluster::SaveMap(parts_.disk, state);
+  if (!saved && is_news) {
+    LogError(kMapLog, "the map of epoch {} cannot be saved now: {}", state.map.epoch,
+             saved.error().message);
+  }
+  if (!saved && (now == nullptr || !HasSameReplicas(now->map(), state.map))) {
+    followed_ = raft::LogIndex();
+    return false;
+  }
+  unsaved_ = !saved;
+  Publish(std::move(state));
+  return true;
+}
+
+void MapKeeper::PublishGrants(const ClusterState& state) {
+  if (state.map.epoch <= granted_epoch_) return;
+  granted_epoch_ = state.map.epoch;
+  parts_.grants.Publish(state.grants);
+}
+
+void MapKeeper::Publish(ClusterState&& state) {
+  const int64_t epoch = state.map.epoch;
+  parts_.map.Publish(std::move(state));
+  const auto view = parts_.map.Get();
+  parts_.keyspaces.Publish(view->map().keyspaces, parts_.replicated);
+  PublishGrants(view->state());
+  LogDebug(kMapLog, "epoch {} is in force", epoch);
+  const MutexLock lock(mutex_);
+  published_.NotifyAll();
+}
+
+Error MapKeeper::Elsewhere() const {
+  Error error = parts_.replicated.reads.Elsewhere(kMapGroup);
+  const auto view = parts_.map.Get();
+  if (!error.ask.empty() || view == nullptr) return error;
+  // Who has no replica of the map does not know its leader; the control nodes do.
+  for (const NodeId node : cluster::ControlNodes(view->map())) {
+    if (node == parts_.self) return error;
+    if (error.ask.empty()) error.ask = view->Find(node)->address;
+  }
+  return error;
+}
+
+Result<MapKeeper::Read> MapKeeper::ReadState() const {
+  auto record = system_->Get(kMapKey, ReadMode::kReadIndex);
+  if (!record && record.error().code == ErrorCode::kUnavailable) return Fail(Elsewhere());
+  if (!record) return Fail(record.error());
+  Read read;
+  if (*record) {
+    read.version = (*record)->version;
+    ASSIGN_OR_RETURN(read.state, StateOf(**record));
+  } else {
+    // A cluster that nobody has changed yet: its founder has what it was made with.
+    read.state = parts_.map.Get()->state();
+  }
+  return read;
+}
+
+Status MapKeeper::Write(const Edit& edit) {
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    ASSIGN_OR_RETURN(Read read, ReadState());
+    const placement::ClusterMap before = read.state.map;
+    ASSIGN_OR_RETURN(const bool changed, edit(read.state));
+    if (!changed) return {};
+    ++read.state.map.epoch;
+    RETURN_IF_ERROR(placement::ValidateChange(before, read.state.map));
+    state::Encoded value = state::Compress(cluster::EncodeMap(read.state));
+    if (value.value.size() > kRecordBytesMax) {
+      return Fail(ErrorCode::kTooBig,
+                  fmt::format("nodes, keyspaces and grants take {} bytes together; the limit is {}",
+                              value.value.size(), kRecordBytesMax));
+    }
+    const auto reply = system_->Transact(PutOf(read.version, std::move(value)));
+    if (!reply && reply.error().code == ErrorCode::kUnavailable) return Fail(Elsewhere());
+    if (!reply) return Fail(reply.error());
+    if (!reply->succeeded) continue;
+    parts_.on_change();
+    return {};
+  }
+  return Fail(ErrorCode::kConflict, "the cluster's map is being changed by others; try again");
+}
+
+Status MapKeeper::Change(const Edit& edit, TimePoint deadline) {
+  int64_t epoch = 0;
+  RETURN_IF_ERROR(Write([&](ClusterState& state) {
+    auto changed = edit(state);
+    epoch = state.map.epoch + (changed && *changed ? 1 : 0);
+    return changed;
+  }));
+  return Await([&](const ClusterState& state) { return state.map.epoch >= epoch; }, deadline);
+}
+
+Status MapKeeper::Await(const std::function<bool(const ClusterState&)>& holds, TimePoint deadline) {
+  const MutexLock lock(mutex_);
+  for (;;) {
+    if (holds(parts_.map.Get()->state())) return {};
+    const auto left = deadline - std::chrono::steady_clock::now();
+    if (left.count() <= 0) {
+      return Fail(ErrorCode::kDeadlineExceeded,
+                  "it is done, and this node has not taken it up in time");
+    }
+    published_.WaitFor(mutex_, left);
+  }
+}
+
+}  // namespace metaring::server

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Member: what a node is once it belongs to a cluster: its replicas and the engine that drives
+// them, its links to other nodes, the cluster's state as it follows it, and the thread "tend",
+// which sees to all that nobody asks for: new maps, signs of life, replicas that are not where they
+// should be.
+#ifndef METARING_KVNODE_SERVER_MEMBER_MEMBER_H_
+#define METARING_KVNODE_SERVER_MEMBER_MEMBER_H_
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <thread>
+#include <unordered_set>
+#include <vector>
+
+#include "kvnode/base/spare_memory.h"
+#include "kvnode/cluster/convergence.h"
+#include "kvnode/cluster/failure_detector.h"
+#include "kvnode/cluster/newcomer.h"
+#include "kvnode/cluster/peer_inbox.h"
+#include "kvnode/cluster/peer_links.h"
+#include "kvnode/server/member/map_keeper.h"
+#include "kvnode/server/member/peer_finder.h"
+#include "kvnode/server/member/replica_store.h"
+
+namespace metaring::server {
+
+// How a node is, for who asks.
+struct MemberReport {
+  cluster::ReplicaCounts replicas;
+  int64_t map_epoch = 0;
+  bool leads_map = false;
+  struct Peer {
+    NodeId node;
+    cluster::NodeHealth health;
+    int64_t map_epoch = 0;  // of its map, as it has said last
+    // It would have spoken (cluster::ExpectedNodes): else its silence says nothing.
+    bool is_expected = true;
+    bool IsMissing() const { return is_expected && health.liveness != cluster::Liveness::kAlive; }
+  };
+  std::vector<Peer> peers;
+};
+
+// Open, Stop and the end: one caller. The rest is thread-safe.
+class Member : private cluster::PeerEvents {
+ public:
+  using TimePoint = MapKeeper::TimePoint;
+  struct Parts {
+    const Config& config;
+    const Clock& clock;
+    KeyspaceTable& keyspaces;
+    Grants& grants;
+    fiber::Pool& fibers;
+    const cluster::OwnSettings& settings;
+    // Where this node is found, for clients and for nodes, as of now.
+    std::string address;
+    std::string peer_address;
+  };
+
+  // `first`: the directory is new, and this is the state that it begins with. All outlive it.
+  // Errors as ReplicaStore::Open and EngineLoop::Start, and the certificates'.
+  static Result<std::unique_ptr<Member>> Open(const Parts& parts, const NodeIdentity& identity,
+                                              const std::optional<cluster::ClusterState>& first);
+  ~Member() override;  // after Stop
+  Member(const Member&) = delete;
+  Member& operator=(const Member&) = delete;
+
+  // Gives away what it leads, as far as others can lead it, so that nobody misses this node.
+  void HandOver(TimePoint deadline);
+  // Nobody uses it any more but for requests that wait, which are answered.
+  void Stop();
+
+  const NodeIdentity& identity() const { return store_->identity(); }
+  cluster::PeerInbox& inbox() { return *inbox_; }
+  MapKeeper& keeper() { return *keeper_; }
+  const cluster::CurrentMap& map() const { return map_; }
+  EngineLoop& loop() const { return store_->loop(); }
+  const GroupReads& reads() const { return replicated_->reads; }
+  SlotSteps& steps() { return replicated_->steps; }
+  void CloseTransactions() { replicated_->CloseTransactions(); }
+  const store::Store& store() const { return store_->store(); }
+  store::Usage usage() const { return store().usage(); }
+  log::LogStats log_stats() const { return store_->log_stats(); }
+  Status ReloadCertificates();
+  // In what other nodes do not agree with this one, a sentence each.
+  std::vector<std::string> disagreements() const;
+  // To speak to a node that is not in the map, or waits. The certificates'. `name` as Newcomer has
+  // it.
+  Result<std::unique_ptr<cluster::Newcomer>> NewcomerAt(const client::Endpoint& endpoint,
+                                                        const std::string& name = "");
+  // Of one that waits at `peer_address`. kExists: a node with its id lives elsewhere.
+  // kFormatMismatch: the cluster would not be of one mind with it; the message says in what.
+  Status CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
+                       const std::string& peer_address) const;
+
+  // Until every node that is alive goes by a map of that epoch at least, or the deadline: who has
+  // changed something may then ask any of them. In a large cluster only control nodes count.
+  void AwaitPeers(int64_t epoch, TimePoint deadline);
+
+  // Of a class of keyspaces that is new in that map (cluster::ChooseFounders).
+  std::vector<NodeId> FoundersFor(const placement::ClusterMap& map, uint32_t replicas) const;
+  // Until the slots of such a keyspace are led, if its class is new and founded here, too.
+  // kDeadlineExceeded.
+  Status AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint deadline) const;
+
+  // What was last seen, a few seconds ago at most: it costs the loop nothing.
+  MemberReport LastReport() const;
+  // These wait for the loop, so they are not for it.
+  MemberReport Report();
+  // Whether the loop has come to a task of ours within that time.
+  bool LoopTurns(std::chrono::milliseconds within) const;
+  std::optional<strong::GroupStatus> Look(GroupId group) const;
+  // Until that node leads the group, as this one sees it. kUnavailable: this one does not lead it;
+  // kInvalidArgument, kBusy; kDeadlineExceeded: it was begun.
+  Status TransferLeadership(GroupId group, NodeId to, TimePoint deadline) const;
+
+ private:
+  explicit Member(const Parts& parts) : parts_(parts) {}
+  Status Start(const NodeIdentity& identity, const std::optional<cluster::ClusterState>& first);
+  Status MakeLinks();
+  SlotSteps::Send StepsFunction();
+  cluster::Post PostFunction();
+  void Reachable(NodeId peer, bool reachable) override;
+  void Writable(NodeId peer) override;
+  // It was heard of lately.
+  bool IsAlive(NodeId node) const;
+  bool IsMissing(NodeId node) const;
+  bool IsAlone() const;
+  size_t CountLeaderless(const placement::KeyspaceOptions& options) const;
+  // Who leads the map takes a node of it back that waits there, with an empty data directory. On
+  // the finder's thread.
+  void TakeBack(NodeId node, const client::Endpoint& endpoint);
+  Status TryTakeBack(NodeId node, const client::Endpoint& endpoint);
+
+  // --- the thread "tend" ---
+  void CheckOwnDirectory(const cluster::MapView& view) const;
+  void Tend();
+  void TendOnce();
+  void Wake();
+  void TakeFetched();
+  void Watch(int64_t now_ns);
+  void Compare();
+  void TellOfChanges(int64_t now_ns);
+  void Beat(int64_t now_ns);
+  std::vector<NodeId> AskedNodes() const;
+  void SetPeers();
+  void Converge(int64_t now_ns);
+  void MarkFounded();
+  void TellAddresses();
+  // On the loop.
+  void ConvergeIn(strong::Engine& engine);
+  static size_t HandOverIn(strong::Engine& engine, NodeId self);
+  void Perform(strong::Engine& engine, const cluster::MapView& view,
+               const cluster::ConvergenceWork& work);
+  // What was on a lost data directory alone begins empty, when an admin has said so.
+  void GiveUpLost(strong::Engine& engine, const cluster::MapView& view);
+  // False: there is more.
+  bool EraseDropped(strong::Engine& engine, const cluster::MapView& view);
+  cluster::ConvergenceInput InputOf(const strong::Engine& engine, const cluster::MapView& view);
+
+  // What the loop tells the thread.
+  struct News {
+    bool converging = false;               // it is under way
+    bool settled = false;                  // the last time
+    std::vector<strong::ClassId> founded;  // as ConvergenceWork has it, the last time
+    std::optional<cluster::ClusterState> fetched;
+    bool fetching = false;
+  };
+
+  const Parts parts_;
+  std::unique_ptr<ReplicaStore> store_;
+  rpc::IoThreads peer_threads_;
+  cluster::CurrentMap map_;
+  cluster::Presence presence_;
+  std::unique_ptr<cluster::PeerLinks> links_;  // the loop's, but for its beginning and end
+  std::unique_ptr<cluster::PeerInbox> inbox_;
+  std::unique_ptr<PeerFinder> finder_;
+  std::unique_ptr<ReplicatedParts> replicated_;
+  std::unique_ptr<MapKeeper> keeper_;
+
+  // The thread's.
+  cluster::FailureDetector detector_{cluster::FailureLimits()};
+  int64_t tended_epoch_ = 0;     // of the map that the peers are of
+  int64_t converged_epoch_ = 0;  // of the map when replicas were last looked at
+  int64_t converged_at_ns_ = 0;  // when that was
+  int64_t beat_at_ns_ = 0;
+  int64_t beat_all_at_ns_ = 0;
+  std::map<NodeId, int64_t> peer_epochs_;
+  std::unordered_set<NodeId> expected_;           // whose silence says something
+  std::map<NodeId, cluster::Whereabouts> moves_;  // that the map does not have yet
+  std::map<NodeId, cluster::Statement> statements_;
+  std::map<NodeId, std::set<strong::ClassId>> made_;  // what each has made of what it founds
+  std::map<NodeId, int64_t> doubles_;                 // when two processes were seen to be it
+  SpareMemory spare_memory_;
+  // The loop's.
+  int64_t erase_at_ns_ = 0;
+  int64_t erased_epoch_ = 0;
+  std::optional<int64_t> all_alive_since_ns_;  // for GiveUpLost
+  std::set<GroupId> given_up_;                 // they are to be made anew, as new ones
+
+  mutable Mutex mutex_;
+  CondVar woken_;
+  bool wake_ GUARDED_BY(mutex_) = false;
+  bool stopping_ GUARDED_BY(mutex_) = false;
+  bool moved_ GUARDED_BY(mutex_) = true;  // nodes are to be looked for where the finder says
+  News news_ GUARDED_BY(mutex_);
+  std::vector<cluster::PeerLinkStatus> refused_ GUARDED_BY(mutex_);
+  std::map<std::string, std::string> disagreements_ GUARDED_BY(mutex_);  // by what they are about
+  std::vector<MemberReport::Peer> peers_ GUARDED_BY(mutex_);
+  cluster::ReplicaCounts counts_ GUARDED_BY(mutex_);  // when replicas were last looked at
+
+  std::thread tend_;
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_MEMBER_MEMBER_H_

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What a Member does for what begins: the groups of a new replica class, a node that comes back
+// with an empty data directory, and slots that nobody else had.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/cluster/map_edit.h"
+#include "kvnode/fiber/fiber.h"
+#include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/member/member.h"
+
+namespace metaring::server {
+namespace {
+
+using cluster::ClusterState;
+using cluster::kMapGroup;
+using placement::ReplicaClass;
+
+constexpr char kFoundLog[] = "cluster";
+constexpr std::chrono::milliseconds kLeadersLookEvery{20};
+constexpr std::chrono::seconds kTakeBackWithin{5};
+// Whoever leads a slot has said so by then, several times.
+constexpr int64_t kGiveUpAfterNs = 10'000'000'000;
+
+}  // namespace
+
+// --- classes -------------------------------------------------------------------------------------
+
+std::vector<NodeId> Member::FoundersFor(const placement::ClusterMap& map, uint32_t replicas) const {
+  return cluster::ChooseFounders(map, replicas, NodeId(identity().node_id),
+                                 [this](NodeId node) { return IsAlive(node); });
+}
+
+size_t Member::CountLeaderless(const placement::KeyspaceOptions& options) const {
+  const auto view = map_.Get();
+  const std::vector<ReplicaClass>& classes = view->map().classes;
+  const auto found = std::find_if(classes.begin(), classes.end(), [&](const ReplicaClass& each) {
+    return each.replicas == options.replicas && each.write_ack == options.write_ack;
+  });
+  // What was founded before is led, or waits for more than a new keyspace; others see to theirs.
+  if (found == classes.end() || found->founded) return 0;
+  const std::vector<NodeId>& founders = found->founders;
+  const NodeId self(identity().node_id);
+  if (std::find(founders.begin(), founders.end(), self) == founders.end()) return 0;
+  size_t count = 0;
+  fiber::Baton ended;
+  const bool posted = loop().Post([&](strong::Engine& engine) {
+    for (uint32_t slot = 0; slot < view->ring().ring_size(); ++slot) {
+      const auto status = engine.Look(
+          strong::GroupOf(cluster::ClassIdOf(*found), SlotId(static_cast<uint16_t>(slot))));
+      if (!status || status->leader == NodeId()) ++count;
+    }
+    ended.Post();
+  });
+  if (posted) ended.Wait();
+  return count;
+}
+
+Status Member::AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint deadline) const {
+  while (const size_t count = CountLeaderless(options)) {
+    if (std::chrono::steady_clock::now() >= deadline || fiber::Cancelled()) {
+      return Fail(ErrorCode::kDeadlineExceeded,
+                  fmt::format("the keyspace is made, and {} of its slots have no leader yet: they "
+                              "have one when most of their replicas run",
+                              count));
+    }
+    fiber::SleepFor(kLeadersLookEvery);
+  }
+  return {};
+}
+
+void Member::MarkFounded() {
+  const NodeId self(store_->identity().node_id);
+  for (const auto& [node, classes] : presence_.TakeFounded()) {
+    made_[node].clear();
+    for (const int32_t each : classes) {
+      made_[node].insert(strong::ClassId(static_cast<uint16_t>(each)));
+    }
+  }
+  {
+    const MutexLock lock(mutex_);
+    made_[self] = {news_.founded.begin(), news_.founded.end()};
+  }
+  if (loop().reads().Leader(kMapGroup) != self) return;
+  const std::vector<ReplicaClass> founded = cluster::FoundedClasses(*map_.Get(), made_);
+  if (founded.empty()) return;
+  const Status written = keeper_->Write([&](ClusterState& state) -> Result<bool> {
+    bool any = false;
+    for (const ReplicaClass& each : founded) {
+      ASSIGN_OR_RETURN(const bool changed, cluster::MarkFounded(state, each));
+      any = any || changed;
+    }
+    return any;
+  });
+  // Another look finds what is left to say.
+  if (!written) {
+    LogWarn(kFoundLog, "a class is founded, and not noted: {}", written.error().message);
+  }
+  keeper_->Follow();
+}
+
+// --- nodes that come back empty ------------------------------------------------------------------
+
+void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
+  if (loop().reads().Leader(kMapGroup) != NodeId(identity().node_id)) return;
+  if (const Status taken = TryTakeBack(node, endpoint); !taken) {
+    LogWarn(kFoundLog, "node {} waits at {} and cannot be taken back now: {}", node.value(),
+            endpoint.ToString(), taken.error().message);
+  }
+}
+
+Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
+  const TimePoint deadline = std::chrono::steady_clock::now() + kTakeBackWithin;
+  ASSIGN_OR_RETURN(const auto newcomer, NewcomerAt(endpoint, map_.Get()->Find(node)->name));
+  ASSIGN_OR_RETURN(const cluster::NewcomerIdentity identity, newcomer->Identify(deadline));
+  if (identity.cluster_id || identity.node != node || identity.directory == 0) return {};
+  bool is_new = false;
+  RETURN_IF_ERROR(keeper_->Change(
+      [&](ClusterState& state) {
+        auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
+        is_new = replaced && *replaced;
+        return replaced;
+      },
+      deadline));
+  if (is_new) {
+    LogWarn(kFoundLog,
+            "node {} comes back with an empty data directory: it gets everything from the others",
+            node.value());
+  }
+  return newcomer->Adopt(node, map_.Get()->state(), deadline);
+}
+
+// Another directory was taken in its place, while this one was away or copied: what is here is out
+// of date, and nobody believes it.
+void Member::CheckOwnDirectory(const cluster::MapView& view) const {
+  const Status own = CheckDirectory(view.map(), identity(), parts_.config.data_directory);
+  if (!own) FatalExit(kFoundLog, own.error().message);
+}
+
+// --- slots that are lost -------------------------------------------------------------------------
+
+// While a node is down it may be the one that has them: an earlier ring wanted them there.
+void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {
+  if (!parts_.config.gives_up_lost_slots) return;
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  const cluster::ConvergenceInput input = InputOf(engine, view);
+  const std::vector<NodeId> others = OtherNodes(view, input.self);
+  const bool all_alive = std::all_of(others.begin(), others.end(), input.is_alive);
+  if (!all_alive || !all_alive_since_ns_) all_alive_since_ns_ = now_ns;
+  if (now_ns < *all_alive_since_ns_ + kGiveUpAfterNs) return;
+  const std::vector<GroupId> lost = LostGroups(input);
+  if (lost.empty()) return;
+  LogWarn(kFoundLog,
+          "{} slots were on a lost data directory alone, are given up (--give-up-lost-slots), and "
+          "begin empty",
+          lost.size());
+  for (const GroupId group : lost) {
+    given_up_.insert(group);
+    engine.DestroyGroup(group, [this](const Status&) { Wake(); });
+  }
+}
+
+}  // namespace metaring::server

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/member/membership.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/cluster/map_edit.h"
+
+namespace metaring::server {
+namespace {
+
+using cluster::ClusterState;
+
+constexpr std::chrono::seconds kHandOverWithin{2};
+
+}  // namespace
+
+Status Membership::Begin(const Self& self) {
+  self_ = self;
+  const NodeIdentity wanted{parts_.config.cluster_id, self.node.value()};
+  ASSIGN_OR_RETURN(const auto found, FindIdentity(parts_.config.data_directory, wanted));
+  if (found) {
+    const MutexLock lock(mutex_);
+    return Open(wanted, std::nullopt);
+  }
+  // A cluster that has a name has been there before: an empty one must not take its place.
+  const std::string& cluster_id = parts_.config.cluster_id;
+  if (parts_.config.start_alone && !cluster_id.empty()) {
+    LogWarn("cluster",
+            "{} is empty, and node.cluster_id names cluster {}: this node makes no new one in its "
+            "place, and waits until the other nodes of that cluster take it back",
+            parts_.config.data_directory, cluster_id);
+    return {};
+  }
+  if (!parts_.config.start_alone) {
+    LogInfo("cluster",
+            "this node waits to be taken into a cluster: kvctl cluster init; one that has lost its "
+            "data directory is taken back by the others, when most of them run");
+    return {};
+  }
+  RETURN_IF_ERROR(Found(static_cast<uint32_t>(parts_.config.ring_size)));
+  return {};
+}
+
+void Membership::HandOver() const {
+  if (Member* const member = Get()) {
+    member->HandOver(std::chrono::steady_clock::now() + kHandOverWithin);
+  }
+}
+
+void Membership::Stop() {
+  const MutexLock lock(mutex_);
+  if (owned_ == nullptr) return;
+  owned_->Stop();
+  member_ = nullptr;
+  owned_.reset();
+}
+
+uint64_t Membership::directory() const {
+  const Member* const member = Get();
+  return member == nullptr ? directory_ : member->identity().directory;
+}
+
+Result<Member*> Membership::Need() const {
+  if (Member* const member = Get()) return member;
+  return Fail(ErrorCode::kUnavailable,
+              "this node is in no cluster yet (kvctl cluster init makes one), or still opens what "
+              "it has");
+}
+
+Status Membership::Open(const NodeIdentity& identity, const std::optional<ClusterState>& first) {
+  const Member::Parts parts{parts_.config, parts_.clock,    parts_.keyspaces, parts_.grants,
+                            parts_.fibers, parts_.settings, self_.address,    self_.peer_address};
+  ASSIGN_OR_RETURN(owned_, Member::Open(parts, identity, first));
+  member_.store(owned_.get(), std::memory_order_release);
+  return {};
+}
+
+Result<std::string> Membership::Found(uint32_t ring_size) {
+  const MutexLock lock(mutex_);
+  if (owned_ != nullptr) {
+    return Fail(ErrorCode::kExists, fmt::format("node {} is in cluster {} already",
+                                                self_.node.value(), owned_->identity().cluster_id));
+  }
+  std::string cluster_id = parts_.config.cluster_id;
+  if (cluster_id.empty()) {
+    ASSIGN_OR_RETURN(cluster_id, NewClusterId());
+  }
+  placement::ClusterNode node;
+  node.id = self_.node;
+  node.name = self_.name;
+  node.address = self_.address;
+  node.peer_address = self_.peer_address;
+  node.rack = self_.rack;
+  node.directory = directory_;
+  ASSIGN_OR_RETURN(const ClusterState state, cluster::FirstState(cluster_id, ring_size, node));
+  RETURN_IF_ERROR(Open({cluster_id, self_.node.value(), directory_}, state));
+  return cluster_id;
+}
+
+Status Membership::Adopt(const ClusterState& state) {
+  const MutexLock lock(mutex_);
+  const std::string& cluster_id = state.map.cluster_id;
+  const std::string& own = owned_ ? owned_->identity().cluster_id : parts_.config.cluster_id;
+  if (!own.empty() && own != cluster_id) {
+    return Fail(ErrorCode::kFormatMismatch,
+                fmt::format("node {} is of cluster {}, not of {}", self_.node.value(), own,
+                            Escaped(cluster_id)));
+  }
+  if (owned_ != nullptr) return {};
+  RETURN_IF_ERROR(placement::ValidateMap(state.map));
+  const placement::ClusterNode* const node = FindNode(state.map, self_.node);
+  if (node == nullptr || node->name != self_.name) {
+    return Fail(ErrorCode::kFormatMismatch, fmt::format("the map has no node {} of name \"{}\"",
+                                                        self_.node.value(), self_.name));
+  }
+  if (!node->MayHave(directory_)) {
+    return Fail(ErrorCode::kFormatMismatch,
+                "the map has another data directory for this node: ask it again who it is");
+  }
+  return Open({cluster_id, self_.node.value(), directory_}, state);
+}
+
+}  // namespace metaring::server

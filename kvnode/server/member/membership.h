@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Membership: whether this node is in a cluster, and the ways into one. A node waits until it makes
+// a cluster (cluster_init, or `node.start_alone`) or is taken into one (node_add at another node,
+// which then says `adopt` here); from then on, and after every restart, it is a Member.
+//
+//                 Found, Adopt
+//      waiting ------------------> member         a directory with a file NODE: member at once
+//
+// A node of the map that waits has lost its directory: the others take it back (Member::TakeBack).
+#ifndef METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
+#define METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
+
+#include <atomic>
+#include <memory>
+#include <string>
+
+#include "kvnode/base/mutex.h"
+#include "kvnode/server/member/member.h"
+
+namespace metaring::server {
+
+// Begin, Stop and the end: one caller. The rest is thread-safe; what changes something waits for
+// disks, one at a time.
+class Membership {
+ public:
+  struct Parts {
+    const Config& config;
+    const Clock& clock;
+    KeyspaceTable& keyspaces;
+    Grants& grants;
+    fiber::Pool& fibers;
+    const cluster::OwnSettings& settings;
+  };
+  // What the node is, whether it is in a cluster or not.
+  struct Self {
+    NodeId node;
+    std::string name;
+    std::string rack;
+    std::string address;       // for clients
+    std::string peer_address;  // for nodes
+  };
+  explicit Membership(const Parts& parts) : parts_(parts), directory_(NewDirectoryNumber()) {}
+
+  // Opens what is there; or with node.start_alone makes a cluster; or waits.
+  Status Begin(const Self& self);
+  // Before requests end: others lead from now on, if they can.
+  void HandOver() const;
+  void Stop();
+
+  // Null: it waits. What is returned is there until Stop.
+  Member* Get() const { return member_.load(std::memory_order_acquire); }
+  // NodeIdentity::directory; while it waits: that it will have.
+  uint64_t directory() const;
+  // kUnavailable: it waits.
+  Result<Member*> Need() const;
+
+  // The id of the new cluster. kExists: it is in one; kInvalidArgument for the ring's size.
+  Result<std::string> Found(uint32_t ring_size);
+  // As a node of that cluster. Again for one that it is in: nothing. kFormatMismatch: it is in
+  // another one, or the configuration says another, or the map does not have this node.
+  Status Adopt(const cluster::ClusterState& state);
+
+ private:
+  Status Open(const NodeIdentity& identity, const std::optional<cluster::ClusterState>& first)
+      REQUIRES(mutex_);
+
+  const Parts parts_;
+  const uint64_t directory_;  // of the data directory, should this process make it
+  Self self_;                 // constant after Begin
+
+  Mutex mutex_;  // held while the node becomes a member
+  std::unique_ptr<Member> owned_ GUARDED_BY(mutex_);
+  std::atomic<Member*> member_{nullptr};
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_

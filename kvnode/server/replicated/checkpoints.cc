@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/checkpoints.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/base/random.h"
+#include "kvnode/state/machine.h"
+
+namespace metaring::server {
+namespace {
+
+using cluster::SlotStep;
+using state::Applied;
+using state::CheckpointId;
+
+SlotStep AboutCheckpoint(KeyspaceId keyspace, CheckpointId id,
+                         std::optional<std::chrono::milliseconds> hold) {
+  SlotStep step;
+  step.keyspace = keyspace;
+  step.checkpoint = cluster::CheckpointStep{id, hold};
+  return step;
+}
+
+// What may come out better the next time.
+bool IsPassing(ErrorCode code) {
+  return code == ErrorCode::kBusy || code == ErrorCode::kUnavailable ||
+         code == ErrorCode::kNotFound;
+}
+
+}  // namespace
+
+// --- uses ----------------------------------------------------------------------------------------
+
+void CheckpointUses::Note(CheckpointId id) {
+  const MutexLock lock(mutex_);
+  used_at_ns_[id] = clock_.MonotonicNanos();
+  if (used_at_ns_.size() <= kKnownMax) return;
+  used_at_ns_.erase(
+      std::min_element(used_at_ns_.begin(), used_at_ns_.end(),
+                       [](const auto& a, const auto& b) { return a.second < b.second; }));
+}
+
+std::chrono::nanoseconds CheckpointUses::IdleTime(CheckpointId id) {
+  {
+    const MutexLock lock(mutex_);
+    const auto known = used_at_ns_.find(id);
+    if (known != used_at_ns_.end()) {
+      return std::chrono::nanoseconds(clock_.MonotonicNanos() - known->second);
+    }
+  }
+  Note(id);
+  return std::chrono::nanoseconds(0);
+}
+
+// --- one of a keyspace ---------------------------------------------------------------------------
+
+Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
+                                        const std::vector<SlotId>& slots,
+                                        std::chrono::seconds idle) {
+  Status begun;
+  std::chrono::milliseconds hold = kFirstHold;
+  for (int attempt = 0; attempt < kAttemptsMax && !fiber::Cancelled(); ++attempt) {
+    const CheckpointId id(Random(parts_.seed + ++ids_).Next() | 1);
+    // One slot alone needs nobody to stand still.
+    if (slots.size() > 1) TellAll(ground.keyspace, id, hold);
+    begun = TryBegin(ground, slots, id, idle);
+    TellAll(ground.keyspace, id, std::chrono::milliseconds(0));
+    if (begun) return id;
+    End(ground, slots, id);
+    if (!IsPassing(begun.error().code)) break;
+    hold = std::min(2 * hold, cluster::kHoldMax);
+  }
+  return Fail(std::move(begun).error());
+}
+
+Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                             CheckpointId id, std::chrono::seconds idle) const {
+  const state::BeginCheckpoint begin{id, static_cast<uint32_t>(idle.count())};
+  for (const auto& begun : InAll(slots, [&](SlotId slot) {
+         SlotStep step = CommandOf(ground, slot, parts_.steps.WallNanos(), begin);
+         step.uses_reserve = true;  // a few bytes; on a full store it lasts until the next sweep
+         return step;
+       })) {
+    if (!begun) return Fail(begun.error());
+  }
+  if (slots.size() == 1) return {};
+  for (const auto& still : InAll(slots, [&](SlotId slot) {
+         SlotStep step = AboutCheckpoint(ground.keyspace, id, std::nullopt);
+         step.group = ground.GroupOf(slot);
+         return step;
+       })) {
+    if (!still) return Fail(still.error());
+    if (still->succeeded) continue;
+    return Fail(ErrorCode::kBusy, "writes that had begun before the checkpoint took too long");
+  }
+  return {};
+}
+
+Status Checkpoints::Renew(const TransactionGround& ground, SlotId slot, CheckpointId id) const {
+  SlotStep look = AboutCheckpoint(ground.keyspace, id, std::nullopt);
+  look.group = ground.GroupOf(slot);
+  RETURN_IF_ERROR(parts_.steps.DoOne(std::move(look)));
+  TellAll(ground.keyspace, id, std::chrono::milliseconds(0));
+  return {};
+}
+
+void Checkpoints::End(const TransactionGround& ground, std::vector<SlotId> slots,
+                      CheckpointId id) const {
+  const state::EndCheckpoint end{id};
+  for (int round = 0; round < kEndRoundsMax && !slots.empty(); ++round) {
+    const auto ended = InAll(
+        slots, [&](SlotId slot) { return CommandOf(ground, slot, parts_.steps.WallNanos(), end); });
+    std::vector<SlotId> left;
+    for (size_t i = 0; i < slots.size(); ++i) {
+      if (ended[i] && !ended[i]->succeeded) left.push_back(slots[i]);
+    }
+    slots.swap(left);
+  }
+}
+
+std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view, state::Scope scope) const {
+  std::vector<CheckpointId> left;
+  const auto all = state::ReadCheckpoints(view, scope);
+  if (!all) {
+    LogWarn("checkpoints", "slot {} cannot be looked at: {}", scope.slot.value(),
+            all.error().message);
+    return left;
+  }
+  for (const state::Checkpoint& each : *all) {
+    const bool is_idle = parts_.uses.IdleTime(each.id) > std::chrono::seconds(each.idle_seconds);
+    if (each.ending || is_idle || parts_.store.usage().Full()) left.push_back(each.id);
+  }
+  return left;
+}
+
+// --- steps ---------------------------------------------------------------------------------------
+
+std::vector<Result<Applied>> Checkpoints::InAll(const std::vector<SlotId>& slots,
+                                                const StepOf& step_of) const {
+  std::vector<Result<Applied>> answers;
+  answers.reserve(slots.size());
+  for (size_t begin = 0; begin < slots.size(); begin += kSlotsAtATime) {
+    std::vector<SlotStep> steps;
+    const size_t end = std::min(slots.size(), begin + kSlotsAtATime);
+    for (size_t i = begin; i < end; ++i) steps.push_back(step_of(slots[i]));
+    for (auto& answer : parts_.steps.DoAll(std::move(steps))) answers.push_back(std::move(answer));
+  }
+  return answers;
+}
+
+void Checkpoints::TellAll(KeyspaceId keyspace, CheckpointId id,
+                          std::chrono::milliseconds hold) const {
+  const auto view = parts_.map.Get();
+  if (view == nullptr) return;
+  std::vector<NodeId> nodes;
+  for (const placement::ClusterNode& node : view->map().nodes) {
+    if (node.state != placement::NodeState::kRemoved) nodes.push_back(node.id);
+  }
+  const auto step = std::make_shared<const SlotStep>(AboutCheckpoint(keyspace, id, hold));
+  if (hold.count() == 0) {
+    for (const NodeId node : nodes) parts_.steps.Tell(node, step, [](const auto& /*answer*/) {});
+    return;
+  }
+  fiber::Baton told;
+  std::atomic<size_t> left{nodes.size()};
+  for (const NodeId node : nodes) {
+    parts_.steps.Tell(node, step, [&](const Result<Applied>& /*answer*/) {
+      if (--left == 0) told.Post();
+    });
+  }
+  if (!nodes.empty()) told.Wait();
+}
+
+}  // namespace metaring::server

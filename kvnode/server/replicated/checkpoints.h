@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Checkpoints: makes one of a whole keyspace out of one in each of its slots (state/checkpoint.h).
+//
+//   1. every node lets new writes of the keyspace wait, and those that have begun come to an end
+//   2. one is begun in each slot
+//   3. each slot is asked whether it stood still since
+//   4. the writes go on
+//
+// When all say yes there was an instant, after the last answer of 2 and before the first question
+// of 3, at which the whole keyspace was what its checkpoints have. A transaction that was committed
+// by then is in it everywhere: where it was not settled yet, it was found prepared, or its settling
+// was a write. When one says no (a write had begun before and took long, a leader moved, a node was
+// not heard of) all is dropped, the writes go on, and it is tried anew, with more time. Only 3
+// decides; 1 is what makes it come out well.
+//
+// Whoever uses a checkpoint says so now and then, which nodes remember, not the store. Who leads a
+// slot ends one there that nobody has used for as long as its maker wanted, and any when the store
+// is full.
+#ifndef METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
+#define METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "kvnode/base/mutex.h"
+#include "kvnode/server/replicated/slot_steps.h"
+#include "kvnode/server/replicated/transactions.h"
+
+namespace metaring::server {
+
+// When a checkpoint was last used, as far as this node has heard. Thread-safe.
+class CheckpointUses {
+ public:
+  explicit CheckpointUses(const Clock& clock) : clock_(clock) {}
+
+  void Note(state::CheckpointId id);
+  // Since then; of one that it never heard of, from now on.
+  std::chrono::nanoseconds IdleTime(state::CheckpointId id);
+
+ private:
+  // Over it those that were longest without use are forgotten, and count as new.
+  static constexpr size_t kKnownMax = 1024;
+
+  const Clock& clock_;
+  Mutex mutex_;
+  std::map<state::CheckpointId, int64_t> used_at_ns_ GUARDED_BY(mutex_);
+};
+
+// Thread-safe. Waits as a fiber or a thread does.
+class Checkpoints {
+ public:
+  // All outlive it.
+  struct Parts {
+    const SlotSteps& steps;
+    const cluster::CurrentMap& map;
+    const store::Store& store;
+    CheckpointUses& uses;
+    uint64_t seed;  // random, of this life of the node
+  };
+  explicit Checkpoints(const Parts& parts) : parts_(parts) {}
+
+  // `slots`: all of the keyspace. kTooBig: it has as many as it may; kBusy: it never stood still.
+  Result<state::CheckpointId> Begin(const TransactionGround& ground,
+                                    const std::vector<SlotId>& slots, std::chrono::seconds idle);
+  // Somebody uses it. `slot`: any of the keyspace. kNotFound: it is over.
+  Status Renew(const TransactionGround& ground, SlotId slot, state::CheckpointId id) const;
+  // Slots whose leaders are not to be had end it by themselves, later.
+  void End(const TransactionGround& ground, std::vector<SlotId> slots,
+           state::CheckpointId id) const;
+
+  // Those in a slot that this node leads, or has no room for, which are to end.
+  std::vector<state::CheckpointId> FindLeft(const store::View& view, state::Scope scope) const;
+
+ private:
+  static constexpr int kAttemptsMax = 6;
+  static constexpr int kEndRoundsMax = 1000;
+  static constexpr std::chrono::milliseconds kFirstHold{250};  // doubles
+  static constexpr size_t kSlotsAtATime = 1024;
+
+  Status TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                  state::CheckpointId id, std::chrono::seconds idle) const;
+  // Asks all of them, many at a time.
+  using StepOf = std::function<cluster::SlotStep(SlotId slot)>;
+  std::vector<Result<state::Applied>> InAll(const std::vector<SlotId>& slots,
+                                            const StepOf& step_of) const;
+  // Tells all nodes that it is used, and for how long writes are to wait. Waits for the answers of
+  // those that can be reached, if it is any time.
+  void TellAll(KeyspaceId keyspace, state::CheckpointId id, std::chrono::milliseconds hold) const;
+
+  const Parts parts_;
+  std::atomic<uint64_t> ids_{0};
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_

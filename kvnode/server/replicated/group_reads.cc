@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/group_reads.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "kvnode/fiber/fiber.h"
+
+namespace metaring::server {
+namespace {
+
+// A lease and the election behind it, and some more.
+constexpr std::chrono::milliseconds kLeaderWaitMax{1'500};
+
+}  // namespace
+
+using raft::LogIndex;
+using raft::ReadVerdict;
+using strong::ReadTicket;
+
+Error GroupReads::Elsewhere(GroupId group) const {
+  const NodeId leader = parts_.loop.reads().Leader(group);
+  const std::string slot = fmt::format("slot {}", strong::SlotOf(group).value());
+  const auto view = parts_.map.Get();
+  const placement::ClusterNode* const node =
+      view == nullptr || leader == parts_.self ? nullptr : view->Find(leader);
+  if (node == nullptr) {
+    return {ErrorCode::kUnavailable, fmt::format("no leader of {} is known here yet", slot)};
+  }
+  return {ErrorCode::kUnavailable,
+          fmt::format("{} is led by {} ({})", slot, node->name, node->address), node->address};
+}
+
+Status GroupReads::AwaitLeads(GroupId group) const {
+  if (Leads(group)) return {};
+  const fiber::Task* const task = fiber::CurrentTask();
+  if (task == nullptr) return Fail(Elsewhere(group));
+  const auto left = task->deadline() - std::chrono::steady_clock::now();
+  const int64_t wait_ns = std::min<std::chrono::nanoseconds>(kLeaderWaitMax, left / 2).count();
+  fiber::Baton ended;
+  NodeId leader;
+  const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
+    engine.AwaitLeader(group, wait_ns, [&](NodeId found) {
+      leader = found;
+      ended.Post();
+    });
+  });
+  if (posted) ended.Wait();
+  if (leader == parts_.self) return {};
+  return Fail(Elsewhere(group));
+}
+
+Status GroupReads::CheckLeads(GroupId group, ReadMode mode,
+                              const strong::Standing& standing) const {
+  const bool serves =
+      mode == ReadMode::kStale ? standing.applied != LogIndex() : standing.leader == parts_.self;
+  if (serves) return {};
+  return Fail(Elsewhere(group));
+}
+
+Status GroupReads::Ask(std::span<const GroupId> groups, ReadMode mode,
+                       std::span<std::optional<ReadTicket>> tickets) const {
+  std::vector<size_t> missing;
+  for (size_t i = 0; i < groups.size(); ++i) {
+    if (!tickets[i]) missing.push_back(i);
+  }
+  if (missing.empty()) return {};
+  // All answers come on the loop; who waits goes on when the last one has.
+  fiber::Baton ended;
+  Status status;
+  size_t left = missing.size();
+  const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
+    for (const size_t i : missing) {
+      engine.Read(groups[i], mode, [&, i](Result<ReadTicket> ticket) {
+        if (ticket) {
+          tickets[i] = *ticket;
+        } else if (status) {
+          status = ticket.error().code == ErrorCode::kUnavailable ? Fail(Elsewhere(groups[i]))
+                                                                  : Fail(ticket.error());
+        }
+        if (--left == 0) ended.Post();
+      });
+    }
+  });
+  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
+  ended.Wait();
+  return status;
+}
+
+Result<ReadTicket> GroupReads::AwaitTicket(GroupId group, ReadMode mode) const {
+  std::optional<ReadTicket> ticket;
+  RETURN_IF_ERROR(Ask(std::span(&group, 1), mode, std::span(&ticket, 1)));
+  return *ticket;
+}
+
+Error GroupReads::Seen(std::span<const GroupId> groups, Error error) const {
+  const ByteView damaged = state::DamagedKey(error);
+  if (damaged.empty()) return error;
+  const uint16_t slot = Reader(damaged).BigU16();
+  for (const GroupId group : groups) {
+    if (strong::SlotOf(group).value() != slot) continue;
+    if (parts_.loop.reads().LeadsAlone(group)) break;  // nobody else has it
+    parts_.loop.Post([group, error](strong::Engine& engine) { engine.Distrust(group, error); });
+    return {ErrorCode::kUnavailable, "it is damaged here and is fetched from another replica"};
+  }
+  return error;
+}
+
+Result<bool> GroupReads::Judge(std::span<const GroupId> groups,
+                               std::vector<std::optional<ReadTicket>>& tickets,
+                               std::span<const LogIndex> applied, ReadMode& mode) const {
+  bool serves = true;
+  for (size_t i = 0; i < groups.size(); ++i) {
+    const ReadVerdict verdict = parts_.loop.reads().Judge(*tickets[i], applied[i]);
+    if (verdict == ReadVerdict::kServe) continue;
+    if (verdict == ReadVerdict::kNotLeader) return Fail(Elsewhere(groups[i]));
+    if (verdict == ReadVerdict::kNoLease) mode = ReadMode::kReadIndex;
+    tickets[i].reset();
+    serves = false;
+  }
+  return serves;
+}
+
+}  // namespace metaring::server

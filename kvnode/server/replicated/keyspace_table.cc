@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/keyspace_table.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace metaring::server {
+
+void KeyspaceTable::Publish(const std::vector<placement::KeyspaceInfo>& keyspaces,
+                            ReplicatedParts& parts) {
+  ByName by_name;
+  for (const placement::KeyspaceInfo& info : keyspaces) {
+    by_name.try_emplace(info.name, parts, info);
+  }
+  by_name_.Post(std::make_shared<const ByName>(std::move(by_name)));
+}
+
+void KeyspaceTable::Clear() {
+  by_name_.Post(nullptr);
+}
+
+Result<std::shared_ptr<const ReplicatedKv>> KeyspaceTable::Find(
+    std::string_view name, std::optional<KeyspaceId> id) const {
+  auto by_name = by_name_.Get();
+  if (by_name == nullptr) {
+    return Fail(ErrorCode::kUnavailable,
+                "this node is in no cluster yet: kvctl cluster init makes one");
+  }
+  const auto found = by_name->find(name);
+  if (found == by_name->end()) {
+    return Fail(ErrorCode::kNotFound, fmt::format("there is no keyspace \"{}\"", Escaped(name)));
+  }
+  const client::KeyspaceInfo& info = found->second.info();
+  if (id && *id != info.id) {
+    return Fail(ErrorCode::kStale, fmt::format("keyspace \"{}\" is another one by now: {}, not {}",
+                                               name, info.id.value(), id->value()));
+  }
+  const ReplicatedKv* const keyspace = &found->second;
+  return std::shared_ptr<const ReplicatedKv>(std::move(by_name), keyspace);
+}
+
+std::vector<client::KeyspaceInfo> KeyspaceTable::List() const {
+  std::vector<client::KeyspaceInfo> list;
+  const auto by_name = by_name_.Get();
+  if (by_name == nullptr) return list;
+  list.reserve(by_name->size());
+  for (const auto& [name, keyspace] : *by_name) list.push_back(keyspace.info());
+  return list;
+}
+
+}  // namespace metaring::server

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/leftovers.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/cluster/groups.h"
+
+namespace metaring::server {
+namespace {
+
+constexpr size_t kLeftoversAtATime = 64;
+
+}  // namespace
+
+std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
+  std::vector<Found> found;
+  const auto map = parts_.map.Get();
+  if (map == nullptr || map->map().keyspaces.empty()) return found;
+  const std::vector<placement::KeyspaceInfo>& keyspaces = map->map().keyspaces;
+  const uint64_t ring_size = map->ring().ring_size();
+  const auto view = parts_.store.NewView();
+  if (!view) return found;
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  const bool is_full = parts_.store.usage().Full();  // then it lets others lead
+  const uint64_t all = keyspaces.size() * ring_size;
+  for (uint64_t i = 0; i < std::min<uint64_t>(all, kSlotsAtATime); ++i, ++next_) {
+    const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
+    const SlotId slot(static_cast<uint16_t>(next_ % ring_size));
+    const TransactionGround ground{
+        cluster::ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack), keyspace.id};
+    const auto known = seen_.extract({ground, slot});
+    const bool leads = parts_.loop.reads().Leader(ground.GroupOf(slot)) == parts_.self;
+    if (!leads && !is_full) continue;
+    for (const auto id : parts_.checkpoints.FindLeft(**view, ground.In(slot))) {
+      found.push_back({ground, slot, {}, id});
+    }
+    if (!leads) continue;
+    auto leftovers = state::ReadLeftovers(**view, ground.In(slot), kLeftoversAtATime);
+    if (!leftovers) {
+      LogWarn("transactions", "slot {} cannot be looked at: {}", slot.value(),
+              leftovers.error().message);
+      parts_.loop.Post([group = ground.GroupOf(slot), error = leftovers.error()](
+                           strong::Engine& engine) { engine.Distrust(group, error); });
+      continue;
+    }
+    if (leftovers->empty()) continue;
+    SeenAt& seen = seen_[{ground, slot}];
+    for (state::Leftover& each : *leftovers) {
+      const state::TxnId id = each.txn.id;
+      const bool again = !known.empty() && known.mapped().contains(id);
+      seen[id] = again ? known.mapped().at(id) : now_ns;
+      if (now_ns - seen[id] >= age_min_nanos) found.push_back({ground, slot, std::move(each)});
+    }
+  }
+  return found;
+}
+
+bool LeftoverSweep::Look(int64_t age_min_nanos) {
+  if (settling_) return false;
+  auto found = std::make_shared<const std::vector<Found>>(Find(age_min_nanos));
+  if (found->empty()) return true;
+  settling_ = true;
+  parts_.fibers.Spawn([this, found] {
+    size_t checkpoints = 0;
+    size_t settled = 0;
+    for (const Found& each : *found) {
+      if (each.checkpoint) {
+        parts_.checkpoints.End(each.ground, {each.slot}, *each.checkpoint);
+        ++checkpoints;
+      } else if (parts_.transactions.Finish(each.ground, each.slot, each.leftover)) {
+        ++settled;
+      }
+    }
+    if (checkpoints > 0) {
+      LogInfo("checkpoints", "ended what nobody used any more, in {} slots", checkpoints);
+    }
+    if (const size_t transactions = found->size() - checkpoints; transactions > 0) {
+      LogInfo("transactions", "settled {} of {} that were left behind", settled, transactions);
+    }
+    settling_ = false;
+  });
+  return true;
+}
+
+}  // namespace metaring::server

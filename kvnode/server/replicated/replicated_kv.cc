@@ -1,0 +1,429 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/replicated_kv.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "kvnode/cluster/groups.h"
+#include "kvnode/fiber/fiber.h"
+#include "kvnode/state/read.h"
+
+namespace metaring::server {
+namespace {
+
+using state::Compare;
+using state::Op;
+using state::RequestId;
+using state::ScanPage;
+using state::ScanRequest;
+using state::Transaction;
+using state::TransactReply;
+
+// Chunks of a large value that are under way at a time, so that it leaves room for others.
+constexpr size_t kChunksAtATime = 8;
+// While too much of others waits for disks.
+constexpr int kStageAttemptsMax = 500;
+constexpr std::chrono::milliseconds kStagePause{10};
+
+log::SpaceUse UseOf(const Transaction& transaction) {
+  return state::MayUseReserve(transaction) ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
+}
+
+}  // namespace
+
+ReplicatedKv::ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info,
+                           std::optional<SlotId> only_slot)
+    : parts_(parts),
+      info_(std::move(info)),
+      class_(only_slot ? strong::ClassId(0)
+                       : cluster::ClassIdOf(info_.options.replicas, info_.options.write_ack)),
+      only_slot_(only_slot) {}
+
+std::unique_ptr<ReplicatedKv> ReplicatedKv::System(ReplicatedParts& parts) {
+  return std::unique_ptr<ReplicatedKv>(new ReplicatedKv(parts, {}, SlotId(0)));
+}
+
+// --- slots ---------------------------------------------------------------------------------------
+
+Result<SlotId> ReplicatedKv::SlotOf(ByteView key) const {
+  if (only_slot_) return *only_slot_;
+  uint32_t ring_size = ring_size_.load(std::memory_order_relaxed);
+  if (ring_size == 0) {
+    const auto view = parts_.map.Get();
+    if (view == nullptr) return Fail(ErrorCode::kUnavailable, "there is no cluster map yet");
+    ring_size = view->ring().ring_size();
+    ring_size_.store(ring_size, std::memory_order_relaxed);
+  }
+  return placement::SlotOf(info_, key, ring_size);
+}
+
+Status ReplicatedKv::CheckRange(const Compare& compare) const {
+  if (compare.kind != Compare::Kind::kRangeEmpty || !RangesAreSpread()) return {};
+  return Fail(ErrorCode::kUnsupported,
+              "range_empty: keys of a range are in many slots of this keyspace: its placement "
+              "would have to be parent or whole");
+}
+
+Result<std::vector<TransactionPart>> ReplicatedKv::Split(const Transaction& transaction) const {
+  std::vector<TransactionPart> parts;
+  const auto part_of = [&](ByteView key) -> Result<TransactionPart*> {
+    ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+    for (TransactionPart& part : parts) {
+      if (part.slot == slot) return &part;
+    }
+    if (parts.size() == state::kTransactionSlotsMax) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("the transaction's keys are in more than {} slots",
+                              state::kTransactionSlotsMax));
+    }
+    TransactionPart& part = parts.emplace_back();
+    part.slot = slot;
+    part.part.frees_space = transaction.frees_space;
+    return &part;
+  };
+  for (uint32_t i = 0; i < transaction.compares.size(); ++i) {
+    const Compare& compare = transaction.compares[i];
+    RETURN_IF_ERROR(CheckRange(compare));
+    ASSIGN_OR_RETURN(TransactionPart* const part, part_of(compare.key));
+    part->part.compares.push_back(compare);
+    part->places.push_back(i);
+  }
+  for (const Op& op : transaction.then_ops) {
+    ASSIGN_OR_RETURN(TransactionPart* const part, part_of(op.key));
+    part->part.then_ops.push_back(op);
+  }
+  if (parts.empty()) RETURN_IF_ERROR(part_of(transaction.else_reads.front()));
+  parts.front().part.request_id = transaction.request_id;
+  return parts;
+}
+
+Result<std::optional<SlotId>> ReplicatedKv::OnlySlotOf(const Transaction& transaction) const {
+  std::optional<SlotId> one;
+  bool several = false;
+  const auto note = [&](ByteView key) -> Status {
+    ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+    several = several || (one && *one != slot);
+    one = slot;
+    return {};
+  };
+  for (const Compare& compare : transaction.compares) {
+    RETURN_IF_ERROR(CheckRange(compare));
+    RETURN_IF_ERROR(note(compare.key));
+  }
+  for (const Op& op : transaction.then_ops) RETURN_IF_ERROR(note(op.key));
+  for (const Bytes& key : transaction.else_reads) RETURN_IF_ERROR(note(key));
+  if (several) return std::nullopt;
+  if (!one) RETURN_IF_ERROR(note(ByteView()));  // it says nothing, and that can be said anywhere
+  return one;
+}
+
+bool ReplicatedKv::RangesAreSpread() const {
+  if (info_.options.placement != placement::Placement::kKey || only_slot_) return false;
+  const auto view = parts_.map.Get();
+  return view == nullptr || view->ring().ring_size() > 1;
+}
+
+Result<std::vector<SlotId>> ReplicatedKv::AllSlots() const {
+  const bool is_whole = info_.options.placement == placement::Placement::kWhole;
+  if (is_whole || only_slot_) {
+    ASSIGN_OR_RETURN(const SlotId slot, SlotOf(ByteView()));
+    return std::vector<SlotId>{slot};
+  }
+  const auto view = parts_.map.Get();
+  if (view == nullptr) return Fail(ErrorCode::kUnavailable, "there is no cluster map yet");
+  std::vector<SlotId> slots;
+  slots.reserve(view->ring().ring_size());
+  for (uint32_t slot = 0; slot < view->ring().ring_size(); ++slot) {
+    slots.emplace_back(static_cast<uint16_t>(slot));
+  }
+  return slots;
+}
+
+// --- reads ---------------------------------------------------------------------------------------
+
+std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGet(ByteView key,
+                                                                      const ReadWay& way) const {
+  if (const Status valid = state::ValidateKey(key); !valid) return Fail(valid.error());
+  const Result<SlotId> slot = SlotOf(key);
+  if (!slot) return Fail(slot.error());
+  auto record = settled().TryGet(class_, ScopeOf(*slot), key, way);
+  // Who leads instead may yet have to be elected.
+  if (record && !*record && record->error().code == ErrorCode::kUnavailable) return std::nullopt;
+  return record;
+}
+
+Result<ReplicatedKv::MaybeRecord> ReplicatedKv::Get(ByteView key, const ReadWay& way) const {
+  if (way.mode != ReadMode::kStale && !way.at) {
+    RETURN_IF_ERROR(state::ValidateKey(key));
+    ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+    RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+    ASSIGN_OR_RETURN(const auto ticket, parts_.reads.AwaitTicket(GroupOf(slot), way.mode));
+    // Most often that was all that it lacked.
+    if (auto record = settled().TryGet(class_, ScopeOf(slot), key, way, ticket)) {
+      return *std::move(record);
+    }
+  }
+  const Bytes one(key);
+  ASSIGN_OR_RETURN(std::vector<MaybeRecord> records, MultiGet(std::span(&one, 1), way));
+  return std::move(records.front());
+}
+
+Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::MultiGet(std::span<const Bytes> keys,
+                                                                      const ReadWay& way) const {
+  if (keys.size() > state::kMultiGetKeysMax) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("keys has {} elements; the limit is {}",
+                                                         keys.size(), state::kMultiGetKeysMax));
+  }
+  std::vector<SlotId> slots;
+  slots.reserve(keys.size());
+  for (const Bytes& key : keys) {
+    RETURN_IF_ERROR(state::ValidateKey(key));
+    ASSIGN_OR_RETURN(slots.emplace_back(), SlotOf(key));
+  }
+  return settled().MultiGet(class_, info_.id, slots, keys, way);
+}
+
+Result<ScanPage> ReplicatedKv::Scan(const ScanRequest& request,
+                                    const std::optional<std::vector<SlotId>>& slots,
+                                    const ReadWay& way) const {
+  RETURN_IF_ERROR(state::Validate(request));
+  std::vector<SlotId> in;
+  if (slots) {
+    in = *slots;
+  } else {
+    ASSIGN_OR_RETURN(in, AllSlots());
+  }
+  return settled().Scan(class_, info_.id, in, request, way);
+}
+
+// --- writes --------------------------------------------------------------------------------------
+
+template <typename Body>
+Bytes ReplicatedKv::Encode(SlotId slot, const Body& body) const {
+  return state::EncodeCommand(ScopeOf(slot), 0, body);
+}
+
+template <typename Body>
+Result<TransactReply> ReplicatedKv::Write(SlotId slot, const Body& body, log::SpaceUse use) const {
+  const auto propose = [&] { return Propose(slot, {Encode(slot, body)}, use); };
+  Result<state::Applied> first = propose();
+  if (!first || first->held_by.empty()) return first;
+  return parts_.transactions.Clear(ground(), slot, std::move(first), propose);
+}
+
+Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
+                                   const std::optional<RequestId>& request_id) const {
+  RETURN_IF_ERROR(state::ValidateKey(key));
+  RETURN_IF_ERROR(state::ValidateEncoded(value.codec, value.value));
+  RETURN_IF_ERROR(state::ValidateRequestId(request_id));
+  ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
+  if (value.value.size() > state::kStagedValueBytesMin) {
+    return PutLarge(slot, key, value, request_id);
+  }
+  Transaction transaction;
+  transaction.request_id = request_id;
+  Op& op = transaction.then_ops.emplace_back();
+  op.key = Bytes(key);
+  op.value = std::move(value.value);
+  op.codec = value.codec;
+  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, transaction, log::SpaceUse::kNormal));
+  return reply.version;
+}
+
+Result<uint64_t> ReplicatedKv::PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
+                                        const std::optional<RequestId>& request_id) const {
+  state::Publish publish;
+  publish.key = Bytes(key);
+  publish.codec = value.codec;
+  publish.request_id = request_id;
+  publish.head.upload = Xxh3(key, parts_.seed + ++parts_.uploads);
+  publish.head.bytes = static_cast<uint32_t>(value.value.size());
+  const ByteView all = value.value;
+  for (size_t from = 0; from < all.size(); from += kChunksAtATime * state::kChunkBytes) {
+    const ByteView some = all.substr(from, kChunksAtATime * state::kChunkBytes);
+    const uint32_t first = publish.head.chunks;
+    publish.head.chunks += static_cast<uint32_t>((some.size() - 1) / state::kChunkBytes + 1);
+    const auto staged = Stage(slot, [&] {
+      std::vector<Bytes> commands;
+      for (size_t at = 0; at < some.size(); at += state::kChunkBytes) {
+        state::StageChunk chunk;
+        chunk.upload = publish.head.upload;
+        chunk.index = first + static_cast<uint32_t>(commands.size());
+        chunk.data = Bytes(some.substr(at, state::kChunkBytes));
+        commands.push_back(Encode(slot, chunk));
+      }
+      return commands;
+    });
+    // Whatever became of the chunks: the value is not there before it is published.
+    if (!staged && staged.error().code == ErrorCode::kUnknownOutcome) {
+      return Fail(ErrorCode::kUnavailable, staged.error().message);
+    }
+    if (!staged) return Fail(staged.error());
+  }
+  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, publish, log::SpaceUse::kReserve));
+  return reply.version;
+}
+
+Result<TransactReply> ReplicatedKv::Stage(SlotId slot, const EncodeChunks& encode) const {
+  auto staged = Propose(slot, encode(), log::SpaceUse::kNormal);
+  // A chunk that is staged twice is there once.
+  for (int i = 0; i < kStageAttemptsMax; ++i) {
+    if (staged || staged.error().code != ErrorCode::kBusy) break;
+    fiber::SleepFor(kStagePause);
+    staged = Propose(slot, encode(), log::SpaceUse::kNormal);
+  }
+  return staged;
+}
+
+Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& request_id) const {
+  RETURN_IF_ERROR(state::ValidateKey(key));
+  RETURN_IF_ERROR(state::ValidateRequestId(request_id));
+  ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+  Transaction transaction;
+  transaction.request_id = request_id;
+  transaction.compares.emplace_back().key = Bytes(key);
+  Op& op = transaction.then_ops.emplace_back();
+  op.kind = Op::Kind::kDelete;
+  op.key = Bytes(key);
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
+  // Not bound as a transaction of users is: it has the key twice, and any key can be deleted.
+  ASSIGN_OR_RETURN(const TransactReply reply, TransactIn(slot, transaction));
+  return reply.succeeded;
+}
+
+Result<TransactReply> ReplicatedKv::Transact(const Transaction& transaction) const {
+  RETURN_IF_ERROR(state::Validate(transaction));
+  ASSIGN_OR_RETURN(const std::optional<SlotId> slot, OnlySlotOf(transaction));
+  std::vector<TransactionPart> parts;
+  if (!slot) {
+    ASSIGN_OR_RETURN(parts, Split(transaction));
+  }
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot ? *slot : parts.front().slot)));
+  const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
+  if (slot) return TransactIn(*slot, transaction);
+  return TransactAcross(std::move(parts), transaction.else_reads);
+}
+
+Result<TransactReply> ReplicatedKv::TransactAcross(std::vector<TransactionPart> parts,
+                                                   const std::vector<Bytes>& else_reads) const {
+  const SlotId home = parts.front().slot;
+  const GroupId group = GroupOf(home);
+  // Nobody is asked for anything before that is so.
+  if (!parts_.reads.Leads(group)) return Fail(parts_.reads.Elsewhere(group));
+  Result<TransactReply> reply = parts.size() == 1
+                                    ? TransactIn(home, parts.front().part)
+                                    : parts_.transactions.Run(ground(), std::move(parts));
+  if (!reply || reply->succeeded) return reply;
+  ASSIGN_OR_RETURN(reply->reads, ReadAnywhere(else_reads));
+  return reply;
+}
+
+Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
+    const std::vector<Bytes>& keys) const {
+  std::vector<cluster::SlotStep> steps;
+  std::vector<std::pair<size_t, size_t>> places;  // of each key: which step, and where in it
+  for (const Bytes& key : keys) {
+    ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
+    const GroupId group = GroupOf(slot);
+    const auto known = std::find_if(steps.begin(), steps.end(),
+                                    [&](const auto& step) { return step.group == group; });
+    cluster::SlotStep& step = known == steps.end() ? steps.emplace_back() : *known;
+    step.group = group;
+    step.keyspace = info_.id;
+    places.emplace_back(&step - steps.data(), step.keys.size());
+    step.keys.push_back(key);
+  }
+  std::vector<Result<state::Applied>> answers = parts_.steps.DoAll(std::move(steps));
+  std::vector<MaybeRecord> records;
+  size_t bytes = 0;
+  for (const auto& [step, place] : places) {
+    if (!answers[step]) return Fail(answers[step].error());
+    if (place >= answers[step]->reads.size()) return Fail(ErrorCode::kIo, "a record is missing");
+    records.push_back(std::move(answers[step]->reads[place]));
+    if (records.back()) bytes += records.back()->value.size();
+  }
+  if (bytes <= state::kReadBytesMax) return records;
+  return Fail(ErrorCode::kTooBig,
+              fmt::format("the values of else_reads have {} bytes; the limit is {}", bytes,
+                          state::kReadBytesMax));
+}
+
+Result<TransactReply> ReplicatedKv::TransactIn(SlotId slot, const Transaction& transaction) const {
+  if (auto answer = AnswerIfFailed(slot, transaction)) return *std::move(answer);
+  return Write(slot, transaction, UseOf(transaction));
+}
+
+std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
+    SlotId slot, const Transaction& transaction) const {
+  // A retry must find out what the first attempt came to, which may still be on its way.
+  if (transaction.request_id || transaction.compares.empty()) return std::nullopt;
+  using MaybeReply = std::optional<TransactReply>;
+  const auto answer = parts_.reads.Try<MaybeReply>(
+      GroupOf(slot), ReadMode::kReadIndex, [&](const store::View& view) -> Result<MaybeReply> {
+        const state::Scope scope = ScopeOf(slot);
+        // Then it is for the log to say who is in the way.
+        ASSIGN_OR_RETURN(const bool locked, state::HasLocks(view, scope));
+        if (locked) return MaybeReply();
+        ASSIGN_OR_RETURN(const auto failed, state::FirstFailed(view, scope, transaction.compares));
+        if (!failed) return MaybeReply();
+        TransactReply reply;
+        reply.failed_compare = *failed;
+        ASSIGN_OR_RETURN(reply.reads, state::ReadAll(view, scope, transaction.else_reads));
+        return MaybeReply(std::move(reply));
+      });
+  if (!answer) return std::nullopt;
+  if (!*answer) return Fail(answer->error());
+  if (!**answer) return std::nullopt;
+  return ***answer;
+}
+
+Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> commands,
+                                             log::SpaceUse use) const {
+  const GroupId group = GroupOf(slot);
+  fiber::Baton ended;
+  std::optional<Error> failed;
+  state::Applied last;
+  size_t left = commands.size();
+  const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
+    for (Bytes& command : commands) {
+      engine.Propose(group, std::move(command), use, [&](Result<state::Applied> reply) {
+        if (!reply && !failed) failed = reply.error();
+        if (reply) last = *std::move(reply);
+        if (--left == 0) ended.Post();
+      });
+    }
+  });
+  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
+  ended.Wait();
+  if (!failed) return last;
+  if (failed->code != ErrorCode::kUnavailable) return Fail(*std::move(failed));
+  // It was handed over a moment ago, say.
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(group));
+  return Fail(parts_.reads.Elsewhere(group));
+}
+
+// --- checkpoints ---------------------------------------------------------------------------------
+
+Result<state::CheckpointId> ReplicatedKv::BeginCheckpoint(std::chrono::seconds idle) const {
+  ASSIGN_OR_RETURN(const std::vector<SlotId> slots, AllSlots());
+  return parts_.checkpoints.Begin(ground(), slots, idle);
+}
+
+Status ReplicatedKv::RenewCheckpoint(state::CheckpointId id) const {
+  ASSIGN_OR_RETURN(const SlotId slot, SlotOf(ByteView()));
+  return parts_.checkpoints.Renew(ground(), slot, id);
+}
+
+Status ReplicatedKv::EndCheckpoint(state::CheckpointId id) const {
+  ASSIGN_OR_RETURN(std::vector<SlotId> slots, AllSlots());
+  parts_.checkpoints.End(ground(), std::move(slots), id);
+  return {};
+}
+
+}  // namespace metaring::server

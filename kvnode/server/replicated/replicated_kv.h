@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// ReplicatedKv: one strong keyspace of a node. A key belongs to a slot, and the slot's group of the
+// keyspace's class is read and written through the engine, here, if this node leads it; else the
+// answer is kUnavailable, surely not done, with who does (Error::ask).
+//
+// multi_get and scan may touch all slots that this node leads; a transaction any slots, if this
+// node leads that of its first key.
+#ifndef METARING_KVNODE_SERVER_REPLICATED_REPLICATED_KV_H_
+#define METARING_KVNODE_SERVER_REPLICATED_REPLICATED_KV_H_
+
+#include <atomic>
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "kvnode/client/keyspace_info.h"
+#include "kvnode/server/replicated/replicated_parts.h"
+#include "kvnode/server/replicated/settled_reads.h"
+#include "kvnode/state/codec.h"
+#include "kvnode/state/machine.h"
+
+namespace metaring::server {
+
+// Thread-safe. Waits as a fiber or a thread does. Errors as client::Kv's.
+class ReplicatedKv {
+ public:
+  using MaybeRecord = std::optional<state::Record>;
+
+  ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info)
+      : ReplicatedKv(parts, std::move(info), std::nullopt) {}
+  // Keyspace 0: what the cluster knows of itself, in the one slot of class 0.
+  static std::unique_ptr<ReplicatedKv> System(ReplicatedParts& parts);
+
+  const client::KeyspaceInfo& info() const { return info_; }
+  // kUnavailable without a map.
+  Result<SlotId> SlotOf(ByteView key) const;
+  GroupId GroupOf(SlotId slot) const { return strong::GroupOf(class_, slot); }
+
+  // Nothing: it would have to wait, so Get is to be called.
+  std::optional<Result<MaybeRecord>> TryGet(ByteView key, const ReadWay& way) const;
+  Result<MaybeRecord> Get(ByteView key, const ReadWay& way) const;
+  // From one snapshot of all slots.
+  Result<std::vector<MaybeRecord>> MultiGet(std::span<const Bytes> keys, const ReadWay& way) const;
+  // `slots`: ascending; nothing: all in which there can be such keys.
+  Result<state::ScanPage> Scan(const state::ScanRequest& request,
+                               const std::optional<std::vector<SlotId>>& slots,
+                               const ReadWay& way) const;
+
+  Result<uint64_t> Put(ByteView key, state::Encoded value,
+                       const std::optional<state::RequestId>& request_id) const;
+  Result<bool> Delete(ByteView key, const std::optional<state::RequestId>& request_id) const;
+  Result<state::TransactReply> Transact(const state::Transaction& transaction) const;
+
+  // As Checkpoints has them.
+  Result<state::CheckpointId> BeginCheckpoint(std::chrono::seconds idle) const;
+  Status RenewCheckpoint(state::CheckpointId id) const;
+  Status EndCheckpoint(state::CheckpointId id) const;
+
+ private:
+  ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info, std::optional<SlotId> only_slot);
+
+  // Nothing: its keys are in several slots.
+  Result<std::optional<SlotId>> OnlySlotOf(const state::Transaction& transaction) const;
+  // What it does in each slot, that of its first key first; at least one. It has keys.
+  Result<std::vector<TransactionPart>> Split(const state::Transaction& transaction) const;
+  Status CheckRange(const state::Compare& compare) const;
+  // Keys that are one after the other may be in any slot.
+  bool RangesAreSpread() const;
+  Result<std::vector<SlotId>> AllSlots() const;
+  state::Scope ScopeOf(SlotId slot) const { return {slot, info_.id}; }
+  TransactionGround ground() const { return {class_, info_.id}; }
+  SettledReads settled() const { return {parts_.reads, parts_.steps}; }
+
+  Result<state::TransactReply> TransactIn(SlotId slot, const state::Transaction& transaction) const;
+  Result<state::TransactReply> TransactAcross(std::vector<TransactionPart> parts,
+                                              const std::vector<Bytes>& else_reads) const;
+  // Records of keys in any slots, led here or not.
+  Result<std::vector<MaybeRecord>> ReadAnywhere(const std::vector<Bytes>& keys) const;
+  // The answer to a transaction whose compare fails now: a read, with no need for the log.
+  std::optional<Result<state::TransactReply>> AnswerIfFailed(
+      SlotId slot, const state::Transaction& transaction) const;
+  Result<uint64_t> PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
+                            const std::optional<state::RequestId>& request_id) const;
+  // Waits a while for room, since nothing of a value is there before its end. `encode` makes the
+  // commands, for each attempt anew, which few need: so no copy of them is kept.
+  using EncodeChunks = std::function<std::vector<Bytes>()>;
+  Result<state::TransactReply> Stage(SlotId slot, const EncodeChunks& encode) const;
+  // One command, whoever has locks in its way.
+  template <typename Body>
+  Result<state::TransactReply> Write(SlotId slot, const Body& body, log::SpaceUse use) const;
+  // All of them at once; the last reply, or the first error.
+  Result<state::Applied> Propose(SlotId slot, std::vector<Bytes> commands, log::SpaceUse use) const;
+  template <typename Body>
+  Bytes Encode(SlotId slot, const Body& body) const;
+
+  ReplicatedParts& parts_;
+  const client::KeyspaceInfo info_;
+  const strong::ClassId class_;
+  const std::optional<SlotId> only_slot_;
+  // Of the cluster, for good; zero before its first map.
+  mutable std::atomic<uint32_t> ring_size_{0};
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_REPLICATED_REPLICATED_KV_H_

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/replicated_parts.h"
+
+namespace metaring::server {
+namespace {
+
+constexpr int64_t kTendEveryNs = 1'000'000'000;
+
+}  // namespace
+
+ReplicatedParts::ReplicatedParts(const World& world)
+    : loop(world.loop),
+      store(world.store),
+      map(world.map),
+      seed(world.seed),
+      reads({world.self, world.loop, world.store, world.map}),
+      gate(world.clock),
+      checkpoint_uses(world.clock),
+      steps({world.self, world.loop, world.map, reads, world.fibers, world.clock, world.send, gate,
+             checkpoint_uses}),
+      transactions({steps, world.fibers, world.clock, world.seed}),
+      checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
+      leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
+                 transactions, checkpoints}),
+      clock_(world.clock) {}
+
+void ReplicatedParts::CloseTransactions() {
+  const MutexLock lock(tend_mutex_);
+  steps.Close();
+}
+
+void ReplicatedParts::Tend() {
+  const MutexLock lock(tend_mutex_);
+  const int64_t now_ns = clock_.MonotonicNanos();
+  if (now_ns < tend_at_ns_ || steps.closed()) return;
+  tend_at_ns_ = now_ns + kTendEveryNs;
+  transactions.FlushForgotten();
+  leftovers.Look();
+}
+
+}  // namespace metaring::server

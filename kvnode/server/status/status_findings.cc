@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/status/status_findings.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string_view>
+
+#include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/keyspace_findings.h"
+
+namespace metaring::server {
+
+using findings::Finding;
+using findings::Severity;
+
+namespace {
+
+std::string CountOf(uint64_t count, std::string_view what) {
+  return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
+}
+
+}  // namespace
+
+int64_t NumberOf(const Numbers& numbers, const std::string& name) {
+  const auto number = numbers.find(name);
+  return number == numbers.end() ? 0 : number->second;
+}
+
+size_t CountWith(const std::vector<Finding>& findings, Severity severity) {
+  return static_cast<size_t>(
+      std::count_if(findings.begin(), findings.end(),
+                    [&](const Finding& finding) { return finding.severity == severity; }));
+}
+
+std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& report,
+                                const client::HealthReport& health, const Numbers& numbers) {
+  std::vector<findings::NodeFacts> nodes;
+  std::string_view own_name;
+  for (const NodeSight& each : sight.nodes()) {
+    if (each.node->id == sight.self()) own_name = each.node->name;
+  }
+  for (const NodeSight& each : sight.nodes()) {
+    findings::NodeFacts& facts = nodes.emplace_back();
+    facts.node = *each.node;
+    if (each.IsMissing()) {
+      facts.error = Error{ErrorCode::kUnavailable, fmt::format("{} does not hear it", own_name)};
+    }
+    if (each.node->id != sight.self()) continue;
+    facts.health = health;
+    client::NodeStatus& status = facts.status.emplace();
+    status.under_replicated = report.replicas.under_replicated;
+    status.damaged = report.replicas.damaged;
+    status.bytes_used = static_cast<uint64_t>(NumberOf(numbers, "metaring_store_used_bytes"));
+    status.bytes_quota = static_cast<uint64_t>(NumberOf(numbers, "metaring_store_quota_bytes"));
+    facts.counters = numbers;
+    // Who has no replica of the map does not know who leads it.
+    status.leads_map = sight.knows_map_leader() || !sight.hears_map();
+  }
+  std::vector<Finding> findings = findings::ClusterFindings(nodes);
+  for (Finding& each : findings::KeyspaceFindings(sight.keyspaces())) {
+    findings.push_back(std::move(each));
+  }
+  if (report.replicas.leaderless == 0) return findings;
+  const auto first_warning =
+      std::find_if(findings.begin(), findings.end(),
+                   [](const Finding& finding) { return finding.severity == Severity::kWarning; });
+  findings.insert(first_warning,
+                  {Severity::kProblem, "leader",
+                   fmt::format("{} of {} slots on {} have no leader, and cannot be written",
+                               report.replicas.leaderless, report.replicas.replicas, own_name),
+                   "they find one within seconds when most of their replicas run: start the nodes "
+                   "that do not, on each",
+                   "systemctl start metaring-node"});
+  return findings;
+}
+
+std::string SentenceOf(const ClusterSight& sight, const MemberReport& report,
+                       const std::vector<Finding>& findings) {
+  const size_t missing = sight.missing_nodes();
+  const std::string who =
+      fmt::format("{} of {} {} not answer", missing, CountOf(sight.nodes().size(), "node"),
+                  missing == 1 ? "does" : "do");
+  if (missing > 0 && sight.stopped_slots() > 0) {
+    return fmt::format("{}, and {} of {} slots cannot be written.", who, sight.stopped_slots(),
+                       sight.slots());
+  }
+  if (missing > 0 && report.replicas.leaderless > 0) {
+    return fmt::format("{}; {} for a new leader.", who,
+                       report.replicas.leaderless == 1
+                           ? "a slot waits"
+                           : fmt::format("{} slots wait", report.replicas.leaderless));
+  }
+  if (missing > 0) return who + ", and everything can still be read and written.";
+  const size_t problems = CountWith(findings, Severity::kProblem);
+  if (problems > 0) {
+    const std::string more = problems == 1 ? "" : fmt::format("; and {} more", problems - 1);
+    return fmt::format("Something is wrong: {}{}.", findings[0].text, more);
+  }
+  if (!findings.empty()) {
+    return fmt::format("All works, but {} should be looked at.", CountOf(findings.size(), "thing"));
+  }
+  if (sight.replicas() == 1) {
+    return fmt::format("All is well: {}, and every slot has its replica.",
+                       CountOf(sight.nodes().size(), "node"));
+  }
+  return fmt::format("All is well: {}, and every slot has its {} replicas.",
+                     CountOf(sight.nodes().size(), "node"), sight.replicas());
+}
+
+}  // namespace metaring::server

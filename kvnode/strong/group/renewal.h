@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Renewal: a replica that meets a damaged record in its store takes its whole state anew from the
+// leader. Its log is whole, so it goes on voting and acknowledging; but what it cannot read it does
+// not apply, and who leads hands over first. So the damage never gets into another replica, nor
+// into what is made of the record.
+//
+//   damage met --leads--> hands over --follows--> asks the leader --snapshot--> state replaced
+//
+// A group with one voter has nobody to ask: there the record stays damaged, and is an outcome.
+#ifndef METARING_KVNODE_STRONG_GROUP_RENEWAL_H_
+#define METARING_KVNODE_STRONG_GROUP_RENEWAL_H_
+
+#include "kvnode/strong/group/shared.h"
+
+namespace metaring::strong {
+
+// Whether it is a damaged record that others have, too.
+bool MeetsDamage(const Error& error, const raft::Configuration& members);
+
+// A damaged record of the group was met here; once until the state is renewed.
+void Distrust(Shared& shared, Group& group, const Error& error);
+
+// At each tick: what brings the group nearer to that.
+void StepToRenewal(Shared& shared, Group& group);
+
+}  // namespace metaring::strong
+
+#endif  // METARING_KVNODE_STRONG_GROUP_RENEWAL_H_
