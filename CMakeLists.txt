@@ -47,6 +47,9 @@ pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl)
 pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 find_program(THRIFT_COMPILER thrift REQUIRED)
+# Debian's python3-* packages are visible only to Debian's interpreter, which may not be the first
+# on PATH.
+find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 
 add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror)
 # All is position independent, for libmetaring.so. Nobody replaces a function of ours when it is

@@ -3,7 +3,6 @@
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 function(metaring_lint name)
   add_test(NAME lint_${name} COMMAND ${Python3_EXECUTABLE} -B ${ARGN}

@@ -5,7 +5,6 @@ file(GLOB posix_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
 metaring_binary(posix_test SOURCES ${posix_sources} harness.cc DEPS GTest::gtest GTest::gtest_main
                 Threads::Threads)
 if(NOT METARING_ANALYSIS_ONLY)
-  find_package(Python3 REQUIRED COMPONENTS Interpreter)
   set(driver ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/run_posix.py
              --test $<TARGET_FILE:posix_test>)
   add_test(NAME posix_on_host COMMAND ${driver} --host ${CMAKE_CURRENT_BINARY_DIR})
