@@ -10,7 +10,7 @@ namespace metaring::fusefs::mount {
 namespace {
 
 // A pending chmod must reach the store before an ACL changes the mode.
-Status StorePending(Filesystem& filesystem, Ino ino) {
+Status StoreBeforeXattr(Filesystem& filesystem, Ino ino) {
   const auto file = filesystem.files.Find(ino);
   return file ? file->WriteBack() : Status{};
 }
@@ -24,7 +24,7 @@ void HandleSetxattr(fuse_req_t request, fuse_ino_t ino, const char* name, const 
     reply.Errno(EINVAL);
     return;
   }
-  if (const Status status = StorePending(filesystem, ToIno(ino)); !status) {
+  if (const Status status = StoreBeforeXattr(filesystem, ToIno(ino)); !status) {
     reply.Fail(status.error());
     return;
   }
@@ -102,7 +102,7 @@ void HandleListxattr(fuse_req_t request, fuse_ino_t ino, size_t size) {
 void HandleRemovexattr(fuse_req_t request, fuse_ino_t ino, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  if (const Status status = StorePending(filesystem, ToIno(ino)); !status) {
+  if (const Status status = StoreBeforeXattr(filesystem, ToIno(ino)); !status) {
     reply.Fail(status.error());
     return;
   }
