@@ -112,6 +112,9 @@ struct HelloReply {
   8: optional i64 frame_bytes_max
   9: optional string peer_name    // who the node takes the caller for
   10: optional string peer_role   // "client", "admin", "node"; "none" in plain text
+  // Which features the cluster allows. Absent: version 1, or the node is in no cluster yet.
+  20: optional i32 cluster_version
+  21: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
 }
 
 // --- reads ---------------------------------------------------------------------------------------
@@ -360,6 +363,7 @@ struct ClusterMapReply {
   7: optional list<Keyspace> keyspaces
   8: optional list<ReplicaClass> classes
   9: optional i32 keyspace_id_next  // all ids below were given out; absent: 1
+  20: optional i32 cluster_version  // never decreases; every node supports it; absent: 1
 }
 
 struct KeyspaceCreateRequest {
@@ -424,6 +428,7 @@ struct StatsReply {
 struct ClusterInitRequest {
   // Slots, 1 to 16384, fixed for ever: at least 16 for each node ever expected; absent: 1024.
   1: optional i32 ring_size
+  20: optional i32 cluster_version  // absent: the highest that the node supports
 }
 struct ClusterInitReply {
   1: optional string cluster_id
@@ -438,6 +443,17 @@ struct NodeAddRequest {
 }
 struct NodeAddReply {
   1: optional NodeInfo node
+}
+
+// Raises the cluster version. This cannot be undone: older nodes are refused from then on.
+// CONFLICT, naming the nodes: some do not support the version or do not answer; nothing changed.
+struct ClusterUpgradeRequest {
+  1: optional i32 cluster_version  // absent: the highest that the answering node supports
+  2: optional list<i64> without    // nodes that need not answer; absent: none
+  3: optional i32 deadline_ms
+}
+struct ClusterUpgradeReply {
+  1: optional i32 cluster_version  // now in force
 }
 
 enum Liveness {
@@ -456,6 +472,11 @@ struct Setting {
   1: optional string name         // "limits.writes_max"
   2: optional string value        // as TOML has it
   3: optional bool shared         // all nodes of a cluster should have the same; absent: false
+}
+// A replica that its node no longer runs, because going on could make it diverge. Its data is kept.
+struct StoppedReplica {
+  1: optional i32 group            // 32 bits
+  2: optional string reason        // one sentence for a person
 }
 struct NodeStatusRequest {
   1: optional bool settings       // the reply is to have them; absent: false
@@ -477,6 +498,10 @@ struct NodeStatusReply {
   11: optional list<PeerView> peers
   12: optional bool leads_map      // it leads the cluster map
   13: optional list<Setting> settings
+  20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
+  21: optional string software     // as in HelloReply; absent: not reported
+  22: optional i64 stopped         // replicas that this node has stopped; absent: 0
+  23: optional list<StoppedReplica> stopped_replicas  // the first 16 of them
 }
 
 // What the answering node has of the slot of a key.
@@ -546,6 +571,7 @@ service Kv {
   GrantListReply grant_list(1: GrantListRequest request) throws (1: KvError error)
 
   ClusterInitReply cluster_init(1: ClusterInitRequest request) throws (1: KvError error)
+  ClusterUpgradeReply cluster_upgrade(1: ClusterUpgradeRequest request) throws (1: KvError error)
   NodeAddReply node_add(1: NodeAddRequest request) throws (1: KvError error)
   NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)

@@ -26,6 +26,7 @@ struct IdentifyReply {
   8: optional i64 clock_ms        // as in HeartbeatReply
   9: optional map<string, string> settings
   10: optional i64 directory      // kv.NodeInfo.directory; of one that waits: that it will have
+  20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
 }
 
 struct HeartbeatRequest {
@@ -42,6 +43,7 @@ struct HeartbeatRequest {
   // Replica classes (kvnode/cluster/groups.h) of which the sender has made all that it founds,
   // while its map does not call them founded.
   10: optional list<i32> founded
+  20: optional i32 cluster_version_max  // as in DeliverRequest
 }
 struct HeartbeatReply {
   1: optional i64 sequence        // of the request
@@ -178,6 +180,8 @@ struct DeliverRequest {
   // The last epoch in which the sender's map had a directory replaced; absent: none was. Who has
   // not heard of it yet takes nothing before it has that map: UNAVAILABLE.
   13: optional i64 replaced_epoch
+  // The highest that the sender supports; absent: 1. Below the cluster version: FORMAT_MISMATCH.
+  20: optional i32 cluster_version_max
 }
 // The message waits for the engine; what comes of it is said in messages of the other way.
 struct DeliverReply {
@@ -188,6 +192,7 @@ struct FetchMapRequest {
   1: optional string cluster_id
   2: optional i64 node_id         // of the asking node; absent: it has no id yet
   3: optional i64 epoch           // of the map that it has; absent: none
+  20: optional i32 cluster_version_max  // as in DeliverRequest
 }
 struct FetchMapReply {
   // Both in full; absent: this node has none newer. They change together.
@@ -244,6 +249,7 @@ struct SlotStepRequest {
   9: optional CheckpointStep checkpoint
   10: optional i64 directory      // as in DeliverRequest, with the next
   11: optional i64 replaced_epoch
+  20: optional i32 cluster_version_max  // as in DeliverRequest
 }
 struct SlotStepReply {
   1: optional kv.TransactReply reply

@@ -35,6 +35,12 @@ struct Setting {
   bool shared = false;  // all nodes of a cluster should have the same
 };
 
+// A replica that its node no longer runs, because going on could make it diverge.
+struct StoppedReplica {
+  uint32_t group = 0;
+  std::string reason;
+};
+
 struct NodeStatus {
   NodeId node;
   int64_t map_epoch = 0;          // of the map that it goes by
@@ -49,6 +55,11 @@ struct NodeStatus {
   std::vector<PeerView> peers;         // whose silence would say something
   bool leads_map = false;
   std::vector<Setting> settings;  // if they were asked for
+
+  uint32_t cluster_version_max = 1;  // the highest cluster version that the node supports
+  std::string software{};            // "kvnode 0.1.0"; empty: not reported
+  uint64_t stopped = 0;              // replicas that the node has stopped
+  std::vector<StoppedReplica> stopped_replicas{};  // the first few of them
 };
 
 enum class ReplicaRole : uint8_t { kNone = 0, kFollower = 1, kCandidate = 2, kLeader = 3 };

@@ -59,6 +59,7 @@ Result<ClusterState> FirstState(const std::string& cluster_id, uint32_t ring_siz
   ClusterState state;
   state.map.cluster_id = cluster_id;
   state.map.epoch = 1;
+  state.map.version = placement::kClusterVersionMax;
   state.map.ring_size = ring_size;
   state.map.nodes = {node};
   if (ring_size < 1 || ring_size > placement::kRingSizeMax) {

@@ -12,8 +12,6 @@
 namespace metaring::cluster {
 namespace {
 
-constexpr uint8_t kFormat = 1;
-
 tl::unexpected<Error> Damaged(std::string_view what) {
   return Fail(ErrorCode::kCorrupt, fmt::format("the record of the cluster map: {}", what));
 }
@@ -25,7 +23,7 @@ Bytes EncodeMap(const ClusterState& state) {
   rpc::AppendEncoded(body, ToWire(state));
   Bytes record;
   record.reserve(1 + sizeof(uint64_t) + body.size());
-  AppendU8(record, kFormat);
+  AppendU8(record, static_cast<uint8_t>(state.map.version));
   AppendLittleU64(record, Xxh3(body));
   return record + body;
 }
@@ -33,10 +31,11 @@ Bytes EncodeMap(const ClusterState& state) {
 Result<ClusterState> DecodeMap(ByteView record) {
   Reader reader(record);
   const uint8_t format = reader.U8();
-  if (reader.ok() && format != kFormat) {
+  if (reader.ok() && (format == 0 || format > placement::kClusterVersionMax)) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("the cluster map's record has format {}; this program knows {}", format,
-                            kFormat));
+                fmt::format("the cluster map has format {}, but this program supports formats up "
+                            "to {}; the cluster was upgraded, so run a newer kvnode",
+                            format, placement::kClusterVersionMax));
   }
   const uint64_t checksum = reader.LittleU64();
   if (!reader.ok()) return Damaged("it is cut short");
@@ -45,6 +44,7 @@ Result<ClusterState> DecodeMap(ByteView record) {
   if (!body.status()) return Damaged(body.status().error().message);
   Result<ClusterState> state = FromWire(std::move(*body));
   if (!state) return Damaged(state.error().message);
+  if (state->map.version != format) return Damaged("its format is not its cluster version");
   if (const Status valid = placement::ValidateMap(state->map); !valid) {
     return Damaged(valid.error().message);
   }

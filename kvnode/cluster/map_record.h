@@ -3,12 +3,12 @@
 // The cluster map and the grants as a stored record: in the file of a node that goes by them, and
 // as the value of the map's own key.
 //
-//   record   = format(u8: 1) checksum(u64 LE: xxh3 of body) body
+//   record   = format(u8) checksum(u64 LE: xxh3 of body) body
 //   body     = node.thrift's FetchMapReply in Thrift's binary protocol
 //
-// A field that has its default is not written, and a reader skips what it does not know
-// (thrift/README.md), so that records of older and newer versions are read; a format byte of its
-// own is for what cannot be read so.
+// The format is the map's cluster version (placement/cluster_version.h), so a kvnode that does not
+// support that version refuses the data directory. A field that has its default is not written. A
+// field that version V introduces must keep its default below V: an older kvnode would drop it.
 #ifndef METARING_KVNODE_CLUSTER_MAP_RECORD_H_
 #define METARING_KVNODE_CLUSTER_MAP_RECORD_H_
 

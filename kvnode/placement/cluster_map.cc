@@ -225,6 +225,9 @@ Status ValidateChange(const ClusterMap& from, const ClusterMap& to) {
     return Wrong("cluster_id is {}, not {}", to.cluster_id, from.cluster_id);
   }
   if (to.epoch <= from.epoch) return Wrong("epoch {} does not come after {}", to.epoch, from.epoch);
+  if (to.version < from.version) {
+    return Wrong("the cluster version cannot go back from {} to {}", from.version, to.version);
+  }
   if (to.ring_size != from.ring_size) {
     return Wrong("ring_size is fixed at {} and cannot be {}", from.ring_size, to.ring_size);
   }

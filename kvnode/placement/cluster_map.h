@@ -13,6 +13,7 @@
 
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/keyspace.h"
 #include "kvnode/placement/slot.h"
 
@@ -86,6 +87,7 @@ struct ClusterMap {
   // Grows with each keyspace that is made: who has an id below it and is not in `keyspaces` was
   // dropped, and never comes back.
   KeyspaceId keyspace_id_next{1};
+  uint32_t version = kClusterVersion1;  // the cluster version; never decreases
 };
 
 // Nothing when `map` has no such node.

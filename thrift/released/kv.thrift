@@ -41,7 +41,12 @@ enum ErrorCode {
 exception KvError {
   1: optional ErrorCode code      // absent: INTERNAL
   2: optional string message      // one sentence for a person
-  3: optional i32 retry_after_ms  // BUSY, UNAVAILABLE: when a retry may do better; absent: at once
+  // BUSY, UNAVAILABLE: when a retry may do better; absent: at once. UNKNOWN_OUTCOME: then a retry
+  // under the same request id tells what became of it; absent: nothing will tell.
+  3: optional i32 retry_after_ms
+  // UNAVAILABLE: HOST:PORT of the node that can answer, as far as this one knows (it leads what the
+  // request is about); ask it at once. Absent: any other node.
+  4: optional string ask
 }
 
 // How a value is encoded. The writer chooses and the reader decodes, so that compressed values also
@@ -60,6 +65,13 @@ struct RequestId {
   3: optional i64 lowest_outstanding  // the client retries nothing below it any more; default 0
 }
 
+// How far a read may be behind.
+enum ReadMode {
+  LEASE = 1,       // linearizable, by the leader's lease; without one as READ_INDEX
+  READ_INDEX = 2,  // linearizable, a majority confirms the leader for each round of reads
+  STALE = 3,       // whatever the asked node has, if it has a replica: nothing newer is promised
+}
+
 // What a request to a keyspace is about; the first field of each of them.
 struct Target {
   1: optional string keyspace      // its name
@@ -67,6 +79,9 @@ struct Target {
   // How long the caller waits for the answer from its arrival on, 1 to 3,600,000 ms; absent: 30 s.
   // A request whose time has passed before it is begun is DEADLINE_EXCEEDED.
   3: optional i32 deadline_ms
+  4: optional ReadMode read_mode   // of reads; absent: LEASE or READ_INDEX, as the node is set
+  // Of reads: the keyspace as it was at that checkpoint. NOT_FOUND when it is over.
+  5: optional i64 checkpoint
 }
 
 struct Record {
@@ -88,7 +103,7 @@ struct HelloRequest {
 }
 struct HelloReply {
   1: optional i32 version         // the highest that both speak; none in common: UNSUPPORTED
-  2: optional string cluster_id   // 32 hex digits
+  2: optional string cluster_id   // 32 hex digits; absent: it waits to be taken into a cluster
   3: optional i64 node_id
   4: optional string node_name    // as in its certificate
   5: optional string software     // "kvnode 0.1.0"
@@ -129,6 +144,10 @@ struct ScanRequest {
   6: optional bool keys_only      // values are left empty; absent: false
   // A record with a wrong checksum is an item that says so; absent: it ends the scan with CORRUPT.
   7: optional bool keep_damaged
+  // The slots of the ring that are looked in, ascending; absent: all in which there can be such
+  // keys. The node must lead each of them, else UNAVAILABLE: who scans a cluster asks each node for
+  // the slots that it leads and merges the answers.
+  8: optional list<i32> slots
 }
 struct ScanItem {
   1: optional binary key
@@ -194,7 +213,11 @@ struct Op {
 }
 
 // If every compare holds all ops are applied in their order, else none is and the reads are done.
-// At most 2 MiB of keys and values together, and 8192 compares, ops and reads.
+// At most 2 MiB of keys and values together, and 8192 compares, ops and reads. The keys may be
+// anywhere in the keyspace, in 64 slots at most; the node that leads the first one's, in the order
+// of the fields, is to be asked. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
+// INVALID_ARGUMENT: two compares of one key cannot both hold.
+// BUSY: others had their locks in the way all the time.
 struct TransactRequest {
   1: optional Target target
   2: optional list<Compare> compares
@@ -205,9 +228,39 @@ struct TransactRequest {
 }
 struct TransactReply {
   1: optional bool succeeded
-  2: optional i64 version         // succeeded: what the written records carry
+  // Succeeded: what the written records carry; over several slots those of the first key's slot.
+  2: optional i64 version
   3: optional i32 failed_compare  // not succeeded: index of the first compare that does not hold
-  4: optional list<MaybeRecord> reads  // not succeeded: the else_reads, in their order
+  // Not succeeded: the else_reads, in their order; one snapshot, if all keys are in one slot.
+  4: optional list<MaybeRecord> reads
+}
+
+// --- checkpoints ---------------------------------------------------------------------------------
+
+// A checkpoint is the whole keyspace at one instant, for who reads it slowly while writes go on.
+// All that was answered before the request is in it, and nothing of it by half: neither a
+// transaction nor the second of two writes of which one waited for the other. New writes of the
+// keyspace wait for a moment while it is made. It takes the room of what is replaced and deleted
+// meanwhile; a full store ends it. Four at a time, else TOO_BIG. BUSY: writes that had begun before
+// did not come to an end.
+struct CheckpointCreateRequest {
+  1: optional Target target
+  2: optional i32 idle_seconds    // when not renewed for so long it ends; 10 to 86,400; absent: 600
+}
+struct CheckpointCreateReply {
+  1: optional i64 checkpoint
+}
+// Of target.checkpoint. NOT_FOUND: it is over.
+struct CheckpointRenewRequest {
+  1: optional Target target
+}
+struct CheckpointRenewReply {
+}
+// The same; nothing is left of it then.
+struct CheckpointDropRequest {
+  1: optional Target target
+}
+struct CheckpointDropReply {
 }
 
 // --- the node and the cluster --------------------------------------------------------------------
@@ -223,21 +276,9 @@ struct HealthCheckReply {
   1: optional Health health
   2: optional string message      // for a person; absent: nothing to say
   3: optional i64 uptime_seconds
-}
-
-struct NodeInfo {
-  1: optional i64 id
-  2: optional string name         // of its certificate
-  3: optional string address      // HOST:PORT for clients
-  4: optional string rack
-}
-struct ClusterMapRequest {
-}
-struct ClusterMapReply {
-  1: optional string cluster_id
-  2: optional i64 epoch           // grows with every change of the map
-  3: optional i32 ring_size       // slots
-  4: optional list<NodeInfo> nodes
+  // What is well and will not stay so, for a person: a certificate or a revocation list that
+  // expires soon. One sentence each; absent: none.
+  4: optional list<string> warnings
 }
 
 enum Mode {
@@ -251,6 +292,13 @@ enum WriteAck {
 enum Placement {
   KEY = 1,     // the whole key is hashed
   PARENT = 2,  // the key up to and with its last '/'
+  WHOLE = 3,   // the keyspace's id: all its keys are in one slot, so that every scan is one
+               // snapshot and every transaction one round of the log
+}
+// What becomes of concurrent writes of one key, in mode EVENTUAL.
+enum Conflict {
+  LWW = 1,       // the last one stays
+  SIBLINGS = 2,  // all stay, until a later write has seen them
 }
 enum Compression {
   NONE = 0,
@@ -265,7 +313,55 @@ struct Keyspace {
   6: optional Placement placement        // fixed at creation; default KEY
   7: optional Compression compression    // fixed at creation; default NONE
   8: optional i32 compression_bytes_min  // smaller values are stored as they are; default 512
+  9: optional Conflict conflict          // fixed at creation; default LWW
+  // A restore or copy is filling it, or was interrupted; a mark of what it is filled from, not 0.
+  // Absent: it is whole.
+  10: optional i64 filled_from
 }
+enum NodeState {
+  JOINING = 1,  // it has slots, and is still being filled
+  UP = 2,
+  LEAVING = 3,  // it has no slots, and serves what others do not have yet
+  REMOVED = 4,  // its id never comes back
+}
+struct NodeInfo {
+  1: optional i64 id
+  2: optional string name         // of its certificate
+  3: optional string address      // HOST:PORT for clients
+  4: optional string rack
+  5: optional string peer_address // HOST:PORT for nodes
+  6: optional i32 weight          // its share of the slots, as to the others'; absent: 100
+  7: optional NodeState state     // absent: UP
+  // Its data directory, by a random number above 0 that was made with it; absent: not known.
+  8: optional i64 directory
+  // The epoch of the map that first had this directory in the place of another one, with which all
+  // that the node had promised was lost; absent: it is the node's first.
+  9: optional i64 directory_since
+}
+// Strong keyspaces of equal replicas and write_ack: they share a replicated log for each slot.
+struct ReplicaClass {
+  1: optional i32 replicas
+  2: optional WriteAck write_ack  // absent: MAJORITY
+  3: optional i64 founder         // of maps without `founders`: the only one
+  4: optional bool founded        // they are made; absent: false
+  5: optional list<i64> founders  // the nodes that make its logs, together
+  6: optional i64 since           // epoch of the map that first had it; absent: 0
+}
+struct ClusterMapRequest {
+}
+struct ClusterMapReply {
+  1: optional string cluster_id
+  2: optional i64 epoch           // grows with every change of the map
+  3: optional i32 ring_size       // slots
+  4: optional list<NodeInfo> nodes
+  // The ring: on slot token_slots[i] node token_nodes[i] has a virtual node. By slot.
+  5: optional list<i32> token_slots
+  6: optional list<i64> token_nodes
+  7: optional list<Keyspace> keyspaces
+  8: optional list<ReplicaClass> classes
+  9: optional i32 keyspace_id_next  // all ids below were given out; absent: 1
+}
+
 struct KeyspaceCreateRequest {
   1: optional Keyspace keyspace          // without id
   2: optional i32 deadline_ms
@@ -283,6 +379,14 @@ struct KeyspaceDropRequest {
   2: optional i32 deadline_ms
 }
 struct KeyspaceDropReply {
+}
+// It has all that it was to be filled with: `filled_from` is absent from now on. Of one that is
+// whole: nothing.
+struct KeyspaceFinishRequest {
+  1: optional string name
+  2: optional i32 deadline_ms
+}
+struct KeyspaceFinishReply {
 }
 
 // What a client may do in a keyspace; each level has those before it. Admins need no grant.
@@ -311,7 +415,104 @@ struct GrantListReply {
 struct StatsRequest {
 }
 struct StatsReply {
-  1: optional map<string, i64> counters  // by name, as the node's README lists them
+  1: optional map<string, i64> counters  // by name, as metaring(7) lists them
+}
+
+// --- nodes and replicas --------------------------------------------------------------------------
+
+// Of a node that waits to be taken into a cluster: it makes a new one, of itself alone.
+struct ClusterInitRequest {
+  // Slots, 1 to 16384, fixed for ever: at least 16 for each node ever expected; absent: 1024.
+  1: optional i32 ring_size
+}
+struct ClusterInitReply {
+  1: optional string cluster_id
+}
+// Takes a node that waits into this cluster; its replicas follow by themselves. Asked again for a
+// node that is in already, it tells that node so once more.
+struct NodeAddRequest {
+  1: optional string peer_address  // HOST:PORT of its nodes' listener
+  2: optional i32 weight           // its share of the slots, as to the others'; absent: 100, or
+                                   // what it has
+  3: optional i32 deadline_ms
+}
+struct NodeAddReply {
+  1: optional NodeInfo node
+}
+
+enum Liveness {
+  ALIVE = 1,
+  SUSPECT = 2,  // it was silent for a while, or its connection broke
+  DEAD = 3,     // it is taken for gone until it is heard of
+}
+// What the answering node thinks of another one.
+struct PeerView {
+  1: optional i64 node
+  2: optional Liveness liveness
+  3: optional i64 silent_ms        // since it was last heard of
+}
+// An option of a node's configuration, and what it is now.
+struct Setting {
+  1: optional string name         // "limits.writes_max"
+  2: optional string value        // as TOML has it
+  3: optional bool shared         // all nodes of a cluster should have the same; absent: false
+}
+struct NodeStatusRequest {
+  1: optional bool settings       // the reply is to have them; absent: false
+}
+struct NodeStatusReply {
+  1: optional i64 node
+  2: optional i64 map_epoch        // of the map that it goes by
+  3: optional i64 replicas         // that it holds, of all slots and classes
+  4: optional i64 leaders          // of them, those that it leads
+  // Of those, slots whose replicas are not yet where the ring wants them, or not all up to date.
+  5: optional i64 under_replicated
+  6: optional i64 lag_max          // of those, the most entries that a replica is behind
+  7: optional i64 damaged          // of its replicas, those that wait for repair from their leader
+  8: optional i64 bytes_used       // of the store
+  9: optional i64 bytes_quota
+  10: optional i64 clock_ms        // wall clock of the node, since 1970
+  // Those whose silence would say something: all; of a node that has no replica of the cluster map,
+  // in a cluster of more than 17, only those that have one.
+  11: optional list<PeerView> peers
+  12: optional bool leads_map      // it leads the cluster map
+  13: optional list<Setting> settings
+}
+
+// What the answering node has of the slot of a key.
+struct SlotStatusRequest {
+  1: optional Target target
+  2: optional binary key           // absent: the empty key
+}
+enum ReplicaRole {
+  NONE = 0,      // no replica here
+  FOLLOWER = 1,
+  CANDIDATE = 2,
+  LEADER = 3,
+}
+struct ReplicaView {
+  1: optional i64 node
+  2: optional bool voter           // else a learner
+  3: optional i64 match            // the last entry that it is known to have; by the leader alone
+}
+struct SlotStatusReply {
+  1: optional i32 slot
+  2: optional list<i64> replicas   // where the ring wants them, the preferred leader first
+  3: optional ReplicaRole role     // of the answering node
+  4: optional i64 leader           // node, as far as known
+  5: optional i64 term
+  6: optional i64 applied          // entry up to which the answering replica has everything
+  7: optional list<ReplicaView> members  // as the answering replica knows them
+  8: optional i64 version          // of the key's record in the answering replica; absent: none
+}
+
+// Hands the leadership of a slot on; asked of its leader. Done when the reply comes.
+struct TransferLeaderRequest {
+  1: optional Target target
+  2: optional binary key           // whose slot; absent: the empty key
+  3: optional i64 node             // that is to lead: a voter of the slot
+}
+struct TransferLeaderReply {
 }
 
 service Kv {
@@ -326,6 +527,12 @@ service Kv {
   DeleteReply delete_key(1: DeleteRequest request) throws (1: KvError error)
   TransactReply transact(1: TransactRequest request) throws (1: KvError error)
 
+  CheckpointCreateReply checkpoint_create(1: CheckpointCreateRequest request)
+      throws (1: KvError error)
+  CheckpointRenewReply checkpoint_renew(1: CheckpointRenewRequest request)
+      throws (1: KvError error)
+  CheckpointDropReply checkpoint_drop(1: CheckpointDropRequest request) throws (1: KvError error)
+
   HealthCheckReply health_check(1: HealthCheckRequest request) throws (1: KvError error)
   ClusterMapReply cluster_map(1: ClusterMapRequest request) throws (1: KvError error)
   StatsReply stats(1: StatsRequest request) throws (1: KvError error)
@@ -333,7 +540,15 @@ service Kv {
   KeyspaceCreateReply keyspace_create(1: KeyspaceCreateRequest request) throws (1: KvError error)
   KeyspaceListReply keyspace_list(1: KeyspaceListRequest request) throws (1: KvError error)
   KeyspaceDropReply keyspace_drop(1: KeyspaceDropRequest request) throws (1: KvError error)
+  KeyspaceFinishReply keyspace_finish(1: KeyspaceFinishRequest request) throws (1: KvError error)
 
   GrantSetReply grant_set(1: GrantSetRequest request) throws (1: KvError error)
   GrantListReply grant_list(1: GrantListRequest request) throws (1: KvError error)
+
+  ClusterInitReply cluster_init(1: ClusterInitRequest request) throws (1: KvError error)
+  NodeAddReply node_add(1: NodeAddRequest request) throws (1: KvError error)
+  NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
+  SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
+  TransferLeaderReply transfer_leader(1: TransferLeaderRequest request)
+      throws (1: KvError error)
 }

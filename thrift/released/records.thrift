@@ -80,6 +80,40 @@ struct VolumeRecord {
   // Bits of features that were used in this volume. Not known by a reader: `compat` is of no
   // consequence, `ro_compat` allows only reading, `incompat` forbids to open.
   9: optional i64 features_compat     // default 0
-  10: optional i64 features_ro_compat // default 0
+  10: optional i64 features_ro_compat // default 0; bit 0: who changes it is in its WritersRecord
   11: optional i64 features_incompat  // default 0
+}
+
+// What a file leaves beside the entries of a directory that it was in, while others may have it
+// open: itself, when it has lost its last name, or where it went.
+struct LeftoverRecord {
+  1: optional InodeRecord inode  // an orphan
+  2: optional i64 ino            // only without `inode`, as the next two
+  3: optional i64 parent         // ino of the directory that it went to
+  4: optional binary name        // in it
+  5: optional i64 epoch          // of the session that left it there (unsigned)
+}
+
+// A mount of a volume that others may have mounted too.
+struct SessionRecord {
+  1: optional string host        // where it runs
+  2: optional binary mountpoint
+  3: optional i64 since_seconds
+  4: optional i32 since_nanos    // default 0
+  5: optional i64 lease_ms       // unchanged for so long, the record may be removed by others
+  6: optional i64 renewals       // grows with each
+}
+
+// One of those who may change a volume now.
+struct WriterRecord {
+  1: optional i64 id     // random; default 0: all who are not named
+  2: optional i64 doubt  // the number of a doubt that it is still there; default 0: none
+}
+
+// Who may change a volume that several may change; missing: nobody. How it is used:
+// fusefs/session/README.md.
+struct WritersRecord {
+  1: optional list<WriterRecord> writers
+  2: optional i32 delegation  // default 0: nobody's; 1: the only writer's; 2: it is being ended
+  3: optional i64 last_doubt  // default 0
 }

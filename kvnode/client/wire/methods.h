@@ -49,6 +49,8 @@ inline constexpr Method<wire::Kv_grant_list_args, wire::Kv_grant_list_result> kG
     "grant_list"};
 inline constexpr Method<wire::Kv_cluster_init_args, wire::Kv_cluster_init_result> kClusterInit{
     "cluster_init"};
+inline constexpr Method<wire::Kv_cluster_upgrade_args, wire::Kv_cluster_upgrade_result>
+    kClusterUpgrade{"cluster_upgrade"};
 inline constexpr Method<wire::Kv_node_add_args, wire::Kv_node_add_result> kNodeAdd{"node_add"};
 inline constexpr Method<wire::Kv_node_status_args, wire::Kv_node_status_result> kNodeStatus{
     "node_status"};

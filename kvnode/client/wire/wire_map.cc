@@ -111,6 +111,9 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
   if (map.keyspace_id_next != KeyspaceId(1)) {
     to.__set_keyspace_id_next(static_cast<int32_t>(map.keyspace_id_next.value()));
   }
+  if (map.version != placement::kClusterVersion1) {
+    to.__set_cluster_version(static_cast<int32_t>(map.version));
+  }
   return to;
 }
 
@@ -143,6 +146,7 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
   uint32_t id_next = 1;
   RETURN_IF_ERROR(SetUnsigned("keyspace_id_next", from.__isset.keyspace_id_next,
                               from.keyspace_id_next, id_next));
+  to.version = placement::ClusterVersionOf(from.cluster_version);
   to.keyspace_id_next = KeyspaceId(id_next);
   return to;
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/client/wire/wire_checks.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::client {
@@ -63,6 +64,15 @@ wire::NodeStatusReply ToWire(const NodeStatus& status) {
   }
   to.__isset.peers = true;
   to.__set_leads_map(status.leads_map);
+  to.__set_cluster_version_max(static_cast<int32_t>(status.cluster_version_max));
+  if (!status.software.empty()) to.__set_software(status.software);
+  if (status.stopped != 0) to.__set_stopped(static_cast<int64_t>(status.stopped));
+  for (const StoppedReplica& each : status.stopped_replicas) {
+    wire::StoppedReplica& replica = to.stopped_replicas.emplace_back();
+    replica.__set_group(static_cast<int32_t>(each.group));
+    replica.__set_reason(each.reason);
+  }
+  to.__isset.stopped_replicas = !to.stopped_replicas.empty();
   for (const Setting& each : status.settings) {
     wire::Setting& setting = to.settings.emplace_back();
     setting.__set_name(each.name);
@@ -91,6 +101,12 @@ Result<NodeStatus> FromWire(wire::NodeStatusReply&& from) {
     to.peers.push_back(peer);
   }
   to.leads_map = from.leads_map;
+  to.cluster_version_max = placement::ClusterVersionOf(from.cluster_version_max);
+  to.software = std::move(from.software);
+  RETURN_IF_ERROR(SetFigure("stopped", from.stopped, to.stopped));
+  for (wire::StoppedReplica& each : from.stopped_replicas) {
+    to.stopped_replicas.push_back({static_cast<uint32_t>(each.group), std::move(each.reason)});
+  }
   for (wire::Setting& each : from.settings) {
     to.settings.push_back({std::move(each.name), std::move(each.value), each.shared});
   }

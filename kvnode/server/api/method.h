@@ -36,6 +36,7 @@ namespace metaring::server {
   X(Kv, kGrantSet, grant_set)                 \
   X(Kv, kGrantList, grant_list)               \
   X(Kv, kClusterInit, cluster_init)           \
+  X(Kv, kClusterUpgrade, cluster_upgrade)     \
   X(Kv, kNodeAdd, node_add)                   \
   X(Kv, kNodeStatus, node_status)             \
   X(Kv, kSlotStatus, slot_status)             \
