@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_ctl
-  SOURCES declare.cc histogram.cc lanes.cc
+  SOURCES declare.cc histogram.cc lanes.cc usage_error.cc
           bench/bench.cc bench/bench_fs.cc bench/bench_fs_worker.cc bench/bench_phases.cc
           bench/bench_report.cc bench/bench_tree.cc
   DEPS metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json)

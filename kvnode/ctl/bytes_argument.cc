@@ -30,7 +30,8 @@ Result<Bytes> ParseHex(std::string_view digits) {
     const int low = i + 1 < digits.size() ? DigitOf(digits[i + 1]) : -1;
     if (high < 0 || low < 0) {
       return Fail(ErrorCode::kInvalidArgument,
-                  fmt::format("'{}' is not pairs of hexadecimal digits", Escaped(digits, 32)));
+                  fmt::format("'{}' is not valid hexadecimal: use two digits for each byte",
+                              Escaped(digits, 32)));
     }
     bytes.push_back(static_cast<char>(high << 4 | low));
     i += 2;

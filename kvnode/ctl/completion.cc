@@ -149,7 +149,7 @@ std::string Fish(const std::vector<Place>& places) {
 }  // namespace
 
 std::vector<Command> AddCompletionCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "completion", "Print what a shell needs to complete kvctl");
+  CLI::App* app = AddCommand(root, "completion", "Print a shell completion script");
   auto shell = std::make_shared<std::string>();
   AddOption(*app, "SHELL", *shell, "bash, zsh or fish")
       ->check(OneOf({"bash", "zsh", "fish"}))

@@ -74,7 +74,8 @@ Result<std::unique_ptr<Instant>> InstantOfDirectory(client::Embedded& store,
                                                     const std::string& keyspace,
                                                     const InstantOptions& options) {
   if (options.id) {
-    return Fail(ErrorCode::kUnsupported, "nothing holds what a directory had: begin anew");
+    return Fail(ErrorCode::kUnsupported,
+                "a backup of an embedded store cannot be resumed; start it again");
   }
   ASSIGN_OR_RETURN(client::OpenedKeyspace opened, store.OpenEncoded(keyspace));
   return std::make_unique<DirectoryInstant>(std::move(opened));

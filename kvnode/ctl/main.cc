@@ -31,6 +31,7 @@
 #include "kvnode/ctl/security/cert.h"
 #include "kvnode/ctl/security/grant.h"
 #include "kvnode/ctl/store_access.h"
+#include "kvnode/ctl/usage_error.h"
 
 namespace {
 
@@ -55,12 +56,13 @@ int main(int argc, char** argv) {
   ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
   // A reader of our output that went away must not keep us from cleaning up.
   std::signal(SIGPIPE, SIG_IGN);
-  CLI::App app("Metaring's tool for operators and scripts", "kvctl");
+  CLI::App app("Manage Metaring clusters, keyspaces and volumes", "kvctl");
   app.set_version_flag("--version", "kvctl " METARING_VERSION);
   app.require_subcommand(1);
+  app.failure_message(metaring::ctl::DescribeUsageError);
   app.footer(
-      "Exit status: 0 done, 1 failed, 2 wrong usage, 128 + N ended by signal N.\n"
-      "`kvctl COMMAND --help` tells more.");
+      "Exit status: 0 success, 1 failure, 2 usage error, 128 + N stopped by signal N.\n"
+      "Run `kvctl COMMAND --help` for the options of a command.");
   metaring::ctl::DeclareConfigOption(app);
   const std::vector<Command> commands = AddAllCommands(app);
   try {

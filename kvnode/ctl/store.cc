@@ -116,7 +116,7 @@ Result<std::unique_ptr<client::RemoteCluster>> ConnectCluster(
     const client::RemoteOptions& options) {
   ASSIGN_OR_RETURN(auto cluster, client::RemoteCluster::Open(options));
   if (const auto hello = cluster->Connect(std::min(options.deadline, kConnectDeadline)); !hello) {
-    return Fail(hello.error().code, hello.error().message + "; `kvctl doctor` tells more");
+    return Fail(hello.error().code, hello.error().message + "; run `kvctl doctor` for details");
   }
   return cluster;
 }

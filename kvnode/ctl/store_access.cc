@@ -55,9 +55,10 @@ void DeclareOptions(CLI::App& command, StoreOptions& options, const char* where)
   options.config = root->get_option("--config");
   AddOption(command, "-e,--endpoints", options.endpoints, where);
   AddOption(command, "--ca", options.ca_file, "CA certificates, PEM [METARING_CA]");
-  AddOption(command, "--cert", options.certificate_file, "Own certificate [METARING_CERT]");
-  AddOption(command, "--key", options.key_file, "Its key [METARING_KEY]");
-  AddOption(command, "-o,--output", options.output, "table or json")
+  AddOption(command, "--cert", options.certificate_file, "Client certificate, PEM [METARING_CERT]");
+  AddOption(command, "--key", options.key_file,
+            "Private key of the client certificate [METARING_KEY]");
+  AddOption(command, "-o,--output", options.output, "Output format")
       ->check(OneOf({"table", "json"}))
       ->capture_default_str();
 }
@@ -71,39 +72,40 @@ Status StartLogging() {
 void DeclareConfigOption(CLI::App& root) {
   root.fallthrough();  // also behind the command's name
   AddOption(root, "--config",
-            "Endpoints and certificates of a cluster, TOML "
-            "[METARING_CONFIG, ~/.config/metaring/kvctl.toml]")
+            "Client configuration file with endpoints and certificates [METARING_CONFIG, "
+            "~/.config/metaring/kvctl.toml]")
       ->type_name("FILE");
 }
 
 void DeclareStoreOptions(CLI::App& command, StoreOptions& options) {
   DeclareOptions(command, options,
-                 "HOST:PORT[,HOST:PORT...] or file:LIST of a cluster, or embedded:DIR, a directory "
-                 "that nobody has open [METARING_ENDPOINTS, or as --config has them]");
+                 "Cluster nodes as HOST:PORT[,HOST:PORT...] or file:LIST, or embedded:DIR for a "
+                 "local store that is not in use [METARING_ENDPOINTS, or from --config]");
   DeclareReadMode(command, options);
 }
 
 void DeclareClusterOptions(CLI::App& command, StoreOptions& options) {
   DeclareOptions(command, options,
-                 "HOST:PORT[,HOST:PORT...] or file:LIST [METARING_ENDPOINTS, or as --config has "
-                 "them]");
+                 "Cluster nodes as HOST:PORT[,HOST:PORT...] or file:LIST [METARING_ENDPOINTS, or "
+                 "from --config]");
 }
 
 void DeclareReadMode(CLI::App& command, StoreOptions& options) {
   AddOption(command, "--read-mode", options.read_mode,
-            "lease, read_index or stale: how reads of a cluster are served [as its nodes are set]")
+            "How the cluster serves reads [as configured on the nodes]")
       ->check(OneOf({"lease", "read_index", "stale"}));
 }
 
 Result<client::RemoteOptions> ClusterOptionsOf(const StoreOptions& options) {
   ASSIGN_OR_RETURN(client::ClientConfig config, LoadConfig(options));
   if (const std::string endpoints = EndpointsOf(options); endpoints.starts_with(kEmbedded)) {
-    return Fail(ErrorCode::kInvalidArgument, "only a cluster has this, not embedded:DIR");
+    return Fail(ErrorCode::kInvalidArgument,
+                "this command needs a cluster; it does not work on embedded:DIR");
   } else if (!endpoints.empty()) {
     auto parsed = client::ParseNodeList(endpoints);
     if (!parsed) {
       return Fail(ErrorCode::kInvalidArgument,
-                  "endpoints: neither embedded:DIR nor of a cluster: " + parsed.error().message);
+                  "endpoints must be embedded:DIR or a list of nodes: " + parsed.error().message);
     }
     config.endpoints = *std::move(parsed);
   }
@@ -120,7 +122,7 @@ Result<client::RemoteOptions> ClusterOptionsOf(const StoreOptions& options) {
   }
   if (config.endpoints.empty()) {
     return Fail(ErrorCode::kInvalidArgument,
-                "no store is named: -e embedded:DIR, -e HOST:PORT or --config FILE");
+                "no cluster or store given: use -e HOST:PORT, -e embedded:DIR or --config FILE");
   }
   ASSIGN_OR_RETURN(client::RemoteOptions remote, client::RemoteOptionsOf(config));
   remote.nodes.client_name = "kvctl " METARING_VERSION;
@@ -133,10 +135,10 @@ Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, store::IfM
   if (endpoints.starts_with(kEmbedded)) {
     const std::string directory = endpoints.substr(kEmbedded.size());
     if (directory.empty()) {
-      return Fail(ErrorCode::kInvalidArgument, "endpoints: embedded:DIR without DIR");
+      return Fail(ErrorCode::kInvalidArgument, "endpoints: a directory must follow \"embedded:\"");
     }
     if (!options.read_mode.empty()) {
-      return Fail(ErrorCode::kInvalidArgument, "--read-mode: only a cluster has it");
+      return Fail(ErrorCode::kInvalidArgument, "--read-mode applies only to a cluster");
     }
     return OpenEmbeddedStore(directory, if_missing, clock);
   }

@@ -164,7 +164,7 @@ class FullStores(ClusterTest):
                                        for node in cluster.nodes), 'a full one ends it everywhere')
                 _, said = backup.communicate(timeout=120)
             self.assertEqual(backup.returncode, 1)
-            self.assertIn(b"a node's store got full, which ends a backup", said)
+            self.assertIn(b"cancelled because a node's store is full", said)
 
 
 if __name__ == '__main__':

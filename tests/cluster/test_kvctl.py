@@ -28,6 +28,21 @@ class KvctlTest(ClusterTest):
         return json.loads(self.kvctl(*command, '-o', 'json', **options))
 
 
+class Usage(KvctlTest):
+    def test_a_mistyped_command_is_named_with_the_commands_that_exist(self):
+        self.kvctl('stauts', status=2)
+        self.assertRegex(self.said, r'^kvctl: unknown command "stauts"; .*, status, ')
+        self.kvctl('volume', 'lst', status=2)
+        self.assertRegex(self.said, r'^kvctl volume: unknown command "lst"; .*create, list')
+        self.kvctl('fs', 'xattr', status=2)
+        self.assertIn('kvctl fs xattr: a command is required', self.said)
+
+    def test_other_usage_errors_point_at_the_help_of_the_command(self):
+        self.kvctl('get', 'ks', status=2)
+        self.assertEqual(self.said,
+                         'kvctl get: KEY is required\nRun `kvctl get --help` for usage.\n')
+
+
 class Records(KvctlTest):
     def setUp(self):
         super().setUp()
@@ -39,7 +54,7 @@ class Records(KvctlTest):
         self.assertEqual(self.kvctl_json('get', 'ks', 'key')['value'], 'value')
         self.kvctl('delete', 'ks', 'key')
         self.assertEqual(self.kvctl('get', 'ks', 'key', status=1), b'')
-        self.assertIn("no key 'key' in keyspace ks", self.said)
+        self.assertIn("key 'key' does not exist in keyspace ks", self.said)
         self.kvctl('delete', 'ks', 'key', status=1)
 
     def test_values_from_files_and_stdin_in_any_bytes(self):

@@ -80,7 +80,7 @@ class Reaching(KvctlNodeTest):
         flags = [word for pair in zip(('--ca', '--cert', '--key'), root) for word in pair]
         get = ('get', 'ks', 'key')
         self.kvctl(*get, status=2)
-        self.assertIn('no store is named', self.said)
+        self.assertIn('no cluster or store given', self.said)
         self.assertEqual(self.kvctl(*get, '-e', self.server.address, *flags), b'value')
         self.kvctl(*get, '-e', self.server.address, status=2)
         self.assertIn('ca, cert and key', self.said)
@@ -132,7 +132,7 @@ class Data(KvctlNodeTest):
         self.kvctl('put', 'ks', 'big', '--value-file', '-', given=content)
         self.assertEqual(self.kvctl('get', 'ks', 'big'), content)
         self.assertEqual(self.kvctl('get', 'ks', 'missing', status=1), b'')
-        self.assertIn("no key 'missing' in keyspace ks", self.said)
+        self.assertIn("key 'missing' does not exist in keyspace ks", self.said)
         self.kvctl('put', 'ks', 'b/1', 'value')
         self.assertEqual(self.kvctl('scan', 'ks', 'b/'), b'b/1\tvalue\n')
         wanted = json.dumps({'compares': [{'absent': 'k'}], 'then': [{'put': ['k', 'v']}]}).encode()

@@ -88,7 +88,7 @@ class Top(DevTest):
         for head in ('NODE', 'KEYSPACE', 'CLIENT', 'METHOD'):
             self.assertIn(f'\n{head} ', '\n' + said)
         self.kvctl('top', *self.admin, status=2)
-        self.assertIn('this is no terminal: add --batch', self.said)
+        self.assertIn('not a terminal; use --batch', self.said)
         self.kvctl('top', '--batch', '--config', self.dev / 'client.toml', status=1)
         self.assertIn('may not call stats', self.said)
 

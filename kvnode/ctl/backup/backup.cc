@@ -125,19 +125,20 @@ bool HasEnded(Store& store, const Instant& instant, const Result<Saved>& saved) 
 Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
                    const BackupWriter& writer, const Result<Saved>& saved) {
   if (HasEnded(store, instant, saved)) {
-    return Fail(ErrorCode::kNoSpace,
-                fmt::format("a node's store got full, which ends a backup: what is replaced or "
-                            "deleted meanwhile keeps its room until then. Make room on the nodes "
-                            "that `kvctl status` shows as full or nearly so{}, and begin anew",
-                            args.file == "-" ? "" : ", remove " + args.file));
+    return Fail(
+        ErrorCode::kNoSpace,
+        fmt::format("the backup was cancelled because a node's store is full: nodes keep "
+                    "overwritten and deleted records until a backup ends. Free space on the nodes "
+                    "that `kvctl status` shows as full or nearly full{}, and start again",
+                    args.file == "-" ? "" : ", remove " + args.file));
   }
   const bool is_done = saved && saved->exit_status == kExitOk;
   const bool resumable = args.file != "-" && instant.id();
   if (is_done || !resumable) {
     (void)instant.End();  // else it ends by itself
   } else {
-    PrintNote(fmt::format("the same command with --resume completes {}, for {} s from now",
-                          args.file, args.resumable_seconds));
+    PrintNote(fmt::format("to complete {}, repeat the command with --resume within {} s", args.file,
+                          args.resumable_seconds));
   }
   if (!saved) return Fail(saved.error());
   if (is_done) RETURN_IF_ERROR(PrintSummary(args, "saved", saved->records, writer.bytes()));
@@ -146,13 +147,15 @@ Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
 
 Result<int> BeginBackup(Store& store, const BackupArguments& args) {
   if (args.file != "-" && ::access(args.file.c_str(), F_OK) == 0) {
-    return Fail(ErrorCode::kExists, args.file + " is there already: --resume completes a backup");
+    return Fail(ErrorCode::kExists,
+                args.file + " already exists; use --resume to complete an interrupted backup");
   }
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name()));
   if (info.options.filled_from != 0) {
-    return Fail(ErrorCode::kUnavailable,
-                fmt::format("keyspace \"{}\" is not whole: a restore or copy into it has not ended",
-                            info.name));
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format("keyspace \"{}\" is incomplete: a restore or copy into it has not finished",
+                    info.name));
   }
   ASSIGN_OR_RETURN(const auto instant, store.OpenInstant(args.name(), {std::nullopt, args.idle()}));
   auto writer = BackupWriter::Create(args.file, HeadOf(args, *instant));
@@ -165,7 +168,8 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
 }
 
 Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
-  if (args.file == "-") return Fail(ErrorCode::kInvalidArgument, "--resume wants a file");
+  if (args.file == "-")
+    return Fail(ErrorCode::kInvalidArgument, "--resume needs a file, not standard output");
   ASSIGN_OR_RETURN(const BackupProgress progress, ReadProgress(args.file));
   const BackupHead& head = progress.head;
   if (head.keyspace.name != args.name()) {
@@ -173,7 +177,7 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
                 fmt::format("{} is a backup of \"{}\"", args.file, Escaped(head.keyspace.name)));
   }
   if (progress.ended) {
-    PrintNote(args.file + " is complete already");
+    PrintNote(args.file + " is already complete");
     return kExitOk;
   }
   auto instant = store.OpenInstant(args.name(), {client::CheckpointId(head.checkpoint), {}});
@@ -182,12 +186,12 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
     if (code != ErrorCode::kNotFound && code != ErrorCode::kUnsupported) {
       return Fail(std::move(instant).error());
     }
-    return Fail(code, fmt::format("what {0} was taken from is gone, and it cannot be completed: "
-                                  "remove it and begin anew",
+    return Fail(code, fmt::format("{0} cannot be completed because its checkpoint no longer "
+                                  "exists; remove the file and start again",
                                   args.file));
   }
   if ((*instant)->parts() != progress.parts.size()) {
-    return Fail(ErrorCode::kFormatMismatch, args.file + " is of another cluster");
+    return Fail(ErrorCode::kFormatMismatch, args.file + " is a backup of another cluster");
   }
   std::vector<PartStart> starts;
   for (const BackupProgress::Part& part : progress.parts) {
@@ -239,7 +243,7 @@ Result<int> Verify(const BackupArguments& args) {
                                {"records", source.records()},
                                {"bytes", source.bytes()}}));
   } else {
-    Print(fmt::format("{} \"{}\" of {}: {} records, {} bytes, whole\n",
+    Print(fmt::format("{} \"{}\" of {}: {} records, {} bytes, intact\n",
                       head.is_volume ? "volume" : "keyspace", Shown(head.keyspace.name), created,
                       source.records(), source.bytes()));
   }
@@ -276,17 +280,16 @@ Status PrepareTarget(Store& store, const BackupArguments& args, const BackupHead
     const bool was_begun =
         made.error().code == ErrorCode::kExists && there && there->options.filled_from == mark;
     if (!was_begun) return Fail(made.error());
-    return Fail(
-        ErrorCode::kExists,
-        fmt::format("\"{0}\" was being restored from this backup: --resume completes it, and "
-                    "`kvctl keyspace drop {0}` removes it",
-                    args.name()));
+    return Fail(ErrorCode::kExists,
+                fmt::format("a restore of this backup into \"{0}\" was interrupted: complete it "
+                            "with --resume, or remove it with `kvctl keyspace drop {0}`",
+                            args.name()));
   }
   ASSIGN_OR_RETURN(const client::KeyspaceInfo there, store.Find(args.name()));
   if (there.options.filled_from == mark) return {};
   return Fail(ErrorCode::kExists,
               fmt::format("\"{}\" is {}", args.name(),
-                          there.options.filled_from == 0 ? "whole: there is nothing to resume"
+                          there.options.filled_from == 0 ? "complete: there is nothing to resume"
                                                          : "not being restored from this backup"));
 }
 
@@ -294,7 +297,7 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(args.file));
   if (!args.volume.empty() && !reader.head().is_volume) {
     return Fail(ErrorCode::kInvalidArgument,
-                args.file + " is no backup of a volume: restore it with --keyspace");
+                args.file + " is not a backup of a volume; restore it with --keyspace");
   }
   RETURN_IF_ERROR(PrepareTarget(store, args, reader.head()));
   BackupSource source(std::move(reader));
@@ -305,8 +308,8 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
     (void)store.Drop(args.name());
   } else {
     PrintNote(
-        fmt::format("\"{0}\" is not whole: the same command with --resume completes it, and "
-                    "`kvctl keyspace drop {0}` removes it",
+        fmt::format("\"{0}\" is incomplete: repeat the command with --resume, or remove it with "
+                    "`kvctl keyspace drop {0}`",
                     args.name()));
   }
   return filled;
@@ -326,36 +329,33 @@ CLI::App& NameWhat(CLI::App& command, BackupArguments& args, const char* keyspac
 
 std::vector<Command> AddBackupCommands(CLI::App& root) {
   const auto backup = std::make_shared<BackupArguments>();
-  CLI::App& save = *AddCommand(root, "backup", "Save a keyspace or volume while it is written to");
+  CLI::App& save = *AddCommand(root, "backup", "Back up a keyspace or volume while it is in use");
   DeclareStoreOptions(save, backup->store);
-  NameWhat(save, *backup, "The keyspace", "The volume");
-  AddOption(save, "OUT", backup->file, "A new file, or - for stdout");
+  NameWhat(save, *backup, "Keyspace to back up", "Volume to back up");
+  AddOption(save, "OUT", backup->file, "Backup file to create, or - for stdout");
   AddFlag(save, "--resume", backup->resumes, "Complete a backup that was interrupted");
   AddOption(save, "--resumable-for", backup->resumable_seconds,
-            "How long after an interruption it can be completed, in seconds")
+            "Seconds for which an interrupted backup can be resumed")
       ->check(InRange(10U, 86'400U))
       ->capture_default_str();
   save.footer(
-      "OUT and one of --keyspace and --volume are wanted. What is replaced or deleted meanwhile "
-      "takes\n"
-      "room on the nodes until the backup ends.");
+      "Give OUT and either --keyspace or --volume. Nodes keep overwritten and deleted records "
+      "until the backup ends, which takes disk space.");
 
   const auto verified = std::make_shared<BackupArguments>();
-  CLI::App& verify = *AddCommand(save, "verify", "Read a backup, and say whether it is whole");
-  AddOption(verify, "FILE", verified->file, "The backup, or - for stdin")->required();
-  AddOption(verify, "-o,--output", verified->store.output, "table or json")
+  CLI::App& verify = *AddCommand(save, "verify", "Check that a backup is complete and undamaged");
+  AddOption(verify, "FILE", verified->file, "Backup file, or - for stdin")->required();
+  AddOption(verify, "-o,--output", verified->store.output, "Output format")
       ->check(OneOf({"table", "json"}))
       ->capture_default_str();
 
   const auto restored = std::make_shared<BackupArguments>();
-  CLI::App& restore = *AddCommand(root, "restore", "Make a new keyspace or volume of a backup");
+  CLI::App& restore = *AddCommand(root, "restore", "Restore a backup as a new keyspace or volume");
   DeclareStoreOptions(restore, restored->store);
-  AddOption(restore, "FILE", restored->file, "The backup, or - for stdin")->required();
-  NameWhat(restore, *restored, "A keyspace of this name, which must not exist",
-           "The same of a volume")
+  AddOption(restore, "FILE", restored->file, "Backup file, or - for stdin")->required();
+  NameWhat(restore, *restored, "Name of the keyspace to create", "Name of the volume to create")
       .require_option(1);
-  AddFlag(restore, "--resume", restored->resumes,
-          "Complete a restore that was interrupted, into what is there of it");
+  AddFlag(restore, "--resume", restored->resumes, "Complete a restore that was interrupted");
 
   // `verify` is below `backup`, which is named then, too.
   return {{&verify, [verified] { return ExitStatusOf(Verify(*verified)); }},
@@ -363,7 +363,7 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
            [backup] {
              if (backup->file.empty() || backup->keyspace.empty() == backup->volume.empty()) {
                PrintError({ErrorCode::kInvalidArgument,
-                           "backup wants one of --keyspace and --volume, and OUT"});
+                           "backup needs OUT and either --keyspace or --volume"});
                return kExitUsage;
              }
              return RunOnStore(backup->store, store::IfMissing::kFail,

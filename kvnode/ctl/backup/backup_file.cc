@@ -67,7 +67,8 @@ Result<BackupHead> DecodeHead(ByteView payload) {
   const uint64_t parts = reader.Varint();
   const std::string name(reader.LengthPrefixed());
   const ByteView keyspace = reader.LengthPrefixed();
-  if (!reader.Done() || parts == 0 || parts > UINT16_MAX + 1) return Fail(BadBackup("its head"));
+  if (!reader.Done() || parts == 0 || parts > UINT16_MAX + 1)
+    return Fail(BadBackup("its header is invalid"));
   head.parts = static_cast<uint32_t>(parts);
   ASSIGN_OR_RETURN(head.keyspace, client::DecodeKeyspace(name, keyspace));
   return head;
@@ -101,18 +102,19 @@ Result<BackupRecords> DecodeRecords(ByteView payload) {
   records.count = reader.Varint();
   const ByteView last_key = reader.LengthPrefixed();
   records.packed = reader.rest();
-  if (!reader.ok()) return Fail(BadBackup("a block of records"));
+  if (!reader.ok()) return Fail(BadBackup("a block of records is invalid"));
   if (records.count > 0) records.last_key = Bytes(last_key);
   return records;
 }
 
 Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records) {
   const auto size = ZSTD_getFrameContentSize(records.packed.data(), records.packed.size());
-  if (size > kUnpackedBytesMax) return Fail(BadBackup("a block says that it has too much"));
+  if (size > kUnpackedBytesMax) return Fail(BadBackup("a block exceeds the size limit"));
   Bytes plain(size, '\0');
   const size_t done =
       ZSTD_decompress(plain.data(), plain.size(), records.packed.data(), records.packed.size());
-  if (ZSTD_isError(done) != 0 || done != size) return Fail(BadBackup("a block does not unpack"));
+  if (ZSTD_isError(done) != 0 || done != size)
+    return Fail(BadBackup("a block cannot be decompressed"));
   std::vector<client::ScanItem> items;
   Reader reader(plain);
   while (reader.ok() && !reader.Done()) {
@@ -138,12 +140,13 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
   if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() || magic != kMagic) {
-    return Fail(ErrorCode::kFormatMismatch, path + ": it is no backup of this version of kvctl");
+    return Fail(ErrorCode::kFormatMismatch,
+                path + ": not a backup, or a backup format that this kvctl cannot read");
   }
   reader.bytes_ = kMagic.size();
   ASSIGN_OR_RETURN(const auto first, reader.Next());
   if (!first || first->kind != BackupKind::kHead) {
-    return Fail(ErrorCode::kCorrupt, path + ": the backup has no head");
+    return Fail(ErrorCode::kCorrupt, path + ": the backup has no header");
   }
   ASSIGN_OR_RETURN(reader.head_, DecodeHead(first->payload));
   return reader;
@@ -184,7 +187,8 @@ Result<BackupProgress> ReadProgress(const std::string& path) {
       continue;
     }
     ASSIGN_OR_RETURN(BackupRecords records, DecodeRecords((*block)->payload));
-    if (records.part >= progress.parts.size()) return Fail(BadBackup("there is no such part"));
+    if (records.part >= progress.parts.size())
+      return Fail(BadBackup("a block belongs to an unknown part"));
     BackupProgress::Part& part = progress.parts[records.part];
     part.ended = records.ends_part;
     if (records.last_key) part.last_key = std::move(records.last_key);

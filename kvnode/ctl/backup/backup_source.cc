@@ -35,7 +35,7 @@ Result<std::optional<std::vector<client::ScanItem>>> BackupSource::Next() {
 
 Status BackupSource::Note(const BackupRecords& records) {
   if (records.part >= ended_.size() || ended_[records.part]) {
-    return Fail(WrongRecords("a part again"));
+    return Fail(WrongRecords("a part appears twice"));
   }
   ended_[records.part] = records.ends_part;
   records_ += records.count;

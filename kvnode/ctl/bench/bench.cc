@@ -52,26 +52,26 @@ std::string ValidatePhases(const std::string& list) {
 
 void DeclareFsOptions(CLI::App& app, FsBenchArguments& args) {
   FsBenchOptions& o = args.options;
-  AddOption(app, "DIR", o.directory, "A directory of the filesystem to measure")->required();
-  AddOption(app, "--threads", o.threads, "Threads, started together")
+  AddOption(app, "DIR", o.directory, "Directory on the filesystem to measure")->required();
+  AddOption(app, "--threads", o.threads, "Number of threads")
       ->check(InRange(1U, 1024U))
       ->capture_default_str();
-  AddOption(app, "--files", o.files, "Files, directories and missing names for each thread")
+  AddOption(app, "--files", o.files, "Number of files, directories and missing names per thread")
       ->check(InRange(1U, 100'000'000U))
       ->capture_default_str();
-  AddFlag(app, "--shared", o.shared, "All threads in one directory instead of one for each");
+  AddFlag(app, "--shared", o.shared, "Use one directory for all threads instead of one per thread");
   AddOption(app, "--phases", args.phases, PhaseHelp())
       ->check(CLI::Validator(ValidatePhases, "LIST"));
-  AddOption(app, "--seed", o.seed, "Fixes the random order in which files are visited")
+  AddOption(app, "--seed", o.seed, "Seed for the random order in which files are visited")
       ->capture_default_str();
-  AddFlag(app, "--fsync", o.fsync, "Make each change durable, and count the time of that");
-  AddOption(app, "--write-bytes", o.write_bytes, "What write and read transfer")
+  AddFlag(app, "--fsync", o.fsync, "Call fsync after each change and include its time");
+  AddOption(app, "--write-bytes", o.write_bytes, "Bytes per file in the write and read phases")
       ->check(InRange(0U, 1U << 20))
       ->capture_default_str();
-  AddFlag(app, "--keep", o.keep, "Leave the subdirectory and what the phases left in it");
+  AddFlag(app, "--keep", o.keep, "Keep the benchmark's files afterwards");
   AddFlag(app, "!--keep-caches", o.drop_caches,
-          "Do not drop the kernel's caches: no phase is cold, the machine is left alone");
-  AddOption(app, "-o,--output", args.output, "table or json (see kvctl-bench(1))")
+          "Do not drop the kernel's caches; cold phases then run warm");
+  AddOption(app, "-o,--output", args.output, "Output format (see kvctl-bench(1))")
       ->check(OneOf({"table", "json"}))
       ->capture_default_str();
   app.footer(kFsFooter);
@@ -125,7 +125,7 @@ int RunFs(FsBenchArguments& args) {
     return kExitFailure;
   }
   if (report.signal) {
-    Print(stderr, fmt::format("kvctl: ended by signal {}\n", *report.signal));
+    Print(stderr, fmt::format("kvctl: stopped by signal {}\n", *report.signal));
     return kExitSignalled + *report.signal;
   }
   return kExitOk;
@@ -134,9 +134,9 @@ int RunFs(FsBenchArguments& args) {
 }  // namespace
 
 std::vector<Command> AddBenchCommands(CLI::App& root) {
-  CLI::App* bench = AddCommand(root, "bench", "Measure a filesystem or a cluster");
+  CLI::App* bench = AddCommand(root, "bench", "Benchmark a filesystem or a cluster");
   bench->require_subcommand(1);
-  CLI::App* fs = AddCommand(*bench, "fs", "Metadata operations of any directory, by POSIX calls");
+  CLI::App* fs = AddCommand(*bench, "fs", "Benchmark POSIX metadata operations in a directory");
   auto args = std::make_shared<FsBenchArguments>();
   DeclareFsOptions(*fs, *args);
   return {{fs, [args] { return RunFs(*args); }}};

@@ -180,45 +180,47 @@ Result<int> Run(const KvBenchArguments& args) {
 }  // namespace
 
 std::vector<Command> AddBenchKvCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(*root.get_subcommand("bench"), "kv", "Puts and gets of one keyspace");
+  CLI::App* app =
+      AddCommand(*root.get_subcommand("bench"), "kv", "Benchmark puts and gets in a keyspace");
   auto args = std::make_shared<KvBenchArguments>();
   DeclareClusterOptions(*app, args->store);
   DeclareReadMode(*app, args->store);
-  AddOption(*app, "KEYSPACE", args->keyspace, "The keyspace")->required();
+  AddOption(*app, "KEYSPACE", args->keyspace, "Keyspace name")->required();
   const auto number = [&](const char* name, auto& value, const char* what, auto min, auto max) {
     return AddOption(*app, name, value, what)->check(InRange(min, max))->capture_default_str();
   };
-  number("--connections", args->connections, "To each node", 1U, 1024U);
-  number("--in-flight", args->in_flight, "Operations at a time on each connection", 1U, 1024U);
-  number("--threads", args->threads, "Of the client, for its connections", 1U, 64U);
+  number("--connections", args->connections, "Connections per node", 1U, 1024U);
+  number("--in-flight", args->in_flight, "Concurrent operations per connection", 1U, 1024U);
+  number("--threads", args->threads, "Number of client I/O threads", 1U, 64U);
   number("--value-bytes", args->load.value_bytes, "Size of the values", 0U, 16U << 20);
-  number("--keys", args->load.keys, "Different keys", uint64_t{1}, uint64_t{1'000'000'000});
+  number("--keys", args->load.keys, "Number of distinct keys", uint64_t{1},
+         uint64_t{1'000'000'000});
   CLI::Option* seconds =
-      number("--seconds", args->load.seconds, "So long for each phase", 1U, 86'400U);
-  number("--operations", args->load.operations, "So many in each phase", uint64_t{1},
+      number("--seconds", args->load.seconds, "Duration of each phase", 1U, 86'400U);
+  number("--operations", args->load.operations, "Number of operations in each phase", uint64_t{1},
          uint64_t{1'000'000'000'000})
       ->excludes(seconds);
   args->mix = AddOption(*app, "--mix", args->load.read_percent,
-                        "Gets and puts at random, so many of a hundred gets, instead of puts and "
-                        "then gets")
+                        "Run one phase of random gets and puts, with this percentage of gets")
                   ->check(InRange(0U, 100U))
                   ->type_name("READ%");
   std::vector<std::string> phases;
   phases.reserve(kKvPhases.size());
   for (const auto& [name, phase] : kKvPhases) phases.emplace_back(name);
   AddOption(*app, "--phases", args->phases,
-            "Comma-separated (default: put,get). txn: two puts in one slot; txn-across: in two; "
-            "create: a put if absent")
+            "Comma-separated phases (default: put,get). txn: two puts in one slot; txn-across: two "
+            "puts in two slots; create: put if absent")
       ->delimiter(',')
       ->allow_extra_args(false)
       ->check(OneOf(phases))
       ->excludes(args->mix);
-  AddOption(*app, "--seed", args->load.seed, "Fixes the values and the order of the gets")
+  AddOption(*app, "--seed", args->load.seed, "Seed for the values and the order of the gets")
       ->capture_default_str();
-  AddFlag(*app, "--keep", args->keep, "Leave the keys");
+  AddFlag(*app, "--keep", args->keep, "Keep the keys afterwards");
   app->footer(
-      "First all keys are written, untimed. Keys begin with kvctl-bench/ and are deleted at the\n"
-      "end. Puts take the keys in turn, gets at random. kvctl-bench(1) describes -o json.");
+      "All keys are written once before timing starts. They begin with kvctl-bench/ and are\n"
+      "deleted at the end. Puts visit the keys in order, gets at random. kvctl-bench(1)\n"
+      "describes -o json.");
   return {{app, [args] {
              args->load.in_flight = args->connections * args->in_flight;
              return ExitStatusOf(Run(*args));

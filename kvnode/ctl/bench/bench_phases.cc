@@ -15,7 +15,7 @@ constexpr std::array<PhaseInfo, 15> kPhases = {{
     {.phase = Phase::kCreate, .name = "create", .what = "open(O_CREAT|O_EXCL), close"},
     {.phase = Phase::kStatCold,
      .name = "stat-cold",
-     .what = "stat of a name that the kernel does not know",
+     .what = "stat of a name that is not in the kernel's cache",
      .cold = true},
     {.phase = Phase::kStatHot, .name = "stat-hot", .what = "stat again"},
     {.phase = Phase::kStatMissing, .name = "stat-missing", .what = "stat of a new, missing name"},
@@ -59,7 +59,7 @@ Result<std::vector<Phase>> ParsePhases(std::string_view list) {
     }
     const auto found = std::ranges::find(kPhases, word, &PhaseInfo::name);
     if (found == kPhases.end()) {
-      return Fail(ErrorCode::kInvalidArgument, "no phase is named '" + std::string(word) + "'");
+      return Fail(ErrorCode::kInvalidArgument, "unknown phase '" + std::string(word) + "'");
     }
     wanted[static_cast<size_t>(found->phase)] = true;
   }

@@ -45,7 +45,7 @@ Result<BenchTree> BenchTree::Make(const std::string& directory, unsigned threads
     return Fail(ErrorCode::kInvalidArgument, directory + ": not a directory");
   std::string root = directory + "/kvctl-bench-XXXXXX";
   if (mkdtemp(root.data()) == nullptr) {
-    return Fail(ErrnoError(errno, directory + ": making a directory in it"));
+    return Fail(ErrnoError(errno, directory + ": cannot create a subdirectory"));
   }
   BenchTree tree(std::move(root), shared);
   for (unsigned t = 0; t < (shared ? 1 : threads); ++t) {
@@ -67,7 +67,7 @@ Status BenchTree::Remove() {
   std::error_code error;
   std::filesystem::remove_all(root_, error);
   if (!error) return {};
-  return Fail(ErrnoError(error.value(), root_ + ": removing it"));
+  return Fail(ErrnoError(error.value(), root_ + ": cannot remove it"));
 }
 
 bool DropKernelCaches(const std::string& directory) {

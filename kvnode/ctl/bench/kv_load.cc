@@ -32,7 +32,7 @@ Result<KeyPairs> PairKeys(client::RemoteKv& kv, KvPhase phase, uint64_t keys) {
   KeyPairs pairs;
   if (phase != KvPhase::kTxn && phase != KvPhase::kTxnAcross) return pairs;
   const client::KeySlots slots = kv.slots();
-  if (slots.count == 0) return Fail(ErrorCode::kUnavailable, "no node has given the cluster's map");
+  if (slots.count == 0) return Fail(ErrorCode::kUnavailable, "no node returned the cluster map");
   const bool together = phase == KvPhase::kTxn;
   std::map<SlotId, uint64_t> single;
   for (uint64_t key = 0; key < std::min(keys, kPairedKeysMax); ++key) {
@@ -173,21 +173,24 @@ class Chain {
     load_.kv().Transact(
         std::move(transaction), Deadline(), [this](const Result<state::TransactReply>& reply) {
           if (reply && !reply->succeeded) {
-            return End(Status(Fail(ErrorCode::kExists, "create: an earlier run has left its keys")),
-                       writes_);
+            return End(
+                Status(Fail(ErrorCode::kExists, "create: keys from an earlier run still exist")),
+                writes_);
           }
           End(reply, writes_);
         });
   }
 
   void Get(uint64_t key) {
-    load_.kv().Get(KeyOf(key), Deadline(),
-                   [this](const Result<std::optional<client::Record>>& record) {
-                     if (record && !*record) {
-                       return End(Status(Fail(ErrorCode::kNotFound, "a key is gone")), reads_);
-                     }
-                     End(record, reads_);
-                   });
+    load_.kv().Get(
+        KeyOf(key), Deadline(), [this](const Result<std::optional<client::Record>>& record) {
+          if (record && !*record) {
+            return End(
+                Status(Fail(ErrorCode::kNotFound, "a benchmark key was deleted during the run")),
+                reads_);
+          }
+          End(record, reads_);
+        });
   }
 
   client::RemoteKv::TimePoint Deadline() const { return load_.kv().cluster().DefaultDeadline(); }

@@ -44,7 +44,7 @@ Result<int> Get(client::Kv& kv, const KvArguments& args) {
   ASSIGN_OR_RETURN(const auto record, kv.Get(key));
   if (!record) {
     return Fail(ErrorCode::kNotFound,
-                fmt::format("there is no key '{}' in keyspace {}", Shown(key), args.keyspace));
+                fmt::format("key '{}' does not exist in keyspace {}", Shown(key), args.keyspace));
   }
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(ToJson(key, *record, args)));
@@ -75,7 +75,7 @@ Result<int> Delete(client::Kv& kv, const KvArguments& args) {
   if (args.store.json()) RETURN_IF_ERROR(PrintJson({{"existed", existed}}));
   if (existed) return kExitOk;
   return Fail(ErrorCode::kNotFound,
-              fmt::format("there is no key '{}' in keyspace {}", Shown(key), args.keyspace));
+              fmt::format("key '{}' does not exist in keyspace {}", Shown(key), args.keyspace));
 }
 
 Status PrintItem(const client::ScanItem& item, const KvArguments& args) {
@@ -114,7 +114,9 @@ Result<int> Scan(client::Kv& kv, const KvArguments& args) {
     left -= page.items.size();
     request.cursor = std::move(page.cursor);
   } while (!request.cursor.empty() && left > 0);
-  if (damaged) return Fail(ErrorCode::kCorrupt, "records with a wrong checksum are marked");
+  if (damaged)
+    return Fail(ErrorCode::kCorrupt,
+                "some records have a wrong checksum; they are marked in the output");
   return kExitOk;
 }
 
@@ -136,42 +138,42 @@ Declared Declare(CLI::App& root, const char* name, const char* what) {
   Declared declared{AddCommand(root, name, what), std::make_shared<KvArguments>()};
   KvArguments& args = *declared.args;
   DeclareStoreOptions(*declared.app, args.store);
-  AddOption(*declared.app, "KEYSPACE", args.keyspace, "The keyspace")->required();
+  AddOption(*declared.app, "KEYSPACE", args.keyspace, "Keyspace name")->required();
   AddFlag(*declared.app, "--hex", args.hex,
-          "Keys and values are hexadecimal digits, given and printed");
+          "Use hexadecimal for keys and values, in arguments and output");
   return declared;
 }
 
 }  // namespace
 
 std::vector<Command> AddKvCommands(CLI::App& root) {
-  const Declared get = Declare(root, "get", "Print the value of a key, as it is");
-  AddOption(*get.app, "KEY", get.args->key, "The key")->required();
-  get.app->footer("Exit status: 0, 1 when there is no such key, 2 wrong usage.");
+  const Declared get = Declare(root, "get", "Print the raw value of a key");
+  AddOption(*get.app, "KEY", get.args->key, "Key")->required();
+  get.app->footer("Exit status: 0 success, 1 failure or no such key, 2 usage error.");
 
   const Declared put = Declare(root, "put", "Set the value of a key");
-  AddOption(*put.app, "KEY", put.args->key, "The key, up to 1 MiB")->required();
+  AddOption(*put.app, "KEY", put.args->key, "Key, up to 1 MiB")->required();
   auto* value = AddGroup(*put.app, "value")->require_option(1);
-  AddOption(*value, "VALUE", put.args->value, "The value");
+  AddOption(*value, "VALUE", put.args->value, "Value");
   AddOption(*value, "--value-file", put.args->value_file,
-            "The value is this file's content, up to 16 MiB; - is stdin");
+            "Read the value (up to 16 MiB) from this file, or - for stdin");
 
   const Declared remove = Declare(root, "delete", "Delete a key");
-  AddOption(*remove.app, "KEY", remove.args->key, "The key")->required();
-  remove.app->footer("Exit status: 0, 1 when there was no such key, 2 wrong usage.");
+  AddOption(*remove.app, "KEY", remove.args->key, "Key")->required();
+  remove.app->footer("Exit status: 0 success, 1 failure or no such key, 2 usage error.");
 
-  const Declared scan = Declare(root, "scan", "Print keys and values in the order of the keys");
-  AddOption(*scan.app, "PREFIX", scan.args->prefix, "Only keys that start with it");
+  const Declared scan = Declare(root, "scan", "Print keys and values in key order");
+  AddOption(*scan.app, "PREFIX", scan.args->prefix, "Print only keys with this prefix");
   CLI::Option* begin =
-      AddOption(*scan.app, "--begin", scan.args->begin, "From this key on")->excludes("PREFIX");
-  CLI::Option* end = AddOption(*scan.app, "--end", scan.args->end, "Up to, without, this key");
+      AddOption(*scan.app, "--begin", scan.args->begin, "Start at this key")->excludes("PREFIX");
+  CLI::Option* end = AddOption(*scan.app, "--end", scan.args->end, "Stop before this key");
   end->needs(begin);
   begin->needs(end);
-  AddOption(*scan.app, "--limit", scan.args->limit, "At most so many");
-  AddFlag(*scan.app, "--keys-only", scan.args->keys_only, "Leave the values out");
+  AddOption(*scan.app, "--limit", scan.args->limit, "Maximum number of records");
+  AddFlag(*scan.app, "--keys-only", scan.args->keys_only, "Omit the values");
   scan.app->footer(
-      "A line each: the key, a tab, the value; what is not printable as \\xHH. With -o json an\n"
-      "object a line.");
+      "Each line has the key, a tab and the value. Unprintable bytes appear as \\xHH.\n"
+      "With -o json, each line is a JSON object.");
   return {get.Runs(Get), put.Runs(Put), remove.Runs(Delete), scan.Runs(Scan)};
 }
 

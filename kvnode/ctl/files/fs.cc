@@ -89,7 +89,7 @@ Result<uint32_t> ParseMode(const std::string& octal, uint32_t fallback) {
   char* end = nullptr;
   const unsigned long mode = std::strtoul(octal.c_str(), &end, 8);
   if (*end != '\0' || mode > 07777) {
-    return Fail(ErrorCode::kInvalidArgument, "--mode: octal digits up to 7777");
+    return Fail(ErrorCode::kInvalidArgument, "--mode must be an octal number up to 7777");
   }
   return static_cast<uint32_t>(mode);
 }
@@ -189,58 +189,60 @@ struct Declared {
 Declared Declare(CLI::App& group, const char* name, const char* what) {
   Declared declared{AddCommand(group, name, what), std::make_shared<FsArguments>()};
   DeclareStoreOptions(*declared.app, declared.args->store);
-  AddOption(*declared.app, "VOLUME", declared.args->volume, "The volume")->required();
+  AddOption(*declared.app, "VOLUME", declared.args->volume, "Volume name")->required();
   CLI::Option* path =
-      AddOption(*declared.app, "PATH", declared.args->path, "From the root of the volume");
+      AddOption(*declared.app, "PATH", declared.args->path, "Path from the root of the volume");
   if (std::string_view(name) != "ls") path->required();
   return declared;
 }
 
 void DeclareFollow(const Declared& declared) {
-  AddFlag(*declared.app, "-L,--follow", declared.args->follow,
-          "What a symbolic link points to, not the link");
+  AddFlag(*declared.app, "-L,--follow", declared.args->follow, "Follow a final symbolic link");
 }
 
 std::vector<Command> AddXattrCommands(CLI::App& fs) {
-  CLI::App& group = *AddCommand(fs, "xattr", "Extended attributes");
+  CLI::App& group = *AddCommand(fs, "xattr", "Read and change extended attributes");
   group.require_subcommand(1);
-  const Declared list = Declare(group, "list", "Their names");
-  const Declared get = Declare(group, "get", "The value of one, as it is");
-  const Declared set = Declare(group, "set", "Set one");
-  const Declared remove = Declare(group, "remove", "Remove one");
+  const Declared list = Declare(group, "list", "List attribute names");
+  const Declared get = Declare(group, "get", "Print the raw value of an attribute");
+  const Declared set = Declare(group, "set", "Set an attribute");
+  const Declared remove = Declare(group, "remove", "Remove an attribute");
   for (const Declared& each : {list, get, set, remove}) DeclareFollow(each);
   for (const Declared& each : {get, set, remove}) {
-    AddOption(*each.app, "NAME", each.args->name, "With its namespace: user.colour")->required();
+    AddOption(*each.app, "NAME", each.args->name,
+              "Attribute name with its namespace, such as user.colour")
+        ->required();
   }
   for (const Declared& each : {get, set}) {
-    AddFlag(*each.app, "--hex", each.args->hex, "The value is hexadecimal digits");
+    AddFlag(*each.app, "--hex", each.args->hex, "Use hexadecimal for the value");
   }
   auto* value = AddGroup(*set.app, "value")->require_option(1);
-  AddOption(*value, "VALUE", set.args->value, "The value, up to 64 KiB");
-  AddOption(*value, "--value-file", set.args->value_file, "This file's content; - is stdin");
+  AddOption(*value, "VALUE", set.args->value, "Value, up to 64 KiB");
+  AddOption(*value, "--value-file", set.args->value_file,
+            "Read the value from this file, or - for stdin");
   return {list.Runs(XattrList), get.Runs(XattrGet), set.Runs(XattrSet), remove.Runs(XattrRemove)};
 }
 
 }  // namespace
 
 std::vector<Command> AddFsCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "fs", "Files of a volume by path, without a mount");
+  CLI::App& group =
+      *AddCommand(root, "fs", "Read and change files of a volume without mounting it");
   group.require_subcommand(1);
-  group.footer("Permissions are not looked at. Paths begin at the root of the volume.");
+  group.footer("File permissions are not checked. Paths start at the root of the volume.");
   const Declared stat = Declare(group, "stat", "Attributes");
   DeclareFollow(stat);
-  const Declared list =
-      Declare(group, "ls", "The entries of a directory with attributes, unsorted");
-  const Declared cat = Declare(group, "cat", "The content of a file");
-  const Declared mkdir = Declare(group, "mkdir", "Make a directory");
-  const Declared create = Declare(group, "create", "Make an empty file");
+  const Declared list = Declare(group, "ls", "List a directory with attributes, unsorted");
+  const Declared cat = Declare(group, "cat", "Print the content of a file");
+  const Declared mkdir = Declare(group, "mkdir", "Create a directory");
+  const Declared create = Declare(group, "create", "Create an empty file");
   for (const Declared& each : {mkdir, create}) {
     AddOption(*each.app, "--mode", each.args->mode, "Permission bits, octal");
   }
   const Declared remove = Declare(group, "rm", "Remove a file or an empty directory");
-  const Declared move = Declare(group, "mv", "Rename, replacing what has the new name");
-  AddOption(*move.app, "NEW_PATH", move.args->new_path, "The new path")->required();
-  AddFlag(*move.app, "--no-replace", move.args->no_replace, "Fail when the new name exists");
+  const Declared move = Declare(group, "mv", "Rename a file or directory, replacing the target");
+  AddOption(*move.app, "NEW_PATH", move.args->new_path, "New path")->required();
+  AddFlag(*move.app, "--no-replace", move.args->no_replace, "Fail if the target exists");
   std::vector<Command> all = {stat.Runs(Stat),   list.Runs(List),         cat.Runs(Cat),
                               mkdir.Runs(Mkdir), create.Runs(CreateFile), remove.Runs(Remove),
                               move.Runs(Move)};

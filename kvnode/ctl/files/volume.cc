@@ -163,7 +163,7 @@ Result<Copied> CopyInstant(Instant& source, Store& to, const std::string& name,
                    ReadParts(source, FromTheBeginning(source), idle, take, [] {}));
   if (exit_status != kExitOk) {
     return Fail(ErrorCode::kCancelled,
-                fmt::format("ended by signal {}", exit_status - kExitSignalled));
+                fmt::format("stopped by signal {}", exit_status - kExitSignalled));
   }
   RETURN_IF_ERROR(sink.End());
   RETURN_IF_ERROR(to.Finish(name));
@@ -224,7 +224,7 @@ struct Declared {
 Declared Declare(CLI::App& group, const char* name, const char* what, bool named = true) {
   Declared declared{AddCommand(group, name, what), std::make_shared<VolumeArguments>()};
   DeclareStoreOptions(*declared.app, declared.args->store);
-  if (named) AddOption(*declared.app, "NAME", declared.args->name, "The volume")->required();
+  if (named) AddOption(*declared.app, "NAME", declared.args->name, "Volume name")->required();
   return declared;
 }
 
@@ -233,28 +233,31 @@ void DeclareCreateOptions(const Declared& create) {
   const auto size = [&](const char* name, auto& value, const char* what) {
     AddOption(*create.app, name, value, what)->transform(Size());
   };
-  size("--block-size", options.block_bytes, "Of content; 4K to 512K, a power of two [64K]");
-  size("--small-limit", options.small_bytes_max, "Content up to this lies beside the entry [4K]");
-  size("--max-bytes", options.bytes_max, "Bound of all content [none]");
-  size("--max-inodes", options.inodes_max, "Bound of files and directories [none]");
+  size("--block-size", options.block_bytes,
+       "Size of content blocks: a power of two from 4K to 512K [64K]");
+  size("--small-limit", options.small_bytes_max,
+       "Store files up to this size next to their directory entry [4K]");
+  size("--max-bytes", options.bytes_max, "Limit on the total size of file content [none]");
+  size("--max-inodes", options.inodes_max, "Limit on the number of files and directories [none]");
 }
 
 }  // namespace
 
 std::vector<Command> AddVolumeCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "volume", "The volumes of a store");
+  CLI::App& group = *AddCommand(root, "volume", "Manage volumes");
   group.require_subcommand(1);
-  const Declared create = Declare(group, "create", "Make a volume, and the store if need be");
+  const Declared create =
+      Declare(group, "create", "Create a volume (and a missing embedded store)");
   DeclareCreateOptions(create);
-  const Declared list = Declare(group, "list", "Name all, with what they hold", false);
-  const Declared show =
-      Declare(group, "show", "Print the properties of one, and where it is mounted");
-  const Declared remove = Declare(group, "delete", "Remove a volume and all that is in it");
+  const Declared list = Declare(group, "list", "List volumes and their usage", false);
+  const Declared show = Declare(group, "show", "Show a volume's settings and mounts");
+  const Declared remove = Declare(group, "delete", "Delete a volume and all its files");
   const Declared copy = Declare(group, "copy", "Copy a volume under a new name");
-  AddOption(*copy.app, "NEW_NAME", copy.args->copy_name, "The copy; must not exist")->required();
+  AddOption(*copy.app, "NEW_NAME", copy.args->copy_name, "Name of the copy; must not exist")
+      ->required();
   AddOption(*copy.app, "--to", copy.args->copy_endpoints,
-            "The store of the copy, as -e names one; a directory is made if need be "
-            "(default: the same)");
+            "Destination cluster or store, written as for -e; a missing embedded store is created "
+            "(default: same as the source)");
   return {create.Runs(Create, store::IfMissing::kCreate), list.Runs(List), show.Runs(Show),
           remove.Runs(Delete), copy.Runs(Copy)};
 }

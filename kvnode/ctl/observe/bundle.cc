@@ -181,14 +181,15 @@ struct LogTail {
 
 void AddLog(const std::string& name, const std::string& what, const LogTail& tail, Bundle& to) {
   if (tail.lines.empty()) {
-    to.left_out.push_back(fmt::format("{}: there are no lines of a log that may be read", what));
+    to.left_out.push_back(fmt::format("{}: no readable log lines", what));
     return;
   }
   Bytes text;
   for (const std::string& line : tail.lines) text += line + "\n";
   to.files.push_back({name, fmt::format("{}, {} lines", what, tail.lines.size()), text});
   if (tail.strange > 0) {
-    to.left_out.push_back(fmt::format("{}: {} lines that are not of a log", what, tail.strange));
+    to.left_out.push_back(
+        fmt::format("{}: {} lines that are not in the log format", what, tail.strange));
   }
 }
 
@@ -281,9 +282,10 @@ void AddSettings(const std::vector<std::string>& given, Bundle& to) {
     if (config) text += SettingsOf(config);
   }
   if (text.empty()) {
-    to.left_out.emplace_back("settings of a node on this machine: there are none to be read");
+    to.left_out.emplace_back("settings of a node on this machine: no readable configuration");
   } else {
-    to.files.push_back({"settings.txt", "the same of the files of a node on this machine", text});
+    to.files.push_back(
+        {"settings.txt", "settings from the configuration files on this machine", text});
   }
 }
 
@@ -297,14 +299,19 @@ what may be a name, and so it does for texts of a configuration.
 
 std::string ManifestOf(const Bundle& bundle) {
   std::string text = fmt::format(
-      "What `kvctl debug bundle` has gathered at {:%Y-%m-%d %H:%M:%S} UTC. Look through it before\n"
-      "you give it away: names and addresses of nodes are in it.\n\nIn it:\n",
+      "Collected by `kvctl debug bundle` at {:%Y-%m-%d %H:%M:%S} UTC. Review the files before you\n"
+      "share them: they contain the names and addresses of nodes.\n"
+      "\n"
+      "Contents:\n",
       fmt::gmtime(static_cast<std::time_t>(bundle.made_at)));
   for (const BundleFile& file : bundle.files) {
     text += fmt::format("  {:<20} {:>9} bytes  {}\n", file.name, file.content.size(), file.what);
   }
   text += kNeverInIt;
-  if (!bundle.left_out.empty()) text += "\nLeft out this time:\n";
+  if (!bundle.left_out.empty())
+    text +=
+        "\n"
+        "Not collected:\n";
   for (const std::string& each : bundle.left_out) text += "  " + each + "\n";
   return text;
 }
@@ -323,18 +330,17 @@ Result<Bundle> Collect(const client::RemoteOptions& options, const BundleSources
     bundle.files.push_back({name, what, TextOf(redactor.Json(value))});
   };
   bundle.files.push_back(
-      {"doctor.txt", "what `kvctl doctor` says", redactor.Text(DoctorText(checkup, findings))});
-  add("doctor.json", "the same for programs", DoctorJson(checkup, findings));
-  add("versions.json", "of programs and the kernel", VersionsJson(checkup));
-  add("client.json", "how this client is set", ClientJson(options));
+      {"doctor.txt", "output of `kvctl doctor`", redactor.Text(DoctorText(checkup, findings))});
+  add("doctor.json", "output of `kvctl doctor -o json`", DoctorJson(checkup, findings));
+  add("versions.json", "program and kernel versions", VersionsJson(checkup));
+  add("client.json", "client settings", ClientJson(options));
   if (checkup.map) {
-    add("map.json", "who has which part of the ring", MapJson(*checkup.map));
+    add("map.json", "the cluster map", MapJson(*checkup.map));
     add("status.json", "each node's state", StatusReport(*checkup.map, checkup.nodes).ToJson());
     add("stats.json", "each node's counters", CountersJson(checkup, names));
-    add("settings.json", "each node's settings, without texts", SettingsJson(checkup));
+    add("settings.json", "each node's settings, without free text", SettingsJson(checkup));
   } else {
-    bundle.left_out.emplace_back(
-        "map, status, counters and settings: no node of a cluster answers");
+    bundle.left_out.emplace_back("map, status, counters and settings: no node is reachable");
   }
   AddSettings(sources.node_configs, bundle);
   AddJournal(redactor, bundle);

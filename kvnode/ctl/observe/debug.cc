@@ -31,8 +31,9 @@ struct BundleArguments {
 Result<Bytes> Packed(const std::string& out, Bytes archive) {
   if (out.ends_with(".tar")) return archive;
   if (!out.ends_with(".tar.zst")) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}: a bundle is OUT.tar.zst or OUT.tar", Escaped(out, 1024)));
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format("{}: the name of a bundle must end in .tar.zst or .tar", Escaped(out, 1024)));
   }
   Bytes packed(ZSTD_compressBound(archive.size()), '\0');
   const size_t size =
@@ -46,7 +47,7 @@ Result<Bytes> Packed(const std::string& out, Bytes archive) {
 Status WriteNew(const std::string& file, ByteView content) {
   const std::string shown = Escaped(file, 1024);
   const int fd = ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-  if (fd < 0) return Fail(ErrnoError(errno, "make " + shown));
+  if (fd < 0) return Fail(ErrnoError(errno, "create " + shown));
   int error_number = 0;
   while (!content.empty() && error_number == 0) {
     const ssize_t written = ::write(fd, content.data(), content.size());
@@ -74,7 +75,7 @@ Result<int> MakeBundle(const BundleArguments& args) {
                                {"files", std::move(files)},
                                {"left_out", bundle.left_out}}));
   } else {
-    Print(fmt::format("{}: {} files, {} bytes; MANIFEST.txt in it says what they are\n",
+    Print(fmt::format("{}: {} files, {} bytes; MANIFEST.txt in the bundle describes them\n",
                       Shown(args.out), bundle.files.size(), packed.size()));
     for (const std::string& each : bundle.left_out) Print(fmt::format("left out   {}\n", each));
   }
@@ -84,24 +85,23 @@ Result<int> MakeBundle(const BundleArguments& args) {
 }  // namespace
 
 std::vector<Command> AddDebugCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "debug", "For who looks at a problem from afar");
+  CLI::App& group = *AddCommand(root, "debug", "Collect diagnostic information");
   group.require_subcommand(1);
-  CLI::App* app = AddCommand(group, "bundle", "Gather what a developer needs, without secrets");
+  CLI::App* app =
+      AddCommand(group, "bundle", "Collect logs and settings for a bug report, without secrets");
   auto args = std::make_shared<BundleArguments>();
   DeclareClusterOptions(*app, args->store);
-  AddOption(*app, "OUT", args->out, "The new file: OUT.tar.zst or OUT.tar")->required();
-  AddOption(*app, "--log", args->sources.logs,
-            "A log file that is not in the journal; once for each")
+  AddOption(*app, "OUT", args->out, "File to create: OUT.tar.zst or OUT.tar")->required();
+  AddOption(*app, "--log", args->sources.logs, "Also include this log file; may be repeated")
       ->allow_extra_args(false);
   AddOption(*app, "--node-config", args->sources.node_configs,
-            "Configuration of a node here [/etc/metaring/kvnode.toml and its conf.d]")
+            "Configuration of a node on this machine [/etc/metaring/kvnode.toml and its conf.d]")
       ->allow_extra_args(false);
   app->footer(
-      "In it: what `kvctl doctor` says, the state and counters of each node, the map, "
-      "the\n"
-      "last lines of logs. Never in it: private keys, tokens, records, names of files. Its "
-      "MANIFEST.txt\n"
-      "lists everything. It changes nothing, and works also when nodes are down.");
+      "The bundle holds the output of `kvctl doctor`, each node's state and counters, the\n"
+      "cluster map and recent log lines. It never holds private keys, tokens, records or file\n"
+      "names. MANIFEST.txt lists its contents. The command changes nothing and also works when\n"
+      "nodes are down.");
   return {{app, [args] { return ExitStatusOf(MakeBundle(*args)); }}};
 }
 

@@ -75,14 +75,14 @@ Event Signals::Await(std::chrono::steady_clock::time_point end, bool with_keys) 
 Result<Terminal> Terminal::Open() {
   termios before{};
   if (::isatty(STDOUT_FILENO) == 0 || ::tcgetattr(STDIN_FILENO, &before) != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "this is no terminal: add --batch");
+    return Fail(ErrorCode::kInvalidArgument, "the output is not a terminal; use --batch");
   }
   termios keys = before;
   keys.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO);
   keys.c_cc[VMIN] = 1;
   keys.c_cc[VTIME] = 0;
   if (::tcsetattr(STDIN_FILENO, TCSANOW, &keys) != 0) {
-    return Fail(ErrnoError(errno, "set the terminal"));
+    return Fail(ErrnoError(errno, "configure the terminal"));
   }
   Put(kOtherScreen);
   return Terminal(before);
