@@ -1,34 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Boost.Beast reads and writes HTTP, on Boost.Asio; this folder alone sees them.
+// Accepts connections and serves them on one thread, with the same Asio as kvnode/rpc.
 #include "kvnode/http/listener.h"
 
 #include <fmt/format.h>
 #include <pthread.h>
 
+#include <algorithm>
+#include <array>
+#include <asio/io_context.hpp>
+#include <asio/ip/tcp.hpp>
+#include <asio/ssl/context.hpp>
+#include <asio/ssl/impl/src.hpp>  // Asio's TLS code, which only this file uses
+#include <asio/ssl/stream.hpp>
+#include <asio/steady_timer.hpp>
+#include <asio/write.hpp>
 #include <atomic>
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/ssl/context.hpp>
-#include <boost/asio/steady_timer.hpp>
-#include <boost/beast/core.hpp>
-#include <boost/beast/http.hpp>
-#include <boost/beast/ssl.hpp>
 #include <map>
 #include <thread>
-#include <type_traits>
+#include <variant>
 
 #include "kvnode/base/check.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/mutex.h"
+#include "kvnode/http/message.h"
 #include "kvnode/rpc/log_limiter.h"
 
 namespace metaring::http {
 
-namespace asio = boost::asio;
-namespace beast = boost::beast;
-namespace wire = boost::beast::http;
 using Tcp = asio::ip::tcp;
 
 // All is the thread's once it runs, but for what is atomic or locked.
@@ -59,17 +59,10 @@ struct ListenerShared {
 
 namespace {
 
-using Asked = wire::request<wire::empty_body>;
-using Answered = wire::response<wire::string_body>;
-
 constexpr std::chrono::milliseconds kAcceptPause{100};
 constexpr std::chrono::seconds kCloseWithin{2};
 
-std::string Text(beast::string_view view) {
-  return {view.data(), view.size()};
-}
-
-// Who speaks HTTP/1.0 may say nothing; browsers always do.
+// HTTP/1.0 clients may omit Host; browsers always send it.
 bool IsNumericOrLocal(std::string host) {
   if (host.empty()) return true;
   if (const size_t end = host.rfind(']'); end != std::string::npos) {
@@ -77,76 +70,52 @@ bool IsNumericOrLocal(std::string host) {
   } else {
     host = host.substr(0, host.find(':'));
   }
-  boost::system::error_code error;
+  asio::error_code error;
   asio::ip::make_address(host, error);
   return !error || host == "localhost";
 }
 
-// What is wrong with a request before any page is asked.
-std::optional<Response> RefusalOf(const ListenerShared& shared, const Asked& asked,
+// The error response for a request that must not reach a page.
+std::optional<Response> RefusalOf(const ListenerShared& shared, const ParsedRequest& parsed,
                                   const rpc::Identity& peer) {
   if (shared.encrypted && !(shared.options.may_read && shared.options.may_read(peer))) {
-    return Response{
-        403, fmt::format("{} \"{}\" may not read here\n", rpc::RoleName(peer.role), peer.name)};
+    return Response{403, fmt::format("{} \"{}\" is not allowed to read these pages\n",
+                                     rpc::RoleName(peer.role), peer.name)};
   }
-  if (!shared.encrypted && !IsNumericOrLocal(Text(asked[wire::field::host]))) {
-    return Response{421, "ask for localhost, or a numeric address\n"};
+  if (!shared.encrypted && !IsNumericOrLocal(parsed.host)) {
+    return Response{421, "the Host header must be localhost or a numeric address\n"};
   }
-  if (asked.method() == wire::verb::get || asked.method() == wire::verb::head) return std::nullopt;
-  return Response{405, "only GET and HEAD\n", Response().type, {{"Allow", "GET, HEAD"}}};
+  if (parsed.method == "GET" || parsed.method == "HEAD") return std::nullopt;
+  return Response{
+      405, "only GET and HEAD are allowed\n", Response().type, {{"Allow", "GET, HEAD"}}};
 }
 
-Response ResponseTo(const ListenerShared& shared, const Asked& asked, const rpc::Identity& peer) {
-  if (auto refusal = RefusalOf(shared, asked, peer)) return *std::move(refusal);
-  const std::string target = Text(asked.target());
+Response ResponseTo(const ListenerShared& shared, const ParsedRequest& parsed,
+                    const rpc::Identity& peer) {
+  if (auto refusal = RefusalOf(shared, parsed, peer)) return *std::move(refusal);
+  const std::string& target = parsed.target;
   const size_t mark = std::min(target.find('?'), target.size());
   const Request request{target.substr(0, mark), target.substr(std::min(mark + 1, target.size())),
                         peer};
   const auto page = shared.pages.find(request.path);
   if (page != shared.pages.end()) return page->second(request);
-  std::string there = "not found; there is:\n";
+  std::string there = "page not found; available pages:\n";
   for (const auto& [path, unused] : shared.pages) there += path + "\n";
   return {404, std::move(there)};
 }
 
-Answered Encode(Response&& response, bool head_only, bool keep_alive) {
-  Answered answered(static_cast<wire::status>(response.status), 11);
-  answered.set(wire::field::content_type, response.type);
-  answered.set(wire::field::cache_control, "no-store");
-  answered.set("X-Content-Type-Options", "nosniff");
-  answered.set("Content-Security-Policy", "default-src 'none'");
-  for (const auto& [name, value] : response.headers) answered.set(name, value);
-  answered.keep_alive(keep_alive);
-  answered.content_length(response.body.size());
-  if (!head_only) answered.body() = std::move(response.body);
-  return answered;
-}
-
-// What is said to what is no request that is taken here; nothing: nobody is there to hear it.
-std::optional<Response> ResponseTo(const boost::system::error_code& error) {
-  if (error == wire::error::header_limit || error == wire::error::buffer_overflow) {
-    return Response{431, "the request is too large\n"};
-  }
-  if (error == wire::error::unexpected_body) return Response{413, "a request has no body here\n"};
-  if (error.category() != wire::make_error_code(wire::error::bad_method).category() ||
-      error == wire::error::end_of_stream || error == wire::error::partial_message) {
-    return std::nullopt;
-  }
-  return Response{400, "this is no HTTP request\n"};
-}
-
-// One connection. It lives in the callbacks of what it waits for.
-template <typename Stream>
-class Connection : public std::enable_shared_from_this<Connection<Stream>> {
+// One connection. The handler of its pending read or write keeps it alive.
+class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  static constexpr bool kEncrypted = !std::is_same_v<Stream, beast::tcp_stream>;
-
-  template <typename... Arguments>
-  Connection(ListenerShared& shared, std::string remote, Arguments&&... stream)
+  // `tls` is null for plain text.
+  Connection(ListenerShared& shared, std::string remote, Tcp::socket socket,
+             asio::ssl::context* tls)
       : shared_(shared),
         remote_(std::move(remote)),
-        stream_(std::forward<Arguments>(stream)...),
-        buffer_(2 * shared.options.request_bytes_max) {
+        socket_(std::move(socket)),
+        deadline_(shared.context),
+        parser_(shared.options.request_bytes_max) {
+    if (tls != nullptr) tls_.emplace(socket_, *tls);
     ++shared_.connections;
   }
   Connection(const Connection&) = delete;
@@ -154,120 +123,129 @@ class Connection : public std::enable_shared_from_this<Connection<Stream>> {
   ~Connection() { --shared_.connections; }
 
   void Begin() {
-    if constexpr (kEncrypted) {
-      Within(shared_.options.handshake_deadline);
-      stream_.async_handshake(
-          asio::ssl::stream_base::server,
-          [self = this->shared_from_this()](const auto& error) { self->OnHandshake(error); });
-    } else {
-      Read();
-    }
+    if (!tls_) return AwaitRequest();
+    Within(shared_.options.handshake_deadline);
+    tls_->async_handshake(
+        asio::ssl::stream_base::server,
+        [self = shared_from_this()](const asio::error_code& error) { self->OnHandshake(error); });
   }
 
  private:
-  // All that is waited for from now on has so long together.
+  // One handler type for all reads and writes, so that Asio's templates are compiled once.
+  struct Handler {
+    std::shared_ptr<Connection> self;
+    void (Connection::*step)(const asio::error_code& error, size_t bytes);
+    void operator()(const asio::error_code& error, size_t bytes) const {
+      (*self.*step)(error, bytes);
+    }
+  };
+
+  // Closes the socket after `time`, unless this is called again before.
   void Within(std::chrono::milliseconds time) {
-    beast::get_lowest_layer(stream_).expires_after(time);
+    deadline_.expires_after(time);
+    deadline_.async_wait([weak = weak_from_this()](const asio::error_code&) {
+      const auto self = weak.lock();
+      if (!self || self->deadline_.expiry() > std::chrono::steady_clock::now()) return;
+      asio::error_code ignored;
+      self->socket_.close(ignored);
+    });
   }
 
-  void OnHandshake(const boost::system::error_code& error) {
-    if constexpr (kEncrypted) {
-      const auto peer = error
-                            ? Result<rpc::Identity>(Fail(ErrorCode::kUnavailable, error.message()))
-                            : rpc::PeerOf(stream_.native_handle());
-      if (!peer) {
-        ++shared_.handshakes_failed;
-        if (const auto dropped = shared_.failures.Admit()) {
-          LogWarn("http", "{} failed its handshake: {} ({} more like it were not logged)", remote_,
-                  Escaped(peer.error().message), *dropped);
-        }
-        return;
-      }
+  void OnHandshake(const asio::error_code& error) {
+    const auto peer = error ? Result<rpc::Identity>(Fail(ErrorCode::kUnavailable, error.message()))
+                            : rpc::PeerOf(tls_->native_handle());
+    if (peer) {
       peer_ = *peer;
-      Read();
+      return AwaitRequest();
+    }
+    ++shared_.handshakes_failed;
+    if (const auto dropped = shared_.failures.Admit()) {
+      LogWarn("http", "TLS handshake with {} failed: {} ({} similar messages suppressed)", remote_,
+              socket_.is_open() ? Escaped(peer.error().message) : "timed out", *dropped);
     }
   }
 
-  void Read() {
-    parser_.emplace();
-    parser_->header_limit(static_cast<uint32_t>(shared_.options.request_bytes_max));
+  void AwaitRequest() {
     Within(shared_.options.turn_deadline);
-    wire::async_read(
-        stream_, buffer_, *parser_,
-        [self = this->shared_from_this()](const auto& error, size_t) { self->OnRead(error); });
+    Parse();
   }
 
-  void OnRead(const boost::system::error_code& error) {
-    if (error) {
-      if (auto response = ResponseTo(error)) return Write(*std::move(response), false, false);
-      return Close();
+  void Parse() {
+    const RequestParser::Outcome outcome = parser_.Next();
+    if (const auto* refusal = std::get_if<Response>(&outcome)) return Write(*refusal, false, false);
+    if (const auto* parsed = std::get_if<ParsedRequest>(&outcome)) {
+      ++shared_.requests;
+      return Write(ResponseTo(shared_, *parsed, peer_), parsed->method == "HEAD",
+                   parsed->keep_alive);
     }
-    ++shared_.requests;
-    const Asked& asked = parser_->get();
-    Write(ResponseTo(shared_, asked, peer_), asked.method() == wire::verb::head,
-          asked.keep_alive());
+    const Handler handler{shared_from_this(), &Connection::OnRead};
+    if (tls_) return tls_->async_read_some(asio::buffer(received_), handler);
+    socket_.async_read_some(asio::buffer(received_), handler);
   }
 
-  void Write(Response&& response, bool head_only, bool keep_alive) {
-    answered_ = Encode(std::move(response), head_only, keep_alive);
+  void OnRead(const asio::error_code& error, size_t bytes) {
+    if (error) return Close();
+    parser_.Append({received_.data(), bytes});
+    Parse();
+  }
+
+  void Write(const Response& response, bool head_only, bool keep_alive) {
+    sending_ = EncodeResponse(response, head_only, keep_alive);
+    keep_alive_ = keep_alive;
     Within(shared_.options.turn_deadline);
-    wire::async_write(stream_, answered_,
-                      [self = this->shared_from_this()](const auto& error, size_t) {
-                        if (error || !self->answered_.keep_alive()) return self->Close();
-                        self->Read();
-                      });
+    const Handler handler{shared_from_this(), &Connection::OnWritten};
+    if (tls_) return asio::async_write(*tls_, asio::buffer(sending_), handler);
+    asio::async_write(socket_, asio::buffer(sending_), handler);
   }
 
-  // What the peer still sends is read for a while: it would lose the answer to a reset.
+  void OnWritten(const asio::error_code& error, size_t /*bytes*/) {
+    if (error || !keep_alive_) return Close();
+    AwaitRequest();
+  }
+
+  // Reads on for a while: closing with unread input resets the connection, and the client could
+  // lose the response.
   void Close() {
     Within(kCloseWithin);
-    if constexpr (kEncrypted) {
-      stream_.async_shutdown([self = this->shared_from_this()](const auto&) {});
-    } else {
-      boost::system::error_code ignored;
-      stream_.socket().shutdown(Tcp::socket::shutdown_send, ignored);
-      Discard();
-    }
+    if (tls_) return tls_->async_shutdown([self = shared_from_this()](const asio::error_code&) {});
+    asio::error_code error;
+    socket_.shutdown(Tcp::socket::shutdown_send, error);
+    Discard(error, 0);
   }
 
-  void Discard() {
-    buffer_.clear();
-    stream_.async_read_some(buffer_.prepare(shared_.options.request_bytes_max),
-                            [self = this->shared_from_this()](const auto& error, size_t) {
-                              if (!error) self->Discard();
-                            });
+  void Discard(const asio::error_code& error, size_t /*bytes*/) {
+    if (error) return;
+    const Handler handler{shared_from_this(), &Connection::Discard};
+    socket_.async_read_some(asio::buffer(received_), handler);
   }
 
   ListenerShared& shared_;
   const std::string remote_;
-  Stream stream_;
-  beast::flat_buffer buffer_;
+  Tcp::socket socket_;
+  std::optional<asio::ssl::stream<Tcp::socket&>> tls_;
+  asio::steady_timer deadline_;
   rpc::Identity peer_;
-  std::optional<wire::request_parser<wire::empty_body>> parser_;
-  Answered answered_;
+  RequestParser parser_;
+  std::array<char, 4096> received_{};
+  std::string sending_;
+  bool keep_alive_ = false;
 };
 
-using PlainConnection = Connection<beast::tcp_stream>;
-using TlsConnection = Connection<beast::ssl_stream<beast::tcp_stream>>;
-
 void Take(ListenerShared& shared, Tcp::socket socket) {
-  boost::system::error_code error;
+  asio::error_code error;
   const Tcp::endpoint remote = socket.remote_endpoint(error);
   if (error) return;
   if (shared.connections >= shared.options.connections_max) {
     ++shared.connections_refused;
     return;
   }
-  const std::string address = remote.address().to_string();
-  if (!shared.encrypted) {
-    return std::make_shared<PlainConnection>(shared, address, std::move(socket))->Begin();
-  }
   std::shared_ptr<asio::ssl::context> tls;
   {
     const MutexLock lock(shared.tls_mutex);
     tls = shared.tls;
   }
-  std::make_shared<TlsConnection>(shared, address, std::move(socket), *tls)->Begin();
+  std::make_shared<Connection>(shared, remote.address().to_string(), std::move(socket), tls.get())
+      ->Begin();
 }
 
 void AcceptNext(ListenerShared& shared) {
@@ -283,13 +261,13 @@ void AcceptNext(ListenerShared& shared) {
 }
 
 Status Bind(Tcp::acceptor& acceptor, const Tcp::endpoint& endpoint) {
-  boost::system::error_code error;
+  asio::error_code error;
   acceptor.open(endpoint.protocol(), error);
   if (!error) acceptor.set_option(Tcp::acceptor::reuse_address(true), error);
   if (!error) acceptor.bind(endpoint, error);
   if (!error) acceptor.listen(Tcp::acceptor::max_listen_connections, error);
   if (!error) return {};
-  boost::system::error_code ignored;
+  asio::error_code ignored;
   acceptor.close(ignored);
   return Fail(ErrorCode::kUnavailable,
               fmt::format("cannot listen on {} port {}: {}", endpoint.address().to_string(),
@@ -311,10 +289,12 @@ void Listener::Add(const std::string& path, Page page) {
 }
 
 Status Listener::Start() {
-  boost::system::error_code error;
+  asio::error_code error;
   const auto address = asio::ip::make_address(shared_->options.address, error);
   if (error) {
-    return Fail(ErrorCode::kInvalidArgument, "not a numeric address: " + shared_->options.address);
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("cannot serve HTTP on \"{}\": use a numeric IP address",
+                            shared_->options.address));
   }
   shared_->encrypted = !address.is_loopback();
   RETURN_IF_ERROR(Reload());
@@ -335,7 +315,11 @@ void Listener::Stop() {
 Status Listener::Reload() {
   if (!shared_->encrypted) return {};
   if (!shared_->options.tls) {
-    return Fail(ErrorCode::kInvalidArgument, "plain text is for loopback addresses only");
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "cannot serve HTTP on {} without TLS: configure certificates or use a loopback address",
+            shared_->options.address));
   }
   ASSIGN_OR_RETURN(const auto loaded, rpc::TlsContext::ForServer(*shared_->options.tls));
   auto context = std::make_shared<asio::ssl::context>(loaded->Share());

@@ -4,12 +4,15 @@ metaring_library(metaring_rpc
           delay.cc frame.cc identity.cc io_threads.cc link.cc name_lookup.cc pem_files.cc server.cc
           server_connection.cc stream.cc tls.cc
   DEPS metaring_base PkgConfig::THRIFT PkgConfig::OPENSSL Threads::Threads)
-# All sources that include Asio must have the same ones. The last: else Asio tells by the headers
-# that were included before it whether there is aligned_alloc, and frees what another source got.
-target_compile_definitions(metaring_rpc
-  PRIVATE ASIO_STANDALONE ASIO_NO_DEPRECATED ASIO_SEPARATE_COMPILATION
-          ASIO_DISABLE_STD_ALIGNED_ALLOC)
+target_link_libraries(metaring_rpc PRIVATE metaring_asio)
+
+# Every source that includes Asio needs the same definitions. Without the last one, Asio picks its
+# allocator by the headers included before it, and one source frees what another allocated.
+add_library(metaring_asio INTERFACE)
+target_compile_definitions(metaring_asio
+  INTERFACE ASIO_STANDALONE ASIO_NO_DEPRECATED ASIO_SEPARATE_COMPILATION
+            ASIO_DISABLE_STD_ALIGNED_ALLOC)
 if(METARING_SANITIZE MATCHES "thread")
   # ThreadSanitizer does not know fences; Asio's queues have a mutex, which it does.
-  target_compile_definitions(metaring_rpc PRIVATE ASIO_DISABLE_FENCED_BLOCK)
+  target_compile_definitions(metaring_asio INTERFACE ASIO_DISABLE_FENCED_BLOCK)
 endif()

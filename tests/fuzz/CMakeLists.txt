@@ -34,6 +34,7 @@ endfunction()
 
 metaring_fuzz(config 4096 DEPS metaring_server)
 metaring_fuzz(frames 16384 DEPS metaring_rpc)
+metaring_fuzz(http 1024 DEPS metaring_http)
 metaring_fuzz(log 1024 DEPS metaring_log metaring_sim)
 metaring_fuzz(peers 8192 SOURCES ../unit/cluster/messages.cc DEPS metaring_cluster)
 metaring_fuzz(records 8192 DEPS metaring_state metaring_fs_meta)

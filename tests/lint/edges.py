@@ -72,7 +72,7 @@ LIBRARIES = {
     'fuse': ['fusefs/mount', 'tests/bench/nullfs'],
     'thrift/': ['kvnode/rpc', 'kvnode/client', 'kvnode/cluster', 'kvnode/server', 'fusefs/meta',
                 'thrift', 'tests'],
-    'asio': ['kvnode/rpc', 'kvnode/server', 'tests'],
+    'asio': ['kvnode/rpc', 'kvnode/http', 'kvnode/server', 'tests'],
     'boost/': ['kvnode/fiber', 'kvnode/http'],
     'openssl/': ['kvnode/rpc', 'tests'],
     'spdlog/': ['kvnode/base'],

@@ -1,4 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_test(http_test
-  SOURCES listener_test.cc ../rpc/pki.cc ../rpc/raw_client.cc
+  SOURCES listener_test.cc message_test.cc ../rpc/pki.cc ../rpc/raw_client.cc
   DEPS metaring_http metaring_echo)
