@@ -2,19 +2,20 @@
 #include "fusefs/meta/known_names.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace metaring::fusefs {
 
 bool KnownNames::Lacks(Ino directory, uint64_t hash, int64_t since_ns) {
   const MutexLock lock(mutex_);
-  const Known* const known = Find(directory);
+  const Known* const known = all_.Use(directory);
   return known != nullptr && known->asked_ns >= since_ns && hash < known->until &&
          !known->hashes.Contains(hash);
 }
 
 bool KnownNames::EndsBefore(Ino directory, uint64_t from, int64_t since_ns) {
   const MutexLock lock(mutex_);
-  const Known* const known = Find(directory);
+  const Known* const known = all_.Use(directory);
   return known != nullptr && known->asked_ns >= since_ns && known->until == kEnd &&
          known->last < from;
 }
@@ -36,7 +37,7 @@ void KnownNames::Make(Ino directory, const Moment& begun) {
 
 void KnownNames::Add(Ino directory, uint64_t hash) {
   const MutexLock lock(mutex_);
-  Known* const known = Find(directory);
+  Known* const known = all_.Use(directory);
   if (known == nullptr) return;
   const size_t cost = known->cost();
   if (hash < known->until) Insert(*known, hash);
@@ -46,7 +47,7 @@ void KnownNames::Add(Ino directory, uint64_t hash) {
 
 void KnownNames::Remove(Ino directory, uint64_t hash, const Moment& begun) {
   const MutexLock lock(mutex_);
-  Known* const known = Find(directory);
+  Known* const known = all_.Use(directory);
   // It may have been gone before the page was read that has extended the bag. What is there then is
   // another name's.
   if (known == nullptr || hash >= known->until || begun.number < known->extended) return;
@@ -87,7 +88,7 @@ KnownNames::Page KnownNames::BeginPage(Known& known, uint64_t from) {
 
 void KnownNames::EndPage(const Page& page, const std::vector<uint64_t>& hashes, uint64_t until) {
   const MutexLock lock(mutex_);
-  Known* const known = Find(page.directory);
+  Known* const known = all_.Use(page.directory);
   if (known == nullptr || known->number != page.known) return;
   const size_t cost = known->cost();
   if (page.limit > 0) known->ahead = until == kEnd ? 0 : until;
@@ -107,21 +108,14 @@ void KnownNames::EndPage(const Page& page, const std::vector<uint64_t>& hashes, 
 
 // --- memory --------------------------------------------------------------------------------------
 
-KnownNames::Known* KnownNames::Find(Ino directory) {
-  const auto it = by_directory_.find(directory);
-  if (it == by_directory_.end()) return nullptr;
-  all_.splice(all_.begin(), all_, it->second);
-  return &all_.front();
-}
-
 KnownNames::Known& KnownNames::FindOrBegin(Ino directory, int64_t since_ns) {
-  if (Known* const known = Find(directory)) {
+  if (Known* const known = all_.Use(directory)) {
     if (known->asked_ns >= since_ns) return *known;
     Erase(directory);
   }
-  Known& known = all_.emplace_front();
-  by_directory_.emplace(directory, all_.begin());
-  known.directory = directory;
+  Known fresh;
+  fresh.directory = directory;
+  Known& known = all_.Insert(std::move(fresh));
   const Moment begun = moments_.Now();
   known.number = begun.number;
   known.asked_ns = begun.nanos;
@@ -130,16 +124,15 @@ KnownNames::Known& KnownNames::FindOrBegin(Ino directory, int64_t since_ns) {
 }
 
 void KnownNames::Erase(Ino directory) {
-  const auto it = by_directory_.find(directory);
-  if (it == by_directory_.end()) return;
-  bytes_ -= it->second->cost();
-  all_.erase(it->second);
-  by_directory_.erase(it);
+  const Known* const known = all_.Peek(directory);
+  if (known == nullptr) return;
+  bytes_ -= known->cost();
+  all_.Erase(directory);
 }
 
 void KnownNames::Account(const Known& known, size_t cost_before) {
   bytes_ += known.cost() - cost_before;
-  while (bytes_ > kBytesMax) Erase(all_.back().directory);
+  while (bytes_ > kBytesMax) Erase(all_.oldest().directory);
 }
 
 }  // namespace metaring::fusefs

@@ -13,15 +13,14 @@
 #define METARING_FUSEFS_META_KNOWN_NAMES_H_
 
 #include <cstdint>
-#include <list>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "fusefs/meta/hash_bag.h"
 #include "fusefs/meta/inode.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/meta/moment.h"
+#include "kvnode/base/lru_map.h"
 #include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs {
@@ -80,16 +79,14 @@ class KnownNames {
     uint64_t read_ahead = 0;  // names that were asked for by pages
     uint64_t ahead = 0;       // where the next such page begins
 
+    Ino key() const { return directory; }
     size_t cost() const {
       return kKnownCost + hashes.bytes() + added.capacity() * sizeof(added[0]);
     }
   };
   // What a directory takes besides: its nodes in list and map, a bucket, what malloc adds.
   static constexpr size_t kKnownCost = 224;
-  using AllKnown = std::list<Known>;  // the most recently used first
 
-  // Null: nothing is known of it.
-  Known* Find(Ino directory) REQUIRES(mutex_);
   // What is known since then, if only that nothing is.
   Known& FindOrBegin(Ino directory, int64_t since_ns) REQUIRES(mutex_);
   static void Insert(Known& known, uint64_t hash);
@@ -100,8 +97,7 @@ class KnownNames {
 
   Moments& moments_;
   Mutex mutex_;
-  AllKnown all_ GUARDED_BY(mutex_);
-  std::unordered_map<Ino, AllKnown::iterator> by_directory_ GUARDED_BY(mutex_);
+  LruMap<Ino, Known> all_ GUARDED_BY(mutex_);
   size_t bytes_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -2,6 +2,7 @@
 #include "fusefs/meta/recent_directories.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "fusefs/meta/keys.h"
 
@@ -13,21 +14,18 @@ using client::ScanItem;
 EventNumber RecentDirectories::BeginRead(ByteView header) {
   const MutexLock lock(mutex_);
   const EventNumber begun = ++events_;
-  if (KnownOf(header) != nullptr) return begun;
-  Known& known = all_.emplace_front();
+  if (all_.Use(header) != nullptr) return begun;
+  Known known;
   known.header_key = Bytes(header);
   known.since = begun;
-  by_key_.emplace(known.header_key, all_.begin());
-  if (all_.size() > kDirectoriesMax) {
-    by_key_.erase(all_.back().header_key);
-    all_.pop_back();
-  }
+  all_.Insert(std::move(known));
+  if (all_.size() > kDirectoriesMax) all_.Erase(all_.oldest().key());
   return begun;
 }
 
 void RecentDirectories::Remember(ByteView header, EventNumber begun, const Seen& seen) {
   const MutexLock lock(mutex_);
-  Known* const known = KnownOf(header);
+  Known* const known = all_.Use(header);
   if (known == nullptr || begun < known->since) return;
   std::vector<Change> missing;
   for (const Change& change : known->changes) {
@@ -53,7 +51,7 @@ void RecentDirectories::Learn(const Op& op, uint64_t version, EventNumber begun)
   const ByteView header = keys::HeaderOf(op.key);
   if (header.empty()) return;
   const MutexLock lock(mutex_);
-  Known* const known = KnownOf(header);
+  Known* const known = all_.Use(header);
   // Who reads it from now on sees this.
   if (known == nullptr) return;
   if (op.key.size() == header.size() && op.kind == Op::Kind::kPut && version != 0) {
@@ -80,12 +78,12 @@ void RecentDirectories::Forget(ByteView key) {
   const ByteView header = keys::HeaderOf(key);
   if (header.empty()) return;
   const MutexLock lock(mutex_);
-  if (Known* const known = KnownOf(header)) Drop(*known);
+  if (Known* const known = all_.Use(header)) Drop(*known);
 }
 
 std::optional<RecentDirectories::Seen> RecentDirectories::Find(ByteView header) {
   const MutexLock lock(mutex_);
-  const Known* const known = KnownOf(header);
+  const Known* const known = all_.Use(header);
   if (known == nullptr || known->remembered == 0) return std::nullopt;
   Seen seen;
   seen.read_ns = known->read_ns;
@@ -131,13 +129,6 @@ void RecentDirectories::Apply(const Change& change, Known& known) {
                                                  : number.value + change.delta;
     return;
   }
-}
-
-RecentDirectories::Known* RecentDirectories::KnownOf(ByteView header) {
-  const auto it = by_key_.find(header);
-  if (it == by_key_.end()) return nullptr;
-  all_.splice(all_.begin(), all_, it->second);
-  return &all_.front();
 }
 
 void RecentDirectories::Drop(Known& known) {

@@ -13,12 +13,11 @@
 
 #include <array>
 #include <cstdint>
-#include <list>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "fusefs/meta/moment.h"
+#include "kvnode/base/lru_map.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/client/kv.h"
 
@@ -73,19 +72,17 @@ class RecentDirectories {
     uint64_t header_version = 0;
     std::array<Number, 4> numbers;  // letter 0: there is none
     std::vector<Change> changes;    // that may be missing in what is being read
+
+    ByteView key() const { return header_key; }
   };
-  using AllKnown = std::list<Known>;  // the most recently used first
 
   static bool Take(const Seen& seen, Known& known);
   static void Apply(const Change& change, Known& known);
-  // Null: nothing is known, and nobody reads it.
-  Known* KnownOf(ByteView header) REQUIRES(mutex_);
   void Drop(Known& known) REQUIRES(mutex_);
 
   Mutex mutex_;
   EventNumber events_ GUARDED_BY(mutex_) = 0;
-  AllKnown all_ GUARDED_BY(mutex_);
-  std::unordered_map<ByteView, AllKnown::iterator> by_key_ GUARDED_BY(mutex_);  // views of all_
+  LruMap<ByteView, Known> all_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs

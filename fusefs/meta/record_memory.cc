@@ -14,9 +14,8 @@ RecordMemory::Found RecordMemory::Find(ByteView key, int64_t since_ns) {
   const MutexLock lock(shard.mutex);
   Found found;
   found.changing = shard.groups[GroupOf(hash)].changes > 0;
-  const auto entry = EntryOf(shard, hash, key);
-  if (entry == shard.entries.end() || entry->asked_ns < since_ns) return found;
-  shard.entries.splice(shard.entries.begin(), shard.entries, entry);
+  const Entry* const entry = shard.entries.Use(hash);
+  if (entry == nullptr || entry->record_key() != key || entry->asked_ns < since_ns) return found;
   MaybeRecord& record = found.record.emplace();
   if (entry->version != 0) {
     record.emplace();
@@ -39,8 +38,8 @@ void RecordMemory::Remember(ByteView key, const MaybeRecord& record, const Momen
   const MutexLock lock(shard.mutex);
   const Group& group = shard.groups[GroupOf(hash)];
   if (group.changes > 0 || group.ended > asked.number) return;
-  const auto entry = EntryOf(shard, hash, key);
-  if (entry != shard.entries.end() && entry->asked_ns > asked.nanos) return;
+  const Entry* const entry = shard.entries.Peek(hash);
+  if (entry != nullptr && entry->record_key() == key && entry->asked_ns > asked.nanos) return;
   Put(shard, hash, key, record ? Content{record->value, record->version} : Content(), asked.nanos);
 }
 
@@ -95,36 +94,27 @@ void RecordMemory::EndChange(const Change& change) {
 }
 
 // Two keys of one hash take turns.
-RecordMemory::Entries::iterator RecordMemory::EntryOf(Shard& shard, uint64_t hash, ByteView key) {
-  const auto it = shard.by_hash.find(hash);
-  if (it == shard.by_hash.end() || it->second->key() != key) return shard.entries.end();
-  return it->second;
-}
-
 void RecordMemory::Put(Shard& shard, uint64_t hash, ByteView key, const Content& content,
                        int64_t asked_ns) {
-  const auto [it, is_new] = shard.by_hash.try_emplace(hash, shard.entries.end());
-  if (is_new) {
-    it->second = shard.entries.emplace(shard.entries.begin());
-  } else {
-    shard.bytes -= it->second->cost();
-    shard.entries.splice(shard.entries.begin(), shard.entries, it->second);
-  }
-  Entry& entry = *it->second;
   Bytes data;
   data.reserve(key.size() + content.value.size());
   data.append(key).append(content.value);
-  entry = {std::move(data), key.size(), content.version, asked_ns};
+  Entry entry{std::move(data), key.size(), content.version, asked_ns};
   shard.bytes += entry.cost();
-  while (shard.bytes > kBytesMax / kShards) Erase(shard, Xxh3(shard.entries.back().key()));
+  if (Entry* const old = shard.entries.Use(hash)) {
+    shard.bytes -= old->cost();
+    *old = std::move(entry);
+  } else {
+    shard.entries.Insert(std::move(entry));
+  }
+  while (shard.bytes > kBytesMax / kShards) Erase(shard, shard.entries.oldest().key());
 }
 
 void RecordMemory::Erase(Shard& shard, uint64_t hash) {
-  const auto it = shard.by_hash.find(hash);
-  if (it == shard.by_hash.end()) return;
-  shard.bytes -= it->second->cost();
-  shard.entries.erase(it->second);
-  shard.by_hash.erase(it);
+  const Entry* const entry = shard.entries.Peek(hash);
+  if (entry == nullptr) return;
+  shard.bytes -= entry->cost();
+  shard.entries.Erase(hash);
 }
 
 }  // namespace metaring::fusefs

@@ -14,13 +14,12 @@
 
 #include <array>
 #include <cstdint>
-#include <list>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "fusefs/meta/moment.h"
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/lru_map.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/client/kv.h"
 
@@ -70,12 +69,12 @@ class RecordMemory {
     uint64_t version = 0;  // 0: there is no record
     int64_t asked_ns = 0;
 
-    ByteView key() const { return ByteView(data).substr(0, key_bytes); }
+    ByteView record_key() const { return ByteView(data).substr(0, key_bytes); }
+    uint64_t key() const { return Xxh3(record_key()); }
     size_t cost() const { return kEntryCost + data.size(); }
   };
   // What an entry takes besides: its nodes in list and map, a bucket, what malloc adds.
   static constexpr size_t kEntryCost = 144;
-  using Entries = std::list<Entry>;  // the most recently used first
 
   struct Group {
     uint32_t changes = 0;   // under way
@@ -83,15 +82,13 @@ class RecordMemory {
   };
   struct Shard {
     Mutex mutex;
-    Entries entries GUARDED_BY(mutex);
-    std::unordered_map<uint64_t, Entries::iterator> by_hash GUARDED_BY(mutex);  // of the key
+    LruMap<uint64_t, Entry> entries GUARDED_BY(mutex);  // by the hash of the key
     size_t bytes GUARDED_BY(mutex) = 0;
     std::array<Group, kWatched / kShards> groups GUARDED_BY(mutex);
   };
 
   Shard& ShardOf(uint64_t hash) { return shards_[hash % kShards]; }
   static size_t GroupOf(uint64_t hash) { return hash % kWatched / kShards; }
-  static Entries::iterator EntryOf(Shard& shard, uint64_t hash, ByteView key) REQUIRES(shard.mutex);
   // Without a version there is no record.
   struct Content {
     ByteView value;

@@ -6,14 +6,13 @@ namespace metaring::client {
 std::optional<ReadCache::MaybeRecord> ReadCache::Find(ByteView key) {
   if (!enabled()) return std::nullopt;
   const MutexLock lock(mutex_);
-  const auto found = by_key_.find(key);
-  if (found == by_key_.end()) return std::nullopt;
-  if (found->second->until_nanos <= clock_.MonotonicNanos()) {
-    Erase(found->second);
+  const Entry* const entry = entries_.Use(key);
+  if (entry == nullptr) return std::nullopt;
+  if (entry->until_nanos <= clock_.MonotonicNanos()) {
+    Erase(key);
     return std::nullopt;
   }
-  entries_.splice(entries_.begin(), entries_, found->second);
-  return found->second->record;
+  return entry->record;
 }
 
 ReadCache::Ticket ReadCache::Begin(ByteView key) const {
@@ -26,21 +25,20 @@ void ReadCache::Keep(const Ticket& ticket, ByteView key, const MaybeRecord& reco
   if (!enabled()) return;
   const MutexLock lock(mutex_);
   if (ticket.writes != writes_[ShareOf(key)]) return;
-  if (const auto found = by_key_.find(key); found != by_key_.end()) Erase(found->second);
+  Erase(key);
   const int64_t ttl_nanos = std::chrono::nanoseconds(options_.ttl).count();
   Entry entry{Bytes(key), record, ticket.began_nanos + ttl_nanos};
   if (entry.cost() > options_.bytes_max / 4) return;  // it would drive out too much
   bytes_ += entry.cost();
-  entries_.push_front(std::move(entry));
-  by_key_.emplace(entries_.front().key, entries_.begin());
-  while (bytes_ > options_.bytes_max) Erase(std::prev(entries_.end()));
+  entries_.Insert(std::move(entry));
+  while (bytes_ > options_.bytes_max) Erase(entries_.oldest().key());
 }
 
 void ReadCache::Drop(ByteView key) {
   if (!enabled()) return;
   const MutexLock lock(mutex_);
   ++writes_[ShareOf(key)];
-  if (const auto found = by_key_.find(key); found != by_key_.end()) Erase(found->second);
+  Erase(key);
 }
 
 size_t ReadCache::bytes() const {
@@ -48,10 +46,11 @@ size_t ReadCache::bytes() const {
   return bytes_;
 }
 
-void ReadCache::Erase(Entries::iterator entry) {
+void ReadCache::Erase(ByteView key) {
+  const Entry* const entry = entries_.Peek(key);
+  if (entry == nullptr) return;
   bytes_ -= entry->cost();
-  by_key_.erase(entry->key);
-  entries_.erase(entry);
+  entries_.Erase(key);
 }
 
 }  // namespace metaring::client

@@ -11,13 +11,12 @@
 
 #include <array>
 #include <chrono>
-#include <list>
 #include <optional>
 #include <string>
-#include <unordered_map>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/clock.h"
+#include "kvnode/base/lru_map.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/state/command.h"
 
@@ -57,27 +56,26 @@ class ReadCache {
 
  private:
   struct Entry {
-    Bytes key;
+    Bytes name;
     MaybeRecord record;
     int64_t until_nanos = 0;
-    size_t cost() const { return kEntryCost + key.size() + (record ? record->value.size() : 0); }
+    ByteView key() const { return name; }
+    size_t cost() const { return kEntryCost + name.size() + (record ? record->value.size() : 0); }
   };
-  using Entries = std::list<Entry>;  // the most recently used first
 
   // What an entry takes besides its bytes: list node, map node, string heads.
   static constexpr size_t kEntryCost = 200;
   static constexpr size_t kShares = 256;
 
   static size_t ShareOf(ByteView key) { return Xxh3(key) % kShares; }
-  void Erase(Entries::iterator entry) REQUIRES(mutex_);
+  void Erase(ByteView key) REQUIRES(mutex_);
 
   // Constant.
   const ReadCacheOptions options_;
   const Clock& clock_;
 
   mutable Mutex mutex_;
-  Entries entries_ GUARDED_BY(mutex_);
-  std::unordered_map<ByteView, Entries::iterator> by_key_ GUARDED_BY(mutex_);  // views of entries_
+  LruMap<ByteView, Entry> entries_ GUARDED_BY(mutex_);
   size_t bytes_ GUARDED_BY(mutex_) = 0;
   // Writes that have ended, of the keys of each share.
   std::array<uint64_t, kShares> writes_ GUARDED_BY(mutex_){};
