@@ -362,7 +362,7 @@ class Dev(Kvctl, ClusterTest):
         self.kvctl('dev', 'up', '--dir', self.dev, '--nodes', '65', status=2)
         self.kvctl('dev', 'up', '--dir', self.dev, '--ring-size', '0', status=2)
         self.kvctl('dev', 'status', '--dir', self.dev, status=1)
-        self.assertIn('kvctl dev up makes one', self.said)
+        self.assertIn('create one with `kvctl dev up`', self.said)
         self.dev.mkdir()
         (self.dev / 'file').write_text('mine')
         self.kvctl('dev', 'up', '--dir', self.dev, status=1)

@@ -275,7 +275,7 @@ class Dev(DevTest):
                 self.assertIn(node['endpoint'], config.read_text())
         self.assertEqual(self.up(), grown)
         self.kvctl('dev', 'up', '--dir', self.dev, '--nodes', '2', status=2)
-        self.assertIn('there are 3 already', self.said)
+        self.assertIn('already has 3 nodes', self.said)
         self.await_well()
         self.assertEqual(len(self.replicas_of('greeting')['replicas']), 3)
         os.kill(first[0]['pid'], signal.SIGKILL)

@@ -31,7 +31,8 @@ Result<DevCluster> ClusterOf(const DevArguments& args) {
   if (directory.empty()) {
     const char* home = std::getenv("HOME");
     if (home == nullptr || *home == '\0') {
-      return Fail(ErrorCode::kInvalidArgument, "--dir is needed: there is no HOME");
+      return Fail(ErrorCode::kInvalidArgument,
+                  "HOME is not set; give the cluster directory with --dir");
     }
     directory = std::string(home) + "/.local/share/metaring/dev";
   }
@@ -69,7 +70,7 @@ std::string Introduction(const DevCluster& cluster, const std::vector<DevNode>& 
       cluster.Path("pki/client.crt"), cluster.client_config(), fmt::join(endpoints, ","));
   if (nodes.size() >= 3 && nodes.back().pid) {
     text += fmt::format(
-        "Kill a node: all goes on. The same `kvctl dev up` starts it again.\n"
+        "Kill a node to see the cluster keep serving. `kvctl dev up` restarts it.\n"
         "  kill -9 {0}; kvctl --config {1} get demo greeting; kvctl --config {2} status\n",
         *nodes.back().pid, cluster.client_config(), cluster.admin_config());
   }
@@ -141,30 +142,33 @@ struct Declared {
 Declared Declare(CLI::App& group, const char* name, const char* what) {
   Declared declared{AddCommand(group, name, what), std::make_shared<DevArguments>()};
   AddOption(*declared.app, "--dir", declared.args->directory,
-            "Where the cluster is [~/.local/share/metaring/dev]");
+            "Cluster directory [~/.local/share/metaring/dev]");
   return declared;
 }
 
 }  // namespace
 
 std::vector<Command> AddDevCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "dev", "A cluster on this machine, to try and develop");
+  CLI::App& group = *AddCommand(root, "dev", "Run a local cluster for trials and development");
   group.require_subcommand(1);
-  const Declared up = Declare(group, "up", "Make it if need be, and start what does not run");
+  const Declared up =
+      Declare(group, "up", "Create the cluster if needed and start its stopped nodes");
   AddOption(*up.app, "--nodes", up.args->wish.nodes,
-            "So many kvnode processes; more than before are added [as many as there are, or 1]")
+            "Number of nodes; a larger number adds nodes [the current number, or 1]")
       ->check(InRange(1U, kDevNodesMax));
   AddOption(*up.app, "--racks", up.args->wish.racks,
-            "So many racks, which the nodes that are made take in turn [none]")
+            "Number of racks; new nodes are assigned to them in turn [none]")
       ->check(InRange(1U, kDevNodesMax));
   AddOption(*up.app, "--ring-size", up.args->wish.ring_size,
-            "Slots of a cluster that is made, fixed for ever: at least 16 for each node")
+            "Slots of a new cluster; cannot change later, so allow 16 or more per node")
       ->check(InRange(1U, placement::kRingSizeMax))
       ->capture_default_str();
-  const Declared status = Declare(group, "status", "Exit status 0 when all of it runs");
-  const Declared down = Declare(group, "down", "Stop it; its data and certificates stay");
+  const Declared status =
+      Declare(group, "status", "List the nodes; exit with status 0 if all are running");
+  const Declared down =
+      Declare(group, "down", "Stop all nodes and keep their data and certificates");
   for (const Declared& each : {up, status}) {
-    AddOption(*each.app, "-o,--output", each.args->output, "table or json")
+    AddOption(*each.app, "-o,--output", each.args->output, "Output format")
         ->check(OneOf({"table", "json"}))
         ->capture_default_str();
   }

@@ -13,7 +13,6 @@
 
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
-#include "kvnode/ctl/dev/dev_files.h"
 #include "kvnode/ctl/dev/process.h"
 
 namespace metaring::ctl {
@@ -59,6 +58,20 @@ unsigned RacksOf(const std::vector<DevNode>& nodes) {
   return static_cast<unsigned>(racks.size());
 }
 
+// The ports of a stopped node are free, but still belong to that node.
+Result<std::vector<ReservedPort>> ReservePorts(size_t count, const std::vector<DevNode>& nodes) {
+  std::set<std::string> taken;
+  for (const DevNode& node : nodes) {
+    taken.insert({node.endpoint, node.peer_endpoint, node.http_endpoint});
+  }
+  std::vector<ReservedPort> ports;
+  while (ports.size() < count) {
+    ASSIGN_OR_RETURN(ReservedPort port, ReservePort(taken));
+    ports.push_back(std::move(port));
+  }
+  return ports;
+}
+
 }  // namespace
 
 // --- what is there -------------------------------------------------------------------------------
@@ -88,7 +101,7 @@ Result<std::vector<DevNode>> DevCluster::Look() const {
   }
   if (!nodes.empty()) return nodes;
   return Fail(ErrorCode::kNotFound,
-              fmt::format("there is no cluster in {}: kvctl dev up makes one", directory_));
+              fmt::format("there is no cluster in {}; create one with `kvctl dev up`", directory_));
 }
 
 Status DevCluster::RefuseForeign() const {
@@ -96,43 +109,49 @@ Status DevCluster::RefuseForeign() const {
   const bool foreign =
       !fs::exists(Path(kMark)) && fs::exists(directory_, error) && !fs::is_empty(directory_, error);
   if (!foreign) return {};
-  return Fail(ErrorCode::kExists, directory_ + " holds something that kvctl dev did not make");
+  return Fail(
+      ErrorCode::kExists,
+      directory_ + " is not empty and was not created by `kvctl dev`; choose another --dir");
 }
 
 // --- making --------------------------------------------------------------------------------------
 
 Status DevCluster::MakeNode(unsigned number, unsigned racks,
-                            std::span<const uint16_t> ports) const {
+                            std::span<const ReservedPort> ports) const {
   const std::string name = NameOf(number);
   RETURN_IF_ERROR(MakePrivate(Path(name)));
   RETURN_IF_ERROR(MakeNodeCertificate(Path("pki"), name));
   DevNodeConfig config;
   if (racks > 0) config.rack = fmt::format("rack-{}", (number - 1) % racks + 1);
-  config.clients = fmt::format("127.0.0.1:{}", ports[0]);
-  config.nodes = fmt::format("127.0.0.1:{}", ports[1]);
-  config.http = fmt::format("127.0.0.1:{}", ports[2]);
+  config.clients = ports[0].endpoint;
+  config.nodes = ports[1].endpoint;
+  config.http = ports[2].endpoint;
   return WriteNodeConfig(Path(name + "/kvnode.toml"), number, config);
 }
 
-Status DevCluster::MakeMissing(const DevWish& wish, const std::vector<DevNode>& there) const {
+Result<std::vector<ReservedPort>> DevCluster::MakeMissing(const DevWish& wish,
+                                                          const std::vector<DevNode>& there) const {
   const auto count = static_cast<unsigned>(there.size());
   const unsigned wanted = wish.nodes == 0 ? std::max(1U, count) : wish.nodes;
   if (wanted < count) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("--nodes: there are {} already, and none is taken away", count));
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "--nodes {}: the cluster already has {} nodes, and `kvctl dev` cannot remove nodes",
+            wanted, count));
   }
   if (there.empty()) {
     RETURN_IF_ERROR(MakePrivate(Path("pki")));
     RETURN_IF_ERROR(MakePki(Path("pki")));
   }
   const unsigned racks = wish.racks == 0 ? RacksOf(there) : wish.racks;
-  // Of all nodes together: they differ.
-  ASSIGN_OR_RETURN(const std::vector<uint16_t> ports, FreePorts(kPortsOfNode * (wanted - count)));
+  ASSIGN_OR_RETURN(std::vector<ReservedPort> ports,
+                   ReservePorts(kPortsOfNode * (wanted - count), there));
   for (unsigned number = count; number < wanted; ++number) {
     const auto own = std::span(ports).subspan(kPortsOfNode * (number - count), kPortsOfNode);
     RETURN_IF_ERROR(MakeNode(number + 1, racks, own));
   }
-  return {};
+  return ports;
 }
 
 // Only when they have not got all endpoints: they may have been given more since.
@@ -173,8 +192,9 @@ Status DevCluster::AwaitAnswer(const DevNode& node) const {
     const auto hello = cluster->Connect(kTry);
     if (hello) return {};
     if (HasEnded(*node.pid)) {
-      return Fail(ErrorCode::kUnavailable, fmt::format("kvnode has ended; {}: {}", node.log_file,
-                                                       LastLineOf(node.log_file)));
+      return Fail(ErrorCode::kUnavailable,
+                  fmt::format("{} exited during startup; last line of {}: {}", node.name,
+                              node.log_file, LastLineOf(node.log_file)));
     }
     if (std::chrono::steady_clock::now() > deadline) return Fail(hello.error());
   }
@@ -205,7 +225,7 @@ Status DevCluster::Up(const DevWish& wish, const Say& say) const {
   } else if (found.error().code != ErrorCode::kNotFound) {
     return Fail(found.error());
   }
-  RETURN_IF_ERROR(MakeMissing(wish, there));
+  ASSIGN_OR_RETURN(const std::vector<ReservedPort> reserved, MakeMissing(wish, there));
   ASSIGN_OR_RETURN(std::vector<DevNode> nodes, Look());
   RETURN_IF_ERROR(WriteClientConfigs(nodes));
   for (DevNode& node : nodes) {

@@ -24,6 +24,7 @@
 
 #include "kvnode/base/result.h"
 #include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/dev/dev_files.h"
 
 namespace metaring::ctl {
 
@@ -71,8 +72,10 @@ class DevCluster {
  private:
   Status RefuseForeign() const;
   Result<DevNode> LookAt(unsigned number) const;
-  Status MakeMissing(const DevWish& wish, const std::vector<DevNode>& there) const;
-  Status MakeNode(unsigned number, unsigned racks, std::span<const uint16_t> ports) const;
+  // Returns the ports of the new nodes, which the caller keeps until the nodes listen on them.
+  Result<std::vector<ReservedPort>> MakeMissing(const DevWish& wish,
+                                                const std::vector<DevNode>& there) const;
+  Status MakeNode(unsigned number, unsigned racks, std::span<const ReservedPort> ports) const;
   Status WriteClientConfigs(const std::vector<DevNode>& nodes) const;
   Result<pid_t> Start(const DevNode& node) const;
   Status AwaitAnswer(const DevNode& node) const;

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
+#include <random>
 #include <utility>
 
 #include "kvnode/client/config/toml_file.h"
@@ -23,6 +24,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr int kDays = 3650;
+constexpr uint16_t kPortMin = 20000;
+constexpr uint16_t kPortMax = 29999;
+constexpr int kPortAttemptsMax = 1000;
 
 rpc::CertificateFiles FilesOf(const std::string& pki, const std::string& base) {
   return {pki + "/" + base + ".crt", pki + "/" + base + ".key"};
@@ -57,7 +61,8 @@ Result<HeldFile> HeldFile::Lock(const std::string& file) {
   HeldFile lock(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   if (lock.fd_ < 0) return Fail(ErrnoError(errno, "open " + file));
   if (::flock(lock.fd_, LOCK_EX | LOCK_NB) == 0) return lock;
-  return Fail(ErrorCode::kBusy, "another kvctl dev is at work on " + file);
+  return Fail(ErrorCode::kBusy,
+              "another `kvctl dev` command holds the lock " + file + "; wait until it finishes");
 }
 
 Status WriteText(const std::string& file, const std::string& text) {
@@ -65,7 +70,8 @@ Status WriteText(const std::string& file, const std::string& text) {
   std::ofstream out(fresh, std::ios::binary | std::ios::trunc);
   out << text;
   out.close();
-  if (!out) return Fail(ErrorCode::kIo, fresh + " cannot be written");
+  if (!out)
+    return Fail(ErrorCode::kIo, "cannot write " + fresh + "; check the free space and permissions");
   if (::rename(fresh.c_str(), file.c_str()) != 0) return Fail(ErrnoError(errno, "rename " + fresh));
   return {};
 }
@@ -74,29 +80,35 @@ Status MakePrivate(const std::string& directory) {
   std::error_code error;
   fs::create_directories(directory, error);
   if (!error) fs::permissions(directory, fs::perms::owner_all, error);
-  if (error) return Fail(ErrnoError(error.value(), "make directory " + directory));
+  if (error) return Fail(ErrnoError(error.value(), "create directory " + directory));
   return {};
 }
 
-// They are held together while they are asked for, so that they differ.
-Result<std::vector<uint16_t>> FreePorts(size_t count) {
-  std::vector<uint16_t> ports;
-  std::vector<HeldFile> held;
-  for (size_t i = 0; i < count; ++i) {
-    const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) return Fail(ErrnoError(errno, "socket"));
-    held.emplace_back(fd);
+Result<ReservedPort> ReservePort(const std::set<std::string>& excluded) {
+  HeldFile held(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (held.fd() < 0) return Fail(ErrnoError(errno, "create a socket"));
+  std::random_device random;
+  for (int attempt = 0; attempt < kPortAttemptsMax; ++attempt) {
+    const uint16_t port = std::uniform_int_distribution<uint16_t>(kPortMin, kPortMax)(random);
+    std::string endpoint = fmt::format("127.0.0.1:{}", port);
+    if (excluded.contains(endpoint)) continue;
     sockaddr_in address{};
     address.sin_family = AF_INET;
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    socklen_t length = sizeof(address);
-    auto* plain = reinterpret_cast<sockaddr*>(&address);
-    if (::bind(fd, plain, length) != 0 || ::getsockname(fd, plain, &length) != 0) {
-      return Fail(ErrnoError(errno, "bind a free port"));
+    address.sin_port = htons(port);
+    if (::bind(held.fd(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
+      if (errno == EADDRINUSE) continue;
+      return Fail(ErrnoError(errno, "bind " + endpoint));
     }
-    ports.push_back(ntohs(address.sin_port));
+    // Set after bind, which must fail for a port that another `kvctl dev` has reserved.
+    const int yes = 1;
+    if (::setsockopt(held.fd(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes)) != 0) {
+      return Fail(ErrnoError(errno, "set SO_REUSEADDR"));
+    }
+    return ReservedPort{std::move(endpoint), std::move(held)};
   }
-  return ports;
+  return Fail(ErrorCode::kUnavailable,
+              fmt::format("found no free port between {} and {} on 127.0.0.1", kPortMin, kPortMax));
 }
 
 Status MakePki(const std::string& pki) {
@@ -112,7 +124,7 @@ Status MakeNodeCertificate(const std::string& pki, const std::string& name) {
 Status WriteNodeConfig(const std::string& file, unsigned number, const DevNodeConfig& config) {
   const std::string rack = config.rack.empty() ? "" : fmt::format("rack = \"{}\"\n", config.rack);
   return WriteText(
-      file, fmt::format("# Made by `kvctl dev up`, which does not change it again.\n"
+      file, fmt::format("# Created by `kvctl dev up`. You may edit it; kvctl never overwrites it.\n"
                         "[node]\ndata_directory = \"data\"\nid = {0}\n{1}\n"
                         "[listen]\nclients = \"{2}\"\nnodes = \"{3}\"\nadvertise = \"{2}\"\n"
                         "http = \"{4}\"\n\n"
@@ -134,7 +146,7 @@ Result<DevNodeConfig> ReadNodeConfig(const std::string& file) {
 
 Status WriteClientConfig(const std::string& file, const std::vector<std::string>& endpoints,
                          const std::string& name) {
-  return WriteText(file, fmt::format("# Made by `kvctl dev up`.\n"
+  return WriteText(file, fmt::format("# Created by `kvctl dev up`.\n"
                                      "endpoints = [\"{0}\"]\nca = \"pki/ca.crt\"\n"
                                      "cert = \"pki/{1}.crt\"\nkey = \"pki/{1}.key\"\n",
                                      fmt::join(endpoints, "\", \""), name));

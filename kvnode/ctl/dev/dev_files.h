@@ -6,6 +6,7 @@
 #define METARING_KVNODE_CTL_DEV_DEV_FILES_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,8 @@ class HeldFile {
   HeldFile(const HeldFile&) = delete;
   HeldFile& operator=(const HeldFile&) = delete;
 
+  int fd() const { return fd_; }
+
   // kBusy: another process has it.
   static Result<HeldFile> Lock(const std::string& file);
 
@@ -39,9 +42,16 @@ Status WriteText(const std::string& file, const std::string& text);
 // With its parents; only the owner may look into it.
 Status MakePrivate(const std::string& directory);
 
-// Ports on loopback that nobody has now; they differ. Another program may take one before a node
-// does; then the node's start says so.
-Result<std::vector<uint16_t>> FreePorts(size_t count);
+// A loopback port that is reserved while this object lives. Its socket is bound but does not
+// listen, so a kvnode, which sets SO_REUSEADDR, can still listen on the port.
+struct ReservedPort {
+  std::string endpoint;  // HOST:PORT
+  HeldFile socket;
+};
+// Chooses a port below Linux's ephemeral range, so that the kernel does not assign it to another
+// program while the node is stopped. `excluded` has HOST:PORT endpoints to avoid even if they are
+// free. kUnavailable: no free port was found.
+Result<ReservedPort> ReservePort(const std::set<std::string>& excluded);
 
 // A CA, an admin's certificate and a client's, anew.
 Status MakePki(const std::string& pki);

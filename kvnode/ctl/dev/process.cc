@@ -113,7 +113,9 @@ Status Terminate(pid_t pid, const std::vector<std::string>& command, std::chrono
   const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(wait).count();
   if (::poll(&ended, 1, static_cast<int>(ms)) != 1) {
     return Fail(ErrorCode::kDeadlineExceeded,
-                fmt::format("process {} has not ended {} s after SIGTERM", pid, wait.count()));
+                fmt::format("process {} is still running {} s after SIGTERM; check its log, or "
+                            "stop it with `kill -9 {}`",
+                            pid, wait.count(), pid));
   }
   return {};
 }
