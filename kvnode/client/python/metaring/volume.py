@@ -266,8 +266,10 @@ class Volume:
         return names + large if large else None  # none: they moved between the two reads
 
     def _change(self, attempt: Callable[[], bool | None]) -> None:
-        change = self._writer.change if self._facts().names_writers else retried
-        change(attempt)
+        if self._facts().names_writers:
+            self._writer.change(attempt)
+        else:
+            retried(attempt)
 
     def _try_change_xattrs(self, path: Path, follow: bool, change: XattrChange,
                            frees_space: bool) -> bool | None:
