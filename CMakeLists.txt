@@ -84,6 +84,8 @@ include_directories(${CMAKE_SOURCE_DIR})
 # takes a third of the time: names in anonymous namespaces are unique within a target. Sources that
 # speak the same words of different things are kept apart by SKIP_UNITY_BUILD_INCLUSION.
 
+include(packaging/optimization.cmake)
+
 # metaring_library(NAME SOURCES... DEPS targets...): the library of one folder.
 function(metaring_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
@@ -124,6 +126,9 @@ function(metaring_test name)
     set(ARG_LABEL unit)
   endif()
   add_executable(${name} ${ARG_SOURCES})
+  if(ARG_LABEL STREQUAL unit)
+    metaring_cold(${name})
+  endif()
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} GTest::gtest GTest::gtest_main)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT 1200 PROCESSORS 2)
@@ -135,6 +140,11 @@ add_subdirectory(kvnode)
 add_subdirectory(fusefs)
 add_subdirectory(man)
 add_subdirectory(tests)
+
+# Argument parsing, status pages and administrative commands.
+metaring_cold(fusefs kvnode kvctl metaring_http metaring_findings
+              metaring_ctl_store metaring_ctl_doctor metaring_ctl_cert metaring_ctl_dev posix_test)
+metaring_link_hot_first(fusefs kvnode kvctl)
 
 # What no folder of sources has: the sample configuration. It is an example, not /etc/metaring's
 # own, so that installing again never overwrites what somebody has changed.

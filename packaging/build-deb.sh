@@ -9,9 +9,9 @@ usage() {
   cat <<'USAGE'
 usage: packaging/build-deb.sh [--build DIR] [--output DIR]
 
-Makes the packages and names them.
-  --build DIR    package what is built there (cmake --preset release), without debug symbols,
-                 instead of building everything with the flags of Debian
+Builds the Debian packages and prints their paths.
+  --build DIR    package an existing release build, without debug symbols, instead of
+                 building with Debian's flags
   --output DIR   where the packages go (default: build/packages)
 USAGE
 }
@@ -27,9 +27,9 @@ output=$root/build/packages
 while (($# > 0)); do
   case $1 in
     -h | --help) usage; exit 0 ;;
-    --build) (($# > 1)) || fail "--build wants a directory"; build=$(realpath -- "$2"); shift ;;
+    --build) (($# > 1)) || fail "--build needs a directory"; build=$(realpath -- "$2"); shift ;;
     --output)
-      (($# > 1)) || fail "--output wants a directory"
+      (($# > 1)) || fail "--output needs a directory"
       output=$(realpath -m -- "$2")
       shift
       ;;
@@ -37,7 +37,9 @@ while (($# > 0)); do
   esac
   shift
 done
-[[ -z $build || -f $build/CMakeCache.txt ]] || fail "$build is no build directory"
+[[ -z $build || -f $build/CMakeCache.txt ]] || fail "$build is not a CMake build directory"
+
+"$root/packaging/deps.sh" package >&2
 
 version=$(sed -n 's/^project(metaring VERSION \([0-9.]*\).*/\1/p' "$root/CMakeLists.txt")
 packaged=$(dpkg-parsechangelog -l "$root/packaging/debian/changelog" -S Version)
@@ -47,7 +49,8 @@ packaged=$(dpkg-parsechangelog -l "$root/packaging/debian/changelog" -S Version)
 # Always at the same place: so a second build finds in ccache what the first has compiled.
 work=$output/work
 log=$output/build.log
-[[ $output/ != "$root"/* || $output/ == "$root"/build/* ]] || fail "$output is among the sources"
+[[ $output/ != "$root"/* || $output/ == "$root"/build/* ]] ||
+  fail "$output is inside the source tree; use a directory under build/ or elsewhere"
 trap 'rm -rf "$work"' EXIT
 rm -rf "$work"
 mkdir -p "$work/metaring"
@@ -62,7 +65,7 @@ export METARING_BUILD=$build
 export DEB_BUILD_OPTIONS="parallel=${METARING_JOBS:-$(nproc)} ${DEB_BUILD_OPTIONS:-}"
 if ! dpkg-buildpackage --build=binary --no-pre-clean --no-sign >"$log" 2>&1; then
   tail -n 40 "$log" >&2
-  fail "dpkg-buildpackage failed; $log has all that it said"
+  fail "dpkg-buildpackage failed; the full output is in $log"
 fi
 mv "$work"/*.deb "$work"/*.buildinfo "$work"/*.changes "$output"
 ls "$output"/*.deb

@@ -1,38 +1,68 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# deps.sh: installs the Debian 12 packages that building, testing and running Metaring needs.
-# Says nothing and asks the network nothing when all are there. Needs root, or sudo.
+# deps.sh: installs the Debian 12 packages that Metaring needs. If none is missing it prints nothing
+# and does not use the network. Otherwise it needs root or sudo.
 set -euo pipefail
 
-# What compiles and checks the sources.
-readonly BUILD=(libboost-dev g++ make cmake ninja-build ccache lld pkg-config git python3
-  clang libclang-rt-dev clang-tidy clang-format shellcheck mandoc)
+usage() {
+  cat <<'USAGE'
+usage: packaging/deps.sh [GROUP...]
+
+Without arguments it installs every group. Each group includes `build`.
+  build     build the programs and mount a volume
+  test      run the tests on real mounts and nodes
+  lint      run the linters
+  sanitize  build with sanitizers and libFuzzer
+  package   build the Debian packages
+  machines  check those packages and install them on clean machines
+USAGE
+}
+
+readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3)
+# Mounting, and the commands that quickstart.sh suggests.
+readonly MOUNT=(fuse3 mount util-linux attr git)
+readonly LINT=(clang clang-tidy clang-format shellcheck mandoc flake8 mypy)
+readonly SANITIZE=(clang libclang-rt-dev)
 # What is linked or generated.
 readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev thrift-compiler libspdlog-dev libfmt-dev
   libcli11-dev nlohmann-json3-dev libxxhash-dev libzstd-dev libasio-dev libssl-dev libexpected-dev
-  libacl1-dev libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev libbenchmark-dev
+  libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev
   libtcmalloc-minimal4 prometheus-cpp-dev)
-# What makes the Debian packages, and clean machines to install them on.
-readonly PACKAGING=(debhelper dh-python lintian mmdebstrap)
+readonly PACKAGING=(build-essential debhelper dh-python mandoc)
+readonly MACHINES=(lintian mmdebstrap)
 # What the Python client runs on; the last two for the ring and volumes, and for compressed values.
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
-# What mounts need, the programs that the tests run on them, and what makes networks for them.
-readonly RUN=(fuse3 mount util-linux iproute2 nftables e2fsprogs procps attr acl rsync tar sqlite3
+# Programs that the tests run on mounts, and tools for their networks and disks.
+readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlite3
   lmdb-utils ed openssl vim-tiny man-db)
 # What the status page is tested in: 64 MB to load, 230 MB on the disk.
 readonly BROWSER=(chromium-headless-shell)
 
+(($# > 0)) || set -- test lint sanitize package machines
+wanted=("${BUILD[@]}" "${LIBRARIES[@]}" "${PYTHON[@]}" "${MOUNT[@]}")
+for group in "$@"; do
+  case $group in
+    -h | --help) usage; exit 0 ;;
+    build) ;;
+    test) wanted+=("${RUN[@]}" "${BROWSER[@]}") ;;
+    lint) wanted+=("${LINT[@]}") ;;
+    sanitize) wanted+=("${SANITIZE[@]}") ;;
+    package) wanted+=("${PACKAGING[@]}") ;;
+    machines) wanted+=("${MACHINES[@]}") ;;
+    *) usage >&2; echo "deps.sh: unknown group $group" >&2; exit 2 ;;
+  esac
+done
+
 missing_packages() {
   local package
-  for package in "${BUILD[@]}" "${LIBRARIES[@]}" "${PACKAGING[@]}" "${PYTHON[@]}" \
-    "${RUN[@]}" "${BROWSER[@]}"; do
+  for package in "${wanted[@]}"; do
     [[ $(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null) == installed ]] ||
       echo "$package"
   done
 }
 
-mapfile -t missing < <(missing_packages)
+mapfile -t missing < <(missing_packages | sort -u)
 if ((${#missing[@]} == 0)); then
   exit 0
 fi

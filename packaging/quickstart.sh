@@ -1,18 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# quickstart.sh: from a fresh Debian 12 machine to a mounted volume in one command. Installs the
-# packages, builds, makes an embedded volume (one process, one directory, no servers) and leaves it
-# mounted. Safe to run twice: a volume that is mounted already is left alone.
+# quickstart.sh: goes from a fresh Debian 12 machine to a mounted volume. It installs the build
+# packages, builds fusefs and mounts an embedded volume (one process, one directory, no servers).
+# Then it builds the other programs. Running it again leaves an existing mount alone.
 set -euo pipefail
 
 usage() {
   cat <<'USAGE'
-usage: packaging/quickstart.sh [--data DIR] MOUNTPOINT
+usage: packaging/quickstart.sh [--data DIR] [--mount-only] MOUNTPOINT
 
-Mounts an embedded volume at MOUNTPOINT, which is made if it does not exist.
-  --data DIR   where the volume lives
-               (default: ${XDG_DATA_HOME:-~/.local/share}/metaring/quickstart)
+Mounts an embedded volume at MOUNTPOINT, which is created if it does not exist.
+The mount is usable as soon as fusefs is built. kvnode, kvctl and the Python client are built next.
+  --data DIR     where the volume is stored
+                 (default: ${XDG_DATA_HOME:-~/.local/share}/metaring/quickstart)
+  --mount-only   stop after mounting
 USAGE
 }
 
@@ -23,13 +25,15 @@ fail() {
 
 data="${XDG_DATA_HOME:-$HOME/.local/share}/metaring/quickstart"
 mountpoint=
+mount_only=false
 while (($# > 0)); do
   case $1 in
     -h | --help) usage; exit 0 ;;
-    --data) (($# > 1)) || fail "--data wants a directory"; data=$2; shift ;;
+    --data) (($# > 1)) || fail "--data needs a directory"; data=$2; shift ;;
+    --mount-only) mount_only=true ;;
     --data=*) data=${1#*=} ;;
     -*) usage >&2; fail "unknown option $1" ;;
-    *) [[ -z $mountpoint ]] || fail "one mountpoint, please"; mountpoint=$1 ;;
+    *) [[ -z $mountpoint ]] || fail "give only one mountpoint"; mountpoint=$1 ;;
   esac
   shift
 done
@@ -61,7 +65,7 @@ Mount again with this command, or with:
 SAY
 }
 
-"$root/packaging/deps.sh"
+"$root/packaging/deps.sh" build
 
 source=$(mounted_source)
 if [[ -n $source ]] && ! stat "$mountpoint" >/dev/null 2>&1; then
@@ -70,16 +74,33 @@ if [[ -n $source ]] && ! stat "$mountpoint" >/dev/null 2>&1; then
   fusermount3 -u -z "$mountpoint"
   source=$(mounted_source)
 fi
-if [[ $source == "embedded:$data" ]]; then
-  echo "Already mounted."
-  say_what_to_try
-  exit 0
-fi
-[[ -z $source ]] || fail "$mountpoint has $source mounted on it"
+[[ -z $source || $source == "embedded:$data" ]] ||
+  fail "$source is already mounted at $mountpoint; unmount it or choose another mountpoint"
 
 cd "$root"
+jobs=${METARING_JOBS:-$(nproc)}
 cmake --preset release -Wno-dev >/dev/null
-cmake --build --preset release --target fusefs kvctl kvnode python_client
-mkdir -p "$mountpoint" "$(dirname "$data")"
-build/release/bin/fusefs "embedded:$data" "$mountpoint"
+if [[ -n $source ]]; then
+  echo "Already mounted."
+else
+  cmake --build --preset release -j "$jobs" --target fusefs
+  mkdir -p "$mountpoint" "$(dirname "$data")"
+  build/release/bin/fusefs "embedded:$data" "$mountpoint"
+fi
 say_what_to_try
+if $mount_only; then
+  exit 0
+fi
+
+log=$root/build/release/quickstart.log
+cat <<SAY
+
+You can use the mount now, from another terminal. Building kvnode, kvctl and the Python client
+takes a few more minutes (log: $log).
+Ctrl-C stops the build and leaves the volume mounted.
+SAY
+cmake --build --preset release -j "$jobs" --target kvctl kvnode python_client >"$log" 2>&1 || {
+  tail -n 40 "$log" >&2
+  fail "the volume is mounted, but building the other programs failed; see $log"
+}
+echo "Done. The programs are in $root/build/release/bin."

@@ -1,33 +1,39 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# test.sh: installs the packages, builds and tests everything; what CI runs. Each part goes on when
-# another has failed, so that one run tells all. The last part is the release build with every test:
-# the script ends with the summary of that ctest, and its exit status is that of all parts.
+# test.sh: installs the packages that the chosen parts need, builds, and runs the tests. CI runs it
+# without arguments. A failed part does not stop the later ones, but makes the exit status 1.
 set -euo pipefail
 
 usage() {
   cat <<'USAGE'
-usage: packaging/test.sh [PART...]
+usage: packaging/test.sh [full | PART...]
 
-Parts, in the order in which they run; without any, all but soak:
-  tidy     clang's warnings, thread-safety analysis and clang-tidy, where not known to be clean
-  asan     unit and simulation tests under AddressSanitizer and UBSan; each fuzz target, 10 s
+Without arguments it runs the part `release`, as CI does. `full` runs every part.
+
+Parts, in the order in which they run:
+  tidy     clang-tidy and clang's thread-safety analysis on the whole tree
+  asan     unit and simulation tests under AddressSanitizer and UBSan; each fuzz target for 10 s
   tsan     unit and simulation tests under ThreadSanitizer
-  soak     the long crash loops on real mounts (about 20 minutes), two minutes of each fuzz target
-  release  all other tests: unit, simulation, real mounts, benchmarks' own tests, lint
+  soak     long fault loops, many more simulation seeds, each fuzz target for two minutes
+  slow     Debian packages installed on three clean machines; every header compiled alone
+  release  lint, clang-tidy on changed code, unit tests, simulation, tests on real mounts
+
+METARING_JOBS sets the number of parallel jobs (default: the number of processors).
 USAGE
 }
 
+readonly PARTS=(tidy asan tsan soak slow release)
 wanted=()
 for argument in "$@"; do
   case $argument in
     -h | --help) usage; exit 0 ;;
-    tidy | asan | tsan | soak | release) wanted+=("$argument") ;;
+    full) wanted+=("${PARTS[@]}") ;;
+    tidy | asan | tsan | soak | slow | release) wanted+=("$argument") ;;
     *) usage >&2; exit 2 ;;
   esac
 done
-((${#wanted[@]} > 0)) || wanted=(tidy asan tsan release)
+((${#wanted[@]} > 0)) || wanted=(release)
 
 cd "$(dirname -- "$0")/.."
 readonly JOBS=${METARING_JOBS:-$(nproc)}
@@ -40,6 +46,7 @@ heading() { printf '\n== %s (%s)\n' "$*" "$(date -u +%H:%M:%S)"; }
 build() {  # PRESET [TARGET...]
   local preset=$1
   shift
+  heading "build $preset"
   cmake --preset "$preset" -Wno-dev >/dev/null &&
     cmake --build --preset "$preset" -j "$JOBS" ${1:+--target "$@"}
 }
@@ -58,22 +65,30 @@ run_sanitizer() {  # PRESET
 
 run_part() {
   case $1 in
-    # The generated headers are all that it needs of the build.
-    tidy)
-      build clang metaring_records metaring_wire metaring_wire_node metaring_echo &&
-        python3 tests/lint/tidy.py -j "$JOBS" build/clang
-      ;;
+    tidy) /usr/bin/python3 -B tests/lint/tidy.py -j "$JOBS" ;;
     asan | tsan) run_sanitizer "$1" ;;
     soak)
       build release && build asan fuzz_targets &&
         ctest --preset soak && ctest --preset fuzz-soak -j "$TESTS"
       ;;
-    release) build release && ctest --preset release -j "$TESTS" ;;
+    slow) build release && ctest --preset full ;;
+    release) build release && heading tests && ctest --preset release -j "$TESTS" ;;
   esac
 }
 
-packaging/deps.sh
-for part in tidy asan tsan soak release; do
+groups=()
+for part in "${wanted[@]}"; do
+  case $part in
+    tidy) groups+=(lint) ;;
+    asan | tsan) groups+=(sanitize) ;;
+    soak) groups+=(test sanitize) ;;
+    slow) groups+=(test package machines) ;;
+    release) groups+=(test lint) ;;
+  esac
+done
+packaging/deps.sh "${groups[@]}"
+
+for part in "${PARTS[@]}"; do
   [[ " ${wanted[*]} " == *" $part "* ]] || continue
   heading "$part"
   run_part "$part" || failed+=("$part")

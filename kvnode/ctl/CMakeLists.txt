@@ -21,6 +21,9 @@ metaring_library(metaring_ctl_store
   DEPS metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
        metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)
 target_compile_definitions(metaring_ctl_store PRIVATE METARING_VERSION="${PROJECT_VERSION}")
+# Backups and copies run these for every record.
+metaring_hot_sources(backup/backup_file.cc backup/backup_source.cc copy/part_reader.cc
+                     copy/record_sink.cc)
 metaring_library(metaring_ctl_doctor
   SOURCES observe/bundle.cc observe/checkup.cc observe/counter_name.cc observe/debug.cc
           observe/doctor.cc observe/local_mounts.cc observe/rates.cc observe/redactor.cc

@@ -31,6 +31,9 @@ foreach(file ${files})
   metaring_cluster_test(${name} ${file} cluster)
 endforeach()
 
+# Too slow for the default run. `packaging/test.sh full` runs them.
+set_tests_properties(cluster_packages PROPERTIES LABELS full)
+
 # Long fault loops: the same files with more rounds. `packaging/test.sh full` runs them.
 metaring_cluster_test(soak_cluster_faults test_cluster_faults.py soak METARING_FAULT_ROUNDS=30)
 metaring_cluster_test(soak_cluster_network test_cluster_network.py soak METARING_FAULT_ROUNDS=30)

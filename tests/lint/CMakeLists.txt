@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Lint as tests. clang-tidy is not among them: it wants clang's build (packaging/test.sh tidy).
+# Each lint rule is a test. clang-tidy on the whole tree is not: it is `packaging/test.sh tidy`.
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
@@ -11,9 +11,16 @@ function(metaring_lint name)
 endfunction()
 
 metaring_lint(rules lint_test.py)
-foreach(rule edges sizes text wire metrics format shell)
+metaring_lint(changes changes_test.py)
+foreach(rule edges sizes text wire metrics format shell flake8)
   metaring_lint(${rule} lint.py ${rule})
 endforeach()
 metaring_lint(manual manual.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-metaring_lint(headers headers.py ${CMAKE_BINARY_DIR})
-set_tests_properties(lint_headers PROPERTIES COST 1000)  # the longest begins first
+metaring_lint(mypy -m mypy --config-file ${CMAKE_SOURCE_DIR}/kvnode/client/python/mypy.ini
+              ${CMAKE_BINARY_DIR}/python/metaring)
+metaring_lint(headers headers.py --changed ${CMAKE_BINARY_DIR})
+metaring_lint(all_headers headers.py ${CMAKE_BINARY_DIR})
+set_tests_properties(lint_all_headers PROPERTIES LABELS full)
+metaring_lint(tidy tidy_changed.py)
+# The longest test starts first. Status 77: it reached its time limit without a finding.
+set_tests_properties(lint_tidy PROPERTIES COST 1000 SKIP_RETURN_CODE 77 TIMEOUT 3600)

@@ -5,7 +5,9 @@
 # proven by that; in a unity build it is the one of the first source of each batch. The others get a
 # translation unit of their own, compiled with the flags of the build and through ccache, so that a
 # second run costs little, in other clones too.
-"""usage: headers.py BUILD_DIRECTORY"""
+"""usage: headers.py [--changed] BUILD_DIRECTORY
+
+--changed: only headers that differ from the baseline commit (changes.py)"""
 
 import concurrent.futures
 import json
@@ -16,6 +18,7 @@ import shutil
 import subprocess
 import sys
 
+import changes
 import edges
 import tidy
 from tree import read_tree
@@ -68,10 +71,12 @@ def compile_alone(header, directory, compiler, flags):
     return '' if done.returncode == 0 else f'{header} does not compile alone:\n{done.stdout}'
 
 
-def main(build):
+def main(build, only_changed):
     commands = json.loads(pathlib.Path(build, 'compile_commands.json').read_text())
     files = read_tree(ROOT)
     proven = set(proven_headers(files, set(compiled_sources(commands))))
+    if only_changed:
+        files = changes.changed_code(ROOT, files, with_includes=True)
     alone = [file.path for file in files if file.suffix == '.h' and file.path not in proven]
     compiler, flags = compiler_and_flags(commands)
     directory = pathlib.Path(build, 'headers')
@@ -86,6 +91,6 @@ def main(build):
 
 
 if __name__ == '__main__':
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2 or sys.argv[1:-1] not in ([], ['--changed']):
         sys.exit(__doc__)
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(sys.argv[-1], only_changed=len(sys.argv) == 3))

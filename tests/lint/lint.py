@@ -5,13 +5,15 @@
 # one line for each finding and ends with status 1 when there is any.
 """usage: lint.py [--report] [RULE...]
 
-rules: edges sizes text wire metrics format shell; without any, all"""
+rules: edges sizes text wire metrics format shell flake8; without any, all"""
 
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
 
+import changes
 import edges
 import metrics
 import sizes
@@ -41,8 +43,21 @@ def check_format(files):
 
 
 def check_shell(files):
-    yield from _run_tool(['shellcheck'],
-                         [file for file in files if file.text.startswith('#!/bin/bash')], 'shell')
+    scripts = [file for file in files
+               if file.suffix == '.sh' or re.match(r'#!.*[/ ](ba|da)?sh\b', file.text)]
+    yield from _run_tool(['shellcheck'], scripts, 'shell')
+
+
+def check_flake8(files):
+    """New Python files. Without git history: all of them, for outright errors only."""
+    python = [file for file in files
+              if file.suffix == '.py' or re.match(r'#!.*python', file.text)]
+    command = ['flake8', '--isolated', '--max-line-length', '100']
+    new = changes.added(ROOT, python, changes.FLAKE8_BASELINE)
+    if new is None:
+        print('flake8: no git history, so checking all files for errors but not for style')
+        new, command = python, command + ['--select', 'E9,F63,F7,F82']
+    yield from _run_tool(command, new, 'flake8')
 
 
 RULES = {
@@ -53,6 +68,7 @@ RULES = {
     'metrics': metrics.check,
     'format': check_format,
     'shell': check_shell,
+    'flake8': check_flake8,
 }
 
 

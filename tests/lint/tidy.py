@@ -8,7 +8,9 @@
 # preprocessed text would not do: it lacks the macros, which have findings too.) Clean results are
 # remembered as empty files in a cache directory, the way ccache remembers objects, and hold for
 # every clone of the tree; findings are never remembered.
-"""usage: tidy.py [-j JOBS] BUILD_DIRECTORY [PATH_PART...]"""
+"""usage: tidy.py [-j JOBS] [BUILD_DIRECTORY [PATH_PART...]]
+
+Without a directory it configures and uses build/clang."""
 
 import argparse
 import concurrent.futures
@@ -77,13 +79,26 @@ def fingerprint(command, directory):
     return whole.hexdigest()
 
 
-def look_at(build, path, command, directory):
+def prepare():
+    """Configures the clang preset and generates the Thrift headers. Returns the build directory."""
+    generated = ['metaring_records', 'metaring_wire', 'metaring_wire_node', 'metaring_echo']
+    for command in (['cmake', '--preset', 'clang', '-Wno-dev'],
+                    ['cmake', '--build', '--preset', 'clang', '--target', *generated]):
+        done = subprocess.run(command, cwd=ROOT, text=True, capture_output=True, check=False)
+        if done.returncode != 0:
+            sys.exit(done.stdout + done.stderr)
+    return ROOT / 'build/clang'
+
+
+def look_at(path, command, directory):
     """What clang-tidy says of a source; empty when it is clean. And whether it was remembered."""
     mark = fingerprint(command, directory)
     if mark and (CACHE / mark).exists():
         (CACHE / mark).touch()
         return '', True
-    done = subprocess.run(['clang-tidy', '--quiet', '-p', str(build), str(path)],
+    flags = [word for word in command[1:] if word not in ('-M', str(path))]
+    done = subprocess.run(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy', str(path),
+                           '--', *flags], cwd=directory,
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=False)
     if done.returncode == 0:
         if mark:
@@ -102,14 +117,14 @@ def forget_old():
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument('-j', type=int, default=os.cpu_count(), dest='jobs')
-    parser.add_argument('build', type=pathlib.Path)
+    parser.add_argument('build', type=pathlib.Path, nargs='?')
     parser.add_argument('parts', nargs='*')
     arguments = parser.parse_args()
     CACHE.mkdir(parents=True, exist_ok=True)
-    chosen = list(sources(arguments.build, arguments.parts))
+    chosen = list(sources(arguments.build or prepare(), arguments.parts))
     remembered = failed = 0
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
-        for said, known in pool.map(lambda source: look_at(arguments.build, *source), chosen):
+        for said, known in pool.map(lambda source: look_at(*source), chosen):
             remembered += known
             if said:
                 failed += 1

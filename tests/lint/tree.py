@@ -43,13 +43,21 @@ class File:
         return Finding(self.path, line, rule, message)
 
 
-def read_tree(root):
-    """All text files of the working tree that git tracks or does not ignore, sorted by path."""
-    listing = subprocess.run(
+def _paths(root):
+    """What git tracks or does not ignore; without a repository, all but build output."""
+    if not pathlib.Path(root, '.git').exists():
+        paths = (path.relative_to(root) for path in pathlib.Path(root).rglob('*'))
+        return [path.as_posix() for path in paths
+                if path.parts[0] != 'build' and '__pycache__' not in path.parts]
+    return subprocess.run(
         ['git', '-C', str(root), 'ls-files', '-z', '--cached', '--others', '--exclude-standard'],
-        check=True, capture_output=True).stdout.decode()
+        check=True, capture_output=True).stdout.decode().split('\0')
+
+
+def read_tree(root):
+    """All text files of the working tree, sorted by path."""
     files = []
-    for path in sorted(set(filter(None, listing.split('\0')))):
+    for path in sorted(set(filter(None, _paths(root)))):
         full = pathlib.Path(root, path)
         if not full.is_file() or full.is_symlink():
             continue  # deleted and not yet committed
