@@ -20,8 +20,9 @@ std::vector<std::string> SubcommandNames(const CLI::App& app) {
   return names;
 }
 
-std::string DescribeMissingCommand(const CLI::App& app) {
-  const std::vector<std::string> unparsed = app.remaining();
+std::string DescribeMissingCommand(const CLI::App& root, const CLI::App& app) {
+  // A command passes words that it does not know on to its parents.
+  const std::vector<std::string> unparsed = root.remaining(true);
   const std::string problem =
       unparsed.empty()
           ? "a command is required"
@@ -42,7 +43,7 @@ std::string DescribeUsageError(const CLI::App* root, const CLI::Error& error) {
   const bool lacks_command =
       app->get_require_subcommand_min() > 0 && error.get_name() == "RequiredError";
   return fmt::format("{0}: {1}\nRun `{0} --help` for usage.\n", path,
-                     lacks_command ? DescribeMissingCommand(*app) : error.what());
+                     lacks_command ? DescribeMissingCommand(*root, *app) : error.what());
 }
 
 }  // namespace metaring::ctl
