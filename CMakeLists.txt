@@ -139,6 +139,7 @@ add_subdirectory(thrift)
 add_subdirectory(kvnode)
 add_subdirectory(fusefs)
 add_subdirectory(man)
+add_subdirectory(docs)
 add_subdirectory(tests)
 
 # Argument parsing, status pages and administrative commands.

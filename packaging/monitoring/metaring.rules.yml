@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# What somebody should hear of. Each alert has a paragraph in metaring(7), Alerts: what it means and
+# What somebody should hear of. Each alert has a section in docs/monitoring.md: what it means and
 # what to do. "page": now, at night too; "ticket": in the next days.
 groups:
   - name: metaring

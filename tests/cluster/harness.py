@@ -64,9 +64,10 @@ def unless(error, action):
             pass
 
 
-def commands(title):
-    """The blocks of commands of a section of README.md."""
-    text = (ROOT / 'README.md').read_text().partition(f'\n## {title}\n')[2].partition('\n## ')[0]
+def commands(title, page='README.md'):
+    """The indented blocks of commands in a section of a Markdown page."""
+    text = (ROOT / page).read_text().partition(f'\n## {title}\n')[2].partition('\n## ')[0]
+    assert text, f'{page} has no section "{title}"'
     return [re.sub('^    ', '', block, flags=re.M)
             for block in re.findall(r'(?:^    .*\n)(?:^(?:    .*)?\n)*', text, re.M)]
 

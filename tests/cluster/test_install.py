@@ -8,6 +8,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -48,6 +49,14 @@ class Installed(ClusterTest):
                          pages)
         self.assertIn('mount a Metaring volume', run(
             'man', '-M', self.prefix / 'share/man', '8', 'fusefs'))
+
+    def test_the_manual_is_where_the_pages_say(self):
+        manual = self.prefix / 'share/doc/metaring'
+        pages = {path.name for path in (ROOT / 'docs').glob('*.md')} - {'README.md'}
+        self.assertEqual({path.name for path in manual.glob('*.md')}, pages)
+        named = {name for page in (ROOT / 'man').glob('*.[1-8]')
+                 for name in re.findall(r'[\w-]+\.md\b', page.read_text())}
+        self.assertEqual(named, pages)
 
     def test_mount_finds_fusefs_by_the_name_of_the_type(self):
         self.assertEqual((self.prefix / 'sbin/mount.metaring').resolve(),

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 #
-# The mistakes that administrators make, and what is said of each. metaring(7) has these messages
-# in its section TROUBLESHOOTING, with what to do then: each of them is provoked here, and no
-# message is here that is not there.
+# The mistakes that administrators make, and what is said of each. docs/troubleshooting.md lists
+# these messages with their fixes: each of them is provoked here, and no message is here that is not
+# there.
 """What the programs say of mistakes, as the manual has it."""
 
 import os
@@ -14,7 +14,7 @@ import unittest
 from harness import FUSEFS, ROOT, main, needs_root, run
 from node_harness import KVCTL, KVNODE, NodeTest
 
-PAGE = ROOT / 'man/metaring.7'
+PAGE = ROOT / 'docs/troubleshooting.md'
 # In its messages such words stand for something.
 PLACEHOLDER = re.compile(r'\b(FILE|DIR|OPTION|ADDRESS|HOST|NAME|METHOD|SOURCE|ID|N)\b')
 OPENSSL_CA = """
@@ -34,10 +34,8 @@ commonName = supplied
 
 
 def explained_messages():
-    """What stands behind ".It Sy" in the section."""
-    section = PAGE.read_text().partition('.Sh TROUBLESHOOTING')[2].partition('.Sh SEE ALSO')[0]
-    return [text.replace('\\&', '').replace('\\(dq', '"')
-            for text in re.findall(r'^\.It Sy (.*)$', section, re.M)]
+    """The first column of the page's tables."""
+    return re.findall(r'^\| `(.*?)` \|', PAGE.read_text(), re.M)
 
 
 class MistakeTest(NodeTest):

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 #
-# The Debian packages on clean machines with a real systemd: what README.md has under "Install on
-# three machines" and "Mount at boot", typed as it stands there; and a package's life from its
-# installation to its purge. Nothing but the packages comes from here.
+# The Debian packages on clean machines with a real systemd: the commands of docs/install.md and of
+# "Mount at boot" in docs/mounting.md, run as written; and a package's life from its installation to
+# its purge. Nothing but the packages comes from here.
 """Debian packages, systemd units, mounts from fstab."""
 
 import os
@@ -27,7 +27,7 @@ PACKAGES = os.environ.get('METARING_PACKAGES')
 HAS_AUTOFS = 'autofs' in pathlib.Path('/proc/filesystems').read_text()
 OWN = ('metaring', 'libmetaring', 'python3-metaring')
 NAMES = ('node-a', 'node-b', 'node-c')
-# The README copies certificates by scp: to a directory that all machines have, from where the test
+# The manual copies certificates by scp: to a directory that all machines have, from where the test
 # takes them to their machine.
 SCP = """#!/bin/bash
 for file in "${@:1:$#-1}"; do
@@ -107,12 +107,13 @@ class Packages(ClusterTest):
                 machine.run(f'cp -a /mnt/{machine.name}/. /')
                 shutil.rmtree(sent)
 
-    # --- README ----------------------------------------------------------------------------------
+    # --- manual ----------------------------------------------------------------------------------
 
-    def test_three_machines_and_a_mount_at_boot_as_the_readme_says(self):
+    def test_three_machines_and_a_mount_at_boot_as_the_manual_says(self):
         machines = self.machines(*NAMES)
         first = machines[0]
-        install, certificates, configure, make = commands('Install on three machines')
+        install, certificates, configure, make = commands('Install on three machines',
+                                                          'docs/install.md')
         for machine in machines:
             machine.run(f'cd /mnt\n{install}')
         first.run(certificates)
@@ -123,7 +124,7 @@ class Packages(ClusterTest):
         self.assertIn('nodes: 3', first.run(make))
         self.await_health(first, status)
 
-        volume, mount = commands('Mount at boot')
+        volume, mount = commands('Mount at boot', 'docs/mounting.md')
         first.run(volume)
         self.copied(machines)
         self.is_mounted_at_access(first, mount)
@@ -165,7 +166,7 @@ class Packages(ClusterTest):
             raise AssertionError(f'{error}; it says:\n{said[0]}') from None
 
     def is_mounted_at_access(self, machine, mount):
-        """What systemd makes of README's line, also where the kernel has no autofs."""
+        """What systemd makes of the manual's line, also where the kernel has no autofs."""
         line = re.search("^echo '(.*)' >>/etc/fstab$", mount, re.M)[1]
         made = machine.run(
             f'mkdir /tmp/units\ncd /tmp/units\necho "{line}" >fstab\n'
@@ -288,7 +289,8 @@ class Packages(ClusterTest):
         machine, = self.machines('node-a')
         machine.run('dpkg -i $(ls /mnt/*_*.deb | grep -v -e -dev_)')
         machine.run('python3 -c "import metaring"\nkvctl --version\nfusefs --version\n'
-                    'test -e /usr/share/doc/metaring-doc/html/metaring.7.html')
+                    'test -e /usr/share/doc/metaring-doc/html/metaring.7.html\n'
+                    'test -e /usr/share/doc/metaring/operations.md')
         self.assertEqual(machine.run('systemctl --failed --no-legend'), '')
         # Several nodes on a machine, and a mount that is no line of fstab.
         machine.run(

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# In a network of its own, since the README names a port; what it has in /tmp is in the test's
-# directory.
-"""What README.md says of nodes, mounts and programs, typed as it stands there (root only)."""
+# In a network of its own, since the examples name a port. Their /tmp is the test's directory.
+"""The examples of README.md and docs/, run as written (root only)."""
 
 import os
 
@@ -14,31 +13,56 @@ BEGIN = '''set -e
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 export PATH=$PWD/build/release/bin:$PATH
 '''
+GETTING_STARTED = 'docs/getting-started.md'
+WITH_OWN_CA = '''
+printf '%s\\n' '[node]' 'data_directory = "data"' 'start_alone = true' '[tls]' 'ca = "ca.crt"' \\
+  'certificate = "node-a.crt"' 'key = "node-a.key"' >kvnode.toml
+kvnode --config kvnode.toml --check-config
+kvnode --config kvnode.toml &
+export METARING_ENDPOINTS=127.0.0.1:7400
+export METARING_CA=ca.crt METARING_CERT=alice.crt METARING_KEY=alice.key
+until kvctl health; do kill -0 $!; ((++tries < 30)); sleep 0.2; done
+kvctl keyspace create notes
+kvctl put notes key 'stored with an own CA'
+kvctl get notes key
+'''
 
 
 @needs_root
 class Readme(ClusterTest):
-    def typed(self, *titles):
-        """What the commands of these sections print, in one shell."""
+    def typed(self, page, title, then=''):
+        """What the commands of a section print, in one shell."""
         run('ip', 'link', 'set', 'lo', 'up')
         self.addCleanup(run, f'{BUILD}/bin/kvctl', 'dev', 'down', '--dir', self.directory / 'three',
                         status=None)
         self.addCleanup(run, 'umount', '-l', self.directory / 'mnt', status=None)
-        script = BEGIN + ''.join(block for title in titles for block in commands(title))
+        script = BEGIN + ''.join(commands(title, page)) + then
         script = script.replace('/tmp/', f'{self.directory}/').replace('$PWD/build/release', BUILD)
         # Its exit status tells of the node that was killed.
         script = script.replace('kvctl.toml status\n', 'kvctl.toml status || true\n')
         return run('bash', '-c', script)
 
+    def test_three_nodes_and_a_mount(self):
+        said = self.typed('README.md', 'Three nodes and a mount')
+        self.assertIn('identical\n', said)
+        self.assertIn('home is clean', said)
+
+    def test_an_embedded_volume(self):
+        said = self.typed(GETTING_STARTED, 'An embedded volume')
+        for expected in ('default is clean', 'hello\n', 'blue', 'greeting'):
+            self.assertIn(expected, said)
+
     def test_a_node_and_a_program(self):
         mode = os.stat('/etc/apt/sources.list.d').st_mode
-        self.assertIn(f'\n{mode}\n', self.typed('A node', 'Use it from a program'))
+        self.assertIn(f'\n{mode}\n', self.typed(GETTING_STARTED, 'One node'))
 
-    def test_three_nodes_and_a_mount(self):
-        said = self.typed('Three nodes', 'Three nodes and a mount')
+    def test_three_nodes_and_a_program(self):
+        said = self.typed(GETTING_STARTED, 'Three nodes')
         self.assertIn("5000 puts, the last is b'value-4999'", said)
-        self.assertIn('the same\n', said)
-        self.assertIn('home is clean', said)
+
+    def test_certificates_of_an_own_ca_are_accepted(self):
+        said = self.typed('docs/security.md', 'Use your own CA', then=WITH_OWN_CA)
+        self.assertIn('stored with an own CA', said)
 
 
 if __name__ == '__main__':

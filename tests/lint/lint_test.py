@@ -219,6 +219,11 @@ class Text(unittest.TestCase):
         hit = rules_hit(text.check, readme, File('kvnode/log/README.md', ''))
         self.assertEqual(hit, ['the link to gone.md leads nowhere'])
 
+    def test_links_to_sections_name_a_heading(self):
+        page = File('docs/a.md', '## A node\'s disk\n[x](#a-nodes-disk) [y](../README.md#gone)\n')
+        hit = rules_hit(text.check_section_links, page, File('README.md', '# Here\n'))
+        self.assertEqual(hit, ['README.md has no section #gone'])
+
     def test_quickstart_builds_what_the_readme_runs(self):
         readme = File('README.md', 'kvnode is a daemon.\n\n    kvctl get\n    import metaring\n')
         script = File('packaging/quickstart.sh', 'cmake --build --target kvctl fusefs\n')

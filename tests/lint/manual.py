@@ -79,7 +79,7 @@ def check_command(programs, pages, command, inherited):
 
 def check_kvctl(programs, pages):
     page, said = pages['kvctl.1'], programs.help('kvctl')
-    store = page.flags(OPTIONS, 'Options of every command on a store')
+    store = page.flags(OPTIONS, 'Connection options')
     own = page.flags(OPTIONS, '')
     yield from differences(page, 'kvctl', said.flags, own)
     yield from differences(page, 'get', programs.help('kvctl', 'get').flags - {'--hex'} - own,

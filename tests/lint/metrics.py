@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # metrics.py: what is counted has a line in metaring(7), in the same words as /metrics; alerts and
-# dashboard use nothing else; and each alert has its paragraph there.
+# dashboard use nothing else; and each alert has its section in docs/monitoring.md.
 """usage: metrics.py --write    makes the list of metrics of metaring(7) anew
        lint.py metrics       checks"""
 
@@ -11,11 +11,11 @@ import pathlib
 import re
 import sys
 
-from mdoc import Page
 from tree import read_tree
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = 'man/metaring.7'
+ALERTS = 'docs/monitoring.md'
 RULES = 'packaging/monitoring/metaring.rules.yml'
 DASHBOARD = 'packaging/monitoring/metaring-dashboard.json'
 GENERATED = '.\\" From the sources: tests/lint/metrics.py --write\n'
@@ -51,7 +51,7 @@ def with_metrics(page, metrics):
     lines = ['.Bl -tag -width Ds']
     for name, text in sorted(metrics.items()):
         lines += [f'.It Li {name}', *wrapped(text)]
-    return head + GENERATED + '\n'.join(lines) + '\n.El\n' + rest[rest.index('.Ss '):]
+    return head + GENERATED + '\n'.join(lines) + '\n.El\n' + rest[rest.index('.Sh '):]
 
 
 def check_page(page, metrics):
@@ -77,7 +77,8 @@ def check_use(file, expressions, metrics):
 
 def check_alerts(rules, page):
     alerts = re.findall(r'^ *- alert: (\w+)$', rules.text, re.M)
-    explained = [item.partition(' ')[2] for item in Page(page).items('MONITORING', 'Alerts')]
+    section = page.text.partition('\n## Alerts\n')[2].partition('\n## ')[0]
+    explained = re.findall(r'^### (.*)$', section, re.M)
     for alert in alerts:
         if alert not in explained:
             yield page.find('metrics', f'Alerts: {alert} is missing')
@@ -94,7 +95,7 @@ def check(files):
     metrics = metrics_of(files)
     yield from check_page(page, metrics)
     yield from check_names(page, metrics)
-    yield from check_alerts(rules, page)
+    yield from check_alerts(rules, by_path[ALERTS])
     yield from check_use(rules, re.findall(r'expr: (?:>-\n)?((?:.|\n)*?)\n +for:', rules.text),
                          metrics)
     panels = json.loads(dashboard.text)['panels']

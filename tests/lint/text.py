@@ -15,6 +15,7 @@ _TYPE_NAME = re.compile(r'^[ \t]*(?:class|struct|enum class|enum|union|namespace
                         r'(?:[A-Z_]+(?:\([^)]*\))?[ \t]+)?([\w:]+)', re.M)
 _TODO = re.compile(r'\b(TODO|FIXME|XXX|HACK)\b(?!\(\d{4}-\d\d-\d\d\): \S)')
 _LINK = re.compile(r'\[[^\]]*\]\(([^)\s#]+)(?:#[^)]*)?\)')
+_SECTION_LINK = re.compile(r'\]\(([^)\s#]*)#([^)]+)\)')
 
 QUICKSTART = 'packaging/quickstart.sh'
 # Target -> how a command line shows that it needs it.
@@ -103,23 +104,39 @@ def check_links(file, paths):
                 yield file.find('text', f'the link to {target} leads nowhere', number)
 
 
+def check_section_links(files):
+    """A link to page.md#section names a heading of that page."""
+    pages = {file.path: file for file in files if file.suffix == '.md'}
+    anchors = {path: {re.sub(r'[^\w -]', '', title).lower().replace(' ', '-')
+                      for title in re.findall(r'^#+ (.*)$', page.text, re.M)}
+               for path, page in pages.items()}
+    for page in pages.values():
+        for number, line in enumerate(page.lines, 1):
+            for target, anchor in _SECTION_LINK.findall(line):
+                path = posixpath.normpath(posixpath.join(page.folder, target or page.name))
+                if path in anchors and anchor not in anchors[path]:
+                    yield page.find('text', f'{path} has no section #{anchor}', number)
+
+
 def check_quickstart(files):
     """What the commands of the README run is built by quickstart.sh, with which people begin."""
     by_path = {file.path: file for file in files}
-    readme, script = by_path.get('README.md'), by_path.get(QUICKSTART)
-    if not readme or not script:
+    script = by_path.get(QUICKSTART)
+    if not script:
         return
     built = {word for line in script.lines if 'cmake --build' in line for word in line.split()}
-    commands = [line for line in readme.lines if line.startswith('    ')]
-    for target, sign in QUICKSTART_TARGETS.items():
-        if target not in built and any(re.search(sign, line) for line in commands):
-            yield script.find('text', f'README.md uses {target}, which is not built here')
+    for page in filter(None, map(by_path.get, ('README.md', 'docs/getting-started.md'))):
+        commands = [line for line in page.lines if line.startswith('    ')]
+        for target, sign in QUICKSTART_TARGETS.items():
+            if target not in built and any(re.search(sign, line) for line in commands):
+                yield script.find('text', f'{page.path} uses {target}, which is not built here')
 
 
 def check(files):
     paths = {file.path for file in files}
     yield from check_readmes(files)
     yield from check_quickstart(files)
+    yield from check_section_links(files)
     for file in files:
         if file.is_source():
             for rule in (check_licence, check_head, check_guard, check_names, check_todo,
