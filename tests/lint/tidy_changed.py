@@ -79,7 +79,9 @@ def check(sources: list[str], unit_of: dict[str, Unit], build: pathlib.Path) -> 
 def batches_of(sources: set[str], unit_of: dict[str, Unit], new: set[str]) -> list[list[str]]:
     """The sources by target, starting with the targets that have the most new files."""
     batches = collections.defaultdict(list)
-    for source in sorted(sources):
+    # Sources keep the order of the build, in which their names are known not to clash.
+    in_build_order = sorted(unit_of, key=lambda source: unit_of[source].path)
+    for source in (source for source in in_build_order if source in sources):
         path = unit_of[source].path
         batches[path.parent if path.parent.name == 'Unity' else path].append(source)
     return sorted(batches.values(), key=lambda batch: (-len(new.intersection(batch)), -len(batch)))

@@ -11,8 +11,6 @@
 namespace metaring::client {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 // Of one fetch, retries included.
 constexpr std::chrono::milliseconds kFetchDeadline{1'000};
 // Between fetches: doubling while they bring nothing new.
@@ -27,7 +25,7 @@ void MapFetcher::Serve(NodeSet& nodes, Router& router) {
 }
 
 void MapFetcher::Want() {
-  const TimePoint now = Clock::now();
+  const TimePoint now = std::chrono::steady_clock::now();
   std::chrono::nanoseconds wait{0};
   {
     const MutexLock lock(mutex_);
@@ -52,7 +50,7 @@ void MapFetcher::WhenKnown(std::function<void()> done) {
   bool begins = false;
   {
     const MutexLock lock(mutex_);
-    if (!router_->epoch() && (under_way_ || Clock::now() >= not_before_)) {
+    if (!router_->epoch() && (under_way_ || std::chrono::steady_clock::now() >= not_before_)) {
       begins = !std::exchange(under_way_, true);
       waiting_.push_back(std::exchange(done, nullptr));
     }
@@ -64,7 +62,7 @@ void MapFetcher::WhenKnown(std::function<void()> done) {
 void MapFetcher::Begin() {
   BeginCall(
       *nodes_, kClusterMap, wire::ClusterMapRequest(), Repeatable::kAlways,
-      Clock::now() + kFetchDeadline,
+      std::chrono::steady_clock::now() + kFetchDeadline,
       [](wire::ClusterMapReply&& reply) { return FromWire(std::move(reply)); },
       [this](Result<ClusterMap> map) {
         const std::optional<int64_t> before = router_->epoch();
@@ -80,7 +78,7 @@ void MapFetcher::Ended(bool brought_news) {
     const MutexLock lock(mutex_);
     under_way_ = false;
     hold_ = brought_news ? kHoldMin : std::clamp(hold_ * 2, kHoldMin, kHoldMax);
-    not_before_ = Clock::now() + hold_;
+    not_before_ = std::chrono::steady_clock::now() + hold_;
     waiting.swap(waiting_);
   }
   for (const auto& done : waiting) done();

@@ -7,8 +7,6 @@
 namespace metaring::client {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 // What an error of a channel means for an attempt: rpc/channel.h.
 Failure FailureOf(const Error& error) {
   Failure failure{error};
@@ -180,7 +178,7 @@ void RemoteCall::GoOnAfter(const Failure& failure, std::optional<size_t> asked,
     asked_ = asked;
   }
   if (!verdict.again) return Deliver(Fail(std::move(verdict.error)));
-  Attempt(Clock::now());
+  Attempt(std::chrono::steady_clock::now());
 }
 
 // The time was over for this attempt; perhaps not for the call.
@@ -190,7 +188,7 @@ void RemoteCall::NoteAttemptTimedOut(Failure& failure) {
     if (!attempt_is_short_) return;
     timed_out_ = true;
   }
-  if (Clock::now() >= nodes_.EndOf(deadline_)) return;
+  if (std::chrono::steady_clock::now() >= nodes_.EndOf(deadline_)) return;
   failure.silent = failure.maybe_done;
   failure.error.code = failure.maybe_done ? ErrorCode::kUnknownOutcome : ErrorCode::kUnavailable;
 }
@@ -200,7 +198,7 @@ void RemoteCall::WaitEnded() {
     const MutexLock lock(mutex_);
     delay_.reset();
   }
-  Attempt(Clock::now());
+  Attempt(std::chrono::steady_clock::now());
 }
 
 void RemoteCall::Cancel() {

@@ -1,0 +1,104 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+#
+# The scripts run in a copy of packaging/, on a machine that seems to have no package installed.
+# Stand-ins for apt-get, cmake and ctest record how they are called. fusefs and the mount are real.
+"""packaging/quickstart.sh, test.sh and deps.sh."""
+
+import os
+import pathlib
+import shutil
+
+from harness import FUSEFS, ROOT, ClusterTest, is_mountpoint, main, needs_root, run
+
+STAND_IN = """#!/bin/bash
+state=unmounted
+grep -q " $MOUNTPOINT " /proc/self/mountinfo && state=mounted
+echo "$state ${0##*/} $*" >>"$CALLS"
+[[ "${0##*/} $*" != "${FAILING:-none}"* ]]
+"""
+
+
+@needs_root
+class Scripts(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.tree = self.directory / 'tree'
+        shutil.copytree(ROOT / 'packaging', self.tree / 'packaging')
+        (self.tree / 'tests/lint').mkdir(parents=True)
+        (self.tree / 'tests/lint/tidy.py').write_text('print("tidy on the whole tree")\n')
+        self.programs = self.tree / 'build/release/bin'
+        self.programs.mkdir(parents=True)
+        (self.programs / 'fusefs').symlink_to(pathlib.Path(FUSEFS).resolve())
+        for name in ('apt-get', 'dpkg-query', 'cmake', 'ctest'):
+            (self.programs / name).write_text(STAND_IN)
+            (self.programs / name).chmod(0o755)
+        self.calls = self.directory / 'calls'
+        self.mountpoint = self.directory / 'mnt'
+
+    def script(self, name, *arguments, status=0, failing=''):
+        self.calls.write_text('')
+        environment = dict(os.environ, PATH=f'{self.programs}:{os.environ["PATH"]}',
+                           CALLS=str(self.calls), MOUNTPOINT=str(self.mountpoint),
+                           FAILING=failing, METARING_JOBS='2')
+        return run(self.tree / 'packaging' / name, *arguments, status=status, env=environment)
+
+    def quickstart(self, *arguments, **options):
+        self.addCleanup(run, 'umount', '-l', self.mountpoint, status=None)
+        return self.script('quickstart.sh', '--data', self.directory / 'data', *arguments,
+                           self.mountpoint, **options)
+
+    def called(self, words):
+        return [line for line in self.calls.read_text().splitlines() if f' {words} ' in line]
+
+    def installed(self):
+        return set(self.called('install')[0].split())
+
+    def builds(self):
+        """Whether the volume was mounted, and the targets, for each build."""
+        return [(line.split()[0], line.partition('--target ')[2])
+                for line in self.called('cmake --build')]
+
+    def test_quickstart_installs_little_and_mounts_before_it_builds_the_rest(self):
+        self.quickstart()
+        self.assertLessEqual({'g++', 'fuse3'}, self.installed())
+        self.assertFalse({'chromium-headless-shell', 'lintian', 'clang'} & self.installed())
+        self.assertEqual(self.builds(),
+                         [('unmounted', 'fusefs'), ('mounted', 'kvctl kvnode python_client')])
+
+    def test_a_second_quickstart_keeps_the_mount_and_finishes_the_build(self):
+        self.quickstart('--mount-only')
+        self.assertEqual(self.builds(), [('unmounted', 'fusefs')])
+        (self.mountpoint / 'file').write_text('kept')
+        self.assertIn('Already mounted', self.quickstart())
+        self.assertEqual(self.builds(), [('mounted', 'kvctl kvnode python_client')])
+        self.assertEqual((self.mountpoint / 'file').read_text(), 'kept')
+
+    def test_the_mount_survives_a_failed_build_of_the_rest(self):
+        said = self.quickstart(status=1,
+                               failing='cmake --build --preset release -j 2 --target kvctl')
+        self.assertIn('quickstart.log', said)
+        self.assertTrue(is_mountpoint(self.mountpoint))
+
+    def test_the_default_test_run_has_linters_but_no_packaging_tools(self):
+        self.script('test.sh')
+        self.assertLessEqual({'flake8', 'mypy', 'clang-tidy', 'shellcheck'}, self.installed())
+        self.assertFalse({'lintian', 'mmdebstrap'} & self.installed())
+        self.assertEqual(self.called('ctest'), ['unmounted ctest --preset release -j 4'])
+
+    def test_the_full_run_goes_on_after_a_failed_part(self):
+        said = self.script('test.sh', 'full', status=1, failing='ctest --preset tsan -j')
+        self.assertIn('tidy on the whole tree', said)
+        self.assertIn('failed: tsan\n', said)
+        self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-dev'}, self.installed())
+        self.assertEqual({line.split()[3] for line in self.called('ctest')},
+                         {'asan', 'tsan', 'soak', 'fuzz-soak', 'full', 'release'})
+
+    def test_an_unknown_part_or_group_installs_nothing(self):
+        for script in ('test.sh', 'deps.sh'):
+            self.assertIn('usage:', self.script(script, 'everything', status=2))
+            self.assertEqual(self.calls.read_text(), '')
+
+
+if __name__ == '__main__':
+    main()
