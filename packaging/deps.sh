@@ -35,7 +35,7 @@ readonly MACHINES=(lintian mmdebstrap)
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
 # Programs that the tests run on mounts, and tools for their networks and disks.
 readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlite3
-  lmdb-utils ed openssl vim-tiny man-db)
+  lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs)
 # What the status page is tested in: 64 MB to load, 230 MB on the disk.
 readonly BROWSER=(chromium-headless-shell)
 

@@ -18,6 +18,7 @@ wire::FetchMapReply ToWire(const ClusterState& state) {
 Result<ClusterState> FromWire(wire::FetchMapReply&& from) {
   ClusterState to;
   ASSIGN_OR_RETURN(to.map, client::FromWire(std::move(from.cluster_map)));
+  RETURN_IF_ERROR(CheckNodeVersion(to.map, placement::kClusterVersionMax, "this node"));
   to.grants.reserve(from.grants.size());
   for (wire::Grant& grant : from.grants) {
     ASSIGN_OR_RETURN(client::Grant each, client::FromWire(std::move(grant)));

@@ -21,6 +21,7 @@ struct ClusterState {
 
 wire::FetchMapReply ToWire(const ClusterState& state);
 // What is absent is empty; the map is not validated. kInvalidArgument as client/wire_admin.h.
+// kFormatMismatch: this build does not support the cluster version.
 Result<ClusterState> FromWire(wire::FetchMapReply&& from);
 
 }  // namespace metaring::cluster

@@ -51,6 +51,7 @@ Result<NewcomerIdentity> IdentityOf(wire::IdentifyReply&& reply) {
   identity.rack = std::move(reply.rack);
   if (reply.directory < 0) return Fail(ErrorCode::kInvalidArgument, "its directory is negative");
   identity.directory = static_cast<uint64_t>(reply.directory);
+  identity.version_max = placement::ClusterVersionOf(reply.cluster_version_max);
   return identity;
 }
 

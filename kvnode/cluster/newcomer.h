@@ -29,6 +29,7 @@ struct NewcomerIdentity {
   std::string rack;
   uint64_t directory = 0;  // its data directory's; of one that waits: that it will have
   Statement said = {};
+  uint32_t version_max = placement::kClusterVersion1;  // the highest cluster version it supports
 };
 
 // Its calls wait, as a fiber or a thread, until the deadline at the latest.

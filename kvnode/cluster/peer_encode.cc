@@ -206,6 +206,7 @@ void Write(Fields& to, const Envelope& envelope, const strong::PeerMessage& mess
   to.Structs(11, message.snapshot_replies, write);
   to.I64(12, envelope.directory);
   to.I64(13, static_cast<uint64_t>(envelope.replaced_epoch));
+  to.I32(20, envelope.version_max);
 }
 
 size_t SizeHint(const strong::PeerMessage& message) {

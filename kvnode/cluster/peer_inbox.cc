@@ -41,6 +41,10 @@ Status PeerInbox::CheckSender(const rpc::Identity& peer, const Envelope& envelop
         fmt::format("node {} is \"{}\", and this is the certificate of {} \"{}\"", from.value(),
                     Escaped(node->name), rpc::RoleName(peer.role), peer.name));
   }
+  if (envelope.version_max < view->map().version) {
+    return CheckNodeVersion(view->map(), envelope.version_max,
+                            fmt::format("node {}", from.value()));
+  }
   if (envelope.replaced_epoch > view->replaced_epoch()) {
     // The map is fetched from who is heard to have it.
     parts_.presence.Heard(from, parts_.clock.MonotonicNanos(),
@@ -106,7 +110,8 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
   }
   const NodeId from(static_cast<uint64_t>(request.node_id));
   RETURN_IF_ERROR(Admit(peer, {request.cluster_id, from, options_.self, request.map_epoch,
-                               static_cast<uint64_t>(request.directory), request.replaced_epoch}));
+                               static_cast<uint64_t>(request.directory), request.replaced_epoch,
+                               placement::ClusterVersionOf(request.cluster_version_max)}));
   for (const std::string* address : {&request.address, &request.peer_address}) {
     if (address->empty()) continue;
     const auto valid = client::ParseEndpoint(*address);
@@ -132,6 +137,10 @@ Result<wire::FetchMapReply> PeerInbox::FetchMap(const wire::FetchMapRequest& req
   wire::FetchMapReply reply;
   const std::shared_ptr<const MapView> view = parts_.map.Get();
   if (view != nullptr && view->epoch() > request.epoch) {
+    // An older node would store the map without the fields that it does not know.
+    RETURN_IF_ERROR(CheckNodeVersion(view->map(),
+                                     placement::ClusterVersionOf(request.cluster_version_max),
+                                     fmt::format("node {}", request.node_id)));
     reply = ToWire(view->state());
   }
   return reply;

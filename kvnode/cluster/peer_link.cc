@@ -76,6 +76,14 @@ Result<std::optional<ClusterState>> FetchedMap(const Result<ByteView>& raw,
 // -------------------------------------------------------------------------------------------------
 // Flow
 
+Status PeerLink::Flow::CheckVersion() const {
+  const uint32_t supported = version_max;
+  if (supported == 0 || supported >= placement::kClusterVersionMax) return {};
+  const auto view = parts.map.Get();
+  if (view == nullptr || supported >= view->map().version) return {};
+  return CheckNodeVersion(view->map(), supported, fmt::format("node {}", node.value()));
+}
+
 void PeerLink::Flow::Sent(uint64_t sent) {
   if (bytes.fetch_add(sent) + sent < bytes_max) return;
   full = true;
@@ -151,10 +159,12 @@ rpc::Greeting PeerLink::GreetingOf() const {
     return frame;
   };
   greeting.accept = [cluster_id = options_.cluster_id, lease_ms = options_.lease_ms,
-                     meant = address_](const Result<ByteView>& raw) -> Status {
+                     meant = address_, flow = flow_](const Result<ByteView>& raw) -> Status {
     const auto reply = ReplyOf<wire::Node_identify_result>(raw);
     if (!reply) return Fail(reply.error());
-    return CheckIdentity(*reply, cluster_id, lease_ms, meant);
+    RETURN_IF_ERROR(CheckIdentity(*reply, cluster_id, lease_ms, meant));
+    flow->version_max = placement::ClusterVersionOf(reply->cluster_version_max);
+    return flow->CheckVersion();
   };
   return greeting;
 }
@@ -201,8 +211,18 @@ Envelope PeerLink::EnvelopeNow() const {
   return envelope;
 }
 
+bool PeerLink::DropIfTooOld() {
+  Status usable = flow_->CheckVersion();
+  if (usable) return false;
+  channel_->Disconnect();
+  flow_->OnLoop([generation = generation_, why = std::move(usable).error()](PeerLink& here) {
+    here.Lost(generation, why);
+  });
+  return true;
+}
+
 void PeerLink::Send(strong::PeerMessage&& message) {
-  if (!reachable_) {
+  if (!reachable_ || DropIfTooOld()) {
     ++counters_.dropped;
     return;
   }
@@ -239,6 +259,7 @@ void PeerLink::CallHeartbeat(Done done) {
   request.__set_map_epoch(envelope.map_epoch);
   request.__set_directory(static_cast<int64_t>(envelope.directory));
   request.__set_replaced_epoch(envelope.replaced_epoch);
+  request.__set_cluster_version_max(static_cast<int32_t>(envelope.version_max));
   if (options_.process != 0) request.__set_process(options_.process);
   if (!options_.founded.empty()) request.__set_founded(options_.founded);
   const Whereabouts& own = options_.whereabouts;
@@ -261,7 +282,7 @@ void PeerLink::CallHeartbeat(Done done) {
 }
 
 void PeerLink::Beat() {
-  if (!reachable_ || beating_) return;
+  if (!reachable_ || beating_ || DropIfTooOld()) return;
   beating_ = true;
   CallHeartbeat([generation = generation_](PeerLink& here, const Status& answer) {
     here.beating_ = false;
@@ -274,6 +295,7 @@ void PeerLink::FetchMap(int64_t have_epoch, PeerLinks::MapCallback done) {
   arguments.request.__set_cluster_id(options_.cluster_id);
   arguments.request.__set_node_id(static_cast<int64_t>(options_.self.value()));
   arguments.request.__set_epoch(have_epoch);
+  arguments.request.__set_cluster_version_max(placement::kClusterVersionMax);
   arguments.__isset.request = true;
   channel_->Call(
       "fetch_map", arguments, In(options_.answer_deadline),

@@ -56,8 +56,12 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     // `bytes` has reached bytes_max, and not been at half of it since.
     std::atomic<bool> full{false};
     std::atomic<bool> delivered{false};  // something, since the last loss
+    // The highest cluster version that the peer supports, by its last greeting; 0: not known.
+    std::atomic<uint32_t> version_max{0};
     std::weak_ptr<PeerLink> link;
 
+    // kFormatMismatch: the peer is too old for the cluster version.
+    Status CheckVersion() const;
     void Sent(uint64_t sent);
     void Heard(int64_t map_epoch) const;
     // `sent_ns`: monotonic, of the heartbeat.
@@ -77,6 +81,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void CallHeartbeat(Done done);
   void Lost(uint64_t generation, const Error& why);
   void Note(const Error& why);
+  // Closes a connection that was opened before the cluster version rose above the peer's.
+  bool DropIfTooOld();
   void Pause();
   void Probe();
   void Probed(const Status& answer);

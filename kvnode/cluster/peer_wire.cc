@@ -206,6 +206,7 @@ Result<Envelope> EnvelopeOf(const wire::DeliverRequest& request) {
       static_cast<int64_t>(checks.Number("replaced_epoch", request.replaced_epoch));
   RETURN_IF_ERROR(checks.Take());
   envelope.cluster_id = request.cluster_id;
+  envelope.version_max = placement::ClusterVersionOf(request.cluster_version_max);
   return envelope;
 }
 

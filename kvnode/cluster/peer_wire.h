@@ -19,6 +19,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/strong/group/peer_message.h"
 
 namespace metaring::cluster {
@@ -31,6 +32,7 @@ struct Envelope {
   int64_t map_epoch = 0;       // of the sender; 0: it has no map
   uint64_t directory = 0;      // of the sender (placement::ClusterNode::directory); 0: unsaid
   int64_t replaced_epoch = 0;  // of the sender's map (MapView)
+  uint32_t version_max = placement::kClusterVersionMax;  // that the sender supports
 };
 
 // A call of `deliver` as rpc::Channel::CallEncoded takes it. `message` is IsSane; the from and to

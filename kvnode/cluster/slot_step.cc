@@ -96,6 +96,7 @@ wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step) {
   to.__set_keyspace_id(static_cast<int32_t>(step.keyspace.value()));
   to.__set_directory(static_cast<int64_t>(envelope.directory));
   to.__set_replaced_epoch(envelope.replaced_epoch);
+  to.__set_cluster_version_max(static_cast<int32_t>(envelope.version_max));
   if (!step.command.empty()) {
     to.__set_command(step.command);
   } else if (step.inquired) {
@@ -115,7 +116,8 @@ Envelope EnvelopeOf(const wire::SlotStepRequest& request) {
           NodeId(static_cast<uint64_t>(request.to_node)),
           0,
           static_cast<uint64_t>(request.directory),
-          request.replaced_epoch};
+          request.replaced_epoch,
+          placement::ClusterVersionOf(request.cluster_version_max)};
 }
 
 Result<SlotStep> FromWire(wire::SlotStepRequest&& request) {

@@ -13,6 +13,7 @@ metaring_library(metaring_ctl_store
           backup/backup.cc backup/backup_file.cc backup/backup_source.cc
           cluster/ask_nodes.cc cluster/cluster.cc cluster/cluster_setup.cc cluster/key_slot.cc
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
+          cluster/upgrade.cc cluster/versions.cc
           copy/part_reader.cc copy/record_sink.cc
           data/keyspace.cc data/kv.cc data/txn.cc
           files/fs.cc files/fs_show.cc files/volume.cc

@@ -56,6 +56,19 @@ Finding Unwell(const NodeFacts& facts) {
   return finding;
 }
 
+Finding StoppedReplicas(const NodeFacts& facts) {
+  const client::NodeStatus& status = *facts.status;
+  std::string text = fmt::format("{} has stopped {} {}", Escaped(facts.node.name), status.stopped,
+                                 status.stopped == 1 ? "replica" : "replicas");
+  if (!status.stopped_replicas.empty()) {
+    const client::StoppedReplica& first = status.stopped_replicas.front();
+    text += fmt::format("; group {:#x}: {}", first.group, Escaped(first.reason, 1024));
+  }
+  return {Severity::kProblem, "stopped", std::move(text),
+          "their data is kept; the log has the reason for each, on " + HostOf(facts.node),
+          kReadLog};
+}
+
 // What a node that answers has to complain of.
 void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding>& to) {
   const std::string name = Escaped(facts.node.name);
@@ -69,6 +82,7 @@ void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding
                   kReadLog});
   }
   if (!facts.status) return;
+  if (facts.status->stopped > 0) to.push_back(StoppedReplicas(facts));
   if (facts.status->under_replicated > 0) {
     to.push_back({Severity::kProblem, "replicas",
                   fmt::format("{} leads {} whose replicas are not all up to date", name,

@@ -70,8 +70,10 @@ void AddProcess(Families& families) {
   ::getrusage(RUSAGE_SELF, &used);
   rlimit files{};
   ::getrlimit(RLIMIT_NOFILE, &files);
-  const double started = SecondsNow(CLOCK_REALTIME) - SecondsNow(CLOCK_BOOTTIME) +
-                         stat.start_ticks / static_cast<double>(::sysconf(_SC_CLK_TCK));
+  // Computed once: two clocks cannot be read at the same instant, and a start time that changes
+  // looks like a restart.
+  static const double kStarted = SecondsNow(CLOCK_REALTIME) - SecondsNow(CLOCK_BOOTTIME) +
+                                 stat.start_ticks / static_cast<double>(::sysconf(_SC_CLK_TCK));
   families
       .Counter("process_cpu_seconds_total", "Processor time that the process has used, in seconds.")
       .AddMicros(MicrosOf(used.ru_utime) + MicrosOf(used.ru_stime));
@@ -84,7 +86,7 @@ void AddProcess(Families& families) {
       .Add(static_cast<double>(files.rlim_cur));
   families
       .Gauge("process_start_time_seconds", "When the process was started, in seconds since 1970.")
-      .Add(started);
+      .Add(kStarted);
 }
 
 }  // namespace metaring::metrics

@@ -76,6 +76,8 @@ Dropped Core::Misplaced(const Message& message) const {
 
 Dropped Core::Dispatch(const Message& message, Stepped& stepped) {
   const auto& body = message.body;
+  // A former follower is still told that this replica no longer leads.
+  if (stopped_ && !std::holds_alternative<AppendReply>(body)) return Dropped::kDamaged;
   if (const auto* vote = std::get_if<VoteRequest>(&body)) return OnVoteRequest(message, *vote);
   if (const auto* append = std::get_if<AppendRequest>(&body)) {
     return OnAppend(message, *append, stepped);
@@ -212,6 +214,11 @@ void Core::LogDamaged(RepairId damage, LogIndex first_lost) {
   // The leader may have nothing to say, and must know.
   following_->reply_owed = following_->leader != NodeId();
   Acknowledge(true);
+}
+
+void Core::Stop() {
+  stopped_ = true;
+  BecomeFollower(term(), NodeId());
 }
 
 Output Core::TakeOutput() {

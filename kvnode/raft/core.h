@@ -103,6 +103,9 @@ class Core {
   // Entries from `first_lost` on are unreadable. The replica neither votes nor leads until the log
   // is repaired from a leader. `damage` is higher than any before.
   void LogDamaged(RepairId damage, LogIndex first_lost);
+  // The replica steps down and takes no further part: it does not vote, campaign or accept entries.
+  void Stop();
+  bool stopped() const { return stopped_; }
 
   // To the network: what became of orders. `base` is that of the message, `last` the last entry
   // that went along, `bytes` of its payloads. To be called for each order of the term led in, once;
@@ -303,6 +306,7 @@ class Core {
   // A configuration later than all that are known here is committed, and without this node. Until a
   // leader turns to it.
   bool outside_ : 1 = false;
+  bool stopped_ : 1 = false;
   uint8_t election_rank_ = 0;
   HardState hard_state_;
   LogView log_;

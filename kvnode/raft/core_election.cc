@@ -19,6 +19,7 @@ bool Core::IsElectable() const {
 }
 
 bool Core::MayCampaign() const {
+  if (stopped_) return false;
   return !damaged_ && !outside_ && IsElectable() && !(following_ && following_->installs()) &&
          log_.HasRoomFor(Term(term().value() + 1));
 }

@@ -90,7 +90,11 @@ Error DecodeApplicationException(ByteView raw) {
     TApplicationException exception;
     exception.read(&WireFor(raw).protocol);
     const ByteView text(exception.what());
-    return Error{CodeOf(exception.getType()), Escaped(text, kMessageTextMax)};
+    Error error{CodeOf(exception.getType()), Escaped(text, kMessageTextMax)};
+    if (error.code == ErrorCode::kUnsupported) {
+      error.message += "; this request needs a newer kvnode, so upgrade the nodes first";
+    }
+    return error;
   } catch (const apache::thrift::TException& exception) {
     return DecodeFailed(exception);
   }

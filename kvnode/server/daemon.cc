@@ -13,6 +13,7 @@
 #include <cstring>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/server/open_files.h"
 
 namespace metaring::server {
 namespace {
@@ -118,6 +119,7 @@ Status Daemon::Start() {
   }
   RETURN_IF_ERROR(CheckCertificateFiles());
   WarnOfOpenKey(config_);
+  RaiseOpenFileLimit();
   node_ = std::make_unique<Node>(config_, clock_);
   RETURN_IF_ERROR(node_->Start());
   uint64_t watchdog_usec = 0;

@@ -4,12 +4,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "kvnode/base/check.h"
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/open_files.h"
 
 namespace metaring::server {
 namespace {
@@ -92,6 +94,7 @@ Status Node::Start() {
     begun =
         membership_.Begin({facts_.node, facts_.name, facts_.rack, ClientAddress(), NodeAddress()});
   }
+  if (begun) readiness_.Opened();
   if (!begun) Stop(Millis(0));
   return begun;
 }
@@ -141,8 +144,8 @@ void Node::AddMethods() {
   facts_.settings = [this] { return settings_.Get(); };
   facts_.all_settings = [this] { return all_settings_.Get(); };
   facts_.counters = [this] { return operators_->Gather().Scalars(); };
-  front_ = std::make_unique<Front>(
-      Front::Parts{grants_, keyspaces_, counters_, fibers_, node_fibers_, reads_, admins_, clock_});
+  front_ = std::make_unique<Front>(Front::Parts{grants_, keyspaces_, counters_, fibers_,
+                                                node_fibers_, reads_, admins_, clock_, readiness_});
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
@@ -153,12 +156,13 @@ void Node::AddMethods() {
 }
 
 Status Node::Listen() {
-  clients_ =
-      std::make_unique<rpc::Server>(ServerOptionsOf(config_, config_.listen_clients, "clients",
-                                                    static_cast<unsigned>(config_.io_threads)),
-                                    client_methods_);
-  nodes_ = std::make_unique<rpc::Server>(
-      ServerOptionsOf(config_, config_.listen_nodes, "nodes", kNodeThreads), node_methods_);
+  rpc::ServerOptions for_clients = ServerOptionsOf(config_, config_.listen_clients, "clients",
+                                                   static_cast<unsigned>(config_.io_threads));
+  rpc::ServerOptions for_nodes =
+      ServerOptionsOf(config_, config_.listen_nodes, "nodes", kNodeThreads);
+  RETURN_IF_ERROR(FitConnectionLimits(OpenFileLimit(), for_clients, for_nodes));
+  clients_ = std::make_unique<rpc::Server>(std::move(for_clients), client_methods_);
+  nodes_ = std::make_unique<rpc::Server>(std::move(for_nodes), node_methods_);
   operators_ = std::make_unique<Operators>(Operators::Parts{config_, facts_, membership_, counters_,
                                                             front_->limits(), fibers_, node_fibers_,
                                                             reads_, admins_, *clients_, *nodes_});

@@ -94,6 +94,7 @@ class Node {
   KeyspaceTable keyspaces_;
   Grants grants_;
   Membership membership_;
+  Readiness readiness_{membership_, clock_};
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -19,7 +19,12 @@
 //   kind 10  = end checkpoint: checkpoint(u64 LE)
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
 //   request id = client(u64 LE) sequence(varint) lowest_outstanding(varint)
+//
+// Decoding is strict: an unknown kind, flag or codec, a number that is too large for its field and
+// trailing bytes are all errors. A replica that ignored any of them could diverge from a newer one.
 #include <fmt/format.h>
+
+#include <limits>
 
 #include "kvnode/state/machine.h"
 
@@ -105,6 +110,24 @@ size_t SizeHint(const Transaction& transaction) {
   return bytes;
 }
 
+// Fails the reader unless `understood`.
+void Expect(Reader& reader, bool understood) {
+  if (!understood) reader.Take(std::numeric_limits<size_t>::max());
+}
+
+template <typename Number>
+Number TakeNumber(Reader& reader) {
+  const uint64_t value = reader.Varint();
+  Expect(reader, value <= std::numeric_limits<Number>::max());
+  return static_cast<Number>(value);
+}
+
+Codec TakeCodec(Reader& reader) {
+  const auto codec = static_cast<Codec>(reader.U8());
+  Expect(reader, codec == Codec::kNone || codec == Codec::kZstd);
+  return codec;
+}
+
 Compare TakeCompare(Reader& reader) {
   Compare compare;
   compare.kind = static_cast<Compare::Kind>(reader.U8());
@@ -120,7 +143,7 @@ Op TakeOp(Reader& reader) {
   op.kind = static_cast<Op::Kind>(reader.U8());
   op.key = Bytes(reader.LengthPrefixed());
   if (op.kind == Op::Kind::kPut) {
-    op.codec = static_cast<Codec>(reader.U8());
+    op.codec = TakeCodec(reader);
     op.value = Bytes(reader.LengthPrefixed());
   } else if (op.kind != Op::Kind::kDelete) {
     op.delta = static_cast<int64_t>(reader.LittleU64());
@@ -139,6 +162,7 @@ RequestId TakeRequestId(Reader& reader) {
 Transaction TakeTransaction(Reader& reader) {
   Transaction transaction;
   const uint8_t flags = reader.U8();
+  Expect(reader, (flags & ~(kHasRequestId | kFreesSpace)) == 0);
   if ((flags & kHasRequestId) != 0) transaction.request_id = TakeRequestId(reader);
   transaction.frees_space = (flags & kFreesSpace) != 0;
   // Each element takes bytes of its own, so a lying count ends the loops when the input ends.
@@ -157,7 +181,7 @@ Transaction TakeTransaction(Reader& reader) {
 StageChunk TakeStageChunk(Reader& reader) {
   StageChunk chunk;
   chunk.upload = reader.LittleU64();
-  chunk.index = static_cast<uint32_t>(reader.Varint());
+  chunk.index = TakeNumber<uint32_t>(reader);
   chunk.data = Bytes(reader.LengthPrefixed());
   return chunk;
 }
@@ -165,10 +189,10 @@ StageChunk TakeStageChunk(Reader& reader) {
 Publish TakePublish(Reader& reader) {
   Publish publish;
   publish.key = Bytes(reader.LengthPrefixed());
-  publish.codec = static_cast<Codec>(reader.U8());
+  publish.codec = TakeCodec(reader);
   publish.head.upload = reader.LittleU64();
-  publish.head.chunks = static_cast<uint32_t>(reader.Varint());
-  publish.head.bytes = static_cast<uint32_t>(reader.Varint());
+  publish.head.chunks = TakeNumber<uint32_t>(reader);
+  publish.head.bytes = TakeNumber<uint32_t>(reader);
   if (reader.ok() && !reader.Done()) publish.request_id = TakeRequestId(reader);
   return publish;
 }
@@ -176,7 +200,7 @@ Publish TakePublish(Reader& reader) {
 Prepare TakePrepare(Reader& reader) {
   Prepare prepare;
   prepare.id = TakeTxnId(reader);
-  prepare.home = SlotId(static_cast<uint16_t>(reader.Varint()));
+  prepare.home = SlotId(TakeNumber<uint16_t>(reader));
   prepare.part = TakeTransaction(reader);
   return prepare;
 }
@@ -185,12 +209,12 @@ Decide TakeDecide(Reader& reader) {
   Decide decide;
   decide.id = TakeTxnId(reader);
   decide.verdict = static_cast<Decide::Verdict>(reader.U8());
-  decide.failed_compare = static_cast<uint32_t>(reader.Varint());
+  decide.failed_compare = TakeNumber<uint32_t>(reader);
   for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
-    decide.others.emplace_back(static_cast<uint16_t>(reader.Varint()));
+    decide.others.emplace_back(TakeNumber<uint16_t>(reader));
   }
   for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
-    decide.places.push_back(static_cast<uint32_t>(reader.Varint()));
+    decide.places.push_back(TakeNumber<uint32_t>(reader));
   }
   decide.part = TakeTransaction(reader);
   return decide;
@@ -199,7 +223,9 @@ Decide TakeDecide(Reader& reader) {
 Settle TakeSettle(Reader& reader) {
   Settle settle;
   settle.id = TakeTxnId(reader);
-  settle.commit = reader.U8() != 0;
+  const uint8_t commit = reader.U8();
+  Expect(reader, commit <= 1);
+  settle.commit = commit == 1;
   return settle;
 }
 
@@ -214,7 +240,7 @@ Forget TakeForget(Reader& reader) {
 BeginCheckpoint TakeBeginCheckpoint(Reader& reader) {
   BeginCheckpoint begin;
   begin.id = CheckpointId(reader.LittleU64());
-  begin.idle_seconds = static_cast<uint32_t>(reader.Varint());
+  begin.idle_seconds = TakeNumber<uint32_t>(reader);
   return begin;
 }
 
@@ -329,11 +355,11 @@ Result<Command> DecodeCommand(ByteView raw) {
   const uint8_t format = reader.U8();
   const auto kind = static_cast<CommandKind>(reader.U8());
   Command command;
-  command.scope.slot = SlotId(static_cast<uint16_t>(reader.Varint()));
-  command.scope.keyspace = KeyspaceId(static_cast<uint32_t>(reader.Varint()));
+  command.scope.slot = SlotId(TakeNumber<uint16_t>(reader));
+  command.scope.keyspace = KeyspaceId(TakeNumber<uint32_t>(reader));
   command.log_time_nanos = static_cast<int64_t>(reader.LittleU64());
   if (format != kFormat) {
-    return Fail(ErrorCode::kCorrupt, fmt::format("a logged command has format {}", format));
+    return Fail(ErrorCode::kCorrupt, fmt::format("unknown command format {}", format));
   }
   switch (kind) {
     case CommandKind::kTransaction:
@@ -367,11 +393,15 @@ Result<Command> DecodeCommand(ByteView raw) {
       command.body = EndCheckpoint{CheckpointId(reader.LittleU64())};
       break;
     default:
-      return Fail(ErrorCode::kCorrupt, "a logged command has an unknown kind");
+      return Fail(ErrorCode::kCorrupt,
+                  fmt::format("unknown command kind {}", static_cast<int>(kind)));
   }
-  if (!reader.Done()) return Fail(ErrorCode::kCorrupt, "a logged command does not decode");
+  if (!reader.ok()) {
+    return Fail(ErrorCode::kCorrupt, "the command is truncated or has an unknown field value");
+  }
+  if (!reader.Done()) return Fail(ErrorCode::kCorrupt, "the command has trailing bytes");
   if (!std::visit([](const auto& body) { return IsSound(body); }, command.body)) {
-    return Fail(ErrorCode::kCorrupt, "a logged command has an unknown compare or op");
+    return Fail(ErrorCode::kCorrupt, "the command has an unknown comparison or operation");
   }
   return command;
 }

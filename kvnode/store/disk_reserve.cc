@@ -2,15 +2,29 @@
 #include "kvnode/store/disk_reserve.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 namespace metaring::store {
 namespace {
 
 constexpr uint64_t kPieceBytes = 4 << 20;  // more than LMDB writes with one call
+constexpr uint64_t kStatBlockBytes = 512;
+constexpr uint32_t kZfsMagic = 0x2fc12fc1;
+constexpr uint32_t kBcachefsMagic = 0xca451a4e;
+
+bool CopiesOnWrite(int fd) {
+  struct statfs fs {};
+  if (::fstatfs(fd, &fs) != 0) return false;
+  const auto type = static_cast<uint32_t>(fs.f_type);
+  return type == BTRFS_SUPER_MAGIC || type == kZfsMagic || type == kBcachefsMagic;
+}
 
 }  // namespace
 
@@ -18,7 +32,7 @@ Result<std::unique_ptr<DiskReserve>> DiskReserve::Open(const std::string& path,
                                                        uint64_t reserve_bytes) {
   const int fd = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
   if (fd < 0) return Fail(ErrnoError(errno, "open " + path));
-  return std::unique_ptr<DiskReserve>(new DiskReserve(fd, reserve_bytes));
+  return std::unique_ptr<DiskReserve>(new DiskReserve(fd, reserve_bytes, CopiesOnWrite(fd)));
 }
 
 DiskReserve::~DiskReserve() {
@@ -34,35 +48,57 @@ void DiskReserve::Cover(uint64_t data_end_bytes) {
   // A quarter more, so that not every flush asks; without it when the disk has no more than is
   // needed.
   Outcome outcome = Allocate(needed + reserve_bytes_ / 4);
-  if (outcome == Outcome::kDone) {
-    allocated_end_ = needed + reserve_bytes_ / 4;
-  } else if (outcome == Outcome::kFull && (outcome = Allocate(needed)) == Outcome::kDone) {
-    allocated_end_ = needed;
-  }
+  if (outcome == Outcome::kFull) outcome = Allocate(needed);
   full_ = outcome == Outcome::kFull ||
           (outcome == Outcome::kUnsupported && !DiskHasFree(reserve_bytes_));
 }
 
 bool DiskReserve::DiskHasRoom() {
-  const uint64_t end = allocated_end_ + kPieceBytes;
-  switch (Allocate(end)) {
-    case Outcome::kDone:
-      allocated_end_ = end;
-      return true;
-    case Outcome::kFull:
-      return false;
-    case Outcome::kUnsupported:
-      break;
-  }
-  return DiskHasFree(kPieceBytes);
+  struct stat file {};
+  if (::fstat(fd_, &file) != 0) return false;
+  const uint64_t end = std::max(allocated_end_, static_cast<uint64_t>(file.st_size));
+  const Outcome outcome = Allocate(end + kPieceBytes);
+  return outcome == Outcome::kUnsupported ? DiskHasFree(kPieceBytes) : outcome == Outcome::kDone;
 }
 
-DiskReserve::Outcome DiskReserve::Allocate(uint64_t end) const {
-  // From the file's begin at first: LMDB never writes some pages, and leaves holes.
-  const auto begin = static_cast<off_t>(allocated_end_);
-  while (::fallocate(fd_, FALLOC_FL_KEEP_SIZE, begin, static_cast<off_t>(end) - begin) != 0) {
+DiskReserve::Outcome DiskReserve::Allocate(uint64_t end) {
+  if (copy_on_write_) return Outcome::kUnsupported;
+  struct stat file {};
+  if (::fstat(fd_, &file) != 0) return Outcome::kFull;
+  Outcome outcome = FillHoles(std::min(end, static_cast<uint64_t>(file.st_size)));
+  if (outcome == Outcome::kDone && allocated_end_ < end) {
+    outcome = AllocateRange(allocated_end_, end);
+  }
+  // After a restart the file still has the blocks that were reserved before it.
+  const bool has_blocks = static_cast<uint64_t>(file.st_blocks) * kStatBlockBytes >= end;
+  if (outcome == Outcome::kFull && has_blocks) outcome = Outcome::kDone;
+  if (outcome == Outcome::kDone) allocated_end_ = std::max(allocated_end_, end);
+  return outcome;
+}
+
+// LMDB never writes some pages, and leaves holes. `end` is within the file.
+DiskReserve::Outcome DiskReserve::FillHoles(uint64_t end) {
+  const auto seek = [&](uint64_t from, int whence) {
+    const off_t found = ::lseek(fd_, static_cast<off_t>(from), whence);
+    return found < 0 ? end : std::min(end, static_cast<uint64_t>(found));
+  };
+  while (allocated_end_ < end) {
+    allocated_end_ = seek(allocated_end_, SEEK_HOLE);
+    if (allocated_end_ == end) break;
+    const uint64_t hole_end = std::max(seek(allocated_end_, SEEK_DATA), allocated_end_ + 1);
+    const Outcome outcome = AllocateRange(allocated_end_, hole_end);
+    if (outcome != Outcome::kDone) return outcome;
+    allocated_end_ = hole_end;
+  }
+  return Outcome::kDone;
+}
+
+DiskReserve::Outcome DiskReserve::AllocateRange(uint64_t begin, uint64_t end) const {
+  const auto length = static_cast<off_t>(end - begin);
+  while (::fallocate(fd_, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(begin), length) != 0) {
     if (errno == EINTR) continue;
-    return errno == EOPNOTSUPP || errno == ENOSYS ? Outcome::kUnsupported : Outcome::kFull;
+    const bool unsupported = errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL;
+    return unsupported ? Outcome::kUnsupported : Outcome::kFull;
   }
   return Outcome::kDone;
 }
@@ -70,7 +106,8 @@ DiskReserve::Outcome DiskReserve::Allocate(uint64_t end) const {
 bool DiskReserve::DiskHasFree(uint64_t bytes) const {
   struct statvfs fs {};
   if (::fstatvfs(fd_, &fs) != 0) return false;
-  const uint64_t blocks = ::geteuid() == 0 ? fs.f_bfree : fs.f_bavail;
+  // On btrfs f_bfree includes space that can only hold metadata.
+  const uint64_t blocks = ::geteuid() == 0 && !copy_on_write_ ? fs.f_bfree : fs.f_bavail;
   return blocks * fs.f_frsize >= bytes;
 }
 

@@ -3,6 +3,11 @@
 // DiskReserve: blocks of the disk taken for the data file ahead of its end (fallocate with
 // FALLOC_FL_KEEP_SIZE), so that a flush finds room although others have filled the disk. On a
 // filesystem that cannot take blocks ahead it only looks whether that much is free.
+//
+// ZFS and btrfs are treated that way too. They copy on write, so a rewritten page needs a new block
+// whatever was allocated before, and ZFS accepts fallocate without reserving anything. XFS fails a
+// fallocate unless the whole range is free, even where it is allocated already, so only holes and
+// the range past the end of the file are requested.
 #ifndef METARING_KVNODE_STORE_DISK_RESERVE_H_
 #define METARING_KVNODE_STORE_DISK_RESERVE_H_
 
@@ -32,12 +37,17 @@ class DiskReserve {
 
  private:
   enum class Outcome { kDone, kFull, kUnsupported };
-  DiskReserve(int fd, uint64_t reserve_bytes) : fd_(fd), reserve_bytes_(reserve_bytes) {}
-  Outcome Allocate(uint64_t end) const;
+  DiskReserve(int fd, uint64_t reserve_bytes, bool copy_on_write)
+      : fd_(fd), reserve_bytes_(reserve_bytes), copy_on_write_(copy_on_write) {}
+  // From allocated_end_ to `end`. Moves allocated_end_ as far as it succeeds.
+  Outcome Allocate(uint64_t end);
+  Outcome FillHoles(uint64_t end);
+  Outcome AllocateRange(uint64_t begin, uint64_t end) const;
   bool DiskHasFree(uint64_t bytes) const;
 
   const int fd_;
   const uint64_t reserve_bytes_;
+  const bool copy_on_write_;
   uint64_t allocated_end_ = 0;  // everything before it has its blocks; moves up
   bool full_ = false;
 };

@@ -4,7 +4,7 @@ metaring_library(metaring_strong
           recovery.cc replication.cc truncation.cc
           group/entries.cc group/group_data.cc group/group_record.cc group/log_stage.cc
           group/outbox.cc group/peer_message.cc group/peer_pace.cc group/read_table.cc
-          group/record_codec.cc group/renewal.cc group/shared.cc
+          group/record_codec.cc group/renewal.cc group/shared.cc group/stop.cc
           reads/leader_waits.cc reads/reads.cc reads/support_driver.cc
           snapshot/snapshot_copy.cc snapshot/snapshot_format.cc snapshot/snapshot_receive.cc
           snapshot/snapshot_send.cc

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/apply.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -8,6 +10,7 @@
 #include "kvnode/strong/group/group_data.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/group/stop.h"
 
 namespace metaring::strong {
 namespace {
@@ -37,17 +40,27 @@ void DropPayloads(PayloadCache& payloads, Group& group) {
   }
 }
 
+tl::unexpected<Error> Undecodable(LogIndex index, const Error& why) {
+  return Fail(ErrorCode::kFormatMismatch,
+              fmt::format("cannot decode committed entry {} ({}); a newer kvnode may have written "
+                          "it, so upgrade this node",
+                          index.value(), why.message));
+}
+
 }  // namespace
 
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache, LogIndex index,
                                   EntryKind kind, ByteView payload) {
   if (kind == EntryKind::kNoOp) return state::Applied();
   if (kind == EntryKind::kConfiguration) {
-    ASSIGN_OR_RETURN(raft::Configuration configuration, DecodeConfiguration(payload));
-    PutAppliedConfiguration(txn, group, {index, std::move(configuration)});
+    Result<raft::Configuration> configuration = DecodeConfiguration(payload);
+    if (!configuration) return Undecodable(index, configuration.error());
+    PutAppliedConfiguration(txn, group, {index, *std::move(configuration)});
     return state::Applied();
   }
-  ASSIGN_OR_RETURN(state::Command command, state::DecodeCommand(payload));
+  Result<state::Command> decoded = state::DecodeCommand(payload);
+  if (!decoded) return Undecodable(index, decoded.error());
+  state::Command& command = *decoded;
   if (command.scope.slot != SlotOf(group)) {
     return Fail(ErrorCode::kInvalidArgument, "the command is of another slot");
   }
@@ -72,7 +85,7 @@ void PutProgress(store::Txn& txn, const Group& group) {
 }
 
 void Applier::Want(Group& group) {
-  if (group.to_apply || group.erasing || group.stuck) return;
+  if (group.to_apply || group.erasing || group.stuck || group.core.stopped()) return;
   group.to_apply = true;
   queue_.push_back(group.id());
 }
@@ -147,6 +160,7 @@ Status Applier::RunIn(store::Txn& txn) {
 }
 
 Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
+  if (group.core.stopped()) return {};
   while (group.applied < group.commit && bytes < shared_.options.apply_bytes_max) {
     const LogIndex index = raft::Next(group.applied);
     ASSIGN_OR_RETURN(const bool applied, ApplyOne(txn, group, index, bytes));
@@ -171,6 +185,10 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, ui
   }
   auto reply = ApplyEntry(txn, group.id(), *cache, index, kind, *payload);
   if (!reply && reply.error().code == ErrorCode::kIo) return Fail(reply.error());
+  if (!reply && reply.error().code == ErrorCode::kFormatMismatch) {
+    StopGroup(shared_, group, reply.error().message);
+    return false;
+  }
   if (!reply && MeetsDamage(reply.error(), group.core.configuration())) {
     Distrust(shared_, group, reply.error());
     group.stuck = true;

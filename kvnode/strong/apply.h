@@ -15,6 +15,8 @@ namespace metaring::strong {
 
 // What an entry does to the state. Total: an error is an outcome that all replicas share, but for
 // kIo, which is the store's end, and a damaged record, which is this replica's own (renewal.h).
+// kFormatMismatch is no outcome either: this build cannot fully decode the entry, although another
+// replica may. Nothing was written, and the entry must not count as applied (stop.h).
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache,
                                   raft::LogIndex index, EntryKind kind, ByteView payload);
 
@@ -38,7 +40,8 @@ class Applier {
  private:
   Status RunIn(store::Txn& txn);
   Status ApplySome(store::Txn& txn, Group& group, uint64_t& bytes);
-  // False: it met a damaged record, and is to be applied again when the state was renewed.
+  // False: it met a damaged record, and is to be applied again when the state was renewed; or it
+  // does not decode, and the group is stopped.
   Result<bool> ApplyOne(store::Txn& txn, Group& group, raft::LogIndex index, uint64_t& bytes);
   Result<ApplyCache*> CacheOf(const store::View& view, Group& group);
   void AnswerProposal(Group& group, raft::LogIndex index, Result<state::Applied> reply);

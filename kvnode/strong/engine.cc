@@ -6,6 +6,7 @@
 
 #include "kvnode/strong/engine_parts.h"
 #include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/group/stop.h"
 #include "kvnode/strong/membership.h"
 
 namespace metaring::strong {
@@ -158,6 +159,12 @@ void Engine::Distrust(GroupId id, const Error& error) {
   if (group != nullptr && !parts_->shared.failed) strong::Distrust(parts_->shared, *group, error);
 }
 
+void Engine::StopGroup(GroupId id, std::string reason) {
+  Group* const group = parts_->shared.Find(id);
+  if (group == nullptr || parts_->shared.failed) return;
+  strong::StopGroup(parts_->shared, *group, std::move(reason));
+}
+
 // -------------------------------------------------------------------------------------------------
 // Requests
 
@@ -274,6 +281,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
     known.disk_blocked = parts_->shared.IsBlocked(member.node);
     status.members.push_back(known);
   }
+  status.stopped = core.stopped();
   if (group->waiting) status.target = group->waiting->target;
   return status;
 }

@@ -21,6 +21,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "kvnode/strong/group/group.h"
@@ -78,6 +79,8 @@ class Engine {
   // A read here met a damaged record (state::DamagedKey): the state is taken anew from another
   // replica, if there is one. What is whole can be read meanwhile.
   void Distrust(GroupId id, const Error& error);
+  // Stops the replica here, if there is one (group/stop.h).
+  void StopGroup(GroupId id, std::string reason);
 
   // --- Requests ---
   // Replicates and applies a command of the group's slot (state::EncodeCommand). Refused, surely

@@ -144,7 +144,8 @@ class EntryReader {
     const auto reply = ApplyEntry(*txn_, id, cache->second, entry.index, entry.kind, entry.payload);
     if (!reply && reply.error().code == ErrorCode::kIo) return Fail(reply.error());
     const auto& latest = group.later.empty() ? group.configuration : group.later.back();
-    if (!reply && MeetsDamage(reply.error(), latest.configuration)) {
+    const bool undecodable = !reply && reply.error().code == ErrorCode::kFormatMismatch;
+    if (undecodable || (!reply && MeetsDamage(reply.error(), latest.configuration))) {
       stuck_.insert(id);
       return {};
     }
@@ -161,8 +162,10 @@ class EntryReader {
   std::map<GroupId, ApplyCache> caches_;
   std::unique_ptr<store::Txn> txn_;
   std::set<GroupId> changed_;  // in the open Txn
-  std::set<GroupId> stuck_;    // met a damaged record, as they will again (renewal.h)
   uint64_t bytes_ = 0;         // in it
+  // Met a damaged record (renewal.h) or an entry that does not decode (stop.h). The running engine
+  // meets it again, and acts on it.
+  std::set<GroupId> stuck_;
   uint64_t applied_ = 0;
 };
 

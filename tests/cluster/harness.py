@@ -99,6 +99,7 @@ class Mount:
         self.options = options
         self.log = pathlib.Path(log or f'{data}.log')
         self.process = None
+        self.program = FUSEFS
 
     @property
     def source(self):
@@ -112,7 +113,7 @@ class Mount:
         """Mounts in the foreground and returns when the mount answers."""
         self.path.mkdir(exist_ok=True)
         chosen = self.options if options is None else options
-        words = [FUSEFS, '-f'] + (['-o', chosen] if chosen else []) + [self.source, str(self.path)]
+        words = [self.program, '-f', *(['-o', chosen] if chosen else []), self.source, self.path]
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_until(self._started, f'{self.path} is mounted')

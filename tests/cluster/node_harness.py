@@ -32,6 +32,7 @@ class Kvnode:
         self.config = self.directory / 'kvnode.toml'
         self.log = self.directory / 'kvnode.log'
         self.process = None
+        self.program = [KVNODE]  # another release, or with a wrapper in front
         self.address = self.node_address = self.http_address = None
         self.directory.mkdir()
         if not pki:
@@ -75,7 +76,8 @@ class Kvnode:
         begin = len(self.said())
         with open(self.log, 'ab') as log:
             within = self.host.within if self.host else []
-            self.process = subprocess.Popen([*within, KVNODE, '--config', self.config, *arguments],
+            command = [*within, *self.program, '--config', self.config, *arguments]
+            self.process = subprocess.Popen(command,
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             env={**os.environ, **environment})
         wait_until(lambda: _READY.search(self.said(), begin) or self.process.poll() is not None,
@@ -88,7 +90,7 @@ class Kvnode:
 
     def refuse(self, *arguments, status=1):
         """A start that must fail; what it says."""
-        return run(KVNODE, '--config', self.config, *arguments, status=status)
+        return run(*self.program, '--config', self.config, *arguments, status=status)
 
     def send(self, number):
         self.process.send_signal(number)

@@ -31,7 +31,7 @@ class Strangers(ClusterTest):
         return refused.exception.code
 
     def envelope(self, **fields):
-        envelope = {1: self.cluster_id, 2: I64(2), 3: I64(1), 4: I64(1)}
+        envelope = {1: self.cluster_id, 2: I64(2), 3: I64(1), 4: I64(1), 20: I32(2)}
         envelope.update({int(number[1:]): value for number, value in fields.items()})
         return envelope
 

@@ -12,7 +12,6 @@ namespace metaring::client {
 namespace {
 
 constexpr char kComponent[] = "commit";
-constexpr uint8_t kCommandRecord = 1;
 constexpr log::GroupId kEmbeddedGroup{1};
 
 }  // namespace

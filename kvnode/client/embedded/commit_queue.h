@@ -33,6 +33,9 @@
 
 namespace metaring::client {
 
+// The type of every record in an embedded store's log.
+inline constexpr uint8_t kCommandRecord = 1;
+
 enum class CommitLeader { kCallers, kOwnThread };
 
 // Thread-safe.

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/client/embedded/embedded.h"
 
+#include <fmt/format.h>
+
 #include "kvnode/base/logging.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/embedded/embedded_kv.h"
@@ -24,6 +26,17 @@ struct Parts {
   std::unique_ptr<log::Log> log;
 };
 
+// Skipping a record would lose an acknowledged write, so the store does not open.
+Result<state::Command> CommandOf(const log::Record& record) {
+  Result<state::Command> command = Fail(ErrorCode::kCorrupt, "unknown record type");
+  if (record.type == kCommandRecord) command = state::DecodeCommand(record.payload);
+  if (command) return command;
+  return Fail(ErrorCode::kFormatMismatch,
+              fmt::format("cannot decode the log record at position {} ({}); a newer release may "
+                          "have written it, so open the store with that release",
+                          record.begin.value(), command.error().message));
+}
+
 // Brings the store up to the end of the log.
 Status Replay(log::Log& log, store::Store& store) {
   state::Machine machine;
@@ -40,7 +53,7 @@ Status Replay(log::Log& log, store::Store& store) {
   }
   RETURN_IF_ERROR(log.Replay(log::Lsn(applied), [&](const log::Record& record) -> Status {
     if (record.end.value() <= applied) return {};
-    ASSIGN_OR_RETURN(state::Command command, state::DecodeCommand(record.payload));
+    ASSIGN_OR_RETURN(state::Command command, CommandOf(record));
     ASSIGN_OR_RETURN(const auto txn, store.Begin());
     // An error is an outcome like any other: it was the first answer too.
     ASSIGN_OR_RETURN(command.log_time_nanos,

@@ -12,6 +12,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/methods.h"
 #include "kvnode/client/wire/wire.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/rpc/codec.h"
 
 namespace metaring::client {
@@ -450,9 +451,13 @@ Status NodeSet::AcceptHello(size_t node, const Result<ByteView>& reply) {
     met->second.id = NodeId(static_cast<uint64_t>(said.node_id));
     by_id_[*met->second.id] = node;
   }
-  hello_ = NodeHello{std::move(said.cluster_id), said.node_id,
-                     std::move(said.node_name),  std::move(said.software),
-                     std::move(said.peer_name),  std::move(said.peer_role)};
+  hello_ = NodeHello{std::move(said.cluster_id),
+                     said.node_id,
+                     std::move(said.node_name),
+                     std::move(said.software),
+                     std::move(said.peer_name),
+                     std::move(said.peer_role),
+                     placement::ClusterVersionOf(said.cluster_version_max)};
   return {};
 }
 

@@ -68,6 +68,7 @@ struct NodeHello {
   std::string software;
   std::string own_name;  // who the node takes this client for
   std::string own_role;
+  uint32_t cluster_version_max = 1;  // the highest that the node supports
 };
 
 // Nodes at a time that are known by nothing but another node's word (Ask).

@@ -169,9 +169,10 @@ Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, Ti
 
 // --- nodes ---------------------------------------------------------------------------------------
 
-Result<std::string> RemoteAdmin::InitCluster(std::optional<uint32_t> ring_size,
-                                             TimePoint deadline) {
+Result<std::string> RemoteAdmin::InitCluster(std::optional<uint32_t> ring_size, TimePoint deadline,
+                                             std::optional<uint32_t> cluster_version) {
   wire::ClusterInitRequest request;
+  if (cluster_version) request.__set_cluster_version(static_cast<int32_t>(*cluster_version));
   if (ring_size) request.__set_ring_size(static_cast<int32_t>(*ring_size));
   return Ask<std::string>(cluster_, kClusterInit, std::move(request), Repeatable::kIfNotBegun,
                           deadline, [](wire::ClusterInitReply&& reply) -> Result<std::string> {
@@ -180,6 +181,18 @@ Result<std::string> RemoteAdmin::InitCluster(std::optional<uint32_t> ring_size,
                             }
                             return std::move(reply.cluster_id);
                           });
+}
+
+Result<uint32_t> RemoteAdmin::UpgradeCluster(uint32_t version, const std::vector<NodeId>& without,
+                                             TimePoint deadline) {
+  wire::ClusterUpgradeRequest request;
+  request.__set_cluster_version(static_cast<int32_t>(version));
+  for (const NodeId node : without) request.without.push_back(static_cast<int64_t>(node.value()));
+  request.__isset.without = !without.empty();
+  return Ask<uint32_t>(cluster_, kClusterUpgrade, std::move(request), Repeatable::kAlways, deadline,
+                       [](const wire::ClusterUpgradeReply& reply) -> Result<uint32_t> {
+                         return placement::ClusterVersionOf(reply.cluster_version);
+                       });
 }
 
 Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePoint deadline) {

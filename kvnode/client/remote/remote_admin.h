@@ -63,7 +63,12 @@ class RemoteAdmin {
 
   // Of one node, which waits to be taken into a cluster: it founds one. The cluster's id. Nothing:
   // the default ring. kExists and kin when it is in a cluster.
-  Result<std::string> InitCluster(std::optional<uint32_t> ring_size, TimePoint deadline);
+  Result<std::string> InitCluster(std::optional<uint32_t> ring_size, TimePoint deadline,
+                                  std::optional<uint32_t> cluster_version = std::nullopt);
+  // Raises the cluster version, and returns the one in force. The nodes in `without` need not
+  // answer. kConflict: a node is not ready, and nothing was changed.
+  Result<uint32_t> UpgradeCluster(uint32_t version, const std::vector<NodeId>& without,
+                                  TimePoint deadline);
   // Takes the node whose nodes' listener is there into the cluster; of one that is in it, it only
   // makes sure.
   Result<ClusterNode> AddNode(const std::string& peer_address, TimePoint deadline);

@@ -10,6 +10,7 @@
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/cluster_setup.h"
 #include "kvnode/ctl/cluster/status_report.h"
+#include "kvnode/ctl/cluster/upgrade.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/note.h"
@@ -69,7 +70,8 @@ Result<int> Stats(client::RemoteCluster& cluster, const StoreOptions& options) {
 struct InitArguments {
   StoreOptions store;
   std::string nodes;
-  uint32_t ring_size = 0;  // 0: not given
+  uint32_t ring_size = 0;        // 0: not given
+  uint32_t cluster_version = 0;  // 0: not given
 };
 
 Result<std::vector<std::string>> ParseAddresses(const std::string& list) {
@@ -103,6 +105,7 @@ Result<int> Init(const InitArguments& args) {
   ClusterSetup wanted;
   ASSIGN_OR_RETURN(wanted.peer_addresses, ParseAddresses(args.nodes));
   if (args.ring_size != 0) wanted.ring_size = args.ring_size;
+  if (args.cluster_version != 0) wanted.cluster_version = args.cluster_version;
   const bool as_json = args.store.json();
   ASSIGN_OR_RETURN(const client::ClusterMap map,
                    SetUpCluster(options, wanted, [as_json](const std::string& line) {
@@ -129,6 +132,9 @@ Command DeclareInit(CLI::App& group) {
   AddOption(*app, "--ring-size", args->ring_size,
             "Slots, fixed for ever: at least 16 for each node that is ever expected [1024]")
       ->check(InRange(1U, placement::kRingSizeMax));
+  AddOption(*app, "--cluster-version", args->cluster_version,
+            "Start at this cluster version, so that older nodes can join [the newest]")
+      ->check(InRange(1U, placement::kClusterVersionMax));
   app->footer(
       "The node of -e (its clients' listener; the first, when there are several) founds the\n"
       "cluster; it then takes the other nodes in, at the addresses where nodes talk to nodes\n"
@@ -197,7 +203,7 @@ Command Declare(CLI::App& root, const char* name, const char* what, Body body) {
 std::vector<Command> AddClusterCommands(CLI::App& root) {
   CLI::App& group = *AddCommand(root, "cluster", "Make a cluster, and take nodes into it");
   group.require_subcommand(1);
-  return {DeclareInit(group), DeclareAdd(group),
+  return {DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
           Declare(root, "health", "Exit status 0 when the node that is asked is well", Health),
           Declare(root, "stats", "The counters of the node that is asked", Stats)};
 }

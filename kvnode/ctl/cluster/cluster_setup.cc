@@ -66,9 +66,16 @@ Result<client::ClusterMap> Found(const client::RemoteOptions& options, const Clu
   ASSIGN_OR_RETURN(const client::NodeHello hello, cluster->Connect(kFindMax));
   client::RemoteAdmin admin(*cluster);
   if (hello.cluster_id.empty()) {
+    // An older node would ignore the field, and found a cluster at its own version.
+    if (wanted.cluster_version > hello.cluster_version_max) {
+      return Fail(ErrorCode::kUnsupported,
+                  fmt::format("{} supports cluster versions up to {}; upgrade kvnode on that node",
+                              Escaped(hello.node_name), hello.cluster_version_max));
+    }
     RETURN_IF_ERROR(RefuseSecond(options));
-    ASSIGN_OR_RETURN(const std::string id,
-                     admin.InitCluster(wanted.ring_size, cluster->DefaultDeadline()));
+    ASSIGN_OR_RETURN(
+        const std::string id,
+        admin.InitCluster(wanted.ring_size, cluster->DefaultDeadline(), wanted.cluster_version));
     say(fmt::format("cluster {} founded by {}", Escaped(id), Escaped(hello.node_name)));
     return admin.GetClusterMap(cluster->DefaultDeadline());
   }

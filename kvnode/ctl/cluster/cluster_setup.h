@@ -22,6 +22,7 @@ struct ClusterSetup {
   std::optional<uint32_t> ring_size;  // nothing: as the node is set
   // Whether a cluster that is there already with another one is refused.
   bool ring_size_must_match = true;
+  std::optional<uint32_t> cluster_version{};  // nothing: the highest that the founder supports
 };
 
 // Told what is done, a line each.

@@ -9,6 +9,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/liveness_name.h"
+#include "kvnode/ctl/cluster/versions.h"
 
 namespace metaring::ctl {
 namespace {
@@ -85,6 +86,7 @@ std::string StatusReport::Table() const {
   text += fmt::format(fmt::runtime(kNodeRow), "NODE", "NAME", "RACK", "ADDRESS", "STATE", "SEEN AS",
                       "LEADS", "REPLICAS", "UNDER", "LAG", "DISK", "CLOCK");
   for (const NodeFacts& facts : nodes_) text += Row(facts);
+  text += VersionLines(map_, nodes_);
   for (const std::string& warning : Warnings()) text += fmt::format("warning    {}\n", warning);
   for (const std::string& problem : Problems()) text += fmt::format("problem    {}\n", problem);
   return text;
@@ -122,6 +124,12 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
   to["under_replicated"] = status.under_replicated;
   to["lag_max"] = status.lag_max;
   to["damaged"] = status.damaged;
+  to["cluster_version_max"] = status.cluster_version_max;
+  to["stopped"] = status.stopped;
+  json& stopped = to["stopped_replicas"] = json::array();
+  for (const client::StoppedReplica& each : status.stopped_replicas) {
+    stopped.push_back({{"group", each.group}, {"reason", each.reason}});
+  }
   to["bytes_used"] = status.bytes_used;
   to["bytes_quota"] = status.bytes_quota;
   to["clock_difference_ms"] = facts.clock_difference.count();
@@ -138,8 +146,9 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
 json StatusReport::ToJson() const {
   json nodes = json::array();
   for (const NodeFacts& facts : nodes_) nodes.push_back(NodeJson(facts));
-  return {{"cluster_id", map_.cluster_id}, {"epoch", map_.epoch},    {"ring_size", map_.ring_size},
-          {"nodes", std::move(nodes)},     {"warnings", Warnings()}, {"problems", Problems()}};
+  return {{"cluster_id", map_.cluster_id},  {"epoch", map_.epoch},    {"ring_size", map_.ring_size},
+          {"nodes", std::move(nodes)},      {"warnings", Warnings()}, {"problems", Problems()},
+          {"cluster_version", map_.version}};
 }
 
 }  // namespace metaring::ctl

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdlib>
 #include <iterator>
 #include <limits>
 #include <string_view>
@@ -151,6 +152,17 @@ Rate RateOf(const std::string& name, const Sum& sum, double seconds) {
   return rate;
 }
 
+// Nodes of cluster version 1 compute their start time anew for each reading, so it jitters.
+template <typename Counters>
+bool HasRestarted(const Counters& before, const Counters& after) {
+  constexpr const char* kStartTime = "process_start_time_microseconds";
+  constexpr int64_t kJitterMicrosMax = 100'000;
+  const auto then = before.find(kStartTime);
+  const auto now = after.find(kStartTime);
+  if (then == before.end() || now == after.end()) return now != after.end();
+  return std::abs(now->second - then->second) > kJitterMicrosMax;
+}
+
 }  // namespace
 
 const char* ByName(By by) {
@@ -168,7 +180,6 @@ const char* ByName(By by) {
 }
 
 Rates RatesBetween(const Reading& before, const Reading& after) {
-  constexpr const char* kAge = "process_start_time_microseconds";
   std::array<Sums, kBys> sums;
   Sum total;
   for (const auto& [node, counters] : after.nodes) {
@@ -178,8 +189,7 @@ Rates RatesBetween(const Reading& before, const Reading& after) {
       const auto found = former->second.find(name);
       return found == former->second.end() ? 0 : found->second;
     };
-    const auto started = counters.find(kAge);
-    if (started != counters.end() && started->second != value_of(kAge)) continue;
+    if (HasRestarted(former->second, counters)) continue;
     OfNode sum(node, sums, total);
     for (const auto& [name, value] : counters) {
       sum.Add(CounterName::Parse(name), value_of(name), value);

@@ -6,9 +6,11 @@
 #include <Kv.tcc>
 #include <algorithm>
 #include <kv_types.tcc>
+#include <set>
 
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/server/api/cluster_upgrade.h"
 
 namespace metaring::server {
 namespace {
@@ -95,7 +97,11 @@ Result<wire::ClusterInitReply> Init(Membership& membership,
                                     const wire::ClusterInitRequest& request) {
   uint32_t ring_size = placement::kRingSizeDefault;
   if (request.__isset.ring_size) ring_size = static_cast<uint32_t>(request.ring_size);
-  ASSIGN_OR_RETURN(const std::string cluster_id, membership.Found(ring_size));
+  uint32_t version = placement::kClusterVersionMax;
+  if (request.__isset.cluster_version) {
+    ASSIGN_OR_RETURN(version, SupportedVersion(request.cluster_version));
+  }
+  ASSIGN_OR_RETURN(const std::string cluster_id, membership.Found(ring_size, version));
   wire::ClusterInitReply reply;
   reply.__set_cluster_id(cluster_id);
   return reply;
@@ -131,6 +137,7 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   if (request.__isset.weight) node.weight = static_cast<uint32_t>(request.weight);
   RETURN_IF_ERROR(member->keeper().Change(
       [&](ClusterState& state) -> Result<bool> {
+        RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));
         ASSIGN_OR_RETURN(const bool put, cluster::PutNode(state, node));
         if (identity.cluster_id) return put;
         ASSIGN_OR_RETURN(const bool replaced,
@@ -143,6 +150,22 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   }
   wire::NodeAddReply reply;
   reply.__set_node(client::ToWire(node));
+  return reply;
+}
+
+Result<wire::ClusterUpgradeReply> Upgrade(const Exchange& exchange, Membership& membership,
+                                          const wire::ClusterUpgradeRequest& request) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  uint32_t version = placement::kClusterVersionMax;
+  if (request.__isset.cluster_version) {
+    ASSIGN_OR_RETURN(version, SupportedVersion(request.cluster_version));
+  }
+  std::set<NodeId> without;
+  for (const int64_t node : request.without) without.emplace(static_cast<uint64_t>(node));
+  RETURN_IF_ERROR(UpgradeCluster(*member, version, without, DeadlineOf(exchange) - kAnswerWithin));
+  AwaitPeers(*member);
+  wire::ClusterUpgradeReply reply;
+  reply.__set_cluster_version(static_cast<int32_t>(member->map().Get()->map().version));
   return reply;
 }
 
@@ -204,6 +227,11 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
                                [&membership](const Exchange&, wire::ClusterInitRequest& request) {
                                  return Init(membership, request);
                                });
+  front.Add<Rpc::kClusterUpgrade>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::ClusterUpgradeRequest& request) {
+        return Upgrade(exchange, membership, request);
+      });
   front.Add<Rpc::kNodeAdd>(dispatcher, Runs::kOnAdminThread,
                            [&membership](const Exchange& exchange, wire::NodeAddRequest& request) {
                              return AddNode(exchange, membership, request);

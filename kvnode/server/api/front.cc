@@ -97,17 +97,29 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   exchange.checkpoint = claims->checkpoint;
   const AccessRow& row = RowOf(exchange.rpc);
   const rpc::Identity& peer = exchange.call.peer();
+  // What no grant would allow is denied whatever state the node is in.
+  if (!IsAllowed(row, peer.role, Access::kAdmin)) return Fail(Denied(exchange));
+  RETURN_IF_ERROR(parts_.readiness.CheckServes(exchange.rpc));
+  // Taken before the look-ups, so that a map that arrives in between cannot confirm an old miss.
+  Status map_is_current = parts_.readiness.CheckMapIsCurrent();
+  const bool lists = exchange.rpc == Rpc::kKeyspaceList || exchange.rpc == Rpc::kGrantList;
+  if (lists && !map_is_current) return map_is_current;
   std::optional<Access> granted;
   if (peer.role == rpc::Role::kClient && row.client == Right::kByGrant) {
     granted = parts_.grants.Of(peer.name, keyspace);
   }
-  if (!IsAllowed(row, peer.role, granted)) return Fail(Denied(exchange));
+  if (!IsAllowed(row, peer.role, granted)) {
+    if (!map_is_current) return map_is_current;
+    return Fail(Denied(exchange));
+  }
   if (claims->checkpoint && row.grant != Access::kRead) {
     return Fail(ErrorCode::kReadOnly, "target.checkpoint: what was is not written");
   }
   if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
   if (claims->needs_keyspace) {
-    ASSIGN_OR_RETURN(exchange.keyspace, parts_.keyspaces.Find(keyspace, claims->keyspace_id));
+    auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
+    if (!found && !map_is_current) return map_is_current;
+    ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
   }
   return {};
 }

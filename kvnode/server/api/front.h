@@ -29,6 +29,7 @@
 #include "kvnode/server/api/counters.h"
 #include "kvnode/server/api/method.h"
 #include "kvnode/server/api/read_pool.h"
+#include "kvnode/server/api/readiness.h"
 #include "kvnode/server/replicated/keyspace_table.h"
 
 namespace metaring::server {
@@ -82,6 +83,7 @@ class Front {
     ReadPool& reads;
     ReadPool& admins;
     const Clock& clock;
+    const Readiness& readiness;
   };
   explicit Front(const Parts& parts);
 

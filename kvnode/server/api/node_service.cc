@@ -41,8 +41,8 @@ Status CheckCluster(const Request& request, const NodeFacts& facts) {
                                                       *own, Escaped(request.cluster_id)));
 }
 
-Result<wire::HelloReply> Hello(const NodeFacts& facts, const Exchange& exchange,
-                               const wire::HelloRequest& request) {
+Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& membership,
+                               const Exchange& exchange, const wire::HelloRequest& request) {
   if (request.client_name.size() > kClientNameBytesMax) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("client_name has {} bytes; the limit is {}", request.client_name.size(),
@@ -62,6 +62,10 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Exchange& exchange,
   reply.__set_key_bytes_max(static_cast<int64_t>(state::kKeyBytesMax));
   reply.__set_value_bytes_max(static_cast<int64_t>(state::kValueBytesMax));
   reply.__set_frame_bytes_max(facts.frame_bytes_max);
+  if (const Member* const member = membership.Get()) {
+    reply.__set_cluster_version(static_cast<int32_t>(member->map().Get()->map().version));
+  }
+  reply.__set_cluster_version_max(placement::kClusterVersionMax);
   reply.__set_peer_name(peer.name);
   reply.__set_peer_role(std::string(rpc::RoleName(peer.role)));
   return reply;
@@ -99,6 +103,7 @@ Result<wire::IdentifyReply> Identify(const NodeFacts& facts, const wire::Identif
   reply.__set_address(facts.client_address());
   if (!facts.rack.empty()) reply.__set_rack(facts.rack);
   reply.__set_lease_ms(LeaseMs());
+  reply.__set_cluster_version_max(placement::kClusterVersionMax);
   reply.__set_clock_ms(facts.clock_ms());
   reply.__set_settings(facts.settings());
   reply.__set_directory(static_cast<int64_t>(facts.directory()));
@@ -143,10 +148,11 @@ client::HealthReport HealthOf(const NodeFacts& facts) {
 
 void AddInfoMethods(Front& front, rpc::Dispatcher& dispatcher, const NodeFacts& facts,
                     const Membership& membership) {
-  front.Add<Rpc::kHello>(dispatcher, Runs::kHere,
-                         [&facts](const Exchange& exchange, wire::HelloRequest& request) {
-                           return Hello(facts, exchange, request);
-                         });
+  front.Add<Rpc::kHello>(
+      dispatcher, Runs::kHere,
+      [&facts, &membership](const Exchange& exchange, wire::HelloRequest& request) {
+        return Hello(facts, membership, exchange, request);
+      });
   front.Add<Rpc::kHealthCheck>(dispatcher, Runs::kHere,
                                [&facts](const Exchange&, wire::HealthCheckRequest&) {
                                  return Result<wire::HealthCheckReply>(ToWire(HealthOf(facts)));

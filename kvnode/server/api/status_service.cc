@@ -12,6 +12,7 @@ namespace {
 
 // What is begun ends within this, or is said to have been begun.
 constexpr std::chrono::seconds kTransferWithin{5};
+constexpr size_t kStoppedListedMax = 16;
 
 client::ReplicaRole RoleOf(raft::Role role) {
   switch (role) {
@@ -49,6 +50,12 @@ Result<client::NodeStatus> NodeStatus(Membership& membership, const Clock& clock
   status.bytes_quota = usage.bytes_quota;
   status.clock = std::chrono::milliseconds(clock.WallNanos() / 1'000'000);
   status.leads_map = report.leads_map;
+  status.cluster_version_max = placement::kClusterVersionMax;
+  status.stopped = report.stopped.size();
+  for (const auto& [group, reason] : report.stopped) {
+    if (status.stopped_replicas.size() == kStoppedListedMax) break;
+    status.stopped_replicas.push_back({group.value(), reason});
+  }
   const int64_t now_ns = clock.MonotonicNanos();
   for (const MemberReport::Peer& peer : report.peers) {
     if (!peer.is_expected) continue;
@@ -112,6 +119,7 @@ void AddStatusMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& mem
       [&membership, &facts, &clock](const Exchange&, const wire::NodeStatusRequest& request)
           -> Result<wire::NodeStatusReply> {
         ASSIGN_OR_RETURN(client::NodeStatus status, NodeStatus(membership, clock));
+        status.software = facts.software;
         if (request.settings) status.settings = SettingsOf(facts);
         return client::ToWire(status);
       });

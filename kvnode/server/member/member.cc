@@ -267,6 +267,7 @@ bool Member::IsMissing(NodeId node) const {
 MemberReport Member::LastReport() const {
   MemberReport report;
   report.map_epoch = map_.epoch();
+  report.stopped = loop().reads().Stopped();
   report.leads_map = store_->loop().reads().Leader(kMapGroup) == NodeId(identity().node_id);
   const MutexLock lock(mutex_);
   report.replicas = counts_;
@@ -283,6 +284,7 @@ bool Member::LoopTurns(std::chrono::milliseconds within) const {
 
 MemberReport Member::Report() {
   MemberReport report;
+  report.stopped = loop().reads().Stopped();
   fiber::Baton ended;
   const bool posted = loop().Post([&](strong::Engine& engine) {
     const auto view = map_.Get();

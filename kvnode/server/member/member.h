@@ -35,6 +35,7 @@ struct MemberReport {
   cluster::ReplicaCounts replicas;
   int64_t map_epoch = 0;
   bool leads_map = false;
+  std::map<GroupId, std::string> stopped{};  // replicas here, each with the reason
   struct Peer {
     NodeId node;
     cluster::NodeHealth health;

@@ -120,7 +120,8 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
   if (identity.cluster_id || identity.node != node || identity.directory == 0) return {};
   bool is_new = false;
   RETURN_IF_ERROR(keeper_->Change(
-      [&](ClusterState& state) {
+      [&](ClusterState& state) -> Result<bool> {
+        RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));
         auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
         is_new = replaced && *replaced;
         return replaced;

@@ -78,7 +78,7 @@ Status Membership::Open(const NodeIdentity& identity, const std::optional<Cluste
   return {};
 }
 
-Result<std::string> Membership::Found(uint32_t ring_size) {
+Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
   const MutexLock lock(mutex_);
   if (owned_ != nullptr) {
     return Fail(ErrorCode::kExists, fmt::format("node {} is in cluster {} already",
@@ -95,7 +95,8 @@ Result<std::string> Membership::Found(uint32_t ring_size) {
   node.peer_address = self_.peer_address;
   node.rack = self_.rack;
   node.directory = directory_;
-  ASSIGN_OR_RETURN(const ClusterState state, cluster::FirstState(cluster_id, ring_size, node));
+  ASSIGN_OR_RETURN(ClusterState state, cluster::FirstState(cluster_id, ring_size, node));
+  state.map.version = version;
   RETURN_IF_ERROR(Open({cluster_id, self_.node.value(), directory_}, state));
   return cluster_id;
 }

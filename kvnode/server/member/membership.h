@@ -56,7 +56,7 @@ class Membership {
   Result<Member*> Need() const;
 
   // The id of the new cluster. kExists: it is in one; kInvalidArgument for the ring's size.
-  Result<std::string> Found(uint32_t ring_size);
+  Result<std::string> Found(uint32_t ring_size, uint32_t version = placement::kClusterVersionMax);
   // As a node of that cluster. Again for one that it is in: nothing. kFormatMismatch: it is in
   // another one, or the configuration says another, or the map does not have this node.
   Status Adopt(const cluster::ClusterState& state);

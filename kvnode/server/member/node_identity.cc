@@ -22,7 +22,7 @@ constexpr char kName[] = "NODE";
 constexpr char kNewName[] = "NODE.new";
 constexpr ByteView kHead = "metaring node ";
 constexpr size_t kIdDigits = 32;
-constexpr size_t kTextBytesMax = 4096;
+constexpr size_t kIdentityBytesMax = 4096;
 
 // Takes `head` and what follows it in its line.
 std::optional<ByteView> TakeLine(ByteView& text, ByteView head) {
@@ -50,7 +50,7 @@ Result<std::optional<NodeIdentity>> ReadIdentity(Disk& disk, const std::string& 
     if (file.error().code == ErrorCode::kNotFound) return std::nullopt;
     return Fail(file.error());
   }
-  ASSIGN_OR_RETURN(const Bytes text, (*file)->ReadAt(0, kTextBytesMax));
+  ASSIGN_OR_RETURN(const Bytes text, (*file)->ReadAt(0, kIdentityBytesMax));
   ASSIGN_OR_RETURN(NodeIdentity identity, DecodeIdentity(directory, text));
   return identity;
 }

@@ -115,6 +115,8 @@ void AddReplicas(Families& families, const MemberReport& report) {
       .Add(Number(counts.lag_max));
   families.Gauge("metaring_raft_damaged", "Slots whose log is damaged here and not mended yet.")
       .Add(Number(counts.damaged));
+  families.Gauge("metaring_raft_stopped", "Replicas that this node stopped to prevent divergence.")
+      .Add(Number(report.stopped.size()));
   families.Gauge("metaring_cluster_map_epoch", "The version of the cluster's map that is in force.")
       .Add(static_cast<double>(report.map_epoch));
   families.Gauge("metaring_cluster_map_leader", "1 on the node that writes the cluster's map.")

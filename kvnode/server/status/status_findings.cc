@@ -51,6 +51,10 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
     client::NodeStatus& status = facts.status.emplace();
     status.under_replicated = report.replicas.under_replicated;
     status.damaged = report.replicas.damaged;
+    status.stopped = report.stopped.size();
+    if (const auto first = report.stopped.begin(); first != report.stopped.end()) {
+      status.stopped_replicas = {{first->first.value(), first->second}};
+    }
     status.bytes_used = static_cast<uint64_t>(NumberOf(numbers, "metaring_store_used_bytes"));
     status.bytes_quota = static_cast<uint64_t>(NumberOf(numbers, "metaring_store_quota_bytes"));
     facts.counters = numbers;

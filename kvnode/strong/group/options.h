@@ -72,7 +72,8 @@ struct GroupStatus {
   bool installing = false;  // a snapshot; nothing can be read here meanwhile
   std::vector<MemberStatus> members;
   std::vector<NodeId> target;  // of SetVoters, until it is reached; empty: none
-  bool left = false;  // raft::Core::HasLeft: where nobody wants it here it can be destroyed
+  bool left = false;     // raft::Core::HasLeft: where nobody wants it here it can be destroyed
+  bool stopped = false;  // stop.h
 };
 
 // They only grow.

@@ -64,7 +64,7 @@ void ReadTable::PublishGate(GroupId group, raft::ReadGate gate, NodeId leader) {
 void ReadTable::PublishApplied(GroupId group, LogIndex applied) {
   Shard& shard = ShardOf(group);
   MutexLock lock(shard.mutex);
-  shard.groups[group].applied = applied;
+  if (!shard.stopped.contains(group)) shard.groups[group].applied = applied;
 }
 
 void ReadTable::Close(GroupId group) {
@@ -75,10 +75,27 @@ void ReadTable::Close(GroupId group) {
   published.applied = LogIndex();
 }
 
+void ReadTable::Stop(GroupId group, std::string reason) {
+  Shard& shard = ShardOf(group);
+  const MutexLock lock(shard.mutex);
+  shard.groups[group] = {};
+  shard.stopped.emplace(group, std::move(reason));
+}
+
+std::map<GroupId, std::string> ReadTable::Stopped() const {
+  std::map<GroupId, std::string> all;
+  for (const Shard& shard : shards_) {
+    const MutexLock lock(shard.mutex);
+    all.insert(shard.stopped.begin(), shard.stopped.end());
+  }
+  return all;
+}
+
 void ReadTable::Forget(GroupId group) {
   Shard& shard = ShardOf(group);
   MutexLock lock(shard.mutex);
   shard.groups.erase(group);
+  shard.stopped.erase(group);
 }
 
 void ReadTable::PublishSupport(const raft::SupportReceived& received) {

@@ -17,8 +17,10 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <unordered_map>
 
 #include "kvnode/base/clock.h"
@@ -68,12 +70,16 @@ class ReadTable {
                                                 const Standing& standing);
   // Call it after the read; `applied` was taken before. The one place where a read is let out.
   raft::ReadVerdict Judge(const ReadTicket& ticket, raft::LogIndex applied) const;
+  // The replicas that are stopped (stop.h), each with the reason.
+  std::map<GroupId, std::string> Stopped() const;
 
   // For the engine.
   void PublishGate(GroupId group, raft::ReadGate gate, NodeId leader);
   void PublishApplied(GroupId group, raft::LogIndex applied);
   // What is there cannot be read for now: it is being replaced.
   void Close(GroupId group);
+  // Closes the group until Forget.
+  void Stop(GroupId group, std::string reason);
   void Forget(GroupId group);
   void PublishSupport(const raft::SupportReceived& received);
 
@@ -88,6 +94,7 @@ class ReadTable {
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<GroupId, Published> groups GUARDED_BY(mutex);
+    std::map<GroupId, std::string> stopped GUARDED_BY(mutex);
     // The same in all shards. Replaced, never changed.
     std::shared_ptr<const raft::SupportReceived> support GUARDED_BY(mutex);
   };

@@ -51,6 +51,7 @@ raft::Configuration TakeConfiguration(Reader& reader) {
   for (uint64_t i = 0; reader.ok() && i < count; ++i) {
     raft::Member member{.node = NodeId(reader.Varint())};
     const uint8_t flags = reader.U8();
+    if ((flags & ~(kLearner | kOutOfSync)) != 0) reader.Take(SIZE_MAX);  // fails the reader
     if ((flags & kLearner) != 0) member.role = raft::MemberRole::kLearner;
     member.in_sync = (flags & kOutOfSync) == 0;
     members.push_back(member);

@@ -17,6 +17,9 @@ void Reads::Answer(WaitingRead& read, Result<ReadTicket> ticket) {
 
 void Reads::Read(Group& group, ReadMode mode, ReadCallback done) {
   WaitingRead read{mode, {}, {}, std::move(done)};
+  if (group.core.stopped()) {
+    return Answer(read, Fail(ErrorCode::kUnavailable, "this replica is stopped"));
+  }
   if (mode == ReadMode::kStale) {
     if (!group.erasing) return Answer(read, ReadTicket{group.id(), mode, {}});
     return Answer(read, Fail(ErrorCode::kUnavailable, "the replica is being replaced"));

@@ -84,7 +84,7 @@ SnapshotReceiver::Transfer* SnapshotReceiver::Begin(NodeId from, const SnapshotC
 void SnapshotReceiver::Receive(NodeId from, const SnapshotChunk& chunk) {
   Group* const group = shared_.Find(chunk.group);
   const bool stale = group == nullptr || chunk.term < group->core.term() || group->Leads();
-  if (stale) return Reply(from, chunk, SnapshotAnswer::kRefused);
+  if (stale || group->core.stopped()) return Reply(from, chunk, SnapshotAnswer::kRefused);
   auto at = transfers_.find(chunk.group);
   if (chunk.snapshot.index <= group->commit && !group->distrusted) {
     // The chunk may be a late one, and what is under way a later snapshot.

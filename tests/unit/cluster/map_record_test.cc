@@ -52,6 +52,36 @@ TEST(MapRecord, HasTheseBytes) {
   EXPECT_EQ(Escaped(EncodeMap({map, {}}), 1000), Escaped(record + body, 1000));
 }
 
+TEST(MapRecord, ItsFormatIsTheClusterVersion) {
+  ClusterState state = FullState();
+  state.map.version = placement::kClusterVersion2;
+  Bytes record = EncodeMap(state);
+  EXPECT_EQ(record[0], 2);
+  EXPECT_EQ(DecodeMap(record)->map.version, 2U);
+  record[0] = 1;
+  EXPECT_EQ(DecodeMap(record).error().code, ErrorCode::kCorrupt);
+  state.map.version = placement::kClusterVersionMax + 1;
+  EXPECT_EQ(DecodeMap(EncodeMap(state)).error().code, ErrorCode::kFormatMismatch);
+  EXPECT_EQ(FromWire(ToWire(state)).error().code, ErrorCode::kFormatMismatch);
+}
+
+TEST(ClusterVersion, GatesFeaturesAndNeverDecreases) {
+  const ClusterMap before = FullMap();
+  const Status refused = RequireClusterVersion(before, placement::kClusterVersion2, "flying");
+  ASSERT_FALSE(refused);
+  EXPECT_EQ(refused.error().code, ErrorCode::kUnsupported);
+  EXPECT_TRUE(refused.error().message.starts_with("flying needs cluster version 2"));
+  EXPECT_TRUE(refused.error().message.ends_with("`kvctl cluster upgrade`"));
+  ClusterMap upgraded = before;
+  upgraded.version = placement::kClusterVersion2;
+  ++upgraded.epoch;
+  EXPECT_TRUE(RequireClusterVersion(upgraded, placement::kClusterVersion2, "flying"));
+  EXPECT_TRUE(ValidateChange(before, upgraded));
+  ClusterMap downgraded = before;
+  downgraded.epoch = upgraded.epoch + 1;
+  EXPECT_FALSE(ValidateChange(upgraded, downgraded));
+}
+
 TEST(MapRecord, EachDamagedByteIsNoticed) {
   const Bytes good = EncodeMap(FullState());
   for (size_t i = 0; i < good.size(); ++i) {

@@ -93,6 +93,32 @@ TEST(CommandCodec, EveryTruncationIsRefused) {
   EXPECT_FALSE(DecodeCommand(raw + "x"));
 }
 
+// A decoder that ignored a bit or a byte would encode something else.
+TEST(CommandCodec, NothingIsIgnored) {
+  const TxnId id{1, 2};
+  for (const Bytes& good :
+       {EncodeCommand(kScope, 1, EveryKind()), EncodeCommand(kScope, 1, Settle{id, true})}) {
+    EXPECT_FALSE(DecodeCommand(good + '\0'));
+    for (size_t bit = 0; bit < 8 * good.size(); ++bit) {
+      Bytes raw = good;
+      raw[bit / 8] = static_cast<char>(raw[bit / 8] ^ (1 << bit % 8));
+      const auto command = DecodeCommand(raw);
+      if (!command) continue;
+      const auto encode = [&](const auto& body) {
+        return EncodeCommand(command->scope, command->log_time_nanos, body);
+      };
+      EXPECT_NE(std::visit(encode, command->body), good) << "bit " << bit;
+    }
+  }
+}
+
+TEST(CommandCodec, ANumberThatIsTooLargeForItsFieldIsRefused) {
+  const Bytes good = EncodeCommand(kScope, 1, EveryKind());
+  Bytes raw = good.substr(0, 2);
+  AppendVarint(raw, (1 << 16) + kScope.slot.value());
+  EXPECT_FALSE(DecodeCommand(raw + good.substr(3)));
+}
+
 TEST(CommandCodec, RandomBytesNeverCrash) {
   Random random(1);
   const Bytes valid = EncodeCommand(kScope, 0, EveryKind());

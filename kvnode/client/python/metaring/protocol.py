@@ -127,7 +127,8 @@ def decode_reply(raw: bytes, method: str, sequence: int, result: Any) -> Error |
 def _application_error(exception: Any) -> Error:
     message = exception.message or 'the node gave no reason'
     if exception.type == TApplicationException.UNKNOWN_METHOD:
-        return Unsupported(message)
+        return Unsupported(
+            f'{message}; this request needs a newer kvnode, so upgrade the nodes first')
     if exception.type == TApplicationException.PROTOCOL_ERROR:
         return InvalidArgument(message)
     return Internal(message)

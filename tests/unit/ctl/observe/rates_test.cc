@@ -82,11 +82,20 @@ TEST_F(RatesTest, ABucketThatNothingNewFellIntoIsAsTheOneBelow) {
 }
 
 TEST_F(RatesTest, ANodeThatWasStartedAnewCountsFromTheNextTimeOn) {
-  after_.nodes["node-1"]["process_start_time_microseconds"] = 78;
+  after_.nodes["node-1"]["process_start_time_microseconds"] = 77 + 200'000;
   after_.nodes["node-2"] = Made(7);
   const Rates rates = RatesBetween(before_, after_);
   EXPECT_EQ(rates.total.requests, 0);
   EXPECT_TRUE(rates.by[0].empty());
+}
+
+TEST_F(RatesTest, AStartTimeThatJittersIsNoRestart) {
+  const double requests = RatesBetween(before_, after_).total.requests;
+  ASSERT_GT(requests, 0);
+  for (const int64_t reported : {76, 78, 5'000}) {
+    after_.nodes["node-1"]["process_start_time_microseconds"] = reported;
+    EXPECT_EQ(RatesBetween(before_, after_).total.requests, requests) << reported;
+  }
 }
 
 TEST_F(RatesTest, TheScreenKeepsItsSize) {

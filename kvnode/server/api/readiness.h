@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Readiness: whether the node knows enough to answer a request. It listens before it has opened its
+// data directory, and the cluster map that it finds there may be out of date. In both cases "no
+// such keyspace" or "no grant" could be wrong, so the node answers kUnavailable and the client
+// tries again or goes elsewhere.
+#ifndef METARING_KVNODE_SERVER_API_READINESS_H_
+#define METARING_KVNODE_SERVER_API_READINESS_H_
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+
+#include "kvnode/base/clock.h"
+#include "kvnode/base/result.h"
+#include "kvnode/server/access/access.h"
+
+namespace metaring::server {
+
+class Membership;
+
+// Thread-safe.
+class Readiness {
+ public:
+  // A restarted node that cannot reach a majority trusts its own map after this long.
+  static constexpr std::chrono::seconds kMapWaitMax{3};
+
+  // Both outlive it.
+  Readiness(const Membership& membership, const Clock& clock)
+      : membership_(membership), clock_(clock) {}
+
+  // The node has opened its data directory, or has found that it belongs to no cluster yet.
+  void Opened();
+
+  // kUnavailable before Opened, and for methods that need a cluster while the node is in none.
+  Status CheckServes(Rpc rpc) const;
+  // kUnavailable until a restarted node has compared its map with a majority of the map's replicas.
+  // Call it before answering that something does not exist.
+  Status CheckMapIsCurrent() const;
+
+ private:
+  bool PeersConfirmMap() const;
+
+  const Membership& membership_;
+  const Clock& clock_;
+  std::atomic<bool> opened_{false};
+  std::atomic<int64_t> opened_at_ns_{0};
+  mutable std::atomic<bool> map_is_current_{false};  // never reset
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_API_READINESS_H_
