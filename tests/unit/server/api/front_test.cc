@@ -9,6 +9,8 @@
 #include <Kv.tcc>
 #include <kv_types.tcc>
 
+#include "kvnode/server/member/membership.h"
+
 namespace metaring::server {
 namespace {
 
@@ -37,7 +39,8 @@ using Answer = rpc::Decoded<wire::Kv_health_check_result>;
 class FrontTest : public testing::Test {
  protected:
   FrontTest()
-      : front_({grants_, keyspaces_, counters_, fibers_, fibers_, reads_, admins_, clock_}) {}
+      : front_({grants_, keyspaces_, counters_, fibers_, fibers_, reads_, admins_, clock_,
+                readiness_}) {}
 
   // The answer of health_check with such a warning.
   std::unique_ptr<Answer> Ask(const std::string& warning) {
@@ -79,10 +82,24 @@ class FrontTest : public testing::Test {
   fiber::Pool fibers_;  // not started: nothing runs there
   ReadPool reads_{1};
   ReadPool admins_{1};
+  const Config config_;
+  const cluster::OwnSettings settings_;
+  const Membership membership_{{config_, clock_, keyspaces_, grants_, fibers_, settings_}};
+  Readiness readiness_{membership_, clock_};
   Front front_;
 };
 
+TEST_F(FrontTest, EveryMethodIsUnavailableUntilTheNodeHasOpened) {
+  EXPECT_EQ((*Ask("short"))->error.code, wire::ErrorCode::UNAVAILABLE);
+  for (const AccessRow& row : kAccessTable) {
+    const Status serves = readiness_.CheckServes(row.rpc);
+    ASSERT_FALSE(serves) << row.method;
+    EXPECT_EQ(serves.error().code, ErrorCode::kUnavailable) << row.method;
+  }
+}
+
 TEST_F(FrontTest, AReplyIsNoError) {
+  readiness_.Opened();
   const auto answer = Ask("short");
   Answer& result = *answer;
   EXPECT_TRUE(result->__isset.success);
@@ -92,6 +109,7 @@ TEST_F(FrontTest, AReplyIsNoError) {
 }
 
 TEST_F(FrontTest, AReplyThatIsTooLargeIsRefusedAndCountsAsThat) {
+  readiness_.Opened();
   const auto answer = Ask(std::string(kAnswerBytesMax, 'x'));
   Answer& result = *answer;
   EXPECT_FALSE(result->__isset.success);
