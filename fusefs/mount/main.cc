@@ -28,6 +28,7 @@
 #include "fusefs/mount/source.h"
 #include "fusefs/mount/volume_parts.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/base/user_input.h"
 #include "kvnode/client/remote/frozen_kv.h"
 
 namespace metaring::fusefs::mount {
@@ -105,7 +106,7 @@ Result<CommandLine> Prepare(const Wish& wish) {
   }
   line.fsname = line.options.fsname.empty() ? line.source.ToString() : line.options.fsname;
   RETURN_IF_ERROR(CheckFuseDevice());
-  ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(wish.mountpoint, line.fsname));
+  ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(ResolvePath(wish.mountpoint), line.fsname));
   if (line.source.embedded() && LiesIn(line.source.directory, line.mountpoint)) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("the store {} would be hidden by a mount on {}",
@@ -115,7 +116,7 @@ Result<CommandLine> Prepare(const Wish& wish) {
   MountOptions& options = line.options;
   for (std::string* const file : {&options.log_file, &options.config_file, &options.ca_file,
                                   &options.certificate_file, &options.key_file}) {
-    if (!file->empty()) *file = std::filesystem::absolute(*file).string();
+    if (!file->empty()) *file = std::filesystem::absolute(ResolvePath(*file)).string();
   }
   return line;
 }

@@ -11,6 +11,7 @@
 #include <cmath>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -263,7 +264,8 @@ tl::unexpected<Error> UnknownOption(std::string_view name, bool for_check) {
 
 Status SetOption(std::string_view text, bool for_check, Unknown unknown, MountOptions& options) {
   const size_t equals = text.find('=');
-  const std::string_view name = text.substr(0, equals);
+  std::string_view name = text.substr(0, equals);
+  if (name == "certificate") name = "cert";  // as kvnode.toml spells it
   const bool has_value = equals != std::string_view::npos;
   const std::string_view value = has_value ? text.substr(equals + 1) : std::string_view{};
   if (IsForMountItself(name)) return {};
@@ -303,19 +305,7 @@ std::string_view Placeholder(OptionKind kind) {
 }  // namespace
 
 std::optional<uint64_t> ParseBytes(std::string_view text) {
-  uint64_t value = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, value);
-  if (error != std::errc{} || end == text.data()) return std::nullopt;
-  if (end == last) return value;
-  if (last - end != 1) return std::nullopt;
-  constexpr std::string_view kUnits = "KMGT";
-  const char unit = *end >= 'a' && *end <= 'z' ? static_cast<char>(*end - 'a' + 'A') : *end;
-  const size_t power = kUnits.find(unit);
-  if (power == std::string_view::npos) return std::nullopt;
-  const size_t shift = 10 * (power + 1);
-  if (value > (UINT64_MAX >> shift)) return std::nullopt;
-  return value << shift;
+  return ParseSize(text);
 }
 
 const std::vector<OptionInfo>& MountOptionTable() {
@@ -337,7 +327,7 @@ Status ParseOptions(std::string_view text, bool for_check, Unknown unknown, Moun
     } else if (i == text.size() || text[i] == ',') {
       if (!word.empty()) RETURN_IF_ERROR(SetOption(word, for_check, unknown, options));
       word.clear();
-    } else {
+    } else if (!word.empty() || text[i] != ' ') {
       word.push_back(text[i]);
     }
   }

@@ -14,6 +14,7 @@
 
 #include "fusefs/mount/cluster_refusals.h"
 #include "fusefs/mount/mountpoint.h"
+#include "kvnode/base/user_input.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
 
@@ -164,7 +165,8 @@ namespace {
 
 Result<Source> ParseEmbedded(const std::string& text) {
   std::error_code error;
-  const auto path = std::filesystem::weakly_canonical(text.substr(kEmbedded.size()), error);
+  const auto path =
+      std::filesystem::weakly_canonical(ResolvePath(text.substr(kEmbedded.size())), error);
   if (error) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("SOURCE '{}': {}", Escaped(text), error.message()));

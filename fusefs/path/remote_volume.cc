@@ -17,12 +17,14 @@ class VolumeCore {
  public:
   static Result<std::shared_ptr<VolumeCore>> Open(std::shared_ptr<ClientCore> owner,
                                                   const std::string& name) {
-    auto core = std::make_shared<VolumeCore>();
+    RETURN_IF_ERROR(owner->CheckProcess());
+    auto core = OwnedByThisProcess(std::make_unique<VolumeCore>());
     ASSIGN_OR_RETURN(core->kv_, client::OpenRemoteKv(owner->cluster(), name));
     core->owner_ = std::move(owner);
     ASSIGN_OR_RETURN(core->files_, fusefs::Files::Open(*core->kv_, core->clock_));
     return core;
   }
+  Status CheckProcess() const { return owner_->CheckProcess(); }
   fusefs::Files& files() { return *files_; }
 
  private:
@@ -78,11 +80,13 @@ Result<Volume> Volume::Open(Client& client, const std::string& name) {
 }
 
 Result<FileStat> Volume::Stat(std::string_view path, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   ASSIGN_OR_RETURN(const fusefs::Node node, core_->files().Stat(path, FollowOf(last)));
   return StatOf(node.inode);
 }
 
 Result<std::vector<ListEntry>> Volume::List(std::string_view path) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   ASSIGN_OR_RETURN(auto entries, core_->files().List(path));
   std::vector<ListEntry> all;
   all.reserve(entries.size());
@@ -93,15 +97,18 @@ Result<std::vector<ListEntry>> Volume::List(std::string_view path) {
 }
 
 Result<std::string> Volume::GetXattr(std::string_view path, std::string_view name, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().GetXattr(path, name, FollowOf(last));
 }
 
 Result<std::vector<std::string>> Volume::ListXattr(std::string_view path, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().ListXattr(path, FollowOf(last));
 }
 
 Status Volume::SetXattr(std::string_view path, std::string_view name, std::string_view value,
                         SetXattrMode mode, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   fusefs::SetXattrRequest request;
   request.name = name;
   request.value = value;
@@ -111,22 +118,27 @@ Status Volume::SetXattr(std::string_view path, std::string_view name, std::strin
 }
 
 Status Volume::RemoveXattr(std::string_view path, std::string_view name, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().RemoveXattr(path, name, FollowOf(last));
 }
 
 Result<FileStat> Volume::Create(std::string_view path, uint32_t mode) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return MakeOne(core_->files(), path, S_IFREG, mode);
 }
 
 Result<FileStat> Volume::Mkdir(std::string_view path, uint32_t mode) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return MakeOne(core_->files(), path, S_IFDIR, mode);
 }
 
 Status Volume::Remove(std::string_view path) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().Remove(path);
 }
 
 Status Volume::Rename(std::string_view from, std::string_view to, Replace replace) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().Rename(from, to, replace == Replace::kRefuse);
 }
 

@@ -5,6 +5,8 @@
 
 #include <bit>
 
+#include "kvnode/base/utf8.h"
+
 namespace metaring {
 namespace {
 
@@ -187,11 +189,14 @@ Base32Value ParseBase32(ByteView digits) {
 std::string Escaped(ByteView raw, size_t max) {
   constexpr char kHex[] = "0123456789abcdef";
   std::string out;
-  for (const char c : raw.substr(0, max)) {
-    if (c >= 0x20 && c < 0x7f && c != '\\') {
-      out.push_back(c);
+  for (ByteView rest = raw.substr(0, max); !rest.empty();) {
+    const char c = rest.front();
+    if (const size_t length = PrintableLength(rest); length > 0 && c != '\\') {
+      out += rest.substr(0, length);
+      rest.remove_prefix(length);
       continue;
     }
+    rest.remove_prefix(1);
     out += "\\x";
     out.push_back(kHex[static_cast<uint8_t>(c) >> 4]);
     out.push_back(kHex[static_cast<uint8_t>(c) & 15]);

@@ -12,6 +12,8 @@
 #include <filesystem>
 #include <system_error>
 
+#include "kvnode/base/utf8.h"
+
 namespace metaring {
 namespace {
 
@@ -109,9 +111,13 @@ Status UseFile(Destination& destination) {
 
 void AppendJsonString(std::string& out, std::string_view text) {
   out += '"';
-  for (const char c : text) {
+  for (size_t at = 0; at < text.size(); ++at) {
+    const char c = text[at];
     const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') {
+    if (const size_t length = PrintableLength(text.substr(at)); length > 1) {
+      out += text.substr(at, length);
+      at += length - 1;
+    } else if (c == '"' || c == '\\') {
       out += '\\';
       out += c;
     } else if (byte < 0x20 || byte >= 0x7f) {  // bytes that are no text get here Escaped

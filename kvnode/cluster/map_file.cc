@@ -32,6 +32,11 @@ Result<std::optional<ClusterState>> LoadMap(Disk& disk) {
   }
   if (!file) return Fail(file.error());
   ASSIGN_OR_RETURN(const uint64_t size, (*file)->Size());
+  // A map travels between nodes in one frame, so a real one is far smaller.
+  constexpr uint64_t kMapFileBytesMax = 256 << 20;
+  if (size > kMapFileBytesMax) {
+    return Fail(ErrorCode::kCorrupt, "the cluster map file is larger than the limit of 256 MiB");
+  }
   ASSIGN_OR_RETURN(const Bytes record, (*file)->ReadAt(0, size));
   ASSIGN_OR_RETURN(ClusterState state, DecodeMap(record));
   return std::optional<ClusterState>(std::move(state));

@@ -15,7 +15,7 @@ metaring_library(metaring_ctl_store
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
           cluster/upgrade.cc cluster/versions.cc
           copy/part_reader.cc copy/record_sink.cc
-          data/keyspace.cc data/kv.cc data/txn.cc
+          data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           files/fs.cc files/fs_show.cc files/volume.cc
           observe/status.cc
           security/grant.cc

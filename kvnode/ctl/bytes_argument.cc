@@ -5,7 +5,8 @@
 
 #include <cerrno>
 #include <cstdio>
-#include <memory>
+
+#include "kvnode/base/input_file.h"
 
 namespace metaring::ctl {
 namespace {
@@ -22,7 +23,7 @@ int DigitOf(char c) {
 Result<Bytes> ParseHex(std::string_view digits) {
   Bytes bytes;
   for (size_t i = 0; i < digits.size();) {
-    if (digits[i] == ' ' || digits[i] == '\n' || digits[i] == '\t') {
+    if (digits[i] == ' ' || digits[i] == '\n' || digits[i] == '\r' || digits[i] == '\t') {
       ++i;
       continue;
     }
@@ -57,22 +58,21 @@ Result<Bytes> ParseBytes(const std::string& text, bool hex) {
 }
 
 Result<Bytes> ReadBytes(const std::string& file, size_t bytes_max) {
-  const auto close = [](FILE* f) {
-    if (f != stdin) (void)std::fclose(f);
-  };
-  const std::unique_ptr<FILE, decltype(close)> from(
-      file == "-" ? stdin : std::fopen(file.c_str(), "rbe"), close);
-  if (!from) return Fail(ErrnoError(errno, "read " + Escaped(file, 4096)));
+  InputFile opened;
+  if (file != "-") {
+    ASSIGN_OR_RETURN(opened, OpenInputFile(file));
+  }
+  std::FILE* const from = opened ? opened.get() : stdin;
   Bytes content;
   char buffer[64 << 10];
-  while (const size_t n = std::fread(buffer, 1, sizeof(buffer), from.get())) {
+  while (const size_t n = std::fread(buffer, 1, sizeof(buffer), from)) {
     content.append(buffer, n);
     if (content.size() > bytes_max) {
       return Fail(ErrorCode::kTooBig,
                   fmt::format("{} has more than {} bytes", Escaped(file, 4096), bytes_max));
     }
   }
-  if (std::ferror(from.get()) != 0) {
+  if (std::ferror(from) != 0) {
     return Fail(ErrnoError(errno, "read " + Escaped(file, 4096)));
   }
   return content;

@@ -5,6 +5,13 @@
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
 #include <CLI/Validators.hpp>
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <string_view>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
 
 namespace metaring::ctl {
 
@@ -18,6 +25,15 @@ const CLI::Validator& NotNegative() {
       },
       "", "");
   return validator;
+}
+
+// Options with these names are local paths in every command. The shell leaves "--dir=~/pki" as it
+// is.
+CLI::Option* WithHomeExpanded(CLI::Option* option, const std::string& name) {
+  constexpr std::array<std::string_view, 8> kPaths = {
+      "FILE", "OUT", "DIR", "CERTIFICATE", "--dir", "--log", "--node-config", "--value-file"};
+  if (std::find(kPaths.begin(), kPaths.end(), name) == kPaths.end()) return option;
+  return option->transform([](const std::string& path) { return ResolvePath(path); });
 }
 
 }  // namespace
@@ -41,12 +57,12 @@ CLI::Option* AddOption(CLI::App& command, const std::string& name, const std::st
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, std::string& value,
                        const std::string& what) {
-  return command.add_option(name, value, what);
+  return WithHomeExpanded(command.add_option(name, value, what), name);
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<std::string>& value,
                        const std::string& what) {
-  return command.add_option(name, value, what);
+  return WithHomeExpanded(command.add_option(name, value, what), name);
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, uint32_t& value,
@@ -68,7 +84,19 @@ CLI::Validator OneOf(const std::vector<std::string>& values) {
 }
 
 CLI::Validator Size() {
-  return CLI::AsSizeValue(false);
+  return {[](std::string& text) -> std::string {
+            // CLI11 has always read a number with a leading 0 as octal.
+            const bool octal =
+                text.size() > 1 && text[0] == '0' && text[1] >= '0' && text[1] <= '7';
+            if (octal && text.find('.') == std::string::npos) return CLI::AsSizeValue(false)(text);
+            const std::optional<uint64_t> bytes = ParseSize(text);
+            if (!bytes) {
+              return "invalid size '" + Escaped(text) + "'; examples: 4096, 64K, 10GiB, 1.5T";
+            }
+            text = std::to_string(*bytes);
+            return "";
+          },
+          "SIZE"};
 }
 
 }  // namespace metaring::ctl

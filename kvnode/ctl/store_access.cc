@@ -2,6 +2,7 @@
 #include "kvnode/ctl/store_access.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <cstdio>
 #include <cstdlib>
@@ -9,6 +10,8 @@
 #include <nlohmann/json.hpp>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/base/user_input.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -55,7 +58,8 @@ void DeclareOptions(CLI::App& command, StoreOptions& options, const char* where)
   options.config = root->get_option("--config");
   AddOption(command, "-e,--endpoints", options.endpoints, where);
   AddOption(command, "--ca", options.ca_file, "CA certificates, PEM [METARING_CA]");
-  AddOption(command, "--cert", options.certificate_file, "Client certificate, PEM [METARING_CERT]");
+  AddOption(command, "--cert,--certificate", options.certificate_file,
+            "Client certificate, PEM [METARING_CERT]");
   AddOption(command, "--key", options.key_file,
             "Private key of the client certificate [METARING_KEY]");
   AddOption(command, "-o,--output", options.output, "Output format")
@@ -133,7 +137,7 @@ Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, store::IfM
                                          const Clock& clock) {
   const std::string endpoints = EndpointsOf(options);
   if (endpoints.starts_with(kEmbedded)) {
-    const std::string directory = endpoints.substr(kEmbedded.size());
+    const std::string directory = ResolvePath(endpoints.substr(kEmbedded.size()));
     if (directory.empty()) {
       return Fail(ErrorCode::kInvalidArgument, "endpoints: a directory must follow \"embedded:\"");
     }
@@ -202,6 +206,8 @@ Status PrintJson(const nlohmann::json& value) {
 }
 
 std::string Shown(ByteView bytes) {
+  static const bool to_terminal = ::isatty(STDOUT_FILENO) != 0;
+  if (!to_terminal) return EscapedAscii(bytes);
   return Escaped(bytes, std::numeric_limits<size_t>::max());
 }
 

@@ -62,7 +62,8 @@ void PrintError(const Error& error);
 // One line. kInvalidArgument when a string in it is not UTF-8: JSON cannot carry it.
 Status PrintJson(const nlohmann::json& value);
 
-// `bytes` as the table output shows them: printable text, everything else as \xHH.
+// `bytes` as the table output shows them: printable text, everything else as \xHH. Text is UTF-8 on
+// a terminal, and ASCII for a program that reads the output.
 std::string Shown(ByteView bytes);
 
 }  // namespace metaring::ctl

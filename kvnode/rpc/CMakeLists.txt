@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_rpc
   SOURCES admission.cc asio_impl.cc call.cc certificates.cc channel.cc channel_core.cc codec.cc
-          delay.cc frame.cc identity.cc io_threads.cc link.cc name_lookup.cc pem_files.cc server.cc
-          server_connection.cc stream.cc tls.cc
+          delay.cc frame.cc identity.cc io_threads.cc link.cc name_lookup.cc pem_files.cc
+          revocation.cc server.cc server_connection.cc stream.cc tls.cc
   DEPS metaring_base PkgConfig::THRIFT PkgConfig::OPENSSL Threads::Threads)
 target_link_libraries(metaring_rpc PRIVATE metaring_asio)
 

@@ -2,6 +2,7 @@
 #include "kvnode/rpc/certificates.h"
 
 #include <arpa/inet.h>
+#include <fmt/format.h>
 #include <openssl/ec.h>
 #include <openssl/rand.h>
 #include <unistd.h>
@@ -9,10 +10,12 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <memory>
 #include <utility>
 
 #include "kvnode/base/check.h"
 #include "kvnode/rpc/pem_files.h"
+#include "kvnode/rpc/revocation.h"
 
 namespace metaring::rpc {
 namespace {
@@ -104,9 +107,46 @@ X509Ptr Begin(EVP_PKEY* key, int days_valid, int minutes_back) {
   return certificate;
 }
 
+// Ed25519 and Ed448 hash the message themselves and accept no digest.
+const EVP_MD* DigestFor(const EVP_PKEY* signer) {
+  const bool eddsa = EVP_PKEY_is_a(signer, "ED25519") == 1 || EVP_PKEY_is_a(signer, "ED448") == 1;
+  return eddsa ? nullptr : EVP_sha256();
+}
+
+tl::unexpected<Error> CannotSign() {
+  return Fail(ErrorCode::kInvalidArgument, "cannot sign with the CA's key: " + OpensslReason());
+}
+
+using AuthorityKeyIdPtr = std::unique_ptr<AUTHORITY_KEYID, OpensslFree<AUTHORITY_KEYID_free>>;
+
+// Tells verifiers which of several CAs with one name has signed. A CA without a key identifier
+// gets the usual one, the SHA-1 of its public key (RFC 5280, 4.2.1.2).
+AuthorityKeyIdPtr AuthorityKeyIdOf(X509* ca) {
+  AuthorityKeyIdPtr id(AUTHORITY_KEYID_new());
+  CHECK(id != nullptr);
+  if (const ASN1_OCTET_STRING* own = X509_get0_subject_key_id(ca); own != nullptr) {
+    id->keyid = ASN1_OCTET_STRING_dup(own);
+    return id;
+  }
+  std::array<unsigned char, EVP_MAX_MD_SIZE> hash{};
+  unsigned length = 0;
+  CHECK(X509_pubkey_digest(ca, EVP_sha1(), hash.data(), &length) == 1);
+  id->keyid = ASN1_OCTET_STRING_new();
+  CHECK(ASN1_OCTET_STRING_set(id->keyid, hash.data(), static_cast<int>(length)) == 1);
+  return id;
+}
+
+// Verifiers find certificates and revocation lists by their issuer's name. This keeps two CAs with
+// the same CN apart while a cluster trusts both.
+void AddRandomQualifier(X509_NAME* subject) {
+  std::array<unsigned char, 8> random{};
+  CHECK(RAND_bytes(random.data(), random.size()) == 1);
+  AddEntry(subject, NID_serialNumber, fmt::format("{:02x}", fmt::join(random, "")));
+}
+
 Status SignAndWrite(X509* certificate, EVP_PKEY* key, EVP_PKEY* signer,
                     const CertificateFiles& out) {
-  CHECK(X509_sign(certificate, signer, EVP_sha256()) > 0);
+  if (X509_sign(certificate, signer, DigestFor(signer)) <= 0) return CannotSign();
   RETURN_IF_ERROR(WriteKey(key, out.key_file));
   return WriteCertificate(certificate, out.certificate_file);
 }
@@ -140,7 +180,9 @@ std::string AlternativeNames(const std::vector<std::string>& names) {
 // False: it was there.
 Result<bool> AddRevoked(X509_CRL* crl, X509* ca, const std::string& file) {
   ASSIGN_OR_RETURN(const X509Ptr certificate, ReadCertificate(file));
-  if (X509_check_issued(ca, certificate.get()) != X509_V_OK) {
+  if (X509_check_issued(ca, certificate.get()) != X509_V_OK ||
+      X509_verify(certificate.get(), X509_get0_pubkey(ca)) != 1) {
+    ERR_clear_error();
     return Fail(ErrorCode::kInvalidArgument, file + " was not issued by this CA");
   }
   X509_REVOKED* known = nullptr;
@@ -155,12 +197,25 @@ Result<bool> AddRevoked(X509_CRL* crl, X509* ca, const std::string& file) {
   return true;
 }
 
-Result<X509CrlPtr> OldOrNew(const std::string& file, const X509* ca) {
-  if (::access(file.c_str(), F_OK) == 0) return ReadCrl(file);
+// The lists in the file, beginning with this CA's, which is new if there was none. During a
+// rotation the file also has another CA's list, which must stay as it is.
+Result<std::vector<X509CrlPtr>> OwnListFirst(const std::string& file, const X509* ca) {
+  std::vector<X509CrlPtr> lists;
+  if (::access(file.c_str(), F_OK) == 0) {
+    ASSIGN_OR_RETURN(PemObjects found, ReadCrls(file));
+    lists = std::move(found.crls);
+  }
+  const auto others = std::stable_partition(
+      lists.begin(), lists.end(), [&](const X509CrlPtr& each) { return IsListOf(each.get(), ca); });
+  if (others - lists.begin() > 1) {
+    return Fail(ErrorCode::kInvalidArgument,
+                file + " has several revocation lists of this CA; keep only the newest");
+  }
+  if (others != lists.begin()) return lists;
   X509CrlPtr crl(X509_CRL_new());
-  CHECK(crl != nullptr && X509_CRL_set_version(crl.get(), X509_CRL_VERSION_2) == 1);
-  CHECK(X509_CRL_set_issuer_name(crl.get(), X509_get_subject_name(ca)) == 1);
-  return crl;
+  CHECK(crl != nullptr && X509_CRL_set_issuer_name(crl.get(), X509_get_subject_name(ca)) == 1);
+  lists.insert(lists.begin(), std::move(crl));
+  return lists;
 }
 
 // Until when it is good. It begins earlier than now, for clocks that are behind, as leaves do.
@@ -188,6 +243,7 @@ Status CreateCa(const std::string& name, int days_valid, const CertificateFiles&
   CHECK(key != nullptr);
   const X509Ptr ca = Begin(key.get(), days_valid, CertificateRequest().minutes_back);
   AddEntry(X509_get_subject_name(ca.get()), NID_commonName, name);
+  AddRandomQualifier(X509_get_subject_name(ca.get()));
   CHECK(X509_set_issuer_name(ca.get(), X509_get_subject_name(ca.get())) == 1);
   AddExtension(ca.get(), ca.get(), NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
   AddExtension(ca.get(), ca.get(), NID_key_usage, "critical,keyCertSign,cRLSign");
@@ -214,7 +270,8 @@ Status CreateCertificate(const CertificateFiles& ca_files, const CertificateRequ
   AddExtension(leaf.get(), issuer, NID_ext_key_usage,
                node ? "serverAuth,clientAuth" : "clientAuth");
   AddExtension(leaf.get(), issuer, NID_subject_key_identifier, "hash");
-  AddExtension(leaf.get(), issuer, NID_authority_key_identifier, "keyid:always");
+  CHECK(X509_add1_ext_i2d(leaf.get(), NID_authority_key_identifier, AuthorityKeyIdOf(issuer).get(),
+                          0, X509V3_ADD_DEFAULT) == 1);
   if (!request.names.empty()) {
     AddExtension(leaf.get(), issuer, NID_subject_alt_name, AlternativeNames(request.names));
   }
@@ -226,15 +283,20 @@ Result<Revocations> Revoke(const CertificateFiles& ca_files,
                            const std::string& file) {
   RETURN_IF_ERROR(ValidDays(days_valid));
   ASSIGN_OR_RETURN(const Ca ca, LoadCa(ca_files));
-  ASSIGN_OR_RETURN(const X509CrlPtr crl, OldOrNew(file, ca.certificate.get()));
+  ASSIGN_OR_RETURN(const std::vector<X509CrlPtr> lists, OwnListFirst(file, ca.certificate.get()));
+  const X509CrlPtr& crl = lists.front();
   Revocations made{0, SetTimes(crl.get(), days_valid)};
   for (const std::string& certificate : certificate_files) {
     ASSIGN_OR_RETURN(const bool added, AddRevoked(crl.get(), ca.certificate.get(), certificate));
     if (added) ++made.added;
   }
   CHECK(X509_CRL_sort(crl.get()) == 1);
-  CHECK(X509_CRL_sign(crl.get(), ca.key.get(), EVP_sha256()) > 0);
-  RETURN_IF_ERROR(WriteCrl(crl.get(), file));
+  CHECK(X509_CRL_set_version(crl.get(), X509_CRL_VERSION_2) == 1);
+  CHECK(X509_CRL_add1_ext_i2d(crl.get(), NID_authority_key_identifier,
+                              AuthorityKeyIdOf(ca.certificate.get()).get(), 0,
+                              X509V3_ADD_REPLACE) == 1);
+  if (X509_CRL_sign(crl.get(), ca.key.get(), DigestFor(ca.key.get())) <= 0) return CannotSign();
+  RETURN_IF_ERROR(WriteCrls(lists, file));
   return made;
 }
 

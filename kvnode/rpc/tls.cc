@@ -2,17 +2,17 @@
 #include "kvnode/rpc/tls.h"
 
 #include <arpa/inet.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <ctime>
 #include <limits>
 #include <utility>
 
 #include "kvnode/base/check.h"
 #include "kvnode/rpc/openssl_ptr.h"
+#include "kvnode/rpc/pem_files.h"
+#include "kvnode/rpc/revocation.h"
 
 namespace metaring::rpc {
 namespace {
@@ -26,22 +26,20 @@ tl::unexpected<Error> BadFile(const char* what, const std::string& file) {
   return Fail(ErrorCode::kInvalidArgument, what + (" " + file) + ": " + OpensslReason());
 }
 
-// Said by the system: OpenSSL would not tell a missing file from a damaged one.
-Status CheckReadable(const TlsOptions& options) {
-  for (const auto& [what, file] : {std::pair{"CA bundle", options.ca_file},
-                                   {"certificate", options.certificate_file},
-                                   {"key", options.key_file},
-                                   {"revocation list", options.crl_file}}) {
-    if (file.empty() || ::access(file.c_str(), R_OK) == 0) continue;
-    return Fail(ErrorCode::kInvalidArgument,
-                what + (" " + file) + ": " + ErrnoError(errno, "it cannot be read").message);
-  }
-  return {};
+// A TLS file that does not load is a mistake in the configuration, also when it is missing.
+template <typename T>
+Result<T> AsOption(const char* what, Result<T> loaded) {
+  if (loaded) return loaded;
+  return Fail(ErrorCode::kInvalidArgument, what + (" " + loaded.error().message));
 }
 
 // What the chain's checks cannot say: the leaf must be one of ours, and of the role asked for.
 int Accept(int chain_ok, X509_STORE_CTX* store, bool node_only) {
   if (chain_ok == 0 || X509_STORE_CTX_get_error_depth(store) != 0) return chain_ok;
+  if (HasRevokedCa(store)) {
+    X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+    return 0;
+  }
   const Result<Identity> peer = IdentityOf(X509_STORE_CTX_get_current_cert(store));
   if (peer && (!node_only || peer->role == Role::kNode)) return 1;
   X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
@@ -56,23 +54,41 @@ int AcceptServer(int chain_ok, X509_STORE_CTX* store) {
 
 Status LoadRevocations(SSL_CTX* context, const std::string& file) {
   X509_STORE* store = SSL_CTX_get_cert_store(context);
-  X509_LOOKUP* lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
-  if (X509_load_crl_file(lookup, file.c_str(), X509_FILETYPE_PEM) <= 0) {
-    return BadFile("revocation list", file);
+  ASSIGN_OR_RETURN(const PemObjects lists, AsOption("revocation list", ReadCrls(file)));
+  for (const X509CrlPtr& crl : lists.crls) {
+    if (X509_STORE_add_crl(store, crl.get()) != 1) return BadFile("revocation list", file);
   }
   X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK);
   return {};
 }
 
+Status LoadCaBundle(SSL_CTX* context, const std::string& file) {
+  X509_STORE* store = SSL_CTX_get_cert_store(context);
+  ASSIGN_OR_RETURN(const PemObjects bundle, AsOption("CA bundle", ReadCertificates(file)));
+  for (const X509Ptr& ca : bundle.certificates) {
+    if (X509_STORE_add_cert(store, ca.get()) != 1) return BadFile("CA bundle", file);
+  }
+  for (const X509CrlPtr& crl : bundle.crls) {
+    if (X509_STORE_add_crl(store, crl.get()) != 1) return BadFile("CA bundle", file);
+  }
+  return {};
+}
+
+Status LoadOwnChain(SSL_CTX* context, const std::string& file) {
+  ASSIGN_OR_RETURN(const PemObjects own, AsOption("certificate", ReadCertificates(file)));
+  bool taken = SSL_CTX_use_certificate(context, own.certificates.front().get()) == 1;
+  for (size_t i = 1; taken && i < own.certificates.size(); ++i) {
+    taken = SSL_CTX_add1_chain_cert(context, own.certificates[i].get()) == 1;
+  }
+  if (!taken) return BadFile("certificate", file);
+  return {};
+}
+
 Status LoadFiles(SSL_CTX* context, const TlsOptions& options) {
-  if (SSL_CTX_load_verify_file(context, options.ca_file.c_str()) != 1) {
-    return BadFile("CA bundle", options.ca_file);
-  }
-  if (SSL_CTX_use_certificate_chain_file(context, options.certificate_file.c_str()) != 1) {
-    return BadFile("certificate", options.certificate_file);
-  }
-  const char* const key_file = options.key_file.c_str();
-  const bool taken = SSL_CTX_use_PrivateKey_file(context, key_file, SSL_FILETYPE_PEM) == 1;
+  RETURN_IF_ERROR(LoadCaBundle(context, options.ca_file));
+  RETURN_IF_ERROR(LoadOwnChain(context, options.certificate_file));
+  ASSIGN_OR_RETURN(const KeyPtr key, AsOption("key", ReadKey(options.key_file)));
+  const bool taken = SSL_CTX_use_PrivateKey(context, key.get()) == 1;
   if (!taken && ERR_GET_REASON(ERR_peek_error()) != X509_R_KEY_VALUES_MISMATCH) {
     return BadFile("key", options.key_file);
   }
@@ -105,7 +121,6 @@ void Restrict(SSL_CTX* context, const TlsOptions& options) {
 
 Result<std::shared_ptr<const TlsContext>> Load(const TlsOptions& options, const SSL_METHOD* method,
                                                SSL_verify_cb accept) {
-  RETURN_IF_ERROR(CheckReadable(options));
   ERR_clear_error();
   SslCtxPtr context(SSL_CTX_new(method));
   CHECK(context != nullptr);
@@ -131,17 +146,17 @@ int64_t SecondsOf(const ASN1_TIME* time) {
 }
 
 // The earliest next update; a list without one does not expire.
-std::optional<int64_t> CrlExpiryOf(X509_STORE* store) {
-  std::optional<int64_t> first;
+void NoteCrlExpiry(X509_STORE* store, TlsExpiry& expiry) {
   STACK_OF(X509_OBJECT)* const objects = X509_STORE_get0_objects(store);
   for (int i = 0; i < sk_X509_OBJECT_num(objects); ++i) {
     X509_CRL* const crl = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
     const ASN1_TIME* const next = crl == nullptr ? nullptr : X509_CRL_get0_nextUpdate(crl);
     if (next == nullptr) continue;
     const int64_t seconds = SecondsOf(next);
-    first = first ? std::min(*first, seconds) : seconds;
+    if (expiry.crl_at && *expiry.crl_at <= seconds) continue;
+    expiry.crl_at = seconds;
+    expiry.crl_lifetime_seconds = seconds - SecondsOf(X509_CRL_get0_lastUpdate(crl));
   }
-  return first;
 }
 
 // The earliest end; a bundle that was loaded has one.
@@ -157,6 +172,11 @@ int64_t CaExpiryOf(X509_STORE* store) {
 
 }  // namespace
 
+int64_t TlsExpiry::CrlWarningSeconds(int64_t wanted_seconds) const {
+  if (crl_lifetime_seconds <= 0) return wanted_seconds;
+  return std::min(wanted_seconds, crl_lifetime_seconds / 3);
+}
+
 Result<std::shared_ptr<const TlsContext>> TlsContext::ForServer(const TlsOptions& options) {
   return Load(options, TLS_server_method(), AcceptClient);
 }
@@ -169,7 +189,8 @@ TlsContext::TlsContext(ssl_ctx_st* context, TlsOptions options)
     : context_(context), options_(std::move(options)) {
   const X509* own = SSL_CTX_get0_certificate(context);
   X509_STORE* const store = SSL_CTX_get_cert_store(context);
-  expiry_ = {SecondsOf(X509_get0_notAfter(own)), CrlExpiryOf(store), CaExpiryOf(store)};
+  expiry_ = {SecondsOf(X509_get0_notAfter(own)), std::nullopt, CaExpiryOf(store)};
+  NoteCrlExpiry(store, expiry_);
   if (auto identity = IdentityOf(own)) identity_ = *std::move(identity);
 }
 
@@ -192,11 +213,16 @@ ssl_st* TlsContext::NewClientSession(const std::string& server_name) const {
   X509_VERIFY_PARAM* expected = SSL_get0_param(session);
   X509_VERIFY_PARAM_set_hostflags(
       expected, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
-  if (IsIpAddress(server_name)) {
-    CHECK(X509_VERIFY_PARAM_set1_ip_asc(expected, server_name.c_str()) == 1);
-  } else {
-    CHECK(X509_VERIFY_PARAM_set1_host(expected, server_name.data(), server_name.size()) == 1);
-    CHECK(SSL_set_tlsext_host_name(session, server_name.c_str()) == 1);
+  const bool is_address = IsIpAddress(server_name);
+  const bool expects =
+      is_address
+          ? X509_VERIFY_PARAM_set1_ip_asc(expected, server_name.c_str()) == 1
+          : X509_VERIFY_PARAM_set1_host(expected, server_name.data(), server_name.size()) == 1 &&
+                SSL_set_tlsext_host_name(session, server_name.c_str()) == 1;
+  if (!expects) {
+    // The name is too long or has a NUL in it. No certificate matches, and the handshake says so.
+    ERR_clear_error();
+    CHECK(X509_VERIFY_PARAM_set1_host(expected, "not a host name", 0) == 1);
   }
   return session;
 }

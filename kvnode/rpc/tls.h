@@ -29,7 +29,8 @@ struct TlsOptions {
   std::string certificate_file;  // own certificate, then those between it and the CA
   std::string key_file;          // of the own certificate; not encrypted
   // Optional. With it, each CA of the bundle must have a list in it that has not expired: a peer
-  // whose CA has none is refused.
+  // whose CA has none is refused. A list of a CA further up the chain is optional, and revokes
+  // intermediate CAs.
   std::string crl_file;
   bool allow_tls12 = false;  // the floor is TLS 1.3 otherwise
 };
@@ -40,6 +41,11 @@ struct TlsExpiry {
   std::optional<int64_t> crl_at;  // the first of the lists; then no peer of its CA is accepted.
                                   // Absent without a list
   int64_t ca_at = 0;  // the first of the CA bundle's; then no peer that it has signed is accepted
+  int64_t crl_lifetime_seconds = 0;  // of the list that crl_at is of; 0: not known
+
+  // How long before crl_at to warn. A list is short-lived by design, so only the last third of its
+  // life counts, even if `wanted_seconds` is longer.
+  int64_t CrlWarningSeconds(int64_t wanted_seconds) const;
 };
 
 // Immutable.

@@ -109,7 +109,7 @@ class Records(KvctlTest):
         self.assertIn('no keyspace "other"', self.said)
         self.kvctl('scan', 'ks', '--limit', '-1', status=2)
         self.assertIn('-1 is less than 0', self.said)
-        self.kvctl('get', 'ks', 'k', '-e', 'nowhere', status=2)
+        self.kvctl('get', 'ks', 'k', '-e', '/nowhere', status=2)
         self.assertIn('embedded:DIR', self.said)
 
 

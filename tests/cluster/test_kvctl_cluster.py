@@ -115,7 +115,7 @@ class Reaching(KvctlNodeTest):
             (('--cert', self.server.pki / 'node-1.crt', '--key', self.server.pki / 'node-1.key'),
              1, 'node "node-1" may not call'),
             (('--ca', self.directory / 'none.crt'), 2, 'none.crt'),
-            (('-e', 'nowhere'), 2, 'embedded:DIR'),
+            (('-e', '/nowhere'), 2, 'embedded:DIR'),
             (('--config', alice), 1, "no keyspace 'ks' that this client may use"),
         ]
         self.kvctl('keyspace', 'create', 'ks')

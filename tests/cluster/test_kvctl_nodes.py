@@ -111,7 +111,7 @@ class Making(PeersTest):
                              f'key = "{self.pki}/root.key"\ndeadline_ms = 5000\n')
         self.on(first, 'cluster', 'add', '127.0.0.1:1', '--config', impatient, status=1)
         self.assertIn('node at 127.0.0.1:1', self.said)
-        self.on(first, 'cluster', 'add', 'nonsense', status=2)
+        self.on(first, 'cluster', 'add', 'non:sense', status=2)
 
     def test_a_node_of_another_cluster_is_refused(self):
         first, second, third = self.nodes

@@ -10,7 +10,7 @@ import ssl
 import threading
 
 import kv_wire
-from harness import ROOT, main, run, wait_until
+from harness import ROOT, main, needs, run, wait_until
 from kv_wire import I32, Connection, Refused
 from node_harness import KVNODE, NodeTest
 
@@ -244,9 +244,15 @@ class Reload(NodeTest):
             self.assertEqual(client.health(), 1)
         node.stop()
 
+    @needs('openssl')
     def test_a_revocation_list_that_expires_is_warned_of_and_one_that_has_is_an_error(self):
         node = self.node()
-        node.cert('revoke', '--renew', '--days', '1')  # an empty list
+        # An empty list that was issued long ago and has one day left.
+        (node.pki / 'index').touch()
+        (node.pki / 'ca.cnf').write_text('[own]\ndatabase = index\ndefault_md = sha256\n')
+        run('openssl', 'ca', '-gencrl', '-config', 'ca.cnf', '-name', 'own', '-cert', 'ca.crt',
+            '-keyfile', 'ca.key', '-crl_lastupdate', '20200101000000Z', '-crldays', 1,
+            '-out', 'ca.crl', cwd=node.pki)
         node.configure(tls={'crl': 'pki/ca.crl'})
         node.start()
         node.await_said('the revocation list expires in')

@@ -264,7 +264,7 @@ class Configuration(PythonTest):
         config = self.write_config()
         good = config.read_text()
         for text, says in ((good + 'colour = "red"\n', 'colour'), (good + 'x\n', 'kvctl.toml'),
-                           ('endpoints = "a:1"\n', 'endpoints'), ('endpoints = ["a"]\n', "'a'"),
+                           ('endpoints = 1\n', 'endpoints'), ('endpoints = ["a:x"]\n', "'a:x'"),
                            (good + 'deadline_ms = 0\n', 'deadline_ms'),
                            (good + 'crl = ""\n', 'crl'), (good.replace('key =', '#'), 'key'),
                            (good + 'insecure_plain_text = true\n', 'insecure_plain_text')):

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
 #include "kvnode/client/config/toml_file.h"
 #include "kvnode/client/wire/wire.h"
 
@@ -39,14 +40,17 @@ Result<std::string> StringAt(const Place& at, const std::string& key) {
 Status SetPath(const Place& at, const std::string& key, std::string& to) {
   ASSIGN_OR_RETURN(const std::string text, StringAt(at, key));
   const auto directory = std::filesystem::path(at.file).parent_path();
-  to = (directory / text).lexically_normal().string();
+  to = std::filesystem::path(ResolvePath(text, directory)).lexically_normal().string();
   return {};
 }
 
 Status SetEndpoints(const Place& at, NodeList& to) {
   const std::string directory = std::filesystem::path(at.file).parent_path().string();
-  if (!at.value.is_array()) return Wrong(at, "endpoints is a list of \"HOST:PORT\"");
-  for (const toml::value& item : at.value.as_array()) {
+  if (!at.value.is_array() && !at.value.is_string()) {
+    return Wrong(at, "endpoints must be a list of \"HOST:PORT\"");
+  }
+  const toml::array items = at.value.is_array() ? at.value.as_array() : toml::array(1, at.value);
+  for (const toml::value& item : items) {
     ASSIGN_OR_RETURN(const std::string text, StringAt({at.file, item}, "an endpoint"));
     const Status added = AddEntry(to, text, directory);
     if (!added) return Wrong({at.file, item}, added.error().message);
@@ -75,15 +79,20 @@ Status SetReadMode(const Place& at, std::optional<ReadMode>& to) {
 Status SetKey(const Place& at, const std::string& key, ClientConfig& to) {
   const std::map<std::string, std::string*> paths = {{"ca", &to.ca_file},
                                                      {"cert", &to.certificate_file},
+                                                     {"certificate", &to.certificate_file},
                                                      {"key", &to.key_file},
                                                      {"crl", &to.crl_file}};
   const std::map<std::string, std::string*> texts = {{"server_name", &to.server_name},
                                                      {"cluster_id", &to.cluster_id}};
   if (const auto path = paths.find(key); path != paths.end()) {
+    if (!path->second->empty()) return Wrong(at, "cert and certificate are one key; set only one");
     return SetPath(at, key, *path->second);
   }
   if (const auto text = texts.find(key); text != texts.end()) {
     ASSIGN_OR_RETURN(*text->second, StringAt(at, key));
+    if (key == "server_name" && !ParseEndpoint(Endpoint{to.server_name, kClientPort}.ToString())) {
+      return Wrong(at, "server_name must be a DNS name or an IP address");
+    }
     return {};
   }
   if (key == "endpoints") return SetEndpoints(at, to.endpoints);
@@ -119,10 +128,11 @@ std::string_view ReadModeName(ReadMode mode) {
 }
 
 Result<ClientConfig> LoadClientConfig(const std::string& file) {
-  ASSIGN_OR_RETURN(const toml::value root, ReadTomlFile(file));
+  const std::string path = ResolvePath(file);
+  ASSIGN_OR_RETURN(const toml::value root, ReadTomlFile(path));
   ClientConfig config;
   for (const auto& [key, value] : root.as_table()) {
-    RETURN_IF_ERROR(SetKey({file, value}, key, config));
+    RETURN_IF_ERROR(SetKey({path, value}, key, config));
   }
   return config;
 }
@@ -160,7 +170,8 @@ Result<RemoteOptions> RemoteOptionsOf(const ClientConfig& config) {
   }
   if (all) {
     options.nodes.tls =
-        rpc::TlsOptions{config.ca_file, config.certificate_file, config.key_file, config.crl_file};
+        rpc::TlsOptions{ResolvePath(config.ca_file), ResolvePath(config.certificate_file),
+                        ResolvePath(config.key_file), ResolvePath(config.crl_file)};
   }
   return options;
 }

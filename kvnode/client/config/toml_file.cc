@@ -4,71 +4,99 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <fstream>
-#include <optional>
 #include <sstream>
+#include <string_view>
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/input_file.h"
+#include "kvnode/base/utf8.h"
 
 namespace metaring::client {
 namespace {
 
 constexpr size_t kFileBytesMax = 1 << 20;
 constexpr size_t kReasonBytesMax = 200;
+// toml11 recurses for each level of nesting, and copies the whole line for each value on it. The
+// Python client has the same limits (toml_file.py).
+constexpr size_t kTomlDepthMax = 16;
+constexpr size_t kTomlItemsMax = 20'000;
+constexpr size_t kTomlLineBytesMax = 128 << 10;
 
-// Not by toml11, which asks a stream for its size: that of a directory is not to be had.
-Result<std::string> ContentOf(const std::string& file) {
-  std::ifstream in(file, std::ios::binary);
-  std::string content(kFileBytesMax + 1, '\0');
-  in.read(content.data(), static_cast<std::streamsize>(content.size()));
-  if (!in.eof()) {
-    const bool long_file = in.good();
-    return Fail(
-        long_file ? ErrorCode::kInvalidArgument : ErrorCode::kNotFound,
-        fmt::format("{}: {}", file, long_file ? "it is longer than 1 MiB" : "it cannot be read"));
-  }
-  content.resize(static_cast<size_t>(in.gcount()));
-  return content;
+tl::unexpected<Error> WrongAt(const std::string& file, ByteView text, size_t offset,
+                              std::string_view what) {
+  const auto line = std::count(text.begin(), text.begin() + offset, '\n') + 1;
+  return Fail(ErrorCode::kInvalidArgument, fmt::format("{}:{}: {}", file, line, what));
 }
 
-// How many bytes the character at the beginning has by the table of RFC 3629, section 4; 0 when
-// there is none.
-size_t Utf8Length(ByteView text) {
-  const auto at = [&](size_t i) { return i < text.size() ? static_cast<uint8_t>(text[i]) : 0; };
-  const auto continues = [&](size_t from, size_t to) {
-    for (size_t i = from; i < to; ++i) {
-      if ((at(i) & 0xC0) != 0x80) return false;
+Status CheckLines(const std::string& file, ByteView text) {
+  for (size_t at = 0, line_begin = 0; at < text.size();) {
+    const size_t length = Utf8Length(text.substr(at));
+    // toml11 3.7 reads beyond its buffer when it tells of a string that is not UTF-8.
+    if (length == 0) return WrongAt(file, text, at, "invalid UTF-8; save the file as UTF-8");
+    if (text[at] == '\n') {
+      line_begin = at + 1;
+    } else if (at + length - line_begin > kTomlLineBytesMax) {
+      return WrongAt(file, text, at,
+                     "the line is longer than the limit of 128 KiB; put list items on separate "
+                     "lines");
     }
-    return true;
-  };
-  const uint8_t first = at(0);
-  const uint8_t second = at(1);
-  if (first < 0x80) return 1;
-  if (first >= 0xC2 && first <= 0xDF) return continues(1, 2) ? 2 : 0;
-  if (first >= 0xE0 && first <= 0xEF) {
-    const bool overlong = first == 0xE0 && second < 0xA0;
-    const bool surrogate = first == 0xED && second > 0x9F;
-    return !overlong && !surrogate && continues(1, 3) ? 3 : 0;
+    at += length;
   }
-  if (first >= 0xF0 && first <= 0xF4) {
-    const bool overlong = first == 0xF0 && second < 0x90;
-    const bool beyond = first == 0xF4 && second > 0x8F;
-    return !overlong && !beyond && continues(1, 4) ? 4 : 0;
-  }
-  return 0;
+  return {};
 }
 
-// The line of the first byte that is not UTF-8.
-std::optional<size_t> LineThatIsNotUtf8(ByteView text) {
-  size_t line = 1;
-  while (!text.empty()) {
-    const size_t length = Utf8Length(text);
-    if (length == 0) return line;
-    if (text.front() == '\n') ++line;
-    text.remove_prefix(length);
+// The offset after the string whose first quote is at `at`.
+size_t EndOfString(ByteView text, size_t at) {
+  const char quote = text[at];
+  const std::string triple(3, quote);
+  const bool multiline = text.substr(at).starts_with(triple);
+  for (at += multiline ? 3 : 1; at < text.size(); ++at) {
+    if (quote == '"' && text[at] == '\\') {
+      ++at;
+    } else if (!multiline && (text[at] == quote || text[at] == '\n')) {
+      return at + 1;
+    } else if (multiline && text.substr(at).starts_with(triple)) {
+      // The content may end in quotes of its own.
+      return std::min(text.find_first_not_of(quote, at), text.size());
+    }
   }
-  return std::nullopt;
+  return text.size();
+}
+
+// Counts brackets, the parts of dotted keys and items, outside strings and comments.
+Status CheckStructure(const std::string& file, ByteView text) {
+  size_t depth = 0;
+  size_t dots = 0;
+  size_t items = 0;
+  for (size_t at = 0; at < text.size();) {
+    const char c = text[at];
+    if (c == '"' || c == '\'' || c == '#') {
+      at = c == '#' ? text.find('\n', at) : EndOfString(text, at);
+      continue;
+    }
+    if (static_cast<unsigned char>(c) >= 0x80) {
+      return WrongAt(file, text, at,
+                     "non-ASCII character outside a string; look for a no-break space or "
+                     "typographic quotes");
+    }
+    const bool opens = c == '[' || c == '{';
+    const bool separates = opens || c == ',' || c == '=';
+    if (opens) ++depth;
+    if ((c == ']' || c == '}') && depth > 0) --depth;
+    if (c == '.') ++dots;
+    if (separates || c == '\n') dots = 0;
+    if (depth + dots > kTomlDepthMax) {
+      return WrongAt(file, text, at,
+                     fmt::format("nested deeper than the limit of {} levels", kTomlDepthMax));
+    }
+    if (separates && ++items > kTomlItemsMax) {
+      return WrongAt(file, text, at,
+                     fmt::format("more than the limit of {} keys and values", kTomlItemsMax));
+    }
+    ++at;
+  }
+  return {};
 }
 
 // The first line of what toml11 says, without its marks.
@@ -83,21 +111,22 @@ std::string Reason(std::string_view what) {
 }  // namespace
 
 Result<toml::value> ReadTomlFile(const std::string& file) {
-  ASSIGN_OR_RETURN(std::string content, ContentOf(file));
-  // toml11 3.7 reads beyond its buffer when it tells of a string that is not UTF-8.
-  if (const auto line = LineThatIsNotUtf8(content)) {
-    return Fail(ErrorCode::kInvalidArgument, fmt::format("{}:{}: this is not UTF-8", file, *line));
+  ASSIGN_OR_RETURN(std::string content, ReadTextFile(file, kFileBytesMax));
+  for (size_t at = 0; at < content.size(); ++at) {
+    if (content[at] == '\r' && content[at + 1] != '\n') content[at] = '\n';  // CR alone ends a line
   }
+  RETURN_IF_ERROR(CheckLines(file, content));
+  RETURN_IF_ERROR(CheckStructure(file, content));
   try {
     std::istringstream in(std::move(content));
     return toml::parse(in, file);
   } catch (const toml::syntax_error& error) {
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}:{}: this is not TOML: {}", file, error.location().line(),
+                fmt::format("{}:{}: invalid TOML: {}", file, error.location().line(),
                             Reason(error.what())));
   } catch (const std::exception& error) {  // toml11 gives up on it
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}: this is not TOML: {}", file, Reason(error.what())));
+                fmt::format("{}: invalid TOML: {}", file, Reason(error.what())));
   }
 }
 

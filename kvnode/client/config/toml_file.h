@@ -11,8 +11,9 @@
 
 namespace metaring::client {
 
-// The root table. kNotFound when the file cannot be read; kInvalidArgument when it is over 1 MiB,
-// not UTF-8 or not TOML, with "FILE:LINE: " first where a line is at fault.
+// The root table. kNotFound when the file cannot be read; kInvalidArgument when it is not UTF-8,
+// not TOML, or over a limit (1 MiB, lines of 128 KiB, 16 levels of nesting, 20,000 keys and
+// values), with "FILE:LINE: " first where a line is at fault.
 Result<toml::value> ReadTomlFile(const std::string& file);
 
 }  // namespace metaring::client

@@ -13,7 +13,10 @@
 
 namespace metaring::client {
 
-inline constexpr size_t kEndpointsMax = 64;
+inline constexpr size_t kEndpointsMax = 16'384;
+// The default ports of a node's listeners for clients and for other nodes.
+inline constexpr uint16_t kClientPort = 7400;
+inline constexpr uint16_t kPeerPort = 7401;
 
 struct Endpoint {
   std::string host;  // a name or a numeric address, without brackets
@@ -26,8 +29,11 @@ struct Endpoint {
 
 // HOST:PORT; an IPv6 address is in brackets. kInvalidArgument.
 Result<Endpoint> ParseEndpoint(std::string_view text);
-// HOST:PORT[,HOST:PORT...], 1 to kEndpointsMax of them.
-Result<std::vector<Endpoint>> ParseEndpoints(std::string_view text);
+// HOST[:PORT] as users type it: blanks around it are ignored, and the port may be left out.
+Result<Endpoint> ParseEndpoint(std::string_view text, uint16_t default_port);
+// The same, separated by commas: 1 to kEndpointsMax of them.
+Result<std::vector<Endpoint>> ParseEndpoints(std::string_view text,
+                                             uint16_t default_port = kClientPort);
 
 }  // namespace metaring::client
 

@@ -6,53 +6,71 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
+#include <set>
 #include <system_error>
+#include <tuple>
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/input_file.h"
+#include "kvnode/base/user_input.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/rpc/addresses.h"
 
 namespace metaring::client {
 namespace {
 
 constexpr std::string_view kFileEntry = "file:";
-constexpr size_t kListLinesMax = 4096;
+constexpr size_t kListBytesMax = 4 << 20;
+constexpr size_t kNamesLookedUpMax = 64;
 constexpr std::chrono::seconds kLookupMax{3};
 
-std::string_view Trimmed(std::string_view line) {
-  line = line.substr(0, line.find('#'));
-  const size_t begin = line.find_first_not_of(" \t\r");
-  if (begin == std::string_view::npos) return {};
-  return line.substr(begin, line.find_last_not_of(" \t\r") + 1 - begin);
+tl::unexpected<Error> TooManyEndpoints() {
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("more than the limit of {} endpoints", kEndpointsMax));
 }
 
-void AddOnce(std::vector<Endpoint>& nodes, Endpoint node) {
-  if (std::find(nodes.begin(), nodes.end(), node) == nodes.end()) nodes.push_back(std::move(node));
+Status AddLine(std::string_view line, uint16_t default_port, std::vector<Endpoint>& nodes) {
+  line = TrimBlanks(line.substr(0, line.find('#')));
+  if (line.empty()) return {};
+  ASSIGN_OR_RETURN(const std::vector<Endpoint> listed, ParseEndpoints(line, default_port));
+  if (nodes.size() + listed.size() > kEndpointsMax) return TooManyEndpoints();
+  nodes.insert(nodes.end(), listed.begin(), listed.end());
+  return {};
 }
 
-Status ReadFile(const std::string& file, std::vector<Endpoint>& nodes) {
-  std::ifstream in(file);
-  std::string line;
-  size_t number = 0;
+Status ReadFile(const std::string& file, uint16_t default_port, std::vector<Endpoint>& nodes) {
+  ASSIGN_OR_RETURN(const std::string content, ReadTextFile(file, kListBytesMax));
   const size_t before = nodes.size();
-  while (number < kListLinesMax && std::getline(in, line)) {
-    ++number;
-    const std::string_view entry = Trimmed(line);
-    if (entry.empty()) continue;
-    auto node = ParseEndpoint(entry);
-    if (!node) {
+  std::string_view rest = content;
+  for (size_t number = 1; !rest.empty(); ++number) {
+    const size_t end = std::min(rest.find_first_of("\r\n"), rest.size());
+    if (const Status added = AddLine(rest.substr(0, end), default_port, nodes); !added) {
       return Fail(ErrorCode::kInvalidArgument,
-                  fmt::format("{}:{}: {}", file, number, node.error().message));
+                  fmt::format("{}:{}: {}", file, number, added.error().message));
     }
-    nodes.push_back(*std::move(node));
-  }
-  // A directory can be opened, and not be read.
-  if (!in.eof() && number < kListLinesMax) {
-    return Fail(ErrorCode::kNotFound, fmt::format("{}: it cannot be read", file));
+    rest.remove_prefix(end);
+    rest.remove_prefix(rest.starts_with("\r\n") ? 2 : std::min<size_t>(rest.size(), 1));
   }
   if (nodes.size() > before) return {};
-  return Fail(ErrorCode::kInvalidArgument, fmt::format("{}: it lists no node", file));
+  return Fail(ErrorCode::kInvalidArgument, fmt::format("{}: the file lists no nodes", file));
+}
+
+Status AddOneEntry(NodeList& list, std::string_view entry, const std::string& directory) {
+  if (list.named.size() + list.files.size() == kEndpointsMax) return TooManyEndpoints();
+  if (!entry.starts_with(kFileEntry)) {
+    ASSIGN_OR_RETURN(Endpoint endpoint, ParseEndpoint(entry, list.default_port));
+    list.named.push_back(std::move(endpoint));
+    return {};
+  }
+  const std::string_view path = entry.substr(kFileEntry.size());
+  if (path.empty()) return Fail(ErrorCode::kInvalidArgument, "'file:' must be followed by a path");
+  // Read again when the process may work elsewhere.
+  std::error_code error;
+  const auto file = std::filesystem::absolute(ResolvePath(path, directory), error);
+  if (error) return Fail(ErrnoError(error.value(), "cannot resolve " + Escaped(entry)));
+  list.files.push_back(file.lexically_normal().string());
+  return {};
 }
 
 // More than one of a kind: a node often has one of each.
@@ -73,56 +91,44 @@ std::string NodeList::ToString() const {
 }
 
 Status AddEntry(NodeList& list, std::string_view entry, const std::string& directory) {
-  if (list.named.size() + list.files.size() == kEndpointsMax) {
-    return Fail(ErrorCode::kInvalidArgument, fmt::format("more than {} endpoints", kEndpointsMax));
+  for (const std::string_view item : SplitAtCommas(entry)) {
+    RETURN_IF_ERROR(AddOneEntry(list, item, directory));
   }
-  if (!entry.starts_with(kFileEntry)) {
-    ASSIGN_OR_RETURN(Endpoint endpoint, ParseEndpoint(entry));
-    list.named.push_back(std::move(endpoint));
-    return {};
-  }
-  const std::string_view path = entry.substr(kFileEntry.size());
-  if (path.empty() || path.find(',') != std::string_view::npos) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("'{}' is not file:PATH (without a comma)", Escaped(entry)));
-  }
-  // Read again when the process may work elsewhere.
-  std::error_code error;
-  const auto file = std::filesystem::absolute(std::filesystem::path(directory) / path, error);
-  if (error) return Fail(ErrnoError(error.value(), "find " + Escaped(entry)));
-  list.files.push_back(file.lexically_normal().string());
   return {};
 }
 
-Result<NodeList> ParseNodeList(std::string_view text) {
+Result<NodeList> ParseNodeList(std::string_view text, uint16_t default_port) {
   NodeList list;
-  for (size_t begin = 0; begin <= text.size();) {
-    const size_t end = std::min(text.find(',', begin), text.size());
-    RETURN_IF_ERROR(AddEntry(list, text.substr(begin, end - begin)));
-    begin = end + 1;
-  }
+  list.default_port = default_port;
+  RETURN_IF_ERROR(AddEntry(list, text));
   return list;
 }
 
 Result<std::vector<Endpoint>> ReadNodes(const NodeList& list) {
   std::vector<Endpoint> nodes = list.named;
-  for (const std::string& file : list.files) RETURN_IF_ERROR(ReadFile(file, nodes));
-  if (nodes.size() > kEndpointsMax) nodes.resize(kEndpointsMax);
+  for (const std::string& file : list.files) {
+    RETURN_IF_ERROR(ReadFile(file, list.default_port, nodes));
+  }
   return nodes;
 }
 
 Result<std::vector<Endpoint>> FindNodes(const NodeList& list, const ResolveHost& resolve) {
   ASSIGN_OR_RETURN(const std::vector<Endpoint> nodes, ReadNodes(list));
   std::vector<Endpoint> found;
+  std::set<std::tuple<std::string, uint16_t, std::string>> seen;
+  const auto add_once = [&](const Endpoint& one) {
+    if (seen.emplace(one.host, one.port, one.certificate_name).second) found.push_back(one);
+  };
+  size_t names = 0;
   for (const Endpoint& node : nodes) {
-    const bool numeric = rpc::IsNumericAddress(node.host);
+    const bool as_written = rpc::IsNumericAddress(node.host) || ++names > kNamesLookedUpMax;
     const Result<std::vector<std::string>> addresses =
-        numeric ? std::vector<std::string>{node.host} : resolve(node.host);
+        as_written ? std::vector<std::string>{node.host} : resolve(node.host);
     if (!addresses || !IsOfSeveral(*addresses)) {
-      AddOnce(found, node);
+      add_once(node);
       continue;
     }
-    for (const std::string& address : *addresses) AddOnce(found, {address, node.port, node.host});
+    for (const std::string& address : *addresses) add_once({address, node.port, node.host});
   }
   if (found.size() > kEndpointsMax) found.resize(kEndpointsMax);
   return found;

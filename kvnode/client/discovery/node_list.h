@@ -3,8 +3,8 @@
 // NodeList: where the nodes of a cluster are found, as every configuration and option spells it, in
 // entries:
 //
-//   HOST:PORT    a node; or several, when the name HOST has several addresses
-//   file:PATH    those that the file lists, an entry HOST:PORT a line; '#' begins a comment
+//   HOST[:PORT]  a node; or several, when the name HOST has several addresses
+//   file:PATH    those that the file lists, HOST[:PORT] on each line; '#' begins a comment
 //
 // What it stands for changes with name servers and files, so it is asked for again when nodes fail:
 // GetNodeList, the one interface behind which clients and nodes have it. A program may bring its
@@ -30,6 +30,7 @@ using ResolveHost = std::function<Result<std::vector<std::string>>(const std::st
 struct NodeList {
   std::vector<Endpoint> named;
   std::vector<std::string> files;
+  uint16_t default_port = kClientPort;  // of hosts without one, also in the files
 
   bool empty() const { return named.empty() && files.empty(); }
   // ENTRY[,ENTRY...]
@@ -37,16 +38,17 @@ struct NodeList {
   friend bool operator==(const NodeList&, const NodeList&) = default;
 };
 
-// One entry more. A path is relative to `directory`; empty: to that of the process.
-// kInvalidArgument names the entry.
+// Adds one entry, or several between commas. A path is relative to `directory`; empty: to that
+// of the process. kInvalidArgument names the entry.
 Status AddEntry(NodeList& list, std::string_view entry, const std::string& directory = "");
 // ENTRY[,ENTRY...], at least one. kInvalidArgument names the entry that is wrong.
-Result<NodeList> ParseNodeList(std::string_view text);
+Result<NodeList> ParseNodeList(std::string_view text, uint16_t default_port = kClientPort);
 
 // With what the files have now, names as they are: without waiting for a name server.
 // kInvalidArgument with "FILE:LINE: what"; kNotFound.
 Result<std::vector<Endpoint>> ReadNodes(const NodeList& list);
-// Each address of a name that has several, too; a name that nobody knows now stays a name.
+// Each address of a name that has several, too; a name that nobody knows now stays a name. Only
+// the first 64 names are looked up: in a longer list, each further name stands for one node.
 Result<std::vector<Endpoint>> FindNodes(const NodeList& list, const ResolveHost& resolve);
 // By the system's name servers, which have a few seconds for each name.
 Result<std::vector<Endpoint>> FindNodes(const NodeList& list);

@@ -72,10 +72,11 @@ Result<Client> Client::Open(const ClientOptions& options) {
   remote.nodes.io_threads = options.io_threads;
   remote.read_cache = {options.read_cache_bytes, options.read_cache_ttl};
   ASSIGN_OR_RETURN(auto cluster, client::RemoteCluster::Open(remote));
-  return Client(std::make_shared<ClientCore>(std::move(cluster)));
+  return Client(OwnedByThisProcess(std::make_unique<ClientCore>(std::move(cluster))));
 }
 
 Result<HealthStatus> Client::HealthCheck() {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(client::HealthReport report,
                    RemoteAdmin(cluster).HealthCheck(cluster.DefaultDeadline()));
@@ -84,11 +85,13 @@ Result<HealthStatus> Client::HealthCheck() {
 }
 
 Result<std::map<std::string, int64_t>> Client::Stats() {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   return RemoteAdmin(cluster).Stats(cluster.DefaultDeadline());
 }
 
 Result<Keyspace> Client::OpenKeyspace(const std::string& name) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info,
                    RemoteAdmin(cluster).FindKeyspace(name, cluster.DefaultDeadline()));
@@ -96,6 +99,7 @@ Result<Keyspace> Client::OpenKeyspace(const std::string& name) {
 }
 
 Status Client::CreateKeyspace(const std::string& name, const KeyspaceProperties& properties) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const client::KeyspaceOptions options, OptionsOf(properties));
   const auto made = RemoteAdmin(cluster).CreateKeyspace(name, options, cluster.DefaultDeadline());
@@ -104,11 +108,13 @@ Status Client::CreateKeyspace(const std::string& name, const KeyspaceProperties&
 }
 
 Status Client::DropKeyspace(const std::string& name) {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   return RemoteAdmin(cluster).DropKeyspace(name, cluster.DefaultDeadline());
 }
 
 Result<std::vector<std::string>> Client::ListKeyspaces() {
+  RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const auto all, RemoteAdmin(cluster).ListKeyspaces(cluster.DefaultDeadline()));
   std::vector<std::string> names;
@@ -117,6 +123,7 @@ Result<std::vector<std::string>> Client::ListKeyspaces() {
 }
 
 Status Client::ReloadCertificates() {
+  RETURN_IF_ERROR(core_->CheckProcess());
   return core_->cluster().nodes().ReloadCertificates();
 }
 

@@ -79,6 +79,9 @@ class ClientCore;
 
 // Thread-safe. A handle: copies are the same client. It is kept by the keyspaces and volumes that
 // were opened of it; the last of them must not go inside a callback.
+//
+// A client belongs to the process that opened it. After fork(), every operation on it, its
+// keyspaces and its volumes fails in the child with kUnsupported; the child opens its own.
 class Client {
  public:
   // kInvalidArgument, kNotFound for options, config file and certificates. It connects when

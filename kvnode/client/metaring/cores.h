@@ -4,6 +4,8 @@
 #ifndef METARING_KVNODE_CLIENT_METARING_CORES_H_
 #define METARING_KVNODE_CLIENT_METARING_CORES_H_
 
+#include <unistd.h>
+
 #include <memory>
 #include <utility>
 
@@ -17,13 +19,31 @@
 
 namespace metaring {
 
+// A shared object that a forked child does not destroy: its destructor would wait for threads that
+// only the parent has, and end the parent's sessions.
+template <typename T>
+std::shared_ptr<T> OwnedByThisProcess(std::unique_ptr<T> object) {
+  return {object.release(), [owner = ::getpid()](T* owned) {
+            if (::getpid() == owner) delete owned;
+          }};
+}
+
 class ClientCore {
  public:
   explicit ClientCore(std::unique_ptr<client::RemoteCluster> cluster)
       : cluster_(std::move(cluster)) {}
   client::RemoteCluster& cluster() { return *cluster_; }
+  // Every operation begins with this. A forked child has the parent's connections and request ids,
+  // and none of its threads.
+  Status CheckProcess() const {
+    if (::getpid() == process_) return {};
+    return Fail(ErrorCode::kUnsupported,
+                "this client was opened before fork() and cannot be used in the child process; "
+                "call Client::Open in the child");
+  }
 
  private:
+  const pid_t process_ = ::getpid();
   const std::unique_ptr<client::RemoteCluster> cluster_;
 };
 
@@ -32,6 +52,7 @@ class KeyspaceCore {
   KeyspaceCore(std::shared_ptr<ClientCore> owner, const client::KeyspaceInfo& info)
       : owner_(std::move(owner)), options_(info.options), kv_(owner_->cluster(), info) {}
 
+  Status CheckProcess() const { return owner_->CheckProcess(); }
   client::RemoteKv& kv() { return kv_; }
   const client::KeyspaceOptions& options() const { return options_; }
   client::RemoteKv::TimePoint DeadlineOf(const CallOptions& options) const {
@@ -49,10 +70,11 @@ class Operation::Core {
  public:
   explicit Core(client::RemoteKv::Handle handle) : handle_(std::move(handle)) {}
   void Cancel() {
-    if (handle_ != nullptr) handle_->Cancel();
+    if (handle_ != nullptr && ::getpid() == process_) handle_->Cancel();
   }
 
  private:
+  const pid_t process_ = ::getpid();
   const client::RemoteKv::Handle handle_;
 };
 

@@ -51,6 +51,14 @@ auto Decoding(Keyspace::Callback<To> done) {
   };
 }
 
+// True if `done` has been called with the error.
+template <typename T>
+bool RefusedAfterFork(const KeyspaceCore& keyspace, const std::function<void(Result<T>)>& done) {
+  const Status usable = keyspace.CheckProcess();
+  if (!usable) done(Fail(usable.error()));
+  return !usable;
+}
+
 Operation OperationOf(client::RemoteKv::Handle handle) {
   return Operation(std::make_shared<Operation::Core>(std::move(handle)));
 }
@@ -64,6 +72,7 @@ void Operation::Cancel() {
 // --- with callbacks ------------------------------------------------------------------------------
 
 Operation Keyspace::Get(std::string key, Callback<MaybeRecord> done, const CallOptions& options) {
+  if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   return OperationOf(
       core_->kv().Get(std::move(key), core_->DeadlineOf(options),
                       Decoding<MaybeRecord, std::optional<client::Record>>(std::move(done))));
@@ -71,18 +80,21 @@ Operation Keyspace::Get(std::string key, Callback<MaybeRecord> done, const CallO
 
 Operation Keyspace::Put(std::string key, std::string value, Callback<uint64_t> done,
                         const CallOptions& options) {
+  if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   return OperationOf(core_->kv().Put(std::move(key),
                                      client::EncodedFor(core_->options(), std::move(value)),
                                      std::nullopt, core_->DeadlineOf(options), std::move(done)));
 }
 
 Operation Keyspace::Delete(std::string key, Callback<bool> done, const CallOptions& options) {
+  if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   return OperationOf(core_->kv().Delete(std::move(key), std::nullopt, core_->DeadlineOf(options),
                                         std::move(done)));
 }
 
 Operation Keyspace::MultiGet(std::vector<std::string> keys, Callback<std::vector<MaybeRecord>> done,
                              const CallOptions& options) {
+  if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   using Records = std::vector<std::optional<client::Record>>;
   return OperationOf(
       core_->kv().MultiGet(std::move(keys), core_->DeadlineOf(options),
@@ -91,6 +103,7 @@ Operation Keyspace::MultiGet(std::vector<std::string> keys, Callback<std::vector
 
 Operation Keyspace::Commit(Transaction transaction, Callback<CommitReply> done,
                            const CallOptions& options) {
+  if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   client::Transaction asked = std::move(transaction.core().transaction);
   client::EncodeFor(core_->options(), asked);
   return OperationOf(
@@ -178,6 +191,7 @@ class ScanRange::Core {
 
  private:
   Status ReadPage() {
+    RETURN_IF_ERROR(keyspace_->CheckProcess());
     client::ScanRequest& request = requests_[request_];
     ASSIGN_OR_RETURN(page_, keyspace_->kv().Scan(request));
     at_ = 0;

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <utility>
 
+#include "kvnode/base/input_file.h"
 #include "kvnode/client/keyspaces.h"
 
 namespace metaring::ctl {
@@ -135,8 +136,11 @@ Error BackupReader::Damaged(const std::string& what) const {
 }
 
 Result<BackupReader> BackupReader::Open(const std::string& path) {
-  std::FILE* const file = path == "-" ? stdin : std::fopen(path.c_str(), "rbe");
-  if (file == nullptr) return Fail(SystemError(path));
+  std::FILE* file = stdin;
+  if (path != "-") {
+    ASSIGN_OR_RETURN(InputFile opened, OpenInputFile(path));
+    file = opened.release();
+  }
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
   if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() || magic != kMagic) {

@@ -66,6 +66,7 @@ void DeclareFsOptions(CLI::App& app, FsBenchArguments& args) {
       ->capture_default_str();
   AddFlag(app, "--fsync", o.fsync, "Call fsync after each change and include its time");
   AddOption(app, "--write-bytes", o.write_bytes, "Bytes per file in the write and read phases")
+      ->transform(Size())
       ->check(InRange(0U, 1U << 20))
       ->capture_default_str();
   AddFlag(app, "--keep", o.keep, "Keep the benchmark's files afterwards");

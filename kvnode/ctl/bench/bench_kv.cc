@@ -192,7 +192,8 @@ std::vector<Command> AddBenchKvCommand(CLI::App& root) {
   number("--connections", args->connections, "Connections per node", 1U, 1024U);
   number("--in-flight", args->in_flight, "Concurrent operations per connection", 1U, 1024U);
   number("--threads", args->threads, "Number of client I/O threads", 1U, 64U);
-  number("--value-bytes", args->load.value_bytes, "Size of the values", 0U, 16U << 20);
+  number("--value-bytes", args->load.value_bytes, "Size of the values", 0U, 16U << 20)
+      ->transform(Size());
   number("--keys", args->load.keys, "Number of distinct keys", uint64_t{1},
          uint64_t{1'000'000'000});
   CLI::Option* seconds =

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/utf8.h"
 
 namespace metaring::ctl {
 namespace {
@@ -51,7 +52,7 @@ Result<std::vector<Phase>> ParsePhases(std::string_view list) {
   size_t begin = 0;
   while (begin <= list.size()) {
     const size_t end = std::min(list.find(',', begin), list.size());
-    const std::string_view word = list.substr(begin, end - begin);
+    const std::string_view word = TrimBlanks(list.substr(begin, end - begin));
     begin = end + 1;
     if (word == "all") {
       wanted.fill(true);

@@ -77,7 +77,7 @@ struct InitArguments {
 Result<std::vector<std::string>> ParseAddresses(const std::string& list) {
   std::vector<std::string> addresses;
   if (list.empty()) return addresses;
-  auto endpoints = client::ParseEndpoints(list);
+  auto endpoints = client::ParseEndpoints(list, client::kPeerPort);
   if (!endpoints) {
     return Fail(ErrorCode::kInvalidArgument, "--nodes: " + endpoints.error().message);
   }
@@ -152,7 +152,8 @@ struct AddArguments {
 Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
   RETURN_IF_ERROR(RefuseWaiting(cluster));
   client::RemoteAdmin admin(cluster);
-  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(args.address));
+  ASSIGN_OR_RETURN(const client::Endpoint endpoint,
+                   client::ParseEndpoint(args.address, client::kPeerPort));
   ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
   ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(cluster.options(), map));
   ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, endpoint.ToString()));

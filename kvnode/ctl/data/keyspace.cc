@@ -160,6 +160,7 @@ void DeclareCreateOptions(const Declared& create) {
   one_of("--compression", args.compression, "none or zstd, fixed at creation", {"none", "zstd"});
   AddOption(*create.app, "--compression-bytes-min", args.options.compression_bytes_min,
             "Smaller values are stored as they are")
+      ->transform(Size())
       ->capture_default_str();
 }
 

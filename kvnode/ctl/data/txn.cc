@@ -3,10 +3,12 @@
 
 #include <fmt/format.h>
 
+#include <cstdint>
 #include <memory>
 #include <nlohmann/json.hpp>
 
 #include "kvnode/ctl/bytes_argument.h"
+#include "kvnode/ctl/data/strict_json.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
@@ -16,8 +18,13 @@ namespace {
 
 using nlohmann::json;
 
-tl::unexpected<Error> Wrong(const std::string& where, const char* what) {
+tl::unexpected<Error> Wrong(const std::string& where, const std::string& what) {
   return Fail(ErrorCode::kInvalidArgument, where + ": " + what);
+}
+
+// For errors: the value as it was written, cut short.
+std::string Found(const json& value) {
+  return Escaped(value.dump(), 32);
 }
 
 // One {"name": argument} of a list.
@@ -27,10 +34,16 @@ struct Clause {
   std::string where;  // "then[2].put"
   bool hex = false;
 
-  Result<Bytes> Key(const json& key) const {
-    if (!key.is_string()) return Wrong(where, "a key is a string");
-    return ParseBytes(key.get<std::string>(), hex);
+  // `what`: "key", "value".
+  Result<Bytes> Text(const json& text, const char* what) const {
+    if (!text.is_string()) {
+      return Wrong(where, fmt::format("the {} must be a string, not {}", what, Found(text)));
+    }
+    Result<Bytes> bytes = ParseBytes(text.get<std::string>(), hex);
+    if (!bytes) return Wrong(where, bytes.error().message);
+    return bytes;
   }
+  Result<Bytes> Key(const json& key) const { return Text(key, "key"); }
   // The argument is one key.
   Result<Bytes> OnlyKey() const { return Key(argument); }
   // The argument is [KEY, something]; gives the key.
@@ -38,10 +51,15 @@ struct Clause {
     if (!argument.is_array() || argument.size() != 2) return Wrong(where, "wants a list of two");
     return Key(argument[0]);
   }
-  Result<Bytes> SecondBytes() const { return Key(argument[1]); }
-  Result<int64_t> SecondNumber() const {
-    if (!argument[1].is_number_integer()) return Wrong(where, "the second is a whole number");
-    return argument[1].get<int64_t>();
+  Result<Bytes> SecondBytes(const char* what = "value") const { return Text(argument[1], what); }
+  Result<int64_t> SecondNumber(int64_t min = INT64_MIN) const {
+    const json& number = argument[1];
+    const bool too_large = number.is_number_unsigned() && number.get<uint64_t>() > INT64_MAX;
+    if (!number.is_number_integer() || too_large || number.get<int64_t>() < min) {
+      return Wrong(where, fmt::format("the number must be an integer from {} to {}, not {}", min,
+                                      INT64_MAX, Found(number)));
+    }
+    return number.get<int64_t>();
   }
 };
 
@@ -58,7 +76,7 @@ Result<client::Compare> ToCompare(const Clause& clause) {
   if (clause.name == "version") {
     compare.kind = Kind::kVersion;
     ASSIGN_OR_RETURN(compare.key, clause.KeyOfPair());
-    ASSIGN_OR_RETURN(const int64_t version, clause.SecondNumber());
+    ASSIGN_OR_RETURN(const int64_t version, clause.SecondNumber(/*min=*/0));
     compare.version = static_cast<uint64_t>(version);
     return compare;
   }
@@ -71,7 +89,7 @@ Result<client::Compare> ToCompare(const Clause& clause) {
   if (clause.name == "range_empty") {
     compare.kind = Kind::kRangeEmpty;
     ASSIGN_OR_RETURN(compare.key, clause.KeyOfPair());
-    ASSIGN_OR_RETURN(compare.end, clause.SecondBytes());
+    ASSIGN_OR_RETURN(compare.end, clause.SecondBytes("end key"));
     return compare;
   }
   return Wrong(clause.where,
@@ -163,7 +181,7 @@ Result<int> RunTxn(client::Kv& kv, const TxnArguments& args) {
 }  // namespace
 
 Result<client::Transaction> ParseTransaction(std::string_view text, bool hex) {
-  const json parsed = json::parse(text, nullptr, /*allow_exceptions=*/false);
+  ASSIGN_OR_RETURN(const json parsed, ParseStrictJson(text));
   if (!parsed.is_object()) return Wrong("transaction", "is not a JSON object");
   client::Transaction transaction;
   for (const auto& [name, part] : parsed.items()) {

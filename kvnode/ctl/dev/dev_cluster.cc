@@ -7,10 +7,11 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <set>
+#include <sstream>
 #include <thread>
 
+#include "kvnode/base/input_file.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/dev/process.h"
@@ -38,13 +39,13 @@ bool IsNode(const std::vector<std::string>& command, const DevNode& node) {
 }
 
 std::optional<pid_t> ReadPid(const std::string& file) {
-  std::ifstream in(file);
+  std::istringstream in(ReadTextFile(file, 64).value_or(""));
   pid_t pid = 0;
   return in >> pid && pid > 0 ? std::optional<pid_t>(pid) : std::nullopt;
 }
 
 std::string LastLineOf(const std::string& file) {
-  std::ifstream in(file, std::ios::binary);
+  std::istringstream in(ReadFileTail(file, 64 << 10).value_or(""));
   std::string last;
   for (std::string line; std::getline(in, line);) last = std::move(line);
   return Escaped(last, kLogTailMax);

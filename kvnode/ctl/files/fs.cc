@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fusefs/path/files.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -60,7 +61,7 @@ Status PrintEntry(const std::string& name, const fusefs::Inode& inode, const FsA
     return {};
   }
   json entry = ToJson(inode);
-  entry["name"] = Shown(name);
+  entry["name"] = EscapedAscii(name);
   return PrintJson(entry);
 }
 
@@ -129,7 +130,7 @@ Result<int> XattrList(Files& files, const FsArguments& args) {
   json all = json::array();
   for (const std::string& name : names) {
     if (args.store.json()) {
-      all.push_back(Shown(name));
+      all.push_back(EscapedAscii(name));
     } else {
       Print(Shown(name) + "\n");
     }

@@ -6,6 +6,7 @@
 
 #include <ctime>
 
+#include "kvnode/base/utf8.h"
 #include "kvnode/ctl/store_access.h"
 
 namespace metaring::ctl {
@@ -93,7 +94,7 @@ nlohmann::json ToJson(const fusefs::Inode& inode) {
                          {"atime", TimeText(inode.atime)},
                          {"mtime", TimeText(inode.mtime)},
                          {"ctime", TimeText(inode.ctime)}};
-  if (inode.IsSymlink()) json["target"] = Shown(inode.symlink_target);
+  if (inode.IsSymlink()) json["target"] = EscapedAscii(inode.symlink_target);
   if (S_ISCHR(inode.mode) || S_ISBLK(inode.mode)) json["rdev"] = inode.rdev;
   return json;
 }

@@ -10,6 +10,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/ops.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
 #include "kvnode/ctl/declare.h"
@@ -105,8 +106,8 @@ Result<json> Mounts(Store& store, const std::string& name) {
   ASSIGN_OR_RETURN(const auto sessions, fusefs::ListSessions(*kv));
   json all = json::array();
   for (const fusefs::SessionRecord& session : sessions) {
-    all.push_back({{"host", Shown(session.host)},
-                   {"mountpoint", Shown(session.mountpoint)},
+    all.push_back({{"host", EscapedAscii(session.host)},
+                   {"mountpoint", EscapedAscii(session.mountpoint)},
                    {"since", TimeText(session.since)}});
   }
   return all;

@@ -12,13 +12,14 @@
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
-#include <fstream>
 #include <istream>
 #include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <sstream>
 #include <utility>
 
+#include "kvnode/base/input_file.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/status_report.h"
@@ -213,8 +214,9 @@ void AddJournal(const Redactor& redactor, Bundle& to) {
 }
 
 Status AddLogFile(const std::string& file, size_t number, const Redactor& redactor, Bundle& to) {
-  std::ifstream log(file);
-  if (!log) return Fail(ErrnoError(errno, "log " + Escaped(file, 1024)));
+  constexpr size_t kLogBytesMax = 16 << 20;
+  ASSIGN_OR_RETURN(const std::string end_of_log, ReadFileTail(file, kLogBytesMax));
+  std::istringstream log(end_of_log);
   LogTail tail;
   for (std::string line; std::getline(log, line);) tail.Take(redactor, line);
   AddLog(fmt::format("logs/{}.txt", number), fmt::format("--log number {}", number), tail, to);
@@ -278,8 +280,9 @@ void AddSettings(const std::vector<std::string>& given, Bundle& to) {
   }
   Bytes text;
   for (const std::string& file : files) {
-    std::ifstream config(file);
-    if (config) text += SettingsOf(config);
+    constexpr size_t kConfigBytesMax = 1 << 20;
+    std::istringstream config(ReadTextFile(file, kConfigBytesMax).value_or(""));
+    text += SettingsOf(config);
   }
   if (text.empty()) {
     to.left_out.emplace_back("settings of a node on this machine: no readable configuration");

@@ -36,9 +36,12 @@ std::vector<SeedFacts> AskSeeds(const client::RemoteOptions& options) {
   }
   std::vector<SeedFacts> seeds(endpoints.size());
   std::vector<Result<client::RemoteOptions>> to;
+  client::RemoteOptions without_seeds = options;  // copied for each of thousands
+  without_seeds.nodes.endpoints.clear();
+  without_seeds.nodes.get_node_list = nullptr;
   for (size_t i = 0; i < endpoints.size(); ++i) {
     seeds[i].endpoint = endpoints[i];
-    to.push_back(OptionsOfEndpoint(options, endpoints[i]));
+    to.push_back(OptionsOfEndpoint(without_seeds, endpoints[i]));
   }
   const auto outcomes = AskEach(
       to, [&](size_t index, client::RemoteCluster& node) { return AskSeed(node, seeds[index]); });
@@ -132,7 +135,9 @@ void AddOwnExpiry(const Checkup& checkup, std::vector<Finding>& to) {
                          const char* command) {
     constexpr int64_t kDaySeconds = 86'400;
     const int64_t left = at.value_or(std::numeric_limits<int64_t>::max()) - checkup.now_seconds;
-    if (left > kOwnExpiryDays * kDaySeconds) return;
+    const int64_t window = kOwnExpiryDays * kDaySeconds;
+    const bool is_crl = file == checkup.files.crl_file;
+    if (left > (is_crl ? checkup.expiry->CrlWarningSeconds(window) : window)) return;
     const bool expired = left <= 0;
     to.push_back(
         {expired ? Severity::kProblem : Severity::kWarning, "certificate",

@@ -130,6 +130,10 @@ std::string Redactor::Line(std::string_view line) const {
 }
 
 std::optional<std::string> Redactor::LogLine(std::string_view line) const {
+  // No program writes such a line, and JSON values recurse for each level when they are copied.
+  constexpr ptrdiff_t kBracketsMax = 256;
+  const auto opens = [](char c) { return c == '[' || c == '{'; };
+  if (std::count_if(line.begin(), line.end(), opens) > kBracketsMax) return std::nullopt;
   const size_t brace = line.find('{');
   if (brace != std::string_view::npos && line.ends_with('}')) {
     json fields = json::parse(line.substr(brace), nullptr, false);

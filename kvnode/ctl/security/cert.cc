@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "kvnode/base/user_input.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
@@ -60,7 +61,9 @@ Result<int> CreateLeaf(const CertArguments& args, rpc::Role role) {
   }
   rpc::CertificateRequest request;
   request.identity = {role, args.name};
-  request.names = args.names;
+  for (const std::string& list : args.names) {
+    for (const std::string_view name : SplitAtCommas(list)) request.names.emplace_back(name);
+  }
   request.days_valid = static_cast<int>(args.days);
   const rpc::CertificateFiles files = args.Files(args.name);
   RETURN_IF_ERROR(rpc::CreateCertificate(args.Files("ca"), request, files, args.force));

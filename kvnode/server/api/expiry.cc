@@ -21,11 +21,13 @@ std::string TimeText(int64_t seconds) {
 std::vector<ExpiryWarning> ExpiryWarningsOf(const std::string& node, const rpc::TlsExpiry& expiry,
                                             int64_t now_seconds, int64_t warning_days) {
   std::vector<ExpiryWarning> warnings;
+  const int64_t window = warning_days * kDaySeconds;
   const auto check = [&](ExpiryWarning::Of of, int64_t at, const char* what, const char* then) {
     const int64_t left = at - now_seconds;
     if (left <= 0) {
       warnings.push_back({of, true, fmt::format("{}: {} has expired: {}", node, what, then)});
-    } else if (left <= warning_days * kDaySeconds) {
+    } else if (left <=
+               (of == ExpiryWarning::Of::kCrl ? expiry.CrlWarningSeconds(window) : window)) {
       warnings.push_back(
           {of, false, fmt::format("{}: {} expires in {}", node, what, TimeText(left))});
     }

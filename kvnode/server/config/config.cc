@@ -12,6 +12,8 @@
 #include <tuple>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/client/config/toml_file.h"
 #include "kvnode/client/discovery/node_list.h"
 #include "kvnode/rpc/identity.h"
@@ -47,17 +49,19 @@ std::optional<Address> SplitAddress(std::string_view text) {
 }
 
 std::optional<int64_t> BytesOf(std::string_view text) {
-  int64_t value = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, value);
-  if (error != std::errc() || value < 0 || last - end > 1) return std::nullopt;
-  if (end == last) return value;
-  constexpr std::string_view kUnits = "KMGT";
-  const size_t unit = kUnits.find(*end);
-  if (unit == std::string_view::npos) return std::nullopt;
-  const auto shift = static_cast<unsigned>(10 * (unit + 1));
-  if (value > INT64_MAX >> shift) return std::nullopt;
-  return value << shift;
+  const std::optional<uint64_t> bytes = ParseSize(text);
+  if (!bytes || *bytes > INT64_MAX) return std::nullopt;
+  return static_cast<int64_t>(*bytes);
+}
+
+// A listen address without a port gets that of the option's default.
+std::string WithDefaultPort(std::string_view text, const ConfigOption& option) {
+  text = TrimBlanks(text);
+  const bool has_port = text.find(':') != std::string_view::npos && !text.ends_with(']');
+  if (text.empty() || has_port) return std::string(text);
+  const Config defaults;
+  const Address usual = ParseAddress(defaults.*std::get<std::string Config::*>(option.field));
+  return fmt::format("{}:{}", text, usual.port);
 }
 
 std::string WantedText(const ConfigOption& option) {
@@ -107,9 +111,11 @@ class Taking {
 
  private:
   bool TakeNodes(const toml::value& value) {
-    if (!value.is_array()) return false;
+    if (!value.is_array() && !value.is_string()) return false;
     client::NodeList list;
-    for (const toml::value& entry : value.as_array()) {
+    list.default_port = client::kPeerPort;
+    const toml::array entries = value.is_array() ? value.as_array() : toml::array(1, value);
+    for (const toml::value& entry : entries) {
       if (!entry.is_string()) return false;
       const Status added = client::AddEntry(list, entry.as_string().str, base_.string());
       if (!added) why_ = added.error().message;
@@ -148,7 +154,14 @@ class Taking {
   }
 
   bool TakeText(std::string text) {
-    if (text.size() > kTextBytesMax || Escaped(text, text.size()) != text) return false;
+    if (text.size() > kTextBytesMax) {
+      why_ = fmt::format("the value is longer than the limit of {} bytes", kTextBytesMax);
+      return false;
+    }
+    if (Escaped(text, text.size()) != text) {
+      why_ = fmt::format("\"{}\" contains a backslash or an unprintable character", Escaped(text));
+      return false;
+    }
     const auto& choices = option_.choices;
     if (option_.kind == ConfigKind::kChoice &&
         std::find(choices.begin(), choices.end(), text) == choices.end()) {
@@ -156,8 +169,9 @@ class Taking {
     }
     const bool may_be_empty = option_.kind == ConfigKind::kAddressOrNone;
     const bool is_address = option_.kind == ConfigKind::kAddress || may_be_empty;
+    if (is_address) text = WithDefaultPort(text, option_);
     if (is_address && !(may_be_empty && text.empty()) && !SplitAddress(text)) return false;
-    if (option_.kind == ConfigKind::kPath && !text.empty()) text = (base_ / text).string();
+    if (option_.kind == ConfigKind::kPath) text = ResolvePath(text, base_.string());
     config_.*std::get<std::string Config::*>(option_.field) = std::move(text);
     return true;
   }
@@ -195,7 +209,14 @@ class FileReading {
       return Note(content.location(), fmt::format("unknown option {}", Escaped(section)));
     }
     for (const auto& [key, value] : content.as_table()) {
-      const std::string name = fmt::format("{}.{}", section, key);
+      std::string name = fmt::format("{}.{}", section, key);
+      if (name == "tls.cert") {  // as kvctl.toml spells it
+        name = "tls.certificate";
+        if (content.contains("certificate")) {
+          Note(value.location(), "tls.cert and tls.certificate are one option; set only one");
+          continue;
+        }
+      }
       const ConfigOption* option = FindConfigOption(name);
       if (option == nullptr) {
         Note(value.location(), fmt::format("unknown option {}", Escaped(name)));
@@ -241,6 +262,21 @@ tl::unexpected<Error> Wrong(const LoadedConfig& loaded, std::string_view name,
   const auto place = loaded.places.find(name);
   const std::string at = place == loaded.places.end() ? "the default" : place->second;
   return Fail(ErrorCode::kInvalidArgument, fmt::format("{}: {} {}", at, name, message));
+}
+
+// An advertised host without a port gets the port of its listener.
+Status CompleteAdvertised(LoadedConfig& loaded) {
+  Config& config = loaded.config;
+  for (const auto& [name, advertised, listened] :
+       {std::tuple{"listen.advertise", &config.advertise, &config.listen_clients},
+        {"listen.advertise_nodes", &config.advertise_nodes, &config.listen_nodes}}) {
+    if (advertised->empty() || client::ParseEndpoint(*advertised)) continue;
+    const auto endpoint = client::ParseEndpoint(*advertised, ParseAddress(*listened).port);
+    if (!endpoint) return Wrong(loaded, name, "has an " + endpoint.error().message);
+    if (endpoint->port == 0) return Wrong(loaded, name, "needs a port if its listener has port 0");
+    *advertised = endpoint->ToString();
+  }
+  return {};
 }
 
 }  // namespace
@@ -352,11 +388,13 @@ Status ValidateConfig(const LoadedConfig& loaded) {
 Result<LoadedConfig> LoadConfig(const std::string& file) {
   LoadedConfig loaded;
   std::error_code error;
-  const fs::path base = fs::absolute(file, error).parent_path();
-  ASSIGN_OR_RETURN(const std::vector<std::string> files, FilesOf(file));
+  const std::string path = ResolvePath(file);
+  const fs::path base = fs::absolute(path, error).parent_path();
+  ASSIGN_OR_RETURN(const std::vector<std::string> files, FilesOf(path));
   for (const std::string& each : files) {
     RETURN_IF_ERROR(FileReading(each, base, loaded).Read());
   }
+  RETURN_IF_ERROR(CompleteAdvertised(loaded));
   RETURN_IF_ERROR(ValidateConfig(loaded));
   return loaded;
 }

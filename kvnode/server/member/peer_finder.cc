@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -47,17 +48,22 @@ void PeerFinder::Miss(const std::vector<NodeId>& missing, int64_t now_ns, bool l
   if (!nowhere) finder_.Want();
 }
 
-Result<std::vector<client::Endpoint>> PeerFinder::WhereToAsk() const {
+Result<std::vector<client::Endpoint>> PeerFinder::WhereToAsk() {
   std::vector<client::Endpoint> endpoints;
   {
     const MutexLock lock(mutex_);
     endpoints = missing_at_;
   }
   if (parts_.config.seeds.empty()) return endpoints;
-  ASSIGN_OR_RETURN(const client::NodeList list, client::ParseNodeList(parts_.config.seeds));
+  ASSIGN_OR_RETURN(const client::NodeList list,
+                   client::ParseNodeList(parts_.config.seeds, client::kPeerPort));
   const auto seeds = client::FindNodes(list);
   if (!seeds && endpoints.empty()) return Fail(seeds.error());
-  if (seeds) endpoints.insert(endpoints.end(), seeds->begin(), seeds->end());
+  // All of these are asked at once, so a long list is taken in turns.
+  constexpr size_t kSeedsPerRoundMax = 64;
+  for (size_t i = 0; seeds && i < std::min(seeds->size(), kSeedsPerRoundMax); ++i) {
+    endpoints.push_back((*seeds)[seeds_asked_++ % seeds->size()]);
+  }
   return endpoints;
 }
 

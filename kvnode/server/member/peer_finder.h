@@ -61,12 +61,13 @@ class PeerFinder {
     std::string instead_of;  // what the map had then; when it has another one, that is newer
   };
 
-  Result<std::vector<client::Endpoint>> WhereToAsk() const;
+  Result<std::vector<client::Endpoint>> WhereToAsk();
   void Ask(const std::vector<client::Endpoint>& endpoints);
   void Note(const placement::ClusterNode& node, const std::string& address);
 
   const Parts parts_;
   std::set<std::string> strangers_;  // the finder's thread's: of other clusters, and logged
+  size_t seeds_asked_ = 0;           // the finder's thread's: where the next round begins
   std::atomic<int64_t> missed_at_ns_{INT64_MIN / 2};
 
   mutable Mutex mutex_;

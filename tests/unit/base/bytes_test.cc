@@ -243,7 +243,7 @@ TEST(EscapedText, LeavesPrintableAsciiAlone) {
 
 TEST(EscapedText, ForgesNoLines) {
   EXPECT_EQ(Escaped("a\nb\r\x1b[0m\\\x7f"), "a\\x0ab\\x0d\\x1b[0m\\x5c\\x7f");
-  EXPECT_EQ(Escaped(ByteView("\0\xff\xc3\xa4", 4)), "\\x00\\xff\\xc3\\xa4");
+  EXPECT_EQ(Escaped(ByteView("\0\xff\xc2\x85", 4)), "\\x00\\xff\\xc2\\x85");
 }
 
 TEST(EscapedText, IsCutAfterItsBound) {

@@ -133,8 +133,10 @@ TEST(Certificates, AreRevokedOnceAndFromThenOn) {
   const auto renewed = Revoke(pki.FilesOf("ca"), {}, 3, file);
   ASSERT_TRUE(renewed);
   EXPECT_EQ(renewed->added, 0U);
-  const auto crl = ReadCrl(file);
-  ASSERT_TRUE(crl);
+  const auto lists = ReadCrls(file);
+  ASSERT_TRUE(lists);
+  ASSERT_EQ(lists->crls.size(), 1U);
+  const X509CrlPtr* const crl = &lists->crls.front();
   // It began before now, for clocks that are behind, and ends when it was said to.
   EXPECT_EQ(ASN1_TIME_cmp_time_t(X509_CRL_get0_lastUpdate(crl->get()), std::time(nullptr) - 3000),
             -1);

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "kvnode/rpc/pem_files.h"
 #include "kvnode/state/command.h"
 #include "tests/unit/server/test_node.h"
 
@@ -425,11 +426,24 @@ TEST(Refusals, CarryAHintWhereARetryHelpsLater) {
   EXPECT_TRUE(EncodeRefusal("no_such_method", Error{ErrorCode::kBusy, ""}).empty());
 }
 
+// Signs the revocation list again as if it had been issued so many days ago.
+void Backdate(const rpc::Pki& pki, const std::string& file, int days) {
+  const rpc::PemObjects lists = *rpc::ReadCrls(file);
+  ASN1_TIME* const issued = X509_time_adj_ex(nullptr, -days, 0, nullptr);
+  X509_CRL_set1_lastUpdate(lists.crls[0].get(), issued);
+  ASN1_TIME_free(issued);
+  X509_CRL_sign(lists.crls[0].get(), rpc::ReadKey(pki.PathOf("ca.key"))->get(), EVP_sha256());
+  ASSERT_TRUE(rpc::WriteCrls(lists.crls, file));
+}
+
 TEST_F(NodeTest, ItsHealthSaysWhatExpiresSoon) {
   const rpc::Pki& pki = node_.pki();
   node_.config().crl_file = pki.PathOf("crl");
   node_.config().expiry_warning_days = 3;
   ASSERT_TRUE(rpc::Revoke(pki.FilesOf("ca"), {}, 2, node_.config().crl_file));
+  Restart();
+  EXPECT_TRUE(node_.node().expiry_warnings().empty()) << "the list is fresh";
+  Backdate(pki, node_.config().crl_file, 28);
   Restart();
   const auto health = root_->Call<Rpc::kHealthCheck>({});
   ASSERT_TRUE(health);

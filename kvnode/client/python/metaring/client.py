@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from types import TracebackType
 from typing import Any
 
-from . import admin
+from . import admin, fork
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
 from .errors import InvalidArgument
 from .keyspace import Item, Keyspace
@@ -35,8 +35,8 @@ _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
 
 
 class Client:
-    """Thread-safe: each call in flight has a connection of its own, of a pool. Not to be used on
-    both sides of a fork. Connects when something is asked.
+    """Thread-safe: each call in flight has a connection of its own, of a pool. A forked child may
+    go on using it, and gets connections of its own. Connects when something is asked.
 
     `timeout` of each operation is in seconds, retries included; None: that of the client.
     """
@@ -46,13 +46,19 @@ class Client:
                  cert: str | None = None, key: str | None = None, crl: str | None = None,
                  server_name: str | None = None, cluster_id: str | None = None,
                  timeout: float | None = None, insecure_plain_text: bool | None = None,
-                 read_mode: admin.ReadMode | str | None = None, name: str = '') -> None:
+                 read_mode: admin.ReadMode | str | None = None, name: str = '',
+                 certificate: str | None = None) -> None:
         """`config` names a kvctl.toml (config.py); what is also given as an argument is taken from
         there instead. Without a file, and without endpoints or certificates, the file is that of
         METARING_CONFIG, else ~/.config/metaring/kvctl.toml. Names and lists (node_list.py) are
         looked up again when a node fails. `endpoints` may be a function: it is asked for the nodes
         now, and again when one fails. `read_mode` is that of all reads. `name`
-        is for the nodes' logs. InvalidArgument, NotFound."""
+        is for the nodes' logs. `certificate` is another name for `cert`. InvalidArgument,
+        NotFound."""
+        if certificate is not None:
+            if cert is not None:
+                raise InvalidArgument('cert and certificate are one argument; give only one')
+            cert = certificate
         source = endpoints if callable(endpoints) else None
         fixed = None if endpoints is None or callable(endpoints) else parse_entries(endpoints)
         whole = endpoints is not None and bool(ca or cert or key or insecure_plain_text)
@@ -77,6 +83,11 @@ class Client:
         self._lock = threading.Lock()
         self._compression: dict[str, int | None] = {}  # guarded by the lock, as the next
         self._writers: dict[str, VolumeWriter] = {}  # by volume
+        fork.register(self)
+
+    def reset_after_fork(self) -> None:
+        """Internal: called in a forked child (fork.py)."""
+        self._lock = threading.Lock()
 
     def __enter__(self) -> 'Client':
         return self

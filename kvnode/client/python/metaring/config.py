@@ -9,12 +9,13 @@ A key that is not one of Config's fields is an error that names the file and the
 import dataclasses
 import os
 import pathlib
-import tomllib
 from collections.abc import Mapping
 
 from .admin import ReadMode
-from .errors import InvalidArgument, NotFound
+from .errors import InvalidArgument
 from .node_list import Entry, parse_entries
+from .toml_file import read_toml_file
+from .user_input import resolve_path
 
 DEADLINE_MS_DEFAULT = 30_000
 DEADLINE_MS_MAX = 3_600_000
@@ -69,20 +70,18 @@ def default_config_file() -> str:
 
 def load_config(file: str | os.PathLike[str]) -> Config:
     """NotFound when it cannot be read; InvalidArgument, naming file and key, for its content."""
-    path = pathlib.Path(file)
-    try:
-        table = tomllib.loads(path.read_text(encoding='utf-8'))
-    except OSError as error:
-        raise NotFound(f'{path}: cannot be read: {error.strerror}') from None
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise InvalidArgument(f'{path}: {error}') from None
+    path = resolve_path(file)
+    table = read_toml_file(path)
     return Config(**_checked(path, table))  # type: ignore[arg-type]
 
 
 def _checked(path: pathlib.Path, table: Mapping[str, object]) -> dict[str, object]:
     fields: dict[str, object] = {}
-    for key, value in table.items():
+    for spelled, value in table.items():
+        key = 'cert' if spelled == 'certificate' else spelled
         try:
+            if key in fields:
+                raise InvalidArgument('cert and certificate are one key; set only one')
             fields[key] = _field(path.parent, key, value)
         except InvalidArgument as error:
             raise InvalidArgument(f'{path}: {error.message}') from None
@@ -91,6 +90,8 @@ def _checked(path: pathlib.Path, table: Mapping[str, object]) -> dict[str, objec
 
 def _field(folder: pathlib.Path, key: str, value: object) -> object:
     if key == 'endpoints':
+        if isinstance(value, str):
+            return parse_entries(value, folder)
         if not isinstance(value, list) or not all(isinstance(each, str) for each in value):
             raise InvalidArgument('endpoints is a list of "HOST:PORT"')
         return parse_entries(value, folder)
@@ -98,7 +99,7 @@ def _field(folder: pathlib.Path, key: str, value: object) -> object:
         if not isinstance(value, str) or not value:
             raise InvalidArgument(f'{key} is a string that is not empty')
         # A path is relative to the directory of the file that names it.
-        return os.path.normpath(folder / value) if key in _PATHS else value
+        return os.path.normpath(resolve_path(value, folder)) if key in _PATHS else value
     if key == 'deadline_ms':
         if type(value) is not int or not 1 <= value <= DEADLINE_MS_MAX:
             raise InvalidArgument(f'deadline_ms is a number of 1 to {DEADLINE_MS_MAX}')

@@ -13,6 +13,7 @@ import struct
 import time
 from typing import Any
 
+from . import pem
 from .config import Config
 from .errors import (DeadlineExceeded, Error, ErrorCode, FormatMismatch, InvalidArgument,
                      PermissionDenied, TooBig, Unavailable, UnknownOutcome, Unsupported,
@@ -28,23 +29,36 @@ _WORDS_OF_ANOTHER_PROTOCOL = 256 << 20  # what a length over it most likely is
 _log = logging.getLogger('metaring')
 
 
+class _Context(ssl.SSLContext):
+    # OpenSSL checks the leaf. Its check of the whole chain would demand a CRL from every CA, so
+    # intermediate CAs are looked up here (kvnode/rpc/revocation.h).
+    revoked: frozenset[pem.CertificateId] = frozenset()
+
+
 def tls_context(config: Config) -> ssl.SSLContext | None:
     """The certificates as the files have them now; None for plain text. InvalidArgument."""
     if config.insecure_plain_text:
         _log.warning('INSECURE: no TLS, no certificates; for experiments on one machine')
         return None
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.hostname_checks_common_name = False  # only SANs count (RFC 6125)
     file = config.ca
     try:
-        context.load_verify_locations(config.ca)
+        bundle = pem.read_pem(config.ca)
+        with pem.as_file(bundle, config.ca) as path:
+            context.load_verify_locations(path)
         if config.crl:
             file = config.crl
-            context.load_verify_locations(config.crl)
+            lists = pem.read_pem(config.crl)
+            with pem.as_file(lists, config.crl) as path:
+                context.load_verify_locations(path)
+            context.revoked = pem.revoked_by(bundle + b'\n' + lists)
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
         file = f'{config.cert}, {config.key}'
-        context.load_cert_chain(config.cert, config.key, password=_no_password)
+        with (pem.as_file(pem.read_pem(config.cert), config.cert) as cert,
+              pem.as_file(pem.read_pem(config.key), config.key) as key):
+            context.load_cert_chain(cert, key, password=_no_password)
     except (OSError, ValueError) as error:
         raise InvalidArgument(f'{file}: {error}') from None
     return context
@@ -64,6 +78,16 @@ def _failed_connecting(endpoint: Endpoint, error: OSError) -> AttemptFailed:
         text = f'{endpoint}: it refused the certificate or the connection: {error.reason}'
         return AttemptFailed(PermissionDenied(text), elsewhere=True)
     return AttemptFailed(Unavailable(text), elsewhere=True)
+
+
+def _has_revoked_ca(secured: ssl.SSLSocket) -> bool:
+    context = secured.context
+    if not isinstance(context, _Context) or not context.revoked:
+        return False
+    # SSLSocket.get_verified_chain wraps this from Python 3.13 on.
+    chain = secured._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+    return any(pem.id_of(ssl.PEM_cert_to_DER_cert(ca.public_bytes())) in context.revoked
+               for ca in chain[1:-1])
 
 
 def _is_node(certificate: Any) -> bool:
@@ -107,11 +131,15 @@ class Connection:
         try:
             secured = context.wrap_socket(self._socket, do_handshake_on_connect=False,
                                           server_hostname=name)
-        except ValueError as error:
+        except (ValueError, TypeError) as error:
             raise AttemptFailed(InvalidArgument(f'server_name {name!r}: {error}')) from None
         self._socket = secured
         secured.settimeout(_left(deadline))
         secured.do_handshake()
+        if _has_revoked_ca(secured):
+            raise AttemptFailed(PermissionDenied(
+                f'{self.endpoint}: its certificate was not accepted: CA certificate revoked'),
+                elsewhere=True)
         if not _is_node(secured.getpeercert()):
             raise AttemptFailed(PermissionDenied(
                 f'{self.endpoint}: its certificate is not that of a node'), elsewhere=True)

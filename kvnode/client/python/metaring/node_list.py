@@ -2,22 +2,30 @@
 """Where nodes are found, as every configuration spells it
 (kvnode/client/discovery/node_list.h), in entries:
 
-    HOST:PORT    a node; or several, when the name HOST has several addresses
-    file:PATH    those that the file lists, an entry HOST:PORT a line; '#' begins a comment
+    HOST[:PORT]  a node; or several, when the name HOST has several addresses
+    file:PATH    those that the file lists, HOST[:PORT] on each line; '#' begins a comment
 
 What they stand for changes with name servers and files, so it is looked up again when nodes fail.
 """
 
+import functools
+import ipaddress
 import pathlib
+import re
 import socket
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from .errors import InvalidArgument, NotFound
+from .errors import InvalidArgument
+from .user_input import read_text_file, resolve_path
 
-ENDPOINTS_MAX = 64
+ENDPOINTS_MAX = 16_384
+DEFAULT_PORT = 7400
 _FILE_ENTRY = 'file:'
-_LIST_BYTES_MAX = 1 << 20
+_LIST_BYTES_MAX = 4 << 20
+_HOST_BYTES_MAX = 255
+_NAMES_LOOKED_UP_MAX = 64
+_HOST = re.compile(r'''(?:(?![][/,;"'])[!-~])+''')
 
 
 class Endpoint(NamedTuple):
@@ -36,31 +44,48 @@ class Endpoint(NamedTuple):
 
 
 def parse_endpoint(given: str | tuple[str, int]) -> Endpoint:
-    """'HOST:PORT', an IPv6 address in brackets; or (host, port). InvalidArgument."""
-    host, port = _split(given) if isinstance(given, str) else given
-    good_host = isinstance(host, str) and host and all(
-        ' ' < c < '\x7f' and c not in '[]/,' for c in host)
-    if good_host and ':' not in host:
-        good_host = all(len(label) <= 63 for label in host.split('.'))
-    if not good_host or not isinstance(port, int) or not 0 < port < 65_536:
-        raise InvalidArgument(f'{given!r} is not HOST:PORT (an IPv6 address in brackets)')
+    """'HOST[:PORT]', an IPv6 address in brackets; or (host, port). InvalidArgument."""
+    host, port = _split(given.strip()) if isinstance(given, str) else given
+    if not isinstance(port, int) or not 0 < port < 65_536:
+        raise _bad_address(given, 'the port must be a number from 1 to 65535')
+    good_host = isinstance(host, str) and len(host) <= _HOST_BYTES_MAX and _HOST.fullmatch(host)
+    if not good_host or (':' not in host and any(len(label) > 63 for label in host.split('.'))):
+        raise _bad_address(given, 'the host must be a DNS name or an IP address')
     return Endpoint(host, port)
 
 
+def _bad_address(given: object, why: str) -> InvalidArgument:
+    return InvalidArgument(f'invalid address {given!r:.130}: {why}')
+
+
 def _split(text: str) -> tuple[str, int]:
-    host, _, digits = text.rpartition(':')
-    port = int(digits) if digits.isascii() and digits.isdigit() and len(digits) <= 5 else 0
+    if ':' in text and not text.endswith(']'):
+        host, _, digits = text.rpartition(':')
+        port = int(digits) if digits.isascii() and digits.isdigit() and len(digits) <= 5 else 0
+    elif not text or text.isdigit() or text[0] in '.~-':
+        # Without a port, a path or a port alone must not pass for a host name.
+        raise _bad_address(text, 'expected HOST or HOST:PORT')
+    else:
+        host, port = text, DEFAULT_PORT
     if host.startswith('[') and host.endswith(']'):
         return host[1:-1], port
-    return ('' if ':' in host else host), port
+    if ':' in host:
+        raise _bad_address(text, 'expected HOST:PORT, with an IPv6 address in brackets')
+    return host, port
+
+
+def _check_count(count: int) -> None:
+    if count == 0:
+        raise InvalidArgument('the list of endpoints is empty')
+    if count > ENDPOINTS_MAX:
+        raise InvalidArgument(f'more than the limit of {ENDPOINTS_MAX} endpoints')
 
 
 def parse_endpoints(given: str | Iterable[str | tuple[str, int]]) -> tuple[Endpoint, ...]:
     """A list of endpoints, or 'HOST:PORT,HOST:PORT'. 1 to ENDPOINTS_MAX; InvalidArgument."""
     parts = given.split(',') if isinstance(given, str) else given
     endpoints = tuple(dict.fromkeys(parse_endpoint(part) for part in parts))
-    if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
-        raise InvalidArgument(f'endpoints are 1 to {ENDPOINTS_MAX}, not {len(endpoints)}')
+    _check_count(len(endpoints))
     return endpoints
 
 
@@ -80,17 +105,19 @@ Entry = Endpoint | pathlib.Path
 def parse_entries(given: str | Iterable[str | tuple[str, int]],
                   folder: pathlib.Path = pathlib.Path()) -> tuple[Entry, ...]:
     """A list of entries, or 'ENTRY,ENTRY'; paths are relative to `folder`. InvalidArgument."""
-    parts = given.split(',') if isinstance(given, str) else given
     entries: list[Entry] = []
-    for part in parts:
-        if not isinstance(part, str) or not part.startswith(_FILE_ENTRY):
+    for part in given.split(',') if isinstance(given, str) else given:
+        if not isinstance(part, str):
             entries.append(parse_endpoint(part))
-        elif path := part.removeprefix(_FILE_ENTRY):
-            entries.append((folder / path).absolute())
+        elif part.strip() == _FILE_ENTRY:
+            raise InvalidArgument("'file:' must be followed by a path")
+        elif part.strip().startswith(_FILE_ENTRY):
+            entries.append(resolve_path(part.strip().removeprefix(_FILE_ENTRY), folder).absolute())
+        elif ',' in part:
+            entries += parse_entries(part, folder)
         else:
-            raise InvalidArgument(f'{part!r} is not file:PATH')
-    if not 1 <= len(entries) <= ENDPOINTS_MAX:
-        raise InvalidArgument(f'endpoints are 1 to {ENDPOINTS_MAX}, not {len(entries)}')
+            entries.append(parse_endpoint(part))
+    _check_count(len(entries))
     return tuple(dict.fromkeys(entries))
 
 
@@ -98,35 +125,41 @@ def read_nodes(entries: Iterable[Entry]) -> tuple[Endpoint, ...]:
     """With what files have now, names as they are. InvalidArgument, NotFound."""
     nodes: list[Endpoint] = []
     for entry in entries:
-        nodes += _read_file(entry) if isinstance(entry, pathlib.Path) else [entry]
-    return tuple(dict.fromkeys(nodes))[:ENDPOINTS_MAX]
+        if isinstance(entry, pathlib.Path):
+            nodes += _parse_file(entry, read_text_file(entry, _LIST_BYTES_MAX))
+        else:
+            nodes.append(entry)
+        _check_count(len(nodes))
+    return tuple(dict.fromkeys(nodes))
 
 
-def _read_file(file: pathlib.Path) -> list[Endpoint]:
-    nodes = []
-    try:
-        with file.open(encoding='utf-8', errors='replace') as lines:
-            text = lines.read(_LIST_BYTES_MAX)
-    except OSError as error:
-        raise NotFound(f'{file}: cannot be read: {error.strerror}') from None
-    for number, line in enumerate(text.split('\n'), 1):
-        entry = line.partition('#')[0].strip()
-        if not entry:
-            continue
+@functools.lru_cache(maxsize=4)  # a list is read again after every failed attempt
+def _parse_file(file: pathlib.Path, content: bytes) -> tuple[Endpoint, ...]:
+    nodes: list[Endpoint] = []
+    for number, line in enumerate(content.splitlines(), 1):
+        entry = line.partition(b'#')[0].decode(errors='replace').strip()
         try:
-            nodes.append(parse_endpoint(entry))
+            for part in entry.split(',') if entry else ():
+                nodes.append(parse_endpoint(part))
+                _check_count(len(nodes))
         except InvalidArgument as error:
             raise InvalidArgument(f'{file}:{number}: {error.message}') from None
     if not nodes:
-        raise InvalidArgument(f'{file}: it lists no node')
-    return nodes
+        raise InvalidArgument(f'{file}: the file lists no nodes')
+    return tuple(nodes)
 
 
 def find_nodes(entries: Iterable[Entry]) -> tuple[Endpoint, ...]:
-    """Each address of a name that has several, too. It waits for name servers."""
+    """Each address of a name that has several, too. It waits for name servers. Only the first 64
+    names are looked up: in a longer list, each further name stands for one node."""
     found: list[Endpoint] = []
+    names = 0
     for node in read_nodes(entries):
-        found += _nodes_of(node)
+        if names < _NAMES_LOOKED_UP_MAX and not _is_numeric(node.host):
+            names += 1
+            found += _nodes_of(node)
+        else:
+            found.append(node)
     return tuple(dict.fromkeys(found))[:ENDPOINTS_MAX]
 
 
@@ -153,9 +186,10 @@ def may_change(entries: Iterable[Entry]) -> bool:
     return any(isinstance(entry, pathlib.Path) or not _is_numeric(entry.host) for entry in entries)
 
 
+@functools.lru_cache(maxsize=ENDPOINTS_MAX)
 def _is_numeric(host: str) -> bool:
     try:
-        socket.getaddrinfo(host, None, flags=socket.AI_NUMERICHOST)
-    except (OSError, UnicodeError):
+        ipaddress.ip_address(host)
+    except ValueError:
         return False
     return True

@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from . import fork
 from .config import DEADLINE_MS_MAX, Config
 from .connection import Connection, check_hello, tls_context
 from .errors import (Cancelled, DeadlineExceeded, Error, ErrorCode, Unavailable, UnknownOutcome,
@@ -87,6 +88,19 @@ class NodeSet:
         self._preferred = 0
         self._idle: list[Connection] = []
         self._cluster_id = config.cluster_id
+        fork.register(self)
+
+    def reset_after_fork(self) -> None:
+        self.router.reset_after_fork()
+        self._lock = threading.Lock()
+        self._slots = threading.BoundedSemaphore(CONNECTIONS_MAX)
+        was_closed, self._closed = self._closed.is_set(), threading.Event()
+        if was_closed:
+            self._closed.set()
+        # Closing the child's descriptor sends nothing, so the parent's session goes on.
+        inherited, self._idle = self._idle, []
+        for connection in inherited:
+            connection.close()
 
     def _entries(self) -> tuple[Entry, ...]:
         return self._config.endpoints if self._source is None else parse_entries(self._source())
@@ -112,6 +126,7 @@ class NodeSet:
              route: Route | None = None) -> Any:
         """The reply struct, within `seconds`, retries included; Error. With a route that is `once`
         also Elsewhere."""
+        fork.check()
         began = time.monotonic()
         deadline = began + seconds
         route = route or Route()
@@ -247,6 +262,7 @@ class NodeSet:
     def refresh_map(self, seconds: float, at_once: bool = False) -> None:
         """Fetches the cluster map if it is time for a newer one. That there is none to be had is no
         error: then any node is asked."""
+        fork.check()
         if not self.router.is_due(at_once):
             return
         ring = None

@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
+from . import fork
 from .errors import Busy
 from .wire.kv import ttypes
 
@@ -44,11 +45,17 @@ class RequestIds:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._lanes: list[_Lane] = []
+        fork.register(self)
+
+    def reset_after_fork(self) -> None:
+        self._lock = threading.Lock()
+        self._lanes = []
 
     @contextlib.contextmanager
     def one(self) -> Iterator[Any]:
         """A RequestId for one write and its retries, which end with the block. Busy when all lanes
         are full."""
+        fork.check()
         with self._lock:
             lane = self._free_lane()
             sequence = lane.next

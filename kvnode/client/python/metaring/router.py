@@ -43,6 +43,10 @@ class Router:
         self._leaders: dict[Place, Endpoint] = {}  # where it is not the first of the list
         self._turns = itertools.count()
 
+    def reset_after_fork(self) -> None:
+        self._lock = threading.Lock()
+        self._not_before = 0.0  # a fetch in progress is the parent's
+
     def ring(self) -> Ring | None:
         with self._lock:
             return self._ring

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from . import fork
 from . import volume_keys as keys
 from .errors import Conflict, Error, Unavailable, UnknownOutcome
 from .keyspace import Keyspace
@@ -47,6 +48,11 @@ class VolumeWriter:
 
     def __init__(self, keyspace: Keyspace) -> None:
         self._keyspace = keyspace
+        self.reset_after_fork()
+        fork.register(self)
+
+    def reset_after_fork(self) -> None:
+        """A child is a writer of its own: when it leaves, its parent must stay registered."""
         self._id = secrets.randbits(62) | 1
         self._lock = threading.Lock()
         self._has_entered = False      # and has waited, if that was due; guarded, as the rest
@@ -56,6 +62,7 @@ class VolumeWriter:
 
     def change(self, attempt: Callable[[], Reply | None]) -> Reply:
         """What it returns in the end: `retried`, by one who may change something."""
+        fork.check()
         with self._lock:
             if _now() >= self._may_change_until:
                 try:
@@ -79,6 +86,7 @@ class VolumeWriter:
 
     def leave(self) -> None:
         """After the last change. Who cannot be told takes this one for gone after a while."""
+        fork.check()
         with self._lock:
             if self._has_entered and not self._changes and _now() >= self._doubtful_until:
                 try:

@@ -64,10 +64,10 @@ TEST_F(ClientConfigTest, ComplaintsHaveFileAndLine) {
   EXPECT_EQ(Complaint("\n\nendpoint = [\"a:1\"]\n"), "3: there is no key 'endpoint'");
   EXPECT_EQ(Complaint("ca = 5\n"), "1: ca is a string");
   EXPECT_EQ(Complaint("ca = \"\"\n"), "1: ca is empty");
-  EXPECT_EQ(Complaint("endpoints = \"a:1\"\n"), "1: endpoints is a list of \"HOST:PORT\"");
-  EXPECT_EQ(Complaint("endpoints = []\n"), "1: endpoints are 1 to 64");
-  EXPECT_EQ(Complaint("endpoints = [\"a:1\",\n \"b\"]\n"),
-            "2: 'b' is not HOST:PORT (an IPv6 address in brackets)");
+  EXPECT_EQ(Complaint("endpoints = 1\n"), "1: endpoints must be a list of \"HOST:PORT\"");
+  EXPECT_EQ(Complaint("endpoints = []\n"), "1: endpoints are 1 to 16384");
+  EXPECT_EQ(Complaint("endpoints = [\"a:1\",\n \"b:x\"]\n"),
+            "2: invalid address 'b:x': the port must be a number from 1 to 65535");
   EXPECT_EQ(Complaint("\ndeadline_ms = 0\n"), "2: deadline_ms is a number of 1 to 3600000");
   EXPECT_EQ(Complaint("read_mode = \"x\"\n"), "1: read_mode is lease, read_index or stale");
   EXPECT_EQ(Complaint("insecure_plain_text = 1\n"), "1: insecure_plain_text is true or false");

@@ -22,12 +22,20 @@ TEST(Endpoint, RefusesAnythingElse) {
   }
 }
 
+TEST(Endpoint, UsersMayLeaveOutThePortAndAddBlanks) {
+  EXPECT_EQ(*ParseEndpoints(" a, [::1] ,10.0.0.1,\tb:2"),
+            (std::vector<Endpoint>{{"a", 7400}, {"::1", 7400}, {"10.0.0.1", 7400}, {"b", 2}}));
+  EXPECT_EQ(*ParseEndpoint("a", kPeerPort), (Endpoint{"a", 7401}));
+  EXPECT_FALSE(ParseEndpoints(std::string(256, 'a')));
+}
+
 TEST(Endpoint, ListsAreSeparatedByCommas) {
   const auto list = ParseEndpoints("a:1,[::1]:2,c:3");
   ASSERT_TRUE(list);
   ASSERT_EQ(list->size(), 3U);
   EXPECT_EQ((*list)[1], (Endpoint{"::1", 2}));
-  for (const char* text : {"", ",", "a:1,", ",a:1", "a:1,,b:2", "a:1, b:2"}) {
+  for (const char* text :
+       {"", ",", "a:1,", ",a:1", "a:1,,b:2", "a:1 b:2", "a;b", "7400", "./x", "::1"}) {
     EXPECT_FALSE(ParseEndpoints(text)) << text;
   }
   std::string many = "a:1";

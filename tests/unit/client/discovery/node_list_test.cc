@@ -44,21 +44,22 @@ TEST_F(NodeListTest, IsSpelledByEntries) {
   NodeList relative;
   EXPECT_TRUE(AddEntry(relative, "file:nodes", "/etc/metaring"));
   EXPECT_EQ(relative.files, std::vector<std::string>{"/etc/metaring/nodes"});
-  EXPECT_EQ(ParseNodeList("a:1,b").error().message,
-            "'b' is not HOST:PORT (an IPv6 address in brackets)");
+  EXPECT_EQ(ParseNodeList("a:1,b:x").error().message,
+            "invalid address 'b:x': the port must be a number from 1 to 65535");
   EXPECT_EQ(ParseNodeList("file:").error().code, ErrorCode::kInvalidArgument);
 }
 
 TEST_F(NodeListTest, AFileIsReadAnew) {
-  EXPECT_EQ(Complaint(), File() + ": it cannot be read");
+  EXPECT_EQ(Complaint(), File() + ": cannot read the file: No such file or directory");
   for (const uint16_t port : {1, 2}) {
     Write("# ours\n\n  10.0.0.1:" + std::to_string(port) + "  # the first\r\n");
     EXPECT_EQ(*ReadNodes(list_), (std::vector<Endpoint>{{"10.0.0.1", port}}));
   }
-  Write("a:1\nb\n");
-  EXPECT_EQ(Complaint(), File() + ":2: 'b' is not HOST:PORT (an IPv6 address in brackets)");
+  Write("a:1\r\nb:x\n");
+  EXPECT_EQ(Complaint(),
+            File() + ":2: invalid address 'b:x': the port must be a number from 1 to 65535");
   Write("#\n");
-  EXPECT_EQ(Complaint(), File() + ": it lists no node");
+  EXPECT_EQ(Complaint(), File() + ": the file lists no nodes");
 }
 
 TEST_F(NodeListTest, EachAddressOfANameIsANode) {
@@ -77,6 +78,21 @@ TEST_F(NodeListTest, EachAddressOfANameIsANode) {
                                            {"10.0.0.3", 3, "three"},
                                            {"none", 1},
                                            {"10.0.0.1", 3}}));
+}
+
+TEST_F(NodeListTest, HoldsThousandsOfNamesAndLooksUpFew) {
+  std::string text;
+  for (int i = 0; i < 5000; ++i) text += "node-" + std::to_string(i) + "\n";
+  Write(text);
+  int lookups = 0;
+  const auto nodes = FindNodes(*ParseNodeList("file:" + File(), kPeerPort), [&](const auto&) {
+    ++lookups;
+    return std::vector<std::string>{"10.0.0.1"};
+  });
+  ASSERT_TRUE(nodes);
+  ASSERT_EQ(nodes->size(), 5000U);
+  EXPECT_EQ(nodes->back(), (Endpoint{"node-4999", 7401}));
+  EXPECT_EQ(lookups, 64);
 }
 
 TEST_F(NodeListTest, IsAskedForAgainOnlyWhenItCanChange) {

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <thread>
@@ -38,6 +40,32 @@ class VolumeTest : public ::testing::Test {
   Result<Client> client_ = Fail(ErrorCode::kInternal, "");
   Result<Volume> volume_ = Fail(ErrorCode::kInternal, "");
 };
+
+TEST_F(VolumeTest, AForkedChildIsRefusedAndLeavesTheParentAlone) {
+  ASSERT_TRUE(volume_->Mkdir("/before", 0755));
+  Result<Keyspace> keyspace = client_->OpenKeyspace("vol");
+  ASSERT_TRUE(keyspace);
+  const pid_t child = ::fork();
+  if (child == 0) {
+    ::alarm(60);
+    const auto refused = [](const auto& outcome) {
+      return !outcome && outcome.error().code == ErrorCode::kUnsupported &&
+             outcome.error().message.find("fork()") != std::string::npos;
+    };
+    const bool all = refused(keyspace->Put("k", "v")) && refused(keyspace->Get("k")) &&
+                     refused(client_->HealthCheck()) && refused(Volume::Open(*client_, "vol")) &&
+                     refused(volume_->Mkdir("/child", 0755));
+    // The last handles go without waiting for threads that the child does not have.
+    keyspace = Fail(ErrorCode::kInternal, "");
+    volume_ = Fail(ErrorCode::kInternal, "");
+    client_ = Fail(ErrorCode::kInternal, "");
+    ::_exit(all ? 0 : 1);
+  }
+  int status = -1;
+  ASSERT_EQ(::waitpid(child, &status, 0), child);
+  EXPECT_EQ(status, 0);
+  EXPECT_TRUE(volume_->Mkdir("/child", 0755));
+}
 
 TEST_F(VolumeTest, MakesListsAndRemoves) {
   EXPECT_TRUE(S_ISDIR(volume_->Stat("/")->mode));

@@ -202,7 +202,11 @@ class Addresses(unittest.TestCase):
         self.assertEqual(parse_endpoint('[::1]:1'), ('::1', 1))
         self.assertEqual(str(parse_endpoint(('::1', 1))), '[::1]:1')
         self.assertEqual(parse_entries('a:1,b:2,a:1'), (('a', 1), ('b', 2)))
-        for wrong in ('', 'a', 'a:', ':1', 'a:0', 'a:65536', 'a:-1', 'a: 1', '::1:1', 'a b:1',
+        self.assertEqual(parse_entries('a, [::1] ,b:2'), (('a', 7400), ('::1', 7400), ('b', 2)))
+        for wrong in ('7400', './x', 'a;b', '::1', 'a.' * 128):
+            with self.subTest(wrong=wrong), self.assertRaises(InvalidArgument):
+                parse_endpoint(wrong)
+        for wrong in ('', 'a:', ':1', 'a:0', 'a:65536', 'a:-1', 'a: 1', '::1:1', 'a b:1',
                       'a/b:1', ('a', '1'), ('', 1), 'x' * 64 + ':1', 'é:1', 'a:٣'):
             with self.subTest(wrong=wrong), self.assertRaises(InvalidArgument):
                 parse_endpoint(wrong)
@@ -222,10 +226,10 @@ class Addresses(unittest.TestCase):
                 self.assertEqual(find_nodes(entries),
                                  ((f'10.0.0.{number}', 7400), ('10.0.0.9', 9)))
             file.write_text('10.0.0.1:7400\nfile:more\n')
-            with self.assertRaisesRegex(InvalidArgument, "nodes:2: 'file:more'"):
+            with self.assertRaisesRegex(InvalidArgument, "nodes:2: invalid address 'file:more'"):
                 find_nodes(entries)
             file.write_text('#\n')
-            with self.assertRaisesRegex(InvalidArgument, 'lists no node'):
+            with self.assertRaisesRegex(InvalidArgument, 'the file lists no nodes'):
                 find_nodes(entries)
 
     def test_each_address_of_a_name_is_a_node(self):

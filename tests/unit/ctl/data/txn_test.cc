@@ -60,6 +60,38 @@ TEST(ParseTransaction, ReadsHexadecimalDigits) {
   EXPECT_EQ(parsed->then_ops[0].value, "\xff");
 }
 
+TEST(ParseTransaction, DropsNothingSilently) {
+  EXPECT_EQ(ErrorOf(R"({"then": [{"delete": "a"}], "then": []})"),
+            "invalid JSON: member \"then\" appears twice in one object");
+  EXPECT_EQ(ErrorOf(R"({"then": [{"delete": "a", "delete": "b"}]})"),
+            "invalid JSON: member \"delete\" appears twice in one object");
+  EXPECT_NE(ErrorOf(std::string("{}\0{}", 5)).find("NUL byte at offset 2"), std::string::npos);
+}
+
+TEST(ParseTransaction, RefusesNumbersOutOfRange) {
+  const auto add = [](const std::string& number) {
+    return R"({"then": [{"add": ["k", )" + number + "]}]}";
+  };
+  EXPECT_EQ(ParseTransaction(add("9223372036854775807"), false)->then_ops[0].delta, INT64_MAX);
+  EXPECT_EQ(ParseTransaction(add("-9223372036854775808"), false)->then_ops[0].delta, INT64_MIN);
+  for (const char* number : {"9223372036854775808", "18446744073709551615", "18446744073709551616",
+                             "-9223372036854775809", "1.5"}) {
+    EXPECT_TRUE(ErrorOf(add(number)).starts_with("then[0].add: the number must be an integer"));
+  }
+  EXPECT_EQ(
+      ErrorOf(R"({"compares": [{"version": ["k", -1]}]})"),
+      "compares[0].version: the number must be an integer from 0 to 9223372036854775807, not -1");
+}
+
+TEST(ParseTransaction, NamesTheCause) {
+  EXPECT_EQ(ErrorOf(R"({"then": [{"put": ["k", 5]}]})"),
+            "then[0].put: the value must be a string, not 5");
+  EXPECT_NE(ErrorOf("{\n\"then\": [,]}").find("line 2, column 10"), std::string::npos);
+  EXPECT_EQ(ErrorOf(R"({"then": [{"put": )" + std::string(500'000, '[')),
+            "invalid JSON: nested deeper than the limit of 16 levels");
+  EXPECT_TRUE(ParseTransaction("\xEF\xBB\xBF{}\r\n", /*hex=*/false));
+}
+
 TEST(ParseTransaction, SaysWhereItIsWrong) {
   EXPECT_NE(ErrorOf("").find("JSON"), std::string::npos);
   EXPECT_NE(ErrorOf("[]").find("JSON"), std::string::npos);

@@ -92,7 +92,7 @@ TEST(ParseBytes, UnitsAreOf1024) {
   EXPECT_EQ(ParseBytes("64K"), 65'536u);
   EXPECT_EQ(ParseBytes("1m"), uint64_t{1} << 20);
   EXPECT_EQ(ParseBytes("2T"), uint64_t{2} << 40);
-  for (const char* text : {"", "K", "1KB", "-1", " 1", "18446744073709551616", "16777216T"}) {
+  for (const char* text : {"", "K", "1KX", "-1", "1.5", "18446744073709551616", "16777216T"}) {
     EXPECT_FALSE(ParseBytes(text).has_value()) << text;
   }
 }

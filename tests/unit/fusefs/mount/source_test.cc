@@ -38,6 +38,7 @@ TEST(ParseSource, AClusterHasEndpointsAndAVolume) {
   EXPECT_EQ(source->endpoints.named[1].host, "::1");
   EXPECT_EQ(source->volume, "home");
   EXPECT_EQ(source->ToString(), "node-a:7400,[::1]:7401/home");
+  EXPECT_EQ(ParseSource("node-a, [::1]:7401/home")->ToString(), source->ToString());
 }
 
 TEST(ParseSource, TheConfigFileMayHaveTheEndpoints) {
@@ -50,7 +51,7 @@ TEST(ParseSource, TheConfigFileMayHaveTheEndpoints) {
 }
 
 TEST(ParseSource, AnythingElseIsRefused) {
-  for (const char* source : {"", "embedded:", "/var/lib/x", "node1:7000", "Embedded:/x", "node1/x",
+  for (const char* source : {"", "embedded:", "/var/lib/x", "node1:7000", "Embedded:/x", "./x",
                              "node1:0/x", "node1:7000/", "node1:7000/a/b", "node1:7000,/x"}) {
     EXPECT_EQ(ParseSource(source).error().code, ErrorCode::kInvalidArgument) << source;
   }

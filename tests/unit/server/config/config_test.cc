@@ -117,20 +117,21 @@ TEST_F(ConfigFiles, RefuseWrongTypesAndValuesOutOfRange) {
   EXPECT_EQ(RefusalOf("[node]\nid = 0\n").find("kvnode.toml:2: node.id must be"), 0U);
   EXPECT_EQ(RefusalOf("[node]\nid = 1.5\n").find("kvnode.toml:2: node.id must be"), 0U);
   EXPECT_EQ(RefusalOf("[node]\nrack = 3\n"), "kvnode.toml:2: node.rack must be a text in quotes");
-  EXPECT_EQ(RefusalOf("[node]\nrack = \"a\\nb\"\n"),
-            "kvnode.toml:2: node.rack must be a text in quotes");
+  EXPECT_EQ(
+      RefusalOf("[node]\nrack = \"a\\nb\"\n"),
+      "kvnode.toml:2: node.rack: \"a\\x0ab\" contains a backslash or an unprintable character");
   EXPECT_EQ(RefusalOf("[tls]\nallow_tls12 = 1\n"),
             "kvnode.toml:2: tls.allow_tls12 must be true or false");
   EXPECT_EQ(RefusalOf("[logging]\nlevel = \"loud\"\n"),
             "kvnode.toml:2: logging.level must be one of \"debug\", \"info\", \"warn\", \"error\"");
   for (const char* bytes :
-       {"\"1X\"", "\"M\"", "\"-1K\"", "\"99999999999T\"", "\"1 M\"", "1", "[1]"}) {
+       {"\"1X\"", "\"M\"", "\"-1K\"", "\"99999999999T\"", "\"1,5M\"", "1", "[1]"}) {
     EXPECT_EQ(RefusalOf(std::string("[limits]\nframe_bytes_max = ") + bytes + "\n")
                   .find("kvnode.toml:2: limits.frame_bytes_max must be"),
               0U)
         << bytes;
   }
-  for (const char* address : {"localhost:1", "127.0.0.1", "127.0.0.1:", ":7400", "127.0.0.1:70000",
+  for (const char* address : {"localhost:1", "localhost", "127.0.0.1:", ":7400", "127.0.0.1:70000",
                               "::1:7400", "[127.0.0.1]:1", "127.0.0.1:1x"}) {
     EXPECT_EQ(RefusalOf(std::string("[listen]\nclients = \"") + address + "\"\n")
                   .find("kvnode.toml:2: listen.clients must be"),
@@ -161,23 +162,43 @@ TEST_F(ConfigFiles, RefuseWhatDoesNotGoTogetherAtItsPlace) {
             "kvnode.toml:2: store.quota_bytes must be more than store.reserve_bytes");
 }
 
+TEST_F(ConfigFiles, AHostWithoutAPortGetsThatOfItsListener) {
+  const auto loaded = Load(
+      "[node]\nseeds = 'a, b:1'\n[listen]\nclients = '[::]'\nnodes = '10.0.0.1:9'\n"
+      "http = '10.0.0.1'\nadvertise = 'a'\nadvertise_nodes = 'a'\n");
+  ASSERT_TRUE(loaded) << loaded.error().message;
+  EXPECT_EQ(loaded->config.seeds, "a:7401,b:1");
+  EXPECT_EQ(loaded->config.listen_clients, "[::]:7400");
+  EXPECT_EQ(loaded->config.listen_http, "10.0.0.1:7402");
+  EXPECT_EQ(loaded->config.advertise, "a:7400");
+  EXPECT_EQ(loaded->config.advertise_nodes, "a:9");
+}
+
+TEST_F(ConfigFiles, BracketsInStringsAndCommentsAreNoNesting) {
+  const std::string many = std::string(20, '[') + std::string(20, '.');
+  const auto loaded = Load("[node] # " + many + "\nrack = \"\\\"" + many + "\"\n");
+  ASSERT_TRUE(loaded) << loaded.error().message;
+  EXPECT_EQ(loaded->config.rack, "\"" + many);
+}
+
 TEST_F(ConfigFiles, SeedsAreAListOfEntries) {
   const auto loaded = Load("[node]\nseeds = [\"nodes.example:7401\", \"file:seeds\"]\n");
   ASSERT_TRUE(loaded) << loaded.error().message;
   EXPECT_EQ(loaded->config.seeds, "nodes.example:7401,file:" + (directory_ / "seeds").string());
   EXPECT_EQ(ConfigValueText(*FindConfigOption("node.seeds"), loaded->config),
             "[\"nodes.example:7401\", \"file:" + (directory_ / "seeds").string() + "\"]");
-  EXPECT_EQ(RefusalOf("[node]\nseeds = [\"a:1\", \"b\"]\n"),
-            "kvnode.toml:2: node.seeds: 'b' is not HOST:PORT (an IPv6 address in brackets)");
-  EXPECT_EQ(RefusalOf("[node]\nseeds = \"a:1\"\n"),
+  EXPECT_EQ(RefusalOf("[node]\nseeds = [\"a:1\", \"b:x\"]\n"),
+            "kvnode.toml:2: node.seeds: invalid address 'b:x': the port must be a number from 1 to "
+            "65535");
+  EXPECT_EQ(RefusalOf("[node]\nseeds = 1\n"),
             "kvnode.toml:2: node.seeds must be a list of \"HOST:PORT\" or \"file:PATH\"");
 }
 
 TEST_F(ConfigFiles, RefuseWhatIsNotToml) {
   EXPECT_EQ(RefusalOf("[node]\nid = 1\nid = 2\n").find("kvnode.toml:"), 0U);
-  EXPECT_EQ(RefusalOf("[node]\nid = \n").find("kvnode.toml:2: this is not TOML: "), 0U)
+  EXPECT_EQ(RefusalOf("[node]\nid = \n").find("kvnode.toml:2: invalid TOML: "), 0U)
       << RefusalOf("[node]\nid = \n");
-  EXPECT_EQ(RefusalOf("\n\n[node\n").find("kvnode.toml:3: this is not TOML: "), 0U)
+  EXPECT_EQ(RefusalOf("\n\n[node\n").find("kvnode.toml:3: invalid TOML: "), 0U)
       << RefusalOf("\n\n[node\n");
   const auto missing = LoadConfig((directory_ / "missing.toml").string());
   ASSERT_FALSE(missing);
@@ -189,13 +210,14 @@ TEST_F(ConfigFiles, RefuseWhatIsNotUtf8AtItsLine) {
        {"\xF3\xFF\xFF\xFF", "\x80", "\xC0\xAF", "\xC3", "\xE0\x9F\xBF", "\xED\xA0\x80", "\xE2\x82",
         "\xF0\x8F\xBF\xBF", "\xF4\x90\x80\x80", "\xF5\x80\x80\x80", "\xFF"}) {
     const std::string refusal = RefusalOf("[node]\nrack = '" + text + "'\n");
-    EXPECT_EQ(refusal, "kvnode.toml:2: this is not UTF-8") << Escaped(text);
-    EXPECT_EQ(RefusalOf("[node]\nid = 1\n#" + text), "kvnode.toml:3: this is not UTF-8");
+    EXPECT_EQ(refusal, "kvnode.toml:2: invalid UTF-8; save the file as UTF-8") << Escaped(text);
+    EXPECT_EQ(RefusalOf("[node]\nid = 1\n#" + text),
+              "kvnode.toml:3: invalid UTF-8; save the file as UTF-8");
   }
   EXPECT_EQ(
       RefusalOf("# \xC2\x80 \xDF\xBF \xE0\xA0\x80 \xED\x9F\xBF \xF0\x90\x80\x80 \xF4\x8F\xBF\xBF\n"
                 "[node]\nid = x\n")
-          .find("kvnode.toml:3: this is not TOML: "),
+          .find("kvnode.toml:3: invalid TOML: "),
       0U);
 }
 

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// user_input: sizes, endpoint lists and transactions as users type them. What parses also parses
+// to the same value when it is printed, and every error is one printable line.
+#include "kvnode/base/user_input.h"
+
+#include <string>
+#include <vector>
+
+#include "kvnode/base/check.h"
+#include "kvnode/base/utf8.h"
+#include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/ctl/data/txn.h"
+#include "tests/fuzz/fuzz_target.h"
+
+namespace metaring::fuzz {
+namespace {
+
+void CheckPrintable(ByteView text) {
+  while (!text.empty()) {
+    const size_t length = PrintableLength(text);
+    CHECK(length > 0);
+    text.remove_prefix(length);
+  }
+}
+
+}  // namespace
+
+void RunInput(ByteView input) {
+  CheckPrintable(Escaped(input));
+  if (const auto size = ParseSize(input)) CHECK(ParseSize(std::to_string(*size)) == size);
+  if (const auto endpoints = client::ParseEndpoints(input); !endpoints) {
+    CheckPrintable(endpoints.error().message);
+  } else {
+    for (const client::Endpoint& each : *endpoints) {
+      CHECK(client::ParseEndpoint(each.ToString()) == each);
+    }
+  }
+  if (const auto transaction = ctl::ParseTransaction(input, /*hex=*/false); !transaction) {
+    CheckPrintable(transaction.error().message);
+  }
+}
+
+std::vector<Bytes> Seeds() {
+  return {"1.5 TiB", "a, [::1]:2,10.0.0.1:7400",
+          R"({"compares": [{"version": ["k", 7]}], "then": [{"put": ["ü", "v"]}], "else": ["k"]})"};
+}
+
+}  // namespace metaring::fuzz
