@@ -75,8 +75,7 @@ void Counters::AddTo(metrics::Families& families) const {
     }
   }
   families.Counter("metaring_requests_total",
-                   "Requests that were answered, by method and outcome: done, or the code of the "
-                   "error.");
+                   "Completed requests by method and outcome: done, or the error code.");
   for (const AccessRow& row : kAccessTable) {
     const auto rpc = static_cast<size_t>(row.rpc);
     uint64_t done = took[rpc].count();
@@ -90,7 +89,7 @@ void Counters::AddTo(metrics::Families& families) const {
     families.Add(static_cast<double>(done), {{"method", row.method}, {"outcome", "done"}});
   }
   families.Histogram("metaring_request_duration_seconds",
-                     "Time from a request's arrival to its answer, by method.");
+                     "Time from a request's arrival to its reply, by method.");
   for (const AccessRow& row : kAccessTable) {
     families.Add(took[static_cast<size_t>(row.rpc)], {{"method", row.method}});
   }
@@ -99,13 +98,13 @@ void Counters::AddTo(metrics::Families& families) const {
                    "failed).");
   AddTo(families, keyspaces_, "keyspace", false);
   families.Counter("metaring_keyspace_request_seconds_total",
-                   "Time that requests in a keyspace took, all together, by kind.");
+                   "Total time of requests in a keyspace, by kind.");
   AddTo(families, keyspaces_, "keyspace", true);
   families.Counter("metaring_client_requests_total",
-                   "Requests of a client, by the name in its certificate, kind and outcome.");
+                   "Requests by client certificate name, kind and outcome.");
   AddTo(families, clients_, "client", false);
   families.Counter("metaring_client_request_seconds_total",
-                   "Time that requests of a client took, all together, by kind.");
+                   "Total time of a client's requests, by kind.");
   AddTo(families, clients_, "client", true);
 }
 
