@@ -47,7 +47,8 @@ void WarnOfOpenKey(const Config& config) {
   struct stat found {};
   if (config.insecure_plain_text || ::stat(config.key_file.c_str(), &found) != 0) return;
   if ((found.st_mode & (S_IRWXG | S_IRWXO)) == 0) return;
-  LogWarn(kComponent, "{} is open to others than its owner: chmod 0400 it", config.key_file);
+  LogWarn(kComponent, "the private key {} is accessible to other users; run `chmod 0400` on it",
+          config.key_file);
 }
 
 const std::string& FileOf(ExpiryWarning::Of of, const Config& config) {
@@ -81,14 +82,14 @@ Status Daemon::CheckCertificateFiles() const {
                                      {"tls.key", config_.key_file}}) {
     if (::access(file.c_str(), R_OK) == 0) continue;
     if (errno == ENOENT) {
-      return Fail(ErrorCode::kNotFound,
-                  fmt::format("{} is not there, which {} names: this node is not set up. `kvctl "
-                              "cert` makes certificates; metaring(7) has all steps",
-                              file, option));
+      return Fail(
+          ErrorCode::kNotFound,
+          fmt::format("{} does not exist ({}): this node is not set up. Create certificates with "
+                      "`kvctl cert`; see /usr/share/doc/metaring/install.md",
+                      file, option));
     }
     return Fail(ErrorCode::kPermissionDenied,
-                fmt::format("{} cannot be read: {}: it must belong to the user that the node runs "
-                            "as",
+                fmt::format("cannot read {}: {}; it must belong to the user that runs the node",
                             file, std::strerror(errno)));
   }
   return {};
@@ -114,8 +115,8 @@ Status Daemon::Start() {
   RETURN_IF_ERROR(InitLogging(config_.log_file, LevelOf(config_), format));
   if (config_.insecure_plain_text) {
     LogWarn(kComponent,
-            "INSECURE: tls.insecure_plain_text is set: no encryption, and whoever can connect "
-            "may do everything");
+            "INSECURE: tls.insecure_plain_text is set; traffic is not encrypted, and every "
+            "connection has admin rights");
   }
   RETURN_IF_ERROR(CheckCertificateFiles());
   WarnOfOpenKey(config_);
@@ -174,7 +175,8 @@ void Daemon::FeedWatchdog(TimePoint now) {
   if (!watch_) return;
   const bool moves = watch_->Moves(node_->progress(), now);
   if (moves) Notify("WATCHDOG=1");
-  if (!moves && !stuck_) LogError(kComponent, "writes do not end: the watchdog is not fed");
+  if (!moves && !stuck_)
+    LogError(kComponent, "writes make no progress; no longer notifying the systemd watchdog");
   stuck_ = !moves;
 }
 
@@ -184,12 +186,14 @@ void Daemon::Reload() {
   Notify(fmt::format("RELOADING=1\nMONOTONIC_USEC={}",
                      std::chrono::duration_cast<std::chrono::microseconds>(since_boot).count()));
   if (const Status opened = ReopenLog(); !opened) {
-    LogError(kComponent, "the log goes on in its old file: {}", opened.error().message);
+    LogError(kComponent, "cannot reopen the log file, still writing to the old one: {}",
+             opened.error().message);
   }
   if (const auto loaded = LoadConfig(config_file_); loaded) {
     TakeReloadable(loaded->config);
   } else {
-    LogError(kComponent, "the configuration stays as it was: {}", loaded.error().message);
+    LogError(kComponent, "cannot reload the configuration, keeping the current one: {}",
+             loaded.error().message);
   }
   ReloadCertificates();
   WarnOfExpiry();
@@ -202,11 +206,11 @@ void Daemon::TakeReloadable(const Config& next) {
     const std::string after = ConfigValueText(option, next);
     if (before == after) continue;
     if (!option.reloadable) {
-      LogWarn(kComponent, "{} stays {} until a restart", option.name, before);
+      LogWarn(kComponent, "changing {} needs a restart; it is still {}", option.name, before);
       continue;
     }
     CopyConfigOption(option, next, config_);
-    LogInfo(kComponent, "{} is {} now", option.name, after);
+    LogInfo(kComponent, "changed {} to {}", option.name, after);
   }
   SetLogLevel(LevelOf(config_));
   node_->Apply(config_);
@@ -217,9 +221,10 @@ void Daemon::ReloadCertificates() {
   if (config_.insecure_plain_text) return;
   WarnOfOpenKey(config_);
   if (const Status reloaded = node_->ReloadCertificates(); reloaded) {
-    LogInfo(kComponent, "certificates were read again");
+    LogInfo(kComponent, "reloaded the certificates");
   } else {
-    LogError(kComponent, "the certificates stay as they were: {}", reloaded.error().message);
+    LogError(kComponent, "cannot reload the certificates, keeping the current ones: {}",
+             reloaded.error().message);
   }
 }
 

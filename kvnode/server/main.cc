@@ -30,7 +30,7 @@ int Run(const std::string& config_file, bool only_check, bool gives_up) {
     const metaring::SystemClock clock;
     const auto checked = metaring::server::Node(loaded->config, clock).Check();
     if (!checked) return Wrong(checked.error().message);
-    fmt::print("{} is good\n", config_file);
+    fmt::print("{} is valid\n", config_file);
     return 0;
   }
   loaded->config.gives_up_lost_slots = gives_up;
@@ -41,20 +41,23 @@ int Run(const std::string& config_file, bool only_check, bool gives_up) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("A node of a Metaring cluster", "kvnode");
+  CLI::App app("Run a node of a Metaring cluster", "kvnode");
   std::string config_file;
   bool only_check = false;
   bool sample = false;
   bool gives_up = false;
   app.set_version_flag("--version", metaring::server::kSoftware);
-  app.add_option("--config", config_file, "The configuration (TOML); conf.d/*.toml beside it too");
-  app.add_flag("--check-config", only_check, "Say whether the configuration is good, and end");
-  app.add_flag("--sample-config", sample, "Print every option, explained, at its default, and end");
-  app.add_flag("--give-up-lost-slots", gives_up,
-               "Begin empty what was on this node's lost data directory alone: kvnode(8) first");
+  app.add_option("--config", config_file,
+                 "Configuration file (TOML); conf.d/*.toml next to it is read too");
+  app.add_flag("--check-config", only_check, "Validate the configuration and exit");
+  app.add_flag("--sample-config", sample,
+               "Print every option with its description and default, and exit");
+  app.add_flag(
+      "--give-up-lost-slots", gives_up,
+      "Recreate, empty, the slots whose only replica this node lost; read kvnode(8) first");
   app.footer(
-      "Signals: SIGHUP reads certificates and configuration again, SIGTERM ends after draining.\n"
-      "Exit status: 0 done, 1 failed, 2 wrong usage or configuration, 70 a disk failed.");
+      "Signals: SIGHUP reloads the certificates and the configuration. SIGTERM drains and exits.\n"
+      "Exit status: 0 success, 1 failure, 2 usage or configuration error, 70 disk failure.");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& e) {
@@ -64,6 +67,6 @@ int main(int argc, char** argv) {
     (void)std::fputs(metaring::server::SampleConfig().c_str(), stdout);
     return 0;
   }
-  if (config_file.empty()) return Wrong("--config FILE is needed; --help tells more");
+  if (config_file.empty()) return Wrong("--config FILE is required; see --help");
   return Run(config_file, only_check, gives_up);
 }

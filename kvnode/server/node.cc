@@ -120,7 +120,8 @@ Status Node::CheckCertificate() const {
   if (own.role == rpc::Role::kNode && own.name == facts_.name) return {};
   return Fail(
       ErrorCode::kInvalidArgument,
-      fmt::format("{} is the certificate of {} \"{}\", and this is node \"{}\"",
+      fmt::format("{} is the certificate of {} \"{}\", but this is node \"{}\"; check "
+                  "tls.certificate and node.name",
                   config_.certificate_file, rpc::RoleName(own.role), own.name, facts_.name));
 }
 

@@ -104,7 +104,7 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
     each.still = (flags & kStillFlag) != 0;
     each.ending = (flags & kEndingFlag) != 0;
     if (!name.Done() || !reader.Done()) {
-      return Damaged(cursor->key(), "is no checkpoint");
+      return Damaged(cursor->key(), "is not a valid checkpoint");
     }
   }
   RETURN_IF_ERROR(cursor->status());
@@ -120,8 +120,8 @@ Result<ReadPoint> PointOf(const store::View& view, Scope scope, std::optional<Ch
   auto each = FindIn(all, *at);
   if (each == all.end() || each->ending) {
     return Fail(ErrorCode::kNotFound,
-                fmt::format("checkpoint {:016x} is over: nobody used it for too long, or the store "
-                            "got full",
+                fmt::format("checkpoint {:016x} has ended: it was dropped, it was idle for too "
+                            "long, or the store became full",
                             at->value()));
   }
   for (; each != all.end(); ++each) point.marks.push_back(each->mark);
@@ -171,9 +171,9 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   const auto found = FindIn(all, begin.id);
   if (found != all.end()) return TransactReply{!found->ending, found->mark, 0, {}};
   if (all.size() >= kCheckpointsMax) {
-    return Fail(ErrorCode::kTooBig,
-                fmt::format("the keyspace has {} checkpoints, and may have no more at a time",
-                            kCheckpointsMax));
+    return Fail(ErrorCode::kTooBig, fmt::format("the keyspace already has {} checkpoints, which is "
+                                                "the limit; drop one or wait for it to expire",
+                                                kCheckpointsMax));
   }
   PutCheckpoint(txn, scope, {begin.id, version, begin.idle_seconds});
   KnownOf(scope).newest_mark.reset();

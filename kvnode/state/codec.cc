@@ -29,7 +29,7 @@ Status ValidateEncoded(Codec codec, ByteView value) {
   if (codec == Codec::kZstd) {
     size = ZSTD_getFrameContentSize(value.data(), value.size());
     if (size == ZSTD_CONTENTSIZE_UNKNOWN || size == ZSTD_CONTENTSIZE_ERROR) {
-      return Fail(ErrorCode::kInvalidArgument, "value is no zstd frame that states its size");
+      return Fail(ErrorCode::kInvalidArgument, "value is not a zstd frame with a content size");
     }
   } else if (codec != Codec::kNone) {
     return Fail(ErrorCode::kInvalidArgument, "codec is unknown");
@@ -51,12 +51,12 @@ Result<Bytes> Decode(Codec codec, ByteView value) {
   }
   const unsigned long long size = ZSTD_getFrameContentSize(value.data(), value.size());
   if (size == ZSTD_CONTENTSIZE_UNKNOWN || size == ZSTD_CONTENTSIZE_ERROR || size > kValueBytesMax) {
-    return Fail(ErrorCode::kCorrupt, "a compressed value does not state a valid size");
+    return Fail(ErrorCode::kCorrupt, "a compressed value has no valid content size");
   }
   Bytes plain(size, '\0');
   const size_t done = ZSTD_decompress(plain.data(), plain.size(), value.data(), value.size());
   if (ZSTD_isError(done) != 0 || done != size) {
-    return Fail(ErrorCode::kCorrupt, "a compressed value does not decode");
+    return Fail(ErrorCode::kCorrupt, "cannot decompress a value");
   }
   return plain;
 }

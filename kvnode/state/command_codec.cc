@@ -435,7 +435,7 @@ Result<Transaction> DecodeTransaction(ByteView raw) {
   Reader reader(raw);
   Transaction transaction = TakeTransaction(reader);
   if (reader.Done() && KindsAreKnown(transaction)) return transaction;
-  return Fail(ErrorCode::kCorrupt, "a stored transaction does not decode");
+  return Fail(ErrorCode::kCorrupt, "cannot decode a stored transaction");
 }
 
 Bytes EncodeI64(int64_t v) {

@@ -109,7 +109,7 @@ Result<ChunkedHead> DecodeHead(ByteView store_key, const StoredRecord& stored) {
   head.chunks = reader.LittleU32();
   head.bytes = reader.LittleU32();
   if (!reader.Done() || head.bytes > kValueBytesMax || head.chunks > head.bytes) {
-    return Damaged(store_key, "has a damaged chunk head");
+    return Damaged(store_key, "has a corrupt chunk header");
   }
   return head;
 }

@@ -104,7 +104,7 @@ template <typename T>
 Result<T> Unseal(ByteView store_key, ByteView raw, Result<T> (*decode)(ByteView)) {
   ASSIGN_OR_RETURN(const ByteView value, Unseal(store_key, raw));
   Result<T> decoded = decode(value);
-  if (!decoded) return Damaged(store_key, "does not decode");
+  if (!decoded) return Damaged(store_key, "cannot be decoded");
   return decoded;
 }
 

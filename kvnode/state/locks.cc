@@ -81,7 +81,7 @@ Result<std::vector<KeyLock>> DecodeLocks(ByteView raw) {
     lock.holder.home = SlotId(reader.BigU16());
     locks.push_back(lock);
   }
-  if (!reader.ok()) return Fail(ErrorCode::kCorrupt, "the locks of a key are damaged");
+  if (!reader.ok()) return Fail(ErrorCode::kCorrupt, "a key's lock record is corrupt");
   return locks;
 }
 
@@ -115,7 +115,7 @@ Result<std::vector<RangeLock>> RangeLocksOf(const store::View& view, Scope scope
     lock.begin = Bytes(reader.LengthPrefixed());
     lock.end = Bytes(reader.LengthPrefixed());
     if (!name.ok() || !reader.Done()) {
-      return Damaged(cursor->key(), "is no lock of a range");
+      return Damaged(cursor->key(), "is not a valid range lock");
     }
     locks.push_back(std::move(lock));
   }

@@ -17,7 +17,8 @@ Result<int64_t> StoredI64(const store::View& view, ByteView store_key, int64_t m
   ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(store_key, *raw));
   const auto value = DecodeI64(stored.payload);
   if (!value || stored.chunked || stored.codec != Codec::kNone) {
-    return Fail(ErrorCode::kInvalidArgument, "add and max need a value of 8 bytes");
+    return Fail(ErrorCode::kInvalidArgument,
+                "add and max need an existing value to be an 8-byte integer");
   }
   return *value;
 }
@@ -117,7 +118,8 @@ Status Machine::CheckNumbers(const store::View& view, Scope scope, const std::ve
     if (last != ops.rend()) {
       if (last->kind == Op::Kind::kPut &&
           (last->value.size() != 8 || last->codec != Codec::kNone)) {
-        return Fail(ErrorCode::kInvalidArgument, "add and max need a value of 8 bytes");
+        return Fail(ErrorCode::kInvalidArgument,
+                    "add and max need an existing value to be an 8-byte integer");
       }
       continue;
     }
@@ -213,10 +215,12 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   if (!blocked.held_by.empty()) return blocked;
   const Bytes upload_key = UploadKey(scope, publish.head.upload);
   ASSIGN_OR_RETURN(const auto begun, txn.Get(upload_key));
-  if (!begun) return Fail(ErrorCode::kUnknownOutcome, "the upload is over: published or dropped");
+  if (!begun)
+    return Fail(ErrorCode::kUnknownOutcome,
+                "the upload of the large value was already completed or has expired");
   for (uint32_t i = 0; i < publish.head.chunks; ++i) {
     ASSIGN_OR_RETURN(const auto chunk, txn.Get(ChunkKey(scope, publish.head.upload, i)));
-    if (!chunk) return Fail(ErrorCode::kInvalidArgument, "chunks of the upload are missing");
+    if (!chunk) return Fail(ErrorCode::kInvalidArgument, "chunks of the large value are missing");
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, publish.key);
   RETURN_IF_ERROR(LetGoOf(txn, scope, publish.key, key));

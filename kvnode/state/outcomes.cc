@@ -82,7 +82,8 @@ Result<ClientOutcomes> DecodeOutcomes(ByteView raw) {
     outcome.failed_compare = reader.Varint();
     outcomes.kept.push_back(outcome);
   }
-  if (!reader.Done()) return Fail(ErrorCode::kCorrupt, "a client's outcomes are damaged");
+  if (!reader.Done())
+    return Fail(ErrorCode::kCorrupt, "a client's record of request outcomes is corrupt");
   return outcomes;
 }
 
@@ -97,7 +98,8 @@ Result<Repetition> LoadRepetition(const store::View& view, Scope scope, const Re
   if (const Outcome* first = repetition.outcomes.Find(id.sequence)) {
     repetition.first = TransactReply{first->succeeded, first->version, first->failed_compare, {}};
   } else if (id.sequence <= repetition.outcomes.floor) {
-    return Fail(ErrorCode::kUnknownOutcome, "the request id is too old: its outcome is forgotten");
+    return Fail(ErrorCode::kUnknownOutcome,
+                "the request id is too old, and its outcome is no longer stored");
   }
   return repetition;
 }

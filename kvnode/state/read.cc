@@ -20,12 +20,12 @@ Result<Bytes> ReadChunks(const store::View& view, Scope scope, const ChunkedHead
   for (uint32_t i = 0; i < head.chunks; ++i) {
     const Bytes key = ChunkKey(scope, head.upload, i);
     ASSIGN_OR_RETURN(const auto raw, view.Get(key));
-    if (!raw) return Damaged(key, "is missing, a chunk of a large value");
+    if (!raw) return Damaged(key, "is missing; it is a chunk of a large value");
     ASSIGN_OR_RETURN(const StoredRecord chunk, DecodeStored(key, *raw));
     value.append(chunk.payload);
   }
   if (value.size() != head.bytes) {
-    return Fail(ErrorCode::kCorrupt, "the chunks of a large value do not add up");
+    return Fail(ErrorCode::kCorrupt, "the chunks of a large value do not match its size");
   }
   return value;
 }
@@ -244,10 +244,10 @@ Result<std::vector<std::optional<Record>>> ReadAll(const store::View& view, Keys
     ASSIGN_OR_RETURN(auto record, ReadFrom(view, scope, keys[i], point));
     if (record) bytes += record->value.size();
     if (bytes > kReadBytesMax) {
-      return Fail(ErrorCode::kTooBig,
-                  fmt::format("the values of the keys have more than {} bytes together; ask for "
-                              "fewer at a time",
-                              kReadBytesMax));
+      return Fail(
+          ErrorCode::kTooBig,
+          fmt::format("the requested values exceed {} bytes in total; request fewer keys at a time",
+                      kReadBytesMax));
     }
     records.push_back(std::move(record));
   }
@@ -353,8 +353,9 @@ Status Validate(const Transaction& transaction) {
 Status ValidateRequestId(const std::optional<RequestId>& id) {
   if (!id) return {};
   if (id->client != 0 && id->sequence != 0 && id->lowest_outstanding <= id->sequence) return {};
-  return Fail(ErrorCode::kInvalidArgument,
-              "request_id needs client > 0 and sequence > 0, not below lowest_outstanding");
+  return Fail(
+      ErrorCode::kInvalidArgument,
+      "request_id: client and sequence must be positive, and sequence at least lowest_outstanding");
 }
 
 Status Validate(const ScanRequest& request) {

@@ -34,7 +34,7 @@ Result<Mark> DecodeMark(ByteView raw) {
   if (reader.Done() && (state == 1 || state == 2)) {
     return Mark{static_cast<TxnState>(state), log_time_nanos};
   }
-  return Fail(ErrorCode::kCorrupt, "the mark of a transaction is damaged");
+  return Fail(ErrorCode::kCorrupt, "a transaction's status record is corrupt");
 }
 
 struct PreparedPart {
@@ -55,7 +55,7 @@ Result<PreparedPart> DecodePrepared(ByteView raw) {
   prepared.home = SlotId(reader.BigU16());
   ASSIGN_OR_RETURN(prepared.part, DecodeTransaction(reader.rest()));
   if (reader.ok()) return prepared;
-  return Fail(ErrorCode::kCorrupt, "a prepared transaction is damaged");
+  return Fail(ErrorCode::kCorrupt, "a prepared transaction is corrupt");
 }
 
 Bytes EncodeOwed(const std::vector<SlotId>& others) {
@@ -69,7 +69,7 @@ Result<std::vector<SlotId>> DecodeOwed(ByteView raw) {
   std::vector<SlotId> others;
   while (reader.ok() && !reader.Done()) others.emplace_back(reader.BigU16());
   if (reader.ok()) return others;
-  return Fail(ErrorCode::kCorrupt, "what is owed to a transaction is damaged");
+  return Fail(ErrorCode::kCorrupt, "a transaction's list of unsettled participants is corrupt");
 }
 
 // Leaves what stands for the transaction from now on, and lets go of marks that are too old; the
@@ -118,7 +118,7 @@ Result<TxnId> ReadFloor(const store::View& view, Scope scope) {
   Reader reader(value);
   const TxnId floor = TakeTxnId(reader);
   if (reader.Done()) return floor;
-  return Damaged(key, "is no floor of transactions");
+  return Damaged(key, "is not a valid transaction low-water mark");
 }
 
 Result<TxnState> StateOf(const store::View& view, Scope scope, TxnId id) {

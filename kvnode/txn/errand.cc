@@ -51,7 +51,8 @@ void Errand::Answered(int64_t now_ns, Result<Applied> answer) {
     return;
   }
   if (answer->state == TxnState::kUndecided) {
-    return Pause(now_ns, {ErrorCode::kBusy, "other transactions were in the way all the time"});
+    return Pause(now_ns,
+                 {ErrorCode::kBusy, "the keys stayed locked by other transactions; retry later"});
   }
   next_ = Message{Message::Kind::kSettle, slot_, holder_.id, answer->state == TxnState::kCommitted};
 }

@@ -118,7 +118,7 @@ class Making(PeersTest):
         self.init(third)
         self.init(first)
         self.on(first, 'cluster', 'add', third.node_address, status=1)
-        self.assertIn('is a node of cluster', self.said)
+        self.assertIn('belongs to cluster', self.said)
         # A founder that waits beside the cluster that it was of, maybe.
         self.kvctl('cluster', 'init', '-e', f'{second.address},{first.address}', status=1)
         self.assertIn(f'{second.address} waits, but {first.address} is in cluster', self.said)
@@ -135,13 +135,13 @@ class Differing(PeersTest):
         first, _, third = self.nodes
         third.configure(node={'read_mode': 'read_index'})
         third.send(signal.SIGHUP)
-        third.await_said('node.read_mode is "read_index" now')
+        third.await_said('changed node.read_mode to "read_index"')
         self.init(*self.nodes, status=1)
         differs = 'node.read_mode is "read_index" on node-3, "lease" on this node'
         self.assertIn(f'node-3 is not taken in: {differs}', self.said)
         third.configure()
         third.send(signal.SIGHUP)
-        third.await_said('node.read_mode is "lease" now')
+        third.await_said('changed node.read_mode to "lease"')
         self.init(*self.nodes)
         self.await_well(first)
         self.assertNotIn('warning', self.health(first))

@@ -114,12 +114,12 @@ class Configuration(NodeTest):
     def test_command_line(self):
         self.assertRegex(run(KVNODE, '--version'), r'^kvnode \d+\.\d+\.\d+\n$')
         self.assertIn('--check-config', run(KVNODE, '--help'))
-        self.assertIn('--config FILE is needed', run(KVNODE, status=2))
+        self.assertIn('--config FILE is required', run(KVNODE, status=2))
         run(KVNODE, '--no-such-option', status=2)
         self.assertEqual(run(KVNODE, '--sample-config'),
                          pathlib.Path(ROOT, 'packaging/kvnode.toml').read_text())
         node = self.node()
-        self.assertIn('is good', node.refuse('--check-config', status=0))
+        self.assertIn('is valid', node.refuse('--check-config', status=0))
 
     def test_what_is_not_this_nodes_is_found_by_the_check(self):
         node = self.node()
@@ -128,12 +128,12 @@ class Configuration(NodeTest):
         for section, said in (
                 ({'node': {'id': 2}}, 'belongs to node 1 of'),
                 ({'node': {'cluster_id': '0' * 32}}, f'and this node to cluster {"0" * 32}'),
-                ({'node': {'name': 'node-2'}}, 'certificate of node "node-1", and this is node'),
+                ({'node': {'name': 'node-2'}}, 'certificate of node "node-1", but this is node'),
                 ({'tls': {'key': node.pki / 'node-2.key'}}, 'node-2.key')):
             node.configure(**section)
             self.assertIn(said, node.refuse('--check-config', status=2))
         node.configure()
-        self.assertIn('is good', node.refuse('--check-config', status=0))
+        self.assertIn('is valid', node.refuse('--check-config', status=0))
 
     def test_errors_have_file_and_line(self):
         node = self.node()
@@ -216,7 +216,7 @@ class Reload(NodeTest):
                 self.assertIsNone(alice.get('ks', 'missing'))
                 node.cert('revoke', node.pki / 'alice.crt')
                 node.send(signal.SIGHUP)
-                node.await_said('certificates were read again')
+                node.await_said('reloaded the certificates')
                 with self.assertRaises((ssl.SSLError, ConnectionError)):
                     with node.connect('alice') as again:
                         again.health()
@@ -234,9 +234,9 @@ class Reload(NodeTest):
         node = self.node().start()
         node.configure(logging={'level': 'debug', 'slow_request_ms': 7}, threads={'io': 9})
         node.send(signal.SIGHUP)
-        node.await_said('logging.slow_request_ms is 7 now')
-        self.assertIn('logging.level is "debug" now', node.said())
-        self.assertIn('threads.io stays 2 until a restart', node.said())
+        node.await_said('changed logging.slow_request_ms to 7')
+        self.assertIn('changed logging.level to "debug"', node.said())
+        self.assertIn('changing threads.io needs a restart; it is still 2', node.said())
         node.config.write_text('[logging]\nlevel = "loud"\n')
         node.send(signal.SIGHUP)
         node.await_said('kvnode.toml:2: logging.level must be one of')
@@ -264,14 +264,14 @@ class Reload(NodeTest):
         node = self.node()
         node.configure(tls={'reload_seconds': 1, 'expiry_warning_days': 3000})
         node.start()
-        node.await_said('certificates were read again', 2)
+        node.await_said('reloaded the certificates', 2)
         self.assertRegex(node.said(), r'the certificate expires in .*node-1\.crt')
         node.cert('create-node', 'node-1', '--host', '127.0.0.1', '--force')
-        node.await_said('certificates were read again', 4)
+        node.await_said('reloaded the certificates', 4)
         with node.connect() as client:
             self.assertEqual(client.health(), 1)
         (node.pki / 'node-1.crt').write_text('nothing')
-        node.await_said('the certificates stay as they were')
+        node.await_said('cannot reload the certificates')
         with node.connect() as client:
             self.assertEqual(client.health(), 1)
 
@@ -284,8 +284,8 @@ class Reload(NodeTest):
         moved = node.directory / 'moved.log'
         node.log.rename(moved)
         node.send(signal.SIGHUP)
-        wait_until(lambda: 'read again' in node.said(), 'the new file is written')
-        self.assertNotIn('read again', moved.read_text())
+        wait_until(lambda: 'reloaded the certificates' in node.said(), 'the new file is written')
+        self.assertNotIn('reloaded the certificates', moved.read_text())
 
 
 class Strangers(NodeTest):

@@ -59,7 +59,7 @@ class Nodes(MistakeTest):
     def test_it_is_not_set_up(self):
         node = self.node()
         (node.pki / 'ca.crt').rename(node.pki / 'elsewhere.crt')
-        self.explains('FILE is not there, which OPTION names: this node is not set up',
+        self.explains('FILE does not exist (OPTION): this node is not set up',
                       node.refuse(status=2))
 
     @needs_root
@@ -69,7 +69,7 @@ class Nodes(MistakeTest):
             path.chmod(0o755)
         for path in (node.config, node.pki / 'ca.crt'):
             path.chmod(0o644)
-        self.explains('FILE cannot be read: Permission denied', run(
+        self.explains('cannot read FILE: Permission denied', run(
             'setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', KVNODE, '--config',
             node.config, status=2))
 
@@ -110,7 +110,7 @@ class Nodes(MistakeTest):
         node.configure(tls={'key': node.pki / 'me.key'})
         self.explains('key FILE is not that of FILE', node.refuse())
         node.configure(tls={'key': node.pki / 'me.key', 'certificate': node.pki / 'me.crt'})
-        self.explains('FILE is the certificate of admin "NAME", and this is node', node.refuse())
+        self.explains('FILE is the certificate of admin "NAME", but this is node', node.refuse())
 
 
 class Clients(MistakeTest):
@@ -179,7 +179,8 @@ class Clients(MistakeTest):
         self.kvnode.start()
         self.explains('its certificate is not accepted (CA bundle FILE)',
                       self.health(self.kvnode.address))
-        self.assertIn('the certificate has expired: nobody can connect', self.kvnode.said())
+        self.assertIn('the certificate has expired: no client or peer can connect',
+                      self.kvnode.said())
 
     def test_no_grant(self):
         pki = self.kvnode.pki

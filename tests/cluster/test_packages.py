@@ -244,7 +244,7 @@ class Packages(ClusterTest):
     def comes_back(self, machine):
         """After kill -9, and it reads its configuration again when it is told to."""
         machine.run('systemctl reload metaring-node')
-        self.assertIn('certificates were read again', machine.run('journalctl -u metaring-node'))
+        self.assertIn('reloaded the certificates', machine.run('journalctl -u metaring-node'))
         self.is_replaced_after(machine, 'KILL')
         # Also when it stands still; here after seconds, not after a minute.
         sooner = '/run/systemd/system/metaring-node.service.d'

@@ -161,20 +161,22 @@ Result<int> RunTop(const TopArguments& args) {
 }  // namespace
 
 std::vector<Command> AddTopCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "top", "What a cluster does now, by node, keyspace and client");
+  CLI::App* app =
+      AddCommand(root, "top", "Show live request rates by node, keyspace, client and method");
   auto args = std::make_shared<TopArguments>();
   DeclareClusterOptions(*app, args->store);
-  AddOption(*app, "--interval", args->seconds, "Seconds between two looks")
+  AddOption(*app, "--interval", args->seconds, "Seconds between samples")
       ->check(InRange(1, 3600))
       ->capture_default_str();
-  AddOption(*app, "-n,--count", args->count, "End after so many looks [0: never]");
-  AddFlag(*app, "--batch", args->batch, "Lines instead of a screen, for scripts; so is -o json");
+  AddOption(*app, "-n,--count", args->count, "Exit after this many samples [0: never]");
+  AddFlag(*app, "--batch", args->batch,
+          "Print plain lines instead of a full screen; implied by -o json");
   app->footer(
-      "Keys: n by node, k by keyspace, c by client, m by method, Tab the next of these; r "
-      "requests, "
-      "f\n"
-      "failed, l latency, a name: the order; q the end. Mounts are clients, by the name of their\n"
-      "certificate. For admins.");
+      "Group by: n node, k keyspace, c client, m method, Tab next. Sort by: r requests, f "
+      "failures,\n"
+      "l latency, a name. q quits. A mount appears as a client, under the name in its "
+      "certificate.\n"
+      "This command needs an admin certificate.");
   return {{app, [args] {
              args->batch = args->batch || args->store.json();
              return ExitStatusOf(RunTop(*args));

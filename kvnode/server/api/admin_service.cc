@@ -41,7 +41,8 @@ MapKeeper::TimePoint DeadlineOf(const Exchange& exchange) {
 Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& membership,
                                          wire::KeyspaceCreateRequest& request) {
   if (request.keyspace.__isset.id) {
-    return Fail(ErrorCode::kInvalidArgument, "keyspace.id: the cluster makes it");
+    return Fail(ErrorCode::kInvalidArgument,
+                "keyspace.id: must not be set; the cluster assigns it");
   }
   ASSIGN_OR_RETURN(const client::KeyspaceInfo wanted, FromWire(std::move(request.keyspace)));
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
@@ -119,8 +120,8 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   const std::string& cluster_id = member->identity().cluster_id;
   if (identity.cluster_id && *identity.cluster_id != cluster_id) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{} is a node of cluster {}, not of {}", request.peer_address,
-                            Escaped(*identity.cluster_id), cluster_id));
+                fmt::format("the node at {} belongs to cluster {}, not to cluster {}",
+                            request.peer_address, Escaped(*identity.cluster_id), cluster_id));
   }
   if (!identity.cluster_id) {
     RETURN_IF_ERROR(member->CheckNewcomer(identity, endpoint.ToString()));

@@ -33,12 +33,13 @@ std::vector<ExpiryWarning> ExpiryWarningsOf(const std::string& node, const rpc::
     }
   };
   check(ExpiryWarning::Of::kCertificate, expiry.certificate_at, "the certificate",
-        "nobody can connect");
+        "no client or peer can connect");
   if (expiry.crl_at) {
-    check(ExpiryWarning::Of::kCrl, *expiry.crl_at, "the revocation list", "nobody is accepted");
+    check(ExpiryWarning::Of::kCrl, *expiry.crl_at, "the revocation list",
+          "all connections are refused");
   }
   check(ExpiryWarning::Of::kCa, expiry.ca_at, "a CA certificate",
-        "nobody whom it has signed is accepted");
+        "certificates that it signed are refused");
   return warnings;
 }
 

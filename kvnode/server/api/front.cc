@@ -113,7 +113,7 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
     return Fail(Denied(exchange));
   }
   if (claims->checkpoint && row.grant != Access::kRead) {
-    return Fail(ErrorCode::kReadOnly, "target.checkpoint: what was is not written");
+    return Fail(ErrorCode::kReadOnly, "target.checkpoint: a checkpoint is read-only");
   }
   if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
   if (claims->needs_keyspace) {
@@ -140,19 +140,19 @@ Error Front::Denied(const Exchange& exchange) {
       fmt::format("{} \"{}\" may not call {}", rpc::RoleName(peer.role), peer.name, row.method);
   if (row.grant) message += fmt::format(" in keyspace \"{}\"", Escaped(exchange.about));
   if (row.client == Right::kByGrant && peer.role == rpc::Role::kClient) {
-    message += ": it lacks a grant, see `kvctl grant set`";
+    message += ": the client has no grant for this; see `kvctl grant set`";
   } else if (row.admin == Right::kAllowed && peer.role == rpc::Role::kClient) {
-    message += ": only admins may";
+    message += ": this needs an admin certificate";
   }
   return Error{ErrorCode::kPermissionDenied, std::move(message)};
 }
 
 Status Front::StillWanted(const Exchange& exchange) {
   if (exchange.call.cancelled()) {
-    return Fail(ErrorCode::kCancelled, "the connection is gone");
+    return Fail(ErrorCode::kCancelled, "the client closed the connection");
   }
   if (std::chrono::steady_clock::now() >= exchange.call.deadline()) {
-    return Fail(ErrorCode::kDeadlineExceeded, "the deadline passed before it was begun");
+    return Fail(ErrorCode::kDeadlineExceeded, "the deadline passed while the request was queued");
   }
   return {};
 }

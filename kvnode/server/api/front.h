@@ -246,7 +246,7 @@ void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Reques
   Exchange& waiting = pending->exchange();
   std::unique_ptr<Job> job = std::move(pending);
   if (RunElsewhere(runs, job)) return;
-  Refuse(waiting, Error{ErrorCode::kBusy, "too many requests are waiting"});
+  Refuse(waiting, Error{ErrorCode::kBusy, "the node's request queue is full; retry later"});
 }
 
 template <Rpc kRpc>

@@ -26,9 +26,10 @@ Result<int32_t> VersionFor(const Request& request) {
   const int32_t min = request.__isset.version_min ? request.version_min : kVersionMin;
   const int32_t max = request.__isset.version_max ? request.version_max : std::max(min, 1);
   if (min <= max && min <= kVersionMax && max >= kVersionMin) return std::min(max, kVersionMax);
-  return Fail(ErrorCode::kUnsupported,
-              fmt::format("versions {} to {} are asked for; this node speaks {} to {}", min, max,
-                          kVersionMin, kVersionMax));
+  return Fail(
+      ErrorCode::kUnsupported,
+      fmt::format("the caller supports protocol versions {} to {}, but this node supports {} to {}",
+                  min, max, kVersionMin, kVersionMax));
 }
 
 template <typename Request>
@@ -36,9 +37,10 @@ Status CheckCluster(const Request& request, const NodeFacts& facts) {
   const std::optional<std::string> own = facts.cluster_id();
   if (!request.__isset.cluster_id || request.cluster_id == own) return {};
   // It may be about to be.
-  if (!own) return Fail(ErrorCode::kUnavailable, "this node is in no cluster yet");
-  return Fail(ErrorCode::kFormatMismatch, fmt::format("this is a node of cluster {}, not of {}",
-                                                      *own, Escaped(request.cluster_id)));
+  if (!own) return Fail(ErrorCode::kUnavailable, "this node is not a member of a cluster yet");
+  return Fail(ErrorCode::kFormatMismatch,
+              fmt::format("this node belongs to cluster {}, not to cluster {}", *own,
+                          Escaped(request.cluster_id)));
 }
 
 Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& membership,
@@ -52,7 +54,7 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& members
   wire::HelloReply reply;
   ASSIGN_OR_RETURN(const int32_t version, VersionFor(request));
   const rpc::Identity& peer = exchange.call.peer();
-  LogDebug("server", "{} is {} \"{}\" with {}", exchange.call.remote_address(),
+  LogDebug("server", "connection from {}: {} \"{}\" using {}", exchange.call.remote_address(),
            rpc::RoleName(peer.role), peer.name, Escaped(request.client_name));
   reply.__set_version(version);
   if (const auto cluster_id = facts.cluster_id()) reply.__set_cluster_id(*cluster_id);
@@ -132,12 +134,14 @@ client::HealthReport HealthOf(const NodeFacts& facts) {
   report.uptime = std::chrono::duration_cast<std::chrono::seconds>(up);
   if (facts.draining) {
     report.health = client::Health::kDraining;
-    report.message = "the node is about to stop";
+    report.message = "the node is shutting down";
   } else if (facts.is_full()) {
     report.health = client::Health::kReadOnly;
     report.message = "the store is full: only reads and deletes are accepted";
   } else if (!facts.cluster_id()) {
-    report.message = "the node waits to be taken into a cluster: kvctl cluster init";
+    report.message =
+        "the node is not a member of a cluster yet; run `kvctl cluster init` or `kvctl cluster "
+        "add`";
   }
   for (ExpiryWarning& warning : facts.expiry_warnings()) {
     report.warnings.push_back(std::move(warning.text));

@@ -510,7 +510,7 @@ TEST_F(NodeStart, RefusesADirectoryThatIsInUse) {
 
 TEST_F(NodeStart, RefusesACertificateThatIsNotItsOwn) {
   node_.config().node_name = "node-9";
-  EXPECT_NE(Refusal().find("is the certificate of node \"node-1\", and this is node \"node-9\""),
+  EXPECT_NE(Refusal().find("is the certificate of node \"node-1\", but this is node \"node-9\""),
             std::string::npos);
   node_.config().node_name = "";
   node_.pki().Issue("alice", rpc::Role::kClient);

@@ -36,9 +36,9 @@ TEST(Expiry, WarnsOfEachThatExpiresSoon) {
 TEST(Expiry, SaysWhatHasExpiredAndWhatThatMeans) {
   EXPECT_EQ(TextsOf({kNow, kNow - 1, kNow}, 0),
             (std::vector<std::string>{
-                "! n1: the certificate has expired: nobody can connect",
-                "! n1: the revocation list has expired: nobody is accepted",
-                "! n1: a CA certificate has expired: nobody whom it has signed is accepted"}));
+                "! n1: the certificate has expired: no client or peer can connect",
+                "! n1: the revocation list has expired: all connections are refused",
+                "! n1: a CA certificate has expired: certificates that it signed are refused"}));
 }
 
 }  // namespace
