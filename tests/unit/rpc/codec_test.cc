@@ -145,7 +145,8 @@ TEST(Codec, TellsApplicationExceptionsApart) {
     AppendApplicationException(raw, Error{code, "why\n"});
     const Error error = DecodeApplicationException(raw);
     EXPECT_EQ(error.code, code);
-    EXPECT_EQ(error.message, "why\\x0a");
+    const std::string advice = "; this request needs a newer kvnode, so upgrade the nodes first";
+    EXPECT_EQ(error.message, "why\\x0a" + (code == ErrorCode::kUnsupported ? advice : ""));
   }
   EXPECT_EQ(DecodeApplicationException("garbage").code, ErrorCode::kInvalidArgument);
 }
