@@ -340,6 +340,10 @@ struct NodeInfo {
   // The epoch of the map that first had this directory in the place of another one, with which all
   // that the node had promised was lost; absent: it is the node's first.
   9: optional i64 directory_since
+  // It was down for longer than heal_after_ms, so it has no slots until it returns; absent: false.
+  30: optional bool is_out
+  // The tokens that it gave up when it became out or LEAVING. It gets them back if it returns.
+  31: optional list<i32> former_slots
 }
 // Strong keyspaces of equal replicas and write_ack: they share a replicated log for each slot.
 struct ReplicaClass {
@@ -349,6 +353,16 @@ struct ReplicaClass {
   4: optional bool founded        // they are made; absent: false
   5: optional list<i64> founders  // the nodes that make its logs, together
   6: optional i64 since           // epoch of the map that first had it; absent: 0
+  30: optional list<i64> absent_founders  // were down when it became founded
+}
+// Cluster-wide settings for healing and data movement.
+struct ClusterPolicy {
+  // How long a node may be down before its replicas are rebuilt; 0: never; absent: 10 minutes.
+  1: optional i64 heal_after_ms
+  // Healing is suspended until this wall-clock time, in ms since 1970; absent: 0.
+  2: optional i64 maintenance_until_ms
+  // What each node may send to new replicas; 0: unlimited; absent: 64 MiB.
+  3: optional i64 move_bytes_per_second
 }
 struct ClusterMapRequest {
 }
@@ -364,6 +378,8 @@ struct ClusterMapReply {
   8: optional list<ReplicaClass> classes
   9: optional i32 keyspace_id_next  // all ids below were given out; absent: 1
   20: optional i32 cluster_version  // never decreases; every node supports it; absent: 1
+  30: optional ClusterPolicy policy
+  31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
 }
 
 struct KeyspaceCreateRequest {
@@ -440,6 +456,9 @@ struct NodeAddRequest {
   2: optional i32 weight           // its share of the slots, as to the others'; absent: 100, or
                                    // what it has
   3: optional i32 deadline_ms
+  // The new node takes over the slots and the weight of this node, whose removal begins. Needs
+  // cluster version 2.
+  30: optional i64 replaces
 }
 struct NodeAddReply {
   1: optional NodeInfo node
@@ -454,6 +473,37 @@ struct ClusterUpgradeRequest {
 }
 struct ClusterUpgradeReply {
   1: optional i32 cluster_version  // now in force
+}
+
+// Begins to remove a node: it is LEAVING until other nodes have its replicas, and then REMOVED. May
+// be repeated. This and the next two requests need cluster version 2.
+struct NodeRemoveRequest {
+  1: optional i64 node
+  2: optional bool force           // even if fewer nodes remain than a keyspace has replicas
+  3: optional bool cancel          // keep a LEAVING node instead
+  4: optional i32 deadline_ms
+}
+struct NodeRemoveReply {
+}
+// Changes the fields that are present.
+struct NodeUpdateRequest {
+  1: optional i64 node
+  2: optional i32 weight           // 0 to 10,000; 0: it holds no slots
+  3: optional string rack
+  4: optional bool force           // as in NodeRemoveRequest, for weight 0
+  5: optional i32 deadline_ms
+}
+struct NodeUpdateReply {
+}
+// Changes the settings that are present (ClusterPolicy).
+struct ClusterConfigureRequest {
+  1: optional i64 heal_after_ms    // 0, or 5 s to a year
+  2: optional i64 maintenance_ms   // from now; 0: end it; negative: until it is ended
+  3: optional i64 move_bytes_per_second  // 0, or at least 1 MiB
+  4: optional i32 deadline_ms
+}
+struct ClusterConfigureReply {
+  1: optional ClusterPolicy policy  // after the change
 }
 
 enum Liveness {
@@ -502,6 +552,9 @@ struct NodeStatusReply {
   21: optional string software     // as in HelloReply; absent: not reported
   22: optional i64 stopped         // replicas that this node has stopped; absent: 0
   23: optional list<StoppedReplica> stopped_replicas  // the first 16 of them
+  30: optional i64 moving          // groups that it leads whose members differ from the ring's
+  // Of the map's leader: groups of the whole cluster that are not known to match the ring.
+  31: optional i64 cluster_moving
 }
 
 // What the answering node has of the slot of a key.
@@ -573,6 +626,10 @@ service Kv {
   ClusterInitReply cluster_init(1: ClusterInitRequest request) throws (1: KvError error)
   ClusterUpgradeReply cluster_upgrade(1: ClusterUpgradeRequest request) throws (1: KvError error)
   NodeAddReply node_add(1: NodeAddRequest request) throws (1: KvError error)
+  NodeRemoveReply node_remove(1: NodeRemoveRequest request) throws (1: KvError error)
+  NodeUpdateReply node_update(1: NodeUpdateRequest request) throws (1: KvError error)
+  ClusterConfigureReply cluster_configure(1: ClusterConfigureRequest request)
+      throws (1: KvError error)
   NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
   TransferLeaderReply transfer_leader(1: TransferLeaderRequest request)

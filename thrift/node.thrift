@@ -29,6 +29,17 @@ struct IdentifyReply {
   20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
 }
 
+// The state of a node's replicas, for the controller (kvnode/cluster/node_report.h).
+struct NodeReport {
+  1: optional i64 map_epoch       // of the map that the counts refer to
+  2: optional i64 replicas
+  3: optional i64 incoming        // replicas that the ring assigns to it and that do not vote yet
+  4: optional i64 placed          // groups that it leads whose members match the ring
+  5: optional i64 drained         // groups that it leads without a LEAVING member
+  6: optional i64 drained_digest  // of those groups; 64 bits
+  7: optional bool nearly_full
+  8: optional i64 moving          // groups that it leads whose members differ from the ring
+}
 struct HeartbeatRequest {
   1: optional string cluster_id
   2: optional i64 node_id
@@ -44,6 +55,7 @@ struct HeartbeatRequest {
   // while its map does not call them founded.
   10: optional list<i32> founded
   20: optional i32 cluster_version_max  // as in DeliverRequest
+  30: optional NodeReport report  // from cluster version 2 on
 }
 struct HeartbeatReply {
   1: optional i64 sequence        // of the request

@@ -60,6 +60,9 @@ struct NodeStatus {
   std::string software{};            // "kvnode 0.1.0"; empty: not reported
   uint64_t stopped = 0;              // replicas that the node has stopped
   std::vector<StoppedReplica> stopped_replicas{};  // the first few of them
+  uint64_t moving = 0;  // groups that it leads whose members differ from the ring's
+  // Of the map's leader: groups of the whole cluster that are not known to match the ring.
+  std::optional<uint64_t> cluster_moving{};
 };
 
 enum class ReplicaRole : uint8_t { kNone = 0, kFollower = 1, kCandidate = 2, kLeader = 3 };

@@ -4,6 +4,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/base/plant.h"
+#include "kvnode/cluster/voter_plan.h"
+
 namespace metaring::cluster {
 namespace {
 
@@ -11,8 +14,6 @@ using placement::ReplicaClass;
 using strong::GroupStatus;
 using strong::MemberStatus;
 
-// A replica that is so few entries behind takes over without a pause.
-constexpr uint64_t kCloseEntries = 64;
 // More than are on their way to one that keeps up.
 constexpr uint64_t kFarEntries = 1024;
 // A node leads so small a part more than its share before it hands anything over.
@@ -28,18 +29,6 @@ std::vector<NodeId> ReplicasOf(const MapView& view, const ReplicaClass& replica_
   return {list.begin(), list.end()};
 }
 
-bool VotersAre(const GroupStatus& status, const std::vector<NodeId>& target) {
-  return status.members.size() == target.size() &&
-         std::all_of(status.members.begin(), status.members.end(), [&](const MemberStatus& member) {
-           return member.role == raft::MemberRole::kVoter && Has(target, member.node);
-         });
-}
-
-uint64_t LagOf(const GroupStatus& status, const MemberStatus& member) {
-  const uint64_t last = status.last_index.value();
-  return last > member.match.value() ? last - member.match.value() : 0;
-}
-
 void Count(const ConvergenceInput& input, const GroupStatus& status,
            const std::vector<NodeId>& target, ReplicaCounts& counts) {
   ++counts.replicas;
@@ -48,6 +37,7 @@ void Count(const ConvergenceInput& input, const GroupStatus& status,
   if (status.role != raft::Role::kLeader) return;
   ++counts.leaders;
   bool well = VotersAre(status, target);
+  if (!well) ++counts.moving;
   for (const MemberStatus& member : status.members) {
     if (member.node == input.self) continue;
     counts.lag_max = std::max(counts.lag_max, LagOf(status, member));
@@ -58,18 +48,29 @@ void Count(const ConvergenceInput& input, const GroupStatus& status,
 
 class Planner {
  public:
-  explicit Planner(const ConvergenceInput& input) : input_(input) {}
+  explicit Planner(const ConvergenceInput& input) : input_(input) {
+    for (const placement::ClusterNode& node : input.view.map().nodes) {
+      const bool leaves = node.state == placement::NodeState::kLeaving;
+      if (leaves) leaving_.insert(node.id);
+      if (node.id == input.self) keeps_unwanted_ = node.out && !leaves;
+    }
+  }
 
   ConvergenceWork Plan() {
     PlanMapGroup();
     for (const ReplicaClass& each : input_.view.map().classes) PlanClass(each);
+    work_.report.map_epoch = input_.view.epoch();
+    work_.report.replicas = work_.counts.replicas;
+    work_.report.moving = work_.counts.moving;
     return std::move(work_);
   }
 
  private:
   void PlanMapGroup() {
     founders_.clear();
-    founding_ = false;
+    // A new cluster begins with the map's group, on its only node.
+    founding_ = input_.view.epoch() == 1 && input_.view.map().nodes.size() == 1;
+    if (founding_) founders_ = {input_.self};
     returns_ = Returns(0);
     PlanReplica(kMapGroup, raft::WriteAck::kMajority, ControlNodes(input_.view.map()));
   }
@@ -85,7 +86,8 @@ class Planner {
     founders_.clear();
     if (Has(replica_class.founders, input_.self)) founders_ = replica_class.founders;
     founding_ = !replica_class.founded;
-    returns_ = Returns(replica_class.since);
+    returns_ = Returns(replica_class.since) || Has(replica_class.absent_founders, input_.self);
+    if (founding_) ++work_.report.incoming;
     if (founding_ && founders_.empty()) return;
     bool made_all = true;
     handovers_.clear();
@@ -112,7 +114,7 @@ class Planner {
       Create(group, ack);
       return false;
     }
-    Count(input_, *status, target, work_.counts);
+    Note(*status, target);
     const std::vector<NodeId> order = OrderOfFounders(target);
     const auto first = std::find_if(order.begin(), order.end(), input_.is_alive);
     const bool waits =
@@ -138,42 +140,110 @@ class Planner {
 
   void Create(GroupId group, raft::WriteAck ack) {
     // One that returns may be what it was before: then the log has no other voters.
-    const bool has_voters = founding_ || returns_;
+    const bool has_voters = founding_ || returns_ || IsPlanted(Plant::kLateFounderBelieved);
     work_.create.push_back({group, ack, has_voters ? founders_ : std::vector<NodeId>(), returns_});
     work_.settled = false;
   }
 
+  void Note(const GroupStatus& status, const std::vector<NodeId>& target) {
+    Count(input_, status, target, work_.counts);
+    NodeReport& report = work_.report;
+    const auto votes_here = [this](const MemberStatus& member) {
+      return member.node == input_.self && member.role == raft::MemberRole::kVoter;
+    };
+    if (Has(target, input_.self) && std::ranges::none_of(status.members, votes_here)) {
+      ++report.incoming;
+    }
+    if (status.role != raft::Role::kLeader) return;
+    if (status.configuration_index > status.commit_index) return;
+    if (VotersAre(status, target)) ++report.placed;
+    const auto leaves = [this](const MemberStatus& member) {
+      return leaving_.contains(member.node);
+    };
+    if (leaving_.empty() || std::ranges::any_of(status.members, leaves)) return;
+    ++report.drained;
+    report.drained_digest += GroupDigest(status.group);
+  }
+
   void PlanReplica(GroupId group, raft::WriteAck ack, const std::vector<NodeId>& target) {
     const auto status = input_.look(group);
+    const bool is_wanted = Has(target, input_.self);
     if (!status) {
-      if (Has(target, input_.self)) Create(group, ack);
+      if (is_wanted) ++work_.report.incoming;
+      if (is_wanted) Create(group, ack);
       return;
     }
-    Count(input_, *status, target, work_.counts);
+    Note(*status, target);
     const bool is_first = !target.empty() && target.front() == input_.self;
     if (is_first) ++first_of_;
-    // While the ring wants it, it is about to join, and meets configurations of before.
-    if (status->left && !Has(target, input_.self)) {
-      work_.settled = false;
-      if (work_.destroy.size() < kDestroysMax) work_.destroy.push_back(group);
+    if (status->role != raft::Role::kLeader) {
+      // While the ring wants it, it is about to join, and meets configurations of before.
+      if (!is_wanted) PlanUnwanted(*status, target);
       return;
     }
-    if (status->role != raft::Role::kLeader) return;
     ++leads_;
     for (const MemberStatus& member : status->members) {
       if (member.state == raft::ProgressState::kSnapshot || LagOf(*status, member) > kFarEntries) {
         catching_up_.insert(member.node);
       }
     }
-    if (!status->target.empty()) {
-      ++changing_;
-      work_.settled = false;
-    } else if (!VotersAre(*status, target)) {
-      work_.settled = false;
-      if (++changing_ <= kVoterChangesMax) work_.set_voters.push_back({group, target});
+    if (!status->target.empty() || !VotersAre(*status, target)) {
+      PlanVoters(*status, target);
     } else if (group != kMapGroup && !is_first) {
       handovers_.emplace_back(*status, target.front());
     }
+  }
+
+  void PlanUnwanted(const GroupStatus& status, const std::vector<NodeId>& target) {
+    if (keeps_unwanted_) return;
+    work_.settled = false;
+    const bool never_joined = status.members.empty() && status.last_index == raft::LogIndex() &&
+                              status.leader == NodeId();
+    if (status.left || never_joined || IsPlanted(Plant::kMemberErased)) {
+      if (work_.destroy.size() < kDestroysMax) work_.destroy.push_back(status.group);
+    } else if (input_.asks_if_left) {
+      work_.ask_if_left.push_back({status.group, target});
+    }
+  }
+
+  void PlanVoters(const GroupStatus& status, const std::vector<NodeId>& target) {
+    work_.settled = false;
+    if (input_.map_is_stale || target.empty()) return;
+    const bool is_map = status.group == kMapGroup;
+    const std::vector<NodeId> nobody;
+    VoterStep step = NextVoters({status, target, input_.self, input_.is_alive,
+                                 is_map ? nobody : input_.view.map().full_nodes});
+    // The map goes first: only a control node hears from every node and can judge them.
+    if (!Has(target, input_.self) && (is_map || !step.adds) && StepDown(status, target)) return;
+    const bool is_under_way = !status.target.empty();
+    if (is_under_way && IsPlanted(Plant::kTargetNotRenewed)) return;
+    const bool is_queued = step.adds && TakesTurn(status, target) && ++changing_ > kVoterChangesMax;
+    const bool is_done = is_under_way ? std::ranges::is_permutation(status.target, step.voters)
+                                      : VotersAre(status, step.voters);
+    if (is_done || (is_queued && !is_under_way)) return;
+    if (work_.set_voters.size() >= kVoterChangesMax) return;
+    work_.set_voters.push_back({status.group, std::move(step.voters)});
+  }
+
+  // Whether adding replicas to the group counts against kVoterChangesMax. A move that waits for an
+  // unreachable node must not hold up others. And clients look for a group where the ring wants
+  // it, so one of those nodes must soon know the leader.
+  static bool TakesTurn(const GroupStatus& status, const std::vector<NodeId>& target) {
+    bool is_findable = false;
+    for (const MemberStatus& member : status.members) {
+      if (member.role == raft::MemberRole::kLearner && !member.reachable) return false;
+      is_findable = is_findable || Has(target, member.node);
+    }
+    return is_findable;
+  }
+
+  // False: no node of `target` can take over now.
+  bool StepDown(const GroupStatus& status, const std::vector<NodeId>& target) {
+    const auto heir = std::ranges::find_if(
+        target, [&](NodeId node) { return input_.is_alive(node) && CanLead(status, node); });
+    if (heir == target.end()) return false;
+    if (work_.transfer.size() < kTransfersMax) work_.transfer.push_back({status.group, *heir});
+    return true;
   }
 
   void HandOverExcess() {
@@ -186,14 +256,7 @@ class Planner {
 
   bool Handover(const GroupStatus& status, NodeId to) {
     if (!input_.is_alive(to) || work_.transfer.size() >= kTransfersMax) return false;
-    if (catching_up_.contains(to)) return false;
-    const auto member = std::find_if(status.members.begin(), status.members.end(),
-                                     [&](const MemberStatus& each) { return each.node == to; });
-    if (member == status.members.end() || member->role != raft::MemberRole::kVoter) return false;
-    if (member->disk_blocked) return false;
-    if (!member->reachable || !member->in_sync || LagOf(status, *member) > kCloseEntries) {
-      return false;
-    }
+    if (catching_up_.contains(to) || !CanLead(status, to)) return false;
     work_.transfer.push_back({status.group, to});
     work_.settled = false;
     return true;
@@ -202,6 +265,9 @@ class Planner {
   const ConvergenceInput& input_;
   ConvergenceWork work_;
   size_t changing_ = 0;
+  std::set<NodeId> leaving_;
+  // This node is out. It is about to get its slots back, and then catches up from what it has.
+  bool keeps_unwanted_ = false;
   // In any group: their loops and stores are busy with that, and clients would wait behind it.
   std::set<NodeId> catching_up_;
   // Of the class that is being planned.
@@ -220,17 +286,30 @@ ConvergenceWork PlanConvergence(const ConvergenceInput& input) {
 }
 
 std::vector<ReplicaClass> FoundedClasses(const MapView& view,
-                                         const std::map<NodeId, std::set<strong::ClassId>>& made) {
+                                         const std::map<NodeId, std::set<strong::ClassId>>& made,
+                                         const std::set<NodeId>& dead) {
   std::vector<ReplicaClass> founded;
   for (const ReplicaClass& each : view.map().classes) {
-    const auto is_done = [&](NodeId node) {
-      const auto by = made.find(node);
-      return (by != made.end() && by->second.contains(ClassIdOf(each))) ||
-             view.Find(node)->directory_since > each.since;
-    };
-    if (!each.founded && std::all_of(each.founders.begin(), each.founders.end(), is_done)) {
-      founded.push_back(each);
+    if (each.founded) continue;
+    size_t done = 0;
+    std::vector<NodeId> absent;
+    for (const NodeId founder : each.founders) {
+      const placement::ClusterNode& node = *view.Find(founder);
+      const auto by = made.find(founder);
+      if (by != made.end() && by->second.contains(ClassIdOf(each))) {
+        ++done;
+      } else if (node.directory_since <= each.since &&
+                 node.state != placement::NodeState::kRemoved) {
+        absent.push_back(founder);
+      }
     }
+    const auto is_dispensable = [&](NodeId founder) {
+      const bool others_wait =
+          view.ring().node_count() > each.founders.size() || !view.Find(founder)->TakesTokens();
+      return dead.contains(founder) && others_wait && 2 * done > each.founders.size();
+    };
+    if (!std::ranges::all_of(absent, is_dispensable)) continue;
+    founded.emplace_back(each).absent_founders = std::move(absent);
   }
   return founded;
 }

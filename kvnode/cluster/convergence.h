@@ -7,11 +7,12 @@
 //   founders of a class:  each makes a replica of all its groups, in which they are the voters, and
 //            says so; when all have: founded (FoundedClasses)
 //   replica, by the ring, of a founded class:  makes an empty replica, which its leader finds
-//   leader:  goes to the ring's voters, step by step (learner, catch-up, voter); then hands over to
+//   leader:  goes to the ring's voters, step by step (voter_plan.h); then hands over to
 //            the first of the preference list, if that one is alive and has everything, as long as
 //            it leads clearly more than the ring gives it: what an operator has moved stays
 //
-// A replica that the ring wants no more leaves its group; what it has on disk stays for now.
+// A replica that the ring no longer wants is erased once a committed configuration excludes it. It
+// may have missed that configuration, so it asks the nodes that the ring wants instead.
 //
 // A node whose data directory was replaced may have had a replica of every group that is older. It
 // makes such a one as one that returns: with nothing, and not believed before it is repaired.
@@ -26,6 +27,7 @@
 
 #include "kvnode/cluster/current_map.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/cluster/node_report.h"
 #include "kvnode/strong/group/options.h"
 
 namespace metaring::cluster {
@@ -44,6 +46,7 @@ struct ReplicaCounts {
   uint64_t under_replicated = 0;  // led: not at the ring's voters, or one of them is not up to date
   uint64_t lag_max = 0;           // led: entries that a member is behind
   uint64_t damaged = 0;
+  uint64_t moving = 0;  // led: the members differ from the ring's
 };
 
 struct ConvergenceWork {
@@ -56,7 +59,7 @@ struct ConvergenceWork {
   };
   struct Voters {
     GroupId group;
-    std::vector<NodeId> voters;  // the preference list
+    std::vector<NodeId> voters;
   };
   struct Transfer {
     GroupId group;
@@ -66,7 +69,8 @@ struct ConvergenceWork {
   std::vector<GroupId> campaign;  // new ones, which this node is the first to lead
   std::vector<Voters> set_voters;
   std::vector<Transfer> transfer;
-  std::vector<GroupId> destroy;  // they went on without this node, and the ring does not want it
+  std::vector<GroupId> destroy;     // they went on without this node, and the ring does not want it
+  std::vector<Voters> ask_if_left;  // the ring does not want it, and these nodes may know more
   // Of which this node has made all that it founds, and the map does not call them founded yet.
   std::vector<strong::ClassId> founded;
 
@@ -74,6 +78,13 @@ struct ConvergenceWork {
   bool settled = true;
   // Of what was looked at for it, which are all groups of the map.
   ReplicaCounts counts;
+  NodeReport report;  // but for nearly_full
+
+  // Whether there is work whose result shows within milliseconds.
+  bool Acts() const {
+    return !create.empty() || !campaign.empty() || !set_voters.empty() || !transfer.empty() ||
+           !destroy.empty();
+  }
 };
 
 struct ConvergenceInput {
@@ -81,6 +92,9 @@ struct ConvergenceInput {
   NodeId self;
   std::function<std::optional<strong::GroupStatus>(GroupId)> look;  // Engine::Look
   std::function<bool(NodeId)> is_alive;
+  // Another node has a newer map. A leader changes nothing then: it might undo the newer map.
+  bool map_is_stale = false;
+  bool asks_if_left = false;  // fill ConvergenceWork::ask_if_left; true every few seconds
 };
 
 ConvergenceWork PlanConvergence(const ConvergenceInput& input);
@@ -88,8 +102,11 @@ ReplicaCounts CountReplicas(const ConvergenceInput& input, const std::vector<Gro
 
 // Classes that the map may call founded; `made`: of which ones each node has made all that it
 // founds. For one whose directory was replaced since nobody waits: it founds nothing any more.
+// If a majority has made its part and replicas have somewhere to move, the `dead` founders are not
+// waited for either, and are returned as ReplicaClass::absent_founders.
 std::vector<placement::ReplicaClass> FoundedClasses(
-    const MapView& view, const std::map<NodeId, std::set<strong::ClassId>>& made);
+    const MapView& view, const std::map<NodeId, std::set<strong::ClassId>>& made,
+    const std::set<NodeId>& dead = {});
 
 // Groups that were on this node's lost data directory alone: the ring wants them nowhere else, and
 // the replica that returned has nothing and hears of no leader. Nobody can repair it.

@@ -2,7 +2,10 @@
 #include "kvnode/cluster/groups.h"
 
 #include <algorithm>
+#include <map>
+#include <string_view>
 #include <tuple>
+#include <utility>
 
 #include "kvnode/base/check.h"
 
@@ -28,12 +31,25 @@ raft::WriteAck RaftAckOf(placement::WriteAck write_ack) {
 }
 
 std::vector<NodeId> ControlNodes(const placement::ClusterMap& map) {
-  std::vector<NodeId> nodes;
+  const bool by_rack = map.version >= placement::kClusterVersion2;
+  std::map<std::string_view, std::vector<NodeId>> racks;
   for (const placement::ClusterNode& node : map.nodes) {
-    if (node.state == NodeState::kUp || node.state == NodeState::kJoining) nodes.push_back(node.id);
+    if (node.IsActive())
+      racks[by_rack ? std::string_view(node.rack) : std::string_view()].push_back(node.id);
+  }
+  // The first node of every rack comes before the second node of any.
+  std::vector<std::pair<size_t, NodeId>> ranked;
+  for (auto& [rack, ids] : racks) {
+    std::sort(ids.begin(), ids.end());
+    for (size_t i = 0; i < std::min(ids.size(), kControlNodesMax); ++i)
+      ranked.emplace_back(i, ids[i]);
+  }
+  std::sort(ranked.begin(), ranked.end());
+  std::vector<NodeId> nodes;
+  for (size_t i = 0; i < std::min(ranked.size(), kControlNodesMax); ++i) {
+    nodes.push_back(ranked[i].second);
   }
   std::sort(nodes.begin(), nodes.end());
-  if (nodes.size() > kControlNodesMax) nodes.resize(kControlNodesMax);
   return nodes;
 }
 

@@ -25,7 +25,8 @@ inline strong::ClassId ClassIdOf(const placement::ReplicaClass& replica_class) {
 }
 raft::WriteAck RaftAckOf(placement::WriteAck write_ack);
 
-// Those that are to have a replica of the map: the first ones by id that are not on their way out.
+// The nodes that should hold the map's replicas, by id: active nodes with the lowest ids, from as
+// many racks as possible. Cluster version 1 ignores racks.
 std::vector<NodeId> ControlNodes(const placement::ClusterMap& map);
 
 // Those that found a class of so many replicas: `self`, who then sees how it goes, and others,

@@ -88,6 +88,9 @@ Result<bool> PutNode(ClusterState& state, const ClusterNode& wanted) {
   if (known != nullptr) {
     node.directory = known->directory;
     node.directory_since = known->directory_since;
+    node.state = known->state;
+    node.out = known->out;
+    node.former_slots = known->former_slots;
     if (*known == node) return false;
   }
   const ClusterMap before = state.map;
@@ -169,6 +172,7 @@ Result<bool> MarkFounded(ClusterState& state, const ReplicaClass& replica_class)
   }
   if (found->founded) return false;
   found->founded = true;
+  found->absent_founders = replica_class.absent_founders;
   return true;
 }
 

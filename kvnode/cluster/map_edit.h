@@ -24,7 +24,7 @@ Result<ClusterState> FirstState(const std::string& cluster_id, uint32_t ring_siz
 // All below: nothing is changed on an error. True: something was changed.
 
 // A new node, with its tokens; or new addresses, rack and weight of one that is there under this
-// name and id, and keeps its directory. kExists: the id or the name is another node's;
+// name and id, and keeps its directory and state. kExists: the id or the name is another node's;
 // kInvalidArgument.
 Result<bool> PutNode(ClusterState& state, const placement::ClusterNode& wanted);
 // Of a node that is there: where it is found.

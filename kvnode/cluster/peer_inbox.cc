@@ -124,6 +124,10 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
   }
   if (request.__isset.process) parts_.presence.Runs(from, request.process);
   if (request.__isset.founded) parts_.presence.Founded(from, request.founded);
+  if (request.__isset.report) {
+    ASSIGN_OR_RETURN(const NodeReport report, FromWire(request.report));
+    parts_.presence.Reported(from, report);
+  }
   wire::HeartbeatReply reply;
   reply.__set_clock_ms(parts_.clock.WallNanos() / 1'000'000);
   reply.__set_settings(parts_.settings.Get());

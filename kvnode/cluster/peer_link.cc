@@ -270,6 +270,9 @@ void PeerLink::CallHeartbeat(Done done) {
     request.__set_address(own.address);
     request.__set_peer_address(own.peer_address);
   }
+  if (view != nullptr && view->map().version >= placement::kClusterVersion2) {
+    request.__set_report(ToWire(options_.report));
+  }
   arguments.__isset.request = true;
   channel_->Call(
       "heartbeat", arguments, In(options_.probe_deadline),
@@ -336,6 +339,7 @@ void PeerLink::Lost(uint64_t generation, const Error& why) {
 
 void PeerLink::Note(const Error& why) {
   last_error_ = why.message;
+  denied_ = why.code == ErrorCode::kPermissionDenied;
   refused_ = why.code == ErrorCode::kFormatMismatch || why.code == ErrorCode::kPermissionDenied;
 }
 
@@ -372,7 +376,8 @@ void PeerLink::Probed(const Status& answer) {
 }
 
 PeerLinkStatus PeerLink::Look() const {
-  return {address_.node, reachable_, flow_->bytes, last_error_, refused_ && !reachable_};
+  return {address_.node,         reachable_, flow_->bytes, last_error_, refused_ && !reachable_,
+          denied_ && !reachable_};
 }
 
 }  // namespace metaring::cluster

@@ -107,6 +107,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   uint64_t sequence_ = 0;                 // of heartbeats
   std::string last_error_;
   bool refused_ = false;
+  bool denied_ = false;
 };
 
 }  // namespace metaring::cluster

@@ -83,6 +83,7 @@ struct PeerLinksOptions {
   std::chrono::milliseconds pause_max{3'000};
   uint64_t seed = 0;                  // of jitter: another one on each node
   std::vector<int32_t> founded = {};  // SetFounded
+  NodeReport report = {};             // SetReport
 };
 
 struct PeerLinksCounters {
@@ -99,6 +100,7 @@ struct PeerLinkStatus {
   std::string last_error;  // of the last loss; empty: none
   // It is another node, of another cluster, or does not accept this one: that does not heal alone.
   bool refused = false;
+  bool denied = false;  // refused with kPermissionDenied, as a removed node is
 };
 
 class PeerLink;
@@ -129,6 +131,8 @@ class PeerLinks : public strong::Peers {
   void SetTls(std::shared_ptr<const rpc::TlsContext> tls);
   // Replica classes of which this node has made all that it founds, to be told in signs of life.
   void SetFounded(std::vector<int32_t> classes) { options_.founded = std::move(classes); }
+  // Sent with heartbeats, from cluster version 2 on.
+  void SetReport(const NodeReport& report) { options_.report = report; }
 
   void Send(NodeId to, strong::PeerMessage&& message) override;
   // An unknown node takes nothing.

@@ -243,4 +243,32 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   return message;
 }
 
+wire::NodeReport ToWire(const NodeReport& report) {
+  wire::NodeReport to;
+  to.__set_map_epoch(report.map_epoch);
+  to.__set_replicas(static_cast<int64_t>(report.replicas));
+  to.__set_incoming(static_cast<int64_t>(report.incoming));
+  to.__set_moving(static_cast<int64_t>(report.moving));
+  to.__set_placed(static_cast<int64_t>(report.placed));
+  to.__set_drained(static_cast<int64_t>(report.drained));
+  to.__set_drained_digest(static_cast<int64_t>(report.drained_digest));
+  to.__set_nearly_full(report.nearly_full);
+  return to;
+}
+
+Result<NodeReport> FromWire(const wire::NodeReport& from) {
+  Checks checks;
+  NodeReport to;
+  to.map_epoch = static_cast<int64_t>(checks.Number("report.map_epoch", from.map_epoch));
+  to.replicas = checks.Number("report.replicas", from.replicas, UINT32_MAX);
+  to.incoming = checks.Number("report.incoming", from.incoming, UINT32_MAX);
+  to.moving = checks.Number("report.moving", from.moving, UINT32_MAX);
+  to.placed = checks.Number("report.placed", from.placed, UINT32_MAX);
+  to.drained = checks.Number("report.drained", from.drained, UINT32_MAX);
+  to.drained_digest = static_cast<uint64_t>(from.drained_digest);
+  to.nearly_full = from.nearly_full;
+  RETURN_IF_ERROR(checks.Take());
+  return to;
+}
+
 }  // namespace metaring::cluster

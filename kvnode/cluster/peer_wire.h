@@ -19,6 +19,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/cluster/node_report.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/strong/group/peer_message.h"
 
@@ -42,6 +43,9 @@ Bytes EncodeDeliver(const Envelope& envelope, const strong::PeerMessage& message
 Result<Envelope> EnvelopeOf(const wire::DeliverRequest& request);
 // `envelope` as EnvelopeOf gives it, and believed by now.
 Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envelope& envelope);
+
+wire::NodeReport ToWire(const NodeReport& report);
+Result<NodeReport> FromWire(const wire::NodeReport& from);
 
 }  // namespace metaring::cluster
 

@@ -19,6 +19,7 @@
 #include "kvnode/base/ids.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/cluster/agreement.h"
+#include "kvnode/cluster/node_report.h"
 
 namespace metaring::cluster {
 
@@ -87,6 +88,14 @@ class Presence {
     const MutexLock lock(mutex_);
     return std::exchange(founded_, {});
   }
+  void Reported(NodeId node, const NodeReport& report) {
+    const MutexLock lock(mutex_);
+    reports_[node] = report;
+  }
+  std::map<NodeId, NodeReport> TakeReports() {
+    const MutexLock lock(mutex_);
+    return std::exchange(reports_, {});
+  }
   void Said(NodeId node, Statement statement) {
     const MutexLock lock(mutex_);
     statements_[node] = std::move(statement);
@@ -110,6 +119,7 @@ class Presence {
   std::map<NodeId, Processes> processes_ GUARDED_BY(mutex_);
   std::set<NodeId> doubles_ GUARDED_BY(mutex_);
   std::map<NodeId, std::vector<int32_t>> founded_ GUARDED_BY(mutex_);
+  std::map<NodeId, NodeReport> reports_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::cluster

@@ -14,6 +14,8 @@ metaring_library(metaring_ctl_store
           cluster/ask_nodes.cc cluster/cluster.cc cluster/cluster_setup.cc cluster/key_slot.cc
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
           cluster/upgrade.cc cluster/versions.cc
+          cluster/movement_plan.cc cluster/movement_wait.cc cluster/node_commands.cc
+          cluster/policy.cc cluster/policy_text.cc
           copy/part_reader.cc copy/record_sink.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           files/fs.cc files/fs_show.cc files/volume.cc

@@ -56,6 +56,10 @@ Status ValidateNodes(const ClusterMap& map, Nodes& by_id) {
   std::unordered_set<std::string_view> names;
   for (const ClusterNode& node : map.nodes) {
     RETURN_IF_ERROR(ValidateNode(node));
+    for (const SlotId slot : node.former_slots) {
+      if (slot.value() < map.ring_size) continue;
+      return Wrong("node {}: former slot {} is outside the ring", node.id.value(), slot.value());
+    }
     if (!by_id.emplace(node.id, &node).second) {
       return Wrong("node.id {} is there twice", node.id.value());
     }
@@ -80,7 +84,7 @@ Status ValidateTokens(const ClusterMap& map, const Nodes& by_id) {
     }
     if (!found->second->TakesTokens()) {
       return Wrong("the token of slot {}: node {} is {} with weight {} and may have none", slot,
-                   token.node.value(), NodeStateName(found->second->state), found->second->weight);
+                   token.node.value(), NodeStateName(*found->second), found->second->weight);
     }
     last = &token;
   }
@@ -159,7 +163,8 @@ Status ValidateClassChange(const ReplicaClass& from, const ReplicaClass* to) {
 Status ValidateNodeChange(const ClusterNode& from, const ClusterNode* to) {
   const uint64_t id = from.id.value();
   if (to == nullptr) return Wrong("node {} vanished; it must stay as removed", id);
-  if (to->state < from.state) {
+  const bool cancelled = from.state == NodeState::kLeaving && to->state == NodeState::kUp;
+  if (to->state < from.state && !cancelled) {
     return Wrong("node {} cannot go from {} to {}", id, NodeStateName(from.state),
                  NodeStateName(to->state));
   }
@@ -194,6 +199,10 @@ std::string_view NodeStateName(NodeState state) {
       return "removed";
   }
   return "unnamed";
+}
+
+std::string_view NodeStateName(const ClusterNode& node) {
+  return node.out && node.state < NodeState::kLeaving ? "out" : NodeStateName(node.state);
 }
 
 const ClusterNode* FindNode(const ClusterMap& map, NodeId id) {

@@ -24,7 +24,8 @@ inline constexpr size_t kKeyspacesMax = 10'000;
 inline constexpr uint32_t kWeightMax = 10'000;
 inline constexpr uint32_t kWeightDefault = 100;
 
-// A state moves down this list only; a node that joins may also leave before it is up.
+// A state moves down this list, except that a cancelled removal turns kLeaving back into kUp.
+// Released clients reject any other value, so further states are fields of ClusterNode.
 enum class NodeState : uint8_t {
   kJoining = 1,  // the ring counts on it: it has tokens, and is still being filled
   kUp = 2,       // it holds what the ring says
@@ -46,15 +47,26 @@ struct ClusterNode {
   // The epoch of the map that first had this directory in the place of another one, with which all
   // that the node had promised and acknowledged was lost. 0: it is its first.
   int64_t directory_since = 0;
+  // It was down for longer than ClusterPolicy::heal_after_ms, so other nodes hold its slots. It is
+  // still a member and is taken back when it returns.
+  bool out = false;
+  // The tokens that it gave up when it became out or leaving, in order. Giving the same ones back
+  // moves the least data.
+  std::vector<SlotId> former_slots{};
 
   // Whether it may be this node that says to have that directory; 0: it says nothing.
   bool MayHave(uint64_t other) const { return directory == 0 || other == 0 || other == directory; }
-  // Whether slots are given to it.
-  bool TakesTokens() const {
-    return weight > 0 && (state == NodeState::kJoining || state == NodeState::kUp);
+  // Whether it is neither out, leaving nor removed.
+  bool IsActive() const {
+    return !out && (state == NodeState::kJoining || state == NodeState::kUp);
   }
+  // Whether slots are given to it.
+  bool TakesTokens() const { return weight > 0 && IsActive(); }
   friend bool operator==(const ClusterNode&, const ClusterNode&) = default;
 };
+
+// The state as operators see it: NodeStateName, or "out".
+std::string_view NodeStateName(const ClusterNode& node);
 
 // A virtual node: the place on the ring where `node` begins. A node has as many as its share is.
 struct Token {
@@ -73,7 +85,20 @@ struct ReplicaClass {
   // All have. Before, nobody changes a group's members; from then on nobody makes one.
   bool founded = false;
   int64_t since = 0;  // the epoch of the map that first had it
+  // Founders that were down when the class became founded. They may not have created their
+  // replicas, and create them as replicas that need repair.
+  std::vector<NodeId> absent_founders{};
   friend bool operator==(const ReplicaClass&, const ReplicaClass&) = default;
+};
+
+// Cluster-wide settings for healing and data movement.
+struct ClusterPolicy {
+  static constexpr int64_t kUntilEnded = INT64_MAX;
+
+  int64_t heal_after_ms = 600'000;           // down time after which a node becomes out; 0: never
+  int64_t maintenance_until_ms = 0;          // wall clock; no node becomes out before it; 0: none
+  int64_t move_bytes_per_second = 64 << 20;  // that a node sends to new replicas; 0: unlimited
+  friend bool operator==(const ClusterPolicy&, const ClusterPolicy&) = default;
 };
 
 struct ClusterMap {
@@ -88,6 +113,8 @@ struct ClusterMap {
   // dropped, and never comes back.
   KeyspaceId keyspace_id_next{1};
   uint32_t version = kClusterVersion1;  // the cluster version; never decreases
+  ClusterPolicy policy{};
+  std::vector<NodeId> full_nodes{};  // nearly out of space, so they get no new replicas; in order
 };
 
 // Nothing when `map` has no such node.

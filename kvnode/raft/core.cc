@@ -47,6 +47,12 @@ bool Core::HasLeft() const {
          configurations_.latest().Find(host_->self) == nullptr;
 }
 
+void Core::AskIfLeft(NodeId node) {
+  // A pre-vote for the first term with an empty log: it disturbs no leader, and every committed
+  // configuration is news to it.
+  if (!leading_ && node != host_->self) Send(node, Term(1), VoteRequest{true, false, {}, {}});
+}
+
 NodeId Core::leader() const {
   if (leading_) return host_->self;
   return following_ ? following_->leader : NodeId();
@@ -93,6 +99,15 @@ Dropped Core::Dispatch(const Message& message, Stepped& stepped) {
     // is told so even if it is no member: what made it one may have been lost with a damaged log.
     Send(message.from, message.term, LeadershipEnded{});
     return Dropped::kStale;
+  }
+  if (const auto* reply = std::get_if<VoteReply>(&body); reply != nullptr && !leading_) {
+    // Any replica can prove this. A configuration that adds this node again comes after left_at,
+    // so it is not in this log, and nothing can have been committed on this log's count since.
+    if (reply->left_at != LogIndex() && reply->left_at >= configurations_.latest_index()) {
+      outside_ = true;
+      if (election_) BecomeFollower(term(), NodeId());
+      return Dropped::kNo;
+    }
   }
   // The rest are answers, which have weight by who gives them.
   if (configurations_.latest().Find(message.from) == nullptr) return Dropped::kNotMember;

@@ -172,6 +172,11 @@ class Core {
   const LogView& log() const { return log_; }
   // In force: the latest in the log.
   const Configuration& configuration() const { return configurations_.latest(); }
+  // The index of its entry; zero for the configuration that the group was founded with.
+  LogIndex configuration_index() const { return configurations_.latest_index(); }
+  // Asks `node` whether a committed configuration excludes this replica. If so, HasLeft becomes
+  // true. This is for replicas that never campaign, or whose fellow members have all moved on.
+  void AskIfLeft(NodeId node);
   // A committed configuration is without this node, and none that is known here behind it has it.
   // Who joins and catches up may meet one from before its time; that is no farewell while the node
   // is wanted.

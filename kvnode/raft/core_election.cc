@@ -249,11 +249,6 @@ Dropped Core::OnVoteReply(const Message& message, const VoteReply& reply) {
   const bool damaged = damaged_ && following_ && following_->leader == NodeId();
   const bool rehearses = election_ ? election_->pre_vote : damaged;
   if ((!election_ && !damaged) || reply.pre_vote != rehearses) return Dropped::kStale;
-  if (reply.left_at > configurations_.latest_index()) {
-    outside_ = true;
-    BecomeFollower(term(), NodeId());
-    return Dropped::kNo;
-  }
   if (!election_) return Dropped::kDamaged;
   if (!reply.granted) {
     if (message.term > term()) {

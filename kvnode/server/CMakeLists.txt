@@ -24,6 +24,7 @@ metaring_library(metaring_server
           api/admin_service.cc api/counters.cc api/expiry.cc api/front.cc api/kv_service.cc
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
+          api/lifecycle_service.cc
           config/config.cc config/config_table.cc
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc
           member/member_tend.cc member/membership.cc member/node_identity.cc member/peer_finder.cc

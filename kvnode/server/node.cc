@@ -9,6 +9,7 @@
 #include "kvnode/base/check.h"
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/open_files.h"
@@ -141,6 +142,10 @@ void Node::AddMethods() {
     const Member* const member = membership_.Get();
     return member == nullptr ? std::vector<std::string>() : member->disagreements();
   };
+  facts_.healing_hold = [this] {
+    const Member* const member = membership_.Get();
+    return member == nullptr ? std::string() : HealingHoldText(member->healing_hold());
+  };
   facts_.clock_ms = [this] { return clock_.WallNanos() / 1'000'000; };
   facts_.settings = [this] { return settings_.Get(); };
   facts_.all_settings = [this] { return all_settings_.Get(); };
@@ -151,6 +156,7 @@ void Node::AddMethods() {
   AddKvMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
+  AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
   AddInfoMethods(*front_, client_methods_, facts_, membership_);
   AddNodeMethods(*front_, node_methods_, facts_, membership_);
   AddMethodsElsewhere(*front_, client_methods_, node_methods_);

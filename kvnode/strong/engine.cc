@@ -243,6 +243,17 @@ Status Engine::SetVoters(GroupId id, std::vector<NodeId> voters) {
   return {};
 }
 
+void Engine::SetMoveRate(uint64_t bytes_per_second) {
+  parts_->shared.moves.SetRate(bytes_per_second);
+}
+
+void Engine::AskIfLeft(GroupId id, const std::vector<NodeId>& nodes) {
+  Group* const group = parts_->shared.Find(id);
+  if (group == nullptr || parts_->shared.failed) return;
+  for (const NodeId node : nodes) group->core.AskIfLeft(node);
+  parts_->shared.Touch(*group);
+}
+
 Status Engine::ChangeConfiguration(GroupId id, const raft::Configuration& configuration) {
   Group* const group = parts_->shared.Find(id);
   if (group == nullptr) return NoReplica();
@@ -282,6 +293,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
     status.members.push_back(known);
   }
   status.stopped = core.stopped();
+  status.configuration_index = core.configuration_index();
   if (group->waiting) status.target = group->waiting->target;
   return status;
 }

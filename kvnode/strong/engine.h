@@ -101,6 +101,10 @@ class Engine {
   // Ends with this leadership; whoever wants it asks the next leader again. kUnavailable,
   // kInvalidArgument.
   Status SetVoters(GroupId id, std::vector<NodeId> voters);
+  // Limits what this node sends to fill new replicas (move_pacer.h). Zero, the default: no limit.
+  void SetMoveRate(uint64_t bytes_per_second);
+  // Asks these nodes whether the replica here is still a member; the answer is GroupStatus::left.
+  void AskIfLeft(GroupId id, const std::vector<NodeId>& nodes);
   // One step, at once. Errors as raft::Core::ProposeConfiguration.
   Status ChangeConfiguration(GroupId id, const raft::Configuration& configuration);
 

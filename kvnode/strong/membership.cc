@@ -67,6 +67,12 @@ void StepToTarget(Shared& shared, Group& group) {
     group.waiting->target.clear();
     return;
   }
+  // A learner that lacks few entries may still lack many bytes, and commits would wait for them.
+  for (const raft::Progress& member : group.core.progress()) {
+    const bool promoted =
+        next->IsVoter(member.node()) && MovePacer::IsLearner(group.core, member.node());
+    if (promoted && member.match() < group.core.configuration_index()) return;
+  }
   // Not now (kBusy) means at a later tick: the one before is not committed, or a learner lags.
   (void)ProposeConfiguration(shared, group, *next);
 }

@@ -168,8 +168,15 @@ void Replication::Send(Group& group, raft::AppendOrder&& order) {
   }
   std::vector<Entry> filled;
   uint64_t bytes = 0;
-  if (shared_.outbox.Room(to) > 0) bytes = Fill(group, order, filled);
+  const bool moves =
+      raft::Next(base) < group.core.configuration_index() && MovePacer::IsLearner(group.core, to);
+  const bool may_send = !moves || shared_.moves.MaySend(shared_.Now());
+  if (may_send && shared_.outbox.Room(to) > 0) bytes = Fill(group, order, filled);
   if (filled.empty()) return Hold(group, std::move(order));
+  if (moves) {
+    shared_.moves.Charge(bytes, shared_.Now());
+    shared_.counters.bytes_moved += bytes;
+  }
   const LogIndex last(base.value() + filled.size());
   raft::Message message = std::move(order.message);
   auto& append = std::get<raft::AppendRequest>(message.body);

@@ -203,6 +203,53 @@ Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePo
       [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
 }
 
+Result<ClusterNode> RemoteAdmin::ReplaceNode(NodeId node, const std::string& peer_address,
+                                             TimePoint deadline) {
+  wire::NodeAddRequest request;
+  request.__set_peer_address(peer_address);
+  request.__set_replaces(static_cast<int64_t>(node.value()));
+  return Ask<ClusterNode>(
+      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
+}
+
+Status RemoteAdmin::RemoveNode(NodeId node, placement::Force force, TimePoint deadline) {
+  wire::NodeRemoveRequest request;
+  request.__set_node(static_cast<int64_t>(node.value()));
+  request.__set_force(force == placement::Force::kYes);
+  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
+                         kNothing));
+}
+
+Status RemoteAdmin::CancelRemoval(NodeId node, TimePoint deadline) {
+  wire::NodeRemoveRequest request;
+  request.__set_node(static_cast<int64_t>(node.value()));
+  request.__set_cancel(true);
+  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
+                         kNothing));
+}
+
+Status RemoteAdmin::UpdateNode(const placement::NodeUpdate& update, TimePoint deadline) {
+  wire::NodeUpdateRequest request;
+  request.__set_node(static_cast<int64_t>(update.node.value()));
+  if (update.weight) request.__set_weight(static_cast<int32_t>(*update.weight));
+  if (update.rack) request.__set_rack(*update.rack);
+  request.__set_force(update.force == placement::Force::kYes);
+  return Ended(Ask<Done>(cluster_, kNodeUpdate, std::move(request), Repeatable::kAlways, deadline,
+                         kNothing));
+}
+
+Result<placement::ClusterPolicy> RemoteAdmin::Configure(const placement::PolicyUpdate& update,
+                                                        TimePoint deadline) {
+  wire::ClusterConfigureRequest request;
+  if (update.heal_after_ms) request.__set_heal_after_ms(*update.heal_after_ms);
+  if (update.maintenance_ms) request.__set_maintenance_ms(*update.maintenance_ms);
+  if (const auto rate = update.move_bytes_per_second) request.__set_move_bytes_per_second(*rate);
+  return Ask<placement::ClusterPolicy>(
+      cluster_, kClusterConfigure, std::move(request), Repeatable::kAlways, deadline,
+      [](const wire::ClusterConfigureReply& reply) { return FromWire(reply.policy); });
+}
+
 Result<NodeStatus> RemoteAdmin::GetNodeStatus(TimePoint deadline, WithSettings with) {
   wire::NodeStatusRequest request;
   if (with == WithSettings::kYes) request.__set_settings(true);

@@ -21,6 +21,7 @@
 #include "kvnode/client/node_status.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_kv.h"
+#include "kvnode/placement/node_changes.h"
 
 namespace metaring::client {
 
@@ -72,6 +73,14 @@ class RemoteAdmin {
   // Takes the node whose nodes' listener is there into the cluster; of one that is in it, it only
   // makes sure.
   Result<ClusterNode> AddNode(const std::string& peer_address, TimePoint deadline);
+  // These five apply the changes of placement/node_changes.h, and may be repeated. The caller
+  // checks the cluster version first: an older node would take ReplaceNode for AddNode.
+  Result<ClusterNode> ReplaceNode(NodeId node, const std::string& peer_address, TimePoint deadline);
+  Status RemoveNode(NodeId node, placement::Force force, TimePoint deadline);
+  Status CancelRemoval(NodeId node, TimePoint deadline);
+  Status UpdateNode(const placement::NodeUpdate& update, TimePoint deadline);
+  Result<placement::ClusterPolicy> Configure(const placement::PolicyUpdate& update,
+                                             TimePoint deadline);
 
   // Of one node.
   Result<NodeStatus> GetNodeStatus(TimePoint deadline, WithSettings with = WithSettings::kNo);

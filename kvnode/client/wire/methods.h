@@ -52,6 +52,12 @@ inline constexpr Method<wire::Kv_cluster_init_args, wire::Kv_cluster_init_result
 inline constexpr Method<wire::Kv_cluster_upgrade_args, wire::Kv_cluster_upgrade_result>
     kClusterUpgrade{"cluster_upgrade"};
 inline constexpr Method<wire::Kv_node_add_args, wire::Kv_node_add_result> kNodeAdd{"node_add"};
+inline constexpr Method<wire::Kv_node_remove_args, wire::Kv_node_remove_result> kNodeRemove{
+    "node_remove"};
+inline constexpr Method<wire::Kv_node_update_args, wire::Kv_node_update_result> kNodeUpdate{
+    "node_update"};
+inline constexpr Method<wire::Kv_cluster_configure_args, wire::Kv_cluster_configure_result>
+    kClusterConfigure{"cluster_configure"};
 inline constexpr Method<wire::Kv_node_status_args, wire::Kv_node_status_result> kNodeStatus{
     "node_status"};
 inline constexpr Method<wire::Kv_slot_status_args, wire::Kv_slot_status_result> kSlotStatus{

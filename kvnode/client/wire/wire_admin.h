@@ -28,6 +28,9 @@ Result<HealthReport> FromWire(wire::HealthCheckReply&& from);
 wire::NodeInfo ToWire(const ClusterNode& node);
 Result<ClusterNode> FromWire(wire::NodeInfo&& from);
 
+wire::ClusterPolicy ToWire(const placement::ClusterPolicy& policy);
+Result<placement::ClusterPolicy> FromWire(const wire::ClusterPolicy& from);
+
 // All of a map. What is absent has its default; limits are placement::ValidateMap's to check.
 wire::NodeInfo ToWire(const ClusterNode& node);
 Result<ClusterNode> FromWire(wire::NodeInfo&& from);

@@ -13,6 +13,22 @@ namespace {
 using placement::NodeState;
 using placement::ReplicaClass;
 
+std::vector<int64_t> IdsToWire(const std::vector<NodeId>& from) {
+  std::vector<int64_t> to;
+  to.reserve(from.size());
+  for (const NodeId node : from) to.push_back(static_cast<int64_t>(node.value()));
+  return to;
+}
+
+Result<std::vector<NodeId>> IdsFromWire(const char* field, const std::vector<int64_t>& from) {
+  std::vector<NodeId> to;
+  for (const int64_t node : from) {
+    ASSIGN_OR_RETURN(const uint64_t id, Unsigned(field, node));
+    to.emplace_back(id);
+  }
+  return to;
+}
+
 wire::ReplicaClass ClassToWire(const ReplicaClass& from) {
   wire::ReplicaClass to;
   to.__set_replicas(static_cast<int32_t>(from.replicas));
@@ -28,6 +44,7 @@ wire::ReplicaClass ClassToWire(const ReplicaClass& from) {
   if (is_one) to.__set_founder(static_cast<int64_t>(from.founders.front().value()));
   if (from.founded) to.__set_founded(true);
   if (from.since != 0) to.__set_since(from.since);
+  if (!from.absent_founders.empty()) to.__set_absent_founders(IdsToWire(from.absent_founders));
   return to;
 }
 
@@ -45,6 +62,7 @@ Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
   to.founded = from.founded;
   if (from.since < 0) return Wrong("class.since", "negative");
   to.since = from.since;
+  ASSIGN_OR_RETURN(to.absent_founders, IdsFromWire("class.absent_founders", from.absent_founders));
   return to;
 }
 
@@ -71,6 +89,9 @@ wire::NodeInfo ToWire(const ClusterNode& node) {
   }
   if (node.directory != 0) to.__set_directory(static_cast<int64_t>(node.directory));
   if (node.directory_since != 0) to.__set_directory_since(node.directory_since);
+  if (node.out) to.__set_is_out(true);
+  for (const SlotId slot : node.former_slots) to.former_slots.push_back(slot.value());
+  to.__isset.former_slots = !node.former_slots.empty();
   return to;
 }
 
@@ -89,6 +110,32 @@ Result<ClusterNode> FromWire(wire::NodeInfo&& from) {
   ASSIGN_OR_RETURN(to.directory, Unsigned("node.directory", from.directory));
   if (from.directory_since < 0) return Wrong("node.directory_since", "negative");
   to.directory_since = from.directory_since;
+  to.out = from.is_out;
+  for (const int32_t slot : from.former_slots) {
+    if (slot < 0 || slot >= static_cast<int32_t>(placement::kRingSizeMax)) {
+      return Wrong("node.former_slots", "there is no slot " + std::to_string(slot));
+    }
+    to.former_slots.emplace_back(static_cast<uint16_t>(slot));
+  }
+  return to;
+}
+
+wire::ClusterPolicy ToWire(const placement::ClusterPolicy& policy) {
+  wire::ClusterPolicy to;
+  to.__set_heal_after_ms(policy.heal_after_ms);
+  to.__set_maintenance_until_ms(policy.maintenance_until_ms);
+  to.__set_move_bytes_per_second(policy.move_bytes_per_second);
+  return to;
+}
+
+Result<placement::ClusterPolicy> FromWire(const wire::ClusterPolicy& from) {
+  if (from.heal_after_ms < 0 || from.maintenance_until_ms < 0 || from.move_bytes_per_second < 0) {
+    return Wrong("policy", "a value is negative");
+  }
+  placement::ClusterPolicy to;
+  if (from.__isset.heal_after_ms) to.heal_after_ms = from.heal_after_ms;
+  to.maintenance_until_ms = from.maintenance_until_ms;
+  if (from.__isset.move_bytes_per_second) to.move_bytes_per_second = from.move_bytes_per_second;
   return to;
 }
 
@@ -111,6 +158,8 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
   if (map.keyspace_id_next != KeyspaceId(1)) {
     to.__set_keyspace_id_next(static_cast<int32_t>(map.keyspace_id_next.value()));
   }
+  if (map.policy != placement::ClusterPolicy()) to.__set_policy(ToWire(map.policy));
+  if (!map.full_nodes.empty()) to.__set_full_nodes(IdsToWire(map.full_nodes));
   if (map.version != placement::kClusterVersion1) {
     to.__set_cluster_version(static_cast<int32_t>(map.version));
   }
@@ -143,6 +192,8 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
     ASSIGN_OR_RETURN(const ReplicaClass replica_class, ClassFromWire(each));
     to.classes.push_back(replica_class);
   }
+  ASSIGN_OR_RETURN(to.policy, FromWire(from.policy));
+  ASSIGN_OR_RETURN(to.full_nodes, IdsFromWire("full_nodes", from.full_nodes));
   uint32_t id_next = 1;
   RETURN_IF_ERROR(SetUnsigned("keyspace_id_next", from.__isset.keyspace_id_next,
                               from.keyspace_id_next, id_next));

@@ -64,6 +64,8 @@ wire::NodeStatusReply ToWire(const NodeStatus& status) {
   }
   to.__isset.peers = true;
   to.__set_leads_map(status.leads_map);
+  to.__set_moving(static_cast<int64_t>(status.moving));
+  if (status.cluster_moving) to.__set_cluster_moving(static_cast<int64_t>(*status.cluster_moving));
   to.__set_cluster_version_max(static_cast<int32_t>(status.cluster_version_max));
   if (!status.software.empty()) to.__set_software(status.software);
   if (status.stopped != 0) to.__set_stopped(static_cast<int64_t>(status.stopped));
@@ -101,6 +103,10 @@ Result<NodeStatus> FromWire(wire::NodeStatusReply&& from) {
     to.peers.push_back(peer);
   }
   to.leads_map = from.leads_map;
+  RETURN_IF_ERROR(SetFigure("moving", from.moving, to.moving));
+  if (from.__isset.cluster_moving) {
+    RETURN_IF_ERROR(SetFigure("cluster_moving", from.cluster_moving, to.cluster_moving.emplace()));
+  }
   to.cluster_version_max = placement::ClusterVersionOf(from.cluster_version_max);
   to.software = std::move(from.software);
   RETURN_IF_ERROR(SetFigure("stopped", from.stopped, to.stopped));

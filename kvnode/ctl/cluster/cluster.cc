@@ -9,6 +9,8 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/cluster/node_commands.h"
+#include "kvnode/ctl/cluster/policy.h"
 #include "kvnode/ctl/cluster/status_report.h"
 #include "kvnode/ctl/cluster/upgrade.h"
 #include "kvnode/ctl/declare.h"
@@ -204,9 +206,13 @@ Command Declare(CLI::App& root, const char* name, const char* what, Body body) {
 std::vector<Command> AddClusterCommands(CLI::App& root) {
   CLI::App& group = *AddCommand(root, "cluster", "Make a cluster, and take nodes into it");
   group.require_subcommand(1);
-  return {DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
-          Declare(root, "health", "Exit status 0 when the node that is asked is well", Health),
-          Declare(root, "stats", "The counters of the node that is asked", Stats)};
+  std::vector<Command> commands = {
+      DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
+      Declare(root, "health", "Exit status 0 when the node that is asked is well", Health),
+      Declare(root, "stats", "The counters of the node that is asked", Stats)};
+  for (Command& each : AddNodeCommands(group)) commands.push_back(std::move(each));
+  for (Command& each : AddPolicyCommands(group)) commands.push_back(std::move(each));
+  return commands;
 }
 
 }  // namespace metaring::ctl

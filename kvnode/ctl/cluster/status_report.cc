@@ -3,12 +3,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/clock.h"
 #include "kvnode/client/liveness_name.h"
+#include "kvnode/ctl/cluster/policy.h"
+#include "kvnode/ctl/cluster/policy_text.h"
 #include "kvnode/ctl/cluster/versions.h"
 
 namespace metaring::ctl {
@@ -25,7 +29,7 @@ constexpr auto kNodeRow =
     "{:>5} {:<16} {:<10} {:<22} {:<12} {:<10} {:>8} {:>8} {:>6} {:>8} {:>17} {:>9}\n";
 
 // The worst of what is said.
-std::string Shown(const SeenBy& seen) {
+std::string ShownLiveness(const SeenBy& seen) {
   if (seen.all() == 0) return "-";
   const auto some = [&](const char* name, unsigned count) {
     return count == seen.all() ? std::string(name)
@@ -37,9 +41,9 @@ std::string Shown(const SeenBy& seen) {
 }
 
 std::string StateOf(const NodeFacts& facts) {
-  if (facts.error) return "unreachable";
+  if (facts.error && facts.node.IsActive()) return "unreachable";
   if (facts.health.health != client::Health::kOk) return HealthName(facts.health.health);
-  return std::string(placement::NodeStateName(facts.node.state));
+  return std::string(placement::NodeStateName(facts.node));
 }
 
 }  // namespace
@@ -62,7 +66,7 @@ SeenBy StatusReport::SeenAs(const NodeFacts& facts) const {
 std::string StatusReport::Row(const NodeFacts& facts) const {
   const client::ClusterNode& node = facts.node;
   const std::string rack = node.rack.empty() ? "-" : Escaped(node.rack);
-  const std::string seen = Shown(SeenAs(facts));
+  const std::string seen = ShownLiveness(SeenAs(facts));
   if (!facts.status) {
     return fmt::format(fmt::runtime(kNodeRow), node.id.value(), Escaped(node.name), rack,
                        Escaped(node.address), StateOf(facts), seen, "-", "-", "-", "-", "-", "-");
@@ -78,6 +82,31 @@ std::string StatusReport::Row(const NodeFacts& facts) const {
                      ShownDifference(facts.clock_difference));
 }
 
+uint64_t StatusReport::Moving() const {
+  uint64_t moving = 0;
+  for (const NodeFacts& facts : nodes_) moving += facts.status ? facts.status->moving : 0;
+  return moving;
+}
+
+std::string StatusReport::MovementLines() const {
+  if (map_.version < placement::kClusterVersion2) return "";
+  const placement::ClusterPolicy& policy = map_.policy;
+  std::string text = fmt::format("healing    {}{}", policy.heal_after_ms == 0 ? "" : "after ",
+                                 DurationText(policy.heal_after_ms));
+  if (policy.maintenance_until_ms != 0) {
+    text += ", maintenance " + MaintenanceText(policy, SystemClock().WallNanos() / 1'000'000);
+  }
+  text += "\n";
+  if (Moving() > 0) {
+    text += fmt::format("moving     {} groups, move-rate {}\n", Moving(),
+                        ByteRateText(policy.move_bytes_per_second));
+  }
+  for (const NodeId id : map_.full_nodes) {
+    text += fmt::format("full       node {} is nearly full and gets no new replicas\n", id.value());
+  }
+  return text;
+}
+
 std::string StatusReport::Table() const {
   const NodeFacts* leader = MapLeaderOf(nodes_);
   std::string text = fmt::format("cluster    {}\nmap        epoch {}, {} slots{}\n",
@@ -87,6 +116,7 @@ std::string StatusReport::Table() const {
                       "LEADS", "REPLICAS", "UNDER", "LAG", "DISK", "CLOCK");
   for (const NodeFacts& facts : nodes_) text += Row(facts);
   text += VersionLines(map_, nodes_);
+  text += MovementLines();
   for (const std::string& warning : Warnings()) text += fmt::format("warning    {}\n", warning);
   for (const std::string& problem : Problems()) text += fmt::format("problem    {}\n", problem);
   return text;
@@ -104,6 +134,8 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
              {"rack", node.rack},
              {"weight", node.weight},
              {"state", placement::NodeStateName(node.state)},
+             {"out", node.out},
+             {"nearly_full", std::ranges::count(map_.full_nodes, node.id) > 0},
              {"answers", !facts.error},
              {"seen_as", {{"alive", seen.alive}, {"suspect", seen.suspect}, {"dead", seen.dead}}}};
   if (facts.error) {
@@ -123,6 +155,7 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
   to["replicas"] = status.replicas;
   to["under_replicated"] = status.under_replicated;
   to["lag_max"] = status.lag_max;
+  to["moving"] = status.moving;
   to["damaged"] = status.damaged;
   to["cluster_version_max"] = status.cluster_version_max;
   to["stopped"] = status.stopped;
@@ -146,9 +179,11 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
 json StatusReport::ToJson() const {
   json nodes = json::array();
   for (const NodeFacts& facts : nodes_) nodes.push_back(NodeJson(facts));
-  return {{"cluster_id", map_.cluster_id},  {"epoch", map_.epoch},    {"ring_size", map_.ring_size},
-          {"nodes", std::move(nodes)},      {"warnings", Warnings()}, {"problems", Problems()},
-          {"cluster_version", map_.version}};
+  return {{"cluster_id", map_.cluster_id},    {"epoch", map_.epoch},
+          {"ring_size", map_.ring_size},      {"nodes", std::move(nodes)},
+          {"warnings", Warnings()},           {"problems", Problems()},
+          {"cluster_version", map_.version},  {"moving", Moving()},
+          {"policy", PolicyJson(map_.policy)}};
 }
 
 }  // namespace metaring::ctl

@@ -41,6 +41,8 @@ class StatusReport {
 
  private:
   std::string Row(const NodeFacts& facts) const;
+  uint64_t Moving() const;
+  std::string MovementLines() const;
   nlohmann::json NodeJson(const NodeFacts& facts) const;
   std::vector<std::string> TextsWith(Severity severity) const;
   findings::SeenBy SeenAs(const NodeFacts& facts) const;

@@ -10,6 +10,7 @@
 
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/placement/node_changes.h"
 #include "kvnode/server/api/cluster_upgrade.h"
 
 namespace metaring::server {
@@ -108,6 +109,16 @@ Result<wire::ClusterInitReply> Init(Membership& membership,
   return reply;
 }
 
+// A node that has replicas to receive is joining until it has them.
+Result<bool> PutOrReplace(ClusterState& state, placement::ClusterNode node,
+                          const wire::NodeAddRequest& request) {
+  if (state.map.version >= placement::kClusterVersion2 && !state.map.classes.empty()) {
+    node.state = placement::NodeState::kJoining;
+  }
+  if (!request.__isset.replaces) return cluster::PutNode(state, node);
+  return ReplaceNode(state.map, NodeId(static_cast<uint64_t>(request.replaces)), std::move(node));
+}
+
 // In the map first and told then: who is in the map and was not told, waits, and can be added
 // again.
 Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& membership,
@@ -139,7 +150,7 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   RETURN_IF_ERROR(member->keeper().Change(
       [&](ClusterState& state) -> Result<bool> {
         RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));
-        ASSIGN_OR_RETURN(const bool put, cluster::PutNode(state, node));
+        ASSIGN_OR_RETURN(const bool put, PutOrReplace(state, node, request));
         if (identity.cluster_id) return put;
         ASSIGN_OR_RETURN(const bool replaced,
                          cluster::ReplaceDirectory(state, node.id, node.directory));
@@ -150,7 +161,7 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
     RETURN_IF_ERROR(newcomer->Adopt(identity.node, member->map().Get()->state(), deadline));
   }
   wire::NodeAddReply reply;
-  reply.__set_node(client::ToWire(node));
+  reply.__set_node(client::ToWire(*member->map().Get()->Find(node.id)));
   return reply;
 }
 

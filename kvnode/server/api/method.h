@@ -38,6 +38,9 @@ namespace metaring::server {
   X(Kv, kClusterInit, cluster_init)           \
   X(Kv, kClusterUpgrade, cluster_upgrade)     \
   X(Kv, kNodeAdd, node_add)                   \
+  X(Kv, kNodeRemove, node_remove)             \
+  X(Kv, kNodeUpdate, node_update)             \
+  X(Kv, kClusterConfigure, cluster_configure) \
   X(Kv, kNodeStatus, node_status)             \
   X(Kv, kSlotStatus, slot_status)             \
   X(Kv, kTransferLeader, transfer_leader)

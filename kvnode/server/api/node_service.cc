@@ -147,6 +147,9 @@ client::HealthReport HealthOf(const NodeFacts& facts) {
     report.warnings.push_back(std::move(warning.text));
   }
   for (std::string& each : facts.disagreements()) report.warnings.push_back(std::move(each));
+  if (std::string hold = facts.healing_hold ? facts.healing_hold() : ""; !hold.empty()) {
+    report.warnings.push_back(std::move(hold));
+  }
   return report;
 }
 

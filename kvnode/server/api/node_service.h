@@ -35,8 +35,9 @@ struct NodeFacts {
   std::function<bool()> is_full;        // the store takes no more
   std::function<std::vector<ExpiryWarning>()> expiry_warnings;
   std::function<std::vector<std::string>()> disagreements;  // with other nodes
-  std::function<int64_t()> clock_ms;                        // wall clock
-  std::function<cluster::Settings()> settings;              // that others should share
+  std::function<std::string()> healing_hold;    // why healing is suspended; may be empty or null
+  std::function<int64_t()> clock_ms;            // wall clock
+  std::function<cluster::Settings()> settings;  // that others should share
   std::function<cluster::Settings()> all_settings;
   std::function<std::map<std::string, int64_t>()> counters;  // for `stats`; takes milliseconds
 };

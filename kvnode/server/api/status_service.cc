@@ -56,6 +56,8 @@ Result<client::NodeStatus> NodeStatus(Membership& membership, const Clock& clock
     if (status.stopped_replicas.size() == kStoppedListedMax) break;
     status.stopped_replicas.push_back({group.value(), reason});
   }
+  status.moving = report.replicas.moving;
+  status.cluster_moving = report.unplaced;
   const int64_t now_ns = clock.MonotonicNanos();
   for (const MemberReport::Peer& peer : report.peers) {
     if (!peer.is_expected) continue;

@@ -54,6 +54,7 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
                                                          parts_.keyspaces, parts_.grants,
                                                          *replicated_, [this] { Wake(); }});
   keeper_->Begin(ClusterState(store_->state()));
+  controller_ = std::make_unique<cluster::Controller>(self);
   tend_ = std::thread([this] { Tend(); });
   ::pthread_setname_np(tend_.native_handle(), "tend");
   if (!IsAlone()) return {};
@@ -203,6 +204,11 @@ std::vector<std::string> Member::disagreements() const {
   return all;
 }
 
+cluster::HealingHold Member::healing_hold() const {
+  const MutexLock lock(mutex_);
+  return hold_;
+}
+
 Result<std::unique_ptr<cluster::Newcomer>> Member::NewcomerAt(const client::Endpoint& endpoint,
                                                               const std::string& name) {
   std::shared_ptr<const rpc::TlsContext> tls;
@@ -243,7 +249,7 @@ void Member::Writable(NodeId peer) {
 }
 
 bool Member::IsAlone() const {
-  return map_.Get()->map().nodes.size() == 1;
+  return OtherNodes(*map_.Get(), NodeId(identity().node_id)).empty();
 }
 
 bool Member::IsAlive(NodeId node) const {
@@ -257,9 +263,7 @@ bool Member::IsAlive(NodeId node) const {
 
 bool Member::IsMissing(NodeId node) const {
   const MutexLock lock(mutex_);
-  return std::any_of(peers_.begin(), peers_.end(), [&](const MemberReport::Peer& peer) {
-    return peer.node == node && peer.IsMissing();
-  });
+  return missing_.contains(node);
 }
 
 // --- looks ---------------------------------------------------------------------------------------
@@ -272,6 +276,8 @@ MemberReport Member::LastReport() const {
   const MutexLock lock(mutex_);
   report.replicas = counts_;
   report.peers = peers_;
+  report.hold = hold_;
+  if (unplaced_epoch_ == report.map_epoch) report.unplaced = unplaced_;
   return report;
 }
 
@@ -298,6 +304,8 @@ MemberReport Member::Report() {
   const MutexLock lock(mutex_);
   if (posted) counts_ = report.replicas;
   report.peers = peers_;
+  report.hold = hold_;
+  if (unplaced_epoch_ == report.map_epoch) report.unplaced = unplaced_;
   return report;
 }
 

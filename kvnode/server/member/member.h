@@ -2,8 +2,8 @@
 //
 // Member: what a node is once it belongs to a cluster: its replicas and the engine that drives
 // them, its links to other nodes, the cluster's state as it follows it, and the thread "tend",
-// which sees to all that nobody asks for: new maps, signs of life, replicas that are not where they
-// should be.
+// which drives the controller (cluster/controller.h): new maps, heartbeats, replicas that are not
+// where they should be.
 #ifndef METARING_KVNODE_SERVER_MEMBER_MEMBER_H_
 #define METARING_KVNODE_SERVER_MEMBER_MEMBER_H_
 
@@ -15,12 +15,10 @@
 #include <set>
 #include <string>
 #include <thread>
-#include <unordered_set>
 #include <vector>
 
 #include "kvnode/base/spare_memory.h"
-#include "kvnode/cluster/convergence.h"
-#include "kvnode/cluster/failure_detector.h"
+#include "kvnode/cluster/controller.h"
 #include "kvnode/cluster/newcomer.h"
 #include "kvnode/cluster/peer_inbox.h"
 #include "kvnode/cluster/peer_links.h"
@@ -36,15 +34,11 @@ struct MemberReport {
   int64_t map_epoch = 0;
   bool leads_map = false;
   std::map<GroupId, std::string> stopped{};  // replicas here, each with the reason
-  struct Peer {
-    NodeId node;
-    cluster::NodeHealth health;
-    int64_t map_epoch = 0;  // of its map, as it has said last
-    // It would have spoken (cluster::ExpectedNodes): else its silence says nothing.
-    bool is_expected = true;
-    bool IsMissing() const { return is_expected && health.liveness != cluster::Liveness::kAlive; }
-  };
+  using Peer = cluster::PeerState;
   std::vector<Peer> peers;
+  // Known to the leader of the map only; as in cluster::MapPlan.
+  cluster::HealingHold hold = cluster::HealingHold::kNone;
+  std::optional<uint64_t> unplaced{};
 };
 
 // Open, Stop and the end: one caller. The rest is thread-safe.
@@ -90,6 +84,8 @@ class Member : private cluster::PeerEvents {
   Status ReloadCertificates();
   // In what other nodes do not agree with this one, a sentence each.
   std::vector<std::string> disagreements() const;
+  // Known to the leader of the map only.
+  cluster::HealingHold healing_hold() const;
   // To speak to a node that is not in the map, or waits. The certificates'. `name` as Newcomer has
   // it.
   Result<std::unique_ptr<cluster::Newcomer>> NewcomerAt(const client::Endpoint& endpoint,
@@ -139,25 +135,25 @@ class Member : private cluster::PeerEvents {
   Status TryTakeBack(NodeId node, const client::Endpoint& endpoint);
 
   // --- the thread "tend" ---
-  void CheckOwnDirectory(const cluster::MapView& view) const;
+  void CheckOwnDirectory(const cluster::MapView& view);
   void Tend();
   void TendOnce();
   void Wake();
   void TakeFetched();
-  void Watch(int64_t now_ns);
+  cluster::Observations Observe(int64_t now_ns);
+  void Control(int64_t now_ns);
+  void FetchMap(NodeId from);
+  void ChangeMap(const cluster::MapChange& change);
+  void CheckDisk(int64_t now_ns);
   void Compare();
-  void TellOfChanges(int64_t now_ns);
-  void Beat(int64_t now_ns);
   std::vector<NodeId> AskedNodes() const;
   void SetPeers();
-  void Converge(int64_t now_ns);
-  void MarkFounded();
   void TellAddresses();
   // On the loop.
-  void ConvergeIn(strong::Engine& engine);
+  void ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, bool nearly_full);
   static size_t HandOverIn(strong::Engine& engine, NodeId self);
-  void Perform(strong::Engine& engine, const cluster::MapView& view,
-               const cluster::ConvergenceWork& work);
+  // Replicas that were given up begin empty; those that may be lost are reported.
+  void NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& work) const;
   // What was on a lost data directory alone begins empty, when an admin has said so.
   void GiveUpLost(strong::Engine& engine, const cluster::MapView& view);
   // False: there is more.
@@ -166,9 +162,8 @@ class Member : private cluster::PeerEvents {
 
   // What the loop tells the thread.
   struct News {
-    bool converging = false;               // it is under way
-    bool settled = false;                  // the last time
-    std::vector<strong::ClassId> founded;  // as ConvergenceWork has it, the last time
+    std::optional<cluster::Converged> converged;
+    std::vector<NodeId> denied_by;
     std::optional<cluster::ClusterState> fetched;
     bool fetching = false;
   };
@@ -185,18 +180,14 @@ class Member : private cluster::PeerEvents {
   std::unique_ptr<MapKeeper> keeper_;
 
   // The thread's.
-  cluster::FailureDetector detector_{cluster::FailureLimits()};
-  int64_t tended_epoch_ = 0;     // of the map that the peers are of
-  int64_t converged_epoch_ = 0;  // of the map when replicas were last looked at
-  int64_t converged_at_ns_ = 0;  // when that was
-  int64_t beat_at_ns_ = 0;
-  int64_t beat_all_at_ns_ = 0;
-  std::map<NodeId, int64_t> peer_epochs_;
-  std::unordered_set<NodeId> expected_;           // whose silence says something
+  std::unique_ptr<cluster::Controller> controller_;
+  int64_t tended_epoch_ = 0;  // of the map that the peers are of
+  int64_t check_disk_at_ns_ = 0;
+  bool nearly_full_ = false;
+  bool is_removed_ = false;
   std::map<NodeId, cluster::Whereabouts> moves_;  // that the map does not have yet
   std::map<NodeId, cluster::Statement> statements_;
-  std::map<NodeId, std::set<strong::ClassId>> made_;  // what each has made of what it founds
-  std::map<NodeId, int64_t> doubles_;                 // when two processes were seen to be it
+  std::map<NodeId, int64_t> doubles_;  // when two processes were seen to be it
   SpareMemory spare_memory_;
   // The loop's.
   int64_t erase_at_ns_ = 0;
@@ -213,6 +204,10 @@ class Member : private cluster::PeerEvents {
   std::vector<cluster::PeerLinkStatus> refused_ GUARDED_BY(mutex_);
   std::map<std::string, std::string> disagreements_ GUARDED_BY(mutex_);  // by what they are about
   std::vector<MemberReport::Peer> peers_ GUARDED_BY(mutex_);
+  std::set<NodeId> missing_ GUARDED_BY(mutex_);
+  cluster::HealingHold hold_ GUARDED_BY(mutex_) = cluster::HealingHold::kNone;
+  std::optional<uint64_t> unplaced_ GUARDED_BY(mutex_);
+  int64_t unplaced_epoch_ GUARDED_BY(mutex_) = 0;
   cluster::ReplicaCounts counts_ GUARDED_BY(mutex_);  // when replicas were last looked at
 
   std::thread tend_;

@@ -3,8 +3,10 @@
 // What a Member does for what begins: the groups of a new replica class, a node that comes back
 // with an empty data directory, and slots that nobody else had.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <utility>
 
 #include "kvnode/base/logging.h"
@@ -73,36 +75,6 @@ Status Member::AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint
   return {};
 }
 
-void Member::MarkFounded() {
-  const NodeId self(store_->identity().node_id);
-  for (const auto& [node, classes] : presence_.TakeFounded()) {
-    made_[node].clear();
-    for (const int32_t each : classes) {
-      made_[node].insert(strong::ClassId(static_cast<uint16_t>(each)));
-    }
-  }
-  {
-    const MutexLock lock(mutex_);
-    made_[self] = {news_.founded.begin(), news_.founded.end()};
-  }
-  if (loop().reads().Leader(kMapGroup) != self) return;
-  const std::vector<ReplicaClass> founded = cluster::FoundedClasses(*map_.Get(), made_);
-  if (founded.empty()) return;
-  const Status written = keeper_->Write([&](ClusterState& state) -> Result<bool> {
-    bool any = false;
-    for (const ReplicaClass& each : founded) {
-      ASSIGN_OR_RETURN(const bool changed, cluster::MarkFounded(state, each));
-      any = any || changed;
-    }
-    return any;
-  });
-  // Another look finds what is left to say.
-  if (!written) {
-    LogWarn(kFoundLog, "a class is founded, and not noted: {}", written.error().message);
-  }
-  keeper_->Follow();
-}
-
 // --- nodes that come back empty ------------------------------------------------------------------
 
 void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
@@ -137,12 +109,36 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
 
 // Another directory was taken in its place, while this one was away or copied: what is here is out
 // of date, and nobody believes it.
-void Member::CheckOwnDirectory(const cluster::MapView& view) const {
+void Member::CheckOwnDirectory(const cluster::MapView& view) {
   const Status own = CheckDirectory(view.map(), identity(), parts_.config.data_directory);
-  if (!own) FatalExit(kFoundLog, own.error().message);
+  if (own || is_removed_) return;
+  const placement::ClusterNode* const self = view.Find(NodeId(identity().node_id));
+  if (self->state != placement::NodeState::kRemoved) FatalExit(kFoundLog, own.error().message);
+  // The end of a removal is no failure. The daemon stops as it does for an operator.
+  is_removed_ = true;
+  LogWarn(kFoundLog, "stopping: {}", own.error().message);
+  ::kill(::getpid(), SIGTERM);
 }
 
 // --- slots that are lost -------------------------------------------------------------------------
+
+void Member::NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& work) const {
+  const std::vector<NodeId> alone{NodeId(identity().node_id)};
+  size_t lost = 0;
+  for (cluster::ConvergenceWork::NewReplica& each : work.create) {
+    if (given_up_.contains(each.group)) {
+      each.returns = false;
+      each.voters = alone;
+    }
+    if (each.returns && TargetOf(view, each.group) == alone) ++lost;
+  }
+  if (lost == 0) return;
+  LogError(kFoundLog,
+           "{} slots may have been on the lost data directory alone: if they were, what keyspaces "
+           "with one replica had there is gone, and they stay closed until they are given up "
+           "(kvnode --give-up-lost-slots)",
+           lost);
+}
 
 // While a node is down it may be the one that has them: an earlier ring wanted them there.
 void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {

@@ -4,9 +4,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/cluster/convergence_driver.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/server/member/member.h"
 
@@ -23,14 +25,25 @@ constexpr char kTendLog[] = "cluster";
 constexpr std::chrono::milliseconds kTendEvery{100};
 constexpr std::chrono::milliseconds kTendEveryUnsettled{20};
 constexpr std::chrono::milliseconds kPeersLookEvery{10};
-constexpr int64_t kConvergeEveryNs = 2'000'000'000;
-// While slots are without a leader, which others are told of.
-constexpr int64_t kConvergeSoonNs = 200'000'000;
-constexpr int64_t kBeatEveryNs = 1'000'000'000;
-constexpr int64_t kBeatAllEveryNs = 15'000'000'000;
+constexpr int64_t kCheckDiskEveryNs = 1'000'000'000;
 constexpr int64_t kEraseEveryNs = 30'000'000'000;
-// Nodes that are busy say who they are less often than once in kBeatAllEveryNs.
-constexpr int64_t kDoubleNs = 4 * kBeatAllEveryNs;
+// Nodes that are busy say who they are only with the rare heartbeats that go to all.
+constexpr int64_t kDoubleNs = 4 * cluster::ControllerLimits().beat_all_every_ns;
+
+void LogMapChange(const cluster::MapChange& change) {
+  for (const NodeId node : change.out) {
+    LogWarn(kTendLog,
+            "node {} is out: it has been down for too long, so its replicas are rebuilt on "
+            "other nodes",
+            node.value());
+  }
+  for (const NodeId node : change.in) {
+    LogInfo(kTendLog, "node {} has returned and gets its slots back", node.value());
+  }
+  for (const NodeId node : change.up) LogInfo(kTendLog, "node {} has joined", node.value());
+  for (const NodeId node : change.removed) LogInfo(kTendLog, "node {} is removed", node.value());
+  if (change.ends_maintenance) LogInfo(kTendLog, "maintenance has ended; healing resumes");
+}
 
 }  // namespace
 
@@ -44,9 +57,8 @@ void Member::Tend() {
   for (;;) {
     TendOnce();
     const MutexLock lock(mutex_);
-    const bool settled = news_.settled && !news_.converging;
     if (!wake_ && !stopping_) {
-      woken_.WaitFor(mutex_, settled ? kTendEvery : kTendEveryUnsettled);
+      woken_.WaitFor(mutex_, controller_->is_busy() ? kTendEveryUnsettled : kTendEvery);
     }
     wake_ = false;
     if (stopping_) return;
@@ -58,14 +70,12 @@ void Member::TendOnce() {
   keeper_->Follow();
   TakeFetched();
   SetPeers();
-  Watch(now_ns);
+  CheckDisk(now_ns);
+  Control(now_ns);
   Compare();
-  Beat(now_ns);
-  MarkFounded();
   TellAddresses();
   replicated_->Tend();
   spare_memory_.Look(now_ns);
-  Converge(now_ns);
 }
 
 void Member::TakeFetched() {
@@ -93,38 +103,56 @@ void Member::SetPeers() {
     const placement::ClusterNode& node = *view->Find(id);
     peers.push_back({id, node.name, finder_->AddressOf(node)});
   }
-  detector_.Watch(OtherNodes(*view, self), parts_.clock.MonotonicNanos());
-  const std::vector<NodeId> expected = ExpectedNodes(*view, self);
-  expected_ = {expected.begin(), expected.end()};
   loop().Post([this, peers = std::move(peers)](strong::Engine&) { links_->SetPeers(peers); });
 }
 
-void Member::Watch(int64_t now_ns) {
-  const int64_t epoch = map_.epoch();
-  for (const cluster::Sign& sign : presence_.Take()) {
-    detector_.Heard(sign.node, sign.at_ns);
-    peer_epochs_[sign.node] = sign.map_epoch;
-    if (sign.map_epoch <= epoch) continue;
-    {
-      const MutexLock lock(mutex_);
-      if (std::exchange(news_.fetching, true)) continue;
-    }
-    loop().Post([this, from = sign.node, epoch](strong::Engine&) {
-      links_->FetchMap(from, epoch, [this](Result<std::optional<ClusterState>> fetched) {
-        const MutexLock lock(mutex_);
-        news_.fetching = false;
-        if (fetched && *fetched) news_.fetched = **std::move(fetched);
-        wake_ = true;
-        woken_.NotifyAll();
-      });
-    });
+void Member::CheckDisk(int64_t now_ns) {
+  if (now_ns < check_disk_at_ns_) return;
+  check_disk_at_ns_ = now_ns + kCheckDiskEveryNs;
+  const store::Usage used = usage();
+  cluster::DiskUse use{used.bytes_quota, used.bytes_used};
+  std::error_code error;
+  const auto space = std::filesystem::space(parts_.config.data_directory, error);
+  if (!error) {
+    use.disk_bytes = space.capacity;
+    use.disk_bytes_free = space.available + used.bytes_free;
   }
-  TellOfChanges(now_ns);
+  nearly_full_ = used.Full() || IsNearlyFull(use, nearly_full_);
 }
 
-void Member::TellOfChanges(int64_t now_ns) {
-  for (const LivenessChange& change : detector_.Advance(now_ns)) {
-    if (!expected_.contains(change.node)) continue;
+cluster::Observations Member::Observe(int64_t now_ns) {
+  const NodeId self(identity().node_id);
+  cluster::Observations seen;
+  seen.view = map_.Get();
+  seen.now_ns = now_ns;
+  seen.wall_ms = parts_.clock.WallNanos() / 1'000'000;
+  seen.leads_map = loop().reads().Leader(kMapGroup) == self;
+  const placement::ClusterNode* const own = seen.view->Find(self);
+  seen.has_moved = own != nullptr &&
+                   (own->peer_address != parts_.peer_address || own->address != parts_.address);
+  seen.TakeFrom(presence_);
+  const MutexLock lock(mutex_);
+  seen.converged = std::exchange(news_.converged, std::nullopt);
+  seen.denied_by = std::exchange(news_.denied_by, {});
+  return seen;
+}
+
+void Member::Control(int64_t now_ns) {
+  const cluster::Observations seen = Observe(now_ns);
+  const cluster::HealingHold held = controller_->hold();
+  cluster::Actions actions = controller_->Step(seen);
+  if (const auto hold = controller_->hold(); hold != held && hold != cluster::HealingHold::kNone) {
+    LogWarn(kTendLog, "{}", HealingHoldText(hold));
+  }
+  {
+    const MutexLock lock(mutex_);
+    peers_ = controller_->peers();
+    missing_ = controller_->missing();
+    hold_ = controller_->hold();
+    unplaced_ = controller_->unplaced();
+    unplaced_epoch_ = seen.view->epoch();
+  }
+  for (const LivenessChange& change : actions.liveness) {
     const bool good = change.to == Liveness::kAlive;
     if (good) loop().Post([this, node = change.node](strong::Engine&) { links_->Hurry(node); });
     LogLine(good ? LogLevel::kInfo : LogLevel::kWarn, kTendLog, "a node's liveness has changed",
@@ -132,19 +160,52 @@ void Member::TellOfChanges(int64_t now_ns) {
              {"from", cluster::LivenessName(change.from)},
              {"to", cluster::LivenessName(change.to)}});
   }
-  std::vector<MemberReport::Peer> peers;
-  std::vector<NodeId> missing;
-  const auto view = map_.Get();
-  const NodeId self(store_->identity().node_id);
-  for (const NodeId id : OtherNodes(*view, self)) {
-    peers.push_back({id, detector_.Of(id), peer_epochs_[id], expected_.contains(id)});
-    if (peers.back().IsMissing()) missing.push_back(id);
+  if (const std::set<NodeId>& missing = controller_->missing(); !missing.empty()) {
+    finder_->Miss({missing.begin(), missing.end()}, now_ns, seen.leads_map);
   }
-  if (!missing.empty()) {
-    finder_->Miss(missing, now_ns, loop().reads().Leader(kMapGroup) == self);
+  if (actions.fetch_map_from) FetchMap(*actions.fetch_map_from);
+  if (!actions.beat.empty()) {
+    loop().Post([this, asked = std::move(actions.beat)](strong::Engine&) {
+      for (const NodeId node : asked) links_->Beat(node);
+    });
   }
-  const MutexLock lock(mutex_);
-  peers_.swap(peers);
+  if (actions.converge) {
+    loop().Post([this, how = *actions.converge, full = nearly_full_](strong::Engine& engine) {
+      ConvergeIn(engine, how, full);
+    });
+  }
+  if (actions.map_change) ChangeMap(*actions.map_change);
+}
+
+void Member::FetchMap(NodeId from) {
+  {
+    const MutexLock lock(mutex_);
+    if (std::exchange(news_.fetching, true)) return;
+  }
+  loop().Post([this, from, epoch = map_.epoch()](strong::Engine&) {
+    links_->FetchMap(from, epoch, [this](Result<std::optional<ClusterState>> fetched) {
+      const MutexLock lock(mutex_);
+      news_.fetching = false;
+      if (fetched && *fetched) news_.fetched = **std::move(fetched);
+      wake_ = true;
+      woken_.NotifyAll();
+    });
+  });
+}
+
+void Member::ChangeMap(const cluster::MapChange& change) {
+  bool applied = false;
+  const Status written = keeper_->Write([&](ClusterState& state) {
+    Result<bool> changed = ApplyMapChange(state, change);
+    applied = changed && *changed;
+    return changed;
+  });
+  if (!written) {
+    LogWarn(kTendLog, "cannot update the cluster map; will retry: {}", written.error().message);
+  } else if (applied) {
+    LogMapChange(change);
+  }
+  keeper_->Follow();
 }
 
 // What nodes say of themselves, against this one.
@@ -167,7 +228,10 @@ void Member::Compare() {
     const placement::ClusterNode* const node = view->Find(id);
     return node == nullptr ? fmt::format("node {}", id.value()) : node->name;
   };
-  std::erase_if(statements_, [&](const auto& each) { return view->Find(each.first) == nullptr; });
+  std::erase_if(statements_, [&](const auto& each) {
+    const placement::ClusterNode* const node = view->Find(each.first);
+    return node == nullptr || node->state == placement::NodeState::kRemoved;
+  });
   auto now = Disagreements(statements_, parts_.settings.Get(), name_of);
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   for (const NodeId node : presence_.TakeDoubles()) doubles_[node] = now_ns;
@@ -215,29 +279,6 @@ void Member::AwaitPeers(int64_t epoch, TimePoint deadline) {
   }
 }
 
-void Member::Beat(int64_t now_ns) {
-  if (now_ns < beat_at_ns_) return;
-  beat_at_ns_ = now_ns + kBeatEveryNs;
-  std::vector<NodeId> asked = AskedNodes();
-  // Who is busy says nothing of itself by the way, nor is it told where this node is.
-  const auto view = map_.Get();
-  const placement::ClusterNode* const self = view->Find(NodeId(store_->identity().node_id));
-  const bool has_moved = self != nullptr && (self->peer_address != parts_.peer_address ||
-                                             self->address != parts_.address);
-  const auto made = made_.find(NodeId(store_->identity().node_id));
-  const bool has_founded = made != made_.end() && !made->second.empty();
-  if (now_ns >= beat_all_at_ns_ || has_moved || has_founded) {
-    beat_all_at_ns_ = now_ns + kBeatAllEveryNs;
-  } else {
-    std::erase_if(
-        asked, [&](NodeId node) { return detector_.Of(node).heard_at_ns > now_ns - kBeatEveryNs; });
-  }
-  if (asked.empty()) return;
-  loop().Post([this, asked = std::move(asked)](strong::Engine&) {
-    for (const NodeId node : asked) links_->Beat(node);
-  });
-}
-
 // Whoever leads the map writes where nodes are found, itself and those that say so.
 void Member::TellAddresses() {
   const NodeId self(store_->identity().node_id);
@@ -266,20 +307,6 @@ void Member::TellAddresses() {
 
 // --- replicas ------------------------------------------------------------------------------------
 
-void Member::Converge(int64_t now_ns) {
-  {
-    const MutexLock lock(mutex_);
-    const int64_t every_ns = counts_.leaderless == 0 ? kConvergeEveryNs : kConvergeSoonNs;
-    const bool due =
-        !news_.settled || now_ns >= converged_at_ns_ + every_ns || map_.epoch() != converged_epoch_;
-    if (news_.converging || !due) return;
-    news_.converging = true;
-  }
-  converged_epoch_ = map_.epoch();
-  converged_at_ns_ = now_ns;
-  loop().Post([this](strong::Engine& engine) { ConvergeIn(engine); });
-}
-
 cluster::ConvergenceInput Member::InputOf(const strong::Engine& engine,
                                           const cluster::MapView& view) {
   return {view, NodeId(store_->identity().node_id),
@@ -287,71 +314,34 @@ cluster::ConvergenceInput Member::InputOf(const strong::Engine& engine,
           [this](NodeId node) { return !IsMissing(node); }};
 }
 
-void Member::ConvergeIn(strong::Engine& engine) {
+void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, bool nearly_full) {
   const auto view = map_.Get();
-  ConvergenceWork work = PlanConvergence(InputOf(engine, *view));
-  // A new cluster begins with the map's group, alone.
-  const bool is_new = view->epoch() == 1 && view->map().nodes.size() == 1;
-  for (ConvergenceWork::NewReplica& each : work.create) {
-    if (each.group == kMapGroup && is_new) each.voters = {NodeId(store_->identity().node_id)};
-  }
-  Perform(engine, *view, work);
+  cluster::ConvergenceInput input = InputOf(engine, *view);
+  input.map_is_stale = how.map_is_stale;
+  input.asks_if_left = how.asks_if_left;
+  ConvergenceWork work = PlanConvergence(input);
+  work.report.nearly_full = nearly_full;
+  NoteLost(*view, work);
+  PerformConvergence(engine, *view, work, [this](GroupId created) {
+    given_up_.erase(created);
+    Wake();
+  });
   GiveUpLost(engine, *view);
-  const bool erased = EraseDropped(engine, *view);
+  cluster::Converged converged = cluster::Converged::Of(work);
+  if (!EraseDropped(engine, *view)) converged.acted = true;
   std::vector<cluster::PeerLinkStatus> refused = links_->Look();
   std::erase_if(refused, [](const cluster::PeerLinkStatus& link) { return !link.refused; });
   std::vector<int32_t> founded;
   for (const strong::ClassId each : work.founded) founded.push_back(each.value());
   links_->SetFounded(std::move(founded));
+  links_->SetReport(work.report);
   const MutexLock lock(mutex_);
+  for (const cluster::PeerLinkStatus& link : refused) {
+    if (link.denied) news_.denied_by.push_back(link.node);
+  }
   refused_ = std::move(refused);
   counts_ = work.counts;
-  news_.converging = false;
-  news_.settled = work.settled && erased;
-  wake_ = wake_ || news_.founded != work.founded;
-  news_.founded = std::move(work.founded);
-  if (wake_) woken_.NotifyAll();
-}
-
-void Member::Perform(strong::Engine& engine, const cluster::MapView& view,
-                     const ConvergenceWork& work) {
-  const std::vector<NodeId> alone{NodeId(store_->identity().node_id)};
-  size_t lost = 0;
-  for (const ConvergenceWork::NewReplica& each : work.create) {
-    const bool begins_empty = given_up_.contains(each.group);
-    const bool returns = each.returns && !begins_empty;
-    if (returns && TargetOf(view, each.group) == alone) ++lost;
-    const std::vector<NodeId>& voters = begins_empty ? alone : each.voters;
-    raft::Configuration configuration;
-    if (!voters.empty()) configuration = raft::Configuration::OfVoters(voters);
-    const auto create = returns ? &strong::Engine::RecreateGroup : &strong::Engine::CreateGroup;
-    (engine.*create)(each.group, each.write_ack, configuration,
-                     [this, group = each.group](const Status& created) {
-                       if (created) given_up_.erase(group);
-                       Wake();
-                     });
-  }
-  if (lost > 0) {
-    LogError(
-        kTendLog,
-        "{} slots may have been on the lost data directory alone: if they were, what keyspaces "
-        "with one replica had there is gone, and they stay closed until they are given up "
-        "(kvnode --give-up-lost-slots)",
-        lost);
-  }
-  for (const GroupId group : work.campaign) engine.Campaign(group);
-  for (const ConvergenceWork::Voters& each : work.set_voters) {
-    const Status begun = engine.SetVoters(each.group, each.voters);
-    if (!begun) LogDebug(kTendLog, "voters cannot be set now: {}", begun.error().message);
-  }
-  for (const GroupId group : work.destroy) {
-    LogDebug(kTendLog, "group {} is led elsewhere, and erased here", group.value());
-    engine.DestroyGroup(group, [this](const Status&) { Wake(); });
-  }
-  for (const ConvergenceWork::Transfer& each : work.transfer) {
-    const Status begun = engine.TransferLeadership(each.group, each.to);
-    if (!begun) LogDebug(kTendLog, "leadership stays for now: {}", begun.error().message);
-  }
+  news_.converged = std::move(converged);
 }
 
 // Ids are never given out again: whatever is below the next one and not in the map was dropped.

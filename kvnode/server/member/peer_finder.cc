@@ -89,6 +89,7 @@ void PeerFinder::Ask(const std::vector<client::Endpoint>& endpoints) {
     const auto view = parts_.map.Get();
     const placement::ClusterNode* const node = view->Find(who.node);
     if (node == nullptr || node->id == parts_.self || node->name != who.name) continue;
+    if (node->state == placement::NodeState::kRemoved) continue;
     if (parts_.is_alive(node->id) || (who.cluster_id && !node->MayHave(who.directory))) continue;
     Note(*node, address);
     if (!who.cluster_id) parts_.waits(node->id, endpoint);

@@ -51,6 +51,12 @@ int64_t LeaseMs() {
 Status CheckDirectory(const placement::ClusterMap& map, const NodeIdentity& identity,
                       const std::string& path) {
   const placement::ClusterNode* const own = FindNode(map, NodeId(identity.node_id));
+  if (own != nullptr && own->state == placement::NodeState::kRemoved) {
+    return Fail(ErrorCode::kFormatMismatch,
+                fmt::format("node {} was removed from the cluster; to use this machine again, "
+                            "delete {}, set a new node.id and run `kvctl cluster add`",
+                            identity.node_id, path));
+  }
   if (own == nullptr || own->MayHave(identity.directory)) return {};
   return Fail(
       ErrorCode::kFormatMismatch,
@@ -84,7 +90,10 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
   ASSIGN_OR_RETURN(store_, store::OpenLmdbStore(path, StoreOptionsOf(config_)));
   log::LogOptions log_options = LogOptionsOf(config_, strong::EngineOptions());
   // Two others can give back what was lost, and are a majority meanwhile.
-  log_options.mends_damage = state_.map.nodes.size() > 2;
+  log_options.mends_damage =
+      std::ranges::count_if(state_.map.nodes, [](const placement::ClusterNode& node) {
+        return node.state != placement::NodeState::kRemoved;
+      }) > 2;
   ASSIGN_OR_RETURN(log_, log::OpenLog(*log_disk_, log_options));
   return {};
 }

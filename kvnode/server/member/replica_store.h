@@ -27,7 +27,8 @@ namespace metaring::server {
 // How long a promise to a leader holds; the same on every node.
 int64_t LeaseMs();
 
-// kFormatMismatch: the map has another data directory for the node than `identity`'s, at `path`.
+// kFormatMismatch: the node was removed, or the map has another data directory for it than
+// `identity`'s, at `path`.
 Status CheckDirectory(const placement::ClusterMap& map, const NodeIdentity& identity,
                       const std::string& path);
 

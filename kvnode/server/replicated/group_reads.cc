@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <chrono>
 
+#include "kvnode/base/random.h"
+#include "kvnode/cluster/convergence.h"
 #include "kvnode/fiber/fiber.h"
 
 namespace metaring::server {
@@ -20,6 +22,19 @@ using raft::LogIndex;
 using raft::ReadVerdict;
 using strong::ReadTicket;
 
+// While a group moves, the client's map or the ring itself may name only nodes that do not have it.
+// Clients try few nodes beyond those, and do not fetch a newer map unless they are sent elsewhere.
+std::string GroupReads::GuessHolder(const cluster::MapView& view, GroupId group) const {
+  if (group == cluster::kMapGroup) return "";
+  Random random(guesses_++);
+  std::vector<NodeId> nodes = cluster::TargetOf(view, group);
+  if (std::ranges::count(nodes, parts_.self) > 0) {
+    if (parts_.loop.reads().Applied(group) != LogIndex()) return "";
+    nodes = cluster::OtherNodes(view, parts_.self);
+  }
+  return nodes.empty() ? "" : view.Find(nodes[random.Below(nodes.size())])->address;
+}
+
 Error GroupReads::Elsewhere(GroupId group) const {
   const NodeId leader = parts_.loop.reads().Leader(group);
   const std::string slot = fmt::format("slot {}", strong::SlotOf(group).value());
@@ -27,7 +42,8 @@ Error GroupReads::Elsewhere(GroupId group) const {
   const placement::ClusterNode* const node =
       view == nullptr || leader == parts_.self ? nullptr : view->Find(leader);
   if (node == nullptr) {
-    return {ErrorCode::kUnavailable, fmt::format("no leader of {} is known here yet", slot)};
+    return {ErrorCode::kUnavailable, fmt::format("no leader of {} is known here yet", slot),
+            view == nullptr || leader == parts_.self ? "" : GuessHolder(*view, group)};
   }
   return {ErrorCode::kUnavailable,
           fmt::format("{} is led by {} ({})", slot, node->name, node->address), node->address};

@@ -8,6 +8,7 @@
 #ifndef METARING_KVNODE_SERVER_REPLICATED_GROUP_READS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_GROUP_READS_H_
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <span>
@@ -66,6 +67,8 @@ class GroupReads {
   Error Elsewhere(GroupId group) const;
 
  private:
+  // The address of a node that may have the group, or "".
+  std::string GuessHolder(const cluster::MapView& view, GroupId group) const;
   static constexpr int kAttemptsMax = 4;
 
   // Asks the engine for all that have none.
@@ -81,6 +84,7 @@ class GroupReads {
   Error Seen(std::span<const GroupId> groups, Error error) const;
 
   const Parts parts_;
+  mutable std::atomic<uint64_t> guesses_{0};
 };
 
 // --- templates -----------------------------------------------------------------------------------

@@ -41,7 +41,10 @@ NodeId SlotSteps::AnyReplica(GroupId group) const {
   Random random(turn_++);
   const std::vector<placement::ClusterNode>& nodes = view->map().nodes;
   // It may not have moved yet to where the map wants it.
-  if (random.OneIn(4)) return nodes[random.Below(nodes.size())].id;
+  if (random.OneIn(4)) {
+    const placement::ClusterNode& any = nodes[random.Below(nodes.size())];
+    if (any.state != placement::NodeState::kRemoved) return any.id;
+  }
   for (const placement::ReplicaClass& each : view->map().classes) {
     if (cluster::ClassIdOf(each) != strong::ClassOf(group)) continue;
     const auto replicas = view->ring().ReplicasOf(strong::SlotOf(group), each.replicas);
@@ -54,7 +57,7 @@ NodeId SlotSteps::NodeAt(const std::string& address) const {
   const auto view = parts_.map.Get();
   if (view == nullptr || address.empty()) return {};
   for (const placement::ClusterNode& node : view->map().nodes) {
-    if (node.address == address) return node.id;
+    if (node.address == address && node.state != placement::NodeState::kRemoved) return node.id;
   }
   return {};
 }

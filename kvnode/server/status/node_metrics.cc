@@ -58,6 +58,9 @@ struct OfEngine {
 };
 
 constexpr std::array kEngineCounters{
+    OfEngine{"metaring_cluster_moved_bytes_total",
+             "Bytes of log entries and snapshots sent to fill new replicas.",
+             &strong::EngineCounters::bytes_moved},
     OfEngine{"metaring_raft_terms_total",
              "Terms that slots on this node have entered: each is an election somewhere.",
              &strong::EngineCounters::terms},
@@ -133,6 +136,32 @@ void AddReplicas(Families& families, const MemberReport& report) {
                                      });
     families.Add(static_cast<double>(count), {{"state", cluster::LivenessName(liveness)}});
   }
+}
+
+void AddLifecycle(Families& families, const placement::ClusterMap& map,
+                  const MemberReport& report) {
+  families.Gauge("metaring_cluster_nodes",
+                 "Nodes in the cluster map, by state (joining, up, out, leaving, removed).");
+  for (const char* state : {"joining", "up", "out", "leaving", "removed"}) {
+    const auto count = std::ranges::count_if(map.nodes, [&](const placement::ClusterNode& node) {
+      return NodeStateName(node) == state;
+    });
+    families.Add(static_cast<double>(count), {{"state", state}});
+  }
+  families.Gauge("metaring_cluster_nodes_full", "Nodes that are too full to get new replicas.")
+      .Add(Number(map.full_nodes.size()));
+  families
+      .Gauge("metaring_cluster_moving",
+             "Slots led by this node whose replicas are not yet where the ring assigns them.")
+      .Add(Number(report.replicas.moving));
+  families.Gauge("metaring_cluster_maintenance", "1 while maintenance suspends automatic healing.")
+      .Add(map.policy.maintenance_until_ms != 0 ? 1 : 0);
+  const bool is_blocked = report.hold != cluster::HealingHold::kNone &&
+                          report.hold != cluster::HealingHold::kMaintenance;
+  families
+      .Gauge("metaring_cluster_healing_blocked",
+             "1 on the leader of the map while too many nodes are down to rebuild their replicas.")
+      .Add(is_blocked ? 1 : 0);
 }
 
 void AddLog(Families& families, const log::LogStats& log, const LogSyncs& syncs) {
@@ -244,7 +273,9 @@ void AddCertificates(Families& families, const rpc::TlsExpiry& expiry) {
 }
 
 void AddMember(Families& families, const Member& member) {
-  AddReplicas(families, member.LastReport());
+  const MemberReport report = member.LastReport();
+  AddReplicas(families, report);
+  AddLifecycle(families, member.map().Get()->map(), report);
   AddEngine(families, member.loop().counters());
   AddLog(families, member.log_stats(), member.loop().syncs());
   AddStore(families, member.store());

@@ -74,6 +74,7 @@ struct GroupStatus {
   std::vector<NodeId> target;  // of SetVoters, until it is reached; empty: none
   bool left = false;     // raft::Core::HasLeft: where nobody wants it here it can be destroyed
   bool stopped = false;  // stop.h
+  raft::LogIndex configuration_index{};  // of `members`; committed if at most commit_index
 };
 
 // They only grow.
@@ -97,6 +98,7 @@ struct EngineCounters {
   Tally terms;        // that groups here have entered
   Tally campaigns;    // begun here, rehearsals not counted
   Tally leaderships;  // won here
+  Tally bytes_moved;  // entries and snapshots sent to fill new replicas
 };
 
 }  // namespace metaring::strong

@@ -15,6 +15,7 @@
 #include "kvnode/state/log_time.h"
 #include "kvnode/strong/group/group.h"
 #include "kvnode/strong/group/log_stage.h"
+#include "kvnode/strong/group/move_pacer.h"
 #include "kvnode/strong/group/options.h"
 #include "kvnode/strong/group/outbox.h"
 #include "kvnode/strong/group/peer_pace.h"
@@ -70,6 +71,7 @@ struct Shared {
   state::LogPace pace;  // of what is proposed here
   Outbox outbox;
   PeerPace peer_pace;
+  MovePacer moves;
   ReadTable table;
   EngineCounters counters;
   NodeRecord node;      // as it was last staged

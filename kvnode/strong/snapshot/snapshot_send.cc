@@ -76,6 +76,11 @@ void SnapshotSender::Copy(const Key& key) {
 void SnapshotSender::SendChunk(const Key& key, Transfer& transfer) {
   transfer.due = transfer.waits = false;
   const uint64_t offset = transfer.offset;
+  if (MovePacer::IsLearner(shared_.Find(key.first)->core, key.second)) {
+    const auto bytes = std::min<uint64_t>(kSnapshotChunkBytesMax, transfer.copied.bytes - offset);
+    transfer.paced_until_ns = shared_.moves.Charge(bytes, shared_.Now());
+    shared_.counters.bytes_moved += bytes;
+  }
   OnCopy<Bytes>(
       key, [offset](const SnapshotCopy& copy) { return copy.Read(offset); },
       [this, key, offset](const Transfer& of, Bytes data) {
@@ -127,7 +132,8 @@ void SnapshotSender::Run() {
     if (transfer.at_work) continue;
     if (!transfer.copied.whole) {
       Copy(key);
-    } else if (transfer.due && shared_.outbox.Room(key.second) > 0) {
+    } else if (transfer.due && shared_.outbox.Room(key.second) > 0 &&
+               shared_.Now() >= transfer.paced_until_ns) {
       SendChunk(key, transfer);
     }
   }

@@ -52,6 +52,7 @@ class SnapshotSender {
     bool due = false;      // it is to be sent
     bool waits = false;    // for a place at the receiver
     uint32_t silent_ticks = 0;
+    int64_t paced_until_ns = INT64_MIN;  // no chunk is sent before it (move_pacer.h)
   };
 
   // A replica of a group that is led here asks for its state (SnapshotAnswer::kWanted).

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/cluster/controller.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace metaring::cluster {
+namespace {
+
+// A heartbeat may be lost, so news is repeated.
+constexpr int kNewsBeats = 3;
+// A deposed leader may report an outdated configuration until it notices. The reports must
+// therefore agree for so many heartbeats before a node is removed.
+constexpr int64_t kDrainedBeats = 2;
+
+}  // namespace
+
+Actions Controller::Step(const Observations& seen) {
+  Actions actions;
+  if (seen.view->epoch() != epoch_) TakeMap(seen);
+  Listen(seen, actions);
+  Converge(seen, actions);
+  Beat(seen, actions);
+  Lead(seen, actions);
+  stepped_at_ns_ = seen.now_ns;
+  return actions;
+}
+
+PeerState* Controller::FindPeer(NodeId node) {
+  const auto found = peer_index_.find(node);
+  return found == peer_index_.end() ? nullptr : &peers_[found->second];
+}
+
+void Controller::TakeMap(const Observations& seen) {
+  const MapView& view = *seen.view;
+  epoch_ = view.epoch();
+  const std::vector<NodeId> others = OtherNodes(view, self_);
+  const std::vector<NodeId> expected = ExpectedNodes(view, self_);
+  detector_.Watch(others, seen.now_ns);
+  std::vector<PeerState> peers;
+  peers.reserve(others.size());
+  for (const NodeId node : others) {
+    const PeerState* const known = FindPeer(node);
+    PeerState& peer = peers.emplace_back(known != nullptr ? *known : PeerState{node, {}});
+    const bool was_expected = peer.is_expected;
+    peer.is_expected =
+        expected.size() == others.size() || std::ranges::find(expected, node) != expected.end();
+    // Its silence so far meant nothing.
+    if (peer.is_expected && !was_expected) detector_.Heard(node, seen.now_ns);
+    peer.health = detector_.Of(node);
+  }
+  peers_ = std::move(peers);
+  peer_index_.clear();
+  missing_.clear();
+  for (size_t i = 0; i < peers_.size(); ++i) {
+    peer_index_.emplace(peers_[i].node, i);
+    if (peers_[i].IsMissing()) missing_.insert(peers_[i].node);
+  }
+  asked_ = AskedNodes(view, self_);
+  is_awaited_ = std::ranges::any_of(view.map().nodes, [this](const placement::ClusterNode& node) {
+    const bool is_pending = node.out || node.state == placement::NodeState::kJoining;
+    return node.state == placement::NodeState::kLeaving || (node.id == self_ && is_pending);
+  });
+  drained_since_ns_.reset();
+  change_at_ns_ = INT64_MIN;
+}
+
+void Controller::Listen(const Observations& seen, Actions& actions) {
+  for (const Sign& sign : seen.signs) {
+    PeerState* const peer = FindPeer(sign.node);
+    if (peer == nullptr) continue;
+    detector_.Heard(sign.node, sign.at_ns);
+    peer->health = detector_.Of(sign.node);
+    peer->map_epoch = sign.map_epoch;
+    if (sign.map_epoch > epoch_) actions.fetch_map_from = sign.node;
+  }
+  if (!seen.denied_by.empty() && !actions.fetch_map_from) {
+    actions.fetch_map_from = seen.denied_by.front();
+  }
+  for (const auto& [node, report] : seen.reports) {
+    if (PeerState* const peer = FindPeer(node)) peer->report = report;
+  }
+  for (const auto& [node, classes] : seen.founded) {
+    made_[node].clear();
+    for (const int32_t each : classes) made_[node].emplace(static_cast<uint16_t>(each));
+  }
+  for (const LivenessChange& change : detector_.Advance(seen.now_ns)) {
+    PeerState& peer = *FindPeer(change.node);
+    peer.health = detector_.Of(change.node);
+    if (!peer.is_expected) continue;
+    actions.liveness.push_back(change);
+    if (peer.IsMissing()) {
+      missing_.insert(peer.node);
+    } else {
+      missing_.erase(peer.node);
+      news_beats_ = kNewsBeats;  // it may have restarted and forgotten the report
+    }
+  }
+}
+
+void Controller::Converge(const Observations& seen, Actions& actions) {
+  if (seen.converged) {
+    if (seen.converged->report != converged_.report) news_beats_ = kNewsBeats;
+    converged_ = *seen.converged;
+    converging_ = false;
+    made_[self_] = {converged_.founded.begin(), converged_.founded.end()};
+  }
+  const int64_t every_ns =
+      converged_.settled ? limits_.converge_every_ns : limits_.converge_soon_ns;
+  // The step that takes a result starts no plan for it, so that the engine gets time to act.
+  const bool due = (converged_.acted && !seen.converged) || epoch_ != converged_epoch_ ||
+                   seen.now_ns >= converged_at_ns_ + every_ns;
+  if (converging_ || !due) return;
+  converging_ = true;
+  converged_epoch_ = epoch_;
+  converged_at_ns_ = seen.now_ns;
+  const bool map_is_stale = std::ranges::any_of(peers_, [this](const PeerState& peer) {
+    return peer.map_epoch > epoch_ && peer.health.liveness == Liveness::kAlive;
+  });
+  const bool asks_if_left = seen.now_ns >= ask_at_ns_;
+  if (asks_if_left) ask_at_ns_ = seen.now_ns + limits_.converge_every_ns;
+  actions.converge = Actions::Converge{map_is_stale, asks_if_left};
+}
+
+void Controller::Beat(const Observations& seen, Actions& actions) {
+  if (seen.now_ns < beat_at_ns_) return;
+  beat_at_ns_ = seen.now_ns + limits_.beat_every_ns;
+  const bool has_news =
+      news_beats_ > 0 || is_awaited_ || seen.has_moved || !converged_.founded.empty();
+  news_beats_ = std::max(news_beats_ - 1, 0);
+  actions.beat = asked_;
+  if (has_news || seen.now_ns >= beat_all_at_ns_) {
+    beat_all_at_ns_ = seen.now_ns + limits_.beat_all_every_ns;
+    return;
+  }
+  // Replication traffic shows that a node is alive.
+  std::erase_if(actions.beat, [&](NodeId node) {
+    return detector_.Of(node).heard_at_ns > seen.now_ns - limits_.beat_every_ns;
+  });
+}
+
+void Controller::Lead(const Observations& seen, Actions& actions) {
+  const bool was_paused = seen.now_ns - stepped_at_ns_ > limits_.failure.suspect_after_ns;
+  if (!seen.leads_map || was_paused) {
+    leads_since_ns_.reset();
+    drained_since_ns_.reset();
+    hold_ = HealingHold::kNone;
+    unplaced_.reset();
+  }
+  if (!seen.leads_map) return;
+  if (!leads_since_ns_) leads_since_ns_ = seen.now_ns;
+  std::vector<PeerState> nodes = peers_;
+  nodes.push_back(
+      {self_, {Liveness::kAlive, seen.now_ns, *leads_since_ns_}, epoch_, true, converged_.report});
+  MapPlan plan = PlanMap({*seen.view, nodes, made_, seen.now_ns, seen.wall_ms,
+                          seen.now_ns - *leads_since_ns_, limits_.failure.dead_after_ns});
+  hold_ = plan.hold;
+  if (seen.view->map().version >= placement::kClusterVersion2) unplaced_ = plan.unplaced;
+  if (plan.change.removed.empty()) {
+    drained_since_ns_.reset();
+  } else {
+    if (!drained_since_ns_) drained_since_ns_ = seen.now_ns;
+    const int64_t drained_ns = seen.now_ns - *drained_since_ns_;
+    if (drained_ns < kDrainedBeats * limits_.beat_every_ns) plan.change.removed.clear();
+  }
+  if (plan.change.empty() || seen.now_ns < change_at_ns_) return;
+  change_at_ns_ = seen.now_ns + limits_.beat_every_ns;
+  actions.map_change = std::move(plan.change);
+}
+
+}  // namespace metaring::cluster

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/movement_wait.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/note.h"
+
+namespace metaring::ctl {
+namespace {
+
+using WaitClock = std::chrono::steady_clock;
+
+constexpr std::chrono::milliseconds kMovementPollEvery{300};
+constexpr std::chrono::seconds kLeaderlessMax{120};
+constexpr std::chrono::seconds kStalledAfter{60};
+
+// Redraws one line on a terminal. Elsewhere it prints a line every few seconds.
+class ProgressBar {
+ public:
+  void Show(uint64_t left) {
+    constexpr uint64_t kWidth = 30;
+    constexpr std::chrono::seconds kLineEvery{5};
+    total_ = std::max(total_, left);
+    if (total_ == 0 || left == shown_) return;
+    if (!is_terminal_ && left != 0 && WaitClock::now() < line_at_) return;
+    shown_ = left;
+    line_at_ = WaitClock::now() + kLineEvery;
+    const std::string done((total_ - left) * kWidth / total_, '#');
+    const std::string line = fmt::format("[{:-<{}}] {:>3}%  {} groups left", done, kWidth,
+                                         (total_ - left) * 100 / total_, left);
+    (void)std::fputs((is_terminal_ ? "\r" + line + "\x1b[K" : line + "\n").c_str(), stderr);
+    is_open_ = is_terminal_;
+  }
+
+  void EndLine() {
+    if (std::exchange(is_open_, false)) (void)std::fputs("\n", stderr);
+  }
+
+ private:
+  const bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
+  bool is_open_ = false;
+  uint64_t total_ = 0;
+  uint64_t shown_ = UINT64_MAX;
+  WaitClock::time_point line_at_;
+};
+
+class MovementWait {
+ public:
+  MovementWait(const client::RemoteOptions& options, client::ClusterMap map,
+               std::optional<NodeId> leaving)
+      : options_(options), map_(std::move(map)), leaving_(leaving) {}
+
+  Status Run() {
+    for (;;) {
+      const std::optional<uint64_t> left = Poll();
+      const Result<bool> done = IsDone(left);
+      if (done && !*done) {
+        Report(left);
+        std::this_thread::sleep_for(kMovementPollEvery);
+        continue;
+      }
+      if (done) bar_.Show(0);
+      bar_.EndLine();
+      return done ? Status() : Fail(done.error());
+    }
+  }
+
+ private:
+  // The groups that do not match the ring, if the leader of the map answers. Renews the map.
+  std::optional<uint64_t> Poll() {
+    std::vector<client::ClusterNode> nodes = NodesOf(map_);
+    if (leader_) std::erase_if(nodes, [this](const auto& node) { return node.id != *leader_; });
+    std::vector<client::NodeStatus> statuses(nodes.size());
+    std::vector<std::optional<client::ClusterMap>> maps(nodes.size());
+    AskNodes(options_, map_, nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
+      client::RemoteAdmin admin(node);
+      ASSIGN_OR_RETURN(statuses[i], admin.GetNodeStatus(node.DefaultDeadline()));
+      if (!statuses[i].leads_map || statuses[i].map_epoch <= map_.epoch) return {};
+      ASSIGN_OR_RETURN(maps[i], admin.GetClusterMap(node.DefaultDeadline()));
+      return {};
+    });
+    leader_.reset();
+    for (size_t i = 0; i < nodes.size(); ++i) {
+      if (!statuses[i].leads_map) continue;
+      leader_ = nodes[i].id;
+      led_at_ = WaitClock::now();
+      if (maps[i]) map_ = *std::move(maps[i]);
+      if (statuses[i].map_epoch == map_.epoch) return statuses[i].cluster_moving;
+    }
+    return std::nullopt;
+  }
+
+  Result<bool> IsDone(std::optional<uint64_t> left) const {
+    using placement::NodeState;
+    if (WaitClock::now() > led_at_ + kLeaderlessMax) {
+      return Fail(ErrorCode::kUnavailable,
+                  "cannot follow the progress: no reachable node leads the cluster map; check "
+                  "`kvctl status`, then continue with `kvctl cluster wait`");
+    }
+    if (!leaving_) {
+      return left == 0 && std::ranges::none_of(map_.nodes, [](const client::ClusterNode& node) {
+               return node.state == NodeState::kLeaving ||
+                      (node.state == NodeState::kJoining && !node.out);
+             });
+    }
+    const NodeState state = FindNode(map_, *leaving_)->state;
+    if (state >= NodeState::kLeaving) return state == NodeState::kRemoved;
+    return Fail(ErrorCode::kConflict,
+                fmt::format("the removal of node {} was cancelled", leaving_->value()));
+  }
+
+  void Report(std::optional<uint64_t> left) {
+    if (!left) return;
+    // Right after a change of the map no group is known to match it yet.
+    if (std::exchange(reported_epoch_, map_.epoch) != map_.epoch) epoch_at_ = WaitClock::now();
+    if (WaitClock::now() < epoch_at_ + std::chrono::milliseconds(1'500)) return;
+    bar_.Show(*left);
+    if (std::exchange(left_, *left) != *left) moved_at_ = WaitClock::now();
+    if (WaitClock::now() < moved_at_ + kStalledAfter) return;
+    moved_at_ = WaitClock::time_point::max() - kStalledAfter;
+    bar_.EndLine();
+    PrintNote(
+        "no group has finished moving for a minute; `kvctl status` shows nodes that are down or "
+        "full. A group that has lost its majority needs `kvctl cluster recover`");
+  }
+
+  const client::RemoteOptions& options_;
+  client::ClusterMap map_;
+  const std::optional<NodeId> leaving_;
+  std::optional<NodeId> leader_;
+  ProgressBar bar_;
+  int64_t reported_epoch_ = 0;
+  uint64_t left_ = UINT64_MAX;
+  WaitClock::time_point led_at_ = WaitClock::now();
+  WaitClock::time_point epoch_at_;
+  WaitClock::time_point moved_at_;
+};
+
+}  // namespace
+
+Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
+                     std::optional<NodeId> leaving) {
+  return MovementWait(options, std::move(map), leaving).Run();
+}
+
+}  // namespace metaring::ctl

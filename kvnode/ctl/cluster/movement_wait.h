@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Waits until replicas have moved, with a progress bar on stderr. The cluster does the work: ending
+// the wait stops nothing.
+#ifndef METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
+#define METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
+
+#include <optional>
+
+#include "kvnode/client/cluster_info.h"
+#include "kvnode/client/remote/remote_cluster.h"
+
+namespace metaring::ctl {
+
+// Waits until the node `leaving` is removed or, without one, until every group matches the ring.
+// Only a map at least as new as `map` counts. It follows the map to new nodes, so `options` may
+// name only a node that is about to stop.
+// kConflict: the removal was cancelled. kUnavailable: nobody has led the map for two minutes.
+Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
+                     std::optional<NodeId> leaving);
+
+}  // namespace metaring::ctl
+
+#endif  // METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_

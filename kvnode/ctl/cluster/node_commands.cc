@@ -1,0 +1,286 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/node_commands.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <functional>
+#include <iostream>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/cluster/movement_plan.h"
+#include "kvnode/ctl/cluster/movement_wait.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+struct NodeArguments {
+  StoreOptions store;
+  uint64_t id = 0;
+  bool dry_run = false;
+  bool yes = false;
+  bool wait = false;
+  bool forced = false;
+  bool cancel = false;
+  std::string address;
+  uint32_t weight = 0;
+  std::string rack;
+  const CLI::Option* weight_option = nullptr;
+  const CLI::Option* rack_option = nullptr;
+
+  NodeId node() const { return NodeId(id); }
+  placement::Force force() const { return static_cast<placement::Force>(forced); }
+};
+
+struct NodeChange {
+  std::string action;                                      // "Remove"
+  std::function<Result<bool>(client::ClusterMap&)> apply;  // to a copy of the map, for the plan
+  std::function<Status(client::RemoteAdmin&, client::RemoteAdmin::TimePoint)> request;
+  bool removes = false;
+};
+
+Status ConfirmNodeChange(const NodeArguments& args) {
+  if (args.yes) return {};
+  if (::isatty(STDIN_FILENO) != 1) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "nothing was changed: there is no terminal to confirm on; pass --yes");
+  }
+  (void)std::fflush(stdout);
+  (void)std::fputs("Continue? [y/N] ", stderr);
+  std::string answer;
+  std::getline(std::cin, answer);
+  if (answer == "y" || answer == "Y" || answer == "yes") return {};
+  return Fail(ErrorCode::kCancelled, "nothing was changed");
+}
+
+// An estimate from one node; 0 if it does not say.
+uint64_t MeanReplicaBytes(client::RemoteCluster& cluster) {
+  const auto status = client::RemoteAdmin(cluster).GetNodeStatus(cluster.DefaultDeadline());
+  return status && status->replicas > 0 ? status->bytes_used / status->replicas : 0;
+}
+
+// Returns the map after the change.
+Result<client::ClusterMap> RequestNodeChange(const client::RemoteOptions& options,
+                                             const client::ClusterMap& map,
+                                             const NodeChange& change) {
+  ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
+  ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
+  client::RemoteAdmin admin(*cluster);
+  RETURN_IF_ERROR(change.request(admin, cluster->DefaultDeadline()));
+  return admin.GetClusterMap(cluster->DefaultDeadline());
+}
+
+Status PrintNodeOutcome(const NodeArguments& args, const MovementPlan& plan, bool changes,
+                        std::string_view state) {
+  if (args.store.json()) {
+    return PrintJson({{"id", args.id},
+                      {"state", state},
+                      {"changed", changes && !args.dry_run},
+                      {"dry_run", args.dry_run},
+                      {"plan", plan.ToJson()}});
+  }
+  if (args.dry_run) {
+    Print("Dry run: nothing was changed.\n");
+  } else if (state == "removed") {
+    Print(fmt::format("Node {} is removed. Take it out of the clients' endpoints.\n", args.id));
+  } else if (changes && !args.wait) {
+    Print(fmt::format("Node {} is {}. Follow the movement with `kvctl cluster wait`.\n", args.id,
+                      state));
+  } else {
+    Print(fmt::format("Node {} is {}.\n", args.id, state));
+  }
+  return {};
+}
+
+Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args,
+                       const NodeChange& change) {
+  RETURN_IF_ERROR(RefuseWaiting(cluster));
+  ASSIGN_OR_RETURN(client::ClusterMap map,
+                   client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));
+  client::ClusterMap planned = map;
+  ASSIGN_OR_RETURN(const bool changes, change.apply(planned));
+  const MovementPlan plan(map, planned);
+  if (changes && !args.store.json()) {
+    Print(fmt::format("{} node {} ({}).\n{}", change.action, args.id,
+                      Shown(FindNode(map, args.node())->name),
+                      plan.Table(MeanReplicaBytes(cluster))));
+  }
+  if (!args.dry_run) {
+    if (changes && !args.cancel) RETURN_IF_ERROR(ConfirmNodeChange(args));
+    (void)std::fflush(stdout);
+    // Also if nothing seems to change: the node that was asked may have an old map.
+    const int64_t epoch = map.epoch;
+    ASSIGN_OR_RETURN(map, RequestNodeChange(cluster.options(), map, change));
+    if (changes && map.epoch <= epoch) {
+      map = std::move(planned);
+      map.epoch = epoch + 1;
+    }
+  }
+  std::string_view state = NodeStateName(*FindNode(map, args.node()));
+  if (args.wait && !args.dry_run) {
+    const auto leaving = change.removes ? std::optional(args.node()) : std::nullopt;
+    RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map), leaving));
+    if (change.removes) state = "removed";
+  }
+  RETURN_IF_ERROR(PrintNodeOutcome(args, plan, changes, state));
+  return kExitOk;
+}
+
+Result<NodeChange> RemovalOf(const NodeArguments& args) {
+  if (args.cancel) {
+    return NodeChange{
+        "Cancel the removal of", [&args](auto& map) { return CancelRemoval(map, args.node()); },
+        [&args](auto& admin, auto deadline) { return admin.CancelRemoval(args.node(), deadline); }};
+  }
+  return NodeChange{"Remove",
+                    [&args](auto& map) { return BeginRemoval(map, args.node(), args.force()); },
+                    [&args](auto& admin, auto deadline) {
+                      return admin.RemoveNode(args.node(), args.force(), deadline);
+                    },
+                    true};
+}
+
+// The new node has not been asked yet, so the plan assumes the next free id and the same rack.
+Result<bool> PlanReplacement(client::ClusterMap& map, NodeId old, const std::string& address) {
+  client::ClusterNode successor;
+  for (const client::ClusterNode& node : NodesOf(map)) {
+    if (node.peer_address == address && node.id != old) return ReplaceNode(map, old, node);
+  }
+  for (const client::ClusterNode& node : map.nodes) {
+    if (node.id == old) successor.rack = node.rack;
+    successor.id = std::max(successor.id, NodeId(node.id.value() + 1));
+  }
+  successor.name = "(new node)";
+  successor.address = successor.peer_address = address;
+  return ReplaceNode(map, old, std::move(successor));
+}
+
+Result<NodeChange> ReplacementOf(const NodeArguments& args) {
+  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(args.address));
+  const std::string address = endpoint.ToString();
+  return NodeChange{
+      "Replace", [&args, address](auto& map) { return PlanReplacement(map, args.node(), address); },
+      [&args, address](client::RemoteAdmin& admin, auto deadline) -> Status {
+        RETURN_IF_ERROR(admin.ReplaceNode(args.node(), address, deadline));
+        return {};
+      },
+      true};
+}
+
+Result<NodeChange> UpdateOf(const NodeArguments& args) {
+  placement::NodeUpdate update{.node = args.node(), .force = args.force()};
+  if (args.weight_option->count() > 0) update.weight = args.weight;
+  if (args.rack_option->count() > 0) update.rack = args.rack;
+  if (!update.weight && !update.rack) {
+    return Fail(ErrorCode::kInvalidArgument, "give --weight, --rack or both");
+  }
+  return NodeChange{
+      "Change", [update](auto& map) { return UpdateNode(map, update); },
+      [update](auto& admin, auto deadline) { return admin.UpdateNode(update, deadline); }};
+}
+
+struct NodeCommand {
+  CLI::App* app;
+  std::shared_ptr<NodeArguments> args = std::make_shared<NodeArguments>();
+
+  NodeCommand(CLI::App& group, const char* name, const char* what)
+      : app(AddCommand(group, name, what)) {
+    DeclareClusterOptions(*app, args->store);
+    AddOption(*app, "ID", args->id, "Node id, as `kvctl status` shows it")->required();
+    AddFlag(*app, "--dry-run", args->dry_run, "Show the plan and change nothing");
+    AddFlag(*app, "-y,--yes", args->yes, "Do not ask for confirmation");
+    AddFlag(*app, "--wait", args->wait, "Show progress until the data has moved");
+  }
+
+  void AddForce() const {
+    AddFlag(*app, "--force", args->forced, "Allow fewer nodes than a keyspace has replicas");
+  }
+
+  Command Runs(Result<NodeChange> (*change_of)(const NodeArguments&)) const {
+    return {app, [given = args, change_of] {
+              const Result<NodeChange> change = change_of(*given);
+              if (!change) return ExitStatusOf(Fail(change.error()));
+              return RunOnCluster(given->store, [&](client::RemoteCluster& cluster) {
+                return ChangeNode(cluster, *given, *change);
+              });
+            }};
+  }
+};
+
+Command DeclareRemoveNode(CLI::App& group) {
+  const NodeCommand command(group, "remove", "Move a node's replicas to other nodes and remove it");
+  command.AddForce();
+  AddFlag(*command.app, "--cancel", command.args->cancel, "Keep a node that is still leaving");
+  command.app->footer(
+      "The node may be running or dead. The cluster continues the removal on its own, also after\n"
+      "restarts. A running node stops when it is removed. Its id can never be used again.");
+  return command.Runs(RemovalOf);
+}
+
+Command DeclareReplaceNode(CLI::App& group) {
+  const NodeCommand command(group, "replace", "Add a node in place of another one");
+  AddOption(*command.app, "ADDRESS", command.args->address,
+            "Peer address of the new node, HOST:PORT (listen.nodes, usually port 7401)")
+      ->required();
+  command.app->footer(
+      "Start the new node first, with its own node.id, its own certificate and an empty data\n"
+      "directory. It takes over the slots and the weight of node ID, which is then removed.");
+  return command.Runs(ReplacementOf);
+}
+
+Command DeclareSetNode(CLI::App& group) {
+  const NodeCommand command(group, "set-node", "Change a node's weight or rack");
+  command.args->weight_option =
+      AddOption(*command.app, "--weight", command.args->weight,
+                "Share of the slots relative to other nodes, which have 100 by default")
+          ->check(InRange(0U, placement::kWeightMax));
+  command.args->rack_option =
+      AddOption(*command.app, "--rack", command.args->rack, "Failure domain");
+  command.AddForce();
+  return command.Runs(UpdateOf);
+}
+
+Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& options) {
+  RETURN_IF_ERROR(RefuseWaiting(cluster));
+  client::RemoteAdmin admin(cluster);
+  ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(
+      RequireClusterVersion(map, placement::kClusterVersion2, "following data movement"));
+  // Fails at once for a caller who is not an admin.
+  RETURN_IF_ERROR(admin.GetNodeStatus(cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map), std::nullopt));
+  Print(options.json() ? "{\"moving\":0}\n" : "All replicas are in place.\n");
+  return kExitOk;
+}
+
+Command DeclareWaitForMovement(CLI::App& group) {
+  CLI::App* app = AddCommand(group, "wait", "Show progress until all replicas are in place");
+  auto options = std::make_shared<StoreOptions>();
+  DeclareClusterOptions(*app, *options);
+  return {app, [options] {
+            return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {
+              return WaitForMovement(cluster, *options);
+            });
+          }};
+}
+
+}  // namespace
+
+std::vector<Command> AddNodeCommands(CLI::App& group) {
+  return {DeclareRemoveNode(group), DeclareReplaceNode(group), DeclareSetNode(group),
+          DeclareWaitForMovement(group)};
+}
+
+}  // namespace metaring::ctl
