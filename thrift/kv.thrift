@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
+// Why so long: clients in other languages generate their stubs from this one file.
+//
 // The public API of a node: what any Thrift client can ask over TLS. Binary protocol in frames of
 // at most 20 MiB, one connection with as many requests in flight as the client likes: they are
 // answered in any order, matched by seqid.
