@@ -15,12 +15,14 @@ namespace metaring::fusefs {
 class FileStore {
  public:
   virtual ~FileStore() = default;
+  // The file's record as it is now.
+  virtual Result<Node> Load(Ino ino) = 0;
   // The blocks of [first, first + count) that exist. `node` is as last seen; only its inode number
   // and where its content lies are used.
   virtual Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first,
                                                 uint64_t count) = 0;
-  // The place in `request.ref` is filled in by the store.
-  virtual Result<Node> WriteBack(WriteBackRequest& request) = 0;
+  // As fusefs::Append; `append` may be empty. The place in `request.ref` is filled in by the store.
+  virtual Result<Node> WriteBack(WriteBackRequest& request, PendingAppend& append) = 0;
 };
 
 }  // namespace metaring::fusefs

@@ -4,29 +4,32 @@
 #include "fusefs/cache/open_file.h"
 
 #include <algorithm>
+#include <iterator>
+#include <utility>
+#include <vector>
+
+#include "kvnode/base/check.h"
 
 namespace metaring::fusefs {
 namespace {
 
-// How often a read or write starts again because the file changed in the store under it.
-constexpr int kRestartsMax = 16;
+// Reads that a flush may overtake before the reader waits for the file's turn.
+constexpr int kReadsWithoutTurn = 2;
 
 }  // namespace
 
 OpenFile::OpenFile(OpenFileContext& context, Node node)
-    : context_(context), ino_(node.inode.ino), node_(std::move(node)) {}
+    : context_(context),
+      ino_(node.inode.ino),
+      node_(std::move(node)),
+      dirty_(context.block_bytes) {}
 
 OpenFile::~OpenFile() {
   context_.dirty_bytes -= accounted_bytes_;
 }
 
-int64_t OpenFile::SizeLocked() const {
-  return std::max(
-      {node_.inode.size, leaving_attributes_.size.value_or(0), pending_.size.value_or(0)});
-}
-
 void OpenFile::AccountDirty() {
-  const uint64_t now = dirty_.bytes() + leaving_bytes_;
+  const uint64_t now = dirty_.bytes() + append_.data.size() + leaving_bytes_;
   context_.dirty_bytes += now - accounted_bytes_;
   accounted_bytes_ = now;
 }
@@ -35,150 +38,80 @@ void OpenFile::NotePending() {
   if (!pending_since_) pending_since_ = context_.clock.MonotonicNanos();
 }
 
-const Bytes* OpenFile::FindInMemory(uint64_t index) const {
-  if (const Bytes* content = dirty_.Find(index)) return content;
-  if (!leaving_) return nullptr;
-  const auto& blocks = leaving_->blocks;
-  const auto it = std::lower_bound(blocks.begin(), blocks.end(), index,
-                                   [](const Block& block, uint64_t i) { return block.index < i; });
-  return it != blocks.end() && it->index == index ? &it->data : nullptr;
+ByteView OpenFile::UnstoredAppend(int64_t stored_size) const {
+  const bool stored =
+      append_.unconfirmed && stored_size >= append_.unconfirmed->offset + std::ssize(append_.data);
+  return stored ? ByteView() : ByteView(append_.data);
 }
 
-// --- reading
-// ---------------------------------------------------------------------------------------
-
-// The answer to a read as far as memory has it, and what is missing of it.
-struct OpenFile::Gathered {
-  struct Missing {
-    BlockPart part;
-    size_t at = 0;  // where it goes in `bytes`
-  };
-  Bytes bytes;  // zeros where something is missing
-  std::vector<Missing> missing;
-  Node node;
-  uint64_t epoch = 0;
-};
-
-OpenFile::Gathered OpenFile::Gather(int64_t offset, size_t length) const {
-  MutexLock lock(mutex_);
-  Gathered gathered;
-  gathered.epoch = epoch_;
-  const int64_t size = SizeLocked();
-  if (offset >= size) return gathered;
-  length = std::min(length, static_cast<size_t>(size - offset));
-  gathered.bytes.resize(length);
-  size_t at = 0;
-  for (const BlockPart& part : SplitIntoBlocks(offset, length, context_.block_bytes)) {
-    if (const Bytes* content = FindInMemory(part.index)) {
-      if (content->size() > part.begin) {
-        content->copy(gathered.bytes.data() + at, part.length, part.begin);
-      }
-    } else if (static_cast<int64_t>(part.index * context_.block_bytes) < node_.inode.size) {
-      gathered.missing.push_back({part, at});
-    }
-    at += part.length;
-  }
-  if (!gathered.missing.empty()) gathered.node = node_;
-  return gathered;
-}
-
-Status OpenFile::LoadInto(Gathered& gathered) const {
-  const auto& missing = gathered.missing;
-  if (missing.empty()) return {};
-  const uint64_t first = missing.front().part.index;
-  const uint64_t count = missing.back().part.index - first + 1;
-  ASSIGN_OR_RETURN(const auto blocks, context_.store.ReadBlocks(gathered.node, first, count));
-  auto wanted = missing.begin();
-  for (const Block& block : blocks) {
-    while (wanted != missing.end() && wanted->part.index < block.index) ++wanted;
-    if (wanted == missing.end()) break;
-    if (wanted->part.index != block.index || block.data.size() <= wanted->part.begin) continue;
-    block.data.copy(gathered.bytes.data() + wanted->at, wanted->part.length, wanted->part.begin);
-  }
-  return {};
-}
+// --- reading -------------------------------------------------------------------------------------
 
 uint64_t OpenFile::epoch() const {
   MutexLock lock(mutex_);
   return epoch_;
 }
 
-Result<Bytes> OpenFile::Read(int64_t offset, size_t length) {
-  for (int attempt = 1;; ++attempt) {
-    Gathered gathered = Gather(offset, length);
-    RETURN_IF_ERROR(LoadInto(gathered));
-    // With nothing loaded it is one moment's content. Else the store's content must have stayed.
-    if (gathered.missing.empty() || gathered.epoch == epoch()) return std::move(gathered.bytes);
-    if (attempt == kRestartsMax) return Fail(ErrorCode::kConflict, "the file kept changing");
+Result<std::optional<Bytes>> OpenFile::TryRead(int64_t offset, size_t length) const {
+  const uint64_t epoch_before = epoch();
+  const uint64_t block_bytes = context_.block_bytes;
+  ASSIGN_OR_RETURN(Node node, context_.store.Load(ino_));
+  std::vector<Block> blocks;
+  if (offset < node.inode.size && length > 0) {
+    const uint64_t first = static_cast<uint64_t>(offset) / block_bytes;
+    const uint64_t last = (static_cast<uint64_t>(offset) + length - 1) / block_bytes;
+    ASSIGN_OR_RETURN(blocks, context_.store.ReadBlocks(node, first, last - first + 1));
   }
-}
 
-// --- writing
-// ---------------------------------------------------------------------------------------
-
-std::vector<uint64_t> OpenFile::MissingFor(const std::vector<BlockPart>& parts) const {
-  std::vector<uint64_t> missing;
-  const int64_t size = SizeLocked();
-  for (const BlockPart& part : parts) {
-    const auto start = static_cast<int64_t>(part.index * context_.block_bytes);
-    const auto part_end = start + static_cast<int64_t>(part.begin + part.length);
-    const bool whole = part.begin == 0 && (part.length == context_.block_bytes || part_end >= size);
-    if (whole || start >= node_.inode.size || FindInMemory(part.index) != nullptr) continue;
-    missing.push_back(part.index);
-  }
-  return missing;
-}
-
-void OpenFile::MergeLocked(const std::vector<BlockPart>& parts, ByteView data,
-                           std::vector<Block> bases) {
-  for (const BlockPart& part : parts) {
-    if (dirty_.Find(part.index) == nullptr) {
-      Bytes base;
-      if (const Bytes* leaving = FindInMemory(part.index)) {
-        // Another writer made it dirty, and it left, after we read the store's: this one is newer.
-        base = *leaving;
-      } else {
-        for (Block& block : bases) {
-          if (block.index == part.index) base = std::move(block.data);
-        }
-      }
-      dirty_.Insert(part.index, std::move(base));
-    }
-    dirty_.Overwrite(part, data.substr(0, part.length));
-    data.remove_prefix(part.length);
-  }
-}
-
-// False when the store's content changed meanwhile and nothing was done.
-Result<bool> OpenFile::TryWrite(const std::vector<BlockPart>& parts, int64_t end, ByteView data,
-                                bool clear_suid_sgid) {
-  std::vector<uint64_t> missing;
-  Node node;
-  uint64_t epoch_before = 0;
-  {
-    MutexLock lock(mutex_);
-    missing = MissingFor(parts);
-    epoch_before = epoch_;
-    if (!missing.empty()) node = node_;
-  }
-  std::vector<Block> bases;
-  for (const uint64_t index : missing) {
-    ASSIGN_OR_RETURN(auto blocks, context_.store.ReadBlocks(node, index, 1));
-    for (Block& block : blocks) bases.push_back(std::move(block));
-  }
   MutexLock lock(mutex_);
-  if (epoch_ != epoch_before) return false;
-  MergeLocked(parts, data, std::move(bases));
-  const Time now = TimeFromNanos(context_.clock.WallNanos());
+  if (epoch_ != epoch_before || append_leaving_) return std::nullopt;
+  const ByteView appended = UnstoredAppend(node.inode.size);
+  OverlayLocked(node.inode);
+  const int64_t size = node.inode.size;
+  if (offset >= size) return Bytes();
+  Bytes bytes(std::min(length, static_cast<size_t>(size - offset)), '\0');
+  for (const Block& block : blocks) {
+    CopyOverlap(block.data, static_cast<int64_t>(block.index * block_bytes), bytes, offset);
+  }
+  if (leaving_) {
+    for (const BlockRange& range : leaving_->ranges) {
+      const auto begin = static_cast<int64_t>(range.index * block_bytes + range.begin);
+      CopyOverlap(range.data, begin, bytes, offset);
+    }
+  }
+  dirty_.CopyTo(bytes, offset);
+  CopyOverlap(appended, size - std::ssize(appended), bytes, offset);
+  return bytes;
+}
+
+Result<Bytes> OpenFile::Read(int64_t offset, size_t length) {
+  std::optional<Bytes> bytes;
+  const auto read = [&]() -> Status {
+    ASSIGN_OR_RETURN(bytes, TryRead(offset, length));
+    return {};
+  };
+  for (int attempt = 0; attempt < kReadsWithoutTurn && !bytes; ++attempt) RETURN_IF_ERROR(read());
+  if (!bytes) RETURN_IF_ERROR(InTurn(read));
+  CHECK(bytes.has_value());
+  return *std::move(bytes);
+}
+
+// --- writing -------------------------------------------------------------------------------------
+
+bool OpenFile::IsUnderPressure(size_t more_bytes) const {
+  return context_.no_space || context_.dirty_bytes + more_bytes > kDirtyBytesMax ||
+         dirty_.range_count() >= kDirtyRangesMax;
+}
+
+void OpenFile::NoteWrite(std::optional<int64_t> end, bool clear_suid_sgid) {
   PendingAttributes change;
-  change.mtime = now;
-  change.ctime = now;
-  if (end > SizeLocked()) change.size = end;
+  change.mtime = TimeFromNanos(context_.clock.WallNanos());
+  change.ctime = change.mtime;
+  // Even inside the known size: another mount may have truncated the file.
+  change.size = end;
   change.clear_suid_sgid = clear_suid_sgid;
   pending_.MergeNewer(change);
   NotePending();
   AccountDirty();
-  return true;
 }
 
 Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid) {
@@ -186,16 +119,50 @@ Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid) {
     return Fail(ErrorCode::kFileTooBig, "beyond the largest file size");
   }
   if (data.empty()) return {};
-  if (context_.no_space || context_.dirty_bytes + data.size() > kDirtyBytesMax) {
-    RETURN_IF_ERROR(WriteBack());
+  bool flush_first = false;
+  {
+    MutexLock lock(mutex_);
+    // An earlier append needs its offset first, since this write may overlap it.
+    flush_first = IsUnderPressure(data.size()) || !append_.data.empty() || append_leaving_;
   }
-  const auto parts = SplitIntoBlocks(offset, data.size(), context_.block_bytes);
-  const int64_t end = offset + static_cast<int64_t>(data.size());
-  for (int attempt = 1; attempt <= kRestartsMax; ++attempt) {
-    ASSIGN_OR_RETURN(const bool written, TryWrite(parts, end, data, clear_suid_sgid));
-    if (written) return {};
+  if (flush_first) RETURN_IF_ERROR(WriteBack());
+  MutexLock lock(mutex_);
+  dirty_.Write(offset, data);
+  NoteWrite(offset + std::ssize(data), clear_suid_sgid);
+  return {};
+}
+
+Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode) {
+  if (data.size() > kAppendBytesMax) {
+    return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");
   }
-  return Fail(ErrorCode::kConflict, "the file kept changing");
+  if (data.empty()) return {};
+  return InTurn([&] { return AppendInTurn(data, clear_suid_sgid, mode); });
+}
+
+Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode) {
+  bool flush_first = false;
+  {
+    MutexLock lock(mutex_);
+    // A failed write-through is dropped, so it must not share a buffer with acknowledged data.
+    const bool may_join = mode == AppendMode::kBuffered && !append_.unconfirmed &&
+                          append_.data.size() + data.size() <= kAppendBytesMax;
+    flush_first = IsUnderPressure(data.size()) || (!append_.data.empty() && !may_join);
+  }
+  if (flush_first) RETURN_IF_ERROR(WriteBackInTurn());
+  {
+    MutexLock lock(mutex_);
+    append_.data.append(data);
+    NoteWrite(std::nullopt, clear_suid_sgid);
+  }
+  if (mode == AppendMode::kBuffered) return {};
+  Status stored = WriteBackInTurn();
+  if (!stored) {
+    MutexLock lock(mutex_);
+    append_ = {};
+    AccountDirty();
+  }
+  return stored;
 }
 
 void OpenFile::Change(const PendingAttributes& changes) {
@@ -205,10 +172,13 @@ void OpenFile::Change(const PendingAttributes& changes) {
 }
 
 bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
+  const uint64_t epoch_before = epoch();
+  const Result<Node> node = context_.store.Load(ino_);
+  if (!node || node->inode.size != 0 || node->inode.bytes_allocated != 0) return false;
   MutexLock lock(mutex_);
-  const bool stored = node_.inode.size != 0 || node_.inode.bytes_allocated != 0 || half_stored_;
-  if (stored || leaving_ || turn_taken_) return false;
+  if (half_stored_ || turn_taken_ || epoch_ != epoch_before) return false;
   dirty_.Clear();
+  append_ = {};
   error_.reset();
   pending_.size.reset();
   pending_.MergeNewer(changes);
@@ -218,23 +188,32 @@ bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
   return true;
 }
 
-// --- attributes
-// ------------------------------------------------------------------------------------
+// --- attributes ----------------------------------------------------------------------------------
 
 void OpenFile::OverlayLocked(Inode& inode) const {
-  leaving_attributes_.ApplyTo(inode);
-  pending_.ApplyTo(inode);
+  const int64_t appended = std::ssize(UnstoredAppend(inode.size));
   // Blocks behind the stored content are new; those inside replace what is counted already, but for
   // holes, which are counted when they are stored.
   const auto stored_blocks =
-      (static_cast<uint64_t>(node_.inode.size) + context_.block_bytes - 1) / context_.block_bytes;
-  inode.bytes_allocated += static_cast<int64_t>(dirty_.BytesFrom(stored_blocks));
-  if (leaving_) inode.bytes_allocated += static_cast<int64_t>(leaving_bytes_);
+      (static_cast<uint64_t>(inode.size) + context_.block_bytes - 1) / context_.block_bytes;
+  inode.bytes_allocated +=
+      static_cast<int64_t>(dirty_.BytesFrom(stored_blocks) + leaving_bytes_) + appended;
+  leaving_attributes_.ApplyTo(inode);
+  pending_.ApplyTo(inode);
+  inode.size += appended;
 }
 
-void OpenFile::Overlay(Inode& inode) const {
+bool OpenFile::Overlay(Inode& inode) const {
   MutexLock lock(mutex_);
   OverlayLocked(inode);
+  return !append_leaving_;
+}
+
+void OpenFile::Refresh(const Inode& stored, FlushMark mark) {
+  MutexLock lock(mutex_);
+  if (context_.marks.FlushedSince(ino_, mark)) return;
+  node_.inode.mode = stored.mode;
+  node_.inode.gid = stored.gid;
 }
 
 Inode OpenFile::Attributes() const {
@@ -244,9 +223,18 @@ Inode OpenFile::Attributes() const {
   return inode;
 }
 
+bool OpenFile::HasWaitingChanges() const {
+  return !dirty_.empty() || !append_.data.empty() || !pending_.empty();
+}
+
 bool OpenFile::HasPending() const {
   MutexLock lock(mutex_);
-  return !dirty_.empty() || !pending_.empty() || leaving_ != nullptr;
+  return HasWaitingChanges() || leaving_ != nullptr;
+}
+
+bool OpenFile::HasPendingAppend() const {
+  MutexLock lock(mutex_);
+  return !append_.data.empty() || append_leaving_;
 }
 
 bool OpenFile::ModeIsPending() const {

@@ -3,11 +3,12 @@
 // OpenFile: the content and attributes of one file that is open for writing in this mount, between
 // write(2) and the store.
 //
-// Writes go into dirty blocks; the store gets them at fsync, at every close of a writer (a
-// cancelled one leaves them pending), after an age and by pressure of memory. Readers see the dirty
-// blocks, those that are on their way, and the store's below them. At most one change of this file
-// is on its way to the store at a time: whoever brings one takes the file's turn first, and waits
-// for it no longer than a deadline. The mutex is never held across the store.
+// Writes are kept as byte ranges, and appends as bytes without an offset. The store gets them at
+// fsync, at every close of a writer (a cancelled one leaves them pending), after an age and by
+// pressure of memory. Nothing that the store has is kept here: a read loads the current content and
+// overlays what is pending. At most one change of this file is on its way to the store at a time:
+// whoever brings one takes the file's turn first, and waits for it no longer than a deadline. The
+// mutex is never held across the store.
 //
 // A write-back that fails keeps its blocks, so that it heals when there is space again. Whoever
 // asked for it gets the error; if nobody did (age, pressure), the next fsync or close does, once.
@@ -22,6 +23,7 @@
 
 #include "fusefs/cache/dirty_blocks.h"
 #include "fusefs/cache/file_store.h"
+#include "fusefs/cache/flush_marks.h"
 #include "fusefs/cache/pending_attributes.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/base/mutex.h"
@@ -32,6 +34,13 @@ namespace metaring::fusefs {
 // Dirty content of all files of a mount. A writer that would exceed it stores its own file first;
 // so memory stays below this plus one write request for each open file.
 inline constexpr uint64_t kDirtyBytesMax = 16 << 20;
+// Separate ranges of one file; limits the bookkeeping for scattered small writes.
+inline constexpr size_t kDirtyRangesMax = 8192;
+
+enum class AppendMode {
+  kBuffered,      // stored by the next write-back
+  kWriteThrough,  // stored before the call returns
+};
 
 // Shared by all open files of a mount; outlives them.
 struct OpenFileContext {
@@ -43,6 +52,7 @@ struct OpenFileContext {
   // The last write-back found no space: writes go through until one succeeds, so that write(2) says
   // so.
   std::atomic<bool> no_space{false};
+  FlushMarks marks = {};
 };
 
 // Thread-safe.
@@ -60,7 +70,10 @@ class OpenFile {
   // At `offset` >= 0. `clear_suid_sgid`: the writer may not keep those bits. kFileTooBig; kNoSpace
   // only after a write-back found none. On error nothing is changed.
   Status Write(int64_t offset, ByteView data, bool clear_suid_sgid);
-  // Changes attributes by descriptor. A size must not shrink the file.
+  // Adds at most kAppendBytesMax in one piece, at the end that the file has when they are stored.
+  // On error `data` is not kept and never sent again; after kUnknownOutcome it may be in the file.
+  Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode);
+  // Changes attributes by descriptor. A size must not shrink the file, nor follow a pending append.
   void Change(const PendingAttributes& changes);
   // Truncates to nothing what never reached the store, with these changes: no write is needed.
   // False, and nothing is done, when the store has content of the file, or may have.
@@ -83,11 +96,19 @@ class OpenFile {
   // Nothing of it is wanted any more (the file was erased, or its last close failed).
   void Discard();
 
-  // Overlays what is pending on the attributes as the store has them.
-  void Overlay(Inode& inode) const;
-  // The store's attributes as last seen here, with what is pending.
+  // Runs `action` while no change of this file is on its way to the store.
+  Status InTurn(const std::function<Status()>& action);
+
+  // Overlays what is pending on the attributes as the store has them. False while an append is on
+  // its way: it is then unknown whether the stored size includes it.
+  bool Overlay(Inode& inode) const;
+  // Takes over mode and group from attributes that were read after `mark`.
+  void Refresh(const Inode& stored, FlushMark mark);
+  // The store's attributes as last seen here, with what is pending. Other mounts may have changed
+  // them since.
   Inode Attributes() const;
   bool HasPending() const;
+  bool HasPendingAppend() const;
   // A chmod is not in the store yet, nor in the ACL that shows it.
   bool ModeIsPending() const;
   // Monotonic nanoseconds when the oldest pending change was made; nothing when none is pending.
@@ -100,20 +121,19 @@ class OpenFile {
   Status TakeTurn();
   void EndTurn();
   Status WriteBackInTurn();
-  Leaving PrepareLeaving();
+  Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode);
+  Leaving PrepareLeaving() REQUIRES(mutex_);
+  Status PinAppend();
+  void NoteAltered(const PendingAttributes& stored, bool cuts) REQUIRES(mutex_);
   void NotePending() REQUIRES(mutex_);
-  int64_t SizeLocked() const REQUIRES(mutex_);
+  void NoteWrite(std::optional<int64_t> end, bool clear_suid_sgid) REQUIRES(mutex_);
+  bool IsUnderPressure(size_t more_bytes) const REQUIRES(mutex_);
+  bool HasWaitingChanges() const REQUIRES(mutex_);
+  // The pending append, unless a file of `stored_size` already includes it.
+  ByteView UnstoredAppend(int64_t stored_size) const REQUIRES(mutex_);
   void OverlayLocked(Inode& inode) const REQUIRES(mutex_);
-  const Bytes* FindInMemory(uint64_t index) const REQUIRES(mutex_);
-  // Blocks of which a write changes a part, whose other part only the store has.
-  std::vector<uint64_t> MissingFor(const std::vector<BlockPart>& parts) const REQUIRES(mutex_);
-  void MergeLocked(const std::vector<BlockPart>& parts, ByteView data, std::vector<Block> bases)
-      REQUIRES(mutex_);
-  Result<bool> TryWrite(const std::vector<BlockPart>& parts, int64_t end, ByteView data,
-                        bool clear_suid_sgid);
-  struct Gathered;
-  Gathered Gather(int64_t offset, size_t length) const;
-  Status LoadInto(Gathered& gathered) const;
+  // Nothing when a change of this mount reached the store meanwhile.
+  Result<std::optional<Bytes>> TryRead(int64_t offset, size_t length) const;
   uint64_t epoch() const;
   void AccountDirty() REQUIRES(mutex_);
 
@@ -123,10 +143,12 @@ class OpenFile {
   mutable Mutex mutex_;
   fiber::CondVar turn_ended_;
   bool turn_taken_ GUARDED_BY(mutex_) = false;
-  Node node_ GUARDED_BY(mutex_);  // as the store has it; moves at the end of each turn
+  Node node_ GUARDED_BY(mutex_);  // as last seen in the store; moves with each turn
   // The last turn has failed: the store may have a part of it, which node_ does not show.
   bool half_stored_ GUARDED_BY(mutex_) = false;
   DirtyBlocks dirty_ GUARDED_BY(mutex_);
+  PendingAppend append_ GUARDED_BY(mutex_);         // follows dirty_; changes only in a turn
+  bool append_leaving_ GUARDED_BY(mutex_) = false;  // it is on its way, and append_ is empty
   PendingAttributes pending_ GUARDED_BY(mutex_);
   Leaving leaving_ GUARDED_BY(mutex_);                       // null: nothing is on its way
   PendingAttributes leaving_attributes_ GUARDED_BY(mutex_);  // the attributes in leaving_

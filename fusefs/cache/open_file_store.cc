@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // OpenFile: how changes leave for the store, one at a time.
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
 #include "fusefs/cache/open_file.h"
 
 namespace metaring::fusefs {
@@ -26,16 +30,22 @@ void OpenFile::EndTurn() {
   turn_ended_.NotifyAll();
 }
 
+Status OpenFile::InTurn(const std::function<Status()>& action) {
+  RETURN_IF_ERROR(TakeTurn());
+  Status status = action();
+  EndTurn();
+  return status;
+}
+
 OpenFile::Leaving OpenFile::PrepareLeaving() {
-  MutexLock lock(mutex_);
-  if (dirty_.empty() && pending_.empty()) return nullptr;
   leaving_attributes_ = pending_;
   pending_ = {};
   pending_since_.reset();
   auto request = std::make_shared<WriteBackRequest>();
   request->ref = node_.ref();
-  leaving_bytes_ = dirty_.bytes();
-  request->blocks = dirty_.Take();
+  leaving_bytes_ = dirty_.bytes() + append_.data.size();
+  append_leaving_ = !append_.data.empty();
+  request->ranges = dirty_.Take();
   request->size = leaving_attributes_.size;
   request->mode = leaving_attributes_.mode;
   request->uid = leaving_attributes_.uid;
@@ -44,16 +54,25 @@ OpenFile::Leaving OpenFile::PrepareLeaving() {
   request->mtime = leaving_attributes_.mtime;
   request->ctime = leaving_attributes_.ctime;
   request->clear_suid_sgid = leaving_attributes_.clear_suid_sgid;
+  request->clear_sgid = leaving_attributes_.clear_sgid;
   leaving_ = request;
   return request;
 }
 
 Status OpenFile::WriteBackInTurn() {
-  const Leaving request = PrepareLeaving();
-  if (!request) return {};
-  Result<Node> stored = context_.store.WriteBack(*request);
+  Leaving request;
+  PendingAppend append;
+  {
+    MutexLock lock(mutex_);
+    if (!HasWaitingChanges()) return {};
+    request = PrepareLeaving();
+    append = std::exchange(append_, {});
+  }
+  Result<Node> stored = context_.store.WriteBack(*request, append);
 
   MutexLock lock(mutex_);
+  context_.marks.NoteFlush(ino_);
+  append_leaving_ = false;
   leaving_.reset();
   leaving_bytes_ = 0;
   ++epoch_;
@@ -62,7 +81,8 @@ Status OpenFile::WriteBackInTurn() {
     node_ = std::move(*stored);
     context_.no_space = false;
   } else {
-    dirty_.PutBack(std::move(request->blocks));
+    dirty_.PutBack(request->ranges);
+    append_ = std::move(append);
     PendingAttributes restored = leaving_attributes_;
     restored.MergeNewer(pending_);
     pending_ = restored;
@@ -77,10 +97,7 @@ Status OpenFile::WriteBackInTurn() {
 
 Status OpenFile::WriteBack() {
   if (!HasPending()) return {};
-  RETURN_IF_ERROR(TakeTurn());
-  Status status = WriteBackInTurn();
-  EndTurn();
-  return status;
+  return InTurn([this] { return WriteBackInTurn(); });
 }
 
 void OpenFile::WriteBackForLater() {
@@ -100,6 +117,32 @@ std::optional<Error> OpenFile::TakeError() {
   return taken;
 }
 
+// Turns the pending append into a write at the current end of the file, so that it can be cut.
+Status OpenFile::PinAppend() {
+  if (!HasPendingAppend()) return {};
+  ASSIGN_OR_RETURN(const Node node, context_.store.Load(ino_));
+  MutexLock lock(mutex_);
+  const int64_t offset = std::max(node.inode.size, pending_.size.value_or(0));
+  const ByteView data = UnstoredAppend(node.inode.size);
+  dirty_.Write(offset, data);
+  pending_.size = offset + std::ssize(data);
+  append_ = {};
+  AccountDirty();
+  return {};
+}
+
+void OpenFile::NoteAltered(const PendingAttributes& stored, bool cuts) {
+  pending_.DropSetIn(stored);
+  if (cuts) {
+    dirty_.CutTo(*stored.size);
+    if (dirty_.empty()) error_.reset();  // what could not be stored is not wanted any more
+  }
+  // Pending content still needs its size, and must not replace a time that was set after it.
+  if (!dirty_.empty()) pending_.size = std::max(pending_.size.value_or(0), dirty_.end());
+  if (stored.mtime && (pending_.size || !append_.data.empty())) pending_.mtime = stored.mtime;
+  AccountDirty();
+}
+
 Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& stored,
                              const std::function<Result<Node>()>& change) {
   RETURN_IF_ERROR(TakeTurn());
@@ -107,26 +150,20 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
   if (write_back_first) written = WriteBackInTurn();
   // A full volume must take a cut: what is cut off need not be stored before.
   const bool cuts = !written && written.error().code == ErrorCode::kNoSpace && stored.size;
-  if (!written && !cuts) {
+  if (cuts) written = PinAppend();
+  if (!written) {
     EndTurn();
     return Fail(std::move(written).error());
   }
   Result<Node> changed = change();
   {
     MutexLock lock(mutex_);
+    context_.marks.NoteFlush(ino_);
     ++epoch_;
-    half_stored_ = !changed;
+    half_stored_ = !changed || (half_stored_ && !stored.size);
     if (changed) {
       node_ = *changed;
-      const auto size = pending_.size;
-      pending_.DropSetIn(stored);
-      // A write that came meanwhile still needs its size.
-      if (!dirty_.empty() && !cuts) pending_.size = size;
-      if (cuts) {
-        dirty_.CutTo(*stored.size, context_.block_bytes);
-        if (dirty_.empty()) error_.reset();  // what could not be stored is not wanted any more
-      }
-      AccountDirty();
+      NoteAltered(stored, cuts);
     }
   }
   EndTurn();
@@ -138,6 +175,7 @@ void OpenFile::Discard() {
   {
     MutexLock lock(mutex_);
     dirty_.Clear();
+    append_ = {};
     pending_ = {};
     pending_since_.reset();
     error_.reset();

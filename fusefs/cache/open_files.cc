@@ -40,8 +40,9 @@ std::shared_ptr<OpenFile> OpenFiles::Find(Ino ino) const {
   return it == s.entries.end() ? nullptr : it->second.file;
 }
 
-void OpenFiles::Overlay(Inode& inode) const {
-  if (const auto file = Find(inode.ino)) file->Overlay(inode);
+bool OpenFiles::Overlay(Inode& inode) const {
+  const auto file = Find(inode.ino);
+  return !file || file->Overlay(inode);
 }
 
 std::vector<std::shared_ptr<OpenFile>> OpenFiles::PendingBefore(int64_t monotonic_nanos) const {

@@ -31,8 +31,9 @@ class OpenFiles {
   // False: Find would find none, whatever the number.
   bool AnyKnown() const { return known_.load(std::memory_order_acquire) > 0; }
 
-  // Overlays what is pending on attributes as the store has them.
-  void Overlay(Inode& inode) const;
+  FlushMarks& marks() { return context_.marks; }
+  // As OpenFile::Overlay; true for a file that is not known here.
+  bool Overlay(Inode& inode) const;
 
   // Those with changes made before this moment (of the monotonic clock).
   std::vector<std::shared_ptr<OpenFile>> PendingBefore(int64_t monotonic_nanos) const;

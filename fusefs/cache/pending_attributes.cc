@@ -30,11 +30,13 @@ uint32_t WithoutSuidSgid(uint32_t mode) {
 }
 
 bool PendingAttributes::empty() const {
-  return !mode && !uid && !gid && !atime && !mtime && !ctime && !size && !clear_suid_sgid;
+  return !mode && !uid && !gid && !atime && !mtime && !ctime && !size && !clear_suid_sgid &&
+         !clear_sgid;
 }
 
 void PendingAttributes::ApplyTo(Inode& inode) const {
   if (ClearsBits()) inode.mode = WithoutSuidSgid(inode.mode);
+  if (clear_sgid) inode.mode &= ~uint32_t{S_ISGID};
   if (mode) inode.mode = (inode.mode & ~kPermissionBits) | (*mode & kPermissionBits);
   if (uid) inode.uid = *uid;
   if (gid) inode.gid = *gid;
@@ -46,6 +48,7 @@ void PendingAttributes::ApplyTo(Inode& inode) const {
 
 void PendingAttributes::MergeNewer(const PendingAttributes& newer) {
   if (mode && newer.ClearsBits()) mode = WithoutSuidSgid(*mode | S_IFREG) & kPermissionBits;
+  if (mode && newer.clear_sgid) *mode &= ~uint32_t{S_ISGID};
   TakeNewer(mode, newer.mode);
   TakeNewer(uid, newer.uid);
   TakeNewer(gid, newer.gid);
@@ -54,6 +57,7 @@ void PendingAttributes::MergeNewer(const PendingAttributes& newer) {
   TakeNewer(ctime, newer.ctime);
   if (newer.size) size = std::max(size.value_or(0), *newer.size);
   clear_suid_sgid = clear_suid_sgid || newer.clear_suid_sgid;
+  clear_sgid = clear_sgid || newer.clear_sgid;
 }
 
 void PendingAttributes::DropSetIn(const PendingAttributes& stored) {

@@ -21,8 +21,9 @@ struct PendingAttributes {
   std::optional<Time> atime;
   std::optional<Time> mtime;
   std::optional<Time> ctime;
-  std::optional<int64_t> size;   // never below the stored one
+  std::optional<int64_t> size;   // the least size; a larger stored one stays
   bool clear_suid_sgid = false;  // in the mode that was before, together with security.capability
+  bool clear_sgid = false;       // likewise, also without group execute
 
   bool empty() const;
   // A change of owner or group clears as well (chown(2)).

@@ -57,6 +57,9 @@ class RecentRecords final : public client::Kv {
   // was changed through this since.
   std::optional<RecentDirectories::Seen> FindDirectory(ByteView header, int64_t age_max_nanos);
 
+  // Whether the delegation is held: no other client writes to the volume now.
+  bool IsSoleWriter() const { return CertainSince().has_value(); }
+
   // How often a record was known here when it was needed, and how often not.
   std::pair<uint64_t, uint64_t> lookups() const { return {hits_, misses_}; }
 

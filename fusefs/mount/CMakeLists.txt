@@ -7,7 +7,8 @@ metaring_library(metaring_fs_mount
           handlers/attribute_handlers.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
-          handlers/removal_handlers.cc handlers/xattr_handlers.cc
+          handlers/permission_rules.cc handlers/removal_handlers.cc handlers/xattr_handlers.cc
+          kernel/caller_credentials.cc
           kernel/caller_state.cc kernel/calling_syscall.cc kernel/errno_table.cc
           kernel/interrupts.cc kernel/invalidator.cc kernel/kernel_io.cc kernel/reply.cc
           kernel/request_loop.cc

@@ -139,6 +139,9 @@ FilesystemOptions ForFilesystem(const CommandLine& line) {
   options.negative_timeout_seconds =
       line.options.negative_timeout_seconds.value_or(options.shared ? 0 : kLong);
   options.atime = line.options.atime;
+  options.strict_atime = line.options.strict_atime;
+  options.directory_atime = line.options.directory_atime;
+  options.sync = line.options.sync;
   options.read_only = line.options.read_only;
   options.local_locks = line.options.local_locks;
   if (options.shared) options.wait_max = OperationTime(line.options);
@@ -189,6 +192,14 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   BlockEndingSignals();
   const SystemClock clock;
   ASSIGN_OR_RETURN(const OpenedVolume opened, OpenVolume(line.source, line.options, clock));
+  if (opened.created) {
+    // Not a log line: a mistyped name must be noticed whatever log_file and log_level say.
+    fmt::print(stderr, "fusefs: volume '{}' did not exist; created it empty ({})\n",
+               Escaped(VolumeOf(line.source, line.options)), Escaped(line.source.ToString(), 4096));
+  }
+  if (!line.options.selinux_contexts.empty() && !SelinuxIsEnabled()) {
+    LogInfo("mount", "SELinux is disabled, so the context options have no effect");
+  }
   VolumeParts parts(opened, line.options, clock);
   if (!line.options.read_only) {
     // When nobody else has the volume open, whatever is without a name was left by a crash. A file

@@ -134,6 +134,18 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
   return std::string(resolved);
 }
 
+std::optional<uint64_t> DeviceAt(const std::string& path) {
+  struct statx found {};
+  if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &found) != 0) {
+    return std::nullopt;
+  }
+  return (uint64_t{found.stx_dev_major} << 32) | found.stx_dev_minor;
+}
+
+bool SelinuxIsEnabled() {
+  return ::access("/sys/fs/selinux/enforce", F_OK) == 0;
+}
+
 Status CheckFuseDevice() {
   constexpr const char* kDevice = "/dev/fuse";
   const int fd = ::open(kDevice, O_RDWR | O_CLOEXEC);

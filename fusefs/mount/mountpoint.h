@@ -4,6 +4,8 @@
 #ifndef METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
 #define METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
 #include "kvnode/base/result.h"
@@ -21,6 +23,13 @@ bool HidesEntries(const std::string& mountpoint);
 // Whether a mount with this source is in /proc/self/mountinfo (at `mountpoint`, unless it is
 // empty).
 bool IsMounted(const std::string& fsname, const std::string& mountpoint);
+
+// The device number of the filesystem that `path` leads to, without a request to that filesystem.
+// Nothing when the path cannot be resolved.
+std::optional<uint64_t> DeviceAt(const std::string& path);
+
+// Without SELinux the kernel refuses its mount options, so they are left out, as mount(8) does.
+bool SelinuxIsEnabled();
 
 // Whether /dev/fuse can be used: the module is there, and so is the right to open it.
 Status CheckFuseDevice();

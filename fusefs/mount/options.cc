@@ -117,6 +117,34 @@ bool SetLogLevel(MountOptions& options, std::string_view value) {
   return true;
 }
 
+template <bool kAtime, bool kStrict>
+bool SetAtime(MountOptions& options, std::string_view /*value*/) {
+  options.atime = kAtime;
+  options.strict_atime = kStrict;
+  return true;
+}
+
+constexpr std::array<std::string_view, 4> kContextOptions{"context", "fscontext", "defcontext",
+                                                          "rootcontext"};
+
+template <size_t kIndex>
+bool SetContext(MountOptions& options, std::string_view value) {
+  if (value.size() >= 2 && value.starts_with('"') && value.ends_with('"')) {
+    value = value.substr(1, value.size() - 2);
+  }
+  if (value.empty() || value.find('"') != std::string_view::npos) return false;
+  options.selinux_contexts[std::string(kContextOptions[kIndex])] = std::string(value);
+  return true;
+}
+
+// Whether `word` is a context option whose quoted value has not ended, so that a comma is part of
+// it.
+bool IsInQuotedContext(std::string_view word) {
+  const std::string_view name = word.substr(0, word.find("=\""));
+  return std::find(kContextOptions.begin(), kContextOptions.end(), name) != kContextOptions.end() &&
+         std::count(word.begin(), word.end(), '"') == 1;
+}
+
 bool Accept(MountOptions& /*options*/, std::string_view /*value*/) {
   return true;
 }
@@ -200,10 +228,6 @@ std::vector<Option> KernelOptions() {
       {{"negative_timeout", K::kSeconds, "86400; of a cluster 0",
         "how long the kernel may keep missing names"},
        SetSeconds<&M::negative_timeout_seconds>},
-      {{"relatime", K::kFlag, "on",
-        "note an access if it is the first since a change, or in a day"},
-       SetFlag<&M::atime, true>},
-      {{"noatime", K::kFlag, "", "never note accesses"}, SetFlag<&M::atime, false>},
       {{"nosuid", K::kFlag, "on", "set-user-ID bits have no effect"}, SetFlag<&M::suid, false>},
       {{"suid", K::kFlag, "", "set-user-ID bits have effect (root only)"}, SetFlag<&M::suid, true>},
       {{"nodev", K::kFlag, "on", "device files have no effect"}, SetFlag<&M::dev, false>},
@@ -228,10 +252,43 @@ std::vector<Option> KernelOptions() {
   };
 }
 
+// The options that mount(8) defines for every filesystem.
+std::vector<Option> GenericOptions() {
+  using M = MountOptions;
+  using K = OptionKind;
+  return {
+      {{"async", K::kFlag, "on", "buffer writes until fsync, close, or for 5 seconds"},
+       SetFlag<&M::sync, false>},
+      {{"sync", K::kFlag, "", "store every write before it is acknowledged"},
+       SetFlag<&M::sync, true>},
+      {{"dirsync", K::kFlag, "on", "store directory changes before they are acknowledged (always)"},
+       SetFlag<&M::dirsync, true>},
+      {{"relatime", K::kFlag, "on", "update the access time after a change, or once a day"},
+       SetAtime<true, false>},
+      {{"strictatime", K::kFlag, "", "update the access time on every access"},
+       SetAtime<true, true>},
+      {{"noatime", K::kFlag, "", "never update access times"}, SetAtime<false, false>},
+      {{"atime", K::kFlag, "", "undo noatime"}, SetFlag<&M::atime, true>},
+      {{"nostrictatime", K::kFlag, "", "undo strictatime"}, SetFlag<&M::strict_atime, false>},
+      {{"norelatime", K::kFlag, "", "no effect, as on other Linux filesystems"}, Accept},
+      {{"diratime", K::kFlag, "on", "update access times of directories"},
+       SetFlag<&M::directory_atime, true>},
+      {{"nodiratime", K::kFlag, "", "never update access times of directories"},
+       SetFlag<&M::directory_atime, false>},
+      {{"lazytime", K::kFlag, "on", "store access times in the background (always)"}, Accept},
+      {{"nolazytime", K::kFlag, "", "no effect: access times are stored within seconds"}, Accept},
+      {{"context", K::kText, "", "SELinux context of all files; quote it if it has commas"},
+       SetContext<0>},
+      {{"fscontext", K::kText, "", "SELinux context of the filesystem"}, SetContext<1>},
+      {{"defcontext", K::kText, "", "SELinux context of unlabeled files"}, SetContext<2>},
+      {{"rootcontext", K::kText, "", "SELinux context of the root directory"}, SetContext<3>},
+  };
+}
+
 const std::vector<Option>& Options() {
   static const std::vector<Option> options = [] {
     std::vector<Option> all;
-    for (auto part : {SourceOptions(), CreationOptions(), KernelOptions()}) {
+    for (auto part : {SourceOptions(), CreationOptions(), KernelOptions(), GenericOptions()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;
@@ -324,7 +381,7 @@ Status ParseOptions(std::string_view text, bool for_check, Unknown unknown, Moun
   for (size_t i = 0; i <= text.size(); ++i) {
     if (i < text.size() && text[i] == '\\' && i + 1 < text.size()) {
       word.push_back(text[++i]);
-    } else if (i == text.size() || text[i] == ',') {
+    } else if (i == text.size() || (text[i] == ',' && !IsInQuotedContext(word))) {
       if (!word.empty()) RETURN_IF_ERROR(SetOption(word, for_check, unknown, options));
       word.clear();
     } else if (!word.empty() || text[i] != ' ') {

@@ -6,6 +6,7 @@
 #define METARING_FUSEFS_MOUNT_OPTIONS_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -30,7 +31,12 @@ struct MountOptions {
   bool suid = false;
   bool dev = false;
   bool exec = true;
-  bool atime = true;  // relatime
+  bool atime = true;          // relatime
+  bool strict_atime = false;  // only with `atime`
+  bool directory_atime = true;
+  bool sync = false;
+  bool dirsync = false;
+  std::map<std::string, std::string> selinux_contexts;  // by option name; without quotes
   // Unset: long for an embedded store, whose single mounter's caches are exact; short for a
   // cluster.
   std::optional<double> attr_timeout_seconds;

@@ -3,9 +3,12 @@
 // libfuse's session, its multi-threaded loop, and a thread that waits for the ending signals.
 #include "fusefs/mount/session.h"
 
+#include <fcntl.h>
 #include <pthread.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <csignal>
 #include <cstdarg>
@@ -15,6 +18,7 @@
 #include <vector>
 
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/mountpoint.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
@@ -67,6 +71,12 @@ std::string LibfuseOptions(const MountOptions& options, const std::string& fsnam
   text += options.dev ? ",dev" : ",nodev";
   if (!options.exec) text += ",noexec";
   if (!options.atime) text += ",noatime";
+  if (options.sync) text += ",sync";
+  if (options.dirsync) text += ",dirsync";
+  for (const auto& [name, context] : options.selinux_contexts) {
+    // The quotes keep the commas of a category list inside the value.
+    if (SelinuxIsEnabled()) text += "," + name + "=" + EscapedOption('"' + context + '"');
+  }
   if (options.allow_other) text += ",allow_other";
   return text;
 }
@@ -105,6 +115,17 @@ class SignalWaiter {
   std::thread thread_;
 };
 
+// Closes the connection to the kernel. libfuse then finds a descriptor that reports POLLERR, as
+// after an unmount, and frees its state without unmounting any path.
+bool Disconnect(fuse_session* session) {
+  std::array<int, 2> ends{};
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) return false;
+  ::close(ends[0]);
+  const bool replaced = ::dup3(ends[1], fuse_session_fd(session), O_CLOEXEC) >= 0;
+  ::close(ends[1]);
+  return replaced;
+}
+
 uint32_t DefaultThreads() {
   return std::clamp(2 * std::thread::hardware_concurrency(), 4U, 16U);
 }
@@ -139,7 +160,8 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
   if (fuse_session_mount(raw, mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) + " failed, see above");
   }
-  session->mounted_ = true;
+  session->mountpoint_ = mountpoint;
+  session->device_ = DeviceAt(mountpoint);
   fuse_custom_io io{};
   io.read = ReadRequest;
   io.writev = WriteReply;
@@ -150,7 +172,11 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
 }
 
 Session::~Session() {
-  if (mounted_) fuse_session_unmount(session_);
+  // libfuse unmounts by path. After a lazy unmount, or under a later mount, the path leads to
+  // another filesystem, which must stay.
+  if (!mountpoint_.empty() && (DeviceAt(mountpoint_) == device_ || Disconnect(session_))) {
+    fuse_session_unmount(session_);
+  }
   fuse_session_destroy(session_);
 }
 
@@ -162,9 +188,9 @@ Status Session::Serve(ServeOptions options) {
 }
 
 void Session::Invalidate(Ino ino, Stale what) {
-  // The attributes go in any case; a listing is kept in pages.
+  // The attributes go in any case; content and listings are kept in pages.
   constexpr off_t kNoPages = -1, kAllPages = 0;
-  const off_t pages = what == Stale::kListing ? kAllPages : kNoPages;
+  const off_t pages = what == Stale::kAttributes ? kNoPages : kAllPages;
   fuse_lowlevel_notify_inval_inode(session_, ino.value(), pages, 0);
 }
 

@@ -4,8 +4,10 @@
 #ifndef METARING_FUSEFS_MOUNT_SESSION_H_
 #define METARING_FUSEFS_MOUNT_SESSION_H_
 
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "fusefs/mount/filesystem/filesystem.h"
@@ -26,7 +28,7 @@ class Session {
   static Result<std::unique_ptr<Session>> Mount(Filesystem& filesystem, const MountOptions& options,
                                                 const std::string& fsname,
                                                 const std::string& mountpoint);
-  // Unmounts, if nobody else has.
+  // Unmounts, if the mountpoint still leads to this mount.
   ~Session();
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
@@ -43,7 +45,8 @@ class Session {
 
   fuse_session* const session_;
   KernelIo& kernel_io_;
-  bool mounted_ = false;
+  std::string mountpoint_;          // empty: not mounted
+  std::optional<uint64_t> device_;  // of this mount
 };
 
 }  // namespace metaring::fusefs::mount

@@ -134,7 +134,8 @@ Result<Volume> AdjustVolume(client::Kv& kv, Volume volume, const MountOptions& o
   return LoadVolume(kv);
 }
 
-Result<Volume> LoadOrFormat(client::Kv& kv, const MountOptions& options, const Clock& clock) {
+Result<Volume> LoadOrFormat(OpenedVolume& opened, const MountOptions& options, const Clock& clock) {
+  client::Kv& kv = *opened.kv;
   Result<Volume> volume = LoadVolume(kv);
   if (volume) return AdjustVolume(kv, *std::move(volume), options);
   if (volume.error().code != ErrorCode::kNotFound || options.read_only) return volume;
@@ -142,6 +143,7 @@ Result<Volume> LoadOrFormat(client::Kv& kv, const MountOptions& options, const C
   if (options.block_bytes.value_or(0) > kU32Max || options.small_bytes_max.value_or(0) > kU32Max) {
     return Fail(ErrorCode::kInvalidArgument, "option block_size or small_limit is too large");
   }
+  opened.created = true;
   return FormatVolume(kv, NewVolumeOptions(options), clock);
 }
 
@@ -232,7 +234,7 @@ Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& option
         std::max<std::chrono::milliseconds>(OpTimeoutOf(options), kConnectWithin)));
     ASSIGN_OR_RETURN(opened.kv, OpenKeyspace(*opened.cluster, volume, options));
   }
-  ASSIGN_OR_RETURN(opened.volume, LoadOrFormat(*opened.kv, options, clock));
+  ASSIGN_OR_RETURN(opened.volume, LoadOrFormat(opened, options, clock));
   if (opened.cluster) opened.kv = std::make_unique<ClusterRefusals>(std::move(opened.kv));
   return opened;
 }

@@ -44,6 +44,7 @@ struct OpenedVolume {
   std::unique_ptr<client::RemoteCluster> cluster;  // this
   std::unique_ptr<client::Kv> kv;
   Volume volume;
+  bool created = false;  // it did not exist before
 };
 
 // Opens the volume, or makes store, keyspace and volume as `options` say (never when read-only). An

@@ -73,6 +73,7 @@ Status ApplyAttributes(const Context& ctx, Batch& batch, Stored& stored,
   if (change.uid) inode.uid = *change.uid;
   if (change.gid) inode.gid = *change.gid;
   if (clear) inode.mode = WithoutPrivilege(inode.mode);
+  if (change.clear_sgid && !inode.IsDirectory()) inode.mode &= ~uint32_t{S_ISGID};
   if (change.mode) {
     uint32_t bits = *change.mode & 07777;
     if (!change.may_set_gid_bit) bits &= ~uint32_t{S_ISGID};
@@ -80,8 +81,9 @@ Status ApplyAttributes(const Context& ctx, Batch& batch, Stored& stored,
   }
   SetTimes(ctx, stored, change);
   SetChangeTime(stored, change.ctime);
-  if (change.mode || clear) {
-    RETURN_IF_ERROR(ChangeXattrs(ctx, batch, stored, change.mode.has_value(), clear));
+  const bool drop_capability = clear || change.drop_capability;
+  if (change.mode || drop_capability) {
+    RETURN_IF_ERROR(ChangeXattrs(ctx, batch, stored, change.mode.has_value(), drop_capability));
   }
   return {};
 }

@@ -19,6 +19,8 @@ struct AttributeChange {
   std::optional<Time> mtime;
   Time ctime;
   bool clear_suid_sgid = false;  // and security.capability
+  bool clear_sgid = false;       // also without group execute
+  bool drop_capability = false;  // security.capability alone
   // Of the new group; else chmod clears the setgid bit.
   bool may_set_gid_bit = true;
 };

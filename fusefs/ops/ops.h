@@ -13,6 +13,7 @@
 #define METARING_FUSEFS_OPS_OPS_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -145,18 +146,24 @@ struct Removed {
 // shared volume files are always kept.
 enum class IfLast { kErase, kOrphan };
 
+// Lets the caller refuse to remove or move the object that a name refers to at the moment of the
+// transaction. `changes_parent`: the object moves to another directory. Empty: no check.
+using EntryCheck = std::function<Status(Ino parent, const Node& object, bool changes_parent)>;
+
 struct UnlinkRequest {
   Ino parent;
   std::string name;
   IfLast if_last = IfLast::kErase;
   // When set, the name must still mean this object (else kStale): `if_last` was decided for it.
   std::optional<Ino> expected;
+  EntryCheck check = {};
 };
 // kIsDirectory, kNotFound.
 Result<Removed> Unlink(const Context& ctx, const UnlinkRequest& request);
 
 // kNotEmpty, kNotDirectory, kNotFound.
-Result<Removed> Rmdir(const Context& ctx, Ino parent, std::string_view name);
+Result<Removed> Rmdir(const Context& ctx, Ino parent, std::string_view name,
+                      const EntryCheck& check = {});
 
 struct RenameRequest {
   Ino old_parent;
@@ -168,6 +175,7 @@ struct RenameRequest {
   IfLast if_last = IfLast::kErase;  // for a replaced file
   // When set, the new name must still mean this object, or, with Ino{}, nothing (else kStale).
   std::optional<Ino> expected_target;
+  EntryCheck check = {};  // for the source and, if there is one, the target
 };
 struct Renamed {
   Node moved;                       // with its new place
@@ -191,6 +199,7 @@ struct SetAttrRequest {
   // Truncation, up or down. kIsDirectory; kInvalidArgument for what has no content; kFileTooBig.
   std::optional<int64_t> size;
   bool clear_suid_sgid = false;  // what a write, truncate or chown by an unprivileged caller clears
+  bool clear_sgid = false;  // also without group execute: the caller is outside the file's group
   Caller caller;
 };
 Result<Node> SetAttr(const Context& ctx, const SetAttrRequest& request);
@@ -199,6 +208,7 @@ Result<Node> SetAttr(const Context& ctx, const SetAttrRequest& request);
 struct Accessed {
   InodeRef ref;
   Time when;
+  bool strict = false;  // strictatime: stored even if relatime would skip it
 };
 // Raises access times where relatime (mount(8)) wants it, many in one transaction. What is gone, or
 // changes meanwhile, stays as it is: an access time is not worth a second attempt.
@@ -264,22 +274,51 @@ struct Block {
 Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint64_t first,
                                       uint64_t count);
 
-// Changed content and attributes of an open file, brought to the store. Blocks leave in
-// transactions of at most kTransactionBytesMax, each with a size that covers its blocks, so that no
-// crash leaves blocks past the end of the file; attributes leave with the last.
+// Bytes that were written inside one block.
+struct BlockRange {
+  uint64_t index = 0;
+  Bytes data;
+  size_t begin = 0;  // offset in the block; begin + data.size() <= block_bytes
+};
+// Cuts `data`, written at `offset`, at block boundaries.
+std::vector<BlockRange> RangesOf(int64_t offset, ByteView data, uint32_t block_bytes);
+
+// Changed content and attributes of an open file, brought to the store. Each range is merged into
+// the stored block under a compare of the file's version, so bytes outside the ranges keep what
+// other writers put there. Ranges leave in transactions of at most kTransactionBytesMax, each with
+// a size that covers its blocks, so that no crash leaves blocks past the end of the file;
+// attributes leave with the last.
 struct WriteBackRequest {
   InodeRef ref;
-  std::vector<Block> blocks;     // in the order of their indexes
-  std::optional<int64_t> size;   // the new size, not below the stored one: shrinking is SetAttr's
-  std::optional<uint32_t> mode;  // fchmod
-  std::optional<uint32_t> uid;   // fchown
+  std::vector<BlockRange> ranges;  // in file order, without overlap
+  std::optional<int64_t> size;     // the least size afterwards: shrinking is SetAttr's
+  std::optional<uint32_t> mode;    // fchmod
+  std::optional<uint32_t> uid;     // fchown
   std::optional<uint32_t> gid;
   std::optional<Time> atime;
   std::optional<Time> mtime;
   std::optional<Time> ctime;
   bool clear_suid_sgid = false;
+  bool clear_sgid = false;  // as in SetAttrRequest
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
+
+// The most that one transaction appends.
+inline constexpr size_t kAppendBytesMax = 1 << 20;
+
+// Bytes for the end of a file, and what is known about earlier attempts to store them.
+struct PendingAppend {
+  struct Attempt {
+    int64_t offset = 0;
+    uint64_t generation = 0;
+  };
+  Bytes data;  // at most kAppendBytesMax; must not change while `unconfirmed` is set
+  std::optional<Attempt> unconfirmed = {};  // the last attempt whose outcome is unknown
+};
+// Stores `changes`, then adds `append.data` at the end of the file in one transaction that also
+// chooses the offset. On kUnknownOutcome it sets `append.unconfirmed`; calling it again with the
+// same `append` does not add the data a second time.
+Result<Node> Append(const Context& ctx, const WriteBackRequest& changes, PendingAppend& append);
 
 struct FallocateRequest {
   InodeRef ref;

@@ -80,6 +80,14 @@ Status CheckPlan(const Plan& plan, const RenameRequest& request) {
   return {};
 }
 
+Status CheckEntries(const Plan& plan, const RenameRequest& request) {
+  if (!request.check) return {};
+  const bool crosses = plan.CrossesDirectories();
+  RETURN_IF_ERROR(request.check(request.old_parent, plan.source.object->node(), crosses));
+  if (!plan.target.object) return {};
+  return request.check(request.new_parent, plan.target.object->node(), crosses && request.exchange);
+}
+
 // kInvalidArgument when `directory` is `from` or above it. It goes by how things are now, for which
 // it scans: no guess answers that (recent_records.h). The epoch only says that nothing has moved
 // since.
@@ -250,6 +258,7 @@ Result<std::optional<Renamed>> TryRename(const Context& ctx, const RenameRequest
     nothing.moved = plan.source.object->node();
     return nothing;
   }
+  RETURN_IF_ERROR(CheckEntries(plan, request));
   ASSIGN_OR_RETURN(std::optional<Renamed> renamed, BuildPlan(ctx, plan, request));
   if (!renamed) return kLost;
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, plan.batch));

@@ -6,13 +6,15 @@
 namespace metaring::fusefs {
 namespace {
 
-Result<std::optional<Removed>> TryRmdir(const Context& ctx, Ino parent, std::string_view name) {
+Result<std::optional<Removed>> TryRmdir(const Context& ctx, Ino parent, std::string_view name,
+                                        const EntryCheck& check) {
   ASSIGN_OR_RETURN(auto entry, LoadEntry(ctx, parent, name));
   if (!entry) return Fail(ErrorCode::kNotFound, "no such name");
   if (!entry->record.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
   const uint64_t entry_version = entry->version;
   ASSIGN_OR_RETURN(auto directory, RecallDirectory(ctx, entry->record.ino));
   if (!directory) return kLost;
+  if (check) RETURN_IF_ERROR(check(parent, directory->node(), false));
 
   const int64_t now = ctx.clock.WallNanos();
   Batch batch;
@@ -33,10 +35,11 @@ Result<std::optional<Removed>> TryRmdir(const Context& ctx, Ino parent, std::str
 
 }  // namespace
 
-Result<Removed> Rmdir(const Context& ctx, Ino parent, std::string_view name) {
+Result<Removed> Rmdir(const Context& ctx, Ino parent, std::string_view name,
+                      const EntryCheck& check) {
   RETURN_IF_ERROR(CheckName(name));
   return Change<Removed>(ctx, "rmdir",
-                         [&](const Context& now) { return TryRmdir(now, parent, name); });
+                         [&](const Context& now) { return TryRmdir(now, parent, name, check); });
 }
 
 }  // namespace metaring::fusefs

@@ -18,7 +18,7 @@ Status CheckSize(const Inode& inode, int64_t size) {
 
 bool ChangesNothing(const SetAttrRequest& request) {
   return !request.mode && !request.uid && !request.gid && !request.atime && !request.mtime &&
-         !request.ctime && !request.size && !request.clear_suid_sgid;
+         !request.ctime && !request.size && !request.clear_suid_sgid && !request.clear_sgid;
 }
 
 Status ChangeSize(const Context& ctx, Batch& batch, Stored& stored, int64_t size) {
@@ -47,6 +47,7 @@ AttributeChange ToChange(const SetAttrRequest& request, const Inode& inode, Time
   if (request.size && !request.mtime) change.mtime = now;
   change.ctime = request.ctime.value_or(now);
   change.clear_suid_sgid = request.clear_suid_sgid || (request.size && !request.caller.privileged);
+  change.clear_sgid = request.clear_sgid;
   change.may_set_gid_bit =
       request.caller.privileged || request.caller.gid == request.gid.value_or(inode.gid);
   return change;

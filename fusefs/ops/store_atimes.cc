@@ -16,9 +16,8 @@ Result<bool> AddTo(const Context& ctx, Batch& batch, const Accessed& accessed) {
   Result<Stored> stored = LoadByRef(ctx, accessed.ref);
   if (!stored && stored.error().code == ErrorCode::kStale) return false;
   if (!stored) return Fail(std::move(stored).error());
-  if (accessed.when <= stored->inode.atime || !AtimeIsDue(stored->inode, accessed.when)) {
-    return false;
-  }
+  const bool due = accessed.strict || AtimeIsDue(stored->inode, accessed.when);
+  if (accessed.when <= stored->inode.atime || !due) return false;
   if (stored->header) {
     const Ino directory = stored->inode.ino;
     batch.RequireExists(keys::Header(directory));

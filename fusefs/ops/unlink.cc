@@ -16,6 +16,7 @@ Result<std::optional<Removed>> TryUnlink(const Context& ctx, const UnlinkRequest
   const uint64_t entry_version = entry->version;
   ASSIGN_OR_RETURN(auto file, LoadTarget(ctx, request.parent, request.name, std::move(*entry)));
   if (!file) return kLost;
+  if (request.check) RETURN_IF_ERROR(request.check(request.parent, file->node(), false));
 
   const int64_t now = ctx.clock.WallNanos();
   Batch batch;

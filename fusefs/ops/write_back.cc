@@ -1,9 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// WriteBack and Append. Both read the file's record, merge the written ranges into its blocks and
+// commit under a compare of the record's version.
 #include <algorithm>
+#include <span>
+#include <utility>
+#include <vector>
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/attributes.h"
 #include "fusefs/ops/block_allocation.h"
+#include "fusefs/ops/block_merge.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
@@ -14,17 +21,18 @@ namespace {
 Status CheckRequest(const Context& ctx, const WriteBackRequest& request) {
   const uint32_t block_bytes = ctx.volume.options.block_bytes;
   const uint64_t blocks_max = kFileBytesMax / block_bytes;
-  for (size_t i = 0; i < request.blocks.size(); ++i) {
-    const Block& block = request.blocks[i];
-    if (i > 0 && block.index <= request.blocks[i - 1].index) {
-      return Fail(ErrorCode::kInvalidArgument, "blocks: not in the order of their indexes");
+  std::pair<uint64_t, size_t> previous_end{0, 0};
+  for (const BlockRange& range : request.ranges) {
+    if (std::pair(range.index, range.begin) < previous_end) {
+      return Fail(ErrorCode::kInvalidArgument, "written ranges overlap or are out of order");
     }
-    if (block.data.size() > block_bytes) {
-      return Fail(ErrorCode::kInvalidArgument, "blocks: longer than the volume's blocks");
+    if (range.begin > block_bytes || range.data.size() > block_bytes - range.begin) {
+      return Fail(ErrorCode::kInvalidArgument, "a written range crosses the end of its block");
     }
-    if (block.index >= blocks_max) {
+    if (range.index >= blocks_max) {
       return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
     }
+    previous_end = {range.index, range.begin + range.data.size()};
   }
   if (request.size && *request.size < 0) {
     return Fail(ErrorCode::kInvalidArgument, "size: negative");
@@ -36,18 +44,18 @@ Status CheckRequest(const Context& ctx, const WriteBackRequest& request) {
 }
 
 bool HasContent(const WriteBackRequest& request) {
-  return !request.blocks.empty() || request.size.has_value();
+  return !request.ranges.empty() || request.size.has_value();
 }
 
 bool ChangesNothing(const WriteBackRequest& request) {
   return !HasContent(request) && !request.mode && !request.uid && !request.gid && !request.atime &&
-         !request.mtime && !request.ctime && !request.clear_suid_sgid;
+         !request.mtime && !request.ctime && !request.clear_suid_sgid && !request.clear_sgid;
 }
 
 // A noted access is not a change (POSIX, "File Times Update"): it leaves the change time alone.
 bool OnlyAccessed(const WriteBackRequest& request) {
   return request.atime && !HasContent(request) && !request.mode && !request.uid && !request.gid &&
-         !request.mtime && !request.clear_suid_sgid;
+         !request.mtime && !request.clear_suid_sgid && !request.clear_sgid;
 }
 
 AttributeChange ToChange(const WriteBackRequest& request, const Inode& inode, Time now) {
@@ -60,126 +68,181 @@ AttributeChange ToChange(const WriteBackRequest& request, const Inode& inode, Ti
   if (HasContent(request) && !request.mtime) change.mtime = now;
   change.ctime = request.ctime.value_or(OnlyAccessed(request) ? inode.ctime : now);
   change.clear_suid_sgid = request.clear_suid_sgid;
+  change.clear_sgid = request.clear_sgid;
   return change;
 }
 
-// One transaction's share of the blocks: from `next_` on, as many as fit.
-class Writer {
- public:
-  Writer(const Context& ctx, const WriteBackRequest& request) : all_(ctx), request_(request) {}
-
-  Result<Node> Run() {
-    do {
-      const auto attempt = [&](const Context& now) {
-        ctx_ = &now;
-        return Step();
-      };
-      ASSIGN_OR_RETURN(last_, Change<Node>(all_, "writeback", attempt));
-    } while (next_ < request_.blocks.size());
-    return last_;
-  }
-
- private:
-  // Writes the next share; the last one takes the attributes along.
-  Result<std::optional<Node>> Step() {
-    ASSIGN_OR_RETURN(Stored stored, LoadByRef(*ctx_, request_.ref));
-    if (ChangesNothing(request_)) return stored.node();
-    if (HasContent(request_) && !stored.inode.IsRegular()) {
-      return Fail(ErrorCode::kInvalidArgument, "not a regular file");
-    }
-    const Time now = TimeFromNanos(ctx_->clock.WallNanos());
-    const int64_t allocated = stored.inode.bytes_allocated;
-    const int64_t final_size = std::max(stored.inode.size, request_.size.value_or(0));
-    Batch batch;
-    size_t end = request_.blocks.size();
-    if (stored.inode.small_content && final_size <= ctx_->volume.options.small_bytes_max) {
-      PutSmall(batch, stored, final_size);
-    } else if (HasContent(request_)) {
-      end = ShareEnd();
-      RETURN_IF_ERROR(PutBlocks(batch, stored, end, final_size));
-    }
-    RETURN_IF_ERROR(CheckSpace(*ctx_, stored.inode.bytes_allocated - allocated, 0));
-    batch.Count(ctx_->usage.counting(), stored.place,
-                {.bytes = stored.inode.bytes_allocated - allocated});
-    if (end == request_.blocks.size()) {
-      RETURN_IF_ERROR(ApplyAttributes(*ctx_, batch, stored, ToChange(request_, stored.inode, now)));
-    }
-    PutRecord(*ctx_, batch, stored);
-    ASSIGN_OR_RETURN(const auto reply, Commit(*ctx_, batch));
-    if (!reply.succeeded) return kLost;
-    next_ = end;
-    return stored.node();
-  }
-
-  size_t ShareEnd() const {
-    size_t end = next_;
-    size_t bytes = 0;
-    while (end < request_.blocks.size() && end - next_ < kBatchItemsMax) {
-      bytes += request_.blocks[end].data.size();
-      if (bytes > kBatchBytesMax && end > next_) break;
-      ++end;
-    }
-    return end;
-  }
-
-  // Small content is block 0 alone: the size is below one block.
-  void PutSmall(Batch& batch, Stored& stored, int64_t size) const {
-    Inode& inode = stored.inode;
-    inode.size = size;
-    if (request_.blocks.empty() || request_.blocks[0].index != 0) return;
-    const Bytes& data = request_.blocks[0].data;
-    Bytes content = data.substr(0, static_cast<size_t>(size));
-    inode.bytes_allocated = static_cast<int64_t>(content.size());
-    Bytes key = keys::SmallContent(stored.home(), inode.ino);
-    if (content.empty()) {
-      batch.Delete(std::move(key));
-    } else {
-      batch.Put(std::move(key), std::move(content));
-    }
-  }
-
-  // The blocks of [next_, end) with the size that covers them; the last share with the final size.
-  Status PutBlocks(Batch& batch, Stored& stored, size_t end, int64_t final_size) const {
-    Inode& inode = stored.inode;
-    const int64_t block_bytes = ctx_->volume.options.block_bytes;
-    const bool has_first = next_ < end && request_.blocks[next_].index == 0;
-    if (inode.small_content) {
-      ASSIGN_OR_RETURN(auto content, ConvertToBlocks(*ctx_, batch, stored, !has_first));
-      if (content) batch.Put(keys::Block(inode.ino, inode.generation, 0), std::move(*content));
-    }
-    BlockIndexes puts;
-    int64_t size = inode.size;
-    for (size_t i = next_; i < end; ++i) {
-      const Block& block = request_.blocks[i];
-      const int64_t start = static_cast<int64_t>(block.index) * block_bytes;
-      if (start >= final_size) break;  // the file does not reach it: nothing is stored
-      const auto inside = static_cast<size_t>(std::min(final_size - start, block_bytes));
-      batch.Put(keys::Block(inode.ino, inode.generation, block.index),
-                block.data.substr(0, inside));
-      puts.push_back(block.index);
-      size = std::max(size, std::min(final_size, start + block_bytes));
-    }
-    if (end == request_.blocks.size()) size = final_size;
-    ASSIGN_OR_RETURN(inode.bytes_allocated, AllocationAfter(*ctx_, inode, puts, {}, size));
-    inode.size = size;
-    if (inode.preallocated_blocks_end <= BlocksOf(size, static_cast<uint32_t>(block_bytes))) {
-      inode.preallocated_blocks_end = 0;
-    }
-    return {};
-  }
-
-  const Context& all_;
-  const Context* ctx_ = nullptr;  // of the attempt
-  const WriteBackRequest& request_;
-  size_t next_ = 0;  // of request_.blocks: those before it are stored
-  Node last_;
+// What one transaction stores.
+struct WriteShare {
+  std::span<const BlockRange> ranges;
+  int64_t final_size = 0;                     // of the file after the last share
+  std::optional<AttributeChange> attributes;  // set in the last share only
 };
+
+// The leading ranges that fit into one transaction. Each block counts in full, since its stored
+// bytes are written again.
+std::span<const BlockRange> FirstShare(std::span<const BlockRange> ranges, uint32_t block_bytes) {
+  const size_t blocks_max = std::clamp<size_t>(kBatchBytesMax / block_bytes, 1, kBatchItemsMax);
+  size_t blocks = 0;
+  for (size_t i = 0; i < ranges.size(); ++i) {
+    const bool starts_block = i == 0 || ranges[i].index != ranges[i - 1].index;
+    if (starts_block && ++blocks > blocks_max) return ranges.first(i);
+  }
+  return ranges;
+}
+
+// Small content is block 0 alone: the size is below one block.
+void PutSmall(Batch& batch, Stored& stored, std::vector<Block> blocks, int64_t size) {
+  Inode& inode = stored.inode;
+  inode.size = size;
+  if (blocks.empty() || blocks[0].index != 0) return;
+  Bytes content = std::move(blocks[0].data);
+  content.resize(std::min(content.size(), static_cast<size_t>(size)));
+  inode.bytes_allocated = static_cast<int64_t>(content.size());
+  Bytes key = keys::SmallContent(stored.home(), inode.ino);
+  if (content.empty()) {
+    batch.Delete(std::move(key));
+  } else {
+    batch.Put(std::move(key), std::move(content));
+  }
+}
+
+// The blocks with a size that covers them; the last share with the final size.
+Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<Block> blocks,
+                 const WriteShare& share) {
+  Inode& inode = stored.inode;
+  const int64_t block_bytes = ctx.volume.options.block_bytes;
+  if (inode.small_content) {
+    const bool has_first = !blocks.empty() && blocks.front().index == 0;
+    ASSIGN_OR_RETURN(auto content, ConvertToBlocks(ctx, batch, stored, !has_first));
+    if (content) batch.Put(keys::Block(inode.ino, inode.generation, 0), std::move(*content));
+  }
+  BlockIndexes puts;
+  int64_t size = inode.size;
+  for (Block& block : blocks) {
+    const int64_t start = static_cast<int64_t>(block.index) * block_bytes;
+    if (start >= share.final_size) break;  // the file does not reach it: nothing is stored
+    const int64_t inside = std::min(share.final_size - start, block_bytes);
+    block.data.resize(std::min(block.data.size(), static_cast<size_t>(inside)));
+    batch.Put(keys::Block(inode.ino, inode.generation, block.index), std::move(block.data));
+    puts.push_back(block.index);
+    size = std::max(size, start + inside);
+  }
+  if (share.attributes) size = share.final_size;
+  ASSIGN_OR_RETURN(inode.bytes_allocated, AllocationAfter(ctx, inode, puts, {}, size));
+  inode.size = size;
+  if (inode.preallocated_blocks_end <= BlocksOf(size, static_cast<uint32_t>(block_bytes))) {
+    inode.preallocated_blocks_end = 0;
+  }
+  return {};
+}
+
+Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored,
+                                        const WriteShare& share) {
+  const int64_t allocated = stored.inode.bytes_allocated;
+  Batch batch;
+  if (!share.ranges.empty() || share.final_size > stored.inode.size) {
+    ASSIGN_OR_RETURN(std::vector<Block> blocks, MergeRanges(ctx, stored, share.ranges));
+    if (stored.inode.small_content && share.final_size <= ctx.volume.options.small_bytes_max) {
+      PutSmall(batch, stored, std::move(blocks), share.final_size);
+    } else {
+      RETURN_IF_ERROR(PutBlocks(ctx, batch, stored, std::move(blocks), share));
+    }
+  }
+  RETURN_IF_ERROR(CheckSpace(ctx, stored.inode.bytes_allocated - allocated, 0));
+  batch.Count(ctx.usage.counting(), stored.place,
+              {.bytes = stored.inode.bytes_allocated - allocated});
+  if (share.attributes) RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, *share.attributes));
+  PutRecord(ctx, batch, stored);
+  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  if (!reply.succeeded) return kLost;
+  return stored.node();
+}
+
+Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackRequest& request,
+                                          std::span<const BlockRange> ranges, bool last) {
+  ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, request.ref));
+  if (ChangesNothing(request)) return stored.node();
+  if (HasContent(request) && !stored.inode.IsRegular()) {
+    return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+  }
+  WriteShare share{ranges, std::max(stored.inode.size, request.size.value_or(0)), std::nullopt};
+  if (last)
+    share.attributes = ToChange(request, stored.inode, TimeFromNanos(ctx.clock.WallNanos()));
+  return CommitShare(ctx, std::move(stored), share);
+}
+
+// Whether the attempt with the unknown outcome must not be repeated: its bytes are in the file, or
+// a later truncation has cut off the place where they went.
+//
+// If the attempt is still in flight, it compares a version that is not newer than `stored`. So at
+// most one of it and the caller's transaction commits, and a caller that loses asks again.
+Result<bool> IsSettled(const Context& ctx, const Stored& stored, const PendingAppend& append) {
+  const auto [offset, generation] = *append.unconfirmed;
+  const Inode& inode = stored.inode;
+  if (inode.generation != generation || inode.size < offset) return true;
+  if (inode.size - offset < static_cast<int64_t>(append.data.size())) return false;
+  const auto ranges = RangesOf(offset, append.data, ctx.volume.options.block_bytes);
+  ASSIGN_OR_RETURN(const auto blocks,
+                   ReadBlocks(ctx, stored.node(), ranges.front().index, ranges.size()));
+  const auto holds = [](const Block& block, const BlockRange& range) {
+    return block.data.size() >= range.begin &&
+           ByteView(block.data).substr(range.begin).starts_with(range.data);
+  };
+  return std::equal(blocks.begin(), blocks.end(), ranges.begin(), ranges.end(), holds);
+}
+
+Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest& changes,
+                                      PendingAppend& append) {
+  ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, changes.ref));
+  if (!stored.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+  ByteView data = append.data;
+  if (append.unconfirmed) {
+    const Result<bool> settled = IsSettled(ctx, stored, append);
+    if (!settled && settled.error().code == ErrorCode::kStale) return kLost;
+    if (!settled) return Fail(settled.error());
+    if (*settled) data = {};
+  }
+  const PendingAppend::Attempt attempt{stored.inode.size, stored.inode.generation};
+  const int64_t end = attempt.offset + static_cast<int64_t>(data.size());
+  if (end > kFileBytesMax) return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+  const Time now = TimeFromNanos(ctx.clock.WallNanos());
+  AttributeChange change = ToChange(changes, stored.inode, now);
+  change.mtime = changes.mtime.value_or(now);
+  change.ctime = changes.ctime.value_or(now);
+  // The kernel removes file capabilities before a write, but not before one with direct I/O.
+  change.drop_capability = true;
+  const auto ranges = RangesOf(attempt.offset, data, ctx.volume.options.block_bytes);
+  auto outcome = CommitShare(ctx, std::move(stored), {ranges, end, change});
+  if (!outcome && outcome.error().code == ErrorCode::kUnknownOutcome && !data.empty()) {
+    append.unconfirmed = attempt;
+  }
+  return outcome;
+}
 
 }  // namespace
 
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
   RETURN_IF_ERROR(CheckRequest(ctx, request));
-  return Writer(ctx, request).Run();
+  std::span<const BlockRange> rest = request.ranges;
+  for (;;) {
+    const auto ranges = FirstShare(rest, ctx.volume.options.block_bytes);
+    rest = rest.subspan(ranges.size());
+    Result<Node> node = Change<Node>(ctx, "write", [&](const Context& now) {
+      return TryWriteShare(now, request, ranges, rest.empty());
+    });
+    if (!node || rest.empty()) return node;
+  }
+}
+
+Result<Node> Append(const Context& ctx, const WriteBackRequest& changes, PendingAppend& append) {
+  if (append.data.empty()) return WriteBack(ctx, changes);
+  if (append.data.size() > kAppendBytesMax) {
+    return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");
+  }
+  if (HasContent(changes)) RETURN_IF_ERROR(WriteBack(ctx, changes));
+  return Change<Node>(ctx, "append",
+                      [&](const Context& now) { return TryAppend(now, changes, append); });
 }
 
 }  // namespace metaring::fusefs

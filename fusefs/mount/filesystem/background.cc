@@ -149,12 +149,14 @@ void Background::StoreAtimes(size_t count) {
   accessed.reserve(items.size());
   for (const PendingAtimes::Item& item : items) {
     // It may have moved since it was read.
-    accessed.push_back({filesystem_.inodes.Find(item.ref.ino).value_or(item.ref), item.atime});
+    accessed.push_back({filesystem_.inodes.Find(item.ref.ino).value_or(item.ref), item.atime,
+                        filesystem_.options.strict_atime});
   }
   // Access times that cannot be stored are lost: they are not worth a second attempt.
   if (const Status stored = fusefs::StoreAtimes(filesystem_.context, accessed); !stored) {
     LogDebug("mount", "access times are lost: {}", stored.error().message);
   }
+  for (const PendingAtimes::Item& item : items) filesystem_.files.marks().NoteFlush(item.ref.ino);
   filesystem_.atimes.EndStore(items);
 }
 

@@ -42,13 +42,43 @@ Result<Node> Filesystem::Stored(Ino ino, uint32_t opening) {
 }
 
 Result<Inode> Filesystem::Attributes(Ino ino) {
+  const FlushMark mark = Mark();
   Result<Node> node = Stored(ino);
   if (!node) {
     if (auto erased = inodes.FindErased(ino)) return *std::move(erased);
     return Fail(std::move(node).error());
   }
-  Overlay(node->inode);
-  return std::move(node->inode);
+  return Current(std::move(node->inode), mark);
+}
+
+bool Filesystem::TryOverlay(Inode& inode, FlushMark mark) {
+  if (const auto file = files.Find(inode.ino)) file->Refresh(inode, mark);
+  return Overlay(inode) && !files.marks().FlushedSince(inode.ino, mark);
+}
+
+Result<Inode> Filesystem::Current(Inode stored, FlushMark mark) {
+  Inode inode = std::move(stored);
+  const Ino ino = inode.ino;
+  bool current = TryOverlay(inode, mark);
+  const auto read_again = [&]() -> Status {
+    const FlushMark before = Mark();
+    ASSIGN_OR_RETURN(Node node, Stored(ino));
+    inode = std::move(node.inode);
+    current = TryOverlay(inode, before);
+    return {};
+  };
+  for (int attempt = 0; !current; ++attempt) {
+    if (attempt == kAttemptsMax) {
+      return Fail(ErrorCode::kConflict, "cannot read attributes: the file keeps changing");
+    }
+    // After one try, the file's turn keeps further flushes from overtaking the read.
+    const auto file = attempt > 0 ? files.Find(ino) : nullptr;
+    Status read = file ? file->InTurn(read_again) : read_again();
+    // Removed meanwhile: no write can follow that depends on these attributes.
+    if (!read && read.error().code == ErrorCode::kStale) break;
+    if (!read) return Fail(std::move(read).error());
+  }
+  return inode;
 }
 
 std::optional<Filesystem::KeptAttributes> Filesystem::RecentDirectory(Ino ino) {
@@ -65,13 +95,10 @@ std::optional<Filesystem::KeptAttributes> Filesystem::RecentDirectory(Ino ino) {
   return KeptAttributes{std::move(known->inode), std::max(age_max_seconds - age_seconds, 0.0)};
 }
 
-bool Filesystem::MayBePending() const {
-  return files.AnyKnown() || !atimes.empty();
-}
-
-void Filesystem::Overlay(Inode& inode) const {
-  files.Overlay(inode);
+bool Filesystem::Overlay(Inode& inode) const {
+  const bool exact = files.Overlay(inode);
   atimes.Overlay(inode);
+  return exact;
 }
 
 // --- replies
@@ -94,18 +121,17 @@ struct stat Filesystem::ToStat(const Inode& inode) const {
   return st;
 }
 
-fuse_entry_param Filesystem::GiveEntry(const Node& node) {
+Result<fuse_entry_param> Filesystem::GiveEntry(const Node& node, FlushMark mark) {
   inodes.Remember(node.ref());
+  const Result<Inode> inode = Current(node.inode, mark);
+  if (!inode) {
+    TakeEntryBack(node.inode.ino);
+    return Fail(inode.error());
+  }
   fuse_entry_param entry{};
   entry.ino = node.inode.ino.value();
   entry.generation = 1;  // numbers are never reused
-  if (MayBePending()) {
-    Inode inode = node.inode;
-    Overlay(inode);
-    entry.attr = ToStat(inode);
-  } else {
-    entry.attr = ToStat(node.inode);
-  }
+  entry.attr = ToStat(*inode);
   entry.attr_timeout = options.attr_timeout_seconds;
   entry.entry_timeout = options.entry_timeout_seconds;
   return entry;
@@ -144,13 +170,16 @@ void Filesystem::EndRemoval(Ino ino, const Removed* removed) {
   if (opens.EndRemoval(ino, orphaned)) background.Reclaim(ino);
 }
 
+bool Filesystem::AccessIsDue(const Inode& inode) const {
+  if (!options.atime || options.read_only) return false;
+  return options.strict_atime || AtimeIsDue(inode, Now());
+}
+
 void Filesystem::NoteAccess(const Inode& inode) {
-  if (!options.atime || options.read_only) return;
-  const Time now = Now();
-  if (!AtimeIsDue(inode, now)) return;
+  if (!AccessIsDue(inode)) return;
   const auto ref = inodes.Find(inode.ino);
   if (!ref) return;
-  atimes.Note(*ref, now);
+  atimes.Note(*ref, Now());
   background.Wake();
 }
 
@@ -168,11 +197,21 @@ Result<std::vector<Block>> Filesystem::ReadBlocks(const Node& node, uint64_t fir
   return blocks;
 }
 
-Result<Node> Filesystem::WriteBack(WriteBackRequest& request) {
+Status Filesystem::Flush(Ino ino) {
+  const auto file = files.Find(ino);
+  // What has no name any more does not outlive a crash, stored or not.
+  if (!file || opens.IsOrphan(ino)) return {};
+  // Who has this error to report leaves the earlier one to the next.
+  RETURN_IF_ERROR(file->WriteBack());
+  if (std::optional<Error> earlier = file->TakeError()) return Fail(*std::move(earlier));
+  return {};
+}
+
+Result<Node> Filesystem::WriteBack(WriteBackRequest& request, PendingAppend& append) {
   const InodeRef given = request.ref;
   return WithRef(given.ino, [&](const InodeRef& ref) {
     request.ref = inodes.Find(given.ino) ? ref : given;
-    return fusefs::WriteBack(context, request);
+    return Append(context, request, append);
   });
 }
 

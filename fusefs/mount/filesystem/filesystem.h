@@ -29,7 +29,10 @@ struct FilesystemOptions {
   double attr_timeout_seconds = 0;
   double entry_timeout_seconds = 0;
   double negative_timeout_seconds = 0;
-  bool atime = true;  // relatime; else access times are never noted
+  bool atime = true;            // relatime; else access times are never noted
+  bool strict_atime = false;    // every access is noted
+  bool directory_atime = true;  // listing a directory is an access
+  bool sync = false;            // every write is stored before it is acknowledged
   bool read_only = false;
   // Other mounts may use the volume at the same time: nothing is kept longer than the timeouts, an
   // open looks again, and locks are refused unless they are `local_locks`.
@@ -94,12 +97,19 @@ class Filesystem : public FileStore {
   // As the store has them.
   Result<Node> Stored(Ino ino, uint32_t opening = 0);
 
-  // Counts one reference for the kernel and makes the entry for a reply.
-  fuse_entry_param GiveEntry(const Node& node);
+  // Take it before reading attributes that go to the kernel (flush_marks.h).
+  FlushMark Mark() { return files.marks().Now(); }
+  // Attributes that were read after `mark`, with all that is pending. Reads them again if a flush
+  // overtook the read. Every reply that carries attributes of a file gets them from here.
+  Result<Inode> Current(Inode stored, FlushMark mark);
+
+  // Counts one reference for the kernel and makes the entry for a reply; `node` was read after
+  // `mark`. On error nothing is counted.
+  Result<fuse_entry_param> GiveEntry(const Node& node, FlushMark mark);
   // The reply with it was not delivered.
   void TakeEntryBack(Ino ino) { inodes.Forget(ino, 1); }
-  // Overlays all that is pending.
-  void Overlay(Inode& inode) const;
+  // Overlays all that is pending. False as OpenFile::Overlay.
+  bool Overlay(Inode& inode) const;
   struct stat ToStat(const Inode& inode) const;
 
   // Whether an object that is about to lose a name is open.
@@ -108,11 +118,18 @@ class Filesystem : public FileStore {
   void NoteRemoved(const Removed& removed);
   // After NoteRemoved and the end of the move; `removed` is null when nothing was removed.
   void EndRemoval(Ino ino, const Removed* removed);
-  // Notes a read of the inode, as relatime wants it.
+  // Whether the mount's options want a read of the inode noted now.
+  bool AccessIsDue(const Inode& inode) const;
+  // Notes a read of the inode, if it is due.
   void NoteAccess(const Inode& inode);
+  // fsync: stores what is pending, and reports an earlier error that nobody has been told.
+  Status Flush(Ino ino);
+  // No other client writes to the volume now.
+  bool IsSoleWriter() const { return context.recent == nullptr || context.recent->IsSoleWriter(); }
 
+  Result<Node> Load(Ino ino) override { return Stored(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override;
-  Result<Node> WriteBack(WriteBackRequest& request) override;
+  Result<Node> WriteBack(WriteBackRequest& request, PendingAppend& append) override;
 
  private:
   static constexpr int kPlaceAttemptsMax = 16;
@@ -120,8 +137,8 @@ class Filesystem : public FileStore {
   bool IsInUse(Ino ino, uint32_t opening) const {
     return opens.handles(ino) > opening || files.Find(ino) != nullptr;
   }
-  // Without, Overlay changes nothing.
-  bool MayBePending() const;
+  // False when a flush came between the read and the overlay.
+  bool TryOverlay(Inode& inode, FlushMark mark);
   Result<bool> MayHaveMoved(Ino ino, uint64_t moves_before);
 };
 

@@ -6,6 +6,7 @@
 // open for writing may wait for the content (calling_syscall.h says how the two are told apart).
 // Shrinking a file always goes to the store at once, after what was written before it.
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/handlers/permission_rules.h"
 #include "fusefs/mount/kernel/calling_syscall.h"
 
 namespace metaring::fusefs::mount {
@@ -56,6 +57,7 @@ Result<Node> SetInStore(Filesystem& filesystem, Ino ino, const PendingAttributes
   request.mtime = change.mtime;
   request.size = change.size;
   request.clear_suid_sgid = change.clear_suid_sgid;
+  request.clear_sgid = change.clear_sgid;
   request.caller = caller;
   return filesystem.WithRef(ino, [&](const InodeRef& ref) {
     request.ref = ref;
@@ -67,6 +69,7 @@ Result<Node> SetInStore(Filesystem& filesystem, Ino ino, const PendingAttributes
 // does for ftruncate alone.
 bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes change, bool by_handle,
                    pid_t tid) {
+  if (filesystem.options.sync) return false;
   change.ctime = filesystem.Now();
   if (change.size) {
     if (!by_handle) return false;
@@ -75,7 +78,9 @@ bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes cha
       change.size.reset();
       return file.ForgetUnsaved(change);
     }
-    if (*change.size < file.Attributes().size) return false;
+    if (file.HasPendingAppend()) return false;
+    const Result<Inode> current = filesystem.Attributes(file.ino());
+    if (!current || *change.size < current->size) return false;
   } else if (!by_handle && !CallsThroughDescriptor(tid)) {
     return false;
   }
@@ -97,8 +102,12 @@ Result<Inode> ChangeErased(Filesystem& filesystem, Ino ino, const PendingAttribu
   return *std::move(erased);
 }
 
-Result<Inode> Change(Filesystem& filesystem, Ino ino, const PendingAttributes& change,
-                     bool by_handle, const Reply& reply) {
+Result<Inode> Change(Filesystem& filesystem, Ino ino, PendingAttributes change, bool by_handle,
+                     const Reply& reply) {
+  if (change.clear_suid_sgid && reply.caller().uid != 0) {
+    ASSIGN_OR_RETURN(const Inode before, filesystem.Attributes(ino));
+    change.clear_sgid = ClearsPlainSgid(reply, before);
+  }
   if (change.atime) filesystem.atimes.Drop(ino);
   const auto file = filesystem.files.Find(ino);
   if (file && ChangePending(filesystem, *file, change, by_handle, reply.caller().pid)) {
@@ -106,6 +115,7 @@ Result<Inode> Change(Filesystem& filesystem, Ino ino, const PendingAttributes& c
   }
   const Caller caller = CallerOf(reply);
   const auto set = [&] { return SetInStore(filesystem, ino, change, caller); };
+  const FlushMark mark = filesystem.Mark();
   Result<Node> node = Fail(ErrorCode::kInternal, "");
   if (file) {
     PendingAttributes stored = change;
@@ -117,8 +127,7 @@ Result<Inode> Change(Filesystem& filesystem, Ino ino, const PendingAttributes& c
   }
   if (!node) return ChangeErased(filesystem, ino, change, std::move(node).error());
   if (change.size) filesystem.background.Sweep();
-  filesystem.Overlay(node->inode);
-  return std::move(node->inode);
+  return filesystem.Current(std::move(node->inode), mark);
 }
 
 void HandleSetattr(fuse_req_t request, fuse_ino_t ino, struct stat* attributes, int to_set,

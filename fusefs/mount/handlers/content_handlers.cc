@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // read, write, lseek, fallocate, copy_file_range.
+#include <fcntl.h>
 #include <linux/falloc.h>
 #include <unistd.h>
 
 #include <algorithm>
 
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/handlers/permission_rules.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -96,10 +98,16 @@ class Writer {
   bool acquired_;
 };
 
-// Whether it has bits that a write by somebody without the right to keep them takes away.
-bool HasSuidSgid(const OpenFile& file) {
-  const uint32_t mode = file.Attributes().mode;
-  return WithoutSuidSgid(mode) != mode;
+// Call before a change of content by a caller who may not keep set-user-ID and set-group-ID bits.
+// True when the file loses one.
+bool DropPrivileges(OpenFile& file, const Reply& reply) {
+  const Inode inode = file.Attributes();
+  PendingAttributes change;
+  change.clear_suid_sgid = true;
+  change.clear_sgid = ClearsPlainSgid(reply, inode);
+  if (!change.clear_sgid && WithoutSuidSgid(inode.mode) == inode.mode) return false;
+  file.Change(change);
+  return true;
 }
 
 // The kernel says for WRITE whether the writer may keep these bits, but not for FALLOCATE and
@@ -108,29 +116,77 @@ bool MayKeepSuidSgid(const Reply& reply) {
   return reply.caller().uid == 0;
 }
 
+// The kernel puts O_DSYNC into the flags of each request, also for RWF_DSYNC. It sends no FSYNC
+// after an asynchronous direct write, so the write itself must be durable.
+bool MustBeDurable(const Filesystem& filesystem, const fuse_file_info& handle) {
+  return filesystem.options.sync || (handle.fh & kHandleSync) != 0 || (handle.flags & O_DSYNC) != 0;
+}
+
+// The kernel takes the offset of an append from its cached size, which is exact only on an embedded
+// volume. Pages of a mapping have a fixed offset, whichever handle carries them.
+bool IsSharedAppend(const Filesystem& filesystem, const fuse_file_info& handle) {
+  return filesystem.options.shared && (handle.flags & O_APPEND) != 0 && handle.writepage == 0;
+}
+
+AppendMode AppendModeOf(const Filesystem& filesystem, const fuse_file_info& handle) {
+  if (MustBeDurable(filesystem, handle)) return AppendMode::kWriteThrough;
+  // Through the page cache one write(2) may arrive in two requests; the buffer joins them again.
+  const bool may_be_split = (handle.fh & kHandleDirect) == 0;
+  return may_be_split || filesystem.IsSoleWriter() ? AppendMode::kBuffered
+                                                   : AppendMode::kWriteThrough;
+}
+
+Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool clear_suid_sgid,
+                    const fuse_file_info& handle) {
+  Status status = file.Append(data, clear_suid_sgid, AppendModeOf(filesystem, handle));
+  // Never EINTR for data that may be in the file: the caller would append it again.
+  if (!status && status.error().code == ErrorCode::kUnknownOutcome) {
+    return Fail(ErrorCode::kIo, "an append may or may not be stored: " + status.error().message);
+  }
+  // A direct write bypasses the page cache, whose last page would show zeros in its place.
+  const bool has_readers =
+      (handle.fh & kHandleReads) != 0 || filesystem.opens.handles(file.ino()) > 1;
+  if (status && (handle.fh & kHandleDirect) != 0 && has_readers) {
+    filesystem.invalidator.ContentChanged(file.ino());
+  }
+  return status;
+}
+
+Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView data,
+                    const fuse_file_info& handle, const Reply& reply) {
+  ASSIGN_OR_RETURN(const Writer writer, Writer::Of(filesystem, ino));
+  const bool clear = CurrentRequestExtras().kill_suidgid;
+  if (clear && DropPrivileges(*writer, reply)) filesystem.invalidator.AttributesChanged(ino);
+  if (IsSharedAppend(filesystem, handle)) {
+    return AppendShared(filesystem, *writer, data, clear, handle);
+  }
+  RETURN_IF_ERROR(writer->Write(offset, data, clear));
+  // Direct I/O stays in effect when fcntl(2) removes O_APPEND.
+  if ((handle.fh & kHandleDirect) != 0 && handle.writepage == 0) {
+    filesystem.invalidator.ContentChanged(ino);
+  }
+  return MustBeDurable(filesystem, handle) ? filesystem.Flush(ino) : Status{};
+}
+
 void HandleWrite(fuse_req_t request, fuse_ino_t ino, const char* data, size_t size, off_t offset,
-                 fuse_file_info* /*file*/) {
+                 fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   if (offset < 0) {
     reply.Errno(EINVAL);
     return;
   }
-  const auto writer = Writer::Of(filesystem, ToIno(ino));
-  if (!writer) {
-    reply.Fail(writer.error());
+  if (offset > kFileBytesMax - static_cast<off_t>(size)) {
+    reply.Errno(EFBIG);
     return;
   }
-  const bool clear = CurrentRequestExtras().kill_suidgid;
-  const bool loses_bits = clear && HasSuidSgid(**writer);
-  const Status status = (*writer)->Write(offset, {data, size}, clear);
-  if (!status) {
-    reply.Fail(status.error());
-    return;
-  }
-  if (loses_bits) filesystem.invalidator.AttributesChanged(ToIno(ino));
+  const Status status = WriteContent(filesystem, ToIno(ino), offset, {data, size}, *file, reply);
   filesystem.background.Wake();
-  reply.Written(size);
+  if (status) {
+    reply.Written(size);
+  } else {
+    reply.Fail(status.error());
+  }
 }
 
 // --- holes and space
@@ -221,23 +277,20 @@ void HandleFallocate(fuse_req_t request, fuse_ino_t ino, int mode, off_t offset,
     reply.Fail(writer.error());
     return;
   }
+  if (!MayKeepSuidSgid(reply) && DropPrivileges(**writer, reply)) {
+    filesystem.invalidator.AttributesChanged(ToIno(ino));
+  }
   const auto node = (*writer)->Alter(/*write_back_first=*/true, {}, [&] {
     return filesystem.WithRef(ToIno(ino), [&](const InodeRef& ref) {
       fallocate->ref = ref;
       return Fallocate(filesystem.context, *fallocate);
     });
   });
+  filesystem.background.Wake();
   if (!node) {
     reply.Fail(node.error());
     return;
   }
-  if (!MayKeepSuidSgid(reply) && HasSuidSgid(**writer)) {
-    PendingAttributes change;
-    change.clear_suid_sgid = true;
-    (*writer)->Change(change);
-    filesystem.invalidator.AttributesChanged(ToIno(ino));
-  }
-  filesystem.background.Wake();
   reply.Ok();
 }
 
@@ -246,9 +299,9 @@ void HandleFallocate(fuse_req_t request, fuse_ino_t ino, int mode, off_t offset,
 
 // As much as could be copied; an error only when nothing was.
 Result<size_t> Copy(Filesystem& filesystem, Ino from, int64_t from_offset, Ino to,
-                    int64_t to_offset, size_t length, bool clear_suid_sgid) {
+                    int64_t to_offset, size_t length, const Reply& reply) {
   ASSIGN_OR_RETURN(const Writer writer, Writer::Of(filesystem, to));
-  const bool loses_bits = clear_suid_sgid && HasSuidSgid(*writer);
+  const bool clear_suid_sgid = !MayKeepSuidSgid(reply);
   size_t copied = 0;
   while (copied < length) {
     const auto done = static_cast<int64_t>(copied);
@@ -257,19 +310,21 @@ Result<size_t> Copy(Filesystem& filesystem, Ino from, int64_t from_offset, Ino t
         ReadContent(filesystem, from, from_offset + done, step, /*note_access=*/copied == 0);
     if (!bytes && copied == 0) return Fail(bytes.error());
     if (!bytes || bytes->empty()) break;
+    if (copied == 0 && clear_suid_sgid && DropPrivileges(*writer, reply)) {
+      filesystem.invalidator.AttributesChanged(to);
+    }
     const Status status = writer->Write(to_offset + done, *bytes, clear_suid_sgid);
     if (!status && copied == 0) return Fail(status.error());
     if (!status) break;
     copied += bytes->size();
   }
-  if (loses_bits && copied > 0) filesystem.invalidator.AttributesChanged(to);
   filesystem.background.Wake();
   return copied;
 }
 
 void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
                          fuse_file_info* /*from_file*/, fuse_ino_t to, off_t to_offset,
-                         fuse_file_info* /*to_file*/, size_t length, int flags) {
+                         fuse_file_info* to_file, size_t length, int flags) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   if (flags != 0 || from_offset < 0 || to_offset < 0) {
@@ -277,11 +332,17 @@ void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
     return;
   }
   const auto copied = Copy(filesystem, ToIno(from), from_offset, ToIno(to), to_offset,
-                           std::min(length, kCopyBytesMax), !MayKeepSuidSgid(reply));
-  if (copied) {
+                           std::min(length, kCopyBytesMax), reply);
+  if (!copied) {
+    reply.Fail(copied.error());
+    return;
+  }
+  const Status stored =
+      MustBeDurable(filesystem, *to_file) ? filesystem.Flush(ToIno(to)) : Status{};
+  if (stored) {
     reply.Written(*copied);
   } else {
-    reply.Fail(copied.error());
+    reply.Fail(stored.error());
   }
 }
 

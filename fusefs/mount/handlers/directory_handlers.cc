@@ -93,7 +93,7 @@ bool RunFits(const Page& page, const std::vector<DirectoryEntry>& entries, size_
 
 // Adds what fits; the inodes that were given to the kernel with it.
 std::vector<Ino> AddEntries(Filesystem& filesystem, const std::vector<DirectoryEntry>& entries,
-                            Page& page) {
+                            FlushMark mark, Page& page) {
   std::vector<Ino> given;
   for (size_t begin = 0; begin < entries.size();) {
     const size_t end = RunEnd(entries, begin);
@@ -101,11 +101,13 @@ std::vector<Ino> AddEntries(Filesystem& filesystem, const std::vector<DirectoryE
     for (; begin < end; ++begin) {
       const DirectoryEntry& entry = entries[begin];
       if (page.attributes() && entry.node) {
-        page.Add(entry.name, filesystem.GiveEntry(*entry.node), entry.cookie);
-        given.push_back(entry.ino);
-      } else {
-        page.Add(entry.name, BareEntry(entry.ino, entry.type), entry.cookie);
+        if (const auto full = filesystem.GiveEntry(*entry.node, mark)) {
+          page.Add(entry.name, *full, entry.cookie);
+          given.push_back(entry.ino);
+          continue;
+        }
       }
+      page.Add(entry.name, BareEntry(entry.ino, entry.type), entry.cookie);
     }
   }
   return given;
@@ -117,7 +119,7 @@ void AnswerListing(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset
   Page page(request, std::min<size_t>(size, 1 << 20), attributes);
   Reply reply(request);
   const auto after = static_cast<Cookie>(offset);
-  if (after == 0 && filesystem.options.atime) {
+  if (after == 0 && filesystem.options.atime && filesystem.options.directory_atime) {
     if (const auto inode = filesystem.Attributes(directory)) filesystem.NoteAccess(*inode);
   }
   AddDots(filesystem, directory, after, page);
@@ -126,12 +128,13 @@ void AnswerListing(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset
   read.after = after <= kAfterDotDot ? 0 : after;
   read.limit = LimitFor(page, size);
   read.attributes = attributes;
+  const FlushMark mark = filesystem.Mark();
   const auto listing = ReadDir(filesystem.context, read);
   if (!listing) {
     reply.Fail(listing.error());
     return;
   }
-  const std::vector<Ino> given = AddEntries(filesystem, listing->entries, page);
+  const std::vector<Ino> given = AddEntries(filesystem, listing->entries, mark, page);
   if (page.used() == 0 && !listing->entries.empty()) {
     // Not one run of equal cookies fits: names so long and hashes so equal do not happen by chance.
     reply.Errno(EOVERFLOW);
@@ -153,11 +156,12 @@ void HandleReaddirplus(fuse_req_t request, fuse_ino_t ino, size_t size, off_t of
 
 void HandleOpendir(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* file) {
   Reply reply(request);
-  if (!FilesystemOf(request).options.shared) {
+  const FilesystemOptions& options = FilesystemOf(request).options;
+  if (!options.shared && !(options.strict_atime && options.directory_atime)) {
     reply.Errno(ENOSYS);
     return;
   }
-  // Others change directories too: no listing is kept.
+  // No listing is kept: other mounts change directories too, or strictatime must see each one.
   file->keep_cache = 0;
   file->cache_readdir = 0;
   reply.Open(*file);

@@ -22,10 +22,17 @@ void AddContentHandlers(fuse_lowlevel_ops& handlers);  // read, write, lseek, fa
 void AddLockHandlers(fuse_lowlevel_ops& handlers);     // getlk, setlk, flock: refused
 void AddInit(fuse_lowlevel_ops& handlers);             // init: what is asked of the kernel
 
+// Bits of a file handle (fuse_file_info::fh).
+inline constexpr uint64_t kHandleWrites = 1;
+inline constexpr uint64_t kHandleReads = 2;
+inline constexpr uint64_t kHandleDirect = 4;  // its reads and writes bypass the page cache
+inline constexpr uint64_t kHandleSync = 8;    // opened with O_SYNC or O_DSYNC
+
 // Who made the request.
 Caller CallerOf(const Reply& reply);
-// Answers with an entry, and takes it back if the answer did not arrive.
-void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node);
+// Answers with an entry, and takes it back if the answer did not arrive. `node` was read after
+// `mark`.
+void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark);
 
 }  // namespace metaring::fusefs::mount
 

@@ -35,11 +35,15 @@ constexpr unsigned kWanted = FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK | FUSE_CAP_
                              FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_EXPORT_SUPPORT;
 constexpr unsigned kReadaheadBytesMax = 1 << 20;
 constexpr unsigned kBackgroundRequestsMax = 64;
+static_assert(kWriteBytesMax <= kAppendBytesMax, "one request must fit into one append");
 
 void HandleInit(void* userdata, fuse_conn_info* connection) {
   const FilesystemOptions& options = static_cast<const Filesystem*>(userdata)->options;
   unsigned wanted = kWanted;
   if (options.shared && !options.local_locks) wanted |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
+  // The kernel sends the parts of a large O_DIRECT write in parallel, but appends need their order.
+  if (options.shared) wanted &= ~unsigned{FUSE_CAP_ASYNC_DIO};
+  if (options.strict_atime) wanted &= ~unsigned{FUSE_CAP_CACHE_SYMLINKS};
   connection->want = wanted & connection->capable;
   connection->max_write = kWriteBytesMax;
   connection->max_readahead = kReadaheadBytesMax;

@@ -23,6 +23,7 @@ Result<Node> LookupName(Filesystem& filesystem, Ino parent, std::string_view nam
 void HandleLookup(fuse_req_t request, fuse_ino_t parent, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
+  const FlushMark mark = filesystem.Mark();
   const Result<Node> node = LookupName(filesystem, ToIno(parent), name);
   const double negative_timeout = filesystem.options.negative_timeout_seconds;
   if (!node && node.error().code == ErrorCode::kNotFound && negative_timeout > 0) {
@@ -31,7 +32,7 @@ void HandleLookup(fuse_req_t request, fuse_ino_t parent, const char* name) {
     reply.Entry(missing);
     return;
   }
-  AnswerEntry(filesystem, reply, node);
+  AnswerEntry(filesystem, reply, node, mark);
 }
 
 void HandleForget(fuse_req_t request, fuse_ino_t ino, uint64_t count) {
@@ -121,13 +122,17 @@ Caller CallerOf(const Reply& reply) {
   return caller;
 }
 
-void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node) {
+void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark) {
   if (!node) {
     reply.Fail(node.error());
     return;
   }
-  const fuse_entry_param entry = filesystem.GiveEntry(*node);
-  if (!reply.Entry(entry)) filesystem.TakeEntryBack(node->inode.ino);
+  const auto entry = filesystem.GiveEntry(*node, mark);
+  if (!entry) {
+    reply.Fail(entry.error());
+  } else if (!reply.Entry(*entry)) {
+    filesystem.TakeEntryBack(node->inode.ino);
+  }
 }
 
 void AddLookupHandlers(fuse_lowlevel_ops& handlers) {

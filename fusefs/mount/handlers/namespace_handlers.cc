@@ -10,7 +10,8 @@ void MakeAndAnswer(fuse_req_t request, MakeRequest make) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   make.caller = CallerOf(reply);
-  AnswerEntry(filesystem, reply, Make(filesystem.context, make));
+  const Result<Node> node = Make(filesystem.context, make);
+  AnswerEntry(filesystem, reply, node, filesystem.Mark());
 }
 
 void HandleMknod(fuse_req_t request, fuse_ino_t parent, const char* name, mode_t mode, dev_t rdev) {
@@ -45,6 +46,7 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
   LinkRequest link;
   link.new_parent = ToIno(new_parent);
   link.new_name = new_name;
+  const FlushMark mark = filesystem.Mark();
   const Result<Node> node = filesystem.WithRef(ToIno(ino), [&](const InodeRef& ref) {
     // Inside: WithRef may wait for moves under way, which must not be this one.
     const MoveGate::Moving moving(filesystem.moves);
@@ -53,7 +55,7 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     if (linked) filesystem.inodes.Move(linked->inode.ino, linked->place);
     return linked;
   });
-  AnswerEntry(filesystem, reply, node);
+  AnswerEntry(filesystem, reply, node, mark);
 }
 
 void HandleReadlink(fuse_req_t request, fuse_ino_t ino) {

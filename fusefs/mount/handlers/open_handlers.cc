@@ -1,31 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// create, open, flush, fsync, release: the life of an open file. The handle number says one thing
-// only, whether it may write.
+// create, open, flush, fsync, release: the life of an open file. The handle number is a set of
+// bits (handlers.h).
 #include <fcntl.h>
 
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/handlers/permission_rules.h"
 
 namespace metaring::fusefs::mount {
 namespace {
 
-constexpr uint64_t kReader = 0;
-constexpr uint64_t kWriter = 1;
-
-bool Writes(int flags) {
-  return (flags & O_ACCMODE) != O_RDONLY;
+bool IsWriter(const fuse_file_info& file) {
+  return (file.fh & kHandleWrites) != 0;
 }
 
-void FillHandle(fuse_file_info& file) {
-  const bool writes = Writes(file.flags);
-  file.fh = writes ? kWriter : kReader;
+// Appends to a shared volume bypass the page cache, which would keep them at a guessed offset and
+// split them at page boundaries. Before Linux 6.6 direct I/O forbids shared mappings, so there a
+// handle that can be mapped keeps the cache.
+bool NeedsDirectIo(const Filesystem& filesystem, int flags) {
+  if (!filesystem.options.shared || (flags & O_APPEND) == 0) return false;
+  const int access = flags & O_ACCMODE;
+  return access == O_WRONLY || (access == O_RDWR && filesystem.kernel_io.maps_direct_io());
+}
+
+void FillHandle(const Filesystem& filesystem, fuse_file_info& file) {
+  const bool direct = NeedsDirectIo(filesystem, file.flags);
+  file.fh = 0;
+  if ((file.flags & O_ACCMODE) != O_RDONLY) file.fh |= kHandleWrites;
+  if ((file.flags & O_ACCMODE) != O_WRONLY) file.fh |= kHandleReads;
+  if ((file.flags & O_DSYNC) != 0) file.fh |= kHandleSync;
+  if (direct) file.fh |= kHandleDirect;
+  file.direct_io = direct ? 1 : 0;
   // Closing what was only read has nothing to store and need not ask.
-  file.noflush = writes ? 0 : 1;
+  file.noflush = IsWriter(file) ? 0 : 1;
 }
 
 // Counts the handle. `node` as the store has it.
 void Register(Filesystem& filesystem, const Node& node, const fuse_file_info& file) {
-  if (file.fh == kWriter) filesystem.files.Acquire(node);
+  if (IsWriter(file)) filesystem.files.Acquire(node);
 }
 
 // The end of a handle whose Open was counted.
@@ -50,20 +62,21 @@ void Unregister(Filesystem& filesystem, Ino ino, bool writer) {
 // --- open
 // ------------------------------------------------------------------------------------------
 
-// O_TRUNC (FUSE_ATOMIC_O_TRUNC): to nothing, before the handle is given.
-Result<Node> TruncateToNothing(Filesystem& filesystem, const Node& node, const Reply& reply) {
-  PendingAttributes change;
+// O_TRUNC (FUSE_ATOMIC_O_TRUNC): to nothing, before the handle is given. `change` has the bits to
+// clear.
+Result<Node> TruncateToNothing(Filesystem& filesystem, const Node& node, PendingAttributes change,
+                               const Reply& reply) {
   change.mtime = filesystem.Now();
   change.ctime = change.mtime;
-  change.clear_suid_sgid = CurrentRequestExtras().kill_suidgid;
   const auto file = filesystem.files.Find(node.inode.ino);
-  if (file && file->ForgetUnsaved(change)) {
+  if (file && !filesystem.options.sync && file->ForgetUnsaved(change)) {
     filesystem.background.Wake();
     return node;
   }
   SetAttrRequest request;
   request.size = 0;
   request.clear_suid_sgid = change.clear_suid_sgid;
+  request.clear_sgid = change.clear_sgid;
   request.caller = CallerOf(reply);
   const auto truncate = [&] {
     return filesystem.WithRef(node.inode.ino, [&](const InodeRef& ref) {
@@ -80,10 +93,15 @@ Result<Node> OpenExisting(Filesystem& filesystem, Ino ino, const Reply& reply,
                           fuse_file_info& file) {
   RETURN_IF_ERROR(filesystem.opens.Open(ino));
   Result<Node> node = filesystem.Stored(ino, /*opening=*/1);
-  if (node && (file.flags & O_TRUNC) != 0 && Writes(file.flags)) {
-    const uint32_t mode = node->inode.mode;
-    node = TruncateToNothing(filesystem, *node, reply);
-    if (CurrentRequestExtras().kill_suidgid && WithoutSuidSgid(mode) != mode) {
+  // Linux also truncates with O_RDONLY; the kernel has checked for write permission.
+  if (node && (file.flags & O_TRUNC) != 0) {
+    Inode before = node->inode;
+    filesystem.Overlay(before);
+    PendingAttributes change;
+    change.clear_suid_sgid = CurrentRequestExtras().kill_suidgid;
+    change.clear_sgid = change.clear_suid_sgid && ClearsPlainSgid(reply, before);
+    node = TruncateToNothing(filesystem, *node, change, reply);
+    if (change.clear_suid_sgid && (before.mode & (S_ISUID | S_ISGID)) != 0) {
       filesystem.invalidator.AttributesChanged(ino);
     }
     filesystem.background.Sweep();
@@ -93,7 +111,7 @@ Result<Node> OpenExisting(Filesystem& filesystem, Ino ino, const Reply& reply,
     // ESTALE when its name means another file by now: the kernel then looks the name up anew.
     return node;
   }
-  FillHandle(file);
+  FillHandle(filesystem, file);
   Register(filesystem, *node, file);
   return node;
 }
@@ -105,7 +123,7 @@ bool MayKeepCache(const Filesystem& filesystem, const Node& node) {
   if (!filesystem.options.atime || filesystem.options.read_only) return true;
   Inode inode = node.inode;
   filesystem.Overlay(inode);
-  return !AtimeIsDue(inode, filesystem.Now());
+  return !filesystem.AccessIsDue(inode);
 }
 
 void HandleOpen(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
@@ -120,37 +138,39 @@ void HandleOpen(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   if (filesystem.options.shared) filesystem.invalidator.AttributesChanged(ToIno(ino));
   const bool reads = (file->flags & O_ACCMODE) != O_WRONLY;
   file->keep_cache = !reads || MayKeepCache(filesystem, *node) ? 1 : 0;
-  if (!reply.Open(*file)) Unregister(filesystem, ToIno(ino), file->fh == kWriter);
+  if (!reply.Open(*file)) Unregister(filesystem, ToIno(ino), IsWriter(*file));
 }
 
-// The file is open; the entry has not been given yet.
-void AnswerCreate(Filesystem& filesystem, const Node& node, Reply& reply, fuse_file_info& file) {
-  file.keep_cache = 1;
-  const fuse_entry_param entry = filesystem.GiveEntry(node);
-  if (reply.Create(entry, file)) return;
-  Unregister(filesystem, node.inode.ino, file.fh == kWriter);
-  filesystem.TakeEntryBack(node.inode.ino);
-}
-
-void AnswerCreateOfExisting(Filesystem& filesystem, const MakeRequest& make, Reply& reply,
-                            fuse_file_info& file) {
-  const Result<Node> found = Lookup(filesystem.context, make.parent, make.name);
-  if (!found) {
-    reply.Fail(found.error());
+// The file is open; the entry has not been given yet. `node` was read after `mark`.
+void AnswerCreate(Filesystem& filesystem, const Node& node, FlushMark mark, Reply& reply,
+                  const fuse_file_info& file) {
+  const auto entry = filesystem.GiveEntry(node, mark);
+  if (!entry) {
+    reply.Fail(entry.error());
+  } else if (reply.Create(*entry, file)) {
     return;
   }
-  if (!found->inode.IsRegular()) {
-    // The kernel takes nothing but a file here (else EIO); told that what it knew is stale, it
-    // looks the name up anew and does what that type wants.
-    reply.Fail({ErrorCode::kStale, "the name means something else than a file now"});
+  Unregister(filesystem, node.inode.ino, IsWriter(file));
+  if (entry) filesystem.TakeEntryBack(node.inode.ino);
+}
+
+// Another mount created the name after the kernel looked it up. The kernel checks no permission on
+// a file that CREATE returns, so ESTALE sends it back through lookup and open. It retries only
+// once; an open that it would certainly allow is done here and leaves that retry unused.
+void AnswerCreateOfExisting(Filesystem& filesystem, const Node& found, Reply& reply,
+                            fuse_file_info& file) {
+  if (!found.inode.IsRegular() || !OwnerMayOpen(reply, found.inode, file.flags)) {
+    reply.Fail({ErrorCode::kStale, "another client created the name first"});
     return;
   }
   // The table must know where it is while it is opened.
-  const Ino ino = found->inode.ino;
-  filesystem.inodes.Remember(found->ref());
+  const Ino ino = found.inode.ino;
+  filesystem.inodes.Remember(found.ref());
+  const FlushMark mark = filesystem.Mark();
   const Result<Node> node = OpenExisting(filesystem, ino, reply, file);
   if (node) {
-    AnswerCreate(filesystem, *node, reply, file);
+    file.keep_cache = 0;
+    AnswerCreate(filesystem, *node, mark, reply, file);
   } else {
     reply.Fail(node.error());
   }
@@ -167,38 +187,33 @@ void HandleCreate(fuse_req_t request, fuse_ino_t parent, const char* name, mode_
   make.mode = S_IFREG | (mode & 07777);
   make.caller = CallerOf(reply);
   Result<Node> node = Make(filesystem.context, make);
-  if (node) {
-    FillHandle(*file);
-    if (const Status opened = filesystem.opens.Open(node->inode.ino); !opened) {
-      reply.Fail(opened.error());
+  for (int attempt = 1; !node && node.error().code == ErrorCode::kExists &&
+                        (file->flags & O_EXCL) == 0 && attempt < kAttemptsMax;
+       ++attempt) {
+    node = Lookup(filesystem.context, make.parent, make.name);
+    if (node) {
+      AnswerCreateOfExisting(filesystem, *node, reply, *file);
       return;
     }
-    Register(filesystem, *node, *file);
-  } else if (node.error().code == ErrorCode::kExists && (file->flags & O_EXCL) == 0) {
-    // Somebody made it after the kernel looked.
-    AnswerCreateOfExisting(filesystem, make, reply, *file);
-    return;
+    // The other file is gone again.
+    if (node.error().code == ErrorCode::kNotFound) node = Make(filesystem.context, make);
   }
   if (!node) {
     reply.Fail(node.error());
     return;
   }
-  AnswerCreate(filesystem, *node, reply, *file);
+  FillHandle(filesystem, *file);
+  if (const Status opened = filesystem.opens.Open(node->inode.ino); !opened) {
+    reply.Fail(opened.error());
+    return;
+  }
+  Register(filesystem, *node, *file);
+  file->keep_cache = 1;
+  AnswerCreate(filesystem, *node, filesystem.Mark(), reply, *file);
 }
 
 // --- storing and closing
 // ---------------------------------------------------------------------------
-
-// Everything that is pending, and an error of the past that nobody has been told.
-Status Store(Filesystem& filesystem, Ino ino) {
-  const auto file = filesystem.files.Find(ino);
-  // What has no name any more does not outlive a crash, stored or not.
-  if (!file || filesystem.opens.IsOrphan(ino)) return {};
-  // Who has this error to report leaves the earlier one to the next.
-  RETURN_IF_ERROR(file->WriteBack());
-  if (std::optional<Error> earlier = file->TakeError()) return Fail(*std::move(earlier));
-  return {};
-}
 
 void AnswerStatus(Reply& reply, const Status& status) {
   if (status) {
@@ -211,20 +226,20 @@ void AnswerStatus(Reply& reply, const Status& status) {
 void HandleFlush(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  const bool writer = file == nullptr || file->fh == kWriter;
-  AnswerStatus(reply, writer ? Store(filesystem, ToIno(ino)) : Status{});
+  const bool writer = file == nullptr || IsWriter(*file);
+  AnswerStatus(reply, writer ? filesystem.Flush(ToIno(ino)) : Status{});
 }
 
 void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file_info* /*file*/) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  AnswerStatus(reply, Store(filesystem, ToIno(ino)));
+  AnswerStatus(reply, filesystem.Flush(ToIno(ino)));
 }
 
 void HandleRelease(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  Unregister(filesystem, ToIno(ino), file != nullptr && file->fh == kWriter);
+  Unregister(filesystem, ToIno(ino), file != nullptr && IsWriter(*file));
   reply.Ok();
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/handlers/permission_rules.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -28,7 +29,8 @@ bool IsInDoubt(const Result<T>& result) {
   return !result && result.error().code == ErrorCode::kUnknownOutcome;
 }
 
-Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name) {
+Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name,
+                           const EntryCheck& check) {
   ASSIGN_OR_RETURN(std::optional<Ino> known, Recall(filesystem.context, parent, name));
   if (!known) {
     // That there is no such name is not for memory to say.
@@ -40,6 +42,7 @@ Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name)
   unlink.parent = parent;
   unlink.name = name;
   unlink.expected = ino;
+  unlink.check = check;
   ASSIGN_OR_RETURN(unlink.if_last, filesystem.BeginRemoval(ino));
   auto moving = Announce(filesystem);
   Result<Removed> removed = Unlink(filesystem.context, unlink);
@@ -56,8 +59,9 @@ Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name)
 void HandleUnlink(fuse_req_t request, fuse_ino_t parent, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
+  const EntryCheck check = EntryCheckFor(filesystem, reply);
   for (int attempt = 1;; ++attempt) {
-    const Result<Removed> removed = UnlinkOnce(filesystem, ToIno(parent), name);
+    const Result<Removed> removed = UnlinkOnce(filesystem, ToIno(parent), name, check);
     if (removed) {
       reply.Ok();
       return;
@@ -72,7 +76,8 @@ void HandleUnlink(fuse_req_t request, fuse_ino_t parent, const char* name) {
 void HandleRmdir(fuse_req_t request, fuse_ino_t parent, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  const Result<Removed> removed = Rmdir(filesystem.context, ToIno(parent), name);
+  const Result<Removed> removed =
+      Rmdir(filesystem.context, ToIno(parent), name, EntryCheckFor(filesystem, reply));
   if (!removed) {
     reply.Fail(removed.error());
     return;
@@ -146,6 +151,7 @@ void HandleRename(fuse_req_t request, fuse_ino_t parent, const char* name, fuse_
   rename.new_name = new_name;
   rename.no_replace = (flags & RENAME_NOREPLACE) != 0;
   rename.exchange = (flags & RENAME_EXCHANGE) != 0;
+  rename.check = EntryCheckFor(filesystem, reply);
   for (int attempt = 1;; ++attempt) {
     const Status status = RenameOnce(filesystem, rename);
     if (status) {

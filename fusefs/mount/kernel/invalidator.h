@@ -2,12 +2,12 @@
 //
 // Invalidator: tells the kernel to read an inode's attributes, or a directory's listing, again.
 //
-// The kernel knows all changes but two. When a write takes set-user-ID bits away, it asked us to do
-// that (FUSE_HANDLE_KILLPRIV_V2) and goes on using the mode that it has. When a directory moves to
-// another parent, its listing changes in "..", but not its mtime, by which the kernel judges
-// whether the listing that it keeps is good. libfuse documents that a handler must not tell it,
-// since it may wait for that very handler; so a thread of its own does, and the handler waits for
-// it, but not for ever.
+// The kernel knows all changes but three. A direct write leaves its cached pages stale. When a
+// write takes set-user-ID bits away, it asked us to do that (FUSE_HANDLE_KILLPRIV_V2) and goes on
+// using the mode that it has. When a directory moves to another parent, its listing changes in
+// "..", but not its mtime, by which the kernel judges whether the listing that it keeps is good.
+// libfuse documents that a handler must not tell it, since it may wait for that very handler; so a
+// thread of its own does, and the handler waits for it, but not for ever.
 #ifndef METARING_FUSEFS_MOUNT_KERNEL_INVALIDATOR_H_
 #define METARING_FUSEFS_MOUNT_KERNEL_INVALIDATOR_H_
 
@@ -24,7 +24,7 @@
 namespace metaring::fusefs::mount {
 
 // What of an inode the kernel must ask for again.
-enum class Stale { kAttributes, kListing };
+enum class Stale { kAttributes, kListing, kContent };
 
 // Thread-safe; Start and Stop are for one caller.
 class Invalidator {
@@ -39,6 +39,7 @@ class Invalidator {
   // Returns when the kernel has been told, or after kWaitMax; at once when it is not running or
   // the calling task is cancelled.
   void AttributesChanged(Ino ino) { Tell({ino, Stale::kAttributes}); }
+  void ContentChanged(Ino file) { Tell({file, Stale::kContent}); }
   void ListingChanged(Ino directory) { Tell({directory, Stale::kListing}); }
 
  private:

@@ -18,6 +18,8 @@ namespace {
 
 constexpr uint32_t kWantedFlags =
     FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT | FUSE_PARALLEL_DIROPS;
+// FUSE_DIRECT_IO_ALLOW_MMAP, bit 36, as a bit of flags2. Older headers do not define it.
+constexpr uint32_t kDirectIoAllowMmap = 1U << (36 - 32);
 
 // A copy of the argument behind the header, when the request is long enough to have it.
 template <typename T>
@@ -33,6 +35,7 @@ void InspectInit(const char* buffer, size_t length, uint64_t unique, RequestExtr
               std::min(sizeof(init), length - sizeof(fuse_in_header)));
   extras.init_unique = unique;
   extras.init_offered = init.flags;
+  if ((init.flags & FUSE_INIT_EXT) != 0) extras.init_offered2 = init.flags2;
 }
 
 struct OpcodeName {
@@ -153,6 +156,11 @@ void KernelIo::Amend(const iovec* parts, int count, const RequestExtras& extras)
   std::memcpy(&out, parts[1].iov_base, sizeof(out));
   const uint32_t agreed = kWantedFlags & extras.init_offered;
   out.flags |= agreed;
+  if ((extras.init_offered2 & kDirectIoAllowMmap) != 0) {
+    out.flags |= FUSE_INIT_EXT;
+    out.flags2 |= kDirectIoAllowMmap;
+    maps_direct_io_ = true;
+  }
   std::memcpy(parts[1].iov_base, &out, sizeof(out));
   killpriv_agreed_ = (agreed & FUSE_HANDLE_KILLPRIV_V2) != 0;
   setxattr_extended_ = (agreed & FUSE_SETXATTR_EXT) != 0;

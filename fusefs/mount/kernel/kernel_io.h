@@ -10,6 +10,7 @@
 //    clearing of set-user-ID bits to us and says when; without it, it asks for the file's mode and
 //    capabilities around every write. The last libfuse takes, and does not pass on: the kernel then
 //    makes the lookups of a directory wait for each other, in a sleep that no kill ends.
+//    It also gets FUSE_DIRECT_IO_ALLOW_MMAP, which Linux offers from 6.6 on.
 //  - Fields of a request that libfuse drops (write_flags, FATTR_KILL_SUIDGID, open_flags,
 //    setxattr_flags) are kept for its handler.
 //  - Requests and their replies are counted by opcode.
@@ -36,6 +37,7 @@ struct RequestExtras {
   bool acl_kill_sgid = false;  // SETXATTR of an access ACL: the caller is outside the file's group
   uint64_t init_unique = 0;    // INIT: its number
   uint32_t init_offered = 0;   // INIT: the flags in it
+  uint32_t init_offered2 = 0;  // INIT: the upper 32 flags
 };
 // Of the request that the calling code answers (request_loop.cc).
 const RequestExtras& CurrentRequestExtras();
@@ -58,6 +60,8 @@ class KernelIo {
 
   // Whether the kernel agreed to FUSE_HANDLE_KILLPRIV_V2 (known after INIT).
   bool handles_killpriv() const { return killpriv_agreed_; }
+  // Whether handles with direct I/O can have shared mappings (known after INIT).
+  bool maps_direct_io() const { return maps_direct_io_; }
   // "LOOKUP 12 GETATTR 3 ...", the busiest first: for the debug log at the end of a mount.
   std::string DescribeCounts() const;
   // Operations by name and outcome, how long they took, and how many run.
@@ -72,9 +76,10 @@ class KernelIo {
   };
   size_t InspectSetxattr(char* buffer, size_t length, RequestExtras& extras);
 
-  // Both move once, at INIT, before any other request is served.
+  // These move once, at INIT, before any other request is served.
   std::atomic<bool> killpriv_agreed_{false};
   std::atomic<bool> setxattr_extended_{false};
+  std::atomic<bool> maps_direct_io_{false};
   std::array<std::atomic<uint64_t>, kOpcodesMax> counts_{};
   std::array<Replies, kOpcodesMax> replies_;
   std::atomic<int64_t> running_{0};

@@ -20,43 +20,61 @@ TEST(SplitIntoBlocks, PartsCoverTheRangeInOrder) {
   EXPECT_TRUE(SplitIntoBlocks(5, 0, 8).empty());
 }
 
-TEST(DirtyBlocks, OverwriteFillsAGapWithZeros) {
-  DirtyBlocks blocks;
-  blocks.Insert(3, "ab");
-  blocks.Overwrite({3, 4, 2}, "ef");
-  EXPECT_EQ(*blocks.Find(3), std::string("ab\0\0ef", 6));
-  EXPECT_EQ(blocks.bytes(), 6u);
+Bytes Over(const DirtyBlocks& blocks, size_t length, int64_t offset = 0) {
+  Bytes window(length, '.');
+  blocks.CopyTo(window, offset);
+  return window;
+}
+
+TEST(DirtyBlocks, AGapBetweenWritesIsNotDirty) {
+  DirtyBlocks blocks(8);
+  blocks.Write(24, "ab");
+  blocks.Write(28, "ef");
+  EXPECT_EQ(Over(blocks, 7, 24), "ab..ef.");
+  EXPECT_EQ(blocks.bytes(), 4u);
+  EXPECT_EQ(blocks.range_count(), 2u);
+}
+
+TEST(DirtyBlocks, RangesThatTouchJoinInsideABlockOnly) {
+  DirtyBlocks blocks(8);
+  blocks.Write(0, "ab");
+  blocks.Write(4, "efghij");
+  blocks.Write(1, "BCDE");
+  EXPECT_EQ(Over(blocks, 11), "aBCDEfghij.");
+  EXPECT_EQ(blocks.bytes(), 10u);
+  EXPECT_EQ(blocks.range_count(), 2u);
+  EXPECT_EQ(blocks.end(), 10);
 }
 
 TEST(DirtyBlocks, TakeGivesAllInOrderAndLeavesNone) {
-  DirtyBlocks blocks;
-  blocks.Insert(9, "nine");
-  blocks.Insert(2, "two");
+  DirtyBlocks blocks(8);
+  blocks.Write(73, "nine");
+  blocks.Write(16, "two");
   const auto taken = blocks.Take();
   ASSERT_EQ(taken.size(), 2u);
   EXPECT_EQ(taken[0].index, 2u);
   EXPECT_EQ(taken[1].index, 9u);
+  EXPECT_EQ(taken[1].begin, 1u);
   EXPECT_TRUE(blocks.empty());
   EXPECT_EQ(blocks.bytes(), 0u);
 }
 
 TEST(DirtyBlocks, WhatIsPutBackDoesNotReplaceWhatIsNewer) {
-  DirtyBlocks blocks;
-  blocks.Insert(1, "old");
-  blocks.Insert(2, "kept");
-  auto taken = blocks.Take();
-  blocks.Insert(1, "newer");
-  blocks.PutBack(std::move(taken));
-  EXPECT_EQ(*blocks.Find(1), "newer");
-  EXPECT_EQ(*blocks.Find(2), "kept");
-  EXPECT_EQ(blocks.bytes(), 9u);
+  DirtyBlocks blocks(8);
+  blocks.Write(0, "old");
+  blocks.Write(8, "kept");
+  const auto taken = blocks.Take();
+  blocks.Write(1, "newer");
+  blocks.PutBack(taken);
+  EXPECT_EQ(Over(blocks, 12), "onewer..kept");
+  EXPECT_EQ(blocks.bytes(), 10u);
 }
 
 TEST(DirtyBlocks, BytesFromCountsBlocksAtAndBehindAnIndex) {
-  DirtyBlocks blocks;
-  blocks.Insert(1, "1");
-  blocks.Insert(2, "22");
-  blocks.Insert(5, "55555");
+  DirtyBlocks blocks(8);
+  blocks.Write(8, "1");
+  blocks.Write(16, "22");
+  blocks.Write(40, "55555");
   EXPECT_EQ(blocks.BytesFrom(2), 7u);
   EXPECT_EQ(blocks.BytesFrom(6), 0u);
 }

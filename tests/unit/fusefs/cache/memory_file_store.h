@@ -10,6 +10,7 @@
 #include <map>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "fusefs/cache/file_store.h"
 #include "kvnode/base/mutex.h"
@@ -27,6 +28,11 @@ class MemoryFileStore : public FileStore {
     node.place = Place{Ino{1}, "file"};
   }
 
+  Result<Node> Load(Ino) override {
+    MutexLock lock(mutex);
+    return node;
+  }
+
   Result<std::vector<Block>> ReadBlocks(const Node&, uint64_t first, uint64_t count) override {
     std::vector<Block> found;
     {
@@ -39,19 +45,29 @@ class MemoryFileStore : public FileStore {
     return found;
   }
 
-  Result<Node> WriteBack(WriteBackRequest& request) override {
+  Result<Node> WriteBack(WriteBackRequest& request, PendingAppend& append) override {
     if (during_store) during_store();
     MutexLock lock(mutex);
     ++stores;
     if (fail_with) return Fail(*fail_with, "on command");
-    for (const Block& block : request.blocks) blocks[block.index] = block.data;
+    Merge(request.ranges);
     Inode& inode = node.inode;
     if (request.size) inode.size = std::max(inode.size, *request.size);
+    Merge(RangesOf(inode.size, append.data, kBlockBytes));
+    inode.size += static_cast<int64_t>(append.data.size());
     if (request.mode) inode.mode = (inode.mode & ~07777u) | *request.mode;
     if (request.mtime) inode.mtime = *request.mtime;
     if (request.uid) inode.uid = *request.uid;
     last_cleared = request.clear_suid_sgid;
     return node;
+  }
+
+  void Merge(const std::vector<BlockRange>& ranges) {
+    for (const BlockRange& range : ranges) {
+      Bytes& block = blocks[range.index];
+      block.resize(std::max(block.size(), range.begin));
+      block.replace(range.begin, range.data.size(), range.data);
+    }
   }
 
   Mutex mutex;

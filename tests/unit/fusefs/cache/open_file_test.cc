@@ -70,7 +70,7 @@ TEST_F(OpenFileTest, ReadersSeeBlocksThatAreOnTheirWay) {
   EXPECT_EQ(store_.blocks[0], "NEWERng");
 }
 
-// The store's block that a writer has read is older than what another writer has on its way.
+// The store's block that a reader has loaded is older than what another writer has on its way.
 TEST_F(OpenFileTest, ABlockOnItsWayIsNewerThanTheOneThatWasRead) {
   ASSERT_TRUE(file_.Write(0, "aaaaaaaa", false));
   ASSERT_TRUE(file_.WriteBack());
@@ -86,6 +86,7 @@ TEST_F(OpenFileTest, ABlockOnItsWayIsNewerThanTheOneThatWasRead) {
     storer = std::thread([&] { EXPECT_TRUE(file_.WriteBack()); });
     store_began.get_future().wait();
   };
+  EXPECT_EQ(ReadAll(), "aaaaaaYa");
   ASSERT_TRUE(file_.Write(1, "X", false));
   EXPECT_EQ(ReadAll(), "aXaaaaYa");
   write_done.set_value();
@@ -195,6 +196,7 @@ TEST_F(OpenFileTest, ACutNeedsNoSpaceForWhatItCutsOff) {
       store_.node.inode.size = size;
       store_.blocks.erase(store_.blocks.upper_bound(static_cast<uint64_t>(size) / 8),
                           store_.blocks.end());
+      store_.blocks[static_cast<uint64_t>(size) / 8].resize(static_cast<size_t>(size) % 8);
       return store_.node;
     });
   };
@@ -205,7 +207,7 @@ TEST_F(OpenFileTest, ACutNeedsNoSpaceForWhatItCutsOff) {
   ASSERT_TRUE(cut_to(10));
   EXPECT_EQ(ReadAll(), "aaaaaaAABB");
   EXPECT_EQ(file_.Attributes().size, 10);
-  EXPECT_EQ(context_.dirty_bytes, 10U);
+  EXPECT_EQ(context_.dirty_bytes, 4U);  // only the written bytes
   store_.fail_with.reset();
   ASSERT_TRUE(file_.WriteBack());
   EXPECT_EQ(store_.blocks[1], "BB");
@@ -303,13 +305,102 @@ TEST_F(OpenFileTest, ATurnIsWaitedForWithADeadline) {
   }));
 }
 
+TEST_F(OpenFileTest, AFlushKeepsWhatAnotherMountWroteToTheSameBlock) {
+  ASSERT_TRUE(file_.Write(0, "a", false));
+  ASSERT_TRUE(file_.Write(4, "c", false));
+  store_.blocks[0] = "..b...";
+  store_.node.inode.size = 6;
+  EXPECT_EQ(ReadAll(), "a.b.c.");
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_EQ(store_.blocks[0], "a.b.c.");
+}
+
+TEST_F(OpenFileTest, AWriteInsideTheOldSizeSurvivesATruncationElsewhere) {
+  ASSERT_TRUE(file_.Write(0, "old old", false));
+  ASSERT_TRUE(file_.WriteBack());
+  store_.blocks.clear();
+  store_.node.inode.size = 0;
+  ASSERT_TRUE(file_.Write(0, "new", false));
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_EQ(ReadAll(), "new");
+}
+
+TEST_F(OpenFileTest, ContentOfAnotherMountIsNotForgotten) {
+  store_.blocks[0] = "theirs";
+  store_.node.inode.size = 6;
+  EXPECT_FALSE(file_.ForgetUnsaved({}));
+}
+
+TEST_F(OpenFileTest, BufferedAppendsGoToTheEndThatTheStoreHasAtTheFlush) {
+  ASSERT_TRUE(file_.Append("a", false, AppendMode::kBuffered));
+  ASSERT_TRUE(file_.Append("b", false, AppendMode::kBuffered));
+  store_.blocks[0] = "xyz";
+  store_.node.inode.size = 3;
+  EXPECT_EQ(ReadAll(), "xyzab");
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_EQ(store_.blocks[0], "xyzab");
+  EXPECT_EQ(store_.stores, 1);
+}
+
+TEST_F(OpenFileTest, AFailedAppendIsDroppedButAcknowledgedOnesStay) {
+  store_.fail_with = ErrorCode::kUnknownOutcome;
+  ASSERT_FALSE(file_.Append("failed", false, AppendMode::kWriteThrough));
+  ASSERT_TRUE(file_.Append("kept", false, AppendMode::kBuffered));
+  ASSERT_FALSE(file_.Append("failed", false, AppendMode::kWriteThrough));
+  store_.fail_with.reset();
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_EQ(ReadAll(), "kept");
+  EXPECT_EQ(context_.dirty_bytes, 0U);
+}
+
+TEST_F(OpenFileTest, ACutOnAFullVolumeCutsPendingAppends) {
+  ASSERT_TRUE(file_.Append("abcdef", false, AppendMode::kBuffered));
+  store_.fail_with = ErrorCode::kNoSpace;
+  PendingAttributes cut;
+  cut.size = 2;
+  ASSERT_TRUE(file_.Alter(true, cut, [&]() -> Result<Node> {
+    store_.node.inode.size = 2;
+    return store_.node;
+  }));
+  EXPECT_EQ(ReadAll(), "ab");
+}
+
+TEST_F(OpenFileTest, AttributesReadBeforeAFlushEndedAreKnownToBeStale) {
+  ASSERT_TRUE(file_.Append("line", false, AppendMode::kBuffered));
+  FlushMark mark;
+  store_.during_store = [&] {
+    mark = context_.marks.Now();
+    Inode inode = store_.node.inode;
+    EXPECT_FALSE(file_.Overlay(inode));
+  };
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_TRUE(context_.marks.FlushedSince(file_.ino(), mark));
+  EXPECT_FALSE(context_.marks.FlushedSince(file_.ino(), context_.marks.Now()));
+}
+
+TEST_F(OpenFileTest, ScatteredWritesAreFlushedByTheirNumber) {
+  for (size_t i = 0; i <= kDirtyRangesMax; ++i) {
+    ASSERT_TRUE(file_.Write(static_cast<int64_t>(2 * i), "x", false));
+  }
+  EXPECT_EQ(store_.stores, 1);
+}
+
 // Random writes, reads, stores and failures against a plain string.
 TEST_F(OpenFileTest, BehavesLikeAString) {
   Random random(20261121);
   std::string model;
   for (int step = 0; step < 5'000; ++step) {
     const uint64_t offset = random.Below(100);
-    switch (random.Below(4)) {
+    switch (random.Below(5)) {
+      case 4: {
+        const std::string data(1 + random.Below(3), static_cast<char>('A' + random.Below(26)));
+        const bool through = random.Below(4) == 0;
+        ASSERT_TRUE(
+            file_.Append(data, false, through ? AppendMode::kWriteThrough : AppendMode::kBuffered));
+        model += data;
+        ASSERT_EQ(ReadAll(), model);
+        break;
+      }
       case 0: {
         const std::string data(1 + random.Below(40), static_cast<char>('a' + random.Below(26)));
         ASSERT_TRUE(file_.Write(static_cast<int64_t>(offset), data, false));

@@ -55,6 +55,26 @@ TEST(MountOptions, TheLaterOfTwoWins) {
   EXPECT_TRUE(Parsed("noatime,relatime").atime);
 }
 
+TEST(MountOptions, TheGenericOptionsOfMountAreRead) {
+  EXPECT_TRUE(Parsed("sync,dirsync,lazytime").sync);
+  EXPECT_FALSE(Parsed("sync,async").sync);
+  EXPECT_TRUE(Parsed("noatime,atime").atime);
+  EXPECT_TRUE(Parsed("noatime,strictatime").atime);
+  EXPECT_TRUE(Parsed("strictatime").strict_atime);
+  EXPECT_FALSE(Parsed("strictatime,relatime").strict_atime);
+  EXPECT_FALSE(Parsed("nodiratime").directory_atime);
+}
+
+TEST(MountOptions, AQuotedContextKeepsItsCommas) {
+  const MountOptions options = Parsed(R"(context="u:r:t:s0:c1,c2",fscontext=u:r:t:s0,ro)");
+  EXPECT_EQ(options.selinux_contexts.at("context"), "u:r:t:s0:c1,c2");
+  EXPECT_EQ(options.selinux_contexts.at("fscontext"), "u:r:t:s0");
+  EXPECT_TRUE(options.read_only);
+  EXPECT_NE(Refusal(R"(context="u:r:t,ro)"), "");
+  EXPECT_NE(Refusal(R"(context="")"), "");
+  EXPECT_TRUE(Parsed(R"(fsname="a,ro)").read_only);
+}
+
 TEST(MountOptions, ACommaInAValueIsEscaped) {
   EXPECT_EQ(Parsed(R"(fsname=a\,b,ro)").fsname, "a,b");
 }

@@ -294,7 +294,7 @@ TEST_P(OpsConcurrency, WritersOfDifferentBlocksKeepEachOthers) {
       WriteBackRequest request;
       request.ref = file.ref();
       const uint64_t index = i * kThreads + static_cast<uint64_t>(t);
-      request.blocks.push_back({index, Bytes(4096, static_cast<char>('a' + t))});
+      request.ranges.push_back({index, Bytes(4096, static_cast<char>('a' + t))});
       request.size = static_cast<int64_t>(index + 1) * 4096;
       ASSERT_OK(WriteBack(fs.ctx(), request));
     }

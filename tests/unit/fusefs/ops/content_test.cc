@@ -82,7 +82,7 @@ TEST_F(ContentOps, WritesMoveTimesAsAsked) {
   const Time now = fs_.Tick();
   WriteBackRequest request;
   request.ref = file.ref();
-  request.blocks = {{0, "content"}};
+  request.ranges = {{0, "content"}};
   request.size = 7;
   Node written = *WriteBack(fs_.ctx(), request);
   EXPECT_EQ(written.inode.mtime, now);
@@ -108,7 +108,7 @@ TEST_F(ContentOps, WritesClearPrivilegesWhenAsked) {
   const Node file = fs_.MakeFile("f", kRootIno, 06755);
   WriteBackRequest request;
   request.ref = file.ref();
-  request.blocks = {{0, "x"}};
+  request.ranges = {{0, "x"}};
   request.size = 1;
   EXPECT_EQ(WriteBack(fs_.ctx(), request)->inode.mode & 07777, 06755u);
   request.clear_suid_sgid = true;
@@ -117,10 +117,10 @@ TEST_F(ContentOps, WritesClearPrivilegesWhenAsked) {
 
 TEST_F(ContentOps, WriteBackChecksItsRequest) {
   const Node file = fs_.MakeFile("f");
-  const auto with = [&](std::vector<Block> blocks, int64_t size) {
+  const auto with = [&](std::vector<BlockRange> blocks, int64_t size) {
     WriteBackRequest request;
     request.ref = file.ref();
-    request.blocks = std::move(blocks);
+    request.ranges = std::move(blocks);
     request.size = size;
     return WriteBack(fs_.ctx(), request);
   };
@@ -140,7 +140,7 @@ TEST_F(ContentOps, BytesPastTheEndAreNotStored) {
   const Node file = fs_.MakeFile("f");
   WriteBackRequest request;
   request.ref = file.ref();
-  request.blocks = {{0, Bytes(kBlock, 'a')}, {1, Bytes(kBlock, 'b')}, {2, Bytes(kBlock, 'c')}};
+  request.ranges = {{0, Bytes(kBlock, 'a')}, {1, Bytes(kBlock, 'b')}, {2, Bytes(kBlock, 'c')}};
   request.size = kBlock + 10;
   Node written = *WriteBack(fs_.ctx(), request);
   EXPECT_EQ(Blocks(written), 2u);

@@ -270,7 +270,7 @@ TEST_F(Interleaving, WritesGoToTheGenerationThatIs) {
   const Node file = fs_.Write(fs_.MakeFile("f"), 0, Bytes(200'000, 'x'));
   WriteBackRequest write;
   write.ref = file.ref();
-  write.blocks = {{3, Bytes(65'536, 'y')}};
+  write.ranges = {{3, Bytes(65'536, 'y')}};
   write.size = 4 * 65'536;
   const auto written = Race([&](const Context& ctx) { return WriteBack(ctx, write); },
                             [&] {
@@ -288,7 +288,7 @@ TEST_F(Interleaving, WritesToAFileThatGoesAreStale) {
   const Node file = fs_.MakeFile("f");
   WriteBackRequest write;
   write.ref = file.ref();
-  write.blocks = {{0, "x"}};
+  write.ranges = {{0, "x"}};
   write.size = 1;
   EXPECT_CODE(Race([&](const Context& ctx) { return WriteBack(ctx, write); },
                    [&] { EXPECT_OK(Remove(fs_.ctx(), "f")); }),

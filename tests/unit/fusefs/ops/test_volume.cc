@@ -131,27 +131,10 @@ RenameRequest MoveOf(const Place& from, const Place& to) {
 }
 
 Result<Node> WriteAt(const Context& ctx, const Node& node, int64_t offset, const Bytes& data) {
-  const size_t block_bytes = ctx.volume.options.block_bytes;
-  const size_t begin = static_cast<size_t>(offset);
-  const size_t end = begin + data.size();
   WriteBackRequest request;
   request.ref = node.ref();
-  request.size = std::max<int64_t>(node.inode.size, static_cast<int64_t>(end));
-  const uint64_t first = begin / block_bytes;
-  const uint64_t count = data.empty() ? 0 : (end - 1) / block_bytes - first + 1;
-  ASSIGN_OR_RETURN(const auto old, ReadBlocks(ctx, node, first, count));
-  for (uint64_t index = first; index < first + count; ++index) {
-    Block block{index, {}};
-    for (const Block& one : old) {
-      if (one.index == index) block.data = one.data;
-    }
-    const size_t start = index * block_bytes;
-    const size_t from = std::max(begin, start);
-    const size_t to = std::min(end, start + block_bytes);
-    if (block.data.size() < to - start) block.data.resize(to - start);
-    block.data.replace(from - start, to - from, data, from - begin, to - from);
-    request.blocks.push_back(std::move(block));
-  }
+  request.size = std::max(node.inode.size, offset + static_cast<int64_t>(data.size()));
+  request.ranges = RangesOf(offset, data, ctx.volume.options.block_bytes);
   return WriteBack(ctx, request);
 }
 

@@ -48,7 +48,7 @@ class TestVolume {
   Node MakeDirectory(std::string name, Ino parent = kRootIno, uint32_t mode = 0755);
   // A whole file's content, holes as zeros.
   Bytes Read(const Node& node);
-  // Writes at an offset as a mount does: whole blocks, then the size.
+  // Writes at an offset as a mount does: the written ranges and the size.
   Node Write(const Node& node, int64_t offset, const Bytes& data);
 
  private:
