@@ -24,9 +24,12 @@ Status MoveGate::AwaitMoves(std::chrono::nanoseconds timeout) {
   const uint64_t newest = last_id_;
   while (!under_way_.empty() && *under_way_.begin() <= newest) {
     const auto left = deadline - std::chrono::steady_clock::now();
-    if (fiber::Cancelled()) return Fail(ErrorCode::kCancelled, "cancelled during a move");
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled,
+                  "interrupted while waiting for a rename or unlink of the file");
     if (left <= left.zero()) {
-      return Fail(ErrorCode::kDeadlineExceeded, "a move did not end in time");
+      return Fail(ErrorCode::kDeadlineExceeded,
+                  "timed out waiting for a rename or unlink of the file");
     }
     ended_.WaitFor(mutex_, left);
   }

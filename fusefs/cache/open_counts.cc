@@ -10,10 +10,11 @@ Status OpenCounts::AwaitNoRemoval(Shard& s, Ino ino) {
   for (;;) {
     const auto it = s.entries.find(ino);
     if (it == s.entries.end() || !it->second.removing) return {};
-    if (fiber::Cancelled()) return Fail(ErrorCode::kCancelled, "cancelled while it waited");
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled, "interrupted while waiting for an unlink of the file");
     const auto left = deadline - std::chrono::steady_clock::now();
     if (left <= left.zero()) {
-      return Fail(ErrorCode::kDeadlineExceeded, "a removal of the file did not end in time");
+      return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for an unlink of the file");
     }
     s.removal_ended.WaitFor(s.mutex, left);
   }
@@ -24,7 +25,8 @@ Status OpenCounts::Open(Ino ino) {
   MutexLock lock(s.mutex);
   RETURN_IF_ERROR(AwaitNoRemoval(s, ino));
   Entry& entry = s.entries[ino];
-  if (entry.reclaiming) return Fail(ErrorCode::kNotFound, "unlinked, and closed by its last user");
+  if (entry.reclaiming)
+    return Fail(ErrorCode::kNotFound, "the file was unlinked and its last descriptor is closed");
   ++entry.handles;
   return {};
 }

@@ -116,7 +116,7 @@ void OpenFile::NoteWrite(std::optional<int64_t> end, bool clear_suid_sgid) {
 
 Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid) {
   if (offset > kFileBytesMax - static_cast<int64_t>(data.size())) {
-    return Fail(ErrorCode::kFileTooBig, "beyond the largest file size");
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
   if (data.empty()) return {};
   bool flush_first = false;

@@ -13,10 +13,11 @@ Status OpenFile::TakeTurn() {
   const auto deadline = std::chrono::steady_clock::now() + context_.turn_wait_max;
   MutexLock lock(mutex_);
   while (turn_taken_) {
-    if (fiber::Cancelled()) return Fail(ErrorCode::kCancelled, "cancelled before its turn");
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled, "interrupted while waiting for another flush of the file");
     const auto left = deadline - std::chrono::steady_clock::now();
     if (left <= left.zero()) {
-      return Fail(ErrorCode::kDeadlineExceeded, "another change of the file did not end in time");
+      return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for another flush of the file");
     }
     turn_ended_.WaitFor(mutex_, left);
   }

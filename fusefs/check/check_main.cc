@@ -49,7 +49,7 @@ void Print(const CheckReport& report, const VolumeToCheck& checked) {
 Status MayRepair(const VolumeToCheck& checked) {
   if (checked.volume.read_only) {
     return Fail(ErrorCode::kFormatMismatch,
-                "the volume has features that this version must not write: it cannot repair it");
+                "cannot repair the volume: it uses features of a newer version; upgrade fusefs");
   }
   return {};
 }
@@ -91,20 +91,22 @@ int OpenAndCheck(const Arguments& arguments, const VolumeOpener& open) {
 
 int RunCheck(int argc, char** argv, const std::string& options_help, const VolumeOpener& open) {
   CLI::App app{
-      "Verifies every record of a volume, and with --repair mends it: one of a directory that is "
-      "not mounted, or one of a cluster at any time.",
+      "Check every record of a volume and optionally repair it. An embedded volume must be "
+      "unmounted; a cluster volume can stay in use.",
       "fusefs check"};
   Arguments arguments;
   app.add_option("SOURCE", arguments.source, kSourceHelp)->required();
-  app.add_option("-o", arguments.options, "options, separated by commas")
+  app.add_option("-o", arguments.options, "Comma-separated options")
       ->type_name("OPTIONS")
       ->expected(1)
       ->take_all();
-  app.add_flag("--repair", arguments.repair,
-               "Remove what nothing refers to, name what has lost its name, correct counts");
+  app.add_flag(
+      "--repair", arguments.repair,
+      "Remove unreferenced records, link nameless files into the root, and correct counters");
   app.footer("Options:\n" + options_help +
-             "\nExit status: 0 clean, 1 all that was found is repaired, 4 problems are left,\n"
-             "8 not checked, 16 wrong usage.");
+             "\n"
+             "Exit status: 0 clean, 1 all problems repaired, 4 problems remain,\n"
+             "8 could not check, 16 usage error.");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {

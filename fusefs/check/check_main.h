@@ -17,9 +17,8 @@ namespace metaring::fusefs {
 
 // Of a mount too.
 inline constexpr char kSourceHelp[] =
-    "embedded:DIR, the store in this directory; or a volume of a cluster: "
-    "HOST:PORT[,HOST:PORT...]/VOLUME, file:LIST/VOLUME, whose nodes are in a file, one a line, or "
-    "/VOLUME, with the nodes that config= has";
+    "embedded:DIR for a local store, or a cluster volume: HOST:PORT[,HOST:PORT...]/VOLUME, "
+    "file:LIST/VOLUME (LIST has one node per line), or /VOLUME (nodes from the config= file)";
 
 // A volume that is there, opened.
 struct VolumeToCheck {

@@ -27,7 +27,7 @@ class Judge {
       if (IsNoted(home)) continue;
       // With a note it is swept, as it should have been.
       Add(
-          "nothing says that something was left beside directory {}",
+          "directory {} has leftovers of removed or renamed files that are not queued for cleanup",
           [&, home = home, epoch = epoch] {
             Batch note;
             note.Put(keys::LeftoverNote({SessionId{}, epoch, home}), "");
@@ -134,7 +134,7 @@ class Judge {
     JudgeName(ino, directory);
     if (directory.counted_entries != static_cast<int64_t>(directory.entries)) {
       Add(
-          "directory {} has {} entries but counts {}",
+          "directory {} has {} entries, but its counter says {}",
           [&] {
             return Recount(ino, keys::Counter::kEntries, directory.entries,
                            directory.counted_entries);
@@ -143,7 +143,7 @@ class Judge {
     }
     if (directory.counted_subdirectories != static_cast<int64_t>(directory.subdirectories)) {
       Add(
-          "directory {} has {} subdirectories but counts {}",
+          "directory {} has {} subdirectories, but its counter says {}",
           [&] {
             return Recount(ino, keys::Counter::kSubdirectories, directory.subdirectories,
                            directory.counted_subdirectories);
@@ -155,7 +155,7 @@ class Judge {
   void JudgeName(Ino ino, const DirectoryFacts& directory) {
     if (ino == kRootIno) {
       if (directory.references != 0) {
-        Add("the root directory has a name", [&] { return EntriesOf(ino, true); });
+        Add("a directory entry refers to the root directory", [&] { return EntriesOf(ino, true); });
       }
       return;
     }
@@ -166,10 +166,10 @@ class Judge {
       Add("directory {} has {} names", NoMend, ino.value(), directory.references);
     } else if (directory.header_name != directory.entry_name) {
       Add(
-          "directory {} is named otherwise than its header says",
+          "the header of directory {} does not match its directory entry",
           [&] { return EntriesOf(ino, false); }, ino.value());
     } else if (!ReachesRoot(ino)) {
-      Add("directory {} does not lead to the root", NoMend, ino.value());
+      Add("directory {} is not reachable from the root", NoMend, ino.value());
     }
   }
 
@@ -196,11 +196,11 @@ class Judge {
     if (own.references == 0) {
       if (IsNoted(ino)) return;  // a mount has it open, or a crash left it
       Add(
-          "inode {} has no name and is no orphan", [&] { return FoundFile(ino, own.type); },
-          ino.value());
+          "inode {} has no name but a link count above zero",
+          [&] { return FoundFile(ino, own.type); }, ino.value());
     } else if (own.references != own.nlink) {
       Add(
-          "inode {} has {} names but says it has {} links",
+          "inode {} has {} names, but its link count is {}",
           [&] { return WithLinks(ino, own.references); }, ino.value(), own.references, own.nlink);
     }
   }
@@ -231,7 +231,7 @@ class Judge {
     }
     const int64_t bytes = BytesOfBlocks(content, facts);
     if (bytes != facts.bytes_allocated) {
-      Add("inode {} has {} bytes in blocks but says it has {}", NoMend, ino.value(), bytes,
+      Add("inode {} has {} bytes in blocks, but its record says {}", NoMend, ino.value(), bytes,
           facts.bytes_allocated);
     }
   }
@@ -285,7 +285,7 @@ class Judge {
   void JudgeCounter(keys::Used what, const char* name, int64_t found, int64_t counted) {
     if (counted == found) return;
     Add(
-        "the volume has {} {} but counts {}",
+        "the volume has {} {}, but its counter says {}",
         [&] {
           Batch batch;
           batch.Add(keys::UsedInVolume(what), found - counted);

@@ -28,7 +28,7 @@ class Surveyor {
     if (keys::IsVolumeKey(item.key)) return TakeVolumeKey(item);
     const auto under = keys::ParseUnder(item.key);
     if (!under || under->rest.empty()) {
-      return Report(item, "record {} is not of a filesystem", Escaped(item.key));
+      return Report(item, "record {} is not a filesystem record", Escaped(item.key));
     }
     if (under->ino != group_) EndGroup();
     group_ = under->ino;
@@ -37,7 +37,7 @@ class Surveyor {
         return TakeBlock(item, *under);
       case 'c':
         if (keys::ParseClaim(group_, item.key)) return;
-        return Report(item, "record {} names no session", Escaped(item.key));
+        return Report(item, "record {} has an invalid session id in its key", Escaped(item.key));
       case 'd':
         return TakeSmallContent(item, *under);
       case 'e':
@@ -53,7 +53,7 @@ class Surveyor {
       case 'x':
         return TakeXattr(item, *under);
       default:
-        return Report(item, "record {} is of no known kind", Escaped(item.key));
+        return Report(item, "record {} is of an unknown kind", Escaped(item.key));
     }
   }
 
@@ -91,8 +91,8 @@ class Surveyor {
 
   // On a cluster another replica has it whole, and the nodes see to that.
   void TakeDamaged(const client::ScanItem& item) {
-    Problem problem{
-        fmt::format("record {} cannot be read: its checksum is wrong", Escaped(item.key)), {}};
+    Problem problem{fmt::format("record {} cannot be read: checksum mismatch", Escaped(item.key)),
+                    {}};
     if (!ctx_.shared) problem.mend.emplace_back().Delete(item.key);
     survey_.problems.push_back(std::move(problem));
   }
@@ -101,7 +101,7 @@ class Surveyor {
     const bool counts_inodes = item.key == keys::UsedInVolume(keys::Used::kInodes);
     if (counts_inodes || item.key == keys::UsedInVolume(keys::Used::kBytes)) {
       const auto number = state::DecodeI64(item.record.value);
-      if (!number) return Report(item, "a counter of the volume is no number: {}", item.key);
+      if (!number) return Report(item, "a volume counter is not a number: {}", item.key);
       (counts_inodes ? survey_.counted.inodes : survey_.counted.bytes) += *number;
     }
     if (const auto note = keys::ParseLeftoverNote(item.key)) {
@@ -116,7 +116,7 @@ class Surveyor {
     const auto name = keys::ParseEntry(group_, item.key);
     const auto entry = DecodeEntry(item.record.value);
     if (!name || !entry || name->hash != keys::EntryHash(ctx_.volume.hash_seed, name->name)) {
-      return Report(item, "directory {} has an entry that does not decode: {}", group_.value(),
+      return Report(item, "directory {} has an entry that cannot be decoded: {}", group_.value(),
                     Escaped(item.key));
     }
     DirectoryFacts& directory = survey_.directories[group_];
@@ -131,7 +131,7 @@ class Surveyor {
     } else {
       TakeInode(*entry->inode);
       if (entry->inode->nlink != 1) {
-        Report(std::vector<Seen>{}, "inode {} has one name but says it has {} links",
+        Report(std::vector<Seen>{}, "inode {} has one name, but its link count is {}",
                entry->ino.value(), entry->inode->nlink);
       }
     }
@@ -142,7 +142,7 @@ class Surveyor {
     if (item.key == keys::Header(group_)) {
       const auto header = DecodeDirectory(item.record.value);
       if (!header) {
-        return Report(std::vector<Seen>{}, "directory {} has a header that does not decode",
+        return Report(std::vector<Seen>{}, "directory {} has a header that cannot be decoded",
                       group_.value());
       }
       directory.has_header = true;
@@ -165,7 +165,7 @@ class Surveyor {
     const auto what = keys::ParseUsedInDirectory(under.rest);
     const auto number = state::DecodeI64(item.record.value);
     if (!what || !number) {
-      return Report(item, "directory {} has an unknown count", group_.value());
+      return Report(item, "directory {} has an unknown usage counter", group_.value());
     }
     const Usage usage = *what == keys::Used::kInodes ? Usage{.inodes = *number, .bytes = 0}
                                                      : Usage{.inodes = 0, .bytes = *number};
@@ -176,7 +176,7 @@ class Surveyor {
   void TakeOwn(const client::ScanItem& item) {
     const auto inode = DecodeInode(item.record.value);
     if (!inode || inode->ino != group_) {
-      return Report(std::vector<Seen>{}, "inode {} does not decode", group_.value());
+      return Report(std::vector<Seen>{}, "inode {} cannot be decoded", group_.value());
     }
     OwnFacts& own = survey_.owns[group_];
     own.has_record = true;
@@ -188,8 +188,8 @@ class Surveyor {
   void TakeLeftover(const client::ScanItem& item) {
     const auto leftover = DecodeLeftover(item.record.value);
     if (!leftover || item.key != keys::Leftover(group_, leftover->ino)) {
-      return Report(item, "what was left beside directory {} does not decode: {}", group_.value(),
-                    Escaped(item.key));
+      return Report(item, "directory {} has a leftover record that cannot be decoded: {}",
+                    group_.value(), Escaped(item.key));
     }
     survey_.leftovers.insert({group_, leftover->epoch});
     if (leftover->inode) TakeInode(*leftover->inode);
@@ -204,8 +204,9 @@ class Surveyor {
       beside.claimed_content = true;
       if (inode.has_large_xattrs) beside.claimed_xattrs = true;
       if (beside.content_bytes != static_cast<uint64_t>(inode.bytes_allocated)) {
-        Report(std::vector<Seen>{}, "inode {} has {} bytes of small content but says it has {}",
-               inode.ino.value(), beside.content_bytes, inode.bytes_allocated);
+        Report(std::vector<Seen>{},
+               "inode {} has {} bytes of small content, but its record says {}", inode.ino.value(),
+               beside.content_bytes, inode.bytes_allocated);
       }
       return;
     }
@@ -219,7 +220,8 @@ class Surveyor {
   // 'd' comes before the records ('e', 'h', 'i') that claim it, 'x' after them.
   void TakeSmallContent(const client::ScanItem& item, const keys::Under& under) {
     const auto ino = keys::ParseBeside(under.rest);
-    if (!ino) return Report(item, "record {} names no inode", Escaped(item.key));
+    if (!ino)
+      return Report(item, "record {} has an invalid inode number in its key", Escaped(item.key));
     Beside& beside = beside_[*ino];
     beside.content_bytes = item.record.value.size();
     beside.content = {{item.key, item.record.version}};
@@ -227,13 +229,15 @@ class Surveyor {
 
   void TakeXattr(const client::ScanItem& item, const keys::Under& under) {
     const auto ino = keys::ParseBeside(under.rest);
-    if (!ino) return Report(item, "record {} names no inode", Escaped(item.key));
+    if (!ino)
+      return Report(item, "record {} has an invalid inode number in its key", Escaped(item.key));
     beside_[*ino].xattrs.push_back({item.key, item.record.version});
   }
 
   void TakeBlock(const client::ScanItem& item, const keys::Under& under) {
     const auto index = keys::ParseBlock(item.key);
-    if (!index) return Report(item, "record {} names no block", Escaped(item.key));
+    if (!index)
+      return Report(item, "record {} has an invalid block index in its key", Escaped(item.key));
     ContentFacts& content = survey_.contents[{under.ino, under.generation}];
     ++content.blocks;
     content.blocks_end = std::max(content.blocks_end, *index + 1);
@@ -242,11 +246,11 @@ class Surveyor {
   void EndGroup() {
     for (auto& [ino, beside] : beside_) {
       if (!beside.content.empty() && !beside.claimed_content) {
-        Report(beside.content, "small content belongs to no file: inode {} in place {}",
+        Report(beside.content, "small content belongs to no file: inode {}, stored under inode {}",
                ino.value(), group_.value());
       }
       if (!beside.xattrs.empty() && !beside.claimed_xattrs) {
-        Report(beside.xattrs, "{} large xattrs belong to no file: inode {} in place {}",
+        Report(beside.xattrs, "{} large xattrs belong to no file: inode {}, stored under inode {}",
                beside.xattrs.size(), ino.value(), group_.value());
       }
     }

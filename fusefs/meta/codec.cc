@@ -85,7 +85,7 @@ Bytes Write(const Record& record) {
 }
 
 tl::unexpected<Error> Corrupt(const char* what) {
-  return Fail(ErrorCode::kCorrupt, std::string("a record does not decode: ") + what);
+  return Fail(ErrorCode::kCorrupt, std::string("cannot decode a record: ") + what);
 }
 
 template <typename Record>
@@ -96,9 +96,9 @@ Status Read(ByteView raw, Record& record) {
     record.read(&wire->protocol);
   } catch (const std::exception&) {
     wire = std::make_unique<Wire>();  // the old one stopped inside of a struct
-    return Corrupt("wrong structure");
+    return Corrupt("invalid structure");
   }
-  if (!wire->memory->AllRead()) return Corrupt("bytes are left over");
+  if (!wire->memory->AllRead()) return Corrupt("trailing bytes");
   return {};
 }
 
@@ -220,7 +220,7 @@ bool IsSane(const records::InodeRecord& record) {
 }
 
 Result<Inode> FromRecord(records::InodeRecord& record) {
-  if (!IsSane(record)) return Corrupt("an inode's field is out of its range");
+  if (!IsSane(record)) return Corrupt("an inode field is out of range");
   Inode inode;
   inode.ino = Ino{static_cast<uint64_t>(record.ino)};
   inode.mode = static_cast<uint32_t>(record.mode);
@@ -230,7 +230,7 @@ Result<Inode> FromRecord(records::InodeRecord& record) {
   inode.rdev = static_cast<uint64_t>(record.rdev);
   inode.size = record.size;
   inode.bytes_allocated = record.bytes_allocated;
-  if (!GetTimes(record, inode)) return Corrupt("an inode's time is out of its range");
+  if (!GetTimes(record, inode)) return Corrupt("an inode timestamp is out of range");
   inode.generation = static_cast<uint64_t>(record.generation);
   inode.small_content = !record.in_blocks;
   inode.preallocated_blocks_end = static_cast<uint64_t>(record.preallocated_blocks_end);
@@ -283,11 +283,11 @@ Result<EntryRecord> DecodeEntry(ByteView raw) {
     return entry;
   }
   if (!IsInoOfEntry(record.ref_ino) || record.ref_type < 0 || record.ref_type > 15) {
-    return Corrupt("an entry without an inode");
+    return Corrupt("a directory entry has no inode");
   }
   entry.ino = Ino{static_cast<uint64_t>(record.ref_ino)};
   entry.type = static_cast<uint32_t>(record.ref_type) << 12;
-  if (!IsFileType(entry.type)) return Corrupt("an entry of no known type");
+  if (!IsFileType(entry.type)) return Corrupt("a directory entry has an unknown file type");
   return entry;
 }
 
@@ -312,7 +312,7 @@ Result<DirectoryHeader> DecodeDirectory(ByteView raw) {
   const bool named = record.name.empty() || IsEntryName(record.name);
   if (record.parent <= 0 || !IsMode(record.mode) || !named || !AreXattrs(record.xattrs) ||
       (static_cast<uint32_t>(record.mode) & S_IFMT) != S_IFDIR) {
-    return Corrupt("a directory's field is out of its range");
+    return Corrupt("a directory field is out of range");
   }
   DirectoryHeader header;
   header.parent = Ino{static_cast<uint64_t>(record.parent)};
@@ -320,7 +320,7 @@ Result<DirectoryHeader> DecodeDirectory(ByteView raw) {
   header.mode = static_cast<uint32_t>(record.mode);
   header.uid = static_cast<uint32_t>(record.uid);
   header.gid = static_cast<uint32_t>(record.gid);
-  if (!GetTimes(record, header)) return Corrupt("a directory's time is out of its range");
+  if (!GetTimes(record, header)) return Corrupt("a directory timestamp is out of range");
   if (record.__isset.mtime_set_at) header.mtime_set_at = record.mtime_set_at;
   if (record.__isset.atime_set_at) header.atime_set_at = record.atime_set_at;
   header.xattrs = std::move(record.xattrs);
@@ -347,7 +347,7 @@ Result<Volume> DecodeVolume(ByteView raw) {
   RETURN_IF_ERROR(Read(raw, record));
   if (record.features_incompat != 0) {
     return Fail(ErrorCode::kFormatMismatch,
-                "the volume has features that this version does not know");
+                "the volume uses features that this version does not support; upgrade Metaring");
   }
   Volume volume;
   volume.id = std::move(record.id);
@@ -361,7 +361,7 @@ Result<Volume> DecodeVolume(ByteView raw) {
   volume.read_only = (record.features_ro_compat & ~kNamesWriters) != 0;
   if (volume.id.empty() || volume.id.size() > 64 || !Valid(volume.created) ||
       !IsVolumeOptions(volume.options)) {
-    return Corrupt("a volume's field is out of its range");
+    return Corrupt("a volume field is out of range");
   }
   return volume;
 }
@@ -391,7 +391,7 @@ Result<LeftoverRecord> DecodeLeftover(ByteView raw) {
     return leftover;
   }
   if (!IsInoOfEntry(record.ino) || record.parent <= 0 || !IsEntryName(record.name)) {
-    return Corrupt("a file that has moved leads nowhere");
+    return Corrupt("the record of a renamed file has no valid destination");
   }
   leftover.ino = Ino{static_cast<uint64_t>(record.ino)};
   leftover.moved_to = {Ino{static_cast<uint64_t>(record.parent)}, std::move(record.name)};
@@ -418,7 +418,7 @@ Result<SessionRecord> DecodeSession(ByteView raw) {
   session.lease_ms = record.lease_ms;
   session.renewals = static_cast<uint64_t>(record.renewals);
   if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax) {
-    return Corrupt("a session's field is out of its range");
+    return Corrupt("a session field is out of range");
   }
   return session;
 }
@@ -442,7 +442,7 @@ Result<WritersRecord> DecodeWriters(ByteView raw) {
   records::WritersRecord record;
   RETURN_IF_ERROR(Read(raw, record));
   if (record.delegation < 0 || record.delegation > 2) {
-    return Corrupt("a delegation of no known kind");
+    return Corrupt("unknown delegation state");
   }
   WritersRecord writers;
   writers.delegation = static_cast<WritersRecord::Delegation>(record.delegation);

@@ -17,7 +17,7 @@ Result<uint64_t> LeaseBlock(client::Kv& kv, uint64_t size) {
     ASSIGN_OR_RETURN(const auto record, kv.Get(keys::NextIno()));
     const auto next = record ? state::DecodeI64(record->value) : std::nullopt;
     if (!next || *next <= static_cast<int64_t>(kRootIno.value()) || *next > kInoMax) {
-      return Fail(ErrorCode::kCorrupt, "the volume's counter of inode numbers is wrong");
+      return Fail(ErrorCode::kCorrupt, "the volume's inode number counter is corrupt");
     }
     Batch batch;
     batch.FreesSpace();  // it takes no more than before, and sessions need numbers to erase things
@@ -26,7 +26,8 @@ Result<uint64_t> LeaseBlock(client::Kv& kv, uint64_t size) {
     ASSIGN_OR_RETURN(const client::TransactReply reply, batch.Commit(kv));
     if (reply.succeeded) return static_cast<uint64_t>(*next);
   }
-  return Fail(ErrorCode::kConflict, "the counter of inode numbers kept changing");
+  return Fail(ErrorCode::kConflict,
+              "cannot allocate inode numbers: too many conflicts with other clients");
 }
 
 }  // namespace
@@ -40,7 +41,7 @@ Result<Ino> InoAllocator::NextOf(Lease& lease, const Find& find) {
       lease.next = find(lease.next, lease.end);
       if (lease.next < lease.end) return Ino{lease.next++};
       if (fiber::Cancelled())
-        return Fail(ErrorCode::kCancelled, "cancelled before it was numbered");
+        return Fail(ErrorCode::kCancelled, "interrupted while waiting for an inode number");
       if (lease.leasing) {
         lease.leased.Wait(lease.mutex);
         continue;

@@ -20,7 +20,8 @@ constexpr keys::Used kAll[] = {keys::Used::kInodes, keys::Used::kBytes};
 Status Move(Batch& batch, Bytes key, const client::Record& record, keys::Used what, bool changes) {
   const auto value = state::DecodeI64(record.value);
   if (!value)
-    return Fail(ErrorCode::kCorrupt, "a directory's count of what it uses is not 8 bytes");
+    return Fail(ErrorCode::kCorrupt,
+                "a directory's usage counter is corrupt: it is not 8 bytes long");
   if (changes) {
     batch.RequireExists(key);
     batch.Add(std::move(key), -*value);
@@ -55,7 +56,8 @@ Status MoveAll(client::Kv& kv, std::span<const Ino> directories) {
     ASSIGN_OR_RETURN(const bool moved, TryMoveAll(kv, directories, /*changes=*/attempt > 0));
     if (moved) return {};
   }
-  return Fail(ErrorCode::kConflict, "the counts of what is in use kept changing");
+  return Fail(ErrorCode::kConflict,
+              "cannot update the usage counters: too many conflicts with other clients");
 }
 
 }  // namespace

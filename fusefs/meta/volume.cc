@@ -20,17 +20,20 @@ constexpr int kFormatAttempts = 64;
 Status CheckOptions(const VolumeOptions& options) {
   if (!std::has_single_bit(options.block_bytes) || options.block_bytes < kBlockBytesMin ||
       options.block_bytes > kBlockBytesMax) {
-    return Fail(ErrorCode::kInvalidArgument, "block_size: a power of two from 4096 to 524288");
+    return Fail(ErrorCode::kInvalidArgument,
+                "block_size must be a power of two from 4096 to 524288");
   }
   if (options.small_bytes_max > std::min(options.block_bytes, kSmallBytesLimit)) {
-    return Fail(ErrorCode::kInvalidArgument, "small_limit: at most the block size and 131072");
+    return Fail(ErrorCode::kInvalidArgument,
+                "small_limit must not exceed the block size or 131072");
   }
   if ((options.root_mode & ~07777u) != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "root_mode: only permission bits");
+    return Fail(ErrorCode::kInvalidArgument, "root_mode must contain only permission bits");
   }
   constexpr uint64_t kMax = INT64_MAX;
   if (options.bytes_max > kMax || options.inodes_max > kMax) {
-    return Fail(ErrorCode::kInvalidArgument, "bytes_max and inodes_max: less than 2^63");
+    return Fail(ErrorCode::kInvalidArgument,
+                "the limits on bytes and inodes must be less than 2^63");
   }
   return {};
 }
@@ -44,8 +47,9 @@ Status CheckEmpty(client::Kv& kv) {
   ASSIGN_OR_RETURN(const client::ScanPage page, kv.Scan(request));
   if (page.items.empty()) return {};
   ASSIGN_OR_RETURN(const auto record, kv.Get(keys::Volume()));
-  return Fail(ErrorCode::kExists, record ? "the keyspace holds a volume already"
-                                         : "the keyspace holds keys that are no volume");
+  return Fail(ErrorCode::kExists,
+              record ? "the keyspace already contains a volume"
+                     : "the keyspace is not empty and is not a volume; use another name");
 }
 
 struct Identity {
@@ -98,7 +102,7 @@ Result<Volume> FormatVolume(client::Kv& kv, const VolumeOptions& options, const 
   batch.Put(keys::Header(kRootIno), EncodeDirectory(RootHeader(volume)));
   batch.Add(keys::UsedInVolume(keys::Used::kInodes), 1);
   ASSIGN_OR_RETURN(const client::TransactReply reply, batch.Commit(kv));
-  if (!reply.succeeded) return Fail(ErrorCode::kExists, "the keyspace holds a volume already");
+  if (!reply.succeeded) return Fail(ErrorCode::kExists, "the keyspace already contains a volume");
   return volume;
 }
 
@@ -114,7 +118,8 @@ Status SetVolumeLimits(client::Kv& kv, uint64_t bytes_max, uint64_t inodes_max) 
     if (!record) return Fail(ErrorCode::kNotFound, "the keyspace is not formatted as a volume");
     ASSIGN_OR_RETURN(Volume volume, DecodeVolume(record->value));
     if (volume.read_only) {
-      return Fail(ErrorCode::kReadOnly, "the volume has features that this version may only read");
+      return Fail(ErrorCode::kReadOnly,
+                  "the volume uses features of a newer version and is read-only for this one");
     }
     volume.options.bytes_max = bytes_max;
     volume.options.inodes_max = inodes_max;
@@ -125,7 +130,8 @@ Status SetVolumeLimits(client::Kv& kv, uint64_t bytes_max, uint64_t inodes_max) 
     ASSIGN_OR_RETURN(const client::TransactReply reply, batch.Commit(kv));
     if (reply.succeeded) return {};
   }
-  return Fail(ErrorCode::kConflict, "the volume's record kept changing");
+  return Fail(ErrorCode::kConflict,
+              "cannot update the volume's limits: too many conflicts with other clients");
 }
 
 }  // namespace metaring::fusefs

@@ -7,7 +7,7 @@ namespace {
 template <typename T>
 Result<T> Seen(Result<T> outcome) {
   if (outcome || outcome.error().code != ErrorCode::kPermissionDenied) return outcome;
-  return Fail(ErrorCode::kIo, "the cluster refuses this mount: " + outcome.error().message);
+  return Fail(ErrorCode::kIo, "the cluster denied this mount access: " + outcome.error().message);
 }
 
 }  // namespace

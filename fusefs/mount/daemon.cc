@@ -42,7 +42,7 @@ bool AwaitReady(int fd) {
   }
   struct stat st {};
   if (::stat(mountpoint.c_str(), &st) != 0) {
-    std::fprintf(stderr, "fusefs: the mount on %s cannot be read: %s\n", mountpoint.c_str(),
+    std::fprintf(stderr, "fusefs: cannot access the new mount on %s: %s\n", mountpoint.c_str(),
                  std::strerror(errno));
     ::_exit(kExitFailed);
   }

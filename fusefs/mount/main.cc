@@ -68,26 +68,26 @@ Result<std::string> IdentityWithoutOptions(const Wish& wish) {
     return wish.config_file;
   }
   const std::string missing =
-      wish.config_file.empty() ? "" : fmt::format("there is no {}: ", wish.config_file);
+      wish.config_file.empty() ? "" : fmt::format("{} does not exist and ", wish.config_file);
   return Fail(ErrorCode::kInvalidArgument,
               missing +
-                  "who this client is must be said by -o config=FILE, see kvctl.toml(5), or "
-                  "by the options ca, cert and key");
+                  "no client certificate is configured: use -o config=FILE (see kvctl.toml(5)), or "
+                  "the options ca, cert and key");
 }
 
 // Options that say nothing of this kind of SOURCE are refused, not ignored.
 Status CheckOptions(const Source& source, const MountOptions& options) {
   if (!source.embedded() && !options.volume.empty()) {
-    return Fail(ErrorCode::kInvalidArgument, "option volume: SOURCE names the volume");
+    return Fail(ErrorCode::kInvalidArgument,
+                "option volume applies only to an embedded store; name a cluster volume in SOURCE");
   }
   if (source.embedded() && HaveIdentity(options)) {
     return Fail(ErrorCode::kInvalidArgument,
-                "options config, ca, cert and key are for a volume of a cluster");
+                "options config, ca, cert and key apply only to a cluster volume");
   }
   if (source.embedded() && options.hard) {
     return Fail(ErrorCode::kInvalidArgument,
-                "options soft and hard are for a volume of a cluster: an embedded store answers "
-                "always, with its disk or with an error");
+                "options soft and hard apply only to a cluster volume");
   }
   return {};
 }
@@ -108,9 +108,11 @@ Result<CommandLine> Prepare(const Wish& wish) {
   RETURN_IF_ERROR(CheckFuseDevice());
   ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(ResolvePath(wish.mountpoint), line.fsname));
   if (line.source.embedded() && LiesIn(line.source.directory, line.mountpoint)) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("the store {} would be hidden by a mount on {}",
-                            Escaped(line.source.directory), Escaped(line.mountpoint)));
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "the store {} would be hidden by a mount on {}; choose a mountpoint outside its path",
+            Escaped(line.source.directory), Escaped(line.mountpoint)));
   }
   // The daemon works in "/".
   MountOptions& options = line.options;
@@ -205,7 +207,8 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
     // When nobody else has the volume open, whatever is without a name was left by a crash. A file
     // of a cluster's may be open in another mount.
     ASSIGN_OR_RETURN(const uint64_t swept, SweepVolume(parts.context, !parts.shared));
-    if (swept > 0) LogInfo("mount", "finished {} removals of an earlier mount", swept);
+    if (swept > 0)
+      LogInfo("mount", "completed {} deletions that an earlier mount left unfinished", swept);
   }
   Filesystem filesystem(parts.context, ForFilesystem(line));
   MountMetrics metrics({filesystem, parts.recent.get(), parts.writer.get(), opened.cluster.get(),
@@ -229,8 +232,9 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
           Escaped(line.mountpoint));
   if (!line.source.embedded()) {
     LogInfo("mount", "locks (flock, fcntl): {}",
-            line.options.local_locks ? "local, between this mount's users only"
-                                     : "refused; -o locks=local for locks within this mount");
+            line.options.local_locks
+                ? "local, among the users of this mount only"
+                : "disabled; use -o locks=local to enable them within this mount");
   }
   const Status served = session->Serve(ForServing(line, opened, filesystem));
   filesystem.invalidator.Stop();
@@ -286,7 +290,8 @@ int Fulfil(const Wish& wish) {
   const Result<CommandLine> line = Prepare(wish);
   if (!line) return Complain(line.error());
   if (HidesEntries(line->mountpoint)) {
-    fmt::print(stderr, "fusefs: {} is not empty: what is in it is hidden until it is unmounted\n",
+    fmt::print(stderr,
+               "fusefs: {} is not empty: its contents are hidden while the volume is mounted\n",
                Escaped(line->mountpoint));
   }
   std::optional<Daemon> daemon;
@@ -318,21 +323,22 @@ int MountForMount(int argc, char** argv) {
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app{"Mounts a volume of Metaring."};
+  CLI::App app{"Mount a Metaring volume."};
   Wish wish;
-  app.add_flag("-f,--foreground", wish.foreground, "stay in the foreground and log to stderr");
-  app.add_option("-o", wish.options, "mount options, separated by commas")
+  app.add_flag("-f,--foreground", wish.foreground, "Stay in the foreground and log to stderr");
+  app.add_option("-o", wish.options, "Comma-separated mount options")
       ->type_name("OPTIONS")
       ->expected(1)
       ->take_all();
   app.add_option("SOURCE", wish.source, kSourceHelp)->required();
-  app.add_option("MOUNTPOINT", wish.mountpoint, "an existing directory")->required();
+  app.add_option("MOUNTPOINT", wish.mountpoint, "An existing directory")->required();
   app.set_version_flag("-V,--version", "fusefs " METARING_VERSION);
   app.footer("Mount options:\n" + DescribeMountOptions() +
-             "\nUnmount with: fusermount3 -u MOUNTPOINT (or umount, or SIGTERM).\n"
-             "`fusefs check SOURCE` verifies a volume: fusefs check --help.\n"
-             "Exit status: 0 mounted (with -f: unmounted, and all is stored), 1 failed, 70 a disk "
-             "failed.");
+             "\n"
+             "Unmount with `fusermount3 -u MOUNTPOINT`, umount or SIGTERM.\n"
+             "To check a volume, see `fusefs check --help`.\n"
+             "Exit status: 0 mounted (with -f: unmounted and all writes flushed), 1 failed, 70 "
+             "disk failure.");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {

@@ -18,9 +18,9 @@ constexpr std::string_view kPort = ":7400";  // where nodes have clients, unless
 tl::unexpected<Error> WrongLine(std::string_view what) {
   return Fail(
       ErrorCode::kInvalidArgument,
-      fmt::format("{}; usage: {} SOURCE MOUNTPOINT [-sfnv] [-o OPTIONS]; fusefs --help has the "
-                  "options",
-                  what, kProgram));
+      fmt::format(
+          "{}; usage: {} SOURCE MOUNTPOINT [-sfnv] [-o OPTIONS]; `fusefs --help` lists the options",
+          what, kProgram));
 }
 
 bool HasPort(std::string_view host) {
@@ -83,10 +83,10 @@ Result<MountCommand> ParseMountCommand(int argc, char** argv) {
   ::opterr = 0;
   for (int flag = 0; (flag = ::getopt(argc, argv, "sfnvo:t:")) != -1;) {
     if (!TakeFlag(flag, command)) {
-      return WrongLine(fmt::format("option -{} is not known", static_cast<char>(::optopt)));
+      return WrongLine(fmt::format("unknown option -{}", static_cast<char>(::optopt)));
     }
   }
-  if (argc - ::optind != 2) return WrongLine("one SOURCE and one MOUNTPOINT are wanted");
+  if (argc - ::optind != 2) return WrongLine("expected one SOURCE and one MOUNTPOINT");
   const std::string source = argv[::optind];
   command.source = SourceOfFstab(source);
   command.mountpoint = argv[::optind + 1];

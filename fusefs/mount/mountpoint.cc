@@ -78,10 +78,11 @@ std::optional<std::string> VolumeAt(const std::string& mountpoint, const std::st
 }
 
 tl::unexpected<Error> PlaceOfTheDead(const std::string& mountpoint) {
-  return Fail(ErrorCode::kBusy,
-              fmt::format("mountpoint {} is the place of a mount whose process is gone: run "
-                          "fusermount3 -u {}",
-                          mountpoint, mountpoint));
+  return Fail(
+      ErrorCode::kBusy,
+      fmt::format(
+          "mountpoint {} holds a dead mount whose process has exited: run fusermount3 -u {}",
+          mountpoint, mountpoint));
 }
 
 }  // namespace
@@ -108,16 +109,16 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
   struct stat st {};
   if (::stat(path.c_str(), &st) != 0) {
     if (errno == ENOENT) {
-      return Fail(ErrorCode::kNotFound, fmt::format("mountpoint {} does not exist: make it first "
-                                                    "(mkdir {})",
-                                                    shown, shown));
+      return Fail(
+          ErrorCode::kNotFound,
+          fmt::format("mountpoint {} does not exist: create it first (mkdir {})", shown, shown));
     }
     if (errno == ENOTCONN) return PlaceOfTheDead(shown);
     return Fail(ErrnoError(errno, "mountpoint " + shown));
   }
   if (!S_ISDIR(st.st_mode)) {
     return Fail(ErrorCode::kNotDirectory,
-                fmt::format("mountpoint {} is not a directory: take another place", shown));
+                fmt::format("mountpoint {} is not a directory: choose a directory", shown));
   }
   char resolved[PATH_MAX];
   if (::realpath(path.c_str(), resolved) == nullptr) {
@@ -127,9 +128,10 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
     // Attributes may still be in the kernel; figures never are.
     struct statfs figures {};
     if (::statfs(resolved, &figures) != 0 && errno == ENOTCONN) return PlaceOfTheDead(shown);
-    return Fail(ErrorCode::kBusy,
-                fmt::format("{} is already mounted on {}: umount {} first, or take another place",
-                            Escaped(*volume), shown, shown));
+    return Fail(
+        ErrorCode::kBusy,
+        fmt::format("{} is already mounted on {}: umount {} first, or choose another directory",
+                    Escaped(*volume), shown, shown));
   }
   return std::string(resolved);
 }
@@ -155,7 +157,7 @@ Status CheckFuseDevice() {
   }
   if (errno == ENOENT || errno == ENODEV || errno == ENXIO) {
     return Fail(ErrorCode::kUnavailable,
-                "there is no /dev/fuse: load the kernel module (modprobe fuse)");
+                "/dev/fuse is not available: load the kernel module (modprobe fuse)");
   }
   // Without the right to open it, fusermount3 may still do so for us.
   if (errno == EACCES && ::geteuid() != 0 && ::access("/usr/bin/fusermount3", X_OK) == 0) return {};

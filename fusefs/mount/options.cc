@@ -154,40 +154,37 @@ std::vector<Option> SourceOptions() {
   using M = MountOptions;
   using K = OptionKind;
   return {
-      {{"volume", K::kText, "default",
-        "the volume in embedded:DIR; a mount makes it when it is missing"},
+      {{"volume", K::kText, "default", "volume in an embedded store; created if it does not exist"},
        SetText<&M::volume>},
-      {{"config", K::kText, "", "of a cluster: a kvctl.toml with CA, certificate and key"},
+      {{"config", K::kText, "", "cluster: kvctl.toml file with the CA, certificate and key"},
        SetText<&M::config_file>},
-      {{"ca", K::kText, "", "of a cluster: who may sign its nodes' certificates (PEM)"},
+      {{"ca", K::kText, "", "cluster: CA certificates that sign node certificates (PEM)"},
        SetText<&M::ca_file>},
-      {{"cert", K::kText, "", "of a cluster: the own certificate (PEM)"},
-       SetText<&M::certificate_file>},
-      {{"key", K::kText, "", "of a cluster: the key of the own certificate (PEM)"},
+      {{"cert", K::kText, "", "cluster: client certificate (PEM)"}, SetText<&M::certificate_file>},
+      {{"key", K::kText, "", "cluster: private key of the client certificate (PEM)"},
        SetText<&M::key_file>},
-      {{"read_mode", K::kText, "as the nodes are set",
-        "of a cluster: lease (the leader's word is enough) or read_index (a majority confirms it)"},
+      {{"read_mode", K::kText, "the node's setting",
+        "cluster: lease (the leader answers alone) or read_index (a majority confirms each read)"},
        SetReadMode},
       {{"op_timeout", K::kSeconds, "30",
-        "of a cluster: how long an operation may take, 0.1 to 3600"},
+        "cluster: time limit for an operation, 0.1 to 3600 seconds"},
        SetOpTimeout},
       {{"soft", K::kFlag, "on",
-        "of a cluster: without an answer in op_timeout, ETIMEDOUT or EIO; EINTR after a signal"},
+        "cluster: fail with ETIMEDOUT or EIO after op_timeout, and with EINTR after a signal"},
        SetFlag<&M::hard, false>},
       {{"hard", K::kFlag, "",
-        "of a cluster: tried until it is answered, or its caller killed; a write that may be done "
-        "already, for 5 minutes"},
+        "cluster: retry until the operation completes or its process is killed; a write with an "
+        "unknown outcome is retried for 5 minutes"},
        SetFlag<&M::hard, true>},
       {{"lease", K::kSeconds, "20",
-        "of a cluster: after so long without an answer others may erase what this mount has open "
-        "and they have removed; 1 to 3600"},
+        "cluster: session lifetime, 1 to 3600 seconds; after it expires, open files that other "
+        "mounts removed may be deleted"},
        SetLease},
       {{"delegation", K::kText, "on",
-        "of a cluster: on (while nobody else changes the volume, the mount answers from memory) or "
-        "off"},
+        "cluster: on (the only writer of a volume serves metadata from its cache) or off"},
        SetDelegation},
       {{"locks", K::kText, "none",
-        "of a cluster: local (flock and fcntl hold within this mount) or none (they fail)"},
+        "cluster: local (flock and fcntl locks work within this mount) or none (they fail)"},
        SetLocks},
   };
 }
@@ -197,15 +194,17 @@ std::vector<Option> CreationOptions() {
   using M = MountOptions;
   using K = OptionKind;
   return {
-      {{"max_bytes", K::kBytes, "", "limit of the volume's content (0: none); may be changed"},
+      {{"max_bytes", K::kBytes, "",
+        "quota for the volume's content (0: unlimited); can be changed later"},
        SetBytes<&M::bytes_max>},
-      {{"max_inodes", K::kBytes, "", "limit of the number of files (0: none); may be changed"},
+      {{"max_inodes", K::kBytes, "",
+        "quota for the number of files (0: unlimited); can be changed later"},
        SetBytes<&M::inodes_max>},
       {{"block_size", K::kBytes, "64K",
-        "of content; 4K to 512K, a power of two; fixed at creation"},
+        "size of content blocks: a power of two from 4K to 512K; fixed at creation"},
        SetBytes<&M::block_bytes>},
       {{"small_limit", K::kBytes, "4K",
-        "content up to this lies beside the entry; fixed at creation"},
+        "store content up to this size next to the directory entry; fixed at creation"},
        SetBytes<&M::small_bytes_max>},
   };
 }
@@ -216,38 +215,41 @@ std::vector<Option> KernelOptions() {
   using K = OptionKind;
   return {
       {{"ro", K::kFlag, "", "mount read-only"}, SetFlag<&M::read_only, true>},
-      {{"rw", K::kFlag, "on", "mount for reading and writing"}, SetFlag<&M::read_only, false>},
-      {{"allow_other", K::kFlag, "", "other users than the mounting one may use it"},
+      {{"rw", K::kFlag, "on", "mount read-write"}, SetFlag<&M::read_only, false>},
+      {{"allow_other", K::kFlag, "", "let other users access the mount"},
        SetFlag<&M::allow_other, true>},
-      {{"attr_timeout", K::kSeconds, "86400; of a cluster 1",
-        "how long the kernel may keep attributes"},
+      {{"attr_timeout", K::kSeconds, "embedded 86400, cluster 1",
+        "seconds for which the kernel caches attributes"},
        SetSeconds<&M::attr_timeout_seconds>},
-      {{"entry_timeout", K::kSeconds, "86400; of a cluster 1",
-        "how long the kernel may keep names"},
+      {{"entry_timeout", K::kSeconds, "embedded 86400, cluster 1",
+        "seconds for which the kernel caches names"},
        SetSeconds<&M::entry_timeout_seconds>},
-      {{"negative_timeout", K::kSeconds, "86400; of a cluster 0",
-        "how long the kernel may keep missing names"},
+      {{"negative_timeout", K::kSeconds, "embedded 86400, cluster 0",
+        "seconds for which the kernel caches missing names"},
        SetSeconds<&M::negative_timeout_seconds>},
-      {{"nosuid", K::kFlag, "on", "set-user-ID bits have no effect"}, SetFlag<&M::suid, false>},
-      {{"suid", K::kFlag, "", "set-user-ID bits have effect (root only)"}, SetFlag<&M::suid, true>},
-      {{"nodev", K::kFlag, "on", "device files have no effect"}, SetFlag<&M::dev, false>},
-      {{"dev", K::kFlag, "", "device files have effect (root only)"}, SetFlag<&M::dev, true>},
-      {{"exec", K::kFlag, "on", "programs may be run from it"}, SetFlag<&M::exec, true>},
-      {{"noexec", K::kFlag, "", "no programs may be run from it"}, SetFlag<&M::exec, false>},
-      {{"fsname", K::kText, "SOURCE", "what mount(8) and df(1) show as the device"},
+      {{"nosuid", K::kFlag, "on", "ignore set-user-ID and set-group-ID bits"},
+       SetFlag<&M::suid, false>},
+      {{"suid", K::kFlag, "", "honour set-user-ID and set-group-ID bits (root only)"},
+       SetFlag<&M::suid, true>},
+      {{"nodev", K::kFlag, "on", "do not allow access to device files"}, SetFlag<&M::dev, false>},
+      {{"dev", K::kFlag, "", "allow access to device files (root only)"}, SetFlag<&M::dev, true>},
+      {{"exec", K::kFlag, "on", "allow programs to be executed"}, SetFlag<&M::exec, true>},
+      {{"noexec", K::kFlag, "", "do not allow programs to be executed"}, SetFlag<&M::exec, false>},
+      {{"fsname", K::kText, "SOURCE", "device name that mount(8) and df(1) show"},
        SetText<&M::fsname>},
-      {{"subtype", K::kText, "fusefs", "the type that mount(8) shows is fuse.SUBTYPE"},
+      {{"subtype", K::kText, "fusefs", "show the filesystem type as fuse.SUBTYPE"},
        SetText<&M::subtype>},
       {{"metrics", K::kText, "",
-        "ADDRESS:PORT, a loopback one, where /metrics is for Prometheus; each mount has its own"},
+        "serve Prometheus metrics on this loopback ADDRESS:PORT; one port per mount"},
        SetText<&M::metrics>},
       {{"log_file", K::kText, "", "append log lines to this file"}, SetText<&M::log_file>},
       {{"log_level", K::kText, "info", "debug, info, warn or error"}, SetLogLevel},
       {{"threads", K::kNumber, "4 to 16",
-        "threads that serve requests, 1 to 256; without: twice the processors"},
+        "request threads, 1 to 256; by default twice the number of CPUs"},
        SetThreads},
       {{"default_permissions", K::kFlag, "on", "always on: the kernel checks permissions"}, Accept},
-      {{"defaults", K::kFlag, "", "no effect; for fstab(5), as auto, noauto, nofail, _netdev"},
+      {{"defaults", K::kFlag, "",
+        "no effect; accepted for fstab(5), like auto, noauto, nofail and _netdev"},
        Accept},
   };
 }
@@ -313,7 +315,7 @@ bool IsOfCheck(std::string_view name) {
 tl::unexpected<Error> UnknownOption(std::string_view name, bool for_check) {
   if (name == "remount") {
     return Fail(ErrorCode::kInvalidArgument,
-                "option remount: a mount cannot be changed; unmount it, and mount it again");
+                "option remount is not supported: unmount the volume and mount it again");
   }
   return Fail(ErrorCode::kInvalidArgument, fmt::format("unknown option '{}'; see fusefs {}--help",
                                                        Escaped(name), for_check ? "check " : ""));

@@ -155,10 +155,13 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
   const fuse_lowlevel_ops handlers = Handlers();
   fuse_session* const raw = fuse_session_new(&arguments, &handlers, sizeof(handlers), &filesystem);
   fuse_opt_free_args(&arguments);
-  if (raw == nullptr) return Fail(ErrorCode::kInvalidArgument, "libfuse refused the options");
+  if (raw == nullptr)
+    return Fail(ErrorCode::kInvalidArgument,
+                "libfuse rejected the mount options; see its message in the log");
   std::unique_ptr<Session> session(new Session(raw, filesystem.kernel_io));
   if (fuse_session_mount(raw, mountpoint.c_str()) != 0) {
-    return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) + " failed, see above");
+    return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) +
+                                    " failed; see libfuse's message in the log");
   }
   session->mountpoint_ = mountpoint;
   session->device_ = DeviceAt(mountpoint);
@@ -166,7 +169,7 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
   io.read = ReadRequest;
   io.writev = WriteReply;
   if (fuse_session_custom_io(raw, &io, fuse_session_fd(raw)) != 0) {
-    return Fail(ErrorCode::kInternal, "libfuse refused to share its input and output");
+    return Fail(ErrorCode::kInternal, "libfuse rejected the custom I/O handlers");
   }
   return session;
 }

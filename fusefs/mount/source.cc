@@ -33,8 +33,9 @@ constexpr std::chrono::seconds kBeginWithin{30};
 // Whether a keyspace that is not there is to be made.
 Status MayMake(const std::string& volume, const MountOptions& options) {
   if (!options.read_only) return {};
-  return Fail(ErrorCode::kNotFound,
-              fmt::format("there is no volume '{}', and none is made with -o ro", volume));
+  return Fail(
+      ErrorCode::kNotFound,
+      fmt::format("volume '{}' does not exist; read-only access does not create it", volume));
 }
 
 Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::Embedded& store, const std::string& volume,
@@ -56,10 +57,12 @@ Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::RemoteCluster& cluster,
       volume, client::VolumeKeyspaceOptions(), cluster.DefaultDeadline());
   // Another mount may make it at this moment.
   if (!made && made.error().code == ErrorCode::kPermissionDenied) {
-    return Fail(ErrorCode::kPermissionDenied,
-                fmt::format("there is no volume '{}' that this certificate may use, and it may not "
-                            "make one (see `kvctl volume create` and `kvctl grant`): {}",
-                            volume, made.error().message));
+    return Fail(
+        ErrorCode::kPermissionDenied,
+        fmt::format(
+            "volume '{}' does not exist or this certificate has no grant for it, and the "
+            "certificate may not create it (see `kvctl volume create` and `kvctl grant`): {}",
+            volume, made.error().message));
   }
   if (!made && made.error().code != ErrorCode::kExists) return Fail(made.error());
   return client::OpenRemoteKv(cluster, volume);
@@ -73,10 +76,11 @@ Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOp
   }
   if (!source.endpoints.empty()) config.endpoints = source.endpoints;
   if (config.endpoints.empty()) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("SOURCE '/{}' names no node: HOST:PORT/{}, or -o config=FILE with "
-                            "endpoints",
-                            source.volume, source.volume));
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "SOURCE '/{}' names no node: use HOST:PORT/{}, or -o config=FILE with endpoints",
+            source.volume, source.volume));
   }
   if (!options.ca_file.empty()) config.ca_file = options.ca_file;
   if (!options.certificate_file.empty()) config.certificate_file = options.certificate_file;
@@ -86,8 +90,8 @@ Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOp
   }
   if (config.read_mode == client::ReadMode::kStale) {
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}: read_mode is stale, and a mount must see what was written: -o "
-                            "read_mode=lease or read_index",
+                fmt::format("{}: a mount cannot use read_mode stale, because it must read its own "
+                            "writes; use -o read_mode=lease or read_index",
                             options.config_file));
   }
   ASSIGN_OR_RETURN(client::RemoteOptions remote, client::RemoteOptionsOf(config));
@@ -112,7 +116,7 @@ Status CheckFixed(std::string_view name, const std::optional<uint64_t>& wanted, 
   if (!wanted || *wanted == has) return {};
   return Fail(
       ErrorCode::kInvalidArgument,
-      fmt::format("option {}: the volume was made with {}, which cannot be changed", name, has));
+      fmt::format("option {}: the volume was created with {}, which cannot be changed", name, has));
 }
 
 Result<Volume> AdjustVolume(client::Kv& kv, Volume volume, const MountOptions& options) {
@@ -120,8 +124,9 @@ Result<Volume> AdjustVolume(client::Kv& kv, Volume volume, const MountOptions& o
   RETURN_IF_ERROR(
       CheckFixed("small_limit", options.small_bytes_max, volume.options.small_bytes_max));
   if (volume.read_only && !options.read_only) {
-    return Fail(ErrorCode::kFormatMismatch,
-                "the volume has features that this version may only read: mount it with -o ro");
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        "the volume uses features of a newer version: upgrade fusefs, or mount it with -o ro");
   }
   const uint64_t bytes_max = options.bytes_max.value_or(volume.options.bytes_max);
   const uint64_t inodes_max = options.inodes_max.value_or(volume.options.inodes_max);
@@ -190,10 +195,10 @@ Result<Source> ParseSource(const std::string& text) {
   const bool is_path = slash == 0 && text.find('/', 1) != std::string::npos;
   if (text.starts_with(kEmbedded) || slash == std::string::npos || slash + 1 == text.size() ||
       is_path) {
-    return Fail(ErrorCode::kInvalidArgument, fmt::format("SOURCE '{}' is neither embedded:DIR nor "
-                                                         "HOST:PORT[,HOST:PORT...]/VOLUME "
-                                                         "nor file:LIST/VOLUME nor /VOLUME",
-                                                         Escaped(text)));
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("invalid SOURCE '{}': expected embedded:DIR, "
+                            "HOST:PORT[,HOST:PORT...]/VOLUME, file:LIST/VOLUME or /VOLUME",
+                            Escaped(text)));
   }
   Source source;
   source.volume = text.substr(slash + 1);

@@ -26,7 +26,10 @@ VolumeParts::VolumeParts(const OpenedVolume& opened, const MountOptions& options
 VolumeParts::~VolumeParts() {
   if (!writer) return;
   if (const Status left = writer->Leave(); !left) {
-    LogInfo("mount", "others wait before they take this mount for gone: {}", left.error().message);
+    LogInfo(
+        "mount",
+        "cannot deregister as a writer; other mounts get no delegation until the entry expires: {}",
+        left.error().message);
   }
 }
 

@@ -66,7 +66,7 @@ Result<BlockIndexes> ExistingBlocks(const Context& ctx, const Inode& inode, uint
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
       const auto index = keys::ParseBlock(item.key);
-      if (!index) return Fail(ErrorCode::kCorrupt, "a block under a wrong key");
+      if (!index) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
       found.push_back(*index);
     }
     scan.cursor = std::move(page.cursor);

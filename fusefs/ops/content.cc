@@ -200,7 +200,7 @@ Status ShrinkInSteps(const Context& ctx, const InodeRef& ref, int64_t size) {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     if (!page.items.empty()) {
       const auto first = keys::ParseBlock(page.items.front().key);
-      if (!first) return Fail(ErrorCode::kCorrupt, "a block under a wrong key");
+      if (!first) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
       steps.push_back(*first);
     }
     scan.cursor = std::move(page.cursor);
@@ -220,10 +220,10 @@ Status CheckSpace(const Context& ctx, int64_t more_bytes, int64_t more_inodes) {
   if (!bytes_bound && !inodes_bound) return {};
   ASSIGN_OR_RETURN(const VolumeUsage usage, StatVolume(ctx));
   if (bytes_bound && usage.bytes_used + static_cast<uint64_t>(more_bytes) > options.bytes_max) {
-    return Fail(ErrorCode::kNoSpace, "the volume's bound of bytes is reached");
+    return Fail(ErrorCode::kNoSpace, "the volume has reached its quota (max_bytes)");
   }
   if (inodes_bound && usage.inodes_used + static_cast<uint64_t>(more_inodes) > options.inodes_max) {
-    return Fail(ErrorCode::kNoSpace, "the volume's bound of inodes is reached");
+    return Fail(ErrorCode::kNoSpace, "the volume has reached its quota (max_inodes)");
   }
   return {};
 }

@@ -22,13 +22,14 @@ constexpr uint64_t kAllocatedBlocksMax = 1 << 20;
 
 Status CheckRequest(const Context& ctx, const FallocateRequest& request) {
   if (request.offset < 0 || request.length <= 0) {
-    return Fail(ErrorCode::kInvalidArgument, "offset or length: negative or zero");
+    return Fail(ErrorCode::kInvalidArgument,
+                "the offset must not be negative and the length must be positive");
   }
   if (request.length > kFileBytesMax || request.offset > kFileBytesMax - request.length) {
-    return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
   if (request.punch_hole && (!request.keep_size || request.zero_range)) {
-    return Fail(ErrorCode::kUnsupported, "punch_hole goes with keep_size and not with zero_range");
+    return Fail(ErrorCode::kUnsupported, "punch_hole requires keep_size and excludes zero_range");
   }
   const auto blocks = static_cast<uint64_t>(request.length) / ctx.volume.options.block_bytes;
   if (!request.punch_hole && blocks > kAllocatedBlocksMax) {
@@ -58,7 +59,8 @@ class Allocator {
   Result<std::optional<Node>> Step() {
     ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx_, request_.ref));
     Inode& inode = stored.inode;
-    if (inode.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "a directory has no content");
+    if (inode.IsDirectory())
+      return Fail(ErrorCode::kIsDirectory, "cannot allocate space in a directory");
     if (!inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
     const int64_t allocated = inode.bytes_allocated;
     Batch batch;

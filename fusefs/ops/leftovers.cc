@@ -31,7 +31,7 @@ Result<std::optional<StoredLeftover>> LoadLeftover(const Context& ctx, Ino home,
   StoredLeftover leftover;
   ASSIGN_OR_RETURN(leftover.record, DecodeLeftover(record->value));
   if (leftover.record.ino != ino) {
-    return Fail(ErrorCode::kCorrupt, "a leftover under another inode's key");
+    return Fail(ErrorCode::kCorrupt, "a leftover record is stored under the key of another inode");
   }
   leftover.version = record->version;
   return leftover;

@@ -28,9 +28,12 @@ Result<Node> MoveToOwnPlace(const Context& ctx, Batch& batch, const Stored& targ
 
 Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& request) {
   ASSIGN_OR_RETURN(const Stored target, LoadByRef(ctx, request.target));
-  if (target.header) return Fail(ErrorCode::kNotPermitted, "a directory has one name only");
-  if (target.inode.nlink == 0) return Fail(ErrorCode::kNotFound, "the object lost its last name");
-  if (target.inode.nlink >= kLinksMax) return Fail(ErrorCode::kTooManyLinks, "65000 links at most");
+  if (target.header)
+    return Fail(ErrorCode::kNotPermitted, "cannot create a hard link to a directory");
+  if (target.inode.nlink == 0)
+    return Fail(ErrorCode::kNotFound, "cannot link a file that has been unlinked");
+  if (target.inode.nlink >= kLinksMax)
+    return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
 
   const int64_t now = ctx.clock.WallNanos();
   Batch batch;
@@ -43,9 +46,10 @@ Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& reque
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (reply.succeeded) return linked;
   if (reply.failed_compare == parent_compare) {
-    return Fail(ErrorCode::kNotFound, "the directory is gone");
+    return Fail(ErrorCode::kNotFound, "the directory was removed");
   }
-  if (reply.failed_compare == absent_compare) return Fail(ErrorCode::kExists, "the name exists");
+  if (reply.failed_compare == absent_compare)
+    return Fail(ErrorCode::kExists, "the name already exists");
   return kLost;
 }
 

@@ -19,7 +19,7 @@ Result<std::optional<Names>> TryListXattr(const Context& ctx, const InodeRef& re
   const Bytes prefix = keys::LargeXattrPrefix(stored.home(), stored.inode.ino);
   for (const client::ScanItem& item : large) {
     auto name = keys::ParseLargeXattr(prefix, item.key);
-    if (!name) return Fail(ErrorCode::kCorrupt, "a large xattr under a wrong key");
+    if (!name) return Fail(ErrorCode::kCorrupt, "a large xattr has an invalid key");
     names.push_back(std::move(*name));
   }
   return names;

@@ -22,20 +22,22 @@ Status CheckRequest(const MakeRequest& request) {
       break;
     case S_IFLNK:
       if (request.symlink_target.empty()) {
-        return Fail(ErrorCode::kNotFound, "a symbolic link's target is not empty");
+        return Fail(ErrorCode::kNotFound, "the target of a symbolic link must not be empty");
       }
       if (request.symlink_target.size() > kSymlinkBytesMax) {
-        return Fail(ErrorCode::kNameTooLong, "a symbolic link's target has at most 4095 bytes");
+        return Fail(ErrorCode::kNameTooLong,
+                    "the target of a symbolic link must not exceed 4095 bytes");
       }
       if (request.symlink_target.find('\0') != Bytes::npos) {
-        return Fail(ErrorCode::kInvalidArgument, "a symbolic link's target has no NUL");
+        return Fail(ErrorCode::kInvalidArgument,
+                    "the target of a symbolic link must not contain NUL");
       }
       break;
     default:
-      return Fail(ErrorCode::kInvalidArgument, "mode: an unknown type of file");
+      return Fail(ErrorCode::kInvalidArgument, "mode has an unknown file type");
   }
   if ((request.mode & ~uint32_t{S_IFMT | 07777}) != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "mode: bits outside of type and permissions");
+    return Fail(ErrorCode::kInvalidArgument, "mode has bits other than file type and permissions");
   }
   return {};
 }
@@ -50,12 +52,12 @@ Result<Stored> LoadParent(const Context& ctx, Ino parent, bool for_directory) {
     if (directory && directory->inode.nlink >= kLinksMax - kLinksUnseenMax) {
       ASSIGN_OR_RETURN(directory, LoadDirectory(ctx, parent));
     }
-    if (!directory) return Fail(ErrorCode::kNotFound, "the directory is gone");
+    if (!directory) return Fail(ErrorCode::kNotFound, "the directory was removed");
     return std::move(*directory);
   }
   Stored stored;
   ASSIGN_OR_RETURN(const auto record, ctx.kv.Get(keys::Header(parent)));
-  if (!record) return Fail(ErrorCode::kNotFound, "the directory is gone");
+  if (!record) return Fail(ErrorCode::kNotFound, "the directory was removed");
   ASSIGN_OR_RETURN(stored.header, DecodeDirectory(record->value));
   stored.version = record->version;
   stored.inode = DirectoryInode(parent, *stored.header, stored.counters);
@@ -125,7 +127,7 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   const bool is_directory = S_ISDIR(request.mode);
   ASSIGN_OR_RETURN(const Stored parent, LoadParent(ctx, request.parent, is_directory));
   if (is_directory && parent.inode.nlink >= kLinksMax) {
-    return Fail(ErrorCode::kTooManyLinks, "65000 links at most");
+    return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
   }
   RETURN_IF_ERROR(CheckSpace(ctx, 0, 1));
 
@@ -161,7 +163,8 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   batch.Count(ctx.usage.counting(), made.place, {.inodes = 1});
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (reply.succeeded) return made;
-  if (reply.failed_compare == absent_compare) return Fail(ErrorCode::kExists, "the name exists");
+  if (reply.failed_compare == absent_compare)
+    return Fail(ErrorCode::kExists, "the name already exists");
   return kLost;
 }
 

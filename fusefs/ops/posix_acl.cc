@@ -74,20 +74,22 @@ Result<Acl> ParseAcl(ByteView raw) {
   Reader reader(raw);
   const uint32_t version = reader.LittleU32();
   if (!reader.ok() || reader.rest().size() % kEntryBytes != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "an ACL of a wrong size");
+    return Fail(ErrorCode::kInvalidArgument, "the ACL has an invalid size");
   }
-  if (version != kVersion) return Fail(ErrorCode::kUnsupported, "an ACL of an unknown version");
+  if (version != kVersion) return Fail(ErrorCode::kUnsupported, "the ACL has an unknown version");
   Acl acl;
   acl.reserve(reader.rest().size() / kEntryBytes);
   while (!reader.Done()) {
     const uint32_t head = reader.LittleU32();
     const uint32_t id = reader.LittleU32();
     const auto tag = static_cast<uint16_t>(head);
-    if (!IsTag(tag)) return Fail(ErrorCode::kInvalidArgument, "an ACL entry of an unknown tag");
+    if (!IsTag(tag)) return Fail(ErrorCode::kInvalidArgument, "an ACL entry has an unknown tag");
     const auto known = static_cast<Tag>(tag);
     acl.push_back({known, static_cast<uint16_t>(head >> 16), HasId(known) ? id : kNoId});
   }
-  if (!acl.empty() && !IsValid(acl)) return Fail(ErrorCode::kInvalidArgument, "not a valid ACL");
+  if (!acl.empty() && !IsValid(acl))
+    return Fail(ErrorCode::kInvalidArgument,
+                "the ACL has missing, duplicate or misordered entries");
   return acl;
 }
 

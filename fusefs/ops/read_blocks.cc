@@ -17,7 +17,7 @@ Status CheckNotMoved(const Context& ctx, const Node& node) {
   ASSIGN_OR_RETURN(const Stored stored, LoadByRef(ctx, node.ref()));
   if (stored.place != node.place || stored.inode.generation != node.inode.generation ||
       stored.inode.small_content != node.inode.small_content) {
-    return Fail(ErrorCode::kStale, "the content has moved");
+    return Fail(ErrorCode::kStale, "the file was moved or truncated during the read");
   }
   return {};
 }
@@ -56,7 +56,7 @@ Result<std::vector<Block>> ReadRange(const Context& ctx, const Inode& inode, uin
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (client::ScanItem& item : page.items) {
       const auto index = keys::ParseBlock(item.key);
-      if (!index) return Fail(ErrorCode::kCorrupt, "a block under a wrong key");
+      if (!index) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
       blocks.push_back({*index, std::move(item.record.value)});
     }
     scan.cursor = std::move(page.cursor);
@@ -85,7 +85,7 @@ Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint
   if (blocks.size() < end - first) RETURN_IF_ERROR(CheckNotMoved(ctx, node));
   for (const Block& block : blocks) {
     if (block.data.size() > block_bytes) {
-      return Fail(ErrorCode::kCorrupt, "a block is longer than the volume's blocks");
+      return Fail(ErrorCode::kCorrupt, "a block exceeds the volume's block size");
     }
   }
   return blocks;

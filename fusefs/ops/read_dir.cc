@@ -35,14 +35,14 @@ Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page,
   for (const client::ScanItem& item : page.items) {
     const auto key = keys::ParseEntry(request.directory, item.key);
     if (!key || !IsEntryName(key->name)) {
-      return Fail(ErrorCode::kCorrupt, "an entry under a wrong key");
+      return Fail(ErrorCode::kCorrupt, "a directory entry has an invalid key");
     }
-    Result<EntryRecord> record = item.damaged ? Fail(ErrorCode::kCorrupt, "a wrong checksum")
+    Result<EntryRecord> record = item.damaged ? Fail(ErrorCode::kCorrupt, "checksum mismatch")
                                               : DecodeEntry(item.record.value);
     if (!record) {
       // One damaged record must not hide the rest of its directory.
-      LogWarn("fusefs", "directory {}: entry \"{}\" is left out: {}", request.directory.value(),
-              Escaped(key->name), record.error().message);
+      LogWarn("fusefs", "directory {}: skipping unreadable entry \"{}\": {}",
+              request.directory.value(), Escaped(key->name), record.error().message);
       continue;
     }
     found.push_back(ToDirectoryEntry(request, *key, *std::move(record)));

@@ -35,7 +35,8 @@ Status MoveCounts(const Context& ctx, Batch& batch, const Stored& directory) {
     }
     const auto count = state::DecodeI64(records[i]->value);
     if (!count)
-      return Fail(ErrorCode::kCorrupt, "a directory's count of what it uses is not 8 bytes");
+      return Fail(ErrorCode::kCorrupt,
+                  "a directory's usage counter is corrupt: it is not 8 bytes long");
     counts[i] = *count;
     batch.RequireVersion(wanted[i], records[i]->version);
     batch.Delete(std::move(wanted[i]));

@@ -60,22 +60,24 @@ Result<bool> LoadSides(const Context& ctx, Plan& plan) {
 // What rename(2) refuses before anything is written.
 Status CheckPlan(const Plan& plan, const RenameRequest& request) {
   const auto& target = plan.target.entry;
-  if (!plan.source.entry) return Fail(ErrorCode::kNotFound, "no such name");
-  if (request.no_replace && target) return Fail(ErrorCode::kExists, "the new name exists");
+  if (!plan.source.entry) return Fail(ErrorCode::kNotFound, "no such file or directory");
+  if (request.no_replace && target)
+    return Fail(ErrorCode::kExists, "the destination already exists");
   if (request.exchange) {
-    if (!target) return Fail(ErrorCode::kNotFound, "no such name to exchange with");
+    if (!target)
+      return Fail(ErrorCode::kNotFound, "the destination to exchange with does not exist");
     return {};
   }
   const Ino has_new_name = target ? target->record.ino : Ino{};
   if (request.expected_target && has_new_name != *request.expected_target) {
-    return Fail(ErrorCode::kStale, "the new name means another object now");
+    return Fail(ErrorCode::kStale, "another client replaced the destination");
   }
   if (!target || target->record.ino == plan.source.entry->record.ino) return {};
   if (plan.source.IsDirectory() && !plan.target.IsDirectory()) {
-    return Fail(ErrorCode::kNotDirectory, "the new name is not a directory");
+    return Fail(ErrorCode::kNotDirectory, "the destination is not a directory");
   }
   if (!plan.source.IsDirectory() && plan.target.IsDirectory()) {
-    return Fail(ErrorCode::kIsDirectory, "the new name is a directory");
+    return Fail(ErrorCode::kIsDirectory, "the destination is a directory");
   }
   return {};
 }
@@ -98,11 +100,12 @@ Status CheckNotBelow(const Context& ctx, Ino from, Ino directory) {
   int next_passed = 1;
   for (int depth = 1; depth <= kDepthMax; ++depth) {
     if (current == directory) {
-      return Fail(ErrorCode::kInvalidArgument, "a directory cannot move into itself or below");
+      return Fail(ErrorCode::kInvalidArgument,
+                  "cannot move a directory into itself or one of its subdirectories");
     }
     if (current == kRootIno) return {};
     ASSIGN_OR_RETURN(const auto above, LoadDirectory(ctx, current));
-    if (!above) return Fail(ErrorCode::kNotFound, "the directory is gone");
+    if (!above) return Fail(ErrorCode::kNotFound, "the directory was removed");
     current = above->header->parent;
     if (current == passed) break;
     if (depth == next_passed) {
@@ -110,7 +113,7 @@ Status CheckNotBelow(const Context& ctx, Ino from, Ino directory) {
       next_passed *= 2;
     }
   }
-  return Fail(ErrorCode::kCorrupt, "the parents of a directory never reach the root");
+  return Fail(ErrorCode::kCorrupt, "a directory's ancestors form a loop; run `fusefs check`");
 }
 
 // Neither object, if it is a directory, gets a parent that is itself or below.
@@ -208,7 +211,7 @@ Status CheckLinks(const Context& ctx, const Plan& plan) {
   if (!plan.source.IsDirectory() || plan.target.IsDirectory()) return {};
   ASSIGN_OR_RETURN(const auto parent, LoadDirectory(ctx, plan.target.place.parent));
   if (parent && parent->inode.nlink >= kLinksMax) {
-    return Fail(ErrorCode::kTooManyLinks, "65000 links at most");
+    return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
   }
   return {};
 }
@@ -264,10 +267,10 @@ Result<std::optional<Renamed>> TryRename(const Context& ctx, const RenameRequest
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, plan.batch));
   if (reply.succeeded) return renamed;
   if (reply.failed_compare == plan.parent_compare) {
-    return Fail(ErrorCode::kNotFound, "the new directory is gone");
+    return Fail(ErrorCode::kNotFound, "the destination directory was removed");
   }
   if (reply.failed_compare == plan.empty_compare) {
-    return Fail(ErrorCode::kNotEmpty, "the directory that has the new name is not empty");
+    return Fail(ErrorCode::kNotEmpty, "the destination directory is not empty");
   }
   return kLost;
 }
@@ -278,7 +281,7 @@ Result<Renamed> Rename(const Context& ctx, const RenameRequest& request) {
   RETURN_IF_ERROR(CheckName(request.old_name));
   RETURN_IF_ERROR(CheckName(request.new_name));
   if (request.no_replace && request.exchange) {
-    return Fail(ErrorCode::kInvalidArgument, "no_replace and exchange exclude each other");
+    return Fail(ErrorCode::kInvalidArgument, "no_replace and exchange cannot be combined");
   }
   return Change<Renamed>(ctx, "rename",
                          [&](const Context& now) { return TryRename(now, request); });

@@ -31,7 +31,7 @@ Result<Reply> Retry(const char* operation, Attempt&& attempt) {
     if (*outcome) return std::move(**outcome);
   }
   return Fail(ErrorCode::kConflict,
-              std::string(operation) + ": lost against other writers too often");
+              std::string(operation) + ": too many conflicts with other writers; try again");
 }
 
 // Whether what came of a guess is so, whatever else is: it was made, it was no guess, or nobody

@@ -9,7 +9,7 @@ namespace {
 Result<std::optional<Removed>> TryRmdir(const Context& ctx, Ino parent, std::string_view name,
                                         const EntryCheck& check) {
   ASSIGN_OR_RETURN(auto entry, LoadEntry(ctx, parent, name));
-  if (!entry) return Fail(ErrorCode::kNotFound, "no such name");
+  if (!entry) return Fail(ErrorCode::kNotFound, "no such file or directory");
   if (!entry->record.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
   const uint64_t entry_version = entry->version;
   ASSIGN_OR_RETURN(auto directory, RecallDirectory(ctx, entry->record.ino));

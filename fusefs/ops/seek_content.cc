@@ -12,7 +12,7 @@ namespace metaring::fusefs {
 namespace {
 
 tl::unexpected<Error> Nowhere() {
-  return Fail(ErrorCode::kNoData, "nothing behind the offset");
+  return Fail(ErrorCode::kNoData, "there is no data at or after the offset");
 }
 
 // Stored bytes, then the hole up to the end.
@@ -37,7 +37,7 @@ Result<uint64_t> FindBlock(const Context& ctx, const Inode& inode, uint64_t firs
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
       const auto index = keys::ParseBlock(item.key);
-      if (!index) return Fail(ErrorCode::kCorrupt, "a block under a wrong key");
+      if (!index) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
       if (what == Seek::kData) return *index;
       if (*index != next) return next;
       ++next;

@@ -9,10 +9,12 @@ namespace metaring::fusefs {
 namespace {
 
 Status CheckSize(const Inode& inode, int64_t size) {
-  if (inode.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "a directory has no size to set");
-  if (!inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "size: not a regular file");
-  if (size < 0) return Fail(ErrorCode::kInvalidArgument, "size: negative");
-  if (size > kFileBytesMax) return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+  if (inode.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "cannot truncate a directory");
+  if (!inode.IsRegular())
+    return Fail(ErrorCode::kInvalidArgument, "only a regular file can be truncated");
+  if (size < 0) return Fail(ErrorCode::kInvalidArgument, "size must not be negative");
+  if (size > kFileBytesMax)
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   return {};
 }
 

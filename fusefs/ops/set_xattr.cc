@@ -11,10 +11,10 @@ namespace {
 Status CheckRequest(const SetXattrRequest& request) {
   RETURN_IF_ERROR(CheckXattrName(request.name));
   if (request.value.size() > kXattrValueBytesMax) {
-    return Fail(ErrorCode::kTooBig, "an xattr's value has at most 65536 bytes");
+    return Fail(ErrorCode::kTooBig, "an xattr value must not exceed 65536 bytes");
   }
   if (request.create && request.replace) {
-    return Fail(ErrorCode::kInvalidArgument, "create and replace exclude each other");
+    return Fail(ErrorCode::kInvalidArgument, "create and replace cannot be combined");
   }
   return {};
 }
@@ -22,7 +22,8 @@ Status CheckRequest(const SetXattrRequest& request) {
 // xattr(7): user attributes are for files and directories only.
 Status CheckObject(const Inode& inode, std::string_view name) {
   if (name.starts_with("user.") && !inode.IsRegular() && !inode.IsDirectory()) {
-    return Fail(ErrorCode::kNotPermitted, "user xattrs are for files and directories");
+    return Fail(ErrorCode::kNotPermitted,
+                "only regular files and directories can have user xattrs");
   }
   return {};
 }
@@ -30,12 +31,12 @@ Status CheckObject(const Inode& inode, std::string_view name) {
 // An ACL is checked; an access ACL also sets the mode, and one that says no more is not stored.
 Status SetAcl(const SetXattrRequest& request, Stored& stored, XattrSet& xattrs) {
   Inode& inode = stored.inode;
-  if (inode.IsSymlink()) return Fail(ErrorCode::kUnsupported, "symbolic links have no ACL");
+  if (inode.IsSymlink()) return Fail(ErrorCode::kUnsupported, "a symbolic link cannot have an ACL");
   ASSIGN_OR_RETURN(const Acl acl, ParseAcl(request.value));
   if (request.name == kDefaultAclName) {
     if (!inode.IsDirectory()) {
       if (acl.empty()) return {};
-      return Fail(ErrorCode::kPermissionDenied, "only directories have a default ACL");
+      return Fail(ErrorCode::kPermissionDenied, "only a directory can have a default ACL");
     }
     if (acl.empty()) {
       xattrs.Remove(request.name);
@@ -59,7 +60,7 @@ Result<std::optional<Node>> TrySetXattr(const Context& ctx, const SetXattrReques
   RETURN_IF_ERROR(CheckObject(stored.inode, request.name));
   ASSIGN_OR_RETURN(XattrSet xattrs, XattrSet::Load(ctx, stored));
   const bool there = xattrs.Find(request.name) != nullptr;
-  if (request.create && there) return Fail(ErrorCode::kExists, "the xattr exists");
+  if (request.create && there) return Fail(ErrorCode::kExists, "the xattr already exists");
   if (request.replace && !there) return Fail(ErrorCode::kNoData, "no such xattr");
   if (request.name == kAccessAclName || request.name == kDefaultAclName) {
     RETURN_IF_ERROR(SetAcl(request, stored, xattrs));

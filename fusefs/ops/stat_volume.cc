@@ -10,7 +10,8 @@ namespace {
 // Of the volume's counter, with what is known to be missing there.
 Result<uint64_t> InUse(const std::optional<client::Record>& record, int64_t unsettled) {
   const auto value = record ? state::DecodeI64(record->value) : int64_t{0};
-  if (!value) return Fail(ErrorCode::kCorrupt, "a counter of the volume is not 8 bytes");
+  if (!value)
+    return Fail(ErrorCode::kCorrupt, "a volume counter is corrupt: it is not 8 bytes long");
   return static_cast<uint64_t>(std::max<int64_t>(*value + unsettled, 0));
 }
 

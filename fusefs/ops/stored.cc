@@ -22,7 +22,8 @@ constexpr keys::Counter kCounters[] = {keys::Counter::kAccessed, keys::Counter::
 
 Status SetCounter(DirectoryCounters& counters, keys::Counter which, ByteView raw) {
   const auto value = state::DecodeI64(raw);
-  if (!value) return Fail(ErrorCode::kCorrupt, "a directory's counter is not 8 bytes");
+  if (!value)
+    return Fail(ErrorCode::kCorrupt, "a directory counter is corrupt: it is not 8 bytes long");
   switch (which) {
     case keys::Counter::kAccessed:
       counters.accessed = *value;
@@ -45,7 +46,7 @@ Result<Stored> MakeDirectory(Ino ino, const Record& header, const DirectoryCount
   ASSIGN_OR_RETURN(stored.header, DecodeDirectory(header.value));
   const bool is_root = ino == kRootIno;
   if (is_root != stored.header->name.empty() || is_root != (stored.header->parent == ino)) {
-    return Fail(ErrorCode::kCorrupt, "a directory's header names no place that it can have");
+    return Fail(ErrorCode::kCorrupt, "a directory header has an invalid parent or name");
   }
   stored.version = header.version;
   stored.counters = counters;
@@ -57,7 +58,8 @@ Result<Stored> MakeDirectory(Ino ino, const Record& header, const DirectoryCount
 Result<Stored> MakeOwn(Ino ino, const Record& record) {
   Stored stored;
   ASSIGN_OR_RETURN(stored.inode, DecodeInode(record.value));
-  if (stored.inode.ino != ino) return Fail(ErrorCode::kCorrupt, "an inode under another's key");
+  if (stored.inode.ino != ino)
+    return Fail(ErrorCode::kCorrupt, "an inode is stored under the key of another inode");
   stored.version = record.version;
   return stored;
 }
@@ -73,7 +75,7 @@ void NoteDirectories(const Context& ctx, const Batch& batch) {
 }
 
 tl::unexpected<Error> Gone() {
-  return Fail(ErrorCode::kStale, "the object is gone");
+  return Fail(ErrorCode::kStale, "the file or directory no longer exists");
 }
 
 // The ways to an object whose ref no longer leads to it: a moved directory, a place of its own.
@@ -91,10 +93,10 @@ Result<Stored> LoadByNumber(const Context& ctx, const InodeRef& ref) {
 Status CheckName(std::string_view name) {
   if (IsEntryName(name)) return {};
   if (name.size() > kNameBytesMax) {
-    return Fail(ErrorCode::kNameTooLong, "a name is at most 255 bytes");
+    return Fail(ErrorCode::kNameTooLong, "a name must not exceed 255 bytes");
   }
   return Fail(ErrorCode::kInvalidArgument,
-              "a name is not empty, not . or .., without slash and NUL");
+              "a name must not be empty, . or .., or contain a slash or NUL");
 }
 
 Bytes EntryKey(const Context& ctx, Ino directory, std::string_view name) {
@@ -228,11 +230,12 @@ Result<Stored> LoadByName(const Context& ctx, Ino directory, std::string_view na
   RETURN_IF_ERROR(CheckName(name));
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
     ASSIGN_OR_RETURN(auto entry, LoadEntry(ctx, directory, name));
-    if (!entry) return Fail(ErrorCode::kNotFound, "no such name");
+    if (!entry) return Fail(ErrorCode::kNotFound, "no such file or directory");
     ASSIGN_OR_RETURN(auto stored, LoadTarget(ctx, directory, name, std::move(*entry)));
     if (stored) return std::move(*stored);
   }
-  return Fail(ErrorCode::kCorrupt, "an entry refers to an object that does not exist");
+  return Fail(ErrorCode::kCorrupt,
+              "a directory entry refers to an inode that does not exist; run `fusefs check`");
 }
 
 Result<Stored> LoadByRef(const Context& ctx, const InodeRef& ref) {

@@ -87,8 +87,8 @@ class HomeSweep {
     Result<LeftoverRecord> record = DecodeLeftover(item.record.value);
     if (!record) {
       // It is for fusefs check to mend, and must not keep the others.
-      LogWarn("fusefs", "beside directory {}: a leftover stays: {}", home_.value(),
-              record.error().message);
+      LogWarn("fusefs", "directory {}: cannot clean up after a removed or renamed file: {}",
+              home_.value(), record.error().message);
       return {};
     }
     if (!epochs_.contains(record->epoch)) return {};

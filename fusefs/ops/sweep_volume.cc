@@ -86,7 +86,8 @@ Result<uint64_t> SweepContents(const Context& ctx) {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
       const auto content = keys::ParseReclaim(item.key);
-      if (!content) return Fail(ErrorCode::kCorrupt, "content to erase under a wrong key");
+      if (!content)
+        return Fail(ErrorCode::kCorrupt, "an entry of the deletion queue has an invalid key");
       RETURN_IF_ERROR(eraser.Erase(*content));
       ++finished;
     }

@@ -8,11 +8,11 @@ namespace {
 
 Result<std::optional<Removed>> TryUnlink(const Context& ctx, const UnlinkRequest& request) {
   ASSIGN_OR_RETURN(auto entry, LoadEntry(ctx, request.parent, request.name));
-  if (!entry) return Fail(ErrorCode::kNotFound, "no such name");
+  if (!entry) return Fail(ErrorCode::kNotFound, "no such file or directory");
   if (request.expected && *request.expected != entry->record.ino) {
-    return Fail(ErrorCode::kStale, "the name means another object now");
+    return Fail(ErrorCode::kStale, "another client replaced the file");
   }
-  if (entry->record.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "a directory");
+  if (entry->record.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "is a directory");
   const uint64_t entry_version = entry->version;
   ASSIGN_OR_RETURN(auto file, LoadTarget(ctx, request.parent, request.name, std::move(*entry)));
   if (!file) return kLost;

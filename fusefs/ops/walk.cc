@@ -21,7 +21,8 @@ Status PushNames(std::string_view path, std::vector<std::string>& names) {
     path.remove_prefix(std::min(end + 1, path.size()));
   }
   if (names.size() + parts.size() > kPathBytesMax) {
-    return Fail(ErrorCode::kNameTooLong, "a path with its symbolic links has too many names");
+    return Fail(ErrorCode::kNameTooLong,
+                "the path has too many components after resolving symbolic links");
   }
   names.insert(names.end(), parts.rbegin(), parts.rend());
   return {};
@@ -31,7 +32,7 @@ Status PushNames(std::string_view path, std::vector<std::string>& names) {
 
 Result<Node> Walk(const Context& ctx, std::string_view path, Follow follow) {
   if (path.size() > kPathBytesMax) {
-    return Fail(ErrorCode::kNameTooLong, "a path is at most 4095 bytes");
+    return Fail(ErrorCode::kNameTooLong, "a path must not exceed 4095 bytes");
   }
   std::vector<std::string> names;
   RETURN_IF_ERROR(PushNames(path, names));
@@ -42,7 +43,7 @@ Result<Node> Walk(const Context& ctx, std::string_view path, Follow follow) {
     const std::string name = std::move(names.back());
     names.pop_back();
     if (!at.inode.IsDirectory()) {
-      return Fail(ErrorCode::kNotDirectory, "a part of the path is not a directory");
+      return Fail(ErrorCode::kNotDirectory, "a component of the path is not a directory");
     }
     if (name == ".") continue;
     if (name == "..") {
@@ -74,7 +75,7 @@ Result<ParentAndName> WalkToParent(const Context& ctx, std::string_view path) {
   const std::string_view before = slash == std::string_view::npos ? "" : path.substr(0, slash);
   ASSIGN_OR_RETURN(const Node parent, Walk(ctx, before, Follow::kAll));
   if (!parent.inode.IsDirectory()) {
-    return Fail(ErrorCode::kNotDirectory, "a part of the path is not a directory");
+    return Fail(ErrorCode::kNotDirectory, "a component of the path is not a directory");
   }
   return ParentAndName{parent.inode.ino, std::string(name)};
 }

@@ -30,15 +30,15 @@ Status CheckRequest(const Context& ctx, const WriteBackRequest& request) {
       return Fail(ErrorCode::kInvalidArgument, "a written range crosses the end of its block");
     }
     if (range.index >= blocks_max) {
-      return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+      return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
     }
     previous_end = {range.index, range.begin + range.data.size()};
   }
   if (request.size && *request.size < 0) {
-    return Fail(ErrorCode::kInvalidArgument, "size: negative");
+    return Fail(ErrorCode::kInvalidArgument, "size must not be negative");
   }
   if (request.size && *request.size > kFileBytesMax) {
-    return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
   return {};
 }
@@ -205,7 +205,8 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   }
   const PendingAppend::Attempt attempt{stored.inode.size, stored.inode.generation};
   const int64_t end = attempt.offset + static_cast<int64_t>(data.size());
-  if (end > kFileBytesMax) return Fail(ErrorCode::kFileTooBig, "a file has at most 2^47 bytes");
+  if (end > kFileBytesMax)
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   const Time now = TimeFromNanos(ctx.clock.WallNanos());
   AttributeChange change = ToChange(changes, stored.inode, now);
   change.mtime = changes.mtime.value_or(now);

@@ -41,7 +41,7 @@ Result<std::vector<client::ScanItem>> LoadLargeXattrs(const Context& ctx, const 
     }
     // Escaped names are up to three times as long.
     if (items.size() > kXattrCountMax || bytes > 3 * kXattrTotalBytesMax) {
-      return Fail(ErrorCode::kCorrupt, "more large xattrs than an object can have");
+      return Fail(ErrorCode::kCorrupt, "an inode has more large xattrs than the limit allows");
     }
     scan.cursor = std::move(page.cursor);
   } while (!scan.cursor.empty());
@@ -56,7 +56,7 @@ Result<XattrSet> XattrSet::Load(const Context& ctx, const Stored& stored) {
   const Bytes prefix = keys::LargeXattrPrefix(stored.home(), stored.inode.ino);
   for (auto& item : items) {
     auto name = keys::ParseLargeXattr(prefix, item.key);
-    if (!name) return Fail(ErrorCode::kCorrupt, "a large xattr under a wrong key");
+    if (!name) return Fail(ErrorCode::kCorrupt, "a large xattr has an invalid key");
     set.large_.emplace(std::move(*name), std::move(item.record.value));
   }
   return set;
@@ -77,7 +77,8 @@ Status XattrSet::Set(const std::string& name, Bytes value) {
   if (TotalBytes(small_) + TotalBytes(large_) - old_bytes + bytes > kXattrTotalBytesMax ||
       ListBytes(small_) + ListBytes(large_) - old_list + name.size() + 1 > kXattrListBytesMax ||
       count > kXattrCountMax) {
-    return Fail(ErrorCode::kNoSpace, "the object's extended attributes are too many or too large");
+    return Fail(ErrorCode::kNoSpace,
+                "the xattrs of this file would exceed the limit on their number or total size");
   }
   Remove(name);
   if (value.size() <= kSmallXattrBytesMax &&
@@ -131,17 +132,19 @@ Result<std::optional<Bytes>> LoadXattr(const Context& ctx, const Stored& stored,
 
 Status CheckXattrName(std::string_view name) {
   if (name.empty() || name.size() > kXattrNameBytesMax) {
-    return Fail(ErrorCode::kOutOfRange, "an xattr's name has 1 to 255 bytes");
+    return Fail(ErrorCode::kOutOfRange, "an xattr name must be 1 to 255 bytes long");
   }
   if (name == kAccessAclName || name == kDefaultAclName) return {};
   for (const std::string_view space : {"user.", "trusted.", "security."}) {
     if (!name.starts_with(space)) continue;
     if (name.size() == space.size() || name.find('\0') != name.npos) {
-      return Fail(ErrorCode::kInvalidArgument, "an xattr's namespace needs a name after it");
+      return Fail(ErrorCode::kInvalidArgument,
+                  "an xattr name must not be empty after its namespace prefix");
     }
     return {};
   }
-  return Fail(ErrorCode::kUnsupported, "xattrs are of user, trusted, security and POSIX ACLs");
+  return Fail(ErrorCode::kUnsupported,
+              "an xattr name must start with user., trusted. or security., or name a POSIX ACL");
 }
 
 }  // namespace metaring::fusefs

@@ -23,13 +23,15 @@ Files::~Files() {
   SettleUsage();
   const Status left = writer_.Leave();
   if (!left)
-    LogDebug("files", "mounts wait before they answer from memory: {}", left.error().message);
+    LogDebug("files",
+             "cannot deregister as a writer; mounts get no delegation until the entry expires: {}",
+             left.error().message);
 }
 
 Status Files::CheckWritable() const {
   if (!volume_.read_only) return {};
   return Fail(ErrorCode::kReadOnly,
-              "the volume has features that this version may read but not write");
+              "the volume uses features of a newer version and is read-only for this one");
 }
 
 void Files::NoteUsage() {
@@ -41,7 +43,7 @@ void Files::NoteUsage() {
 
 void Files::SettleUsage() {
   const Status settled = usage_.Settle(kv_);
-  if (!settled) LogDebug("files", "cannot count what is in use: {}", settled.error().message);
+  if (!settled) LogDebug("files", "cannot update the usage counters: {}", settled.error().message);
 }
 
 Result<Node> Files::Stat(std::string_view path, Follow follow) {
@@ -60,7 +62,7 @@ Result<std::vector<DirectoryEntry>> Files::List(std::string_view path) {
 Status Files::List(std::string_view path, const std::function<Status(DirectoryEntry entry)>& take) {
   const Context ctx = context();
   ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, Follow::kAll));
-  if (!node.inode.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "it is not a directory");
+  if (!node.inode.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
   ReadDirRequest request;
   request.directory = node.inode.ino;
   request.attributes = true;
@@ -80,7 +82,7 @@ Status Files::Read(std::string_view path, const std::function<Status(ByteView pi
   const Context ctx = context();
   ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, Follow::kAll));
   if (!node.inode.IsRegular()) {
-    return Fail(ErrorCode::kInvalidArgument, "it is not a regular file");
+    return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
   const uint64_t block_bytes = volume_.options.block_bytes;
   const auto size = static_cast<uint64_t>(node.inode.size);

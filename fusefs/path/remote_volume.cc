@@ -64,7 +64,9 @@ FileStat StatOf(const fusefs::Inode& inode) {
 
 Result<FileStat> MakeOne(fusefs::Files& files, std::string_view path, uint32_t type,
                          uint32_t mode) {
-  if (mode > 07777) return Fail(ErrorCode::kInvalidArgument, "mode: permission bits up to 07777");
+  if (mode > 07777)
+    return Fail(ErrorCode::kInvalidArgument,
+                "mode must contain only permission bits (at most 07777)");
   fusefs::Caller caller;
   caller.uid = ::getuid();
   caller.gid = ::getgid();

@@ -64,7 +64,8 @@ Result<bool> Others::Remove(SessionId session, const client::Record& record,
   batch.Delete(std::move(key));
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   if (reply.succeeded) {
-    LogInfo("session", "\"{}\" on {} has not answered for {} ms: what it had open is taken back",
+    LogInfo("session",
+            "mount \"{}\" on {} has not renewed its session for {} ms; releasing its open files",
             Escaped(said.mountpoint), Escaped(said.host), said.lease_ms);
   }
   return reply.succeeded;

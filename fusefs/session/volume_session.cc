@@ -94,8 +94,8 @@ Result<uint64_t> VolumeSession::Renew() {
   ASSIGN_OR_RETURN(const bool renewed, RenewRecord());
   if (!renewed) {
     LogWarn("session",
-            "this mount did not answer for {} ms: others have taken back what it had "
-            "open, and it begins anew",
+            "this mount's session expired after {} ms and other mounts released its open files; "
+            "starting a new session",
             options_.lease.count());
     RETURN_IF_ERROR(BeginSession());
     RETURN_IF_ERROR(SettleEpochs());

@@ -90,8 +90,8 @@ void Writer::Know(const WritersRecord& record, uint64_t version, int64_t sent_at
   const bool holds = IsAlone(record) && record.delegation == Holder::kOnes;
   if (holds != holds_.exchange(holds)) {
     LogInfo("session", "{}",
-            holds ? "nobody else changes the volume: what is known of it here is used"
-                  : "others may change the volume: it is asked for everything");
+            holds ? "delegation acquired: serving metadata from the cache"
+                  : "delegation lost: reading metadata from the cluster");
   }
   if (!holds) {
     held_version_ = 0;
@@ -111,7 +111,8 @@ std::optional<Status> Writer::TakeTurn(For what) {
   const MutexLock lock(mutex_);
   bool has_waited = false;
   for (; in_turn_; has_waited = true) {
-    if (fiber::Cancelled()) return Fail(ErrorCode::kCancelled, "cancelled before it was begun");
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled, "interrupted before the change was sent");
     turn_ended_.Wait(mutex_);
   }
   if (what == For::kChange) {
@@ -169,7 +170,7 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
   ASSIGN_OR_RETURN(const auto written, Write(seen, next));
   if (!written) return kLost;
   if (next.delegation == Holder::kEnding && !has_entered_) {
-    LogInfo("session", "somebody else has had the volume alone: waiting until he knows");
+    LogInfo("session", "another mount holds the delegation; waiting for it to expire");
     if (!IsPlanted(Plant::kTermNotWaitedFor)) options_.wait(WaitFor(options_.term));
     has_waited = true;
     return kLost;
@@ -193,7 +194,7 @@ Status Writer::LeaveInTurn() {
   may_change_until_ = 0;
   if (!std::exchange(has_entered_, false)) return {};
   if (clock_.MonotonicNanos() < doubtful_until_) {
-    return Fail(ErrorCode::kBusy, "a change may still be on its way");
+    return Fail(ErrorCode::kBusy, "a write with an unknown outcome may still be in flight");
   }
   const auto leave = [this]() -> Result<std::optional<bool>> {
     ASSIGN_OR_RETURN(const Seen seen, Read());
@@ -266,7 +267,7 @@ void Writer::DoubtOthers(WritersRecord& record, int64_t now) {
     doubted.emplace(doubt, since);
     return false;
   });
-  if (gone > 0) LogInfo("session", "{} who changed the volume are gone without a word", gone);
+  if (gone > 0) LogInfo("session", "removed {} writers that stopped without deregistering", gone);
   doubted_since_ = std::move(doubted);
   if (now < doubts_again_at_) return;
   for (WritersRecord::Writer& writer : record.writers) {

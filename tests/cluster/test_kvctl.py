@@ -181,7 +181,7 @@ class Volumes(KvctlTest):
         self.kvctl('keyspace', 'create', 'default')
         self.kvctl('put', 'default', 'key', 'value')
         mount = self.unmounted(data=self.directory / 'store')
-        with self.assertRaisesRegex(AssertionError, 'holds keys that are no volume'):
+        with self.assertRaisesRegex(AssertionError, 'is not empty and is not a volume'):
             mount.start()
         mount.destroy()
         self.assertEqual(self.kvctl('get', 'default', 'key'), b'value')

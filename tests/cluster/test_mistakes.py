@@ -213,7 +213,7 @@ class Mounts(MistakeTest):
         mount.path.mkdir()
         (mount.path / 'written before').touch()
         mount.start()
-        self.explains('DIR is not empty: what is in it is hidden until it is unmounted',
+        self.explains('DIR is not empty: its contents are hidden while the volume is mounted',
                       mount.said())
         self.assertEqual(list(mount.path.iterdir()), [])
         mount.end()
@@ -230,7 +230,7 @@ class Mounts(MistakeTest):
         mount.process.kill()
         mount.process.wait()
         mount.process = None
-        self.explains('DIR is the place of a mount whose process is gone',
+        self.explains('DIR holds a dead mount whose process has exited',
                       self.refused(mount.source, mount.path))
         mount.destroy()
         mount.start()
@@ -243,19 +243,20 @@ class Mounts(MistakeTest):
         node = self.node().start()
         node.context('alice')
         pki = node.pki
-        self.explains('there is no volume \'NAME\' that this certificate may use', self.refused(
-            '-o', f'ca={pki}/ca.crt,cert={pki}/alice.crt,key={pki}/alice.key',
-            f'{node.address}/home', self.path))
+        self.explains('volume \'NAME\' does not exist or this certificate has no grant for it',
+                      self.refused(
+                          '-o', f'ca={pki}/ca.crt,cert={pki}/alice.crt,key={pki}/alice.key',
+                          f'{node.address}/home', self.path))
         command = self.directory / 'mount.metaring'
         command.symlink_to(FUSEFS)
         if not os.path.exists('/etc/metaring/mount.toml'):
-            self.explains('there is no FILE: who this client is must be said',
+            self.explains('FILE does not exist and no client certificate is configured',
                           run(command, f'{node.address}:/home', self.path, status=32))
 
     @needs_root
     def test_a_machine_without_fuse(self):
         script = f'mount -t tmpfs none /dev && exec "{FUSEFS}" "$@"'
-        self.explains('there is no /dev/fuse', run(
+        self.explains('/dev/fuse is not available', run(
             'unshare', '--mount', '--propagation', 'private', 'sh', '-c', script, 'sh',
             self.source, self.path, status=1))
 

@@ -268,7 +268,7 @@ class Check(MountTest):
         mount.end()
         with self.kvnode.connect() as connection:
             connection.put('vol', b'/1/0/q', b'?')
-        self.assertIn('of no known kind', mount.check(status=4))
+        self.assertIn('of an unknown kind', mount.check(status=4))
         self.assertIn('(repaired)', mount.check('--repair', status=1))
         self.assertIn('vol is clean', mount.check())
 

@@ -398,7 +398,7 @@ class Patience(WaitTest):
             self.assertEqual(mount.process.wait(timeout=READY_SECONDS), 1)
             mount.process = None
         self.assert_errno(errno.ENOTCONN, os.close, file)
-        self.assertRegex(mount.said(), 'changes of inode [0-9]+ "lost" are lost')
+        self.assertRegex(mount.said(), 'changes to inode [0-9]+ "lost" are lost')
 
     def test_callers_can_be_killed_while_a_mount_ends(self):
         mount = self.mounted(options='hard,' + PATIENT)

@@ -116,7 +116,9 @@ Status Background::Finish() {
   SettleUsage();
   const size_t lost = LogPending();
   if (lost == 0) return {};
-  return Fail(ErrorCode::kIo, fmt::format("changes of {} files are lost, see the log", lost));
+  return Fail(
+      ErrorCode::kIo,
+      fmt::format("could not flush {} files, so their changes are lost; the log names them", lost));
 }
 
 // How many files lose what nobody was told of. Of a full volume its writers know: their writes,
@@ -129,8 +131,9 @@ size_t Background::LogPending() const {
     const auto ref = filesystem_.inodes.Find(file->ino());
     const std::optional<Error> error = file->TakeError();
     if (!error || error->code != ErrorCode::kNoSpace) ++count;
-    LogError("mount", "changes of inode {} \"{}\" are lost: {}", file->ino().value(),
-             ref ? Escaped(ref->place.name) : "", error ? error->message : "they were not stored");
+    LogError("mount", "unflushed changes to inode {} \"{}\" are lost: {}", file->ino().value(),
+             ref ? Escaped(ref->place.name) : "",
+             error ? error->message : "the mount stopped before they were flushed");
   }
   return count;
 }
@@ -154,7 +157,7 @@ void Background::StoreAtimes(size_t count) {
   }
   // Access times that cannot be stored are lost: they are not worth a second attempt.
   if (const Status stored = fusefs::StoreAtimes(filesystem_.context, accessed); !stored) {
-    LogDebug("mount", "access times are lost: {}", stored.error().message);
+    LogDebug("mount", "cannot store access times: {}", stored.error().message);
   }
   for (const PendingAtimes::Item& item : items) filesystem_.files.marks().NoteFlush(item.ref.ino);
   filesystem_.atimes.EndStore(items);
@@ -162,7 +165,7 @@ void Background::StoreAtimes(size_t count) {
 
 void Background::SettleUsage() {
   const Status settled = filesystem_.context.usage.Settle(filesystem_.context.kv);
-  if (!settled) LogDebug("mount", "cannot count what is in use: {}", settled.error().message);
+  if (!settled) LogDebug("mount", "cannot update the usage counters: {}", settled.error().message);
 }
 
 void Background::ReclaimAll(const std::vector<Ino>& orphans) {
@@ -186,7 +189,8 @@ void Background::ReclaimAll(const std::vector<Ino>& orphans) {
 
 void Background::SweepAll() {
   const auto swept = SweepVolume(filesystem_.context, /*orphans_too=*/false);
-  if (!swept) LogWarn("mount", "cannot erase unlinked content: {}", swept.error().message);
+  if (!swept)
+    LogWarn("mount", "cannot delete the content of unlinked files: {}", swept.error().message);
 }
 
 }  // namespace metaring::fusefs::mount

@@ -69,7 +69,8 @@ bool Doubts::Settle(Doubt& doubt) {
     orphaned = FollowRemoval(*doubt.losing, doubt.new_place.value_or(doubt.old_place));
   }
   if (!done || !orphaned) {
-    LogDebug("mount", "a doubt remains: {}", (done ? orphaned : done).error().message);
+    LogDebug("mount", "the outcome of a rename or unlink is still unknown: {}",
+             (done ? orphaned : done).error().message);
     // Nobody has said anything: such looks do not count.
     --doubt.looks;
     if (!ending_) return false;

@@ -33,30 +33,27 @@ Status MountMetrics::Start(const std::string& address) {
 metrics::Families MountMetrics::Gather() const {
   metrics::Families families;
   families
-      .Gauge("metaring_mount_info",
-             "Always 1. What is mounted, in its labels: version, source and mountpoint.")
+      .Gauge("metaring_mount_info", "Always 1. The labels give the version, source and mountpoint.")
       .Add(1, {{"version", METARING_VERSION},
                {"source", parts_.source},
                {"mountpoint", parts_.mountpoint}});
   parts_.filesystem.kernel_io.AddTo(families);
-  families
-      .Gauge("metaring_mount_dirty_bytes",
-             "Bytes that were written to files and are not in the volume yet.")
+  families.Gauge("metaring_mount_dirty_bytes", "Bytes written to files and not yet flushed.")
       .Add(static_cast<double>(parts_.filesystem.files.dirty_bytes()));
   if (parts_.recent != nullptr) {
     const auto [hits, misses] = parts_.recent->lookups();
     families
         .Counter("metaring_mount_cache_lookups_total",
-                 "Records that a request needed to know: hit, remembered by the mount, or miss, "
-                 "asked of the cluster.")
+                 "Metadata lookups by result: hit (served from the mount's cache) or miss (sent to "
+                 "the cluster).")
         .Add(static_cast<double>(hits), {{"outcome", "hit"}})
         .Add(static_cast<double>(misses), {{"outcome", "miss"}});
   }
   if (parts_.writer != nullptr) {
     families
         .Gauge("metaring_mount_delegated",
-               "1 while nobody else changes the volume, and what the mount knows is how it is; "
-               "else 0.")
+               "1 while the mount holds the delegation and serves metadata from its cache, "
+               "otherwise 0.")
         .Add(parts_.writer->is_alone() ? 1 : 0);
   }
   if (parts_.cluster != nullptr) {
@@ -64,12 +61,12 @@ metrics::Families MountMetrics::Gather() const {
     const size_t down = nodes.down();
     families
         .Counter("metaring_mount_retries_total",
-                 "Requests to the cluster that were sent again, to the same node or another.")
+                 "Requests to the cluster that were retried, on the same node or another.")
         .Add(static_cast<double>(nodes.retries()));
     families
         .Gauge("metaring_mount_nodes",
-               "Nodes of the cluster that the mount knows: up, or down because they did not answer "
-               "it.")
+               "Cluster nodes known to the mount, by state: up, or down (not responding to this "
+               "mount).")
         .Add(static_cast<double>(nodes.size() - std::min(down, nodes.size())), {{"state", "up"}})
         .Add(static_cast<double>(down), {{"state", "down"}});
   }

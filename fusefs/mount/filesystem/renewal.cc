@@ -31,7 +31,7 @@ Status Renewal::Start() {
   });
   const Status begun = session_.Begin();
   if (!begun && begun.error().code == ErrorCode::kPermissionDenied) {
-    LogInfo("mount", "no session: {}", begun.error().message);
+    LogInfo("mount", "running without a session: {}", begun.error().message);
     return {};
   }
   RETURN_IF_ERROR(begun);
@@ -60,7 +60,8 @@ void Renewal::Stop() {
 void Renewal::Finish() {
   const Status ended = session_.End();
   if (!ended) {
-    LogInfo("mount", "the session ends by its lease: {}", ended.error().message);
+    LogInfo("mount", "cannot close the session; it will expire with its lease: {}",
+            ended.error().message);
   }
 }
 
@@ -87,7 +88,7 @@ void Renewal::RenewSession() {
     const Result<uint64_t> erased = session_.Renew();
     behind = erased && session_.behind();
     if (!erased) {
-      LogDebug("mount", "the session is not renewed: {}", erased.error().message);
+      LogDebug("mount", "cannot renew the session: {}", erased.error().message);
     } else if (*erased > 0) {
       filesystem_.background.Sweep();
     }
@@ -115,7 +116,8 @@ bool Renewal::AwaitLook() {
 void Renewal::KeepPlace() {
   while (AwaitLook()) {
     const Status looked = writer_.Look();
-    if (!looked) LogDebug("mount", "who else is there is not known: {}", looked.error().message);
+    if (!looked)
+      LogDebug("mount", "cannot read the list of the volume's writers: {}", looked.error().message);
   }
 }
 
@@ -139,11 +141,10 @@ void Renewal::Moved(const InodeRef& from, const Place& to) {
 }
 
 void Renewal::Lost(const InodeRef& ref) {
-  LogWarn(
-      "mount",
-      "inode {} \"{}\" is open here, but another mount has removed or renamed it while this one "
-      "did not answer: who uses it gets ESTALE",
-      ref.ino.value(), Escaped(ref.place.name));
+  LogWarn("mount",
+          "inode {} \"{}\" is open here, but another mount removed or renamed it after this "
+          "mount's session expired; its descriptors now fail with ESTALE",
+          ref.ino.value(), Escaped(ref.place.name));
 }
 
 }  // namespace metaring::fusefs::mount

@@ -188,9 +188,8 @@ void KernelIo::AddTo(metrics::Families& families) const {
       if (took.count() > 0) add(name, replies, took);
     }
   };
-  families.Counter(
-      "metaring_mount_operations_total",
-      "Operations that the kernel asked for, by name and outcome: done, or the errno.");
+  families.Counter("metaring_mount_operations_total",
+                   "FUSE requests by operation and outcome: done, or the errno.");
   for_each([&](const std::string& name, const Replies& replies, const HistogramCounts& took) {
     uint64_t done = took.count();
     for (size_t error = 1; error < kErrnosMax; ++error) {
@@ -204,11 +203,11 @@ void KernelIo::AddTo(metrics::Families& families) const {
     families.Add(static_cast<double>(done), {{"operation", name}, {"outcome", "done"}});
   });
   families.Histogram("metaring_mount_operation_duration_seconds",
-                     "Time from the kernel's request to its answer, by name.");
+                     "Time from a FUSE request to its reply, by operation.");
   for_each([&](const std::string& name, const Replies&, const HistogramCounts& took) {
     families.Add(took, {{"operation", name}});
   });
-  families.Gauge("metaring_mount_operations_in_flight", "Operations that are being worked on.")
+  families.Gauge("metaring_mount_operations_in_flight", "FUSE requests in progress.")
       .Add(static_cast<double>(running_.load(std::memory_order_relaxed)));
 }
 

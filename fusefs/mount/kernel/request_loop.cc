@@ -211,7 +211,7 @@ class RequestLoop::Worker {
   }
 
   void Fail(int error_number) {
-    LogError("mount", "reading requests: {}", std::strerror(error_number));
+    LogError("mount", "cannot read requests from /dev/fuse: {}", std::strerror(error_number));
     int none = 0;
     loop_.error_number_.compare_exchange_strong(none, error_number);
     fuse_session_exit(loop_.session_);
@@ -239,7 +239,8 @@ int RequestLoop::OpenDevice() const {
   const int device = ::open("/dev/fuse", O_RDWR | O_CLOEXEC);
   auto master = static_cast<uint32_t>(session_device);
   if (device >= 0 && ::ioctl(device, FUSE_DEV_IOC_CLONE, &master) == 0) return device;
-  LogDebug("mount", "a worker shares the session's descriptor: {}", std::strerror(errno));
+  LogDebug("mount", "cannot clone /dev/fuse, so this worker shares the session's descriptor: {}",
+           std::strerror(errno));
   if (device >= 0) ::close(device);
   return session_device;
 }

@@ -178,7 +178,7 @@ TEST_F(CheckTest, LostEntryOfADirectory) {
 TEST_F(CheckTest, LostEntriesOfALinkedFile) {
   ASSERT_TRUE(fs_.kv().Delete(EntryKey(kRootIno, "linked")));
   ASSERT_TRUE(fs_.kv().Delete(EntryKey(directory_.inode.ino, "second")));
-  ExpectFoundAndMended("has no name and is no orphan");
+  ExpectFoundAndMended("has no name but a link count above zero");
   EXPECT_TRUE(
       Lookup(fs_.ctx(), kRootIno, "lost+found." + std::to_string(linked_.inode.ino.value())));
 }
@@ -192,7 +192,7 @@ TEST_F(CheckTest, LostEntryOfAFileLeavesContentThatIsTakenAway) {
   EXPECT_NE(all.find("small content belongs to no file"), std::string::npos) << all;
   EXPECT_NE(all.find("large xattrs belong to no file"), std::string::npos) << all;
   EXPECT_NE(all.find("blocks belong to no file"), std::string::npos) << all;
-  ExpectFoundAndMended("counts");
+  ExpectFoundAndMended("but its counter says");
 }
 
 TEST_F(CheckTest, WrongCounts) {
@@ -203,7 +203,7 @@ TEST_F(CheckTest, WrongCounts) {
   ASSERT_TRUE(fs_.kv().Put(keys::UsedInVolume(keys::Used::kInodes), state::EncodeI64(-5)));
   ASSERT_TRUE(fs_.kv().Put(keys::UsedInVolume(keys::Used::kBytes), state::EncodeI64(1)));
   EXPECT_EQ(Check().found, 4u);
-  ExpectFoundAndMended("but counts 77");
+  ExpectFoundAndMended("but its counter says 77");
 }
 
 TEST_F(CheckTest, WrongLinkCount) {
@@ -211,7 +211,7 @@ TEST_F(CheckTest, WrongLinkCount) {
   Inode inode = *DecodeInode(record.value()->value);
   inode.nlink = 9;
   ASSERT_TRUE(fs_.kv().Put(keys::OwnInode(linked_.inode.ino), EncodeInode(inode)));
-  ExpectFoundAndMended("says it has 9 links");
+  ExpectFoundAndMended("its link count is 9");
 }
 
 TEST_F(CheckTest, EntryThatLeadsNowhere) {
@@ -233,18 +233,18 @@ TEST_F(CheckTest, HeaderWithAnotherName) {
   DirectoryHeader header = *DecodeDirectory(record.value()->value);
   header.name = "elsewhere";
   ASSERT_TRUE(fs_.kv().Put(keys::Header(directory_.inode.ino), EncodeDirectory(header)));
-  ExpectFoundAndMended("is named otherwise");
+  ExpectFoundAndMended("does not match its directory entry");
 }
 
 TEST_F(CheckTest, EntryThatDoesNotDecode) {
   ASSERT_TRUE(fs_.kv().Put(EntryKey(kRootIno, "small"), "garbage"));
-  ExpectFoundAndMended("does not decode");
+  ExpectFoundAndMended("cannot be decoded");
 }
 
 TEST_F(CheckTest, StrangersAmongTheKeys) {
   ASSERT_TRUE(fs_.kv().Put("what is this", "?"));
   ASSERT_TRUE(fs_.kv().Put("/1/0/q", "?"));
-  ExpectFoundAndMended("not of a filesystem");
+  ExpectFoundAndMended("not a filesystem record");
 }
 
 // --- volumes that others change meanwhile --------------------------------------------------------
