@@ -84,7 +84,7 @@ class OwnCa(InputTest):
             self.both_refuse(self.config, 'revoked', status=1)
         shutil.copy(lists, node_lists)
         self.kvnode.send(signal.SIGHUP)
-        self.kvnode.await_said('certificates were read again')
+        self.kvnode.await_said('reloaded the certificates')
         self.both_refuse(self.admin_of(lower, **own, crl=None), '(?i)revoked', status=1)
 
     def check_rotation(self, old, new):
