@@ -115,6 +115,11 @@ class RollingUpgrade(ClusterTest):
     def supported_versions(self):
         return [node['cluster_version_max'] for node in self.nodes.status()['nodes']]
 
+    def assert_new_features_are_refused(self):
+        for command in (['set', 'heal-after', '1h'], ['remove', '3', '--yes']):
+            self.assertIn('`kvctl cluster upgrade`',
+                          self.nodes.kvctl('cluster', *command, status=1))
+
     def assert_nothing_lost(self):
         for worker in self.workers:
             worker.join()
@@ -133,8 +138,10 @@ class RollingUpgrade(ClusterTest):
 
     def test_upgrade_roll_back_and_upgrade_again(self):
         self.start_old_clients()
+        self.assert_new_features_are_refused()
         self.restart(0, KVNODE)
         self.restart(1, KVNODE, kill=True)
+        self.assert_new_features_are_refused()
         self.assertEqual(self.supported_versions(), [2, 2, 1])
         self.assertIn('node 3 supports only version 1',
                       self.nodes.kvctl('cluster', 'upgrade', '--yes', status=1))

@@ -116,6 +116,9 @@ class Fixture:
         self.assert_records(nodes.target, expected)
         grants = kvctl_json('grant', 'list', *nodes.target)
         self.assertEqual(subset(grants, expected['grants']), expected['grants'])
+        if self.version >= 2:
+            policy = kvctl_json('cluster', 'set', *nodes.target)
+            self.assertEqual(subset(policy, expected['policy']), expected['policy'])
 
         nodes.kvctl('cluster', 'upgrade', '--yes')
         nodes[0].kill()  # the other two must have every record, too

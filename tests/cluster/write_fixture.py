@@ -135,6 +135,10 @@ def write_cluster(work, out, stack):
     with nodes[0].connect() as connection:
         version = connection.call('cluster_map', {}).get(MAP_VERSION, I32(1))
     nodes.kvctl('grant', 'set', 'alice', 'plain', 'read')
+    if version >= 2:
+        for command in (['set', 'heal-after', '45m'], ['set', 'move-rate', '32M'],
+                        ['maintenance', 'on']):
+            nodes.kvctl('cluster', *command)
     write_cluster_phase(nodes, work, stack, 1)
     for at, node in enumerate(nodes.all):  # a clean stop flushes
         nodes.ports[at] = {'clients': node.address, 'nodes': node.node_address}
@@ -146,6 +150,8 @@ def write_cluster(work, out, stack):
     expected = {**describe(nodes.target), 'tree': tree, 'cluster_version': version,
                 'grants': kvctl_json('grant', 'list', *nodes.target),
                 'addresses': [address for ports in nodes.ports for address in ports.values()]}
+    if version >= 2:
+        expected['policy'] = kvctl_json('cluster', 'set', *nodes.target)
     for name in KEYSPACES:
         nodes.kvctl('backup', '--keyspace', name, out / f'{name}.backup')
     nodes.kvctl('backup', '--volume', VOLUME, out / f'{VOLUME}.backup')
