@@ -7,7 +7,7 @@
 namespace metaring {
 
 void CheckFailed(const char* condition, const char* file, int line) {
-  std::fprintf(stderr, "metaring: broken invariant at %s:%d: %s\n", file, line, condition);
+  std::fprintf(stderr, "metaring: assertion failed at %s:%d: %s\n", file, line, condition);
   std::fflush(stderr);
   std::abort();
 }

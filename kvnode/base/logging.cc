@@ -93,7 +93,7 @@ Result<spdlog::sink_ptr> OpenFile(const std::string& file) {
   std::error_code ignored;
   if (!directory.empty() && !std::filesystem::is_directory(directory, ignored)) {
     return Fail(ErrorCode::kIo,
-                fmt::format("log file {}: there is no directory {}", file, directory.string()));
+                fmt::format("log file {}: directory {} does not exist", file, directory.string()));
   }
   try {
     return std::make_shared<spdlog::sinks::basic_file_sink_mt>(file);

@@ -183,10 +183,10 @@ class PosixDisk : public Disk {
 
 Result<std::unique_ptr<Disk>> OpenPosixDisk(const std::string& directory) {
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST) {
-    return Fail(ErrnoError(errno, "make directory " + directory));
+    return Fail(ErrnoError(errno, "cannot create directory " + directory));
   }
   const int fd = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return Fail(ErrnoError(errno, "open directory " + directory));
+  if (fd < 0) return Fail(ErrnoError(errno, "cannot open directory " + directory));
   return std::make_unique<PosixDisk>(fd, directory);
 }
 

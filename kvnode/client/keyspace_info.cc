@@ -16,7 +16,7 @@ Status ValidateKeyspaceOptions(const KeyspaceOptions& options) {
   }
   if (options.mode == Mode::kEventual) {
     return Fail(ErrorCode::kUnsupported,
-                "keyspaces of mode eventual are not served yet: use mode strong");
+                "keyspace mode eventual is not supported yet; use mode strong");
   }
   return {};
 }

@@ -61,7 +61,8 @@ Result<KeyspaceInfo> DecodeKeyspace(const std::string& name, ByteView raw) {
   const uint8_t format = reader.U8();
   if (format < kFormatOfCompressionOnly || format > kFormatOfUnfinished) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("keyspace \"{}\" has record format {}; this program knows {}",
+                fmt::format("keyspace \"{}\" has record format {}, but this version supports only "
+                            "up to {}; upgrade it",
                             Escaped(name), format, kFormatOfUnfinished));
   }
   KeyspaceInfo keyspace;
@@ -82,7 +83,7 @@ Result<KeyspaceInfo> DecodeKeyspace(const std::string& name, ByteView raw) {
   }
   if (const Status valid = ValidateKeyspaceOptions(options); !valid) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("keyspace \"{}\" is not for this program: {}", Escaped(name),
+                fmt::format("keyspace \"{}\" is not supported by this version: {}", Escaped(name),
                             valid.error().message));
   }
   return keyspace;
@@ -111,7 +112,7 @@ Result<KeyspaceInfo> CreateKeyspace(Kv& system, const std::string& name,
     ASSIGN_OR_RETURN(const TransactReply reply, system.Transact(transaction));
     if (reply.succeeded) return keyspace;
     if (reply.failed_compare == 0) {
-      return Fail(ErrorCode::kExists, "keyspace \"" + name + "\" exists already");
+      return Fail(ErrorCode::kExists, "keyspace \"" + name + "\" already exists");
     }
   }
   return Fail(ErrorCode::kConflict, "other keyspaces are being created; try again");
@@ -168,7 +169,7 @@ Result<std::vector<KeyspaceId>> ListUnnamed(Kv& system) {
       uint32_t id = 0;
       const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), id);
       if (error != std::errc{} || end != digits.data() + digits.size() || id == 0) {
-        return Fail(ErrorCode::kCorrupt, "the catalog of keyspaces has a damaged key");
+        return Fail(ErrorCode::kCorrupt, "the keyspace catalog has a damaged key");
       }
       ids.emplace_back(id);
     }

@@ -62,7 +62,8 @@ Result<ScanCursor> DecodeScanCursor(ByteView raw) {
   const bool known =
       of_node || cursor.kind == ScanCursor::Kind::kAfter || cursor.kind == ScanCursor::Kind::kFrom;
   if (!reader.ok() || !known || reader.rest().empty() == of_node) {
-    return Fail(ErrorCode::kInvalidArgument, "cursor: it is not of a scan of this client");
+    return Fail(ErrorCode::kInvalidArgument,
+                "cursor: not a cursor that this client's scan returned");
   }
   cursor.of_node = Bytes(reader.rest());
   return cursor;
@@ -98,16 +99,16 @@ Result<ScanStep> NextStep(const ScanRequest& request, bool by_key) {
 }
 
 Status CheckPage(const ScanStep& step, const ScanPage& page) {
-  if (page.items.size() > step.request.limit) return Nonsense("more records than asked for");
+  if (page.items.size() > step.request.limit) return Nonsense("more records than requested");
   ByteView last;
   for (const ScanItem& item : page.items) {
-    if (!step.Has(item.key)) return Nonsense("a key that was not asked for");
+    if (!step.Has(item.key)) return Nonsense("a key outside the requested range");
     const bool first = &item == page.items.data();
     if (!first && item.key <= last) return Nonsense("keys out of order");
     last = item.key;
   }
   if (!page.cursor.empty() && page.items.empty()) {
-    return Nonsense("an empty page, and more to come");
+    return Nonsense("an empty page that is not the last");
   }
   return {};
 }
@@ -141,7 +142,7 @@ Result<ScanPage> Merged(const ScanStep& step, std::vector<ScanPage> pages) {
   size_t count = 0;
   size_t bytes = 0;
   for (const ScanItem& item : all.items) {
-    if (count > 0 && item.key == all.items[count - 1].key) return Nonsense("a key came twice");
+    if (count > 0 && item.key == all.items[count - 1].key) return Nonsense("a duplicate key");
     if (count == step.request.limit || bytes >= state::kScanBytesMax) break;
     if (known_to && item.key > *known_to) break;
     bytes += item.key.size() + item.record.value.size();

@@ -17,8 +17,9 @@ Status Admission::Connect(const std::string& address) {
   const size_t from_there = known == per_address_.end() ? 0 : known->second;
   const char* over = nullptr;
   if (total_ >= limits_.connections_max) over = "too many connections";
-  if (handshakes_ >= limits_.handshakes_max) over = "too many handshakes at once";
-  if (from_there >= limits_.connections_per_address_max) over = "too many of this address";
+  if (handshakes_ >= limits_.handshakes_max) over = "too many handshakes in progress";
+  if (from_there >= limits_.connections_per_address_max)
+    over = "too many connections from this address";
   if (over != nullptr) {
     ++refused_;
     return Fail(ErrorCode::kBusy, over);
@@ -36,7 +37,7 @@ Status Admission::Identify(Role role) {
   ++not_nodes_;
   if (not_nodes_ + limits_.connections_reserved_for_nodes <= limits_.connections_max) return {};
   ++refused_;
-  return Fail(ErrorCode::kBusy, "the connections that are left are for nodes");
+  return Fail(ErrorCode::kBusy, "the remaining connections are reserved for nodes");
 }
 
 void Admission::Disconnect(const std::string& address, bool identified, Role role) {

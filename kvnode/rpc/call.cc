@@ -17,7 +17,7 @@ void Call::Refuse(const Error& error) {
 }
 
 Error Call::TooBig() const {
-  return {ErrorCode::kTooBig, fmt::format("the answer is over the limit of a frame, {} bytes",
+  return {ErrorCode::kTooBig, fmt::format("the reply exceeds the frame size limit of {} bytes",
                                           origin_->answer_bytes_max())};
 }
 

@@ -26,11 +26,12 @@ constexpr size_t kDnsNameBytesMax = 253;
 
 Status Writable(const CertificateFiles& out, bool overwrite) {
   if (out.certificate_file == out.key_file) {
-    return Fail(ErrorCode::kInvalidArgument, "certificate and key are one file: " + out.key_file);
+    return Fail(ErrorCode::kInvalidArgument,
+                "the certificate and the key must be different files: " + out.key_file);
   }
   for (const std::string& file : {out.certificate_file, out.key_file}) {
     if (!overwrite && ::access(file.c_str(), F_OK) == 0) {
-      return Fail(ErrorCode::kExists, file + " exists");
+      return Fail(ErrorCode::kExists, file + " exists; use --force to overwrite it");
     }
   }
   return {};
@@ -38,7 +39,7 @@ Status Writable(const CertificateFiles& out, bool overwrite) {
 
 Status ValidDays(int days) {
   if (days >= 1 && days <= kDaysMax) return {};
-  return Fail(ErrorCode::kInvalidArgument, "days_valid must be 1 to 36500");
+  return Fail(ErrorCode::kInvalidArgument, "days_valid must be from 1 to 36500");
 }
 
 bool IsAddress(const std::string& name) {
@@ -58,13 +59,16 @@ bool IsDnsName(const std::string& name) {
 Status Valid(const CertificateRequest& request) {
   RETURN_IF_ERROR(ValidDays(request.days_valid));
   if (!IsValidName(request.identity.name)) {
-    return Fail(ErrorCode::kInvalidArgument, "name: 1 to 64 of letters, digits, '.', '_', '-'");
+    return Fail(ErrorCode::kInvalidArgument,
+                "the name must be 1 to 64 letters, digits, '.', '_' or '-', and begin with a "
+                "letter or digit");
   }
   if (request.identity.role == Role::kNone) {
-    return Fail(ErrorCode::kInvalidArgument, "role: node, client or admin");
+    return Fail(ErrorCode::kInvalidArgument, "the role must be node, client or admin");
   }
   if (request.identity.role == Role::kNode && request.names.empty()) {
-    return Fail(ErrorCode::kInvalidArgument, "a node needs the names that it is reached by");
+    return Fail(ErrorCode::kInvalidArgument,
+                "a node certificate needs at least one DNS name or IP address");
   }
   for (const std::string& name : request.names) {
     if (!IsAddress(name) && !IsDnsName(name)) {
@@ -163,7 +167,8 @@ Result<Ca> LoadCa(const CertificateFiles& files) {
   if (X509_check_ca(ca.certificate.get()) < 1 ||
       X509_check_private_key(ca.certificate.get(), ca.key.get()) != 1) {
     ERR_clear_error();
-    return Fail(ErrorCode::kInvalidArgument, "not a CA and its key: " + files.certificate_file);
+    return Fail(ErrorCode::kInvalidArgument,
+                "not a CA certificate, or the CA key does not match it: " + files.certificate_file);
   }
   return ca;
 }
@@ -236,7 +241,9 @@ Status CreateCa(const std::string& name, int days_valid, const CertificateFiles&
                 bool overwrite) {
   RETURN_IF_ERROR(ValidDays(days_valid));
   if (!IsValidName(name)) {
-    return Fail(ErrorCode::kInvalidArgument, "name: 1 to 64 of letters, digits, '.', '_', '-'");
+    return Fail(ErrorCode::kInvalidArgument,
+                "the name must be 1 to 64 letters, digits, '.', '_' or '-', and begin with a "
+                "letter or digit");
   }
   RETURN_IF_ERROR(Writable(out, overwrite));
   const KeyPtr key(EVP_EC_gen("P-256"));

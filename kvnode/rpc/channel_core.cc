@@ -39,9 +39,9 @@ const std::string& ServerName(const ChannelOptions& options) {
 // What OpenSSL's reasons, of this side or of the other one's alert, mean here.
 const char* MeaningOf(const std::string& why) {
   const auto says = [&](const char* text) { return why.find(text) != std::string::npos; };
-  if (says("expired")) return ": it must be made anew, by `kvctl cert` or whoever made it";
+  if (says("expired")) return "; renew it with `kvctl cert` or your own CA";
   if (says("self-signed") || says("issuer") || says("unknown ca")) {
-    return ": another CA has signed it, as for another cluster";
+    return "; it was signed by a different CA, perhaps that of another cluster";
   }
   return "";
 }
@@ -49,19 +49,19 @@ const char* MeaningOf(const std::string& why) {
 // Who did not accept what of whom: the same will happen again.
 Error Rejected(const ChannelOptions& options, Rejection rejection, const std::string& why) {
   const TlsOptions& files = options.tls->options();
-  std::string text = "the handshake is turned down";
+  std::string text = "the TLS handshake failed";
   switch (rejection) {
     case Rejection::kOfPeer:
-      text = fmt::format("its certificate is not accepted (CA bundle {})", files.ca_file);
+      text = fmt::format("the node certificate was rejected (CA bundle {})", files.ca_file);
       break;
     case Rejection::kOfPeersName:
-      text = fmt::format("its certificate is not for the name {}", ServerName(options));
+      text = fmt::format("the node certificate is not valid for the name {}", ServerName(options));
       break;
     case Rejection::kOfPeersByList:
-      text = fmt::format("its certificate is not accepted (revocation list {})", files.crl_file);
+      text = fmt::format("the node certificate was rejected (revocation list {})", files.crl_file);
       break;
     case Rejection::kByPeer:
-      text = fmt::format("it does not accept the certificate {}", files.certificate_file);
+      text = fmt::format("the node rejected the certificate {}", files.certificate_file);
       break;
     case Rejection::kOfHandshake:
     case Rejection::kNone:
@@ -122,13 +122,14 @@ void ChannelCore::PostFailure(Channel::Callback callback, Error error) {
 std::optional<Error> ChannelCore::Refusal(const Bytes& frame) const {
   if (state_ == State::kShut) return Error{ErrorCode::kUnavailable, "the channel is closed"};
   if (frame.size() - kFrameHeadBytes > options_.frame_bytes_max) {
-    return Error{ErrorCode::kTooBig, "over the limit of a frame before it was sent"};
+    return Error{ErrorCode::kTooBig,
+                 "the request exceeded the frame size limit before it was sent"};
   }
   if (pending_.size() >= options_.calls_max) {
     return Error{ErrorCode::kBusy, "too many calls in flight"};
   }
   if (link_ != nullptr && link_->queued_bytes() > options_.queue_bytes_max) {
-    return Error{ErrorCode::kBusy, "too much waits to be sent"};
+    return Error{ErrorCode::kBusy, "the send queue is full"};
   }
   if (state_ == State::kIdle && Clock::now() < retry_at_) {
     return last_failure_;
@@ -220,7 +221,7 @@ void ChannelCore::Connect() {
   io_->connect_timer.expires_after(options_.connect_deadline);
   io_->connect_timer.async_wait([self = shared_from_this(), attempt](const auto& error) {
     if (error || !self->io_ || self->io_->attempt != attempt) return;
-    const char* text = "the connection took too long";
+    const char* text = "the connection attempt timed out";
     const std::shared_ptr<ChannelLink> link = self->io_->link;
     if (link == nullptr) return self->ConnectFailed(text);
     link->Close(Error{ErrorCode::kDeadlineExceeded, text});
@@ -250,11 +251,12 @@ void ChannelCore::Resolved(Result<Endpoints> found) {
 
 void ChannelCore::TryEndpoints(uint64_t attempt, const std::shared_ptr<const Endpoints>& endpoints,
                                size_t index) {
-  if (index == endpoints->size()) return ConnectFailed("no address");
+  if (index == endpoints->size()) return ConnectFailed("the host has no address");
   const asio::ip::tcp::endpoint& endpoint = (*endpoints)[index];
   if (options_.tls == nullptr &&
       !(options_.allow_insecure_plain_text && endpoint.address().is_loopback())) {
-    return ConnectFailed("plain text was not allowed, or the address is not of loopback");
+    return ConnectFailed(
+        "plain text must be enabled explicitly and works only on loopback addresses");
   }
   io_->connecting = std::make_shared<asio::ip::tcp::socket>(loop_.context);
   io_->connecting->async_connect(endpoint,
@@ -284,8 +286,8 @@ Status ChannelCore::Connected(const SSL* session) {
     ASSIGN_OR_RETURN(const Identity peer, PeerOf(session));
     if (peer.name != options_.peer_name) {
       io_->refusal = Error{ErrorCode::kPermissionDenied,
-                           fmt::format("its certificate is of \"{}\", not of \"{}\"", peer.name,
-                                       options_.peer_name)};
+                           fmt::format("the node certificate belongs to \"{}\", not to \"{}\"",
+                                       peer.name, options_.peer_name)};
       return Fail(*io_->refusal);
     }
   }
@@ -347,11 +349,11 @@ Status ChannelCore::Complete(ByteView frame, bool skipped) {
   }
   if (!call) return {};  // ended before
   if (message.method != call->method) {
-    call->callback(Fail(ErrorCode::kUnknownOutcome, "the reply is of another method"));
-    return Fail(ErrorCode::kInvalidArgument, "a reply of another method");
+    call->callback(Fail(ErrorCode::kUnknownOutcome, "the reply is for a different method"));
+    return Fail(ErrorCode::kInvalidArgument, "received a reply for a different method");
   }
   if (skipped) {
-    call->callback(Fail(ErrorCode::kTooBig, "the reply is over the limit of a frame"));
+    call->callback(Fail(ErrorCode::kTooBig, "the reply exceeds the frame size limit"));
   } else if (message.type == MessageType::kException) {
     call->callback(Fail(DecodeApplicationException(message.body)));
   } else {
@@ -453,9 +455,10 @@ void ChannelCore::ExpireCalls() {
   }
   ArmTimer();
   for (PendingCall& call : expired) {
-    call.callback(
-        Fail(ErrorCode::kDeadlineExceeded,
-             call.sent() ? "no reply in time" : "not connected in time, before it was sent"));
+    call.callback(Fail(ErrorCode::kDeadlineExceeded,
+                       call.sent()
+                           ? "timed out waiting for the reply"
+                           : "the request timed out waiting for a connection, before it was sent"));
   }
 }
 

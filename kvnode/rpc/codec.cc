@@ -76,7 +76,7 @@ Wire& WireInto(Bytes& out) {
 Error DecodeFailed(const apache::thrift::TException& exception) {
   ThreadWire().reset();
   return Error{ErrorCode::kInvalidArgument,
-               std::string("the message does not decode: ") + exception.what()};
+               std::string("cannot decode the message: ") + exception.what()};
 }
 
 void AppendApplicationException(Bytes& out, const Error& error) {

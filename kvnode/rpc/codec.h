@@ -223,7 +223,7 @@ class Decoded {
       Wire& wire = WireFor(raw);
       value_.read(&wire.protocol);
       if (wire.memory->AllRead()) return {};
-      return Fail(ErrorCode::kInvalidArgument, "bytes follow the message");
+      return Fail(ErrorCode::kInvalidArgument, "trailing bytes after the message");
     } catch (const apache::thrift::TException& exception) {
       return Fail(DecodeFailed(exception));
     }

@@ -33,15 +33,15 @@ Result<Message> ParseMessage(ByteView frame) {
   const uint32_t head = frame.size() < 8 ? 0 : LoadBigU32(frame.data());
   const uint32_t type = head & ~kVersionMask;
   if ((head & kVersionMask) != kVersion || type < 1 || type > 4) {
-    return Fail(ErrorCode::kInvalidArgument, "not a message of the strict binary protocol");
+    return Fail(ErrorCode::kInvalidArgument, "not a Thrift strict binary protocol message");
   }
   const size_t name_bytes = LoadBigU32(frame.data() + 4);
   if (name_bytes == 0 || name_bytes > kMethodBytesMax) {
-    return Fail(ErrorCode::kInvalidArgument, "a method's name must have 1 to 64 bytes");
+    return Fail(ErrorCode::kInvalidArgument, "the method name must be 1 to 64 bytes long");
   }
   const ByteView rest = frame.substr(8);
   if (rest.size() < name_bytes + 4) {
-    return Fail(ErrorCode::kInvalidArgument, "the message's head is cut off");
+    return Fail(ErrorCode::kInvalidArgument, "the message header is truncated");
   }
   Message message;
   message.type = static_cast<MessageType>(type);
@@ -110,7 +110,7 @@ Result<std::optional<Frame>> FrameReader::Next() {
   if (view_.size() < kFrameHeadBytes) return std::nullopt;
   const size_t length = LoadBigU32(view_.data());
   if (length > std::max(limits_.frame_bytes_max, limits_.skip_bytes_max)) {
-    return Fail(ErrorCode::kTooBig, "the frame is over the limit");
+    return Fail(ErrorCode::kTooBig, "the frame exceeds the size limit");
   }
   if (length < kMessageBytesMin) return Fail(ErrorCode::kInvalidArgument, "the frame is too short");
   const bool large = length + kFrameHeadBytes > scratch_.size();

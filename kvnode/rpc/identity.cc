@@ -61,7 +61,7 @@ Result<Identity> IdentityOf(const x509_st* certificate) {
   if (X509_NAME_entry_count(subject) != kSubjectEntries || !role || !IsValidName(name) ||
       OnlyEntry(subject, NID_organizationName) != "Metaring") {
     return Fail(ErrorCode::kPermissionDenied,
-                "the certificate's subject is not O=Metaring, OU=node|client|admin, CN=name");
+                "the certificate's subject must be O=Metaring, OU=node|client|admin, CN=name");
   }
   return Identity{*role, Bytes(name)};
 }

@@ -343,24 +343,24 @@ void Link::ArmTimer() {
 void Link::OnTimer() {
   const TimePoint now = Clock::now();
   if (!ready_ && now >= handshake_end_) {
-    return Close(Error{ErrorCode::kDeadlineExceeded, "the handshake took too long"});
+    return Close(Error{ErrorCode::kDeadlineExceeded, "the handshake timed out"});
   }
   if (write_since_ && now >= *write_since_ + limits_.progress_deadline) {
-    return Close(Error{ErrorCode::kDeadlineExceeded, "the peer does not read"});
+    return Close(Error{ErrorCode::kDeadlineExceeded, "write timeout: the peer is not reading"});
   }
   if (AwaitsFrame() && now >= *read_since_ + limits_.progress_deadline) {
-    return Close(Error{ErrorCode::kDeadlineExceeded, "a large message does not come"});
+    return Close(Error{ErrorCode::kDeadlineExceeded, "timed out receiving a large message"});
   }
   const bool waits = IsWaitedFor() || queued_bytes() > 0;
   if (ready_ && limits_.idle_deadline.count() > 0 && now >= last_frame_ + limits_.idle_deadline) {
-    if (!waits) return Close(Error{ErrorCode::kDeadlineExceeded, "idle for too long"});
+    if (!waits) return Close(Error{ErrorCode::kDeadlineExceeded, "idle timeout"});
     last_frame_ = now;
   }
   ArmTimer();
 }
 
 void Link::Break(Outcome outcome) {
-  Error why{ErrorCode::kUnavailable, "the peer has closed"};
+  Error why{ErrorCode::kUnavailable, "the peer closed the connection"};
   if (outcome != Outcome::kEnd) {
     const MutexLock lock(stream_mutex_);
     why.message = stream_->error();

@@ -66,9 +66,8 @@ template <typename Done>
 void AskElsewhere(std::string host, uint16_t port, const Done& done) {
   std::shared_ptr<const Place> place = Place::Take();
   if (place == nullptr) {
-    return done(
-        Fail(ErrorCode::kUnavailable,
-             fmt::format("{} lookups of names already wait for their name servers", kLookupsMax)));
+    return done(Fail(ErrorCode::kUnavailable,
+                     fmt::format("{} DNS lookups are already in progress", kLookupsMax)));
   }
   try {
     std::thread([done, place = std::move(place), host = std::move(host), port] {
@@ -130,7 +129,7 @@ Result<std::vector<std::string>> AddressesOf(const std::string& host,
   const MutexLock lock(answer->mutex);
   while (!answer->found) {
     const auto left = latest - std::chrono::steady_clock::now();
-    if (left.count() <= 0) return Fail(ErrorCode::kUnavailable, "no name server answers");
+    if (left.count() <= 0) return Fail(ErrorCode::kUnavailable, "the DNS lookup timed out");
     answer->there.WaitFor(answer->mutex, left);
   }
   if (!*answer->found) return Fail(answer->found->error());

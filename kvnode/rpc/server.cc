@@ -51,7 +51,7 @@ class Accepting : public std::enable_shared_from_this<Accepting> {
     if (error) return;
     if (Status status = shared_->admission.Connect(remote.address().to_string()); !status) {
       if (const auto dropped = shared_->failures.Admit()) {
-        LogWarn("rpc", "{} was turned away: {} ({} more like it were not logged)",
+        LogWarn("rpc", "refused a connection from {}: {} ({} similar messages suppressed)",
                 remote.address().to_string(), status.error().message, *dropped);
       }
       return;
@@ -75,8 +75,8 @@ Status Bind(Tcp::acceptor& acceptor, const Tcp::endpoint& endpoint) {
   if (!error) acceptor.listen(kBacklog, error);
   if (!error) return {};
   const char* hint = "";
-  if (error == asio::error::address_in_use) hint = ": `ss -ltnp` says which process has it";
-  if (error.value() == EADDRNOTAVAIL) hint = ": `ip address` lists this machine's";
+  if (error == asio::error::address_in_use) hint = ": `ss -ltnp` shows which process uses it";
+  if (error.value() == EADDRNOTAVAIL) hint = ": `ip address` lists the addresses of this machine";
   return Fail(ErrorCode::kUnavailable,
               fmt::format("cannot listen on {} port {}: {}{}", endpoint.address().to_string(),
                           endpoint.port(), error.message(), hint));
@@ -96,7 +96,7 @@ void RunOn(IoLoop& loop, Function function) {
 void CloseAll(std::unordered_set<ServerConnection*>& open) {
   while (!open.empty()) {
     std::static_pointer_cast<ServerConnection>((*open.begin())->shared_from_this())
-        ->Close(Error{ErrorCode::kUnavailable, "the server stops"});
+        ->Close(Error{ErrorCode::kUnavailable, "the server is shutting down"});
   }
 }
 
@@ -109,7 +109,7 @@ Server::Server(ServerOptions options, Handler& handler)
 Server::~Server() = default;
 
 Status Server::Start() {
-  if (options_.threads == 0) return Fail(ErrorCode::kInvalidArgument, "threads: at least 1");
+  if (options_.threads == 0) return Fail(ErrorCode::kInvalidArgument, "threads must be at least 1");
   RETURN_IF_ERROR(Reload());
   return Listen();
 }
@@ -117,7 +117,8 @@ Status Server::Start() {
 Status Server::Reload() {
   if (!options_.tls) {
     if (options_.allow_insecure_plain_text) return {};
-    return Fail(ErrorCode::kInvalidArgument, "plain text was not allowed, and TLS is not set up");
+    return Fail(ErrorCode::kInvalidArgument,
+                "TLS is not configured, and insecure plain text is not enabled");
   }
   ASSIGN_OR_RETURN(auto context, TlsContext::ForServer(*options_.tls));
   const MutexLock lock(shared_->tls_mutex);
@@ -132,7 +133,7 @@ Status Server::Listen() {
     return Fail(ErrorCode::kInvalidArgument, "not a numeric address: " + options_.address);
   }
   if (!options_.tls && !address.is_loopback()) {
-    return Fail(ErrorCode::kInvalidArgument, "plain text is for loopback addresses only");
+    return Fail(ErrorCode::kInvalidArgument, "plain text is allowed only on loopback addresses");
   }
   threads_.Start(options_.thread_name, options_.threads);
   Tcp::acceptor acceptor(threads_.loop(0).context);

@@ -19,7 +19,7 @@ LinkLimits LimitsOf(const ServerLimits& limits) {
           limits.write_deadline};
 }
 
-constexpr char kTooManyBytes[] = "too many bytes of requests in flight";
+constexpr char kTooManyBytes[] = "too many request bytes in flight";
 
 // Whose frame this thread is handling.
 thread_local const ServerConnection* handled_here = nullptr;
@@ -48,7 +48,8 @@ ServerConnection::ServerConnection(IoLoop& loop, unsigned loop_number,
 
 void ServerConnection::Begin(asio::ip::tcp::socket socket) {
   shared_->open[loop_number_].insert(this);
-  if (shared_->stopping) return Close(Error{ErrorCode::kUnavailable, "the server stops"});
+  if (shared_->stopping)
+    return Close(Error{ErrorCode::kUnavailable, "the server is shutting down"});
   SslPtr session;
   {
     const MutexLock lock(shared_->tls_mutex);
@@ -58,7 +59,7 @@ void ServerConnection::Begin(asio::ip::tcp::socket socket) {
 }
 
 void ServerConnection::Drain() {
-  if (!identified_) return Close(Error{ErrorCode::kUnavailable, "the server stops"});
+  if (!identified_) return Close(Error{ErrorCode::kUnavailable, "the server is shutting down"});
   draining_ = true;
   StopReading();
   Nudge();
@@ -169,7 +170,8 @@ void ServerConnection::Answer(Bytes frame, size_t request_bytes) {
 }
 
 void ServerConnection::OnIdle() {
-  if (draining_ && !IsWaitedFor()) Close(Error{ErrorCode::kUnavailable, "the server stops"});
+  if (draining_ && !IsWaitedFor())
+    Close(Error{ErrorCode::kUnavailable, "the server is shutting down"});
 }
 
 void ServerConnection::OnClosed(const Error& why, Rejection) {
@@ -181,7 +183,7 @@ void ServerConnection::OnClosed(const Error& why, Rejection) {
   if (failed) shared_->admission.NoteHandshakeFailed();
   if (failed || hostile) {
     if (const auto dropped = shared_->failures.Admit()) {
-      LogWarn("rpc", "{} {}: {} ({} more like it were not logged)", remote_,
+      LogWarn("rpc", "{} {}: {} ({} similar messages suppressed)", remote_,
               failed ? "failed its handshake" : "was closed", Escaped(why.message), *dropped);
     }
   }

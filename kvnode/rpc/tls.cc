@@ -95,8 +95,9 @@ Status LoadFiles(SSL_CTX* context, const TlsOptions& options) {
   // One of another kind is taken.
   if (!taken || SSL_CTX_check_private_key(context) != 1) {
     ERR_clear_error();
-    return Fail(ErrorCode::kInvalidArgument,
-                "key " + options.key_file + " is not that of " + options.certificate_file);
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        "key " + options.key_file + " does not match certificate " + options.certificate_file);
   }
   if (!options.crl_file.empty()) return LoadRevocations(context, options.crl_file);
   return {};

@@ -307,9 +307,9 @@ class Certificates(KvctlTest):
         self.cert('create-client', 'alice')
         self.cert('create-client', 'bob')
         self.assertRegex(self.cert('revoke', pki / 'alice.crt').decode(),
-                         r'ca\.crl: 1 revoked more, good until 20\d\d-\d\d-\d\d \d\d:\d\d UTC')
+                         r'ca\.crl: 1 newly revoked, valid until 20\d\d-\d\d-\d\d \d\d:\d\d UTC')
         self.cert('revoke', status=2)
-        self.assertIn('0 revoked more', self.cert('revoke', '--renew').decode())
+        self.assertIn('0 newly revoked', self.cert('revoke', '--renew').decode())
         check = ('verify', '-crl_check', '-CAfile', pki / 'ca.crt', '-CRLfile', pki / 'ca.crl')
         self.openssl(*check, pki / 'bob.crt')
         self.assertIn('revoked', self.openssl(*check, pki / 'alice.crt', status=2))

@@ -100,7 +100,7 @@ class Reaching(KvctlNodeTest):
         self.assertEqual(self.kvctl(*get), b'value')
         default.write_text('endpoint = "x"\n')
         self.kvctl(*get, status=2)
-        self.assertIn("kvctl.toml:1: there is no key 'endpoint'", self.said)
+        self.assertIn("kvctl.toml:1: unknown key 'endpoint'", self.said)
         self.kvctl('--config', self.directory / 'missing.toml', *get, status=1)
         self.assertIn('missing.toml', self.said)
 
@@ -116,7 +116,7 @@ class Reaching(KvctlNodeTest):
              1, 'node "node-1" may not call'),
             (('--ca', self.directory / 'none.crt'), 2, 'none.crt'),
             (('-e', '/nowhere'), 2, 'embedded:DIR'),
-            (('--config', alice), 1, "no keyspace 'ks' that this client may use"),
+            (('--config', alice), 1, "'ks' does not exist, or this client has no grant"),
         ]
         self.kvctl('keyspace', 'create', 'ks')
         for arguments, status, text in wrong:
@@ -212,7 +212,7 @@ class Operating(KvctlNodeTest):
         # Whether it is there is not said to who has no grant; that she asked is in the log.
         for name in ('ks', 'other'):
             self.as_alice('put', name, 'key', 'value', status=1)
-            self.assertIn(f"no keyspace '{name}' that this client may use", self.said)
+            self.assertIn(f"'{name}' does not exist, or this client has no grant", self.said)
         self.server.await_said('method=get about=ks')
         self.kvctl('grant', 'set', 'alice', 'ks', 'read')
         self.as_alice('put', 'ks', 'key', 'value', status=1)

@@ -78,7 +78,7 @@ class Nodes(MistakeTest):
         node.configure(listen={'client': '127.0.0.1:0'})
         self.explains('FILE:N: unknown option OPTION', node.refuse(status=2))
         node.configure(listen={'clients': '0.0.0.0:0'})
-        self.explains('OPTION is every address of this machine', node.refuse(status=2))
+        self.explains('OPTION is a wildcard address', node.refuse(status=2))
 
     def test_the_address(self):
         first, second = self.node('first').start(), self.node('second')
@@ -108,7 +108,7 @@ class Nodes(MistakeTest):
         node = self.node()
         node.cert('create-admin', 'me')
         node.configure(tls={'key': node.pki / 'me.key'})
-        self.explains('key FILE is not that of FILE', node.refuse())
+        self.explains('key FILE does not match certificate FILE', node.refuse())
         node.configure(tls={'key': node.pki / 'me.key', 'certificate': node.pki / 'me.crt'})
         self.explains('FILE is the certificate of admin "NAME", but this is node', node.refuse())
 
@@ -132,8 +132,9 @@ class Clients(MistakeTest):
         self.explains('HOST port N: Connection refused', self.health('127.0.0.1:1'))
         self.explains('HOST port N: Name or service not known',
                       self.health('no-such-host.invalid:7400'))
-        self.explains('its certificate is not for the name NAME', self.health(f'localhost:{port}'))
-        self.explains('this port is for nodes, clients have another one',
+        self.explains('the node certificate is not valid for the name NAME',
+                      self.health(f'localhost:{port}'))
+        self.explains('this is the peer port; clients must connect to listen.clients',
                       self.health(self.kvnode.node_address))
 
     def test_a_node_that_waits(self):
@@ -149,11 +150,11 @@ class Clients(MistakeTest):
     def test_another_ca(self):
         other = self.node('other')
         other.context('root')
-        self.explains('its certificate is not accepted (CA bundle FILE)',
+        self.explains('the node certificate was rejected (CA bundle FILE)',
                       self.health(self.kvnode.address, ca=other.pki / 'ca.crt'))
         for suffix in ('crt', 'key'):
             (other.pki / f'root.{suffix}').rename(self.kvnode.pki / f'foreign.{suffix}')
-        self.explains('it does not accept the certificate FILE: tlsv1 alert unknown ca',
+        self.explains('the node rejected the certificate FILE: tlsv1 alert unknown ca',
                       self.health(self.kvnode.address, 'foreign'))
 
     def expired(self, role, name):
@@ -172,12 +173,12 @@ class Clients(MistakeTest):
 
     def test_a_certificate_that_has_expired(self):
         self.expired('admin', 'old')
-        self.explains('it does not accept the certificate FILE: sslv3 alert certificate expired',
+        self.explains('the node rejected the certificate FILE: sslv3 alert certificate expired',
                       self.health(self.kvnode.address, 'old-admin'))
         self.kvnode.stop()
         self.kvnode.configure(tls=self.expired('node', 'node-1'))
         self.kvnode.start()
-        self.explains('its certificate is not accepted (CA bundle FILE)',
+        self.explains('the node certificate was rejected (CA bundle FILE)',
                       self.health(self.kvnode.address))
         self.assertIn('the certificate has expired: no client or peer can connect',
                       self.kvnode.said())

@@ -252,12 +252,12 @@ class InterruptedCalls(WaitTest):
                 self.begin(process)
                 self.await_blocked(process)
                 process.send_signal(signal.SIGALRM)
-                wait_until(lambda: 'does not answer, still trying' in mount.said(),
+                wait_until(lambda: 'is not responding, still trying' in mount.said(),
                            'an attempt has gone unanswered')
                 self.assertIsNone(process.poll())
             self.assertEqual(process.wait(timeout=READY_SECONDS), 0)
         self.assertEqual(os.listdir(mount.path), ['d'])
-        wait_until(lambda: 'answers again' in mount.said(), 'the log says that it is over')
+        wait_until(lambda: 'is reachable again' in mount.said(), 'the log says that it is over')
         mount.end()
 
     STORM = r'''
@@ -339,7 +339,8 @@ class Patience(WaitTest):
         outcome = []
         thread = threading.Thread(target=lambda: outcome.append(os.mkdir(mount.path / 'd')))
         thread.start()
-        wait_until(lambda: 'does not answer, still trying' in mount.said(), 'it is tried for long')
+        wait_until(lambda: 'is not responding, still trying' in mount.said(),
+                   'it is tried for long')
         self.assertEqual(outcome, [])
         self.kvnode.start()
         thread.join(READY_SECONDS)
@@ -358,7 +359,8 @@ class Patience(WaitTest):
         with self.stopped():
             for thread in threads:
                 thread.start()
-            wait_until(lambda: 'does not answer' in mount.said(), 'an attempt has gone unanswered')
+            wait_until(lambda: 'is not responding' in mount.said(),
+                   'an attempt has gone unanswered')
         for thread in threads:
             thread.join(READY_SECONDS)
         self.assertEqual(outcomes, [None] * 8)
@@ -374,7 +376,7 @@ class Patience(WaitTest):
                     os.mkdir(mount.path / 'd')
             thread = threading.Thread(target=fail)
             thread.start()
-            wait_until(lambda: 'does not answer' in mount.said(), 'a request is under way')
+            wait_until(lambda: 'is not responding' in mount.said(), 'a request is under way')
             mount.process.send_signal(signal.SIGTERM)
             mount.process.wait(timeout=READY_SECONDS)
             mount.process = None

@@ -295,7 +295,7 @@ class Certificates(PythonTest):
         return self.kvnode.address.rpartition(':')[2]
 
     def test_node_of_another_ca(self):
-        self.refused(ca=str(self.other / 'ca.crt'), says='certificate was not accepted')
+        self.refused(ca=str(self.other / 'ca.crt'), says='certificate was rejected')
 
     def test_client_of_another_ca(self):
         self.refused(cert=str(self.other / 'root.crt'), key=str(self.other / 'root.key'))

@@ -118,7 +118,7 @@ class Refusals(FaultTest):
     def test_busy_for_too_long(self):
         node = self.node(refusal(ttypes.ErrorCode.BUSY, 'too many', retry_after_ms=20))
         client = self.client(node, timeout=0.5)
-        with self.assertRaisesRegex(metaring.Busy, 'too many .*given up after') as caught:
+        with self.assertRaisesRegex(metaring.Busy, 'too many .*gave up after') as caught:
             # Its time may be over while it is sent again.
             unless((metaring.DeadlineExceeded, metaring.UnknownOutcome),
                    lambda: client.put('ks', 'k', 'v'))

@@ -30,9 +30,9 @@ tl::unexpected<Error> Wrong(const Place& at, const std::string& what) {
 }
 
 Result<std::string> StringAt(const Place& at, const std::string& key) {
-  if (!at.value.is_string()) return Wrong(at, key + " is a string");
+  if (!at.value.is_string()) return Wrong(at, key + " must be a string in quotes");
   std::string text = at.value.as_string().str;
-  if (text.empty()) return Wrong(at, key + " is empty");
+  if (text.empty()) return Wrong(at, key + " must not be empty");
   return text;
 }
 
@@ -55,14 +55,15 @@ Status SetEndpoints(const Place& at, NodeList& to) {
     const Status added = AddEntry(to, text, directory);
     if (!added) return Wrong({at.file, item}, added.error().message);
   }
-  if (to.empty()) return Wrong(at, fmt::format("endpoints are 1 to {}", kEndpointsMax));
+  if (to.empty())
+    return Wrong(at, fmt::format("endpoints must have 1 to {} entries", kEndpointsMax));
   return {};
 }
 
 Status SetDeadline(const Place& at, std::chrono::milliseconds& to) {
   if (!at.value.is_integer() || at.value.as_integer() < 1 ||
       at.value.as_integer() > kDeadlineMsMax) {
-    return Wrong(at, fmt::format("deadline_ms is a number of 1 to {}", kDeadlineMsMax));
+    return Wrong(at, fmt::format("deadline_ms must be an integer from 1 to {}", kDeadlineMsMax));
   }
   to = std::chrono::milliseconds(at.value.as_integer());
   return {};
@@ -99,11 +100,11 @@ Status SetKey(const Place& at, const std::string& key, ClientConfig& to) {
   if (key == "read_mode") return SetReadMode(at, to.read_mode);
   if (key == "deadline_ms") return SetDeadline(at, to.deadline);
   if (key == "insecure_plain_text") {
-    if (!at.value.is_boolean()) return Wrong(at, key + " is true or false");
+    if (!at.value.is_boolean()) return Wrong(at, key + " must be true or false");
     to.insecure_plain_text = at.value.as_boolean();
     return {};
   }
-  return Wrong(at, fmt::format("there is no key '{}'", Escaped(key)));
+  return Wrong(at, fmt::format("unknown key '{}'", Escaped(key)));
 }
 
 }  // namespace
@@ -112,7 +113,7 @@ Result<ReadMode> ParseReadMode(std::string_view text) {
   for (const ReadMode mode : {ReadMode::kLease, ReadMode::kReadIndex, ReadMode::kStale}) {
     if (text == ReadModeName(mode)) return mode;
   }
-  return Fail(ErrorCode::kInvalidArgument, "read_mode is lease, read_index or stale");
+  return Fail(ErrorCode::kInvalidArgument, "read_mode must be lease, read_index or stale");
 }
 
 std::string_view ReadModeName(ReadMode mode) {
@@ -154,7 +155,8 @@ Result<RemoteOptions> RemoteOptionsOf(const ClientConfig& config) {
   options.nodes.cluster_id = config.cluster_id;
   options.nodes.allow_insecure_plain_text = config.insecure_plain_text;
   if (config.endpoints.empty()) {
-    return Fail(ErrorCode::kInvalidArgument, "no endpoints of the cluster are given");
+    return Fail(ErrorCode::kInvalidArgument,
+                "no endpoints are configured; set endpoints to the addresses of some nodes");
   }
   ASSIGN_OR_RETURN(options.nodes.endpoints, ReadNodes(config.endpoints));
   options.nodes.get_node_list = GetNodeListOf(config.endpoints);
@@ -163,10 +165,11 @@ Result<RemoteOptions> RemoteOptionsOf(const ClientConfig& config) {
   const bool all =
       !config.ca_file.empty() && !config.certificate_file.empty() && !config.key_file.empty();
   if (config.insecure_plain_text && any) {
-    return Fail(ErrorCode::kInvalidArgument, "insecure_plain_text goes without ca, cert and key");
+    return Fail(ErrorCode::kInvalidArgument,
+                "insecure_plain_text cannot be combined with ca, cert, key or crl");
   }
   if (!config.insecure_plain_text && !all) {
-    return Fail(ErrorCode::kInvalidArgument, "ca, cert and key must be given, all three");
+    return Fail(ErrorCode::kInvalidArgument, "ca, cert and key are all required for TLS");
   }
   if (all) {
     options.nodes.tls =

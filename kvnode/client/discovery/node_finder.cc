@@ -59,8 +59,8 @@ void NodeFinder::Ask() {
     return found_(*nodes);
   }
   if (std::exchange(silent_, true)) return;
-  LogWarn("client", "the list of nodes is not to be had, the last one stays: {}",
-          nodes ? "it is empty" : nodes.error().message);
+  LogWarn("client", "cannot refresh the node list, keeping the previous one: {}",
+          nodes ? "the list is empty" : nodes.error().message);
 }
 
 }  // namespace metaring::client

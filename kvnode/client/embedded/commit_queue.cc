@@ -110,8 +110,8 @@ void CommitQueue::LeadBatch() {
     batch_.swap(queue_);
   }
   if (const Status synced = log_.Sync(batch_.back()->end); !synced) {
-    FatalExit(kComponent, "the log failed: " + synced.error().message +
-                              "; nothing more is acknowledged, restart to recover");
+    FatalExit(kComponent, "cannot write the commit log: " + synced.error().message +
+                              "; no more writes are acknowledged, restart to recover");
   }
   Apply(batch_);
   for (Waiter* const waiter : batch_) Answer(*waiter);
@@ -158,11 +158,11 @@ void CommitQueue::LeadAndHandOver() {
 
 void CommitQueue::Apply(const std::vector<Waiter*>& batch) {
   auto txn = store_.Begin();
-  if (!txn) FatalExit(kComponent, "the store failed: " + txn.error().message);
+  if (!txn) FatalExit(kComponent, "cannot write the store: " + txn.error().message);
   for (Waiter* const waiter : batch) {
     waiter->outcome.emplace((*waiter->apply)(**txn, waiter->end.value()));
     if (!*waiter->outcome && waiter->outcome->error().code == ErrorCode::kIo) {
-      FatalExit(kComponent, "the store failed: " + waiter->outcome->error().message);
+      FatalExit(kComponent, "cannot write the store: " + waiter->outcome->error().message);
     }
   }
   (*txn)->Commit(batch.back()->end.value());

@@ -44,12 +44,14 @@ Status Replay(log::Log& log, store::Store& store) {
   uint64_t count = 0;
   const uint64_t applied = store.applied();
   if (log::Lsn(applied) < log.begin()) {
-    return Fail(ErrorCode::kCorrupt,
-                "the log begins after what the store holds: a part of the log is missing");
+    return Fail(
+        ErrorCode::kCorrupt,
+        "a part of the log is missing: the commit log begins after the store's last applied entry");
   }
   if (log.durable() < log::Lsn(applied)) {
     return Fail(ErrorCode::kCorrupt,
-                "the log ends before what the store holds: its newest part is missing");
+                "the newest part of the log is missing: the commit log ends before the store's "
+                "last applied entry");
   }
   RETURN_IF_ERROR(log.Replay(log::Lsn(applied), [&](const log::Record& record) -> Status {
     if (record.end.value() <= applied) return {};
@@ -64,7 +66,7 @@ Status Replay(log::Log& log, store::Store& store) {
     ++count;
     return {};
   }));
-  if (count > 0) LogInfo(kEmbeddedLog, "replayed {} commands of the log", count);
+  if (count > 0) LogInfo(kEmbeddedLog, "replayed {} commands from the commit log", count);
   return {};
 }
 

@@ -13,7 +13,7 @@ void EmbeddedCore::TruncateLog() {
   if (flushed < log.begin().value() + truncate_every_bytes) return;
   if (truncating.exchange(true)) return;
   if (const Status status = log.TruncateBefore(log::Lsn(flushed)); !status) {
-    LogWarn("embedded", "the log cannot be truncated now: {}", status.error().message);
+    LogWarn("embedded", "cannot truncate the commit log: {}", status.error().message);
   }
   truncating = false;
 }

@@ -40,7 +40,7 @@ Result<client::ClientConfig> ConfigOf(const ClientOptions& options) {
 
 Result<client::KeyspaceOptions> OptionsOf(const KeyspaceProperties& properties) {
   if (properties.place_by_parent && properties.place_whole) {
-    return Fail(ErrorCode::kInvalidArgument, "place_by_parent goes without place_whole");
+    return Fail(ErrorCode::kInvalidArgument, "place_by_parent cannot be combined with place_whole");
   }
   client::KeyspaceOptions options;
   options.replicas = properties.replicas;

@@ -23,7 +23,8 @@ namespace metaring::client {
 template <typename T, typename Begin>
 Result<T> Await(const NodeSet& nodes, Begin begin) {
   if (fiber::CurrentTask() == nullptr && nodes.OnOwnThread()) {
-    return Fail(ErrorCode::kUnsupported, "a callback of the client must not wait for the client");
+    return Fail(ErrorCode::kUnsupported,
+                "a blocking call from a client callback would deadlock; use the asynchronous form");
   }
   if (fiber::Cancelled()) return Fail(ErrorCode::kCancelled, "cancelled before it was sent");
   fiber::Baton ended;

@@ -24,7 +24,9 @@ FrozenKv::FrozenKv(RemoteCluster& cluster, const KeyspaceInfo& keyspace, Checkpo
 FrozenKv::~FrozenKv() {
   const Status dropped =
       RemoteAdmin(cluster_).DropCheckpoint(keyspace_, id_, cluster_.DefaultDeadline());
-  if (!dropped) LogInfo("client", "a checkpoint ends by itself: {}", dropped.error().message);
+  if (!dropped)
+    LogInfo("client", "cannot release the checkpoint, so it is left to expire: {}",
+            dropped.error().message);
 }
 
 Result<ScanPage> FrozenKv::Scan(const ScanRequest& request) {

@@ -67,7 +67,7 @@ void MapFetcher::Begin() {
       [this](Result<ClusterMap> map) {
         const std::optional<int64_t> before = router_->epoch();
         Status taken = map ? router_->Take(std::move(*map)) : Fail(std::move(map).error());
-        if (!taken) LogDebug("client", "no cluster map to go by: {}", taken.error().message);
+        if (!taken) LogDebug("client", "cannot fetch the cluster map: {}", taken.error().message);
         Ended(router_->epoch() != before);
       });
 }

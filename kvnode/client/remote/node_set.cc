@@ -35,7 +35,7 @@ uint64_t RandomSeed() {
 Error GreetingRefused(Error error) {
   switch (error.code) {
     case ErrorCode::kPermissionDenied:
-      error.message += ": this port is for nodes, clients have another one (listen.clients)";
+      error.message += ": this is the peer port; clients must connect to listen.clients";
       break;
     case ErrorCode::kBusy:
     case ErrorCode::kUnsupported:
@@ -63,13 +63,14 @@ Result<std::unique_ptr<NodeSet>> NodeSet::Open(NodeSetOptions options) {
   if (options.endpoints.empty() && options.get_node_list) {
     ASSIGN_OR_RETURN(options.endpoints, options.get_node_list());
   }
-  if (options.endpoints.empty()) return Fail(ErrorCode::kInvalidArgument, "no endpoints");
+  if (options.endpoints.empty())
+    return Fail(ErrorCode::kInvalidArgument, "no endpoints are configured");
   if (options.channels_per_node == 0 || options.io_threads == 0) {
-    return Fail(ErrorCode::kInvalidArgument, "channels_per_node and io_threads are at least 1");
+    return Fail(ErrorCode::kInvalidArgument, "channels_per_node and io_threads must be at least 1");
   }
   if (!options.tls && !options.allow_insecure_plain_text) {
     return Fail(ErrorCode::kInvalidArgument,
-                "no certificates are given, and plain text is not allowed");
+                "no TLS certificates are configured, and insecure plain text is not enabled");
   }
   auto nodes = std::unique_ptr<NodeSet>(new NodeSet(std::move(options)));
   nodes->threads_.Start("metaring-io", nodes->options_.io_threads);
@@ -344,7 +345,7 @@ bool NodeSet::IsDown(size_t node) const {
 
 void NodeSet::NoteAnswer(size_t node) {
   if (silent_.load(std::memory_order_relaxed) && silent_.exchange(false)) {
-    LogWarn("client", "the cluster answers again");
+    LogWarn("client", "the cluster is reachable again");
   }
   NoteUp(node);
 }
@@ -402,7 +403,7 @@ Retry::Verdict NodeSet::Judge(Retry& retry, const Failure& failure, std::optiona
   const std::chrono::milliseconds max = attempt_max();
   const bool lasts = verdict.again && max.count() > 0 && now - retry.began() >= max;
   if (lasts && !silent_.exchange(true)) {
-    LogWarn("client", "the cluster does not answer, still trying: {}", failure.error.message);
+    LogWarn("client", "the cluster is not responding, still trying: {}", failure.error.message);
   }
   return verdict;
 }
@@ -429,21 +430,24 @@ Status NodeSet::AcceptHello(size_t node, const Result<ByteView>& reply) {
   if (!reply) return Fail(GreetingRefused(reply.error()));
   rpc::Decoded<wire::Kv_hello_result> result(*reply);
   if (!result.status() || !(result->__isset.error || result->__isset.success)) {
-    return Fail(ErrorCode::kFormatMismatch, "what answers there is no node of Metaring");
+    return Fail(ErrorCode::kFormatMismatch, "the server at this address is not a Metaring node");
   }
   if (result->__isset.error) return Fail(GreetingRefused(FromWire(std::move(result->error)).error));
   wire::HelloReply& said = result->success;
   if (said.version < kProtocolVersionMin || said.version > kProtocolVersion) {
-    return Fail(ErrorCode::kUnsupported,
-                fmt::format("the node wants to speak version {} of the protocol", said.version));
+    return Fail(
+        ErrorCode::kUnsupported,
+        fmt::format("the node requires protocol version {}, which this client does not support",
+                    said.version));
   }
   const MutexLock lock(mutex_);
   if (!cluster_id_.empty() && said.cluster_id != cluster_id_) {
     if (said.cluster_id.empty()) {
-      return Fail(ErrorCode::kUnavailable, "the node waits to be taken into a cluster");
+      return Fail(ErrorCode::kUnavailable,
+                  "the node has not joined a cluster yet; run `kvctl cluster add`");
     }
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("the node is of cluster {}, not {}", Escaped(said.cluster_id),
+                fmt::format("the node belongs to cluster {}, not {}", Escaped(said.cluster_id),
                             Escaped(cluster_id_)));
   }
   cluster_id_ = said.cluster_id;

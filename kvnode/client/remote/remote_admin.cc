@@ -92,7 +92,8 @@ Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoin
                                   [&](const KeyspaceInfo& info) { return info.name == name; });
   if (found != all.end()) return std::move(*found);
   return Fail(ErrorCode::kNotFound,
-              fmt::format("there is no keyspace '{}' that this client may use", Escaped(name)));
+              fmt::format("keyspace '{}' does not exist, or this client has no grant for it",
+                          Escaped(name)));
 }
 
 Status RemoteAdmin::DropKeyspace(const std::string& name, TimePoint deadline) {

@@ -55,7 +55,7 @@ Error RemoteCall::Final(Error error) {
 
 Error RemoteCall::OutOfTime(TimePoint now) {
   const MutexLock lock(mutex_);
-  return retry_.OutOfTime({ErrorCode::kDeadlineExceeded, "no time is left"}, now);
+  return retry_.OutOfTime({ErrorCode::kDeadlineExceeded, "the request timed out"}, now);
 }
 
 void RemoteCall::Attempt(TimePoint now) {

@@ -13,7 +13,7 @@ namespace metaring::client {
 
 Result<std::unique_ptr<RemoteCluster>> RemoteCluster::Open(const RemoteOptions& options) {
   if (options.deadline.count() <= 0 || options.deadline > kRequestDeadlineMax) {
-    return Fail(ErrorCode::kInvalidArgument, "the deadline is 1 to 3600000 ms");
+    return Fail(ErrorCode::kInvalidArgument, "the deadline must be from 1 to 3600000 ms");
   }
   ASSIGN_OR_RETURN(std::unique_ptr<NodeSet> nodes, NodeSet::Open(options.nodes));
   // Names of writes must be unlike those of every other client, so they are not from a generator

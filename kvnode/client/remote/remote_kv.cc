@@ -19,8 +19,10 @@ using MaybeRecord = RemoteKv::MaybeRecord;
 Result<TransactReply> CheckedReply(wire::TransactReply&& reply, size_t compares, size_t reads) {
   ASSIGN_OR_RETURN(TransactReply checked, FromWire(std::move(reply)));
   if (checked.succeeded) return checked;
-  if (checked.failed_compare >= compares) return Nonsense("no such compare");
-  if (checked.reads.size() != reads) return Nonsense("another number of reads than asked for");
+  if (checked.failed_compare >= compares)
+    return Nonsense("the index of the failed compare is out of range");
+  if (checked.reads.size() != reads)
+    return Nonsense("the number of reads differs from the request");
   return checked;
 }
 
@@ -124,8 +126,8 @@ RemoteKv::Handle RemoteKv::Scan(ScanRequest request, TimePoint deadline, Callbac
   // no node has them.
   if (!IsInOneSlot(keyspace_)) {
     if (request.limit == 0 || request.limit > state::kScanLimitMax) {
-      done(
-          Fail(ErrorCode::kInvalidArgument, fmt::format("limit is 1 to {}", state::kScanLimitMax)));
+      done(Fail(ErrorCode::kInvalidArgument,
+                fmt::format("limit must be from 1 to {}", state::kScanLimitMax)));
       return nullptr;
     }
     const auto reads = std::make_shared<SlotScan>(cluster_, keyspace_, target_of_reads_,
@@ -152,7 +154,7 @@ RemoteKv::Handle RemoteKv::Write(const MethodOf& method, typename MethodOf::Requ
                                  TimePoint deadline, Convert convert, std::vector<Bytes> changed,
                                  Callback<T> done) {
   if (at_) {
-    done(Fail(ErrorCode::kReadOnly, "a checkpoint is what was, and is not written"));
+    done(Fail(ErrorCode::kReadOnly, "a checkpoint is read-only"));
     return nullptr;
   }
   RequestIds& ids = cluster_.request_ids();
@@ -192,7 +194,7 @@ RemoteKv::Handle RemoteKv::Put(Bytes key, state::Encoded value,
   return Write<uint64_t>(
       kPut, std::move(request), route, request_id, deadline,
       [](const wire::PutReply& reply) -> Result<uint64_t> {
-        if (reply.version <= 0) return Nonsense("no version");
+        if (reply.version <= 0) return Nonsense("the version is missing");
         return static_cast<uint64_t>(reply.version);
       },
       std::move(changed), std::move(done));

@@ -14,7 +14,7 @@ Result<state::RequestId> RequestIds::Begin() {
   });
   if (lane == lanes_.end()) {
     if (lanes_.size() == kLanesMax) {
-      return Fail(ErrorCode::kBusy, "too many writes of this client have not ended");
+      return Fail(ErrorCode::kBusy, "this client has too many writes in flight");
     }
     lanes_.emplace_back();
     lane = lanes_.end() - 1;

@@ -78,7 +78,7 @@ Error Retry::OutOfTime(Error error, TimePoint now) const {
 
 Error Retry::GivenUp(Error error, TimePoint now) const {
   const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(now - began_);
-  error.message += fmt::format(" (given up after {} attempts in {} ms)", attempts_, took.count());
+  error.message += fmt::format(" (gave up after {} attempts in {} ms)", attempts_, took.count());
   return Final(std::move(error));
 }
 
@@ -88,12 +88,13 @@ Error Retry::Final(Error error) const {
     error.code = ErrorCode::kUnavailable;
   }
   if (error.code == ErrorCode::kDeadlineExceeded && down_) {
-    error.message += "; before: " + down_->message;
+    error.message += "; previous error: " + down_->message;
   }
   const bool wrong_anyway = error.code == ErrorCode::kInvalidArgument;
   if (!maybe_done_since_ || wrong_anyway || error.code == ErrorCode::kUnknownOutcome) return error;
-  return {ErrorCode::kUnknownOutcome, fmt::format("it may be done; the last attempt: {} ({})",
-                                                  error.message, ErrorCodeName(error.code))};
+  return {ErrorCode::kUnknownOutcome,
+          fmt::format("the write may have been applied; last attempt: {} ({})", error.message,
+                      ErrorCodeName(error.code))};
 }
 
 }  // namespace metaring::client

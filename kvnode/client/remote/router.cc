@@ -32,7 +32,7 @@ Status Router::Take(placement::ClusterMap map) {
     if (map.epoch <= known->map.epoch) return {};
     // Slots that were made of the old one stay good.
     if (map.ring_size != known->map.ring_size || map.cluster_id != known->map.cluster_id) {
-      return Fail(ErrorCode::kInvalidArgument, "the map is not of this cluster");
+      return Fail(ErrorCode::kInvalidArgument, "the cluster map belongs to another cluster");
     }
   }
   const auto routes = std::make_shared<const Routes>(std::move(map));

@@ -13,7 +13,7 @@ namespace metaring::client {
 
 Result<MaybeRecords> RecordsOf(size_t keys, wire::MultiGetReply&& reply) {
   if (reply.records.size() != keys) {
-    return Fail(ErrorCode::kIo, "another number of records than keys");
+    return Fail(ErrorCode::kIo, "the number of records differs from the number of keys");
   }
   return FromWire(std::move(reply.records));
 }
@@ -78,8 +78,7 @@ Status SlotMultiGet::Keep(const std::vector<size_t>& indexes, MaybeRecords recor
   }
   if (value_bytes_ <= state::kReadBytesMax) return {};
   return Fail(ErrorCode::kTooBig,
-              fmt::format("the values of the keys have more than {} bytes together; ask for "
-                          "fewer at a time",
+              fmt::format("the values total more than {} bytes; request fewer keys at a time",
                           state::kReadBytesMax));
 }
 

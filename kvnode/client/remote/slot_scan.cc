@@ -80,7 +80,7 @@ Status SlotScan::Keep(const std::optional<Slots>& slots, const ScanStep& step, S
     const SlotId slot = placement::SlotOf(keyspace(), item.key, ring_size_);
     if (std::binary_search(slots->begin(), slots->end(), slot)) continue;
     return Fail(ErrorCode::kIo,
-                "the node's reply makes no sense: a key of a slot that was not asked for");
+                "invalid reply from the node: a key from a slot that was not requested");
   }
   step_ = step;
   if (!slots) page = PageOfOne(step, std::move(page));

@@ -18,7 +18,7 @@ Failure FailureOf(wire::KvError&& refusal) {
 }
 
 Failure NonsenseOf(const Error& why) {
-  Failure failure{{ErrorCode::kIo, "the node's reply makes no sense: " + why.message}};
+  Failure failure{{ErrorCode::kIo, "invalid reply from the node: " + why.message}};
   failure.maybe_done = true;
   return failure;
 }

@@ -58,7 +58,7 @@ class TypedCall final : public RemoteCall {
     if (!result.status()) return NonsenseOf(result.status().error());
     if (result->__isset.error) return FailureOf(std::move(result->error));
     if (!result->__isset.success) {
-      return NonsenseOf({ErrorCode::kInvalidArgument, "it is empty"});
+      return NonsenseOf({ErrorCode::kInvalidArgument, "the reply is empty"});
     }
     Result<Value> value = convert_(std::move(result->success));
     if (!value) return NonsenseOf(value.error());

@@ -107,13 +107,13 @@ Result<RequestTarget> FromWire(wire::Target&& from) {
   if (!from.__isset.keyspace) return Wrong("target.keyspace", "missing");
   to.keyspace = std::move(from.keyspace);
   if (from.__isset.keyspace_id) {
-    if (from.keyspace_id < 0) return Wrong("target.keyspace_id", "negative");
+    if (from.keyspace_id < 0) return Wrong("target.keyspace_id", "must not be negative");
     to.keyspace_id = KeyspaceId(static_cast<uint32_t>(from.keyspace_id));
   }
   if (from.__isset.deadline_ms) {
     to.deadline = std::chrono::milliseconds(from.deadline_ms);
     if (from.deadline_ms < 1 || to.deadline > kRequestDeadlineMax) {
-      return Wrong("target.deadline_ms", "not in 1 to 3600000");
+      return Wrong("target.deadline_ms", "must be from 1 to 3600000");
     }
   }
   if (from.__isset.read_mode) {
@@ -138,7 +138,7 @@ Result<state::RequestId> FromWire(const wire::RequestId& from) {
   if (from.client == 0) return Wrong("request_id.client", "missing or 0");
   if (from.sequence < 1) return Wrong("request_id.sequence", "missing or not positive");
   if (from.lowest_outstanding < 0 || from.lowest_outstanding > from.sequence) {
-    return Wrong("request_id.lowest_outstanding", "not in 0 to sequence");
+    return Wrong("request_id.lowest_outstanding", "must be from 0 to sequence");
   }
   // Any 64 bits but 0 name a client.
   return state::RequestId{static_cast<uint64_t>(from.client), static_cast<uint64_t>(from.sequence),
@@ -232,7 +232,7 @@ Result<std::optional<std::vector<SlotId>>> SlotsOf(const wire::ScanRequest& requ
   int32_t last = -1;
   for (const int32_t slot : request.slots) {
     if (slot <= last || slot >= static_cast<int32_t>(ring_size)) {
-      return Wrong("slots", "they must grow and be below " + std::to_string(ring_size));
+      return Wrong("slots", "must be ascending and less than " + std::to_string(ring_size));
     }
     slots.emplace_back(static_cast<uint16_t>(slot));
     last = slot;

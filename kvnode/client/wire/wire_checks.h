@@ -38,7 +38,7 @@ Result<To> EnumOf(const std::string& field, const From& from, To first, To last)
 
 template <typename Number>
 Result<std::make_unsigned_t<Number>> Unsigned(const std::string& field, Number value) {
-  if (value < 0) return Wrong(field, "negative");
+  if (value < 0) return Wrong(field, "must not be negative");
   return static_cast<std::make_unsigned_t<Number>>(value);
 }
 

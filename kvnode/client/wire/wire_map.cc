@@ -60,7 +60,7 @@ Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
     to.founders.emplace_back(founder);
   }
   to.founded = from.founded;
-  if (from.since < 0) return Wrong("class.since", "negative");
+  if (from.since < 0) return Wrong("class.since", "must not be negative");
   to.since = from.since;
   ASSIGN_OR_RETURN(to.absent_founders, IdsFromWire("class.absent_founders", from.absent_founders));
   return to;
@@ -68,7 +68,7 @@ Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
 
 Result<placement::Token> TokenFromWire(int32_t slot, int64_t node) {
   if (slot < 0 || slot >= static_cast<int32_t>(placement::kRingSizeMax)) {
-    return Wrong("token_slots", "there is no slot " + std::to_string(slot));
+    return Wrong("token_slots", "invalid slot " + std::to_string(slot));
   }
   ASSIGN_OR_RETURN(const uint64_t id, Unsigned("token_nodes", node));
   return placement::Token{SlotId(static_cast<uint16_t>(slot)), NodeId(id)};
@@ -108,12 +108,12 @@ Result<ClusterNode> FromWire(wire::NodeInfo&& from) {
   RETURN_IF_ERROR(SetEnum("node.state", from.__isset.state, from.state, NodeState::kJoining,
                           NodeState::kRemoved, to.state));
   ASSIGN_OR_RETURN(to.directory, Unsigned("node.directory", from.directory));
-  if (from.directory_since < 0) return Wrong("node.directory_since", "negative");
+  if (from.directory_since < 0) return Wrong("node.directory_since", "must not be negative");
   to.directory_since = from.directory_since;
   to.out = from.is_out;
   for (const int32_t slot : from.former_slots) {
     if (slot < 0 || slot >= static_cast<int32_t>(placement::kRingSizeMax)) {
-      return Wrong("node.former_slots", "there is no slot " + std::to_string(slot));
+      return Wrong("node.former_slots", "invalid slot " + std::to_string(slot));
     }
     to.former_slots.emplace_back(static_cast<uint16_t>(slot));
   }
@@ -130,7 +130,7 @@ wire::ClusterPolicy ToWire(const placement::ClusterPolicy& policy) {
 
 Result<placement::ClusterPolicy> FromWire(const wire::ClusterPolicy& from) {
   if (from.heal_after_ms < 0 || from.maintenance_until_ms < 0 || from.move_bytes_per_second < 0) {
-    return Wrong("policy", "a value is negative");
+    return Wrong("policy", "values must not be negative");
   }
   placement::ClusterPolicy to;
   if (from.__isset.heal_after_ms) to.heal_after_ms = from.heal_after_ms;
@@ -169,7 +169,7 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
 Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
   ClusterMap to;
   to.cluster_id = std::move(from.cluster_id);
-  if (from.epoch < 0) return Wrong("epoch", "negative");
+  if (from.epoch < 0) return Wrong("epoch", "must not be negative");
   to.epoch = from.epoch;
   RETURN_IF_ERROR(SetUnsigned("ring_size", from.__isset.ring_size, from.ring_size, to.ring_size));
   for (wire::NodeInfo& info : from.nodes) {
@@ -177,7 +177,7 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
     to.nodes.push_back(std::move(node));
   }
   if (from.token_slots.size() != from.token_nodes.size()) {
-    return Wrong("token_nodes", "there must be as many as token_slots");
+    return Wrong("token_nodes", "must have the same length as token_slots");
   }
   for (size_t i = 0; i < from.token_slots.size(); ++i) {
     ASSIGN_OR_RETURN(const placement::Token token,

@@ -145,7 +145,7 @@ Result<SlotStatus> FromWire(wire::SlotStatusReply&& from) {
   SlotStatus to;
   if (!from.__isset.slot) return Wrong("slot", "missing");
   if (from.slot < 0 || from.slot >= static_cast<int32_t>(placement::kRingSizeMax)) {
-    return Wrong("slot", "there is no slot " + std::to_string(from.slot));
+    return Wrong("slot", "invalid slot " + std::to_string(from.slot));
   }
   to.slot = SlotId(static_cast<uint16_t>(from.slot));
   for (const int64_t node : from.replicas) {

@@ -168,7 +168,8 @@ Result<bool> PlanReplacement(client::ClusterMap& map, NodeId old, const std::str
 }
 
 Result<NodeChange> ReplacementOf(const NodeArguments& args) {
-  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(args.address));
+  ASSIGN_OR_RETURN(const client::Endpoint endpoint,
+                   client::ParseEndpoint(args.address, client::kPeerPort));
   const std::string address = endpoint.ToString();
   return NodeChange{
       "Replace", [&args, address](auto& map) { return PlanReplacement(map, args.node(), address); },

@@ -48,7 +48,8 @@ struct Clause {
   Result<Bytes> OnlyKey() const { return Key(argument); }
   // The argument is [KEY, something]; gives the key.
   Result<Bytes> KeyOfPair() const {
-    if (!argument.is_array() || argument.size() != 2) return Wrong(where, "wants a list of two");
+    if (!argument.is_array() || argument.size() != 2)
+      return Wrong(where, "must be an array of two elements, the first being the key");
     return Key(argument[0]);
   }
   Result<Bytes> SecondBytes(const char* what = "value") const { return Text(argument[1], what); }
@@ -92,8 +93,9 @@ Result<client::Compare> ToCompare(const Clause& clause) {
     ASSIGN_OR_RETURN(compare.end, clause.SecondBytes("end key"));
     return compare;
   }
-  return Wrong(clause.where,
-               "is none of exists, absent, version, value, range_empty, prefix_empty");
+  return Wrong(
+      clause.where,
+      "unknown compare; expected exists, absent, version, value, range_empty or prefix_empty");
 }
 
 Result<client::Op> ToOp(const Clause& clause) {
@@ -115,19 +117,19 @@ Result<client::Op> ToOp(const Clause& clause) {
     ASSIGN_OR_RETURN(op.delta, clause.SecondNumber());
     return op;
   }
-  return Wrong(clause.where, "is none of put, delete, add, max");
+  return Wrong(clause.where, "unknown operation; expected put, delete, add or max");
 }
 
 // A list of {"name": argument}.
 template <typename T>
 Result<std::vector<T>> ToList(const json& list, const char* name, bool hex,
                               Result<T> (*convert)(const Clause&)) {
-  if (!list.is_array()) return Wrong(name, "wants a list");
+  if (!list.is_array()) return Wrong(name, "must be an array");
   std::vector<T> found;
   for (size_t i = 0; i < list.size(); ++i) {
     const std::string where = fmt::format("{}[{}]", name, i);
     if (!list[i].is_object() || list[i].size() != 1) {
-      return Wrong(where, "wants an object with one member");
+      return Wrong(where, "must be an object with exactly one member");
     }
     const auto member = list[i].begin();
     ASSIGN_OR_RETURN(T one, convert({member.key(), member.value(),
@@ -138,7 +140,7 @@ Result<std::vector<T>> ToList(const json& list, const char* name, bool hex,
 }
 
 Result<std::vector<Bytes>> ToKeys(const json& list, bool hex) {
-  if (!list.is_array()) return Wrong("else", "wants a list");
+  if (!list.is_array()) return Wrong("else", "must be an array");
   std::vector<Bytes> keys;
   for (const json& key : list) {
     ASSIGN_OR_RETURN(Bytes bytes, (Clause{"", key, "else", hex}.OnlyKey()));
@@ -182,7 +184,7 @@ Result<int> RunTxn(client::Kv& kv, const TxnArguments& args) {
 
 Result<client::Transaction> ParseTransaction(std::string_view text, bool hex) {
   ASSIGN_OR_RETURN(const json parsed, ParseStrictJson(text));
-  if (!parsed.is_object()) return Wrong("transaction", "is not a JSON object");
+  if (!parsed.is_object()) return Wrong("transaction", "must be a JSON object");
   client::Transaction transaction;
   for (const auto& [name, part] : parsed.items()) {
     if (name == "compares") {
@@ -193,19 +195,20 @@ Result<client::Transaction> ParseTransaction(std::string_view text, bool hex) {
     } else if (name == "else") {
       ASSIGN_OR_RETURN(transaction.else_reads, ToKeys(part, hex));
     } else {
-      return Wrong(Escaped(name, 32), "is none of compares, then, else");
+      return Wrong(Escaped(name, 32), "unknown member; expected compares, then or else");
     }
   }
   return transaction;
 }
 
 std::vector<Command> AddTxnCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "txn", "Compare, then write all or read");
+  CLI::App* app = AddCommand(root, "txn", "Run an atomic transaction: compare, then write or read");
   auto args = std::make_shared<TxnArguments>();
   DeclareStoreOptions(*app, args->store);
-  AddOption(*app, "KEYSPACE", args->keyspace, "The keyspace")->required();
-  AddOption(*app, "FILE", args->file, "The transaction as JSON; - is stdin")->capture_default_str();
-  AddFlag(*app, "--hex", args->hex, "Keys and values are hexadecimal digits, given and printed");
+  AddOption(*app, "KEYSPACE", args->keyspace, "Keyspace name")->required();
+  AddOption(*app, "FILE", args->file, "JSON file with the transaction, or - for stdin")
+      ->capture_default_str();
+  AddFlag(*app, "--hex", args->hex, "Read and print keys and values in hexadecimal");
   app->footer(R"(
 {"compares": [{"exists": KEY}, {"absent": KEY}, {"version": [KEY, NUMBER]},
               {"value": [KEY, VALUE]}, {"range_empty": [KEY, END]},
@@ -214,10 +217,10 @@ std::vector<Command> AddTxnCommand(CLI::App& root) {
           {"max": [KEY, NUMBER]}],
  "else": [KEY, ...]}
 
-If every compare holds, all of "then" is done, else nothing is and "else" is
-read. Keys may be anywhere in the keyspace, in 64 slots at most. The outcome is
-printed as JSON. Exit status: 0 done, 1 a compare did not hold or it failed, 2
-wrong usage.)");
+If all compares hold, the operations in "then" are applied atomically. Otherwise
+nothing is written and the keys in "else" are read. The keys can span up to 64
+slots of the keyspace. The result is printed as JSON.
+Exit status: 0 applied, 1 a compare was false or the request failed, 2 usage error.)");
   return {{app, [args] {
              return RunOnKeyspace(args->store, args->keyspace,
                                   [&](client::Kv& kv) { return RunTxn(kv, *args); });

@@ -40,7 +40,7 @@ struct CertArguments {
 // Made for its owner alone, if it is missing.
 Status MakeDirectory(const std::string& directory) {
   if (::mkdir(directory.c_str(), 0700) == 0 || errno == EEXIST) return {};
-  return Fail(ErrnoError(errno, "make directory " + Escaped(directory, 4096)));
+  return Fail(ErrnoError(errno, "cannot create directory " + Escaped(directory, 4096)));
 }
 
 void Say(const rpc::CertificateFiles& files) {
@@ -57,7 +57,8 @@ Result<int> CreateCa(const CertArguments& args) {
 
 Result<int> CreateLeaf(const CertArguments& args, rpc::Role role) {
   if (args.name == "ca") {
-    return Fail(ErrorCode::kInvalidArgument, "NAME: 'ca' is the name of the CA's own files");
+    return Fail(ErrorCode::kInvalidArgument,
+                "NAME: 'ca' is reserved for the CA's own files; choose another name");
   }
   rpc::CertificateRequest request;
   request.identity = {role, args.name};
@@ -85,7 +86,7 @@ Result<int> Revoke(const CertArguments& args) {
   const std::string list = args.Path("ca.crl");
   ASSIGN_OR_RETURN(const rpc::Revocations made,
                    rpc::Revoke(args.Files("ca"), args.revoked, static_cast<int>(args.days), list));
-  Print(fmt::format("{}: {} revoked more, good until {:%Y-%m-%d %H:%M} UTC\n", list, made.added,
+  Print(fmt::format("{}: {} newly revoked, valid until {:%Y-%m-%d %H:%M} UTC\n", list, made.added,
                     fmt::gmtime(static_cast<std::time_t>(made.good_until))));
   return kExitOk;
 }
@@ -104,8 +105,9 @@ Declared Declare(CLI::App& group, const char* name, const char* what, uint32_t d
   Declared declared{AddCommand(group, name, what), std::make_shared<CertArguments>()};
   CertArguments& args = *declared.args;
   args.days = days;
-  AddOption(*declared.app, "--dir", args.directory, "Where the files are")->capture_default_str();
-  AddOption(*declared.app, "--days", args.days, "Valid so long from now")
+  AddOption(*declared.app, "--dir", args.directory, "Directory of the CA and certificate files")
+      ->capture_default_str();
+  AddOption(*declared.app, "--days", args.days, "Validity period in days")
       ->check(InRange(1, 36'500))
       ->capture_default_str();
   return declared;
@@ -113,14 +115,14 @@ Declared Declare(CLI::App& group, const char* name, const char* what, uint32_t d
 
 Declared DeclareCreate(CLI::App& group, const char* name, const char* what, uint32_t days) {
   Declared declared = Declare(group, name, what, days);
-  AddFlag(*declared.app, "--force", declared.args->force, "Overwrite files that are there");
+  AddFlag(*declared.app, "--force", declared.args->force, "Overwrite existing files");
   return declared;
 }
 
 Declared DeclareLeaf(CLI::App& group, const char* name, const char* what) {
   Declared declared = DeclareCreate(group, name, what, kLeafDays);
   AddOption(*declared.app, "NAME", declared.args->name,
-            "Its name: 1 to 64 of A-Z a-z 0-9 . _ -; files NAME.crt and NAME.key")
+            "Identity, 1 to 64 characters from A-Z a-z 0-9 . _ -; writes NAME.crt and NAME.key")
       ->required();
   return declared;
 }
@@ -128,27 +130,26 @@ Declared DeclareLeaf(CLI::App& group, const char* name, const char* what) {
 }  // namespace
 
 std::vector<Command> AddCertCommands(CLI::App& root) {
-  CLI::App& group =
-      *AddCommand(root, "cert", "Make a CA, and certificates for nodes, clients and admins");
+  CLI::App& group = *AddCommand(root, "cert", "Create a CA, and issue or revoke certificates");
   group.require_subcommand(1);
   group.footer(
-      "Keys are ECDSA P-256, key files have mode 0400. Keep ca.key off the nodes: who has it can "
-      "be\n"
-      "anybody. The names of the files that were written are printed.");
-  const Declared ca = DeclareCreate(group, "create-ca", "Make a CA: ca.crt, ca.key", kCaDays);
+      "Keys are ECDSA P-256, and key files have mode 0400. Keep ca.key off the nodes:\n"
+      "it can issue a certificate for any identity. Each command prints the files it wrote.");
+  const Declared ca = DeclareCreate(group, "create-ca", "Create a CA (ca.crt and ca.key)", kCaDays);
   ca.args->name = "Metaring-CA";
-  AddOption(*ca.app, "--name", ca.args->name, "The CA's own name")->capture_default_str();
-  const Declared node = DeclareLeaf(group, "create-node", "Make the certificate of a kvnode");
-  AddOption(*node.app, "--host", node.args->names, "DNS name or address of the node; once for each")
+  AddOption(*ca.app, "--name", ca.args->name, "Common name of the CA")->capture_default_str();
+  const Declared node = DeclareLeaf(group, "create-node", "Issue a node certificate");
+  AddOption(*node.app, "--host", node.args->names,
+            "DNS names or IP addresses of the node; repeatable")
       ->required();
   const Declared client =
-      DeclareLeaf(group, "create-client", "Make the certificate of a client or a mount");
-  const Declared admin = DeclareLeaf(group, "create-admin", "Make the certificate of an operator");
+      DeclareLeaf(group, "create-client", "Issue a certificate for a client or a mount");
+  const Declared admin = DeclareLeaf(group, "create-admin", "Issue an administrator certificate");
   const Declared revoke = Declare(
-      group, "revoke", "Renew the revocation list ca.crl, with more certificates", kListDays);
-  AddOption(*revoke.app, "CERTIFICATE", revoke.args->revoked,
-            "Files of the certificates to revoke");
-  AddFlag(*revoke.app, "--renew", revoke.args->renew, "Without any: keep the list as it is");
+      group, "revoke", "Revoke certificates and renew the revocation list ca.crl", kListDays);
+  AddOption(*revoke.app, "CERTIFICATE", revoke.args->revoked, "Certificate files to revoke");
+  AddFlag(*revoke.app, "--renew", revoke.args->renew,
+          "Renew the list without revoking a certificate");
   // CERTIFICATE is not simply required: it may be missing with --renew.
   revoke.app->parse_complete_callback([args = revoke.args] {
     if (args->revoked.empty() && !args->renew) throw CLI::RequiredError("CERTIFICATE or --renew");

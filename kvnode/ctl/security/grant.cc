@@ -92,20 +92,22 @@ Declared Declare(CLI::App& group, const char* name, const char* what) {
 }  // namespace
 
 std::vector<Command> AddGrantCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "grant", "Which client may do what in which keyspace");
+  CLI::App& group = *AddCommand(root, "grant", "Manage client access to keyspaces");
   group.require_subcommand(1);
-  group.footer("Admins need no grant. Each level has those before it: read, write, admin.");
-  const Declared set = Declare(group, "set", "Give a client a level, instead of the one it had");
-  const Declared remove = Declare(group, "remove", "Take a client's grant away");
-  const Declared list = Declare(group, "list", "Print all grants, or those of one client");
+  group.footer("Administrators need no grant. write includes read, and admin includes write.");
+  const Declared set = Declare(group, "set", "Set a client's access level for a keyspace");
+  const Declared remove = Declare(group, "remove", "Remove a client's grant");
+  const Declared list = Declare(group, "list", "List grants");
   for (const Declared& each : {set, remove}) {
-    AddOption(*each.app, "CLIENT", each.args->client, "The name in its certificate")->required();
-    AddOption(*each.app, "KEYSPACE", each.args->keyspace, "A name, or '*' for all")->required();
+    AddOption(*each.app, "CLIENT", each.args->client, "Name in the client's certificate")
+        ->required();
+    AddOption(*each.app, "KEYSPACE", each.args->keyspace, "Keyspace name, or '*' for all keyspaces")
+        ->required();
   }
   AddOption(*set.app, "ACCESS", set.args->access, "read, write or admin")
       ->check(OneOf({"read", "write", "admin"}))
       ->required();
-  AddOption(*list.app, "CLIENT", list.args->client, "Only those of this client");
+  AddOption(*list.app, "CLIENT", list.args->client, "List only this client's grants");
   return {set.Runs(Set), remove.Runs(Remove), list.Runs(List)};
 }
 

@@ -68,26 +68,26 @@ std::string WantedText(const ConfigOption& option) {
   switch (option.kind) {
     case ConfigKind::kText:
     case ConfigKind::kPath:
-      return "a text in quotes";
+      return "a string in quotes";
     case ConfigKind::kAddress:
-      return "a numeric address and a port, as in \"127.0.0.1:7400\"";
+      return "an IP address with an optional port, such as \"127.0.0.1:7400\"";
     case ConfigKind::kAddressOrNone:
-      return "a numeric address and a port, as in \"127.0.0.1:7402\", or empty";
+      return "an IP address with an optional port, such as \"127.0.0.1:7402\", or empty";
     case ConfigKind::kChoice:
       return fmt::format("one of \"{}\"", fmt::join(option.choices, "\", \""));
     case ConfigKind::kFlag:
       return "true or false";
     case ConfigKind::kNumber:
-      return fmt::format("a number from {} to {}", option.min, option.max);
+      return fmt::format("an integer from {} to {}", option.min, option.max);
     case ConfigKind::kBytes:
-      return fmt::format("a number or a text such as \"64M\", from {} to {}", option.min,
+      return fmt::format("a size from {} to {} bytes, such as \"64M\" or \"1.5GiB\"", option.min,
                          option.max);
     case ConfigKind::kNodes:
       return "a list of \"HOST:PORT\" or \"file:PATH\"";
     case ConfigKind::kNames:
-      return "a list of names, as certificates have them";
+      return "a list of certificate names";
   }
-  return "something else";
+  return "a valid value";
 }
 
 // Takes one value; false when it is not what the option wants.
@@ -251,7 +251,7 @@ Result<std::vector<std::string>> FilesOf(const std::string& file) {
   for (const auto& entry : fs::directory_iterator(directory, error)) {
     if (entry.path().extension() == ".toml") files.push_back(entry.path().string());
   }
-  if (error) return Fail(ErrnoError(error.value(), "list " + directory.string()));
+  if (error) return Fail(ErrnoError(error.value(), "cannot list " + directory.string()));
   std::sort(files.begin() + 1, files.end());
   return files;
 }
@@ -333,7 +333,7 @@ Status ValidateConfig(const LoadedConfig& loaded) {
   const std::string& id = config.cluster_id;
   if (!id.empty() && (id.size() != kClusterIdDigits ||
                       id.find_first_not_of("0123456789abcdef") != std::string::npos)) {
-    return Wrong(loaded, "node.cluster_id", "must be 32 of the digits 0-9 a-f");
+    return Wrong(loaded, "node.cluster_id", "must be 32 lowercase hexadecimal digits");
   }
   if (config.insecure_plain_text) {
     for (const auto& [name, text] : {std::pair{"listen.clients", config.listen_clients},
@@ -354,18 +354,19 @@ Status ValidateConfig(const LoadedConfig& loaded) {
        {std::tuple{"listen.clients", config.listen_clients, config.advertise},
         {"listen.nodes", config.listen_nodes, config.advertise_nodes}}) {
     if (advertised.empty() && IsEveryAddress(ParseAddress(listened))) {
-      return Wrong(loaded, name,
-                   fmt::format("is every address of this machine: say in listen.advertise{} which "
-                               "one others connect to",
-                               name == std::string_view("listen.nodes") ? "_nodes" : ""));
+      return Wrong(
+          loaded, name,
+          fmt::format(
+              "is a wildcard address; set listen.advertise{} to the address that others connect to",
+              name == std::string_view("listen.nodes") ? "_nodes" : ""));
     }
   }
   if (ParseAddress(config.listen_nodes).port != 0 && config.listen_nodes == config.listen_clients) {
-    return Wrong(loaded, "listen.nodes", "must be another address than listen.clients");
+    return Wrong(loaded, "listen.nodes", "must differ from listen.clients");
   }
   if (ParseAddress(config.listen_http).port != 0 &&
       (config.listen_http == config.listen_clients || config.listen_http == config.listen_nodes)) {
-    return Wrong(loaded, "listen.http", "must be another address than clients and nodes have");
+    return Wrong(loaded, "listen.http", "must differ from listen.clients and listen.nodes");
   }
   if (config.data_directory.empty()) return Wrong(loaded, "node.data_directory", "must be a path");
   if (config.connections_reserved_for_nodes >= config.connections_max) {

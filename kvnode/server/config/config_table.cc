@@ -24,68 +24,68 @@ constexpr size_t kColumns = 98;
 std::vector<ConfigOption> NodeOptions() {
   return {
       {"node.data_directory", Kind::kPath, &Config::data_directory,
-       "Where everything is kept. Made (mode 0700) when it is missing; its parent must exist. One "
-       "node at a time has it open."},
+       "Directory for all of the node's data. The node creates it with mode 0700 if it is missing; "
+       "its parent must exist. Only one node can use it at a time."},
       {"node.cluster_id", Kind::kText, &Config::cluster_id,
-       "The cluster that the node belongs to, 32 hex digits. Empty: that of the data directory; "
-       "with a new directory whichever takes the node in, or a random one for a cluster that it "
-       "makes. A directory of another cluster is refused, and start_alone makes no cluster in the "
-       "place of one that is named here."},
+       "ID of the node's cluster, 32 hexadecimal digits. If empty, the ID comes from the data "
+       "directory, from the cluster that adds the node, or is generated for a new cluster. If set, "
+       "the node refuses a data directory of another cluster, and start_alone does not create a "
+       "cluster."},
       {"node.id", Kind::kNumber, &Config::node_id,
-       "The node's number in its cluster, never used again by another. A data directory keeps the "
-       "one that it was made with; with another one it is refused.",
+       "Numeric ID of the node, unique in its cluster and never reused. The data directory records "
+       "it, and the node refuses a directory with a different ID.",
        kFixed, 1, int64_t{1} << 40},
       {"node.name", Kind::kText, &Config::node_name,
-       "The node's name. Empty: that in its certificate; otherwise it must be that one. In plain "
-       "text, empty: \"node-\" and the id."},
+       "Name of the node. It must match the name in the node's certificate, which is also the "
+       "default. Without TLS the default is \"node-\" followed by the ID."},
       {"node.rack", Kind::kText, &Config::rack,
-       "What fails together with this node: a rack, a room, a zone. For the placement of "
-       "replicas."},
+       "Failure domain of the node, such as a rack, room or zone, up to 64 bytes of UTF-8. "
+       "Replicas are spread across failure domains."},
       {"node.start_alone", Kind::kFlag, &Config::start_alone,
-       "With a new data directory: make a cluster of this one node at once. Otherwise the node "
-       "waits until `kvctl cluster init` makes a cluster of it or another node takes it in. When "
-       "other nodes have joined, set this to false: a node that lost its directory would begin "
-       "another cluster, which is empty, instead of being taken back."},
+       "Create a single-node cluster if the data directory is new. Otherwise the node waits for "
+       "`kvctl cluster init` or `kvctl cluster add`. Set this to false once other nodes have "
+       "joined: a node that lost its data directory would create a new, empty cluster instead of "
+       "rejoining."},
       {"node.ring_size", Kind::kNumber, &Config::ring_size,
-       "Slots of the ring of a cluster that start_alone makes, fixed for ever. At least 16 for "
-       "each node that is ever expected.",
+       "Number of ring slots in a cluster that start_alone creates. It cannot be changed later. "
+       "Allow at least 16 for each node that the cluster will ever have.",
        kFixed, 1, 16'384},
       {"node.read_mode",
        Kind::kChoice,
        &Config::read_mode,
-       "How reads that do not say it are made linearizable. lease: by a promise of the majority "
-       "that lasts a while. read_index: a majority confirms, for each round of reads, that this "
-       "node still leads; that takes two to three times as long. A virtual machine whose clock "
-       "stands still with it may answer by its lease, for less than a second after it goes on, "
-       "what was so before it stopped.",
+       "How reads are made linearizable if the client does not choose. lease: the leader answers "
+       "under a lease from the majority. read_index: the leader confirms its leadership with a "
+       "majority for each batch of reads, which takes two to three times as long. With lease, a "
+       "paused virtual machine whose clock also stops can return stale data for less than a second "
+       "after it resumes.",
        kReloadable,
        0,
        0,
        {"lease", "read_index"}},
       {"node.seeds", Kind::kNodes, &Config::seeds,
-       "Where nodes of the cluster may be found after addresses have changed, when they are not "
-       "where the cluster map has them. HOST:PORT of nodes' listeners, where a name stands for all "
-       "its addresses; or file:PATH, a list of those, one a line, which is read again whenever a "
-       "node is missed. A new node is taken in by `kvctl cluster add`, not by this."},
+       "Peer addresses at which to look for nodes that are no longer at their address in the "
+       "cluster map. An entry is HOST[:PORT] (default port 7401) or file:PATH. A DNS name stands "
+       "for all its addresses. A file lists one address per line and is read again whenever a node "
+       "is unreachable. Up to 16384 entries; the node contacts 64 at a time. Seeds do not add a "
+       "node to the cluster; `kvctl cluster add` does."},
       {"listen.clients", Kind::kAddress, &Config::listen_clients,
-       "Where clients connect: a numeric address and a port; port 0: any that is free."},
+       "IP address and port for client connections. Port 0 picks a free port."},
       {"listen.nodes", Kind::kAddress, &Config::listen_nodes,
-       "Where other nodes connect. They have a listener and a thread of their own, so that they "
-       "never wait behind clients."},
+       "IP address and port for peer connections. Peers have their own listener and thread, so "
+       "client load does not delay them."},
       {"listen.advertise", Kind::kText, &Config::advertise,
-       "HOST:PORT that clients are told to connect to, a name or an address that the node's "
-       "certificate is good for. Empty: listen.clients."},
+       "HOST[:PORT] that clients are told to connect to. The node's certificate must be valid for "
+       "HOST. The default port is the listener's. If empty, listen.clients is used."},
       {"listen.advertise_nodes", Kind::kText, &Config::advertise_nodes,
-       "The same for other nodes. Empty: listen.nodes."},
+       "HOST[:PORT] that other nodes are told to connect to. If empty, listen.nodes is used."},
       {"listen.http", Kind::kAddressOrNone, &Config::listen_http,
-       "Where those who run the node, and Prometheus, read how it is: /metrics, /healthz and "
-       "/readyz, by HTTP. On a loopback address everybody on this machine may, in plain text; on "
-       "any other, over TLS, who has the certificate of an admin, a node or one of "
-       "listen.http_clients. Empty: nobody. When the address is taken the log says so, and clients "
-       "are served all the same."},
+       "IP address and port for the status page, /metrics, /healthz and /readyz. A loopback "
+       "address serves plain HTTP to every local user. Any other address requires TLS with the "
+       "certificate of an administrator, a node, or a client in listen.http_clients. Empty "
+       "disables it. If the address is in use, the node logs that and still serves clients."},
       {"listen.http_clients", Kind::kNames, &Config::http_clients,
-       "Names of clients' certificates that may read there, that of Prometheus for one. They need "
-       "no grants.",
+       "Names of client certificates that may use listen.http, for example that of Prometheus. "
+       "They need no grants.",
        kReloadable},
   };
 }
@@ -93,110 +93,118 @@ std::vector<ConfigOption> NodeOptions() {
 std::vector<ConfigOption> TlsOptions() {
   return {
       {"tls.ca", Kind::kPath, &Config::ca_file,
-       "PEM file of the CA certificates that may sign clients and nodes. Its content, and that of "
-       "the next three, is read again at every reload, for connections to come."},
+       "PEM file with the CA certificates that are trusted to sign clients and nodes. Every reload "
+       "reads this file, the certificate, the key and the CRL again and uses them for new "
+       "connections."},
       {"tls.certificate", Kind::kPath, &Config::certificate_file,
-       "PEM file of the node's certificate, whose subject is O=Metaring, OU=node, CN=name."},
+       "PEM file with the node's certificate, followed by any intermediate CAs. The subject must "
+       "be O=Metaring, OU=node, CN=name. This option can also be spelled cert."},
       {"tls.key", Kind::kPath, &Config::key_file,
-       "PEM file of its key. It should be readable by the node's user alone."},
+       "PEM file with the node's private key. Only the node's user should be able to read it."},
       {"tls.crl", Kind::kPath, &Config::crl_file,
-       "PEM file of the revocation list. Empty: nothing is revoked. With one, each CA must have a "
-       "list in it that has not expired."},
+       "PEM file with certificate revocation lists (CRLs). Empty disables revocation checks. If "
+       "set, every CA that issues node or client certificates needs an unexpired CRL in it. Add "
+       "the CRL of a higher CA to revoke intermediate CAs."},
       {"tls.allow_tls12", Kind::kFlag, &Config::allow_tls12,
-       "Also accept TLS 1.2, for clients that cannot do TLS 1.3."},
+       "Also accept TLS 1.2, for clients that do not support TLS 1.3."},
       {"tls.reload_seconds", Kind::kNumber, &Config::reload_seconds,
-       "How often the files above are read again without being asked. 0: only on SIGHUP.",
+       "Interval between automatic reloads of the TLS files. 0 reloads only on SIGHUP.",
        kReloadable, 0, 30 * 24 * 3600},
       {"tls.expiry_warning_days", Kind::kNumber, &Config::expiry_warning_days,
-       "So long before the node's certificate or its revocation list expires the log says so, at "
-       "every start and reload and once a day, and so do `kvctl health` and `kvctl status`.",
+       "Warn this many days before the node's certificate, a CA certificate or a CRL expires; for "
+       "a CRL, only in the last third of its validity. The warning appears in `kvctl health` and "
+       "`kvctl status`, and in the log at every start and reload and once a day.",
        kReloadable, 0, 3650},
       {"tls.insecure_plain_text", Kind::kFlag, &Config::insecure_plain_text,
-       "INSECURE: no TLS and no certificates, and whoever can connect may do everything. For "
-       "experiments on one machine: both listeners must be on loopback addresses, and the log "
-       "warns at every start."},
+       "INSECURE: disables TLS and authentication, so anyone who can connect has full access. Only "
+       "for experiments on one machine: all listeners must use loopback addresses, and the node "
+       "logs a warning at every start."},
   };
 }
 
 std::vector<ConfigOption> LimitOptions() {
   return {
       {"limits.frame_bytes_max", Kind::kBytes, &Config::frame_bytes_max,
-       "The largest request. A value of 16 MiB needs a little more than that. An answer may have "
-       "as much, and always 20 MiB, so that whatever the store holds can be read; one that would "
-       "be larger is TOO_BIG instead.",
+       "Maximum size of a request. A 16 MiB value needs slightly more than 16 MiB. Replies are "
+       "limited to this size or 20 MiB, whichever is larger, so every stored value can be read. A "
+       "larger reply fails with TOO_BIG.",
        kFixed, 64 * kKiB, 64 * kMiB},
       {"limits.connections_max", Kind::kNumber, &Config::connections_max,
-       "Connections at a time, of each listener. Those over it are closed.", kFixed, 1, 1'000'000},
+       "Maximum number of connections per listener. Further connections are closed.", kFixed, 1,
+       1'000'000},
       {"limits.connections_per_address_max", Kind::kNumber, &Config::connections_per_address_max,
-       "Of them, those of one address.", kFixed, 1, 1'000'000},
+       "Maximum number of connections from one IP address.", kFixed, 1, 1'000'000},
       {"limits.connections_reserved_for_nodes", Kind::kNumber,
-       &Config::connections_reserved_for_nodes, "Of connections_max, only for nodes.", kFixed, 0,
-       1'000'000},
+       &Config::connections_reserved_for_nodes,
+       "How many of connections_max are reserved for nodes.", kFixed, 0, 1'000'000},
       {"limits.handshakes_max", Kind::kNumber, &Config::handshakes_max,
-       "Connections at a time that have not yet shown who they are.", kFixed, 1, 1'000'000},
+       "Maximum number of TLS handshakes in progress.", kFixed, 1, 1'000'000},
       {"limits.requests_per_connection_max", Kind::kNumber, &Config::requests_per_connection_max,
-       "Requests in flight on one connection. Those over it are answered BUSY.", kFixed, 1,
-       1'000'000},
+       "Maximum number of requests in flight on one connection. Further requests fail with BUSY.",
+       kFixed, 1, 1'000'000},
       {"limits.requests_max", Kind::kNumber, &Config::requests_max,
-       "Requests in flight on all connections of a listener. Those over it are answered BUSY.",
+       "Maximum number of requests in flight per listener. Further requests fail with BUSY.",
        kFixed, 1, 10'000'000},
       {"limits.request_bytes_max", Kind::kBytes, &Config::request_bytes_max,
-       "Bytes of requests that are being received or worked on, on all connections of a listener. "
-       "What is over it is answered BUSY; one connection may have a quarter, and large requests "
-       "leave a quarter to small ones. At least four times frame_bytes_max.",
+       "Maximum total size of the requests that a listener is receiving or processing. Further "
+       "requests fail with BUSY. One connection can use a quarter of it, and a quarter is reserved "
+       "for small requests. Must be at least four times frame_bytes_max.",
        kFixed, kMiB, 64 * kGiB},
       {"limits.writes_max", Kind::kNumber, &Config::writes_max,
-       "Writes in progress. Those over it are answered BUSY, with a hint when to retry.",
+       "Maximum number of writes in progress. Further writes fail with BUSY and a retry hint.",
        kReloadable, 1, 1'000'000},
       {"limits.reads_queued_max", Kind::kNumber, &Config::reads_queued_max,
-       "Scans and multi_gets that wait for a thread. Those over it are answered BUSY.", kReloadable,
-       1, 1'000'000},
+       "Maximum number of scans and multi_gets queued for a thread. Further ones fail with BUSY.",
+       kReloadable, 1, 1'000'000},
       {"limits.reply_bytes_per_connection_max", Kind::kBytes,
        &Config::reply_bytes_per_connection_max,
-       "Bytes of answers that wait for a client to read them. Over it nothing more is read from "
-       "the client until it has taken half of them.",
+       "Maximum size of the unsent replies on one connection. Above it, the node stops reading "
+       "from the client until half of them are sent.",
        kFixed, 64 * kKiB, kGiB},
       {"limits.handshake_ms", Kind::kNumber, &Config::handshake_ms,
-       "In which a connection must have shown who it is.", kFixed, 10, kHourMs},
+       "Timeout for the TLS handshake.", kFixed, 10, kHourMs},
       {"limits.idle_ms", Kind::kNumber, &Config::idle_ms,
-       "After which a connection without a request is closed, and one whose request never ends.",
+       "Timeout after which an idle connection, or one with an incomplete request, is closed.",
        kFixed, 10, 24 * kHourMs},
       {"limits.write_ms", Kind::kNumber, &Config::write_ms,
-       "In which a client must read 64 KiB of answers, or all that there are.", kFixed, 10,
-       kHourMs},
+       "Timeout for a client to read 64 KiB of pending replies, or all of them if there is less.",
+       kFixed, 10, kHourMs},
       {"threads.io", Kind::kNumber, &Config::io_threads,
-       "Threads that serve clients' connections and answer point reads.", kFixed, 1, 256},
-      {"threads.reads", Kind::kNumber, &Config::read_threads, "Threads for scans and multi_gets.",
-       kFixed, 1, 256},
+       "Number of threads that serve client connections and point reads.", kFixed, 1, 256},
+      {"threads.reads", Kind::kNumber, &Config::read_threads,
+       "Number of threads for scans and multi_gets.", kFixed, 1, 256},
   };
 }
 
 std::vector<ConfigOption> StorageOptions() {
   return {
       {"store.quota_bytes", Kind::kBytes, &Config::quota_bytes,
-       "Bound of the data file. Over it writes are NO_SPACE; reads and deletes go on. 0: the disk "
-       "is the bound.",
+       "Size limit of the data file. Above it, writes fail with NO_SPACE, while reads and deletes "
+       "still work. 0 means that only the disk limits it.",
        kFixed, 0, 64 * kTiB},
       {"store.reserve_bytes", Kind::kBytes, &Config::reserve_bytes,
-       "At the end of the quota, and of the disk, kept for deletes and the store itself.", kFixed,
-       kMiB, kTiB},
+       "Space within the quota and on the disk that is reserved for deletes and internal writes.",
+       kFixed, kMiB, kTiB},
       {"store.overlay_bytes_max", Kind::kBytes, &Config::overlay_bytes_max,
-       "Changes that are collected in memory before they are written to the data file. Twice as "
-       "many at most are in memory.",
+       "Size of the write buffer that is flushed to the data file when it is full. Memory use can "
+       "reach twice this size.",
        kFixed, 64 * kKiB, 4 * kGiB},
       {"store.overlay_age_ms", Kind::kNumber, &Config::overlay_age_ms,
-       "After which they are written although they are fewer. Not about durability: the log is "
-       "written before any answer.",
+       "Maximum age of buffered changes before they are flushed. This does not affect durability: "
+       "a write is in the commit log before it is acknowledged.",
        kFixed, 1, kHourMs},
       {"store.map_bytes", Kind::kBytes, &Config::map_bytes,
-       "Address space of the data file, which stays sparse; it can never become larger.", kFixed,
-       64 * kMiB, 64 * kTiB},
+       "Size of the data file's memory map, which is the most that the file can grow to. The file "
+       "is sparse.",
+       kFixed, 64 * kMiB, 64 * kTiB},
       {"commit_log.segment_bytes", Kind::kBytes, &Config::segment_bytes,
-       "Size of each preallocated file of the log.", kFixed, 4 * kMiB, kGiB},
+       "Size of each preallocated commit log segment.", kFixed, 4 * kMiB, kGiB},
       {"commit_log.queued_bytes_max", Kind::kBytes, &Config::queued_bytes_max,
-       "Bytes that wait to be written to the log; then writers wait too.", kFixed, 4 * kMiB, kGiB},
+       "Maximum size of the commit log's write queue. Writers wait when it is full.", kFixed,
+       4 * kMiB, kGiB},
       {"commit_log.spare_segments", Kind::kNumber, &Config::spare_segments,
-       "Log files kept ahead, so that deletes find room on a full disk.", kFixed, 1, 64},
+       "Number of spare preallocated segments, which let deletes proceed on a full disk.", kFixed,
+       1, 64},
   };
 }
 
@@ -205,7 +213,7 @@ std::vector<ConfigOption> ProcessOptions() {
       {"logging.level",
        Kind::kChoice,
        &Config::log_level,
-       "The least that is logged.",
+       "Minimum severity of the messages to log.",
        kReloadable,
        0,
        0,
@@ -213,19 +221,20 @@ std::vector<ConfigOption> ProcessOptions() {
       {"logging.format",
        Kind::kChoice,
        &Config::log_format,
-       "text: for people, and with priorities where stderr is the journal; json: one object a "
+       "text: readable lines, with priorities if stderr is the journal. json: one JSON object per "
        "line.",
        kFixed,
        0,
        0,
        {"text", "json"}},
       {"logging.file", Kind::kPath, &Config::log_file,
-       "Appended to, and opened anew on SIGHUP, after it was renamed. Empty: stderr."},
+       "File to append the log to. SIGHUP reopens it for log rotation. If empty, the log goes to "
+       "stderr."},
       {"logging.slow_request_ms", Kind::kNumber, &Config::slow_request_ms,
-       "Requests that took at least so long are logged, a few a second at most. 0: none.",
+       "Log requests that take at least this long, at most a few per second. 0 disables it.",
        kReloadable, 0, kHourMs},
       {"process.drain_ms", Kind::kNumber, &Config::drain_ms,
-       "How long requests in flight may take to end after SIGTERM.", kReloadable, 0, kHourMs},
+       "Time that requests in flight get to finish after SIGTERM.", kReloadable, 0, kHourMs},
   };
 }
 
@@ -241,13 +250,13 @@ std::string NumberText(const ConfigOption& option, int64_t value) {
 std::string ValuesText(const ConfigOption& option) {
   switch (option.kind) {
     case Kind::kText:
-      return "Text.";
+      return "A string.";
     case Kind::kPath:
       return "A path.";
     case Kind::kAddress:
-      return "An address and a port.";
+      return "An IP address and optional port.";
     case Kind::kAddressOrNone:
-      return "An address and a port, or empty.";
+      return "An IP address and optional port, or empty.";
     case Kind::kChoice:
       return fmt::format("One of: {}.", fmt::join(option.choices, ", "));
     case Kind::kFlag:
@@ -258,7 +267,7 @@ std::string ValuesText(const ConfigOption& option) {
                          NumberText(option, option.max));
     case Kind::kNodes:
     case Kind::kNames:
-      return "A list of texts.";
+      return "A list of strings.";
   }
   return "";
 }
@@ -283,12 +292,15 @@ std::string Wrapped(std::string_view text) {
 constexpr std::string_view kSampleHead =
     R"(# SPDX-License-Identifier: Apache-2.0
 #
-# The configuration of a kvnode: every option, with its default. `kvnode --config FILE` reads it,
-# then each conf.d/*.toml beside it in the order of their names; later ones override earlier ones.
-# An unknown option is an error. `kvnode --config FILE --check-config` says whether it is good.
+# Sample kvnode configuration with every option at its default. `kvnode --config FILE` reads FILE,
+# then each conf.d/*.toml next to it in name order; later files override earlier ones. An unknown
+# option is an error. `kvnode --config FILE --check-config` validates the configuration.
 #
-# Relative paths begin at the directory of FILE. SIGHUP, and a timer (tls.reload_seconds), read the
-# certificates again and change the options that are marked "Reloaded."; all others take a restart.
+# Relative paths are resolved from the directory of FILE, and ~/ is the home directory. Sizes can
+# be written as "64M" or "1.5GiB"; every unit is a power of 1024.
+#
+# SIGHUP and a timer (tls.reload_seconds) reload the certificates and the options that are marked
+# "Reloaded." All other changes need a restart.
 )";
 
 }  // namespace

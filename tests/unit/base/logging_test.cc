@@ -150,7 +150,7 @@ TEST(FatalExitTest, EndsTheProcessAndSaysWhy) {
 }
 
 TEST(CheckTest, BrokenInvariantAbortsNamingIt) {
-  EXPECT_DEATH(CHECK(1 + 1 == 3), "broken invariant at .*: 1 \\+ 1 == 3");
+  EXPECT_DEATH(CHECK(1 + 1 == 3), "assertion failed at .*: 1 \\+ 1 == 3");
   CHECK(1 + 1 == 2);
 }
 

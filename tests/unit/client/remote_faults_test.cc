@@ -171,7 +171,7 @@ TEST_F(RemoteFaultsTest, TheDeadlineEndsTheRetries) {
   do {
     outcome = kv_->Put("k", {}, std::nullopt);
     ASSERT_FALSE(outcome);
-  } while (outcome.error().message.find("given up after") == std::string::npos);
+  } while (outcome.error().message.find("gave up after") == std::string::npos);
   EXPECT_EQ(outcome.error().code, ErrorCode::kUnavailable);
   node_.Start();
 }

@@ -45,16 +45,18 @@ TEST(MapWire, NonsenseIsRefused) {
     return map ? "" : map.error().message;
   };
   EXPECT_EQ(error_of([](auto&) {}), "");
-  EXPECT_EQ(error_of([](auto& r) { r.nodes[0].id = -1; }), "node.id: negative");
-  EXPECT_EQ(error_of([](auto& r) { r.nodes[0].weight = -1; }), "node.weight: negative");
+  EXPECT_EQ(error_of([](auto& r) { r.nodes[0].id = -1; }), "node.id: must not be negative");
+  EXPECT_EQ(error_of([](auto& r) { r.nodes[0].weight = -1; }), "node.weight: must not be negative");
   EXPECT_EQ(error_of([](auto& r) { r.nodes[0].state = static_cast<wire::NodeState::type>(5); }),
             "node.state: unknown value 5");
   EXPECT_EQ(error_of([](auto& r) { r.token_slots.pop_back(); }),
-            "token_nodes: there must be as many as token_slots");
+            "token_nodes: must have the same length as token_slots");
   EXPECT_EQ(error_of([](auto& r) { r.token_slots[0] = 16'384; }),
-            "token_slots: there is no slot 16384");
-  EXPECT_EQ(error_of([](auto& r) { r.classes[0].founders[1] = -2; }), "class.founders: negative");
-  EXPECT_EQ(error_of([](auto& r) { r.nodes[1].directory = -1; }), "node.directory: negative");
+            "token_slots: invalid slot 16384");
+  EXPECT_EQ(error_of([](auto& r) { r.classes[0].founders[1] = -2; }),
+            "class.founders: must not be negative");
+  EXPECT_EQ(error_of([](auto& r) { r.nodes[1].directory = -1; }),
+            "node.directory: must not be negative");
 }
 
 TEST(MapWire, AClassOfBeforeThereWereSeveralFoundersHasOne) {

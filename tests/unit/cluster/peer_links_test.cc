@@ -254,7 +254,7 @@ TEST_F(PeerLinksTest, ANodeWithTheCertificateOfAnotherIsNotSpokenTo) {
   Connect();
   Send(one, two, Beat(1));
   EXPECT_EQ(one.events.Await(1)[0], "2 unreachable");
-  EXPECT_NE(LastError(one).find("its certificate is of \"node-3\", not of \"node-2\""),
+  EXPECT_NE(LastError(one).find("the node certificate belongs to \"node-3\", not to \"node-2\""),
             std::string::npos)
       << LastError(one);
   EXPECT_TRUE(two.messages.lines().empty());
@@ -398,7 +398,7 @@ TEST_F(PeerLinksTest, WhatIsNoNewerMapOfThisClusterIsRefused) {
       "the map is of cluster ffffffffffffffffffffffffffffffff, not of " + std::string(kClusterId));
   EXPECT_EQ(error_of([](auto& map) { map.epoch = 0; }),
             "the map's epoch is 0; one over 0 was asked for");
-  EXPECT_EQ(error_of([](auto& map) { map.epoch = -1; }), "epoch: negative");
+  EXPECT_EQ(error_of([](auto& map) { map.epoch = -1; }), "epoch: must not be negative");
   EXPECT_EQ(error_of([](auto& map) { map.nodes[1].id = map.nodes[0].id; }),
             "node.id 1 is there twice");
 }

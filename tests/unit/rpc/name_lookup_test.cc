@@ -116,7 +116,7 @@ TEST_F(HangingLookup, IsOneOfAFewAtATime) {
   Channel one_more(threads_, options_);
   const auto outcome = EchoCall(one_more, "x").Await();
   EXPECT_EQ(CodeOf(outcome), ErrorCode::kUnavailable);
-  EXPECT_NE(outcome.error().message.find("64 lookups of names"), std::string::npos);
+  EXPECT_NE(outcome.error().message.find("64 DNS lookups"), std::string::npos);
   EXPECT_EQ(asked, kLookupsMax);
 }
 

@@ -203,7 +203,7 @@ TEST_F(Tls, ClientRefusesAServerOfAnotherName) {
   options.server_name = "elsewhere.example";
   Channel channel(threads_, options);
   ExpectRejected(EchoCall(channel, "x").Await(),
-                 {"127.0.0.1", "not for the name elsewhere.example", "hostname mismatch"});
+                 {"127.0.0.1", "not valid for the name elsewhere.example", "hostname mismatch"});
   options.server_name = "localhost";
   Channel by_name(threads_, options);
   EXPECT_EQ(*EchoCall(by_name, "x").Await(), "x");
@@ -225,8 +225,9 @@ TEST_F(Tls, ClientRefusesAnotherNodeThanItMeant) {
   ChannelOptions options = To(server.port(), pki_.ClientContext("alice"));
   options.peer_name = "node-2";
   Channel channel(threads_, options);
-  ExpectRejected(EchoCall(channel, "x").Await(),
-                 {"127.0.0.1 port ", "its certificate is of \"node\", not of \"node-2\""});
+  ExpectRejected(
+      EchoCall(channel, "x").Await(),
+      {"127.0.0.1 port ", "the node certificate belongs to \"node\", not to \"node-2\""});
   EXPECT_EQ(server.server().stats().requests, 0U);
   options.peer_name = "node";
   Channel to_that_one(threads_, options);
@@ -298,7 +299,7 @@ TEST_F(Tls, ClientTellsARefusedHandshakeFromARefusedCertificate) {
   };
   constexpr char kProtocolVersion = 70;
   constexpr char kDecryptError = 51;
-  ExpectRejected(after_alert(kProtocolVersion), {"the handshake is turned down"});
+  ExpectRejected(after_alert(kProtocolVersion), {"the TLS handshake failed"});
   ExpectRejected(after_alert(kDecryptError), {pki_.PathOf("alice.crt"), "decrypt error"});
 }
 

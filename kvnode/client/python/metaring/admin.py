@@ -103,7 +103,7 @@ def _known(kind: type[Kind], value: int | None, default: Kind) -> Kind:
     try:
         return default if value is None else kind(value)
     except ValueError:
-        raise Unsupported(f'the node has a {kind.__name__} {value}, which is not known here'
+        raise Unsupported(f'the node sent unknown {kind.__name__} {value}; upgrade the client'
                           ) from None
 
 

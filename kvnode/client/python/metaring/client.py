@@ -74,7 +74,7 @@ class Client:
             chosen, **{field: value for field, value in given.items() if value is not None})
         chosen.check()
         if source is None and not chosen.endpoints:
-            raise InvalidArgument('no endpoints of the cluster are given')
+            raise InvalidArgument('no endpoints are configured; pass endpoints or a config file')
         self.timeout = chosen.deadline_ms / 1000
         self.read_mode = chosen.read_mode
         self.request_ids = RequestIds()
@@ -250,7 +250,7 @@ class Client:
     def _seconds(self, timeout: float | None) -> float:
         seconds = self.timeout if timeout is None else timeout
         if not 0 < seconds <= DEADLINE_MS_MAX / 1000:
-            raise InvalidArgument(f'timeout is over 0 and at most {DEADLINE_MS_MAX // 1000} s')
+            raise InvalidArgument(f'timeout must be > 0 and <= {DEADLINE_MS_MAX // 1000} s')
         return seconds
 
     def _place(self, target: Any, seconds: float, key: bytes) -> Place | None:

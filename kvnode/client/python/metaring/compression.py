@@ -45,7 +45,7 @@ def decode_value(record: Any) -> bytes:
             raise Corrupt('a compressed value does not state a valid size')
         plain: bytes = zstandard.ZstdDecompressor().decompress(value)
     except zstandard.ZstdError as error:
-        raise Corrupt(f'a compressed value does not decode: {error}') from None
+        raise Corrupt(f'cannot decompress a value: {error}') from None
     if len(plain) != size:
-        raise Corrupt('a compressed value does not decode')
+        raise Corrupt('cannot decompress a value')
     return plain

@@ -40,12 +40,12 @@ class Config:
     def check(self) -> None:
         """InvalidArgument for what is missing or does not go together; endpoints apart."""
         if not 1 <= self.deadline_ms <= DEADLINE_MS_MAX:
-            raise InvalidArgument(f'deadline_ms is 1 to {DEADLINE_MS_MAX}')
+            raise InvalidArgument(f'deadline_ms must be from 1 to {DEADLINE_MS_MAX}')
         files = [self.ca, self.cert, self.key]
         if self.insecure_plain_text and (any(files) or self.crl):
-            raise InvalidArgument('insecure_plain_text goes without ca, cert and key')
+            raise InvalidArgument('insecure_plain_text conflicts with ca, cert, key and crl')
         if not self.insecure_plain_text and not all(files):
-            raise InvalidArgument('ca, cert and key must be given, all three')
+            raise InvalidArgument('ca, cert and key are all required for TLS')
 
 
 def parse_read_mode(given: object) -> ReadMode:
@@ -54,7 +54,7 @@ def parse_read_mode(given: object) -> ReadMode:
     if isinstance(given, ReadMode):
         return given
     if not isinstance(given, str) or given not in names:
-        raise InvalidArgument(f'read_mode is {", ".join(names)}')
+        raise InvalidArgument(f'read_mode must be one of {", ".join(names)}')
     return names[given]
 
 
@@ -93,21 +93,21 @@ def _field(folder: pathlib.Path, key: str, value: object) -> object:
         if isinstance(value, str):
             return parse_entries(value, folder)
         if not isinstance(value, list) or not all(isinstance(each, str) for each in value):
-            raise InvalidArgument('endpoints is a list of "HOST:PORT"')
+            raise InvalidArgument('endpoints must be a list of "HOST:PORT"')
         return parse_entries(value, folder)
     if key in _PATHS or key in _TEXTS:
         if not isinstance(value, str) or not value:
-            raise InvalidArgument(f'{key} is a string that is not empty')
+            raise InvalidArgument(f'{key} must be a non-empty string')
         # A path is relative to the directory of the file that names it.
         return os.path.normpath(resolve_path(value, folder)) if key in _PATHS else value
     if key == 'deadline_ms':
         if type(value) is not int or not 1 <= value <= DEADLINE_MS_MAX:
-            raise InvalidArgument(f'deadline_ms is a number of 1 to {DEADLINE_MS_MAX}')
+            raise InvalidArgument(f'deadline_ms must be an integer from 1 to {DEADLINE_MS_MAX}')
         return value
     if key == 'read_mode':
         return parse_read_mode(value)
     if key == 'insecure_plain_text':
         if not isinstance(value, bool):
-            raise InvalidArgument(f'{key} is true or false')
+            raise InvalidArgument(f'{key} must be true or false')
         return value
-    raise InvalidArgument(f"there is no key '{key}'")
+    raise InvalidArgument(f"unknown key '{key}'")

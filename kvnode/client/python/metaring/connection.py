@@ -38,7 +38,7 @@ class _Context(ssl.SSLContext):
 def tls_context(config: Config) -> ssl.SSLContext | None:
     """The certificates as the files have them now; None for plain text. InvalidArgument."""
     if config.insecure_plain_text:
-        _log.warning('INSECURE: no TLS, no certificates; for experiments on one machine')
+        _log.warning('INSECURE: TLS is disabled; use this only for experiments on one machine')
         return None
     context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -65,17 +65,17 @@ def tls_context(config: Config) -> ssl.SSLContext | None:
 
 
 def _no_password() -> str:
-    raise ValueError('the key is encrypted')
+    raise ValueError('encrypted keys are not supported; decrypt it with `openssl pkey`')
 
 
 def _failed_connecting(endpoint: Endpoint, error: OSError) -> AttemptFailed:
     """A node that is not there may come back; a certificate that is wrong does not get better."""
     text = f'{endpoint}: {error}'
     if isinstance(error, ssl.SSLCertVerificationError):
-        text = f'{endpoint}: its certificate was not accepted: {error.verify_message}'
+        text = f'{endpoint}: the node certificate was rejected: {error.verify_message}'
         return AttemptFailed(PermissionDenied(text), elsewhere=True)
     if isinstance(error, ssl.SSLError) and 'ALERT' in (error.reason or ''):
-        text = f'{endpoint}: it refused the certificate or the connection: {error.reason}'
+        text = f'{endpoint}: the node rejected the certificate or the connection: {error.reason}'
         return AttemptFailed(PermissionDenied(text), elsewhere=True)
     return AttemptFailed(Unavailable(text), elsewhere=True)
 
@@ -125,7 +125,7 @@ class Connection:
         if context is None:
             if not ipaddress.ip_address(self._socket.getpeername()[0]).is_loopback:
                 raise AttemptFailed(InvalidArgument(
-                    f'{self.endpoint}: plain text is for loopback addresses only'))
+                    f'{self.endpoint}: plain text is allowed only on loopback addresses'))
             return
         name = config.server_name or self.endpoint.certificate_name
         try:
@@ -138,11 +138,11 @@ class Connection:
         secured.do_handshake()
         if _has_revoked_ca(secured):
             raise AttemptFailed(PermissionDenied(
-                f'{self.endpoint}: its certificate was not accepted: CA certificate revoked'),
+                f'{self.endpoint}: the node certificate was rejected: CA certificate revoked'),
                 elsewhere=True)
         if not _is_node(secured.getpeercert()):
             raise AttemptFailed(PermissionDenied(
-                f'{self.endpoint}: its certificate is not that of a node'), elsewhere=True)
+                f'{self.endpoint}: the certificate is not a node certificate'), elsewhere=True)
 
     def close(self) -> None:
         self.usable = False
@@ -169,7 +169,7 @@ class Connection:
         except InvalidArgument as error:
             raise AttemptFailed(error) from None
         if len(frame) > FRAME_BYTES_MAX:
-            raise AttemptFailed(TooBig(f'{method}: a request is at most {FRAME_BYTES_MAX} bytes'))
+            raise AttemptFailed(TooBig(f'{method}: the request exceeds {FRAME_BYTES_MAX} bytes'))
         self.usable = False  # until the answer is there, however this ends
         self._send(frame, deadline)
         raw = self._receive(deadline)
@@ -184,7 +184,7 @@ class Connection:
                 data = data[self._socket.send(data[:_CHUNK_BYTES]):]
         except TimeoutError as error:
             self.close()
-            raise AttemptFailed(DeadlineExceeded('it could not be sent in time')) from error
+            raise AttemptFailed(DeadlineExceeded('timed out sending the request')) from error
         except OSError as error:
             self.close()
             raise _failed_connecting(self.endpoint, error) from error
@@ -196,12 +196,12 @@ class Connection:
                 raise DecodeError(f'a frame of {size} bytes')
             if size > FRAME_BYTES_MAX:
                 self.close()
-                raise AttemptFailed(TooBig(f'{self.endpoint}: an answer of {size} bytes'),
+                raise AttemptFailed(TooBig(f'{self.endpoint}: reply too large: {size} bytes'),
                                     maybe_done=True)
             return self._receive_bytes(size, deadline)
         except TimeoutError as error:
             self.close()
-            raise AttemptFailed(DeadlineExceeded(f'{self.endpoint}: no answer in time'),
+            raise AttemptFailed(DeadlineExceeded(f'{self.endpoint}: the reply timed out'),
                                 maybe_done=True) from error
         except DecodeError as error:
             raise self._garbage(error) from error
@@ -213,7 +213,7 @@ class Connection:
         failure = _failed_connecting(self.endpoint, error)
         # TLS 1.3: a server that does not accept our certificate says so after the handshake.
         if not isinstance(failure.error, PermissionDenied):
-            failure.error = UnknownOutcome(f'{self.endpoint}: the connection broke: {error}')
+            failure.error = UnknownOutcome(f'{self.endpoint}: connection lost: {error}')
         failure.maybe_done = True
         return failure
 
@@ -224,7 +224,7 @@ class Connection:
             self._socket.settimeout(_left(deadline))
             got = self._socket.recv_into(view)
             if got == 0:
-                raise ConnectionResetError('it was closed')
+                raise ConnectionResetError('closed by the peer')
             view = view[got:]
         return bytes(data)
 
@@ -244,12 +244,12 @@ class Connection:
             raise AttemptFailed(error, elsewhere=error.code is ErrorCode.UNAVAILABLE, said=True,
                                 maybe_done=can_be_settled)
         if result.success is None:
-            raise self._garbage(DecodeError('it is empty'))
+            raise self._garbage(DecodeError('the reply is empty'))
         return result.success
 
     def _garbage(self, error: DecodeError) -> AttemptFailed:
         self.close()
-        return AttemptFailed(UnknownOutcome(f'{self.endpoint}: its answer is wrong: {error}'),
+        return AttemptFailed(UnknownOutcome(f'{self.endpoint}: invalid reply: {error}'),
                              maybe_done=True)
 
 
@@ -262,17 +262,18 @@ def _left(deadline: float) -> float:
     """Seconds, more than none: a socket that is given 0 would not wait at all."""
     left = deadline - time.monotonic()
     if left <= 0:
-        raise TimeoutError('no time is left')
+        raise TimeoutError('the request timed out')
     return left
 
 
 def check_hello(reply: Any, endpoint: Endpoint, cluster_id: str) -> None:
     """AttemptFailed unless it is a node of that cluster ('': of any) that speaks our version."""
     if not reply.cluster_id or reply.version is None:
-        raise AttemptFailed(FormatMismatch(f'{endpoint} is no node of Metaring'), elsewhere=True)
+        raise AttemptFailed(FormatMismatch(f'{endpoint} is not a Metaring node'), elsewhere=True)
     if not constants.PROTOCOL_VERSION_MIN <= reply.version <= constants.PROTOCOL_VERSION:
         raise AttemptFailed(Unsupported(
-            f'{endpoint} wants to speak version {reply.version} of the protocol'), elsewhere=True)
+            f'{endpoint} requires unsupported protocol version {reply.version}'), elsewhere=True)
     if cluster_id and reply.cluster_id != cluster_id:
         raise AttemptFailed(FormatMismatch(
-            f'{endpoint} is of cluster {reply.cluster_id!r}, not {cluster_id!r}'), elsewhere=True)
+            f'{endpoint} belongs to cluster {reply.cluster_id!r}, not {cluster_id!r}'),
+            elsewhere=True)

@@ -231,5 +231,5 @@ def error_of(code: int | None, message: str | None, retry_after_ms: int | None =
              ask: str | None = None) -> Error:
     """Total: what is unknown is Internal."""
     known = _CLASSES.get(code or 0, Internal)
-    return known(message or 'no reason was given', max(retry_after_ms or 0, 0),
+    return known(message or 'the node sent no error message', max(retry_after_ms or 0, 0),
                  (ask or '') if known is Unavailable else '')

@@ -82,7 +82,7 @@ class Keyspace:
     def multi_get_records(self, keys: Sequence[Text], *, timeout: float | None = None
                           ) -> list[Record | None]:
         if isinstance(keys, (str, bytes)):
-            raise InvalidArgument('keys is a list of keys')
+            raise InvalidArgument('keys must be a sequence of keys, not a single str or bytes')
         wanted = [to_bytes(key, 'key') for key in keys]
         request = ttypes.MultiGetRequest(target=self._target(True), keys=wanted)
         return [_record(each.record) for each in
@@ -98,13 +98,13 @@ class Keyspace:
         ends the scan, or an item that says so. `one_place`: the caller knows that the last '/' of
         all those keys is that of the first one, so with Placement.PARENT one slot has them all."""
         if not 1 <= page_size <= SCAN_LIMIT_MAX:
-            raise InvalidArgument(f'page_size is 1 to {SCAN_LIMIT_MAX}')
+            raise InvalidArgument(f'page_size must be from 1 to {SCAN_LIMIT_MAX}, not {page_size}')
         if limit is not None and limit < 0:
-            raise InvalidArgument('limit is not negative')
+            raise InvalidArgument(f'limit must be 0 or more, not {limit}')
         start, end = to_bytes(prefix, 'prefix'), b''
         if start_key is not None or end_key is not None:
             if start or not end_key:
-                raise InvalidArgument('a range has an end_key that is not empty, and no prefix')
+                raise InvalidArgument('a range scan needs a non-empty end_key and no prefix')
             start, end = to_bytes(start_key or b'', 'start_key'), to_bytes(end_key, 'end_key')
         request = ttypes.ScanRequest(
             target=self._target(True), start_key=start, limit=page_size,

@@ -182,7 +182,7 @@ class NodeSet:
     def _attempt(self, method: str, request: Any, deadline: float, route: Route,
                  repeatable: Repeatable) -> Any:
         if not self._slots.acquire(timeout=max(deadline - time.monotonic(), 0)):
-            raise AttemptFailed(DeadlineExceeded('no connection became free before it was sent'))
+            raise AttemptFailed(DeadlineExceeded('timed out waiting for a free connection'))
         try:
             endpoint, first_choice = self._choose(route)
             end = self._attempt_end(deadline, route, repeatable)
@@ -272,12 +272,12 @@ class NodeSet:
                                   Repeatable.ALWAYS)
             ring = Ring(reply)
         except AttemptFailed as failure:
-            _log.debug('no cluster map to go by: %s', failure.error)
+            _log.debug('cannot fetch the cluster map: %s', failure.error)
             if failure.node is not None and not failure.said:
                 self._note_down(failure.node)
                 self._avoid(failure.node)
         except Error as error:
-            _log.debug('the cluster map is not to be used: %s', error)
+            _log.debug('ignoring an invalid cluster map: %s', error)
         if self.router.fetched(ring) and ring is not None:
             self._set_members(ring)
 
@@ -342,7 +342,7 @@ class NodeSet:
             failure.maybe_done = False
             failure.node = endpoint
             if isinstance(failure.__cause__, TimeoutError) and time.monotonic() >= deadline:
-                failure.error = DeadlineExceeded(f'{endpoint}: no connection in time')
+                failure.error = DeadlineExceeded(f'{endpoint}: the connection attempt timed out')
             raise
         return connection
 
@@ -394,7 +394,7 @@ class NodeSet:
         try:
             fresh = find_nodes(self._entries())
         except (Error, OSError) as error:
-            _log.warning('the list of nodes is not to be had: %s', error)
+            _log.warning('cannot refresh the node list, keeping the previous one: %s', error)
             return
         with self._lock:
             self._know(fresh)

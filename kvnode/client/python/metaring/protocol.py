@@ -36,7 +36,7 @@ class _Memory:
 
     def readAll(self, count: int) -> bytes:  # Thrift's name
         if not 0 <= count <= self._size - self._buffer.tell():
-            raise DecodeError('it is truncated')
+            raise DecodeError('the data is truncated')
         return self._buffer.read(count)
 
     def write(self, data: bytes) -> None:
@@ -63,7 +63,7 @@ class _Bounded:
 
     def skip(self, kind: int) -> None:
         if self._depth == NESTING_MAX:
-            raise DecodeError('it is nested too deeply')
+            raise DecodeError('the data is nested too deeply')
         self._depth += 1
         super().skip(kind)  # type: ignore[misc]
         self._depth -= 1
@@ -94,7 +94,7 @@ def encode_call(method: str, sequence: int, arguments: Any) -> bytes:
     try:
         arguments.write(protocol)
     except (struct.error, OverflowError, TypeError, AttributeError) as error:
-        raise InvalidArgument(f'{method}: an argument is not what it should be: {error}') from None
+        raise InvalidArgument(f'{method}: invalid argument: {error}') from None
     protocol.writeMessageEnd()
     return memory.written()
 
@@ -107,25 +107,25 @@ def decode_reply(raw: bytes, method: str, sequence: int, result: Any) -> Error |
     try:
         name, kind, answered = protocol.readMessageBegin()
         if name != method or answered != sequence:
-            raise DecodeError('it answers another call')
+            raise DecodeError('the reply is for a different call')
         if kind == TMessageType.EXCEPTION:
             exception = TApplicationException()
             exception.read(protocol)
             return _application_error(exception)
         if kind != TMessageType.REPLY:
-            raise DecodeError('it is no answer')
+            raise DecodeError('the message is not a reply')
         result.read(protocol)
     except DecodeError:
         raise
     except Exception as error:  # whatever the decoder falls over
         raise DecodeError(str(error)) from None
     if not memory.all_read():
-        raise DecodeError('bytes follow it')
+        raise DecodeError('trailing bytes after the message')
     return None
 
 
 def _application_error(exception: Any) -> Error:
-    message = exception.message or 'the node gave no reason'
+    message = exception.message or 'the node sent no error message'
     if exception.type == TApplicationException.UNKNOWN_METHOD:
         return Unsupported(
             f'{message}; this request needs a newer kvnode, so upgrade the nodes first')
@@ -151,5 +151,5 @@ def decode_record(raw: bytes, record: Any) -> Any:
     except Exception as error:  # whatever the decoder falls over
         raise DecodeError(str(error)) from None
     if not memory.all_read():
-        raise DecodeError('bytes are left over')
+        raise DecodeError('trailing bytes after the record')
     return record

@@ -73,6 +73,6 @@ class RequestIds:
             if not lane.full():
                 return lane
         if len(self._lanes) == LANES_MAX:
-            raise Busy('too many writes of this client have not ended')
+            raise Busy('this client has too many writes in flight')
         self._lanes.append(_Lane())
         return self._lanes[-1]

@@ -95,21 +95,21 @@ class Retry:
 
     def _given_up(self, error: Error, now: float) -> Error:
         took = round((now - self._began) * 1000)
-        return type(error)(f'{error.message} (given up after {self._attempts} attempts '
+        return type(error)(f'{error.message} (gave up after {self._attempts} attempts '
                            f'in {took} ms)', error.retry_after_ms)
 
     def final(self, error: Error) -> Error:
         """What the request comes to when it ends with `error`."""
         code = error.code
         if code is ErrorCode.DEADLINE_EXCEEDED and self._down is not None:
-            error = type(error)(f'{error.message}; before: {self._down.message}',
+            error = type(error)(f'{error.message}; previous error: {self._down.message}',
                                 error.retry_after_ms)
         # A read that got no answer has failed: there is no outcome to be unknown.
         if self._repeatable is Repeatable.ALWAYS and code is ErrorCode.UNKNOWN_OUTCOME:
             return Unavailable(error.message)
         if not self._maybe_done or code in (ErrorCode.INVALID_ARGUMENT, ErrorCode.UNKNOWN_OUTCOME):
             return error
-        return UnknownOutcome(f'it may be done; the last attempt: {error}')
+        return UnknownOutcome(f'the write may have been applied; last attempt: {error}')
 
     def _note_node(self, failure: AttemptFailed) -> None:
         comes_back = failure.maybe_done or failure.error.code in (ErrorCode.UNAVAILABLE,

@@ -49,18 +49,18 @@ class Ring:
         self.cluster_id: str = reply.cluster_id or ''
         self.ring_size: int = reply.ring_size or 0
         if not 1 <= self.ring_size <= RING_SIZE_MAX:
-            raise FormatMismatch(f'a ring of {self.ring_size} slots')
+            raise FormatMismatch(f'invalid ring size {self.ring_size}')
         self.nodes = {node.id: Node(node.id, node.address or '') for node in reply.nodes or []
                       if node.id and node.state != _NODE_REMOVED}
         self.keyspaces = dict(_known_keyspaces(reply.keyspaces or []))
         racks = {node.id: node.rack or '' for node in reply.nodes or []}
         slots, owners = reply.token_slots or [], reply.token_nodes or []
         if len(slots) != len(owners) or not set(owners) <= racks.keys():
-            raise FormatMismatch('tokens of nobody')
+            raise FormatMismatch('a token belongs to an unknown node')
         self._owners: list[int | None] = [None] * self.ring_size
         for slot, owner in zip(slots, owners):
             if not 0 <= slot < self.ring_size:
-                raise FormatMismatch(f'a token at slot {slot}')
+                raise FormatMismatch(f'invalid token slot {slot}')
             self._owners[slot] = owner
         self._rack_of = {owner: racks[owner] for owner in owners}
         self._round_sizes = _round_sizes(self._rack_of)

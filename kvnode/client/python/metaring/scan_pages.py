@@ -57,9 +57,9 @@ class Scan:
         if items:
             self._last = items[-1].key or b''
         elif more:
-            raise Corrupt('an empty page, and more to come')
+            raise Corrupt('the node sent an empty page that is not the last')
         if cursor and cursor == self._cursor:
-            raise Corrupt('the node lets a scan go round in circles')
+            raise Corrupt('the scan cursor from the node does not advance')
         self._cursor = None if step.by_key else cursor or None
         if more:
             return True
@@ -74,7 +74,7 @@ def merged(pages: list[Any], limit: int) -> tuple[list[Any], bool]:
     more. Corrupt."""
     ends = [page.items[-1].key or b'' for page in pages if page.cursor and page.items]
     if len(ends) < sum(bool(page.cursor) for page in pages):
-        raise Corrupt('an empty page, and more to come')
+        raise Corrupt('the node sent an empty page that is not the last')
     known_to = min(ends, default=None)  # behind it some node may have more
     found = sorted((item for page in pages for item in page.items or []),
                    key=lambda item: item.key or b'')
@@ -83,7 +83,7 @@ def merged(pages: list[Any], limit: int) -> tuple[list[Any], bool]:
     for item in found:
         key = item.key or b''
         if items and key == (items[-1].key or b''):
-            raise Corrupt('a key came twice')
+            raise Corrupt('the node sent a duplicate key')
         if len(items) == limit or size >= PAGE_BYTES_MAX or (
                 known_to is not None and key > known_to):
             break

@@ -65,7 +65,7 @@ class SlotReads:
                 continue
             left = self._deadline - time.monotonic()
             if left <= 0:
-                raise part.retry.final(DeadlineExceeded('no time is left'))
+                raise part.retry.final(DeadlineExceeded('the request timed out'))
             try:
                 ask(None if part.slots is None else sorted(part.slots), self._route(part), left)
             except Elsewhere as failed:
@@ -148,15 +148,15 @@ def multi_get(nodes: NodeSet, reads: SlotReads, request: Any) -> list[Any]:
         reply = nodes.call('multi_get', part, Repeatable.ALWAYS, seconds, route)
         records = reply.records or []
         if len(records) != len(wanted):
-            raise Corrupt('the node answered for other keys than were asked for')
+            raise Corrupt('the reply does not match the requested keys')
         for at, record in zip(wanted, records):
             found[at] = record
 
     reads.run(slots_in, ask)
     values = (each.record.value or b'' for each in found if each.record is not None)
     if sum(map(len, values)) > _VALUES_BYTES_MAX:
-        raise TooBig(f'the values of the keys have more than {_VALUES_BYTES_MAX} bytes together; '
-                     'ask for fewer at a time')
+        raise TooBig(f'the values total more than {_VALUES_BYTES_MAX} bytes; '
+                     'request fewer keys at a time')
     return found
 
 

@@ -20,7 +20,7 @@ def to_bytes(given: Text, what: str) -> bytes:
         return given.encode('utf-8', 'surrogateescape')
     if isinstance(given, (bytes, bytearray, memoryview)):
         return bytes(given)
-    raise InvalidArgument(f'{what} is str or bytes, not {type(given).__name__}')
+    raise InvalidArgument(f'{what} must be str or bytes, not {type(given).__name__}')
 
 
 def encode_i64(number: int) -> bytes:
@@ -31,13 +31,13 @@ def encode_i64(number: int) -> bytes:
 def decode_i64(value: bytes) -> int:
     """The number that `add` and `max` have stored. InvalidArgument."""
     if len(value) != 8:
-        raise InvalidArgument(f'a number is 8 bytes, not {len(value)}')
+        raise InvalidArgument(f'an encoded integer must be 8 bytes, not {len(value)}')
     return int.from_bytes(value, 'little', signed=True)
 
 
 def _i64(number: int) -> int:
     if not isinstance(number, int) or not _I64_MIN <= number <= _I64_MAX:
-        raise InvalidArgument(f'{number!r} is not a signed number of 64 bits')
+        raise InvalidArgument(f'{number!r} is not a signed 64-bit integer')
     return number
 
 

@@ -92,15 +92,15 @@ class Volume:
         self._check_change(name)
         raw = to_bytes(value, 'value')
         if len(raw) > xattr_set.VALUE_BYTES_MAX:
-            raise TooBig(f"an xattr's value has at most {xattr_set.VALUE_BYTES_MAX} bytes")
+            raise TooBig(f"the xattr value is longer than {xattr_set.VALUE_BYTES_MAX} bytes")
         if create and replace:
-            raise InvalidArgument('create and replace exclude each other')
+            raise InvalidArgument('create cannot be combined with replace')
 
         def change(node: Node, xattrs: XattrSet) -> None:
             if name.startswith('user.') and not (node.stat.is_file() or node.stat.is_dir()):
-                raise NotPermitted('user xattrs are for files and directories')
+                raise NotPermitted('only files and directories can have user xattrs')
             if create and xattrs.has(name):
-                raise Exists(f'{_shown(path)} has an xattr {name}')
+                raise Exists(f'{_shown(path)} already has xattr {name}')
             if replace and not xattrs.has(name):
                 raise NoData(f'{_shown(path)} has no xattr {name}')
             xattrs.set(name, raw)
@@ -125,7 +125,7 @@ class Volume:
         while names:
             name = names.pop()
             if not at.stat.is_dir():
-                raise NotDirectory(f'a part of {_shown(path)} is not a directory')
+                raise NotDirectory(f'a component of {_shown(path)} is not a directory')
             if name == b'.':
                 continue
             if name == b'..':
@@ -133,7 +133,7 @@ class Volume:
                 continue
             found = self._lookup(at.stat.ino, name)
             if found is None:
-                raise NotFound(f'there is no {_shown(path)}')
+                raise NotFound(f'{_shown(path)} does not exist')
             if not found.stat.is_symlink() or (not names and not follow_last):
                 at = found
                 continue
@@ -145,12 +145,12 @@ class Volume:
                 at = root
             names += reversed(_names(target))
             if len(names) > PATH_BYTES_MAX:
-                raise NameTooLong('a path with its symbolic links has too many names')
+                raise NameTooLong('the path has too many components after following links')
         return at
 
     def _lookup(self, directory: int, name: bytes) -> Node | None:
         if len(name) > NAME_BYTES_MAX:
-            raise NameTooLong(f'a name is at most {NAME_BYTES_MAX} bytes')
+            raise NameTooLong(f'a file name is longer than {NAME_BYTES_MAX} bytes')
         key = keys.entry(directory, self._facts().hash_seed, name)
         for _ in range(_ATTEMPTS_MAX):
             record = self._keyspace.get_record(key)
@@ -161,7 +161,7 @@ class Volume:
             if found is not None:
                 return found
             # What it refers to went after the entry was read: read that again.
-        raise Corrupt('an entry refers to an object that does not exist')
+        raise Corrupt('a directory entry refers to a missing inode')
 
     def _follow(self, directory: int, key: bytes, entry: Entry, version: int) -> Node | None:
         if entry.inode is not None:
@@ -174,7 +174,7 @@ class Volume:
         found = self._directories([directory])[0]
         if found is None:
             self._facts()  # says so when this is no volume at all
-            raise NotFound('the directory is gone')
+            raise NotFound('the directory was removed')
         return found
 
     def _facts(self) -> VolumeFacts:
@@ -288,22 +288,22 @@ class Volume:
     def _check_change(self, name: str) -> None:
         xattr_set.check_name(name)
         if name in xattr_set.ACLS:
-            raise Unsupported('ACLs also change the mode: kvctl fs and mounts set them')
+            raise Unsupported('this client cannot change ACLs; use kvctl fs or a mount')
         if not self._facts().writable:
-            raise ReadOnly('the volume has features that this version may only read')
+            raise ReadOnly('the volume has features that this version can read but not write')
 
 
 def _entry_of(directory: int, item: Item) -> tuple[bytes, Entry, Item] | None:
     name = keys.entry_name(directory, item.key)
     if not name or len(name) > NAME_BYTES_MAX or b'/' in name or b'\0' in name:
-        raise Corrupt('an entry under a wrong key')
+        raise Corrupt('a directory entry has an invalid key')
     try:
         if item.damaged:
-            raise Corrupt('a wrong checksum')
+            raise Corrupt('checksum mismatch')
         return name, decode_entry(item.value), item
     except Corrupt as error:
         # One damaged record must not hide the rest of its directory.
-        _log.warning('directory %d: entry %a is left out: %s', directory, name, error.message)
+        _log.warning('directory %d: skipping entry %a: %s', directory, name, error.message)
         return None
 
 
@@ -317,9 +317,9 @@ def _path_bytes(path: Path) -> bytes:
     given = os.fspath(path)
     raw = given.encode('utf-8', 'surrogateescape') if isinstance(given, str) else given
     if len(raw) > PATH_BYTES_MAX:
-        raise NameTooLong(f'a path is at most {PATH_BYTES_MAX} bytes')
+        raise NameTooLong(f'the path is longer than {PATH_BYTES_MAX} bytes')
     if b'\0' in raw:
-        raise InvalidArgument('a path has no NUL')
+        raise InvalidArgument('the path contains a NUL byte')
     return raw
 
 

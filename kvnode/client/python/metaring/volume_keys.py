@@ -47,7 +47,7 @@ def entry_prefix(directory: int) -> bytes:
 def entry(directory: int, hash_seed: int, name: bytes) -> bytes:
     """Unsupported without python3-xxhash."""
     if xxhash is None:
-        raise Unsupported('the names of a volume are hashed by xxh3; install python3-xxhash')
+        raise Unsupported('volumes need the xxhash module; install python3-xxhash')
     digest: int = xxhash.xxh3_64_intdigest(name, seed=hash_seed)
     return entry_prefix(directory) + _base32_fixed(max(digest & ~1, _HASH_MIN)) + name
 

@@ -91,7 +91,7 @@ def _read(raw: bytes, record: Any) -> Any:
     try:
         return decode_record(raw, record)
     except DecodeError as error:
-        raise Corrupt(f'a record does not decode: {error}') from None
+        raise Corrupt(f'cannot decode a record: {error}') from None
 
 
 def _is_mode(mode: int | None) -> bool:
@@ -104,7 +104,7 @@ def _time(record: Any, name: str, default: int) -> int:
         return default
     nanos = getattr(record, f'{name}_nanos') or 0
     if not 0 <= nanos < _NANOS:
-        raise Corrupt('a time is out of its range')
+        raise Corrupt('a timestamp is out of range')
     return int(seconds) * _NANOS + int(nanos)
 
 
@@ -162,9 +162,9 @@ def volume_facts(raw: bytes) -> VolumeFacts:
     """Of a VolumeRecord. FormatMismatch for features that forbid to read it."""
     record = _read(raw, ttypes.VolumeRecord())
     if record.features_incompat:
-        raise FormatMismatch('the volume has features that this version does not know')
+        raise FormatMismatch('the volume has features that this version does not support')
     if not record.id or record.hash_seed is None:
-        raise Corrupt("a volume's field is out of its range")
+        raise Corrupt("a volume field is out of range")
     features = record.features_ro_compat or 0
     return VolumeFacts(int(record.hash_seed) & _U64, not features & ~_NAMES_WRITERS,
                        bool(features & _NAMES_WRITERS))
@@ -177,7 +177,7 @@ def decode_entry(raw: bytes) -> Entry:
         return Entry(record.inode.ino, stat.S_IFMT(record.inode.mode), record.inode)
     kind = (record.ref_type or 0) << 12
     if (record.ref_ino or 0) <= 0 or kind not in _TYPES:
-        raise Corrupt('an entry without an inode')
+        raise Corrupt('a directory entry has no inode')
     return Entry(record.ref_ino, kind, None)
 
 
@@ -186,7 +186,7 @@ def decode_inode(raw: bytes, ino: int, version: int) -> Node:
     record = _read(raw, ttypes.InodeRecord())
     _check_inode(record)
     if record.ino != ino:
-        raise Corrupt("an inode under another's key")
+        raise Corrupt("an inode is stored under the wrong key")
     return inode_node(record, ino, version, keys.own_inode(ino))
 
 
@@ -196,7 +196,7 @@ def _check_inode(record: Any) -> None:
             and 0 <= (record.size or 0) <= _FILE_BYTES_MAX and (record.bytes_allocated or 0) >= 0
             and len(record.symlink_target or b'') <= _SYMLINK_BYTES_MAX)
     if not sane:
-        raise Corrupt("an inode's field is out of its range")
+        raise Corrupt("an inode field is out of range")
 
 
 def inode_node(record: Any, home: int, version: int, key: bytes) -> Node:
@@ -217,7 +217,7 @@ def directory_node(ino: int, raw: bytes, version: int, counters: Mapping[bytes, 
     record = _read(raw, ttypes.DirectoryRecord())
     if ((record.parent or 0) <= 0 or not _is_mode(record.mode) or not stat.S_ISDIR(record.mode)
             or len(record.name or b'') > NAME_BYTES_MAX):
-        raise Corrupt("a directory's field is out of its range")
+        raise Corrupt("a directory field is out of range")
     atime, mtime, ctime = _times(record)
     changed = counters.get(keys.CHANGED, _NEVER)
     accessed = counters.get(keys.ACCESSED, _NEVER)

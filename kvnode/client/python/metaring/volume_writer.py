@@ -36,7 +36,7 @@ def retried(attempt: Callable[[], Reply | None]) -> Reply:
         if reply is not None:
             return reply
         time.sleep(random.uniform(0, min(losses, 20) / 1000))
-    raise Conflict('lost against writers too often')
+    raise Conflict('too many conflicts with concurrent writers; try again')
 
 
 def _now() -> float:
@@ -92,7 +92,7 @@ class VolumeWriter:
                 try:
                     retried(self._try_to_leave)
                 except Error as error:
-                    _log.info('volume %s: its mounts are not told: %s', self._keyspace.name,
+                    _log.info('volume %s: cannot unregister as a writer: %s', self._keyspace.name,
                               error.message)
             self._has_entered = False
             self._may_change_until = 0.0

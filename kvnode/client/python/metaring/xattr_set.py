@@ -28,13 +28,13 @@ def name_bytes(name: str) -> bytes:
 def check_name(name: str) -> None:
     """OutOfRange, Unsupported, InvalidArgument: as fusefs/ops."""
     if not 1 <= len(name_bytes(name)) <= NAME_BYTES_MAX:
-        raise OutOfRange(f"an xattr's name has 1 to {NAME_BYTES_MAX} bytes")
+        raise OutOfRange(f"an xattr name must have 1 to {NAME_BYTES_MAX} bytes")
     if name in ACLS:
         return
     if not name.startswith(_SPACES):
-        raise Unsupported('xattrs are of user, trusted, security and POSIX ACLs')
+        raise Unsupported('an xattr must be user.*, trusted.*, security.* or a POSIX ACL')
     if name in _SPACES or '\0' in name:
-        raise InvalidArgument("an xattr's namespace needs a name after it")
+        raise InvalidArgument("the xattr name is empty after its namespace")
 
 
 def large_prefix(node: Node) -> bytes:
@@ -54,7 +54,7 @@ def _scan_large(keyspace: Keyspace, node: Node, keys_only: bool) -> Iterator[tup
     for item in keyspace.scan(prefix, keys_only=keys_only, one_place=True):
         name = keys.large_xattr_name(prefix, item.key)
         if not name:
-            raise Corrupt('a large xattr under a wrong key')
+            raise Corrupt('a large xattr is stored under the wrong key')
         yield text(name), item.value
 
 
@@ -82,7 +82,7 @@ class XattrSet:
         names = sum(len(name_bytes(each)) for each in sizes)
         if (len(sizes) > _COUNT_MAX or names + sum(sizes.values()) > _TOTAL_BYTES_MAX
                 or names + len(sizes) > _LIST_BYTES_MAX):
-            raise NoSpace("the object's extended attributes are too many or too large")
+            raise NoSpace("the file has too many or too large extended attributes")
         self.remove(name)
         used = sum(len(name_bytes(each)) + len(old) for each, old in self.small.items())
         fits = used + len(name_bytes(name)) + len(value) <= _SMALL_TOTAL_BYTES_MAX

@@ -61,17 +61,18 @@ TEST_F(ClientConfigTest, SaysWhereAndWho) {
 }
 
 TEST_F(ClientConfigTest, ComplaintsHaveFileAndLine) {
-  EXPECT_EQ(Complaint("\n\nendpoint = [\"a:1\"]\n"), "3: there is no key 'endpoint'");
-  EXPECT_EQ(Complaint("ca = 5\n"), "1: ca is a string");
-  EXPECT_EQ(Complaint("ca = \"\"\n"), "1: ca is empty");
+  EXPECT_EQ(Complaint("\n\nendpoint = [\"a:1\"]\n"), "3: unknown key 'endpoint'");
+  EXPECT_EQ(Complaint("ca = 5\n"), "1: ca must be a string in quotes");
+  EXPECT_EQ(Complaint("ca = \"\"\n"), "1: ca must not be empty");
   EXPECT_EQ(Complaint("endpoints = 1\n"), "1: endpoints must be a list of \"HOST:PORT\"");
-  EXPECT_EQ(Complaint("endpoints = []\n"), "1: endpoints are 1 to 16384");
+  EXPECT_EQ(Complaint("endpoints = []\n"), "1: endpoints must have 1 to 16384 entries");
   EXPECT_EQ(Complaint("endpoints = [\"a:1\",\n \"b:x\"]\n"),
             "2: invalid address 'b:x': the port must be a number from 1 to 65535");
-  EXPECT_EQ(Complaint("\ndeadline_ms = 0\n"), "2: deadline_ms is a number of 1 to 3600000");
-  EXPECT_EQ(Complaint("read_mode = \"x\"\n"), "1: read_mode is lease, read_index or stale");
-  EXPECT_EQ(Complaint("insecure_plain_text = 1\n"), "1: insecure_plain_text is true or false");
-  EXPECT_EQ(Complaint("[section]\nca = \"x\"\n"), "1: there is no key 'section'");
+  EXPECT_EQ(Complaint("\ndeadline_ms = 0\n"),
+            "2: deadline_ms must be an integer from 1 to 3600000");
+  EXPECT_EQ(Complaint("read_mode = \"x\"\n"), "1: read_mode must be lease, read_index or stale");
+  EXPECT_EQ(Complaint("insecure_plain_text = 1\n"), "1: insecure_plain_text must be true or false");
+  EXPECT_EQ(Complaint("[section]\nca = \"x\"\n"), "1: unknown key 'section'");
   EXPECT_TRUE(Complaint("ca = \"x\"\nca\n").starts_with("2: "));
   EXPECT_TRUE(Complaint("ca = \"x\"\nca = \"y\"\n").find("ca") != std::string::npos);
 }

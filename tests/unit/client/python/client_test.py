@@ -57,7 +57,7 @@ class RetryRule(unittest.TestCase):
         self.assertTrue(4 <= retry(Repeatable.IF_NOT_BEGUN).wait_after(busy, 0, NODES[:1]) <= 5)
 
     def test_what_cannot_end_in_time_ends_now(self):
-        with self.assertRaisesRegex(Unavailable, 'given up after 1 attempts in 30000 ms'):
+        with self.assertRaisesRegex(Unavailable, 'gave up after 1 attempts in 30000 ms'):
             retry(Repeatable.ALWAYS).wait_after(DOWN, 29.9995, NODES[:1])
 
     def test_a_lost_answer(self):
@@ -113,13 +113,13 @@ class RetryRule(unittest.TestCase):
     def test_the_end_of_the_time_says_what_was_wrong_before(self):
         one = retry(Repeatable.ALWAYS)
         one.wait_after(DOWN, 0, NODES[:1])
-        with self.assertRaisesRegex(DeadlineExceeded, 'late; before: down'):
+        with self.assertRaisesRegex(DeadlineExceeded, 'late; previous error: down'):
             one.wait_after(AttemptFailed(DeadlineExceeded('late'), maybe_done=True), 1, NODES[:1])
 
     def test_an_attempt_that_could_not_begin_in_time_ends_like_those_before_it(self):
         one = retry(Repeatable.IF_NOT_BEGUN)
         one.wait_after(DOWN, 0, NODES[:1])
-        with self.assertRaisesRegex(Unavailable, r'^down \(given up after 2 attempts in 1000 ms\)'):
+        with self.assertRaisesRegex(Unavailable, r'^down \(gave up after 2 attempts in 1000 ms\)'):
             one.wait_after(AttemptFailed(DeadlineExceeded('no connection')), 1, NODES[:1])
 
     def test_silence_is_the_same_whether_the_time_ends_in_an_attempt_or_between_two(self):

@@ -60,8 +60,9 @@ TEST_F(RetryTest, TheEndOfTheTimeSaysWhatWasWrongBefore) {
   const Failure late{{ErrorCode::kDeadlineExceeded, "no reply in time"}, true, false};
   EXPECT_EQ(After(retry, late).error.message, "no reply in time");
   EXPECT_TRUE(After(retry, Down(0)).again);
-  EXPECT_EQ(After(retry, late).error.message, "no reply in time; before: down");
-  EXPECT_EQ(retry.Final({ErrorCode::kDeadlineExceeded, "over"}).message, "over; before: down");
+  EXPECT_EQ(After(retry, late).error.message, "no reply in time; previous error: down");
+  EXPECT_EQ(retry.Final({ErrorCode::kDeadlineExceeded, "over"}).message,
+            "over; previous error: down");
 }
 
 TEST_F(RetryTest, AnAttemptThatCouldNotBeginInTimeEndsLikeThoseBeforeIt) {
@@ -71,7 +72,7 @@ TEST_F(RetryTest, AnAttemptThatCouldNotBeginInTimeEndsLikeThoseBeforeIt) {
   EXPECT_TRUE(After(retry, Down(0)).again);
   const Error error = After(retry, unsent, milliseconds(40)).error;
   EXPECT_EQ(error.code, ErrorCode::kUnavailable);
-  EXPECT_EQ(error.message, "down (given up after 3 attempts in 40 ms)");
+  EXPECT_EQ(error.message, "down (gave up after 3 attempts in 40 ms)");
   EXPECT_EQ(retry.OutOfTime({ErrorCode::kDeadlineExceeded, "over"}, began_).code,
             ErrorCode::kUnavailable);
 }
@@ -176,7 +177,7 @@ TEST_F(RetryTest, GivesUpWhenTheWaitWouldEndAfterTheDeadline) {
   const Retry::Verdict verdict = After(retry, busy, milliseconds(90));
   EXPECT_FALSE(verdict.again);
   EXPECT_EQ(verdict.error.code, ErrorCode::kBusy);
-  EXPECT_EQ(verdict.error.message, "said (given up after 2 attempts in 90 ms)");
+  EXPECT_EQ(verdict.error.message, "said (gave up after 2 attempts in 90 ms)");
 }
 
 TEST_F(RetryTest, AWriteThatMayBeDoneIsNotRepeatedAfterFiveMinutes) {
@@ -235,7 +236,7 @@ TEST_F(RetryTest, AWrongNodeDoesNotEndWhatAGoodOneMayAnswer) {
   const Retry::Verdict verdict = After(retry, late, milliseconds(9'999));
   EXPECT_FALSE(verdict.again);
   EXPECT_EQ(verdict.error.code, ErrorCode::kUnavailable);
-  EXPECT_TRUE(verdict.error.message.starts_with("down (given up after"));
+  EXPECT_TRUE(verdict.error.message.starts_with("down (gave up after"));
 }
 
 TEST_F(RetryTest, ANodeThatWasWrongMayBeMended) {

@@ -55,7 +55,7 @@ TEST(WireKeyspace, RefusesWhatThereIsNot) {
   EXPECT_EQ(MessageOf(FromWire(wire::Keyspace(odd))), "keyspace.compression: unknown value -1");
   odd = good;
   odd.replicas = -1;
-  EXPECT_EQ(MessageOf(FromWire(wire::Keyspace(odd))), "keyspace.replicas: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::Keyspace(odd))), "keyspace.replicas: must not be negative");
 }
 
 TEST(WireGrant, TravelsAndIsTakenAway) {
@@ -99,7 +99,7 @@ TEST(WireClusterMap, Travels) {
   EXPECT_EQ(back->nodes[0].address, "h:1");
   wire::ClusterMapReply odd;
   odd.__set_epoch(-1);
-  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "epoch: negative");
+  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "epoch: must not be negative");
 }
 
 }  // namespace

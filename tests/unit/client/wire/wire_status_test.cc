@@ -55,13 +55,14 @@ TEST(WireNodeStatus, RefusesWhatThereIsNot) {
   const wire::NodeStatusReply good = ToWire(SampleNode());
   wire::NodeStatusReply odd = good;
   odd.leaders = -1;
-  EXPECT_EQ(MessageOf(FromWire(wire::NodeStatusReply(odd))), "leaders: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::NodeStatusReply(odd))), "leaders: must not be negative");
   odd = good;
   odd.peers[0].liveness = Unknown<wire::Liveness::type>(4);
   EXPECT_EQ(MessageOf(FromWire(wire::NodeStatusReply(odd))), "peer.liveness: unknown value 4");
   odd = good;
   odd.peers[0].silent_ms = -1;
-  EXPECT_EQ(MessageOf(FromWire(wire::NodeStatusReply(odd))), "peer.silent_ms: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::NodeStatusReply(odd))),
+            "peer.silent_ms: must not be negative");
 }
 
 SlotStatus SampleSlot() {
@@ -108,7 +109,7 @@ TEST(WireSlotStatus, RefusesWhatThereIsNot) {
   const wire::SlotStatusReply good = ToWire(SampleSlot());
   wire::SlotStatusReply odd = good;
   odd.slot = 16'384;
-  EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "slot: there is no slot 16384");
+  EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "slot: invalid slot 16384");
   odd = good;
   odd.__isset.role = false;
   EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "role: missing");
@@ -117,7 +118,7 @@ TEST(WireSlotStatus, RefusesWhatThereIsNot) {
   EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "role: unknown value 9");
   odd = good;
   odd.version = -1;
-  EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "version: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::SlotStatusReply(odd))), "version: must not be negative");
 }
 
 TEST(WireNode, TravelsAndHasAnId) {

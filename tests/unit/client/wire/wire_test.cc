@@ -72,11 +72,12 @@ TEST(WireTarget, RefusesWhatMakesNoSense) {
   EXPECT_EQ(MessageOf(FromWire(wire::Target())), "target.keyspace: missing");
   wire::Target target = ToWire(RequestTarget{"ks", KeyspaceId(7), {}});
   target.keyspace_id = -7;
-  EXPECT_EQ(MessageOf(FromWire(wire::Target(target))), "target.keyspace_id: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::Target(target))), "target.keyspace_id: must not be negative");
   target.keyspace_id = 7;
   for (const int32_t deadline : {0, -1, 3'600'001}) {
     target.deadline_ms = deadline;
-    EXPECT_EQ(MessageOf(FromWire(wire::Target(target))), "target.deadline_ms: not in 1 to 3600000");
+    EXPECT_EQ(MessageOf(FromWire(wire::Target(target))),
+              "target.deadline_ms: must be from 1 to 3600000");
   }
 }
 
@@ -97,7 +98,7 @@ TEST(WireRequestId, RefusesWhatNamesNothing) {
   id.__set_sequence(3);
   for (const int64_t lowest : {-1, 4}) {
     id.__set_lowest_outstanding(lowest);
-    EXPECT_EQ(MessageOf(FromWire(id)), "request_id.lowest_outstanding: not in 0 to sequence");
+    EXPECT_EQ(MessageOf(FromWire(id)), "request_id.lowest_outstanding: must be from 0 to sequence");
   }
 }
 
@@ -121,11 +122,11 @@ TEST(WireRecord, RefusesUnknownCodecsAndNegativeVersions) {
   EXPECT_EQ(MessageOf(FromWire(wire::Record(record))), "codec: unknown value -1");
   record.__set_codec(wire::Codec::NONE);
   record.__set_version(-1);
-  EXPECT_EQ(MessageOf(FromWire(wire::Record(record))), "version: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::Record(record))), "version: must not be negative");
   wire::MaybeRecord maybe;
   maybe.__set_record(record);
   EXPECT_EQ(MessageOf(FromWire(std::vector<wire::MaybeRecord>{{}, maybe})),
-            "records[1].version: negative");
+            "records[1].version: must not be negative");
 }
 
 TEST(WireRecord, AbsenceTravels) {
@@ -155,7 +156,7 @@ TEST(WireScan, RequestsTravel) {
   EXPECT_EQ(FromWire(ToWire(request))->limit, size_t{INT32_MAX});
   wire::ScanRequest odd;
   odd.__set_limit(-1);
-  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "limit: negative");
+  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "limit: must not be negative");
 }
 
 TEST(WireScan, PagesTravel) {
@@ -175,7 +176,7 @@ TEST(WireScan, PagesTravel) {
   EXPECT_EQ(back->cursor, "next");
   wire::ScanReply odd = ToWire(page);
   odd.items[1].record.version = -2;
-  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "items[1].record.version: negative");
+  EXPECT_EQ(MessageOf(FromWire(std::move(odd))), "items[1].record.version: must not be negative");
 }
 
 TEST(WirePut, ValuesTravelWithTheirCodec) {
@@ -247,7 +248,8 @@ TEST(WireTransact, RequestsTravel) {
 TEST(WireTransact, RefusalsNameTheItem) {
   wire::TransactRequest request = ToWire(SomeTransaction());
   request.compares[2].version = -1;
-  EXPECT_EQ(MessageOf(FromWire(wire::TransactRequest(request))), "compares[2].version: negative");
+  EXPECT_EQ(MessageOf(FromWire(wire::TransactRequest(request))),
+            "compares[2].version: must not be negative");
   request.compares[2].kind = Unknown<wire::CompareKind::type>(6);
   EXPECT_EQ(MessageOf(FromWire(wire::TransactRequest(request))),
             "compares[2].kind: unknown value 6");

@@ -100,7 +100,8 @@ TEST(ParseTransaction, SaysWhereItIsWrong) {
   EXPECT_NE(ErrorOf(R"({"then": [{"delete": "a"}, {"put": "k"}]})").find("then[1].put"),
             std::string::npos);
   EXPECT_NE(ErrorOf(R"({"then": [{"add": ["k", "1"]}]})").find("then[0].add"), std::string::npos);
-  EXPECT_NE(ErrorOf(R"({"then": [{"move": "k"}]})").find("none of put"), std::string::npos);
+  EXPECT_NE(ErrorOf(R"({"then": [{"move": "k"}]})").find("unknown operation; expected put"),
+            std::string::npos);
   EXPECT_NE(ErrorOf(R"({"compares": [{"exists": 1}]})").find("compares[0].exists"),
             std::string::npos);
   EXPECT_NE(ErrorOf(R"({"compares": [{}]})").find("one member"), std::string::npos);

@@ -113,10 +113,10 @@ TEST_F(ConfigFiles, RefuseWhatIsUnknownWithItsLine) {
 
 TEST_F(ConfigFiles, RefuseWrongTypesAndValuesOutOfRange) {
   EXPECT_EQ(RefusalOf("[node]\nid = \"1\"\n"),
-            "kvnode.toml:2: node.id must be a number from 1 to 1099511627776");
+            "kvnode.toml:2: node.id must be an integer from 1 to 1099511627776");
   EXPECT_EQ(RefusalOf("[node]\nid = 0\n").find("kvnode.toml:2: node.id must be"), 0U);
   EXPECT_EQ(RefusalOf("[node]\nid = 1.5\n").find("kvnode.toml:2: node.id must be"), 0U);
-  EXPECT_EQ(RefusalOf("[node]\nrack = 3\n"), "kvnode.toml:2: node.rack must be a text in quotes");
+  EXPECT_EQ(RefusalOf("[node]\nrack = 3\n"), "kvnode.toml:2: node.rack must be a string in quotes");
   EXPECT_EQ(
       RefusalOf("[node]\nrack = \"a\\nb\"\n"),
       "kvnode.toml:2: node.rack: \"a\\x0ab\" contains a backslash or an unprintable character");
@@ -142,16 +142,16 @@ TEST_F(ConfigFiles, RefuseWrongTypesAndValuesOutOfRange) {
 
 TEST_F(ConfigFiles, RefuseWhatDoesNotGoTogetherAtItsPlace) {
   EXPECT_EQ(RefusalOf("[node]\ncluster_id = \"ABC\"\n"),
-            "kvnode.toml:2: node.cluster_id must be 32 of the digits 0-9 a-f");
+            "kvnode.toml:2: node.cluster_id must be 32 lowercase hexadecimal digits");
   EXPECT_EQ(RefusalOf("[listen]\nnodes = \"0.0.0.0:7401\"\n[tls]\ninsecure_plain_text = true\n"),
             "kvnode.toml:2: listen.nodes must be a loopback address with tls.insecure_plain_text");
   EXPECT_EQ(RefusalOf("[tls]\nkey = \"\"\n"), "kvnode.toml:2: tls.key must name a file");
   EXPECT_EQ(RefusalOf("[listen]\nclients = \"0.0.0.0:7400\"\n"),
-            "kvnode.toml:2: listen.clients is every address of this machine: say in "
-            "listen.advertise which one others connect to");
+            "kvnode.toml:2: listen.clients is a wildcard address; set "
+            "listen.advertise to the address that others connect to");
   EXPECT_EQ(RefusalOf("[listen]\nnodes = \"[0::0]:7401\"\nadvertise = \"a:7400\"\n"),
-            "kvnode.toml:2: listen.nodes is every address of this machine: say in "
-            "listen.advertise_nodes which one others connect to");
+            "kvnode.toml:2: listen.nodes is a wildcard address; set "
+            "listen.advertise_nodes to the address that others connect to");
   EXPECT_EQ(RefusalOf("[limits]\nconnections_max = 10\n"),
             "the default: limits.connections_reserved_for_nodes must be less than "
             "limits.connections_max");
