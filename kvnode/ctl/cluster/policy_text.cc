@@ -10,6 +10,7 @@
 #include <span>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
 
 namespace metaring::ctl {
 namespace {
@@ -57,9 +58,8 @@ Result<int64_t> ParseDurationMs(std::string_view what, std::string_view text) {
 }
 
 Result<int64_t> ParseByteRate(std::string_view what, std::string_view text) {
-  std::string_view rest = text;
-  const auto bytes = TakeQuantity(rest, kByteUnits, 1);
-  if (bytes && *bytes > 0 && rest.empty()) return *bytes;
+  const auto bytes = ParseSize(text);
+  if (bytes && *bytes > 0 && *bytes <= INT64_MAX) return static_cast<int64_t>(*bytes);
   return Fail(
       ErrorCode::kInvalidArgument,
       fmt::format("{}: \"{}\" is not a positive number of bytes per second such as 64M or 1G", what,
