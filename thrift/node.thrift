@@ -262,6 +262,9 @@ struct SlotStepRequest {
   10: optional i64 directory      // as in DeliverRequest, with the next
   11: optional i64 replaced_epoch
   20: optional i32 cluster_version_max  // as in DeliverRequest
+  // From cluster version 2 on. The sender cannot reach the step's destination, and the receiver
+  // passes it on: to the group's leader if this is 0, or to this node if the step has hold_ms.
+  60: optional i64 relay_to
 }
 struct SlotStepReply {
   1: optional kv.TransactReply reply

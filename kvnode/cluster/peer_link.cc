@@ -22,11 +22,20 @@ constexpr int32_t kVersion = 1;
 // connection. So few are asked for: after so long, or so many bytes.
 constexpr std::chrono::milliseconds kAnswerEvery{100};
 constexpr uint64_t kToldPart = 16;  // of queue_bytes_max
+// A tenth of a lease at 20 Mbit/s.
+constexpr uint64_t kBacklogBytes = 256 << 10;
 
 using Clock = std::chrono::steady_clock;
 
 rpc::Channel::TimePoint In(std::chrono::milliseconds time) {
   return Clock::now() + time;
+}
+
+template <typename Arguments>
+Bytes CallFrame(ByteView method, const Arguments& arguments) {
+  Bytes frame = rpc::BeginFrame(rpc::MessageType::kCall, method, 0);
+  rpc::AppendEncoded(frame, arguments);
+  return frame;
 }
 
 // Whom the other side says that it is.
@@ -187,6 +196,8 @@ void PeerLink::Open() {
   to.connect_deadline = options_.connect_deadline;
   // Pauses are this class's own.
   to.backoff_min = to.backoff_max = std::chrono::milliseconds(0);
+  steps_.Open(parts_.threads, to);
+  bypass_.Open(parts_.threads, to);
   auto channel = std::make_unique<rpc::Channel>(
       parts_.threads, std::move(to), [flow = flow_](const Error& why) { flow->Broken(why); });
   retired_ = std::exchange(channel_, std::move(channel));
@@ -237,6 +248,7 @@ void PeerLink::Send(strong::PeerMessage&& message) {
   ++counters_.messages;
   counters_.bytes += bytes;
   flow_->Sent(bytes);
+  if (HasBacklog()) Overtake(message);
   told_bytes_ += bytes;
   const Clock::time_point now = Clock::now();
   if (!WantsAnswer(now) && channel_->Tell(frame)) return;
@@ -246,6 +258,20 @@ void PeerLink::Send(strong::PeerMessage&& message) {
                          covered = std::exchange(told_bytes_, 0)](const Result<ByteView>& raw) {
                           flow->Ended(generation, covered, ReplyOf<wire::Node_deliver_result>(raw));
                         });
+}
+
+bool PeerLink::HasBacklog() const {
+  return reachable_ && flow_->bytes > kBacklogBytes;
+}
+
+// The engine takes heartbeats and their replies in any order, and twice.
+void PeerLink::Overtake(const strong::PeerMessage& message) {
+  strong::PeerMessage copy;
+  copy.heartbeat = message.heartbeat;
+  copy.heartbeat_reply = message.heartbeat_reply;
+  if (copy.Empty()) return;
+  bypass_.Call("deliver", EncodeDeliver(EnvelopeNow(), copy), In(options_.probe_deadline),
+               [](const Result<ByteView>& /*reply*/) {});
 }
 
 template <typename Done>
@@ -274,14 +300,19 @@ void PeerLink::CallHeartbeat(Done done) {
     request.__set_report(ToWire(options_.report));
   }
   arguments.__isset.request = true;
-  channel_->Call(
-      "heartbeat", arguments, In(options_.probe_deadline),
+  rpc::Channel::Callback answered =
       [flow = flow_, done, sent_ns = parts_.clock.MonotonicNanos()](const Result<ByteView>& raw) {
         auto reply = ReplyOf<wire::Node_heartbeat_result>(raw);
         Status status = reply ? Status() : Fail(reply.error());
         if (reply) flow->Said(*std::move(reply), sent_ns);
         flow->OnLoop([done, status = std::move(status)](PeerLink& here) { done(here, status); });
-      });
+      };
+  const rpc::Channel::TimePoint deadline = In(options_.probe_deadline);
+  if (HasBacklog()) {
+    bypass_.Call("heartbeat", CallFrame("heartbeat", arguments), deadline, std::move(answered));
+  } else {
+    channel_->Call("heartbeat", arguments, deadline, std::move(answered));
+  }
 }
 
 void PeerLink::Beat() {
@@ -313,12 +344,16 @@ void PeerLink::Ask(const SlotStep& step, PeerLinks::StepCallback done) {
   wire::Node_slot_step_args arguments;
   arguments.request = ToWire(EnvelopeNow(), step);
   arguments.__isset.request = true;
-  channel_->Call("slot_step", arguments, In(options_.step_deadline),
-                 [done = std::move(done)](const Result<ByteView>& raw) {
-                   auto reply = ReplyOf<wire::Node_slot_step_result>(raw);
-                   if (!reply) return done(Fail(std::move(reply).error()));
-                   done(FromWire(*std::move(reply)));
-                 });
+  steps_.Call("slot_step", CallFrame("slot_step", arguments), In(options_.step_deadline),
+              [flow = flow_, done = std::move(done)](const Result<ByteView>& raw) {
+                // Nodes that share no group exchange no heartbeats, so a cut shows here first.
+                if (!raw && raw.error().code != ErrorCode::kBusy) {
+                  flow->OnLoop([](PeerLink& here) { here.Beat(); });
+                }
+                auto reply = ReplyOf<wire::Node_slot_step_result>(raw);
+                if (!reply) return done(Fail(std::move(reply).error()));
+                done(FromWire(*std::move(reply)));
+              });
 }
 
 void PeerLink::Lost(uint64_t generation, const Error& why) {
@@ -332,7 +367,11 @@ void PeerLink::Lost(uint64_t generation, const Error& why) {
   LogWarn("peers", "node {} at {} cannot be reached: {}", address_.node.value(), address_.address,
           Escaped(why.message, 512));
   // Who does not answer may be gone without a word.
-  if (why.code == ErrorCode::kDeadlineExceeded) channel_->Disconnect();
+  if (why.code == ErrorCode::kDeadlineExceeded) {
+    channel_->Disconnect();
+    steps_.Disconnect();
+    bypass_.Disconnect();
+  }
   parts_.events.Reachable(address_.node, false);
   Pause();
 }

@@ -14,6 +14,7 @@
 #include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/cluster/peer_links.h"
 #include "kvnode/cluster/peer_wire.h"
+#include "kvnode/cluster/side_channel.h"
 #include "kvnode/rpc/channel.h"
 #include "kvnode/rpc/delay.h"
 
@@ -75,6 +76,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   // Whether the next message is one that is answered. Its answer stands for all before it.
   bool WantsAnswer(rpc::Channel::TimePoint now) const;
+  // So much is in flight that a heartbeat behind it may come too late.
+  bool HasBacklog() const;
+  // Sends a copy of the message's lease heartbeats past the backlog.
+  void Overtake(const strong::PeerMessage& message);
   rpc::Greeting GreetingOf() const;
   // `done(PeerLink&, Status)` on the loop.
   template <typename Done>
@@ -95,6 +100,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::shared_ptr<Flow> flow_;  // null before the first Open
   std::unique_ptr<rpc::Channel> channel_;
   std::unique_ptr<rpc::Channel> retired_;
+  SideChannel steps_;   // clients decide how many steps there are, and the peer may refuse them
+  SideChannel bypass_;  // for heartbeats, while channel_ has a backlog
   std::shared_ptr<rpc::Delay> pause_;
   Random random_;
   bool reachable_ = true;

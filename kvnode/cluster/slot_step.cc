@@ -97,6 +97,7 @@ wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step) {
   to.__set_directory(static_cast<int64_t>(envelope.directory));
   to.__set_replaced_epoch(envelope.replaced_epoch);
   to.__set_cluster_version_max(static_cast<int32_t>(envelope.version_max));
+  if (step.relay_to) to.__set_relay_to(static_cast<int64_t>(step.relay_to->value()));
   if (!step.command.empty()) {
     to.__set_command(step.command);
   } else if (step.inquired) {
@@ -135,6 +136,14 @@ Result<SlotStep> FromWire(wire::SlotStepRequest&& request) {
   if (has.checkpoint) step.checkpoint = FromWire(request.checkpoint, checks);
   checks.AtMost("keys", request.keys.size(), state::kTransactionItemsMax);
   RETURN_IF_ERROR(checks.Take());
+  if (has.relay_to) {
+    const bool is_for_a_node = step.checkpoint && step.checkpoint->hold;
+    if (request.relay_to < 0 || (request.relay_to != 0) != is_for_a_node) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  "relay_to: must be a node id for a step with hold_ms, and 0 for any other");
+    }
+    step.relay_to = NodeId(static_cast<uint64_t>(request.relay_to));
+  }
   for (const Bytes& key : request.keys) RETURN_IF_ERROR(state::ValidateKey(key));
   step.keys = std::move(request.keys);
   return step;

@@ -38,6 +38,9 @@ struct SlotStep {
   std::vector<Bytes> keys;               // Applied::reads are their records
   std::optional<CheckpointStep> checkpoint;
   bool uses_reserve = true;  // of the command: it may, with a full store
+  // Asks the receiver to pass the step on: to the group's leader if this is NodeId(), or to this
+  // node if the step holds a checkpoint. Used from cluster version 2 on.
+  std::optional<NodeId> relay_to;
 };
 
 wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step);

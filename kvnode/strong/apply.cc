@@ -137,6 +137,7 @@ Result<bool> Applier::EraseKeyspaces(const std::function<bool(KeyspaceId)>& is_g
 }
 
 Status Applier::RunIn(store::Txn& txn) {
+  slice_end_ns_ = shared_.Now() + shared_.options.work_slice_ns;
   uint64_t bytes = 0;
   // A group that has more than its share goes to the end of the queue.
   for (size_t left = queue_.size(); left > 0 && bytes < shared_.options.apply_bytes_max; --left) {
@@ -167,6 +168,8 @@ Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
     if (!applied) break;
     group.applied = index;
     group.applied_term = *group.core.log().TermAt(index);
+    // Few bytes can be much work. When the time is up, so is the round's share of bytes.
+    if (shared_.Now() >= slice_end_ns_) bytes = shared_.options.apply_bytes_max;
   }
   DropPayloads(shared_.payloads, group);
   return {};

@@ -49,6 +49,7 @@ class Applier {
   Shared& shared_;
   std::deque<GroupId> queue_;
   std::vector<Group*> changed_;  // in the open Txn
+  int64_t slice_end_ns_ = 0;     // of this round
 };
 
 }  // namespace metaring::strong

@@ -52,7 +52,7 @@ void Engine::Parts::RunRound() {
   ArmLook();
   // Last, for they may call the engine.
   const WakeBatch together;
-  for (const auto& answer : std::exchange(shared.answers, {})) answer();
+  shared.RunAnswers();
 }
 
 void Engine::Parts::PerformAll() {

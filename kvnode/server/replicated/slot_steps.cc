@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/replicated/slot_steps.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/random.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/replicated/checkpoints.h"
 #include "kvnode/server/replicated/settled_reads.h"
 #include "kvnode/state/read.h"
@@ -16,12 +18,23 @@ using state::Applied;
 
 namespace {
 
+bool IsSilence(ErrorCode code) {
+  return code == ErrorCode::kUnknownOutcome || code == ErrorCode::kDeadlineExceeded;
+}
+
+bool IsAmong(NodeId node, const std::vector<NodeId>& nodes) {
+  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
+}
+
+SlotSteps::SharedStep Relayed(SlotStep step, NodeId to) {
+  step.relay_to = to;
+  return std::make_shared<const SlotStep>(std::move(step));
+}
+
 // What a step has failed with, for the request that it was a part of.
 Error OfStep(Error error) {
   // Whether it was done does not matter, as it may be done again; nor is it over for the request.
-  const bool is_silence =
-      error.code == ErrorCode::kUnknownOutcome || error.code == ErrorCode::kDeadlineExceeded;
-  if (is_silence) error.code = ErrorCode::kUnavailable;
+  if (IsSilence(error.code)) error.code = ErrorCode::kUnavailable;
   // Who leads this group is of no use to whoever has asked for something else.
   error.ask.clear();
   return error;
@@ -35,22 +48,40 @@ NodeId SlotSteps::LeaderOf(GroupId group) const {
 }
 
 // Not in turns: with wrong hints between them these could leave out the same one each time.
-NodeId SlotSteps::AnyReplica(GroupId group) const {
+NodeId SlotSteps::AnyReplica(GroupId group, const std::vector<NodeId>& except) const {
   const auto view = parts_.map.Get();
   if (view == nullptr) return {};
   Random random(turn_++);
-  const std::vector<placement::ClusterNode>& nodes = view->map().nodes;
   // It may not have moved yet to where the map wants it.
-  if (random.OneIn(4)) {
-    const placement::ClusterNode& any = nodes[random.Below(nodes.size())];
-    if (any.state != placement::NodeState::kRemoved) return any.id;
-  }
+  if (random.OneIn(4)) return AnyNode(except);
   for (const placement::ReplicaClass& each : view->map().classes) {
     if (cluster::ClassIdOf(each) != strong::ClassOf(group)) continue;
     const auto replicas = view->ring().ReplicasOf(strong::SlotOf(group), each.replicas);
-    if (!replicas.empty()) return replicas[random.Below(replicas.size())];
+    const size_t first = replicas.empty() ? 0 : random.Below(replicas.size());
+    for (size_t i = 0; i < replicas.size(); ++i) {
+      const NodeId replica = replicas[(first + i) % replicas.size()];
+      if (!IsAmong(replica, except)) return replica;
+    }
+    return AnyNode(except);
   }
   return {};
+}
+
+NodeId SlotSteps::AnyNode(const std::vector<NodeId>& except) const {
+  const auto view = parts_.map.Get();
+  if (view == nullptr) return {};
+  const std::vector<placement::ClusterNode>& nodes = view->map().nodes;
+  const size_t first = Random(turn_++).Below(nodes.size());
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const placement::ClusterNode& node = nodes[(first + i) % nodes.size()];
+    if (node.state != placement::NodeState::kRemoved && !IsAmong(node.id, except)) return node.id;
+  }
+  return {};
+}
+
+bool SlotSteps::MayRelay() const {
+  const auto view = parts_.map.Get();
+  return view != nullptr && view->map().version >= placement::kClusterVersion2;
 }
 
 NodeId SlotSteps::NodeAt(const std::string& address) const {
@@ -63,27 +94,74 @@ NodeId SlotSteps::NodeAt(const std::string& address) const {
 }
 
 void SlotSteps::Do(SlotStep step, Done done) const {
-  const GroupId group = step.group;
-  Route(std::make_shared<const SlotStep>(std::move(step)), LeaderOf(group), 0, std::move(done));
+  Begin(std::move(step), kHopsMax, MayRelay(), std::move(done));
 }
 
-void SlotSteps::Route(const SharedStep& step, NodeId to, int hops, Done done) const {
-  if (closed_) return done(Fail(ErrorCode::kCancelled, "the node is about to stop"));
-  const Done ended = [this, step, to, hops, done = std::move(done)](Result<Applied> answer) {
-    if (!answer && answer.error().code == ErrorCode::kUnavailable && hops < kHopsMax) {
-      NodeId next = NodeAt(answer.error().ask);
-      // Whom a replica here follows may lead no more, and neither of them has heard who does: both
-      // were put out of the group, say.
-      if (next == NodeId() || next == to) next = AnyReplica(step->group);
-      if (next != NodeId() && next != to) return Route(step, next, hops + 1, done);
-    }
-    if (!answer) answer = Fail(OfStep(answer.error()));
-    done(std::move(answer));
+void SlotSteps::Begin(SlotStep step, int hops, bool may_relay, Done done) const {
+  const GroupId group = step.group;
+  const auto search = std::make_shared<Search>();
+  search->step = std::make_shared<const SlotStep>(std::move(step));
+  search->done = std::move(done);
+  search->hops_left = hops;
+  search->may_relay = may_relay;
+  Route(search, LeaderOf(group));
+}
+
+void SlotSteps::Route(const std::shared_ptr<Search>& search, NodeId to) const {
+  if (closed_) return search->done(Fail(ErrorCode::kCancelled, "the node is about to stop"));
+  const Done ended = [this, search, to](Result<Applied> answer) {
+    if (answer) return search->done(std::move(answer));
+    const NodeId next = NextHop(*search, to, answer.error());
+    if (next != NodeId()) return Route(search, next);
+    search->done(Fail(OfStep(answer.error())));
   };
+  const SharedStep step = search->step;
   if (to == NodeId()) return ended(Fail(parts_.reads.Elsewhere(step->group)));
-  if (to != parts_.self) return parts_.send(to, step, ended);
+  if (to != parts_.self) {
+    return parts_.send(to, search->failed.empty() ? step : Relayed(*step, NodeId()), ended);
+  }
   if (!step->command.empty()) return Propose(step, ended);
   parts_.fibers.Spawn([this, step, ended] { ended(DoHere(*step)); });
+}
+
+NodeId SlotSteps::NextHop(Search& search, NodeId asked, const Error& error) const {
+  if (search.hops_left-- == 0) return {};
+  if (IsSilence(error.code)) {
+    // Silence on a second path points to a slow leader, whom more copies would only slow down.
+    const bool is_remote = asked != parts_.self;
+    if (!search.may_relay || !is_remote || std::exchange(search.timed_out, true)) return {};
+  } else if (error.code != ErrorCode::kUnavailable) {
+    return {};
+  }
+  const NodeId named = NodeAt(error.ask);
+  if (named != NodeId() && named != asked && !IsAmong(named, search.failed)) return named;
+  // Whom a replica here follows may lead no more, and neither of them has heard who does: both were
+  // put out of the group, say.
+  if (!search.may_relay) return AnyReplica(search.step->group, {asked});
+  search.failed.push_back(asked);
+  return AnyReplica(search.step->group, search.failed);
+}
+
+Result<Applied> SlotSteps::Relay(SlotStep step) const {
+  const NodeId to = std::exchange(step.relay_to, std::nullopt).value_or(NodeId());
+  if (to == parts_.self) return DoHere(step);
+  fiber::Baton ended;
+  Result<Applied> answer;
+  const Done done = [&](Result<Applied> given) {
+    answer = std::move(given);
+    ended.Post();
+  };
+  if (to == NodeId()) {
+    Begin(std::move(step), kRelayHopsMax, false, done);
+  } else {
+    parts_.send(to, std::make_shared<const SlotStep>(std::move(step)), done);
+  }
+  ended.Wait();
+  // That this node stops does not end the sender's transaction.
+  if (!answer && answer.error().code == ErrorCode::kCancelled) {
+    answer.error().code = ErrorCode::kUnavailable;
+  }
+  return answer;
 }
 
 void SlotSteps::Propose(const SharedStep& step, Done done) const {
@@ -123,6 +201,7 @@ Result<Applied> SlotSteps::DoOne(SlotStep step) const {
 }
 
 Result<Applied> SlotSteps::DoHere(const SlotStep& step) const {
+  if (step.relay_to) return Relay(step);
   if (!step.command.empty()) {
     fiber::Baton ended;
     Result<Applied> answer;
@@ -169,8 +248,24 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
 
 void SlotSteps::Tell(NodeId node, const SharedStep& step, Done done) const {
   if (closed_) return done(Fail(ErrorCode::kCancelled, "the node is about to stop"));
-  if (node != parts_.self) return parts_.send(node, step, std::move(done));
-  parts_.fibers.Spawn([this, step, done = std::move(done)] { done(DoHere(*step)); });
+  if (node == parts_.self) {
+    return parts_.fibers.Spawn([this, step, done = std::move(done)] { done(DoHere(*step)); });
+  }
+  TellThrough(node, node, step, MayRelay() ? kTellRelaysMax : 0, std::move(done));
+}
+
+// Only an immediate failure is relayed, because writers wait while a hold is being announced.
+void SlotSteps::TellThrough(NodeId node, NodeId through, const SharedStep& step, int relays_left,
+                            Done done) const {
+  parts_.send(
+      through, through == node ? step : Relayed(*step, node),
+      [this, node, through, step, relays_left, done = std::move(done)](Result<Applied> answer) {
+        const bool goes_on = !answer && answer.error().code == ErrorCode::kUnavailable &&
+                             relays_left > 0 && !closed_;
+        const NodeId relay = goes_on ? AnyNode({parts_.self, node, through}) : NodeId();
+        if (relay == NodeId()) return done(std::move(answer));
+        TellThrough(node, relay, step, relays_left - 1, done);
+      });
 }
 
 }  // namespace metaring::server

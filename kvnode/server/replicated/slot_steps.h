@@ -2,6 +2,11 @@
 //
 // SlotSteps: steps of transactions over several slots and of checkpoints, done by the leader of
 // each, on this node or another one.
+//
+// A step goes to the leader that this node knows, and follows redirects. Once a node has failed
+// without naming another, the network to the leader may be cut, so each further node is asked to
+// relay the step. A relay sends it on directly and never asks for a second relay. Every step may be
+// applied twice, so one that timed out can be sent again on another path.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_SLOT_STEPS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_SLOT_STEPS_H_
 
@@ -49,10 +54,10 @@ class SlotSteps {
   std::vector<Result<state::Applied>> DoAll(std::vector<cluster::SlotStep> steps) const;
   Result<state::Applied> DoOne(cluster::SlotStep step) const;
 
-  // To this very node, whoever leads; `done` as above.
+  // To this very node, whoever leads, through a relay if it is unreachable; `done` as above.
   void Tell(NodeId node, const std::shared_ptr<const cluster::SlotStep>& step, Done done) const;
 
-  // What another node asks of this one as the leader; waits.
+  // What another node asks of this one as the leader or as a relay; waits.
   Result<state::Applied> DoHere(const cluster::SlotStep& step) const;
   // A command, here or not at all. kUnavailable: another node leads the group (Error::ask).
   using SharedStep = std::shared_ptr<const cluster::SlotStep>;
@@ -68,13 +73,34 @@ class SlotSteps {
 
  private:
   // Nodes that point at each other are not followed for ever.
-  static constexpr int kHopsMax = 4;
+  static constexpr int kHopsMax = 5;
+  static constexpr int kRelayHopsMax = 2;  // of a relay itself
+  static constexpr int kTellRelaysMax = 2;
+
+  // The search for the leader, for one step. One attempt is in flight at a time.
+  struct Search {
+    SharedStep step;
+    Done done;
+    int hops_left = 0;
+    bool may_relay = false;
+    bool timed_out = false;      // an attempt has
+    std::vector<NodeId> failed;  // not asked again, if may_relay
+  };
 
   Result<state::Applied> AboutCheckpoint(const cluster::SlotStep& step) const;
-  void Route(const SharedStep& step, NodeId to, int hops, Done done) const;
+  void Begin(cluster::SlotStep step, int hops, bool may_relay, Done done) const;
+  void Route(const std::shared_ptr<Search>& search, NodeId to) const;
+  // Whom to ask after `asked` failed with `error`; zero: nobody.
+  NodeId NextHop(Search& search, NodeId asked, const Error& error) const;
+  void TellThrough(NodeId node, NodeId through, const SharedStep& step, int relays_left,
+                   Done done) const;
+  Result<state::Applied> Relay(cluster::SlotStep step) const;
+  bool MayRelay() const;
   // Who may lead it; zero: nobody is known.
   NodeId LeaderOf(GroupId group) const;
-  NodeId AnyReplica(GroupId group) const;  // who has one by the map, mostly
+  // Who has one by the map, mostly.
+  NodeId AnyReplica(GroupId group, const std::vector<NodeId>& except = {}) const;
+  NodeId AnyNode(const std::vector<NodeId>& except) const;
   NodeId NodeAt(const std::string& address) const;
 
   const Parts parts_;

@@ -250,10 +250,18 @@ Result<TransactReply> Transactions::Run(const TransactionGround& ground,
 
 Result<TransactReply> Transactions::Coordinate(const TransactionGround& ground,
                                                std::vector<TransactionPart> parts) {
+  const size_t count = parts.size();
+  if (parts_under_way_.fetch_add(count) + count > kPartsUnderWayMax) {
+    parts_under_way_ -= count;
+    return Fail(ErrorCode::kBusy, "too many cross-slot transactions are in progress on this node");
+  }
   const auto attempts = std::make_shared<Attempts>(*this, ground, std::move(parts));
   // It is under way until it is settled.
   const WriteGate::Pass pass(parts_.steps.gate(), ground.keyspace);
-  parts_.fibers.Spawn([attempts, pass] { attempts->Go(); });
+  parts_.fibers.Spawn([this, attempts, pass, count] {
+    attempts->Go();
+    parts_under_way_ -= count;
+  });
   return attempts->Await();
 }
 

@@ -39,8 +39,11 @@ struct EngineOptions {
   uint64_t uncommitted_bytes_max = 16 << 20;  // of one group's leader; then its are
   uint64_t log_keep_bytes = 256 << 20;        // of applied entries in the log, for followers
   uint64_t apply_bytes_max = 4 << 20;         // in one round
-  uint64_t read_back_bytes_max = 512 << 10;   // from the log in one round
-  size_t truncation_groups_max = 256;         // looked at in one round
+  // A round applies entries for this long, and runs callbacks for this long, and leaves the rest to
+  // the next one. Heartbeats are sent and received between rounds, so it is far below a lease.
+  int64_t work_slice_ns = 25'000'000;
+  uint64_t read_back_bytes_max = 512 << 10;  // from the log in one round
+  size_t truncation_groups_max = 256;        // looked at in one round
 
   size_t leader_waits_max = 1024;                    // Engine::AwaitLeader
   uint32_t snapshots_max = 2;                        // sent at a time, and received at a time

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/group/shared.h"
 
+#include <iterator>
 #include <utility>
 
 #include "kvnode/base/check.h"
@@ -88,6 +89,22 @@ void Shared::RetryLater() {
 
 void Shared::Answer(std::function<void()> answer) {
   answers.push_back(std::move(answer));
+  Schedule();
+}
+
+// A callback resumes its request on this thread, which may then read and encode megabytes.
+void Shared::RunAnswers() {
+  if (answers.empty()) return;
+  const int64_t end_ns = Now() + options.work_slice_ns;
+  std::vector<std::function<void()>> due = std::exchange(answers, {});
+  auto next = due.begin();
+  while (next != due.end()) {
+    std::exchange(*next++, nullptr)();
+    if (Now() >= end_ns && !failed) break;
+  }
+  if (next == due.end()) return;
+  answers.insert(answers.begin(), std::make_move_iterator(next),
+                 std::make_move_iterator(due.end()));
   Schedule();
 }
 

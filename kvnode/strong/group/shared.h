@@ -47,6 +47,8 @@ struct Shared {
   // Runs at the end of a round, so that a callback never meets an engine in the middle of
   // something.
   void Answer(std::function<void()> answer);
+  // Runs the answers in order for one work slice, and schedules a round if any are left.
+  void RunAnswers();
   // Where who asks the leader now may wait. What waited for a leadership that is over ends first.
   Waiting& WaitingOf(Group& group);
   // Answers all that waits. Its entries may yet be committed, by another leader.

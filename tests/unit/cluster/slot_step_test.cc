@@ -61,6 +61,24 @@ TEST(SlotStepWire, StepsArriveAsTheyWere) {
   EXPECT_EQ(ThereAndBack(read)->keys, read.keys);
 }
 
+TEST(SlotStepWire, OnlyAHoldIsRelayedToANamedNode) {
+  SlotStep look;
+  look.inquired = kStepTxn;
+  EXPECT_FALSE(ThereAndBack(look)->relay_to);
+  look.relay_to = NodeId();
+  EXPECT_EQ(ThereAndBack(look)->relay_to, NodeId());
+  look.relay_to = NodeId(3);
+  EXPECT_FALSE(ThereAndBack(look));
+  SlotStep hold;
+  hold.checkpoint = CheckpointStep{state::CheckpointId(1), kHoldMax};
+  hold.relay_to = NodeId(3);
+  EXPECT_EQ(ThereAndBack(hold)->relay_to, NodeId(3));
+  hold.relay_to = NodeId();
+  EXPECT_FALSE(ThereAndBack(hold));
+  hold.relay_to = NodeId(uint64_t{1} << 63);
+  EXPECT_FALSE(ThereAndBack(hold));
+}
+
 TEST(SlotStepWire, NothingElseIsAStep) {
   EXPECT_FALSE(OfCommand(state::Transaction()));
   EXPECT_FALSE(OfCommand(state::StageChunk()));
