@@ -30,6 +30,7 @@ metaring_hot_sources(backup/backup_file.cc backup/backup_source.cc copy/part_rea
 metaring_library(metaring_ctl_doctor
   SOURCES observe/bundle.cc observe/checkup.cc observe/counter_name.cc observe/debug.cc
           observe/doctor.cc observe/local_mounts.cc observe/rates.cc observe/redactor.cc
+          observe/ring_finding.cc
           observe/tar_file.cc observe/terminal.cc observe/top.cc observe/top_screen.cc
   DEPS metaring_ctl_store metaring_rpc CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)
 metaring_library(metaring_ctl_cert

@@ -73,6 +73,7 @@ struct InitArguments {
   StoreOptions store;
   std::string nodes;
   uint32_t ring_size = 0;        // 0: not given
+  uint32_t expected_nodes = 0;   // 0: not given
   uint32_t cluster_version = 0;  // 0: not given
 };
 
@@ -107,6 +108,10 @@ Result<int> Init(const InitArguments& args) {
   ClusterSetup wanted;
   ASSIGN_OR_RETURN(wanted.peer_addresses, ParseAddresses(args.nodes));
   if (args.ring_size != 0) wanted.ring_size = args.ring_size;
+  if (args.expected_nodes != 0) {
+    ASSIGN_OR_RETURN(wanted.ring_size,
+                     RingSizeFor(args.expected_nodes, wanted.peer_addresses.size()));
+  }
   if (args.cluster_version != 0) wanted.cluster_version = args.cluster_version;
   const bool as_json = args.store.json();
   ASSIGN_OR_RETURN(const client::ClusterMap map,
@@ -134,6 +139,10 @@ Command DeclareInit(CLI::App& group) {
   AddOption(*app, "--ring-size", args->ring_size,
             "Slots, fixed for ever: at least 16 for each node that is ever expected [1024]")
       ->check(InRange(1U, placement::kRingSizeMax));
+  AddOption(*app, "--expected-nodes", args->expected_nodes,
+            "Size the ring for the most nodes that the cluster will ever have")
+      ->check(InRange(1U, placement::kRingSizeMax / placement::kSlotsPerNodeMin))
+      ->excludes("--ring-size");
   AddOption(*app, "--cluster-version", args->cluster_version,
             "Start at this cluster version, so that older nodes can join [the newest]")
       ->check(InRange(1U, placement::kClusterVersionMax));

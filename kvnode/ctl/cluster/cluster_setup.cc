@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -129,6 +130,19 @@ Status RefuseWaiting(client::RemoteCluster& cluster) {
   if (!hello || !hello->cluster_id.empty()) return {};
   return Fail(ErrorCode::kUnavailable, fmt::format("{} is in no cluster yet: kvctl cluster init",
                                                    Escaped(hello->node_name)));
+}
+
+Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {
+  // Idle slots cost little, and a small estimate is the likeliest to be exceeded.
+  constexpr uint32_t kSlotsMin = 256;
+  if (initial_nodes > expected_nodes) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("--expected-nodes is {}, but --nodes already lists {}; give the most "
+                            "nodes that the cluster will ever have",
+                            expected_nodes, initial_nodes));
+  }
+  return std::clamp(std::bit_ceil(expected_nodes * placement::kSlotsPerNodeMin), kSlotsMin,
+                    placement::kRingSizeMax);
 }
 
 std::string NoteOnRing(uint32_t ring_size, size_t nodes) {

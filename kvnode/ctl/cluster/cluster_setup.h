@@ -41,6 +41,10 @@ Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
 // kUnavailable when the node that has answered is in no cluster yet.
 Status RefuseWaiting(client::RemoteCluster& cluster);
 
+// The ring size for a cluster that may grow to `expected_nodes`: a power of two, at least 256.
+// kInvalidArgument if the cluster starts with more nodes than that.
+Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes);
+
 // Empty, or that the ring is small for so many nodes.
 std::string NoteOnRing(uint32_t ring_size, size_t nodes);
 

@@ -13,6 +13,7 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/observe/ring_finding.h"
 #include "kvnode/findings/cluster_findings.h"
 #include "kvnode/findings/keyspace_findings.h"
 
@@ -204,6 +205,9 @@ std::vector<Finding> FindingsOf(const Checkup& checkup) {
   AddVersions(checkup, findings);
   if (checkup.map) {
     AddReplicas(checkup, findings);
+    if (auto ring = RingFinding(checkup.map->ring_size, checkup.nodes.size())) {
+      findings.push_back(*std::move(ring));
+    }
     for (Finding& each : findings::KeyspaceFindings(checkup.map->keyspaces)) {
       findings.push_back(std::move(each));
     }
