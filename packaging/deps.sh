@@ -36,6 +36,8 @@ readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
 # Programs that the tests run on mounts, and tools for their networks and disks.
 readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlite3
   lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs)
+# The tests of discovery run a ZooKeeper, which brings a Java runtime but starts no service.
+readonly DISCOVERY=(zookeeper python3-kazoo)
 # What the status page is tested in: 64 MB to load, 230 MB on the disk.
 readonly BROWSER=(chromium-headless-shell)
 
@@ -45,7 +47,7 @@ for group in "$@"; do
   case $group in
     -h | --help) usage; exit 0 ;;
     build) ;;
-    test) wanted+=("${RUN[@]}" "${BROWSER[@]}") ;;
+    test) wanted+=("${RUN[@]}" "${DISCOVERY[@]}" "${BROWSER[@]}") ;;
     lint) wanted+=("${LINT[@]}") ;;
     sanitize) wanted+=("${SANITIZE[@]}") ;;
     package) wanted+=("${PACKAGING[@]}") ;;

@@ -39,9 +39,11 @@ class Installed(ClusterTest):
         version = (BUILD / 'CMakeCache.txt').read_text().partition(
             'CMAKE_PROJECT_VERSION:STATIC=')[2].partition('\n')[0]
         programs = sorted(path.name for path in (self.prefix / 'bin').iterdir())
-        self.assertEqual(programs, ['fusefs', 'kvctl', 'kvnode'])
+        self.assertEqual(programs, ['fusefs', 'kvctl', 'kvnode', 'metaring-zookeeper'])
+        packages, = self.prefix.rglob('dist-packages')
+        environment = {**os.environ, 'PYTHONPATH': str(packages), 'PYTHONDONTWRITEBYTECODE': '1'}
         for program in programs:
-            self.assertIn(version, run(self.prefix / 'bin' / program, '--version'))
+            self.assertIn(version, run(self.prefix / 'bin' / program, '--version', env=environment))
 
     def test_every_manual_page_is_there(self):
         pages = sorted(path.name for path in (ROOT / 'man').glob('*.[1-8]'))

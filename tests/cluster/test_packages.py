@@ -19,6 +19,7 @@ import network
 import unit_directives
 from harness import IS_ROOT, ROOT, ClusterTest, commands, main, needs, run, wait_until
 from machine import Machine, make_root
+from zookeeper_harness import ZooKeeper
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
 # Where build-deb.sh has put packages that are to be tried as they are; else they are made of BUILD.
@@ -332,6 +333,22 @@ class Packages(ClusterTest):
         machine.run("apt-get purge $(dpkg-query -W -f '${Package} ' '*metaring*')\n"
                     '! readlink /proc/[0-9]*/exe | grep kvnode\n'
                     'rm -r /etc/metaring /var/lib/metaring-*')
+        self.leaves_nothing(machine)
+
+    def test_discovery_as_the_manual_says(self):
+        machine, = self.machines('node-a')
+        zookeeper = ZooKeeper(self.directory, f'{network.PREFIX}254')
+        self.addCleanup(zookeeper.kill)
+        zookeeper.start()
+        machine.run('dpkg -i /mnt/python3-metaring_*.deb /mnt/metaring-zookeeper_*.deb')
+        register, = commands('Register the nodes in ZooKeeper', 'docs/discovery.md')
+        machine.run(register.replace('zk-1:2181,zk-2:2181,zk-3:2181', zookeeper.address))
+        read = 'setpriv --reuid 1 --regid 1 --clear-groups cat /var/lib/metaring-zookeeper/peers'
+        wait_until(lambda: 'node-a:7401' in machine.run(read, status=None), 'any user finds it')
+        self.assertEqual(zookeeper.names('/metaring/clients'), set(), 'no node runs there')
+        machine.run('systemd-analyze security --threshold=20 metaring-zookeeper.service\n'
+                    'dpkg --purge metaring-zookeeper python3-metaring\nrm -r /etc/metaring')
+        self.assertEqual(zookeeper.names('/metaring/peers'), set())
         self.leaves_nothing(machine)
 
     def test_lintian_finds_nothing(self):

@@ -9,7 +9,8 @@ import re
 
 from harness import ROOT
 
-UNITS = ('metaring-node.service', 'metaring-node@.service', 'metaring-fuse@.service')
+UNITS = ('metaring-node.service', 'metaring-node@.service', 'metaring-fuse@.service',
+         'metaring-zookeeper.service')
 # Of a unit's section [Service] these say how it starts, runs and ends, which other tests show.
 LIFE = {'Type', 'ExecStart', 'ExecReload', 'ExecStopPost', 'EnvironmentFile', 'Environment', 'User',
         'Group', 'StateDirectory', 'StateDirectoryMode', 'TimeoutStartSec', 'TimeoutStopSec',
