@@ -101,6 +101,7 @@ enum EntryKind {
   NO_OP = 1,
   COMMAND = 2,
   CONFIGURATION = 3,
+  SPLIT = 4,                      // cluster version 2
 }
 struct AppendRequest {
   // Terms of the entries: from run_firsts[i] on they have run_terms[i]. The first run begins at the

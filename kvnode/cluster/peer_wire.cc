@@ -62,7 +62,7 @@ raft::AppendRequest AppendFrom(Checks& checks, wire::AppendRequest&& from,
   for (size_t i = 0; i < from.payloads.size(); ++i) {
     checks.AtMost("append_request.payloads", from.payloads[i].size(), strong::kEntryBytesMax);
     const auto kind = checks.Enum("append_request.kinds", from.kinds[i], strong::EntryKind::kNoOp,
-                                  strong::EntryKind::kConfiguration);
+                                  strong::EntryKind::kSplit);
     entries.push_back({kind, Shared(std::move(from.payloads[i]))});
   }
   return append;

@@ -8,6 +8,7 @@
 #include <unordered_set>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/placement/dedicated_class.h"
 
 namespace metaring::placement {
 namespace {
@@ -116,9 +117,8 @@ Status ValidateKeyspaces(const ClusterMap& map) {
 
 const ReplicaClass* FindClass(const ClusterMap& map, const ReplicaClass& like) {
   const auto found =
-      std::find_if(map.classes.begin(), map.classes.end(), [&](const ReplicaClass& each) {
-        return each.replicas == like.replicas && each.write_ack == like.write_ack;
-      });
+      std::find_if(map.classes.begin(), map.classes.end(),
+                   [&](const ReplicaClass& each) { return ClassId(each) == ClassId(like); });
   return found == map.classes.end() ? nullptr : &*found;
 }
 
@@ -132,6 +132,10 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
     }
     if (FindClass(map, each) != &each) {
       return Wrong("the class of {} replicas is there twice", each.replicas);
+    }
+    if (each.IsDedicated()) {
+      RETURN_IF_ERROR(ValidateDedicatedClass(map, each));
+      continue;
     }
     if (each.founders.empty() || each.founders.size() > kReplicasMax) {
       return Wrong("class.founders has {} nodes; it must have 1 to {}", each.founders.size(),
@@ -150,6 +154,7 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
 }
 
 Status ValidateClassChange(const ReplicaClass& from, const ReplicaClass* to) {
+  if (to == nullptr && from.IsDedicated()) return {};  // dropped with its keyspace
   if (to == nullptr) return Wrong("the class of {} replicas vanished", from.replicas);
   if (to->founders != from.founders || to->since != from.since) {
     return Wrong("class.founders: those of the class of {} replicas are fixed", from.replicas);
@@ -249,6 +254,7 @@ Status ValidateChange(const ClusterMap& from, const ClusterMap& to) {
   for (const ReplicaClass& each : from.classes) {
     RETURN_IF_ERROR(ValidateClassChange(each, FindClass(to, each)));
   }
+  if (to.class_id_next < from.class_id_next) return Wrong("class_id_next cannot decrease");
   if (to.keyspace_id_next < from.keyspace_id_next) {
     return Wrong("keyspace_id_next is {} and cannot become {}", from.keyspace_id_next.value(),
                  to.keyspace_id_next.value());

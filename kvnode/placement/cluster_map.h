@@ -23,6 +23,7 @@ inline constexpr size_t kNodesMax = 16'384;  // with those that were removed
 inline constexpr size_t kKeyspacesMax = 10'000;
 inline constexpr uint32_t kWeightMax = 10'000;
 inline constexpr uint32_t kWeightDefault = 100;
+inline constexpr uint32_t kDedicatedClassIdMin = 256;
 
 // A state moves down this list, except that a cancelled removal turns kLeaving back into kUp.
 // Released clients reject any other value, so further states are fields of ClusterNode.
@@ -88,6 +89,14 @@ struct ReplicaClass {
   // Founders that were down when the class became founded. They may not have created their
   // replicas, and create them as replicas that need repair.
   std::vector<NodeId> absent_founders{};
+  // The rest is set only in a class that is dedicated to one keyspace (dedicated_class.h).
+  KeyspaceId keyspace{};
+  uint16_t id = 0;
+  uint16_t parent = 0;     // the id of the shared class that the keyspace was split from
+  bool splitting = false;  // some slots may still be served by the shared class
+
+  bool IsDedicated() const { return keyspace != KeyspaceId(); }
+
   friend bool operator==(const ReplicaClass&, const ReplicaClass&) = default;
 };
 
@@ -112,6 +121,9 @@ struct ClusterMap {
   // Grows with each keyspace that is made: who has an id below it and is not in `keyspaces` was
   // dropped, and never comes back.
   KeyspaceId keyspace_id_next{1};
+  // The id of the next dedicated class. A class with a lower id that is not in `classes` was
+  // dropped.
+  uint32_t class_id_next = kDedicatedClassIdMin;
   uint32_t version = kClusterVersion1;  // the cluster version; never decreases
   ClusterPolicy policy{};
   std::vector<NodeId> full_nodes{};  // nearly out of space, so they get no new replicas; in order

@@ -134,6 +134,12 @@ class Core {
   // becomes a voter lacks too much or has never answered. Changes of in_sync alone may come at any
   // time.
   Result<Proposed> ProposeConfiguration(const Configuration& configuration);
+  // Unsafe recovery, for a group whose majority is gone for good. Appends a configuration in which
+  // this replica is the only voter, in a term above `above` and its own, and campaigns. Its whole
+  // log is then committed; entries that only other replicas had are lost. The driver stages the
+  // entry's payload. kBusy: it leads or installs a snapshot. kUnavailable: it is stopped.
+  // kInvalidArgument: a bad configuration.
+  Result<Proposed> ForceConfiguration(const Configuration& configuration, Term above);
   // Hands over to a voter, as soon as it has the whole log. Gives up after an election timeout; if
   // the target was told by then, this term has no lease any more (reads go by ReadIndex).
   // kInvalidArgument: no other voter. kBusy: already handing over.

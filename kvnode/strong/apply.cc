@@ -10,6 +10,7 @@
 #include "kvnode/strong/group/group_data.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/group/split.h"
 #include "kvnode/strong/group/stop.h"
 
 namespace metaring::strong {
@@ -19,12 +20,16 @@ using raft::LogIndex;
 
 // A keyspace is noted when its first command comes, so that a snapshot knows what to take without
 // the cluster's map, which may be older or newer than the log.
-void NoteKeyspace(store::Txn& txn, GroupId group, ApplyCache& cache, KeyspaceId keyspace) {
+// A keyspace that was split off is never noted again: its commands fail with kUnavailable.
+Status NoteKeyspace(store::Txn& txn, GroupId group, ApplyCache& cache, KeyspaceId keyspace) {
   std::vector<KeyspaceId>& known = cache.keyspaces;
   const auto at = std::lower_bound(known.begin(), known.end(), keyspace);
-  if (at != known.end() && *at == keyspace) return;
+  if (at != known.end() && *at == keyspace) return {};
+  ASSIGN_OR_RETURN(const auto marker, txn.Get(SplitMarkerKey(group, keyspace)));
+  if (marker) return Fail(ErrorCode::kUnavailable, "the keyspace has moved to another group");
   known.insert(at, keyspace);
   PutKeyspace(txn, group, keyspace);
+  return {};
 }
 
 // Of what is applied and, as far as a leader knows, at all members: their memory is used again
@@ -64,7 +69,7 @@ Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& ca
   if (command.scope.slot != SlotOf(group)) {
     return Fail(ErrorCode::kInvalidArgument, "the command is of another slot");
   }
-  NoteKeyspace(txn, group, cache, command.scope.keyspace);
+  RETURN_IF_ERROR(NoteKeyspace(txn, group, cache, command.scope.keyspace));
   ASSIGN_OR_RETURN(command.log_time_nanos,
                    cache.log_times.Advance(txn, command.scope, command.log_time_nanos));
   return cache.machine.Apply(txn, index.value(), command);
@@ -180,6 +185,12 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, ui
   ASSIGN_OR_RETURN(const auto payload, shared_.Payload(group, index));
   bytes += payload->size() + kEntryCost;
   const EntryKind kind = group.entries.Find(index)->entry.kind;
+  if (kind == EntryKind::kSplit) {
+    const Result<SplitEntry> split = DecodeSplit(*payload);
+    if (split) RETURN_IF_ERROR(ApplySplit(shared_, txn, group, index, *split));
+    if (!split) StopGroup(shared_, group, Undecodable(index, split.error()).value().message);
+    return split.has_value();
+  }
   // Most groups are idle and have seen nothing but their leaders' no-ops.
   ApplyCache none;
   ApplyCache* cache = &none;

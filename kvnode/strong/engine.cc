@@ -6,6 +6,7 @@
 
 #include "kvnode/strong/engine_parts.h"
 #include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/group/split.h"
 #include "kvnode/strong/group/stop.h"
 #include "kvnode/strong/membership.h"
 
@@ -31,6 +32,7 @@ Result<std::unique_ptr<Engine>> Engine::Open(const EngineOptions& options, const
   RETURN_IF_ERROR(EmptySpool(world.spool));
   auto parts = std::make_unique<Parts>(options, world, recovered.node);
   parts->shared.node_at = recovered.node_at;
+  RETURN_IF_ERROR(LoadSplits(parts->shared));
   for (auto& [id, group] : recovered.groups) parts->lifecycle.Restore(id, group);
   parts->support.Start();
   return std::unique_ptr<Engine>(new Engine(std::move(parts)));
@@ -258,6 +260,26 @@ Status Engine::ChangeConfiguration(GroupId id, const raft::Configuration& config
   Group* const group = parts_->shared.Find(id);
   if (group == nullptr) return NoReplica();
   return ProposeConfiguration(parts_->shared, *group, configuration);
+}
+
+Status Engine::Force(GroupId id, const ForceOrder& order) {
+  Group* const group = parts_->shared.Find(id);
+  if (parts_->shared.failed || group == nullptr) return NoReplica();
+  return strong::Force(parts_->shared, *group, order);
+}
+
+Status Engine::Split(const SplitOrder& order) {
+  Group* const group = parts_->shared.Find(order.parent);
+  if (parts_->shared.failed || group == nullptr) return NoReplica();
+  return ProposeSplit(parts_->shared, *group, order);
+}
+
+bool Engine::AwaitsSplit(const SplitOrder& order) const {
+  return strong::AwaitsSplit(parts_->shared, order);
+}
+
+bool Engine::ClaimKeyspace(const SplitOrder& order) {
+  return !parts_->shared.failed && strong::ClaimKeyspace(parts_->shared, order);
 }
 
 // -------------------------------------------------------------------------------------------------

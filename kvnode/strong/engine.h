@@ -24,6 +24,7 @@
 #include <string>
 #include <vector>
 
+#include "kvnode/strong/force.h"
 #include "kvnode/strong/group/group.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/options.h"
@@ -107,6 +108,21 @@ class Engine {
   void AskIfLeft(GroupId id, const std::vector<NodeId>& nodes);
   // One step, at once. Errors as raft::Core::ProposeConfiguration.
   Status ChangeConfiguration(GroupId id, const raft::Configuration& configuration);
+  // Unsafe recovery: makes this replica the only voter. kUnavailable: no such replica. Other errors
+  // as in force.h.
+  Status Force(GroupId id, const ForceOrder& order);
+
+  // --- Splits (group/split.h) ---
+
+  // Proposes the split on the parent's leader, unless that proposal is in flight. Repeat the call
+  // until reads().splits() shows it; a replica ignores all but the first. Right after Force, the
+  // split is proposed as soon as the replica leads. kUnavailable: not the leader here. kBusy.
+  Status Split(const SplitOrder& order);
+  // Whether a parent replica here still holds the keyspace, or the child is about to start.
+  bool AwaitsSplit(const SplitOrder& order) const;
+  // Whether an empty replica of the child may be created here now; if not, ask again later. The
+  // caller must know that the split is committed.
+  bool ClaimKeyspace(const SplitOrder& order);
 
   // --- Looks ---
   // Nothing: no such replica.

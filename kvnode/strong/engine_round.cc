@@ -7,6 +7,7 @@
 #include "kvnode/base/wake_batch.h"
 #include "kvnode/strong/engine_parts.h"
 #include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/group/split.h"
 #include "kvnode/strong/membership.h"
 
 namespace metaring::strong {
@@ -26,6 +27,8 @@ void Engine::Parts::RunRound() {
   ++shared.counters.rounds;
   shared.read_back_bytes = 0;
   disk.Run();
+  ProposeDeferredSplits(shared);
+  lifecycle.StartChildren();
   replication.GoOn();
   PerformAll();
   support.Refresh();

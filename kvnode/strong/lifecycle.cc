@@ -7,6 +7,7 @@
 
 #include "kvnode/base/plant.h"
 #include "kvnode/strong/group/group_data.h"
+#include "kvnode/strong/group/split.h"
 
 namespace metaring::strong {
 
@@ -53,6 +54,29 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
   }
   shared_.table.PublishApplied(id, group.applied);
   Begin(group);
+}
+
+void Lifecycle::StartChildren() {
+  auto& children = shared_.splits.children;
+  if (children.empty()) return;
+  FlushMarkers(shared_);
+  for (auto at = children.begin(); at != children.end();) {
+    const SplitProgress::Child& child = at->second;
+    if (shared_.world.store.flushed() < child.txn) {
+      ++at;
+      continue;
+    }
+    RecoveredGroup group;
+    group.record = child.record;
+    group.in_store = group.recorded = true;
+    group.base = group.flushed = group.commit = child.record.applied;
+    group.base_term = child.record.applied_term;
+    group.configuration = {child.record.applied, child.configuration};
+    group.hard_state_at = shared_.stage.end();
+    Restore(at->first, group);
+    if (child.campaigns) Campaign(*shared_.Find(at->first));
+    at = children.erase(at);
+  }
 }
 
 void Lifecycle::Begin(Group& group) {

@@ -22,6 +22,8 @@ class Lifecycle {
   void Restore(GroupId id, RecoveredGroup& recovered);
   // `created` is of this life alone; what is known here of a former one is added.
   void Create(GroupId id, CreatedRecord created, StatusCallback done);
+  // Starts the groups that splits have created, once their records are flushed (group/split.h).
+  void StartChildren();
   void Campaign(Group& group);
   // The group is out of every other part already.
   void Destroy(GroupId id, StatusCallback done);

@@ -109,6 +109,8 @@ class EntryReader {
       stands.payload = std::make_shared<const Bytes>(entry->payload);
       return {};
     }
+    // The running engine applies a split, and reads back the entries that follow it.
+    if (entry->kind == EntryKind::kSplit) stuck_.insert(record.group);
     // What is left is read back when the state was renewed.
     if (stuck_.contains(record.group)) return {};
     return Apply(record.group, group, *entry);

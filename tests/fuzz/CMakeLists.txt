@@ -42,6 +42,7 @@ metaring_fuzz(replies 8192 DEPS metaring_client metaring_rpc)
 metaring_fuzz(requests 8192 SOURCES ../unit/server/alone_replicas.cc
               DEPS metaring_server metaring_sim)
 metaring_fuzz(user_input 1024 DEPS metaring_ctl_store)
+metaring_fuzz(splits 256 DEPS metaring_strong)
 
 get_property(targets GLOBAL PROPERTY METARING_FUZZ_TARGETS)
 add_custom_target(fuzz_targets DEPENDS ${targets})

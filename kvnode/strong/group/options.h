@@ -80,6 +80,14 @@ struct GroupStatus {
   raft::LogIndex configuration_index{};  // of `members`; committed if at most commit_index
 };
 
+// Names the split of a keyspace off a shared group (strong/group/split.h).
+struct SplitOrder {
+  GroupId parent;
+  KeyspaceId keyspace;
+  GroupId child;         // of the same slot
+  bool discard = false;  // the child exists elsewhere: erase the parent's outdated copy instead
+};
+
 // They only grow.
 struct EngineCounters {
   Tally rounds;

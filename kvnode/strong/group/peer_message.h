@@ -32,6 +32,7 @@ enum class EntryKind : uint8_t {
   kNoOp = 1,           // a new leader's; empty
   kCommand = 2,        // state::EncodeCommand
   kConfiguration = 3,  // EncodeConfiguration
+  kSplit = 4,          // EncodeSplit; cluster version 2
 };
 
 // What an entry holds. The bytes are shared by all who keep or send them, and never change.

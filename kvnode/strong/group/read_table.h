@@ -26,6 +26,7 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/raft/read_gate.h"
+#include "kvnode/strong/group/split_table.h"
 
 namespace metaring::strong {
 
@@ -73,7 +74,10 @@ class ReadTable {
   // The replicas that are stopped (stop.h), each with the reason.
   std::map<GroupId, std::string> Stopped() const;
 
+  const SplitTable& splits() const { return splits_; }
+
   // For the engine.
+  SplitTable& splits() { return splits_; }
   void PublishGate(GroupId group, raft::ReadGate gate, NodeId leader);
   void PublishApplied(GroupId group, raft::LogIndex applied);
   // What is there cannot be read for now: it is being replaced.
@@ -103,6 +107,7 @@ class ReadTable {
 
   const Clock& clock_;
   std::array<Shard, kShards> shards_;
+  SplitTable splits_;
 };
 
 }  // namespace metaring::strong

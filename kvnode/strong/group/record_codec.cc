@@ -84,7 +84,7 @@ Result<EntryRecord> DecodeEntry(ByteView raw) {
   entry.commit = LogIndex(reader.Varint());
   entry.kind = static_cast<EntryKind>(reader.U8());
   entry.payload = reader.rest();
-  const bool known = entry.kind >= EntryKind::kNoOp && entry.kind <= EntryKind::kConfiguration;
+  const bool known = entry.kind >= EntryKind::kNoOp && entry.kind <= EntryKind::kSplit;
   const bool sane = InBounds(entry.index) && entry.index > LogIndex(0) && InBounds(entry.term) &&
                     InBounds(entry.commit);
   if (!reader.ok() || !known || !sane) return Damaged("an entry");

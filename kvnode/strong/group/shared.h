@@ -20,6 +20,7 @@
 #include "kvnode/strong/group/outbox.h"
 #include "kvnode/strong/group/peer_pace.h"
 #include "kvnode/strong/group/read_table.h"
+#include "kvnode/strong/group/split_progress.h"
 #include "kvnode/strong/group/world.h"
 
 namespace metaring::strong {
@@ -75,6 +76,7 @@ struct Shared {
   PeerPace peer_pace;
   MovePacer moves;
   ReadTable table;
+  SplitProgress splits;
   EngineCounters counters;
   NodeRecord node;      // as it was last staged
   log::Lsn node_at;     // at or before its record

@@ -7,6 +7,7 @@
 #include "kvnode/state/layout.h"
 #include "kvnode/strong/group/group_data.h"
 #include "kvnode/strong/group/ids.h"
+#include "kvnode/strong/group/split_record.h"
 
 namespace metaring::strong {
 namespace {
@@ -36,7 +37,7 @@ Result<std::unique_ptr<SnapshotSource>> SnapshotSource::Open(const store::Store&
   }
   ASSIGN_OR_RETURN(raft::ConfigurationEntry configuration, ReadAppliedConfiguration(view, group));
   source->head_ = {record->applied, record->applied_term, std::move(configuration.configuration)};
-  source->prefixes_ = {ConfigurationKey(group), KeyspacePrefix(group)};
+  source->prefixes_ = {ConfigurationKey(group), SplitMarkerPrefix(group), KeyspacePrefix(group)};
   ASSIGN_OR_RETURN(const std::vector<KeyspaceId> keyspaces, ReadKeyspaces(view, group));
   for (const KeyspaceId keyspace : keyspaces) {
     source->prefixes_.push_back(ScopePrefix(group, keyspace));
@@ -66,6 +67,7 @@ Result<Bytes> SnapshotSource::Next(uint64_t bytes_wanted) {
 
 bool IsSnapshotKey(GroupId group, ByteView key) {
   if (key == ConfigurationKey(group) || key.starts_with(KeyspacePrefix(group))) return true;
+  if (key.starts_with(kSplitMarkerPrefix)) return key.starts_with(SplitMarkerPrefix(group));
   Reader reader(key);
   return reader.BigU16() == SlotOf(group).value() && reader.ok();
 }
@@ -83,6 +85,7 @@ Status PairParser::Feed(ByteView bytes, const Sink& sink) {
     if (!sizes || !IsSnapshotKey(group_, key)) {
       return Fail(ErrorCode::kCorrupt, "a snapshot has a key that is not of its group");
     }
+    if (key.starts_with(kSplitMarkerPrefix)) RETURN_IF_ERROR(DecodeSplitMarker(key, value));
     sink(key, value);
     used = rest_.size() - reader.rest().size();
   }

@@ -11,6 +11,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/base/plant.h"
 #include "kvnode/strong/group/group_data.h"
+#include "kvnode/strong/group/split.h"
 
 namespace metaring::strong {
 
@@ -246,8 +247,9 @@ Status SnapshotReceiver::PutSome(store::Txn& txn, Transfer& transfer) const {
     ASSIGN_OR_RETURN(const Bytes bytes,
                      transfer.file->ReadAt(transfer.bytes, kSnapshotChunkBytesMax));
     if (bytes.empty()) break;
-    RETURN_IF_ERROR(
-        transfer.parser.Feed(bytes, [&](ByteView key, ByteView value) { txn.Put(key, value); }));
+    RETURN_IF_ERROR(transfer.parser.Feed(bytes, [&](ByteView key, ByteView value) {
+      InstallPair(shared_, txn, transfer.head.group, key, value);
+    }));
     transfer.bytes += bytes.size();
   } while (!transfer.marked);
   return {};

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/placement/fence.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "kvnode/placement/allocation.h"
+#include "kvnode/placement/cluster_version.h"
+#include "kvnode/placement/node_changes.h"
+
+namespace metaring::placement {
+
+Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
+  bool any = false;
+  for (const NodeId id : lost) {
+    const ClusterNode* const node = FindNode(map, id);
+    if (node == nullptr) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("node {} is not in the cluster map", id.value()));
+    }
+    any = any || node->state != NodeState::kRemoved;
+  }
+  if (!any) return false;
+  const bool holder_left = std::any_of(map.nodes.begin(), map.nodes.end(), [&](const auto& node) {
+    return node.weight > 0 && node.state < NodeState::kLeaving &&
+           std::count(lost.begin(), lost.end(), node.id) == 0;
+  });
+  // Without the map's majority nobody can cancel a removal or raise a weight, so do it here.
+  for (ClusterNode& node : map.nodes) {
+    if (node.state == NodeState::kRemoved || std::count(lost.begin(), lost.end(), node.id) > 0) {
+      continue;
+    }
+    node.out = false;
+    if (holder_left) continue;
+    node.state = NodeState::kUp;
+    if (node.weight == 0) node.weight = kWeightDefault;
+  }
+  MarkRemoved(map, lost);
+  map.tokens = AllocateTokens(map);
+  for (ReplicaClass& each : map.classes) each.founded = true;
+  map.epoch += kFenceEpochSkip;
+  map.keyspace_id_next = KeyspaceId(map.keyspace_id_next.value() + kFenceKeyspaceIdSkip);
+  if (map.version >= kClusterVersion2) map.class_id_next += kFenceClassIdSkip;
+  return true;
+}
+
+}  // namespace metaring::placement

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Split entries and markers, which arrive from peers in logs and snapshots.
+#include <vector>
+
+#include "kvnode/base/check.h"
+#include "kvnode/strong/group/split_record.h"
+#include "tests/fuzz/fuzz_target.h"
+
+namespace metaring::fuzz {
+
+void RunInput(ByteView input) {
+  if (const auto entry = strong::DecodeSplit(input)) {
+    CHECK(entry->damages.size() == entry->configuration.members().size());
+    CHECK(strong::DecodeSplit(strong::EncodeSplit(*entry)));
+  }
+  const size_t key_bytes = input.size() < 4 ? 0 : input.size() - 4;
+  Ended(strong::DecodeSplitMarker(input.substr(0, key_bytes), input.substr(key_bytes)));
+}
+
+std::vector<Bytes> Seeds() {
+  const GroupId child(0x1000007);
+  return {
+      strong::EncodeSplit(
+          {KeyspaceId(5), child, raft::Configuration::OfVoters({NodeId(2)}), {raft::RepairId(3)}}),
+      strong::SplitMarkerKey(GroupId(0x30007), KeyspaceId(5)) + strong::SplitMarkerValue(child)};
+}
+
+}  // namespace metaring::fuzz
