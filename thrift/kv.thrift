@@ -366,6 +366,16 @@ struct ClusterPolicy {
   // What each node may send to new replicas; 0: unlimited; absent: 64 MiB.
   3: optional i64 move_bytes_per_second
 }
+// The Raft groups of one keyspace whose replication factor was altered.
+struct DedicatedClass {
+  1: optional i32 id              // 256 to 65535, never reused
+  2: optional i32 keyspace_id
+  3: optional i32 replicas
+  4: optional WriteAck write_ack  // absent: MAJORITY
+  5: optional i32 parent          // id of the shared class that the keyspace was split from
+  6: optional bool splitting      // some slots may still be in the shared class; absent: false
+  7: optional i64 since           // epoch of the map that first had it
+}
 struct ClusterMapRequest {
 }
 struct ClusterMapReply {
@@ -382,6 +392,8 @@ struct ClusterMapReply {
   20: optional i32 cluster_version  // never decreases; every node supports it; absent: 1
   30: optional ClusterPolicy policy
   31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
+  40: optional list<DedicatedClass> dedicated_classes
+  41: optional i32 class_id_next    // id of the next dedicated class; absent: 256
 }
 
 struct KeyspaceCreateRequest {
@@ -409,6 +421,15 @@ struct KeyspaceFinishRequest {
   2: optional i32 deadline_ms
 }
 struct KeyspaceFinishReply {
+}
+// Changes the replication factor. The reply comes when the cluster map has the new value; replicas
+// are added or removed in the background. Needs cluster version 2.
+struct KeyspaceAlterRequest {
+  1: optional string name
+  2: optional i32 replicas        // 1 to 9
+  3: optional i32 deadline_ms
+}
+struct KeyspaceAlterReply {
 }
 
 // What a client may do in a keyspace; each level has those before it. Admins need no grant.
@@ -595,6 +616,61 @@ struct TransferLeaderRequest {
 struct TransferLeaderReply {
 }
 
+// --- recovery from the loss of a majority --------------------------------------------------------
+// A group id is the class id times 65536 plus the slot. Group 0 holds the cluster map.
+
+// Lists the replicas on the answering node, in the order of their group ids. Needs no majority.
+struct ReplicaListRequest {
+  1: optional i64 first_group     // absent: 0
+}
+struct ReplicaReport {
+  1: optional i64 group
+  2: optional i64 term
+  3: optional i64 last_index      // of its log
+  4: optional i64 last_term
+  5: optional list<i64> voters    // of the latest configuration in its log
+  6: optional list<i64> in_sync   // the voters that all_in_sync waits for
+  7: optional bool leads          // and has committed an entry in its term
+  8: optional bool damaged        // it cannot vote until a leader has repaired it
+  9: optional bool left           // it knows that it was removed from the group
+  10: optional list<i32> unsplit  // dedicated classes whose data is still in this replica
+  11: optional bool stopped       // it takes no part in the group until an operator intervenes
+}
+struct ReplicaListReply {
+  1: optional list<ReplicaReport> replicas  // at most 2048
+  2: optional i64 next_group      // first_group of the next page; absent: this is the last page
+  3: optional i64 map_epoch
+  4: optional list<i64> alive     // the peers that the node has heard from recently
+}
+
+enum RecoveryAction {
+  FORCE = 1,          // make this replica the only voter of the group
+  SPLIT_KEEP = 2,     // the leader of the parent group creates the group from the data that it has
+  SPLIT_DISCARD = 3,  // the leader of the parent group drops its outdated data of the group
+}
+struct RecoveryOrder {
+  1: optional i64 group
+  2: optional RecoveryAction action
+  3: optional i64 last_index      // FORCE: the order is skipped unless the log still ends here
+  4: optional i64 last_term
+  5: optional i64 term            // FORCE: the highest term of any surviving replica
+  6: optional list<i64> learners  // FORCE: the other surviving replicas
+}
+// One step of `kvctl cluster recover`, on the answering node. It can lose acknowledged writes.
+// Orders that do not apply are skipped: list the replicas again to see the result. CONFLICT: a lost
+// node is alive, or an order for a slot came before the lost nodes were fenced.
+struct ClusterRecoverRequest {
+  1: optional list<i64> lost      // node ids; at least one
+  2: optional list<RecoveryOrder> orders  // at most 2048
+  3: optional bool fence          // after the orders, mark the lost nodes as removed in the map
+  4: optional bool settle         // then resolve prepared transactions in the slots led here
+  5: optional i32 deadline_ms
+}
+struct ClusterRecoverReply {
+  1: optional i64 settled         // transactions resolved
+  2: optional bool unsettled      // some could not be resolved yet; ask again
+}
+
 service Kv {
   HelloReply hello(1: HelloRequest request) throws (1: KvError error)
 
@@ -621,6 +697,7 @@ service Kv {
   KeyspaceListReply keyspace_list(1: KeyspaceListRequest request) throws (1: KvError error)
   KeyspaceDropReply keyspace_drop(1: KeyspaceDropRequest request) throws (1: KvError error)
   KeyspaceFinishReply keyspace_finish(1: KeyspaceFinishRequest request) throws (1: KvError error)
+  KeyspaceAlterReply keyspace_alter(1: KeyspaceAlterRequest request) throws (1: KvError error)
 
   GrantSetReply grant_set(1: GrantSetRequest request) throws (1: KvError error)
   GrantListReply grant_list(1: GrantListRequest request) throws (1: KvError error)
@@ -634,6 +711,8 @@ service Kv {
       throws (1: KvError error)
   NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
+  ReplicaListReply replica_list(1: ReplicaListRequest request) throws (1: KvError error)
+  ClusterRecoverReply cluster_recover(1: ClusterRecoverRequest request) throws (1: KvError error)
   TransferLeaderReply transfer_leader(1: TransferLeaderRequest request)
       throws (1: KvError error)
 }

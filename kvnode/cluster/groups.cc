@@ -14,15 +14,18 @@ namespace {
 
 using placement::NodeState;
 
-constexpr uint16_t kAllInSync = 16;
-static_assert(placement::kReplicasMax < kAllInSync);
-
 }  // namespace
 
 strong::ClassId ClassIdOf(uint32_t replicas, placement::WriteAck write_ack) {
   CHECK(replicas >= 1 && replicas <= placement::kReplicasMax);
-  const bool all = write_ack == placement::WriteAck::kAllInSync;
-  return strong::ClassId(static_cast<uint16_t>(replicas + (all ? kAllInSync : 0)));
+  return strong::ClassId(placement::SharedClassId(replicas, write_ack));
+}
+
+strong::ClassId ClassIdOf(const placement::ClusterMap& map,
+                          const placement::KeyspaceInfo& keyspace) {
+  const placement::ReplicaClass* const own = placement::FindDedicatedClass(map, keyspace.id);
+  if (own == nullptr) return ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack);
+  return strong::ClassId(own->splitting ? own->parent : own->id);
 }
 
 raft::WriteAck RaftAckOf(placement::WriteAck write_ack) {

@@ -9,6 +9,7 @@
 
 #include "kvnode/cluster/current_map.h"
 #include "kvnode/placement/cluster_map.h"
+#include "kvnode/placement/dedicated_class.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/options.h"
 
@@ -21,8 +22,12 @@ inline constexpr size_t kControlNodesMax = 5;
 // The class of strong keyspaces with these properties; two of them are never the same.
 strong::ClassId ClassIdOf(uint32_t replicas, placement::WriteAck write_ack);
 inline strong::ClassId ClassIdOf(const placement::ReplicaClass& replica_class) {
-  return ClassIdOf(replica_class.replicas, replica_class.write_ack);
+  return strong::ClassId(placement::ClassId(replica_class));
 }
+// The class to send requests for a keyspace to. During a split this is the shared class, whose
+// replicas know which slots have moved (strong::SplitTable).
+strong::ClassId ClassIdOf(const placement::ClusterMap& map,
+                          const placement::KeyspaceInfo& keyspace);
 raft::WriteAck RaftAckOf(placement::WriteAck write_ack);
 
 // The nodes that should hold the map's replicas, by id: active nodes with the lowest ids, from as

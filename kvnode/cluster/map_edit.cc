@@ -28,7 +28,7 @@ ClusterNode* Find(ClusterMap& map, NodeId id) {
 
 auto FindClass(ClusterMap& map, uint32_t replicas, placement::WriteAck write_ack) {
   return std::find_if(map.classes.begin(), map.classes.end(), [&](const ReplicaClass& each) {
-    return each.replicas == replicas && each.write_ack == write_ack;
+    return !each.IsDedicated() && each.replicas == replicas && each.write_ack == write_ack;
   });
 }
 
@@ -155,6 +155,8 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
 Status DropKeyspace(ClusterState& state, const std::string& name) {
   const auto found = FindKeyspace(state.map, name);
   if (found == state.map.keyspaces.end()) return Fail(NoKeyspace(name));
+  std::erase_if(state.map.classes,
+                [&](const ReplicaClass& each) { return each.keyspace == found->id; });
   state.map.keyspaces.erase(found);
   return {};
 }

@@ -29,6 +29,7 @@ metaring_library(metaring_server
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc
           member/member_tend.cc member/membership.cc member/node_identity.cc member/peer_finder.cc
           member/replica_store.cc
+          api/recovery_service.cc member/forced_recovery.cc member/keyspace_splits.cc
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
           status/status_page.cc

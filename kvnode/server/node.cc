@@ -10,6 +10,7 @@
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
 #include "kvnode/server/api/lifecycle_service.h"
+#include "kvnode/server/api/recovery_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/open_files.h"
@@ -157,6 +158,7 @@ void Node::AddMethods() {
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
   AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
+  AddRecoveryMethods(*front_, client_methods_, membership_);
   AddInfoMethods(*front_, client_methods_, facts_, membership_);
   AddNodeMethods(*front_, node_methods_, facts_, membership_);
   AddMethodsElsewhere(*front_, client_methods_, node_methods_);

@@ -25,7 +25,8 @@ class Cluster:
     """`options` are sections of the configuration, for all nodes. `data`: their directories, in
     place of their own."""
 
-    def __init__(self, test, count=3, network=None, data=None, ring_size=RING_SIZE, **options):
+    def __init__(self, test, count=3, network=None, data=None, ring_size=RING_SIZE,
+                 version=None, **options):
         self.nodes = []
         self.ring_size = ring_size
         self.classes = 1  # of keyspaces, by replicas and write_ack: each has a group for every slot
@@ -41,7 +42,8 @@ class Cluster:
             node.start()
         test.addCleanup(self._print_logs, test)
         with self.nodes[0].connect() as first:
-            first.call('cluster_init', {1: I32(ring_size)})
+            first.call('cluster_init',
+                       {1: I32(ring_size), **({20: I32(version)} if version else {})})
         for node in self.nodes[1:]:
             self.add(node)
 

@@ -11,6 +11,7 @@
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/typed_call.h"
 #include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_recovery.h"
 #include "kvnode/client/wire/wire_status.h"
 
 namespace metaring::client {
@@ -107,6 +108,14 @@ Status RemoteAdmin::FinishKeyspace(const std::string& name, TimePoint deadline) 
   wire::KeyspaceFinishRequest request;
   request.__set_name(name);
   return Ended(Ask<Done>(cluster_, kKeyspaceFinish, std::move(request), Repeatable::kAlways,
+                         deadline, kNothing));
+}
+
+Status RemoteAdmin::AlterKeyspace(const std::string& name, uint32_t replicas, TimePoint deadline) {
+  wire::KeyspaceAlterRequest request;
+  request.__set_name(name);
+  request.__set_replicas(static_cast<int32_t>(replicas));
+  return Ended(Ask<Done>(cluster_, kKeyspaceAlter, std::move(request), Repeatable::kAlways,
                          deadline, kNothing));
 }
 
@@ -265,6 +274,33 @@ Result<SlotStatus> RemoteAdmin::GetSlotStatus(const std::string& keyspace, ByteV
   request.__set_key(std::string(key));
   return Ask<SlotStatus>(cluster_, kSlotStatus, std::move(request), Repeatable::kAlways, deadline,
                          [](wire::SlotStatusReply&& reply) { return FromWire(std::move(reply)); });
+}
+
+Result<ReplicaList> RemoteAdmin::ListReplicas(TimePoint deadline) {
+  ReplicaList all;
+  for (GroupId first;;) {
+    wire::ReplicaListRequest request;
+    request.__set_first_group(first.value());
+    ASSIGN_OR_RETURN(
+        ReplicaList page,
+        Ask<ReplicaList>(cluster_, kReplicaList, std::move(request), Repeatable::kAlways, deadline,
+                         [](const wire::ReplicaListReply& reply) { return FromWire(reply); }));
+    for (ReplicaReport& report : page.replicas) all.replicas.push_back(std::move(report));
+    all.map_epoch = page.map_epoch;
+    all.alive = std::move(page.alive);
+    if (!page.next_group) return all;
+    if (*page.next_group <= first) return Fail(ErrorCode::kIo, "the replica list does not advance");
+    first = *page.next_group;
+  }
+}
+
+Result<RecoveryResult> RemoteAdmin::Recover(const RecoveryStep& step, TimePoint deadline) {
+  return Ask<RecoveryResult>(cluster_, kClusterRecover, ToWire(step), Repeatable::kAlways, deadline,
+                             [](const wire::ClusterRecoverReply& reply) -> Result<RecoveryResult> {
+                               return RecoveryResult{
+                                   static_cast<uint64_t>(std::max<int64_t>(reply.settled, 0)),
+                                   reply.unsettled};
+                             });
 }
 
 Status RemoteAdmin::TransferLeader(const std::string& keyspace, ByteView key, NodeId to,

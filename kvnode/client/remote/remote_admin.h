@@ -19,6 +19,7 @@
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/node_status.h"
+#include "kvnode/client/recovery.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/placement/node_changes.h"
@@ -48,6 +49,9 @@ class RemoteAdmin {
   Status DropKeyspace(const std::string& name, TimePoint deadline);                // kNotFound
   // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
   Status FinishKeyspace(const std::string& name, TimePoint deadline);
+  // Sets the replication factor; replicas follow in the background. Errors as
+  // placement::AlterReplicas.
+  Status AlterKeyspace(const std::string& name, uint32_t replicas, TimePoint deadline);
 
   // A keyspace at one instant, for who reads it slowly (RemoteKv): all that was answered before is
   // in it, and nothing by half. It ends when it is not renewed for `idle`, 10 s to a day. kTooBig:
@@ -85,6 +89,9 @@ class RemoteAdmin {
   // Of one node.
   Result<NodeStatus> GetNodeStatus(TimePoint deadline, WithSettings with = WithSettings::kNo);
   Result<SlotStatus> GetSlotStatus(const std::string& keyspace, ByteView key, TimePoint deadline);
+  // Of one node: all pages of its replica list, and one step of a forced recovery.
+  Result<ReplicaList> ListReplicas(TimePoint deadline);
+  Result<RecoveryResult> Recover(const RecoveryStep& step, TimePoint deadline);
   // Of the one node that leads the slot of the key. Done when it returns.
   Status TransferLeader(const std::string& keyspace, ByteView key, NodeId to, TimePoint deadline);
 

@@ -44,6 +44,12 @@ inline constexpr Method<wire::Kv_keyspace_drop_args, wire::Kv_keyspace_drop_resu
     "keyspace_drop"};
 inline constexpr Method<wire::Kv_keyspace_finish_args, wire::Kv_keyspace_finish_result>
     kKeyspaceFinish{"keyspace_finish"};
+inline constexpr Method<wire::Kv_keyspace_alter_args, wire::Kv_keyspace_alter_result>
+    kKeyspaceAlter{"keyspace_alter"};
+inline constexpr Method<wire::Kv_replica_list_args, wire::Kv_replica_list_result> kReplicaList{
+    "replica_list"};
+inline constexpr Method<wire::Kv_cluster_recover_args, wire::Kv_cluster_recover_result>
+    kClusterRecover{"cluster_recover"};
 inline constexpr Method<wire::Kv_grant_set_args, wire::Kv_grant_set_result> kGrantSet{"grant_set"};
 inline constexpr Method<wire::Kv_grant_list_args, wire::Kv_grant_list_result> kGrantList{
     "grant_list"};

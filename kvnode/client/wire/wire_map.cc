@@ -6,6 +6,7 @@
 
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_checks.h"
+#include "kvnode/placement/dedicated_class.h"
 
 namespace metaring::client {
 namespace {
@@ -63,6 +64,36 @@ Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
   if (from.since < 0) return Wrong("class.since", "must not be negative");
   to.since = from.since;
   ASSIGN_OR_RETURN(to.absent_founders, IdsFromWire("class.absent_founders", from.absent_founders));
+  return to;
+}
+
+wire::DedicatedClass DedicatedToWire(const ReplicaClass& from) {
+  wire::DedicatedClass to;
+  to.__set_id(from.id);
+  to.__set_keyspace_id(static_cast<int32_t>(from.keyspace.value()));
+  to.__set_replicas(static_cast<int32_t>(from.replicas));
+  to.__set_write_ack(static_cast<wire::WriteAck::type>(from.write_ack));
+  to.__set_parent(from.parent);
+  if (from.splitting) to.__set_splitting(true);
+  to.__set_since(from.since);
+  return to;
+}
+
+Result<ReplicaClass> DedicatedFromWire(const wire::DedicatedClass& from) {
+  const auto is_id = [](int32_t id) { return id >= 1 && id <= int32_t{placement::kClassIdMax}; };
+  if (!is_id(from.id) || !is_id(from.parent) || from.keyspace_id < 1 || from.since < 0) {
+    return Wrong("dedicated_classes", "id, parent, keyspace_id or since is out of range");
+  }
+  ReplicaClass to;
+  ASSIGN_OR_RETURN(to.replicas, Unsigned("class.replicas", from.replicas));
+  RETURN_IF_ERROR(SetEnum("class.write_ack", from.__isset.write_ack, from.write_ack,
+                          WriteAck::kMajority, WriteAck::kAllInSync, to.write_ack));
+  to.founded = true;
+  to.since = from.since;
+  to.keyspace = KeyspaceId(static_cast<uint32_t>(from.keyspace_id));
+  to.id = static_cast<uint16_t>(from.id);
+  to.parent = static_cast<uint16_t>(from.parent);
+  to.splitting = from.splitting;
   return to;
 }
 
@@ -153,7 +184,18 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
   to.__isset.token_slots = to.__isset.token_nodes = !map.tokens.empty();
   for (const KeyspaceInfo& keyspace : map.keyspaces) to.keyspaces.push_back(ToWire(keyspace));
   to.__isset.keyspaces = !map.keyspaces.empty();
-  for (const ReplicaClass& each : map.classes) to.classes.push_back(ClassToWire(each));
+  // Released clients reject a map with two classes of equal replicas and write_ack in `classes`.
+  for (const ReplicaClass& each : map.classes) {
+    if (each.IsDedicated()) {
+      to.dedicated_classes.push_back(DedicatedToWire(each));
+    } else {
+      to.classes.push_back(ClassToWire(each));
+    }
+  }
+  to.__isset.dedicated_classes = !to.dedicated_classes.empty();
+  if (map.class_id_next != placement::kDedicatedClassIdMin) {
+    to.__set_class_id_next(static_cast<int32_t>(map.class_id_next));
+  }
   to.__isset.classes = !map.classes.empty();
   if (map.keyspace_id_next != KeyspaceId(1)) {
     to.__set_keyspace_id_next(static_cast<int32_t>(map.keyspace_id_next.value()));
@@ -194,6 +236,11 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
   }
   ASSIGN_OR_RETURN(to.policy, FromWire(from.policy));
   ASSIGN_OR_RETURN(to.full_nodes, IdsFromWire("full_nodes", from.full_nodes));
+  for (const wire::DedicatedClass& each : from.dedicated_classes) {
+    ASSIGN_OR_RETURN(to.classes.emplace_back(), DedicatedFromWire(each));
+  }
+  RETURN_IF_ERROR(SetUnsigned("class_id_next", from.__isset.class_id_next, from.class_id_next,
+                              to.class_id_next));
   uint32_t id_next = 1;
   RETURN_IF_ERROR(SetUnsigned("keyspace_id_next", from.__isset.keyspace_id_next,
                               from.keyspace_id_next, id_next));

@@ -11,6 +11,7 @@
 #include "kvnode/ctl/cluster/cluster_setup.h"
 #include "kvnode/ctl/cluster/node_commands.h"
 #include "kvnode/ctl/cluster/policy.h"
+#include "kvnode/ctl/cluster/recover.h"
 #include "kvnode/ctl/cluster/status_report.h"
 #include "kvnode/ctl/cluster/upgrade.h"
 #include "kvnode/ctl/declare.h"
@@ -221,6 +222,7 @@ std::vector<Command> AddClusterCommands(CLI::App& root) {
       Declare(root, "stats", "The counters of the node that is asked", Stats)};
   for (Command& each : AddNodeCommands(group)) commands.push_back(std::move(each));
   for (Command& each : AddPolicyCommands(group)) commands.push_back(std::move(each));
+  commands.push_back(DeclareRecover(group));
   return commands;
 }
 

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "fusefs/meta/keys.h"
+#include "kvnode/ctl/data/keyspace_alter.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
@@ -188,7 +189,8 @@ std::vector<Command> AddKeyspaceCommands(CLI::App& root) {
   const Declared drop = Declare(group, "drop", "Remove a keyspace and all that is in it", true);
   AddFlag(*drop.app, "--volume", drop.args->may_be_volume, "Also when it is a volume with files");
   return {create.Runs(store::IfMissing::kCreate, Create), list.Runs(store::IfMissing::kFail, List),
-          show.Runs(store::IfMissing::kFail, Show), drop.Runs(store::IfMissing::kFail, Drop)};
+          show.Runs(store::IfMissing::kFail, Show), drop.Runs(store::IfMissing::kFail, Drop),
+          DeclareKeyspaceAlter(group)};
 }
 
 }  // namespace metaring::ctl

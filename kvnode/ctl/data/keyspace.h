@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// `kvctl keyspace create | list | show | drop`.
+// `kvctl keyspace create | list | show | drop | alter`.
 #ifndef METARING_KVNODE_CTL_DATA_KEYSPACE_H_
 #define METARING_KVNODE_CTL_DATA_KEYSPACE_H_
 

@@ -10,6 +10,7 @@
 
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/node_changes.h"
 #include "kvnode/server/api/cluster_upgrade.h"
 
@@ -83,6 +84,19 @@ Result<wire::KeyspaceFinishReply> FinishFilling(const Exchange& exchange, Member
       [&](ClusterState& state) { return cluster::FinishKeyspace(state, request.name); },
       DeadlineOf(exchange)));
   return wire::KeyspaceFinishReply();
+}
+
+Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& membership,
+                                       const wire::KeyspaceAlterRequest& request) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  const auto replicas = static_cast<uint32_t>(std::max(request.replicas, 0));
+  RETURN_IF_ERROR(member->keeper().Change(
+      [&](ClusterState& state) {
+        return placement::AlterReplicas(state.map, request.name, replicas);
+      },
+      DeadlineOf(exchange)));
+  AwaitPeers(*member);
+  return wire::KeyspaceAlterReply();
 }
 
 Result<wire::GrantSetReply> SetGrant(const Exchange& exchange, Membership& membership,
@@ -225,6 +239,11 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
       dispatcher, Runs::kOnAdminThread,
       [&membership](const Exchange& exchange, wire::KeyspaceFinishRequest& request) {
         return FinishFilling(exchange, membership, request);
+      });
+  front.Add<Rpc::kKeyspaceAlter>(
+      dispatcher, Runs::kOnAdminThread,
+      [&membership](const Exchange& exchange, wire::KeyspaceAlterRequest& request) {
+        return Alter(exchange, membership, request);
       });
   front.Add<Rpc::kGrantSet>(
       dispatcher, Runs::kOnAdminThread,

@@ -33,6 +33,9 @@ namespace metaring::server {
   X(Kv, kKeyspaceList, keyspace_list)         \
   X(Kv, kKeyspaceDrop, keyspace_drop)         \
   X(Kv, kKeyspaceFinish, keyspace_finish)     \
+  X(Kv, kKeyspaceAlter, keyspace_alter)       \
+  X(Kv, kReplicaList, replica_list)           \
+  X(Kv, kClusterRecover, cluster_recover)     \
   X(Kv, kGrantSet, grant_set)                 \
   X(Kv, kGrantList, grant_list)               \
   X(Kv, kClusterInit, cluster_init)           \

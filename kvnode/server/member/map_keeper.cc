@@ -142,6 +142,10 @@ Result<MapKeeper::Read> MapKeeper::ReadState() const {
     // A cluster that nobody has changed yet: its founder has what it was made with.
     read.state = parts_.map.Get()->state();
   }
+  // After a forced recovery the replica of the map can be older than the map in force.
+  if (const auto now = parts_.map.Get(); now->epoch() > read.state.map.epoch) {
+    read.state = now->state();
+  }
   return read;
 }
 

@@ -22,6 +22,7 @@
 #include "kvnode/cluster/newcomer.h"
 #include "kvnode/cluster/peer_inbox.h"
 #include "kvnode/cluster/peer_links.h"
+#include "kvnode/server/member/keyspace_splits.h"
 #include "kvnode/server/member/map_keeper.h"
 #include "kvnode/server/member/peer_finder.h"
 #include "kvnode/server/member/replica_store.h"
@@ -77,6 +78,7 @@ class Member : private cluster::PeerEvents {
   EngineLoop& loop() const { return store_->loop(); }
   const GroupReads& reads() const { return replicated_->reads; }
   SlotSteps& steps() { return replicated_->steps; }
+  ReplicatedParts& replicated() { return *replicated_; }
   void CloseTransactions() { replicated_->CloseTransactions(); }
   const store::Store& store() const { return store_->store(); }
   store::Usage usage() const { return store().usage(); }
@@ -189,6 +191,7 @@ class Member : private cluster::PeerEvents {
   std::map<NodeId, cluster::Statement> statements_;
   std::map<NodeId, int64_t> doubles_;  // when two processes were seen to be it
   SpareMemory spare_memory_;
+  SplitWatch split_watch_;
   // The loop's.
   int64_t erase_at_ns_ = 0;
   int64_t erased_epoch_ = 0;

@@ -41,7 +41,7 @@ size_t Member::CountLeaderless(const placement::KeyspaceOptions& options) const 
   const auto view = map_.Get();
   const std::vector<ReplicaClass>& classes = view->map().classes;
   const auto found = std::find_if(classes.begin(), classes.end(), [&](const ReplicaClass& each) {
-    return each.replicas == options.replicas && each.write_ack == options.write_ack;
+    return cluster::ClassIdOf(each) == cluster::ClassIdOf(options.replicas, options.write_ack);
   });
   // What was founded before is led, or waits for more than a new keyspace; others see to theirs.
   if (found == classes.end() || found->founded) return 0;

@@ -75,6 +75,7 @@ void Member::TendOnce() {
   Compare();
   TellAddresses();
   replicated_->Tend();
+  split_watch_.Tend(*replicated_, *keeper_);
   spare_memory_.Look(now_ns);
 }
 
@@ -321,6 +322,9 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   input.asks_if_left = how.asks_if_left;
   ConvergenceWork work = PlanConvergence(input);
   work.report.nearly_full = nearly_full;
+  std::erase_if(work.create, [&](const ConvergenceWork::NewReplica& each) {
+    return !MayCreateReplica(engine, view->map(), each.group);
+  });
   NoteLost(*view, work);
   PerformConvergence(engine, *view, work, [this](GroupId created) {
     given_up_.erase(created);
@@ -328,6 +332,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   });
   GiveUpLost(engine, *view);
   cluster::Converged converged = cluster::Converged::Of(work);
+  if (!AdvanceSplits(engine, view->map())) converged.acted = true;
   if (!EraseDropped(engine, *view)) converged.acted = true;
   std::vector<cluster::PeerLinkStatus> refused = links_->Look();
   std::erase_if(refused, [](const cluster::PeerLinkStatus& link) { return !link.refused; });

@@ -49,6 +49,14 @@ Error GroupReads::Elsewhere(GroupId group) const {
           fmt::format("{} is led by {} ({})", slot, node->name, node->address), node->address};
 }
 
+Status GroupReads::CheckOwners(std::span<const GroupId> groups, KeyspaceId keyspace) const {
+  for (const GroupId group : groups) {
+    const GroupId owner = Owner(group, keyspace);
+    if (owner != group) return Fail(Elsewhere(owner));
+  }
+  return {};
+}
+
 Status GroupReads::AwaitLeads(GroupId group) const {
   if (Leads(group)) return {};
   const fiber::Task* const task = fiber::CurrentTask();

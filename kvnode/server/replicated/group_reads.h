@@ -56,6 +56,14 @@ class GroupReads {
   template <typename T, typename Body>
   Result<T> Read(std::span<const GroupId> groups, ReadMode mode, const Body& body) const;
 
+  // The group that serves the keyspace in the slot of `group`, which differs after a split.
+  GroupId Owner(GroupId group, KeyspaceId keyspace) const {
+    return parts_.loop.reads().splits().Owner(group, keyspace);
+  }
+  // Call it after a read. Fails as Elsewhere if the keyspace has been split off one of the groups:
+  // what was read may be out of date then.
+  Status CheckOwners(std::span<const GroupId> groups, KeyspaceId keyspace) const;
+
   // This node leads it, as far as it knows.
   bool Leads(GroupId group) const { return parts_.loop.reads().Leader(group) == parts_.self; }
   strong::Standing StandingOf(GroupId group) const { return parts_.loop.reads().Of(group); }

@@ -29,10 +29,10 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
   for (uint64_t i = 0; i < std::min<uint64_t>(all, kSlotsAtATime); ++i, ++next_) {
     const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
     const SlotId slot(static_cast<uint16_t>(next_ % ring_size));
-    const TransactionGround ground{
-        cluster::ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack), keyspace.id};
+    const TransactionGround ground{cluster::ClassIdOf(map->map(), keyspace), keyspace.id};
+    const GroupId group = parts_.loop.reads().splits().Owner(ground.GroupOf(slot), keyspace.id);
     const auto known = seen_.extract({ground, slot});
-    const bool leads = parts_.loop.reads().Leader(ground.GroupOf(slot)) == parts_.self;
+    const bool leads = parts_.loop.reads().Leader(group) == parts_.self;
     if (!leads && !is_full) continue;
     for (const auto id : parts_.checkpoints.FindLeft(**view, ground.In(slot))) {
       found.push_back({ground, slot, {}, id});
@@ -42,8 +42,9 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     if (!leftovers) {
       LogWarn("transactions", "slot {} cannot be looked at: {}", slot.value(),
               leftovers.error().message);
-      parts_.loop.Post([group = ground.GroupOf(slot), error = leftovers.error()](
-                           strong::Engine& engine) { engine.Distrust(group, error); });
+      parts_.loop.Post([group, error = leftovers.error()](strong::Engine& engine) {
+        engine.Distrust(group, error);
+      });
       continue;
     }
     if (leftovers->empty()) continue;

@@ -32,14 +32,20 @@ log::SpaceUse UseOf(const Transaction& transaction) {
   return state::MayUseReserve(transaction) ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
 }
 
+// The map is published before the keyspaces that are made from it.
+strong::ClassId ClassOfKeyspace(const cluster::CurrentMap& map, const client::KeyspaceInfo& info) {
+  const auto view = map.Get();
+  if (view != nullptr) return cluster::ClassIdOf(view->map(), info);
+  return cluster::ClassIdOf(info.options.replicas, info.options.write_ack);
+}
+
 }  // namespace
 
 ReplicatedKv::ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info,
                            std::optional<SlotId> only_slot)
     : parts_(parts),
       info_(std::move(info)),
-      class_(only_slot ? strong::ClassId(0)
-                       : cluster::ClassIdOf(info_.options.replicas, info_.options.write_ack)),
+      class_(only_slot ? strong::ClassId(0) : ClassOfKeyspace(parts.map, info_)),
       only_slot_(only_slot) {}
 
 std::unique_ptr<ReplicatedKv> ReplicatedKv::System(ReplicatedParts& parts) {
@@ -330,7 +336,7 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
   std::vector<std::pair<size_t, size_t>> places;  // of each key: which step, and where in it
   for (const Bytes& key : keys) {
     ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
-    const GroupId group = GroupOf(slot);
+    const GroupId group = ground().GroupOf(slot);
     const auto known = std::find_if(steps.begin(), steps.end(),
                                     [&](const auto& step) { return step.group == group; });
     cluster::SlotStep& step = known == steps.end() ? steps.emplace_back() : *known;
@@ -364,8 +370,9 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
   // A retry must find out what the first attempt came to, which may still be on its way.
   if (transaction.request_id || transaction.compares.empty()) return std::nullopt;
   using MaybeReply = std::optional<TransactReply>;
+  const GroupId group = GroupOf(slot);
   const auto answer = parts_.reads.Try<MaybeReply>(
-      GroupOf(slot), ReadMode::kReadIndex, [&](const store::View& view) -> Result<MaybeReply> {
+      group, ReadMode::kReadIndex, [&](const store::View& view) -> Result<MaybeReply> {
         const state::Scope scope = ScopeOf(slot);
         // Then it is for the log to say who is in the way.
         ASSIGN_OR_RETURN(const bool locked, state::HasLocks(view, scope));
@@ -377,7 +384,7 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
         ASSIGN_OR_RETURN(reply.reads, state::ReadAll(view, scope, transaction.else_reads));
         return MaybeReply(std::move(reply));
       });
-  if (!answer) return std::nullopt;
+  if (!answer || GroupOf(slot) != group) return std::nullopt;
   if (!*answer) return Fail(answer->error());
   if (!**answer) return std::nullopt;
   return ***answer;
@@ -404,8 +411,8 @@ Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> com
   if (!failed) return last;
   if (failed->code != ErrorCode::kUnavailable) return Fail(*std::move(failed));
   // It was handed over a moment ago, say.
-  RETURN_IF_ERROR(parts_.reads.AwaitLeads(group));
-  return Fail(parts_.reads.Elsewhere(group));
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  return Fail(parts_.reads.Elsewhere(GroupOf(slot)));
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------

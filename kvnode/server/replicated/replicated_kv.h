@@ -38,7 +38,9 @@ class ReplicatedKv {
   const client::KeyspaceInfo& info() const { return info_; }
   // kUnavailable without a map.
   Result<SlotId> SlotOf(ByteView key) const;
-  GroupId GroupOf(SlotId slot) const { return strong::GroupOf(class_, slot); }
+  GroupId GroupOf(SlotId slot) const {
+    return parts_.reads.Owner(strong::GroupOf(class_, slot), info_.id);
+  }
 
   // Nothing: it would have to wait, so Get is to be called.
   std::optional<Result<MaybeRecord>> TryGet(ByteView key, const ReadWay& way) const;

@@ -48,18 +48,23 @@ Result<SeenValue<T>> SettledReads::ReadCheckpoint(std::span<const GroupId> group
 template <typename T, typename Body>
 Result<T> SettledReads::Read(KeyspaceId keyspace, std::span<const GroupId> groups,
                              const ReadWay& way, const Body& body) const {
+  const auto owned = [&](const store::View& view) -> Result<SeenValue<T>> {
+    Result<SeenValue<T>> seen = body(view);
+    RETURN_IF_ERROR(reads_.CheckOwners(groups, keyspace));
+    return seen;
+  };
   if (way.at) {
-    ASSIGN_OR_RETURN(SeenValue<T> seen, ReadCheckpoint<T>(groups, body));
+    ASSIGN_OR_RETURN(SeenValue<T> seen, ReadCheckpoint<T>(groups, owned));
     return std::move(seen.value);
   }
   const ReadMode mode = way.mode;
   for (int round = 0; round < kRoundsMax; ++round) {
-    ASSIGN_OR_RETURN(SeenValue<T> seen, reads_.Read<SeenValue<T>>(groups, mode, body));
+    ASSIGN_OR_RETURN(SeenValue<T> seen, reads_.Read<SeenValue<T>>(groups, mode, owned));
     if (seen.writers.empty()) return std::move(seen.value);
     ASSIGN_OR_RETURN(const bool settled, SettleDecided(keyspace, seen.writers));
     if (settled) continue;
     // Who is unknown at home may be forgotten there, if it is settled everywhere.
-    ASSIGN_OR_RETURN(const SeenValue<T> later, reads_.Read<SeenValue<T>>(groups, mode, body));
+    ASSIGN_OR_RETURN(const SeenValue<T> later, reads_.Read<SeenValue<T>>(groups, mode, owned));
     const bool undecided =
         std::all_of(seen.writers.begin(), seen.writers.end(), [&](const MetWriter& writer) {
           return std::find(later.writers.begin(), later.writers.end(), writer) !=
@@ -75,7 +80,7 @@ Result<bool> SettledReads::SettleDecided(KeyspaceId keyspace,
   std::vector<SlotStep> questions;
   for (const MetWriter& writer : writers) {
     SlotStep& step = questions.emplace_back();
-    step.group = strong::GroupOf(strong::ClassOf(writer.group), writer.holder.home);
+    step.group = steps_.GroupBeside(writer.group, keyspace, writer.holder.home);
     step.keyspace = keyspace;
     step.inquired = writer.holder.id;
   }
@@ -103,7 +108,8 @@ std::optional<Result<MaybeRecord>> SettledReads::TryGet(
     const std::optional<strong::ReadTicket>& ticket) const {
   if (way.at) return std::nullopt;
   const ReadMode mode = way.mode;
-  const GroupId group = strong::GroupOf(replica_class, scope.slot);
+  const GroupId group = reads_.Owner(strong::GroupOf(replica_class, scope.slot), scope.keyspace);
+  if (ticket && ticket->group != group) return std::nullopt;  // split since the ticket was issued
   const strong::Standing standing = reads_.StandingOf(group);
   const bool quiet =
       mode == ReadMode::kStale || steps_.quiet().Has(group, scope.keyspace, standing.applied);
@@ -120,7 +126,7 @@ std::optional<Result<MaybeRecord>> SettledReads::TryGet(
         }
         return state::Read(view, scope, key);
       });
-  if (locked) return std::nullopt;
+  if (locked || reads_.Owner(group, scope.keyspace) != group) return std::nullopt;
   return record;
 }
 
@@ -131,7 +137,9 @@ Result<std::vector<MaybeRecord>> SettledReads::MultiGet(strong::ClassId replica_
                                                         const ReadWay& way) const {
   using Records = std::vector<MaybeRecord>;
   std::vector<GroupId> groups;
-  for (const SlotId slot : slots) groups.push_back(strong::GroupOf(replica_class, slot));
+  for (const SlotId slot : slots) {
+    groups.push_back(reads_.Owner(strong::GroupOf(replica_class, slot), keyspace));
+  }
   std::vector<GroupId> each = groups;
   std::sort(each.begin(), each.end());
   each.erase(std::unique(each.begin(), each.end()), each.end());
@@ -154,7 +162,9 @@ Result<state::ScanPage> SettledReads::Scan(strong::ClassId replica_class, Keyspa
                                            const ReadWay& way) const {
   std::vector<GroupId> groups;
   groups.reserve(slots.size());
-  for (const SlotId slot : slots) groups.push_back(strong::GroupOf(replica_class, slot));
+  for (const SlotId slot : slots) {
+    groups.push_back(reads_.Owner(strong::GroupOf(replica_class, slot), keyspace));
+  }
   state::ScanRequest part = request;
   const auto read = [&](const store::View& view) -> Result<SeenValue<state::ScanPage>> {
     SeenValue<state::ScanPage> seen;

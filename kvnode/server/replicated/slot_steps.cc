@@ -93,12 +93,25 @@ NodeId SlotSteps::NodeAt(const std::string& address) const {
   return {};
 }
 
+GroupId SlotSteps::GroupBeside(GroupId group, KeyspaceId keyspace, SlotId slot) const {
+  const auto view = parts_.map.Get();
+  const placement::ReplicaClass* const own =
+      view == nullptr ? nullptr : placement::FindDedicatedClass(view->map(), keyspace);
+  // During a split, the other slot may still be in the shared class.
+  const bool shared = own != nullptr && own->splitting;
+  return strong::GroupOf(shared ? strong::ClassId(own->parent) : strong::ClassOf(group), slot);
+}
+
+GroupId SlotSteps::OwnerOf(const SlotStep& step) const {
+  return parts_.reads.Owner(step.group, step.keyspace);
+}
+
 void SlotSteps::Do(SlotStep step, Done done) const {
   Begin(std::move(step), kHopsMax, MayRelay(), std::move(done));
 }
 
 void SlotSteps::Begin(SlotStep step, int hops, bool may_relay, Done done) const {
-  const GroupId group = step.group;
+  const GroupId group = OwnerOf(step);
   const auto search = std::make_shared<Search>();
   search->step = std::make_shared<const SlotStep>(std::move(step));
   search->done = std::move(done);
@@ -116,7 +129,7 @@ void SlotSteps::Route(const std::shared_ptr<Search>& search, NodeId to) const {
     search->done(Fail(OfStep(answer.error())));
   };
   const SharedStep step = search->step;
-  if (to == NodeId()) return ended(Fail(parts_.reads.Elsewhere(step->group)));
+  if (to == NodeId()) return ended(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));
   if (to != parts_.self) {
     return parts_.send(to, search->failed.empty() ? step : Relayed(*step, NodeId()), ended);
   }
@@ -168,10 +181,10 @@ void SlotSteps::Propose(const SharedStep& step, Done done) const {
   const auto use = step->uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
   const auto shared = std::make_shared<const Done>(std::move(done));
   const bool posted = parts_.loop.Post([this, step, use, shared](strong::Engine& engine) {
-    engine.Propose(step->group, Bytes(step->command), use,
+    engine.Propose(OwnerOf(*step), Bytes(step->command), use,
                    [this, step, shared](Result<Applied> answer) {
                      if (!answer && answer.error().code == ErrorCode::kUnavailable) {
-                       return (*shared)(Fail(parts_.reads.Elsewhere(step->group)));
+                       return (*shared)(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));
                      }
                      (*shared)(std::move(answer));
                    });
@@ -216,11 +229,13 @@ Result<Applied> SlotSteps::DoHere(const SlotStep& step) const {
   const state::Scope scope{strong::SlotOf(step.group), step.keyspace};
   Applied answer;
   if (step.inquired) {
-    ASSIGN_OR_RETURN(answer.state, parts_.reads.Read<state::TxnState>(
-                                       std::span(&step.group, 1), ReadMode::kReadIndex,
-                                       [&](const store::View& view) {
-                                         return StateOf(view, scope, *step.inquired);
-                                       }));
+    const GroupId group = OwnerOf(step);
+    ASSIGN_OR_RETURN(answer.state,
+                     parts_.reads.Read<state::TxnState>(
+                         std::span(&group, 1), ReadMode::kReadIndex, [&](const store::View& view) {
+                           return StateOf(view, scope, *step.inquired);
+                         }));
+    RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), step.keyspace));
     return answer;
   }
   const std::vector<SlotId> slots(step.keys.size(), scope.slot);
@@ -239,10 +254,12 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
     return answer;
   }
   const state::Scope scope{strong::SlotOf(step.group), step.keyspace};
-  ASSIGN_OR_RETURN(
-      answer.succeeded,
-      parts_.reads.Read<bool>(std::span(&step.group, 1), ReadMode::kReadIndex,
-                              [&](const store::View& view) { return IsStill(view, scope, id); }));
+  const GroupId group = OwnerOf(step);
+  const Result<bool> still =
+      parts_.reads.Read<bool>(std::span(&group, 1), ReadMode::kReadIndex,
+                              [&](const store::View& view) { return IsStill(view, scope, id); });
+  RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), step.keyspace));
+  ASSIGN_OR_RETURN(answer.succeeded, still);
   return answer;
 }
 

@@ -63,6 +63,9 @@ class SlotSteps {
   using SharedStep = std::shared_ptr<const cluster::SlotStep>;
   void Propose(const SharedStep& step, Done done) const;
 
+  // The group to address for another slot of a keyspace that `group` serves in its own slot.
+  GroupId GroupBeside(GroupId group, KeyspaceId keyspace, SlotId slot) const;
+
   int64_t WallNanos() const { return parts_.clock.WallNanos(); }
   QuietSlots& quiet() const { return quiet_; }
   WriteGate& gate() const { return parts_.gate; }
@@ -96,6 +99,7 @@ class SlotSteps {
                    Done done) const;
   Result<state::Applied> Relay(cluster::SlotStep step) const;
   bool MayRelay() const;
+  GroupId OwnerOf(const cluster::SlotStep& step) const;  // its group, or the one split off it
   // Who may lead it; zero: nobody is known.
   NodeId LeaderOf(GroupId group) const;
   // Who has one by the map, mostly.

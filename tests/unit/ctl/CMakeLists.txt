@@ -4,6 +4,7 @@ metaring_test(ctl_test
           backup/backup_file_test.cc
           bench/bench_fs_test.cc bench/bench_phases_test.cc bench/bench_report_test.cc
           cluster/cluster_setup_test.cc cluster/ring_picture_test.cc cluster/status_report_test.cc
+          cluster/recovery_plan_test.cc
           data/txn_test.cc
           observe/checkup_test.cc observe/rates_test.cc observe/redactor_test.cc
           observe/tar_file_test.cc

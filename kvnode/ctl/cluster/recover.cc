@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/cluster/recover.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdio>
+#include <iostream>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "kvnode/base/bytes.h"
+#include "kvnode/base/user_input.h"
+#include "kvnode/ctl/cluster/recovery_run.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+struct RecoverArguments {
+  StoreOptions store;
+  std::string lost;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+Result<std::vector<NodeId>> ParseLostIds(std::string_view list) {
+  std::vector<NodeId> ids;
+  for (const std::string_view item : SplitAtCommas(list)) {
+    uint64_t id = 0;
+    const auto [stop, error] = std::from_chars(item.data(), item.data() + item.size(), id);
+    if (error != std::errc() || stop != item.data() + item.size() || id < 1 || id > INT64_MAX) {
+      return Fail(
+          ErrorCode::kInvalidArgument,
+          fmt::format("--lost: \"{}\" is not a node id; use a list such as 2,3", Escaped(item)));
+    }
+    ids.emplace_back(id);
+  }
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  return ids;
+}
+
+const char* LossName(Loss loss) {
+  switch (loss) {
+    case Loss::kNone:
+      return "none";
+    case Loss::kNoneIfInSync:
+      return "none_if_in_sync";
+    case Loss::kUnknown:
+      return "unknown";
+    case Loss::kRecentWrites:
+      return "recent_writes";
+    case Loss::kEverything:
+      break;
+  }
+  return "everything";
+}
+
+std::string LossText(Loss loss) {
+  switch (loss) {
+    case Loss::kNone:
+      return "no loss";
+    case Loss::kNoneIfInSync:
+      return "complete if the survivor stayed in sync to the end, as it last knew";
+    case Loss::kUnknown:
+      return "unknown: see the report of the earlier run";
+    case Loss::kRecentWrites:
+      return "recent writes may be missing";
+    case Loss::kEverything:
+      break;
+  }
+  return "ALL DATA IS LOST: no survivor has a copy";
+}
+
+nlohmann::json RecoveryJson(const RecoverySurvey& survey, const std::vector<NodeId>& lost,
+                            const RecoveryPlan& plan) {
+  nlohmann::json report = {{"lost", nlohmann::json::array()},
+                           {"survivors", nlohmann::json::array()},
+                           {"map_epoch", survey.map.epoch},
+                           {"map_loss", LossName(plan.map_loss)},
+                           {"groups_without_majority", plan.without_majority},
+                           {"keyspaces", nlohmann::json::array()},
+                           {"recovered", false}};
+  for (const NodeId id : lost) report["lost"].push_back(id.value());
+  for (const auto& [id, list] : survey.survivors) report["survivors"].push_back(id.value());
+  for (const KeyspaceLoss& each : plan.keyspaces) {
+    nlohmann::json slots = nlohmann::json::object();
+    for (const auto& [loss, count] : each.slots) slots[LossName(loss)] = count;
+    report["keyspaces"].push_back({{"name", each.name},
+                                   {"replicas", each.replicas},
+                                   {"loss", LossName(each.worst())},
+                                   {"slots", slots}});
+  }
+  return report;
+}
+
+std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>& lost,
+                         const RecoveryPlan& plan) {
+  std::string text;
+  for (const NodeId id : lost) {
+    const placement::ClusterNode& node = *placement::FindNode(survey.map, id);
+    text += fmt::format("lost node {} {}{}\n", id.value(), Shown(node.name),
+                        node.state == placement::NodeState::kRemoved ? " (fenced already)" : "");
+  }
+  text += fmt::format("surviving nodes: {}; groups without a majority: {}\n\n",
+                      survey.survivors.size(), plan.without_majority);
+  constexpr auto kRow = "{:<24} {:>8} {:>6}  {}\n";
+  text += fmt::format(kRow, "KEYSPACE", "REPLICAS", "SLOTS", "AFTER RECOVERY");
+  for (const KeyspaceLoss& each : plan.keyspaces) {
+    for (auto at = each.slots.rbegin(); at != each.slots.rend(); ++at) {
+      const bool first = at == each.slots.rbegin();
+      // "No loss" is said only of a whole keyspace.
+      const bool part = !first && at->first == Loss::kNone;
+      text += fmt::format(kRow, first ? Shown(each.name) : "",
+                          first ? std::to_string(each.replicas) : "", at->second,
+                          part ? "intact" : LossText(at->first));
+    }
+  }
+  if (plan.map_loss != Loss::kNone) {
+    text += fmt::format(
+        "\nChanges to keyspaces, grants or nodes after epoch {} of the cluster map may be "
+        "missing.\n",
+        survey.map.epoch);
+  }
+  return text;
+}
+
+Status ConfirmRecovery() {
+  if (::isatty(STDIN_FILENO) == 0) {
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        "recovery can lose acknowledged writes and cannot be undone; pass --yes to confirm");
+  }
+  std::fflush(stdout);
+  std::cerr << "\nThe lost nodes will be fenced for ever. This cannot be undone.\n"
+               "Type \"recover\" to continue: ";
+  std::string answer;
+  if (std::getline(std::cin, answer) && answer == "recover") return {};
+  return Fail(ErrorCode::kCancelled, "not confirmed; nothing was changed");
+}
+
+Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArguments& args,
+                           const std::vector<NodeId>& lost) {
+  ASSIGN_OR_RETURN(const RecoverySurvey survey, SurveyForRecovery(cluster, lost));
+  const RecoveryPlan plan = PlanRecovery(survey.map, lost, survey.survivors);
+  const bool as_json = args.store.json();
+  nlohmann::json report = RecoveryJson(survey, lost, plan);
+  const auto say = [as_json](const std::string& line) {
+    if (!as_json) Print(line);
+    std::fflush(stdout);
+  };
+  say(RecoveryText(survey, lost, plan));
+  if (args.dry_run) {
+    say("\nDry run: nothing was changed.\n");
+    if (as_json) RETURN_IF_ERROR(PrintJson(report));
+    return kExitOk;
+  }
+  if (plan.without_majority + plan.stopped == 0 && plan.map_loss == Loss::kNone) {
+    return Fail(ErrorCode::kConflict,
+                "every group still has a majority, so there is nothing to recover; use `kvctl "
+                "cluster remove ID` to replace the replicas of a dead node");
+  }
+  // A later run cannot reconstruct the report, so it must not depend on this run's success.
+  if (as_json) std::cerr << RecoveryText(survey, lost, plan);
+  if (!args.yes) RETURN_IF_ERROR(ConfirmRecovery());
+  say("\n");
+  ASSIGN_OR_RETURN(const uint64_t settled,
+                   RunRecovery(cluster, lost, [&](const std::string& line) { say(line + "\n"); }));
+  say(fmt::format(
+      "Recovered: every slot has a leader. Prepared transactions resolved: {}.\n"
+      "Never start the lost nodes on their old data directories. Next, take a backup, check each\n"
+      "volume that may have lost writes, and add new nodes with new ids (`kvctl cluster add`).\n",
+      settled));
+  report["recovered"] = true;
+  report["transactions_resolved"] = settled;
+  if (as_json) RETURN_IF_ERROR(PrintJson(report));
+  return kExitOk;
+}
+
+}  // namespace
+
+Command DeclareRecover(CLI::App& group) {
+  CLI::App* app = AddCommand(group, "recover", "Revive a cluster that has lost its majority");
+  auto args = std::make_shared<RecoverArguments>();
+  DeclareClusterOptions(*app, args->store);
+  AddOption(*app, "--lost", args->lost, "ID[,ID...]: the nodes that are gone for good")->required();
+  AddFlag(*app, "--dry-run", args->dry_run, "Report what may be lost and change nothing");
+  AddFlag(*app, "--yes", args->yes, "Do not ask for confirmation");
+  app->footer(
+      "Use this only if the lost nodes cannot be brought back: it can lose acknowledged writes.\n"
+      "Every other node must be running. The lost node ids are fenced for ever.\n"
+      "If the command is interrupted, run it again.");
+  return {app, [args] {
+            const auto lost = ParseLostIds(args->lost);
+            if (!lost) return ExitStatusOf(Fail(lost.error()));
+            return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
+              return RecoverCluster(cluster, *args, *lost);
+            });
+          }};
+}
+
+}  // namespace metaring::ctl
