@@ -62,9 +62,9 @@ Status Configuration::Check() const {
   bool voter_in_sync = false;
   for (size_t i = 0; i < members_.size(); ++i) {
     const Member& member = members_[i];
-    if (member.node == NodeId()) return Invalid("node 0 is nobody");
+    if (member.node == NodeId()) return Invalid("0 is not a node id");
     if (i > 0 && members_[i - 1].node == member.node) {
-      return Invalid("node " + std::to_string(member.node.value()) + " twice");
+      return Invalid("node " + std::to_string(member.node.value()) + " is listed twice");
     }
     voter_in_sync |= member.role == MemberRole::kVoter && member.in_sync;
   }
@@ -87,10 +87,10 @@ Status CheckStep(const Configuration& from, const Configuration& to) {
   std::vector<NodeId> changed;
   std::set_symmetric_difference(before.begin(), before.end(), after.begin(), after.end(),
                                 std::back_inserter(changed));
-  if (changed.size() > 1) return Invalid("more than one voter changes");
+  if (changed.size() > 1) return Invalid("only one voter can change at a time");
   if (changed.size() == 1 && to.IsVoter(changed.front()) && from.Find(changed.front()) == nullptr) {
     return Invalid("node " + std::to_string(changed.front().value()) +
-                   " must be a learner before it is a voter");
+                   " must be a learner before it can become a voter");
   }
   return {};
 }

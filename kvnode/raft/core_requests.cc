@@ -11,7 +11,7 @@ namespace metaring::raft {
 namespace {
 
 tl::unexpected<Error> NotLeader() {
-  return Fail(ErrorCode::kUnavailable, "this replica does not lead the group");
+  return Fail(ErrorCode::kUnavailable, "this replica is not the leader of the group");
 }
 tl::unexpected<Error> Busy(std::string why) {
   return Fail(ErrorCode::kBusy, std::move(why));
@@ -21,11 +21,11 @@ tl::unexpected<Error> Busy(std::string why) {
 
 Result<Proposed> Core::Propose(uint64_t count) {
   if (!leading_) return NotLeader();
-  if (leading_->transfer_to != NodeId()) return Busy("leadership is being handed over");
-  if (count == 0) return Fail(ErrorCode::kInvalidArgument, "count: at least 1");
+  if (leading_->transfer_to != NodeId()) return Busy("a leadership transfer is in progress");
+  if (count == 0) return Fail(ErrorCode::kInvalidArgument, "count: must be at least 1");
   const uint64_t uncommitted = log_.last_index().value() - commit_.value();
   if (uncommitted + count > host_->options.uncommitted_entries_max) {
-    return Busy("too many entries wait for a majority");
+    return Busy("too many log entries are uncommitted");
   }
   const LogIndex first = Next(log_.last_index());
   AppendEntries(LogIndex(log_.last_index().value() + count), term());
@@ -34,22 +34,24 @@ Result<Proposed> Core::Propose(uint64_t count) {
 
 Result<Proposed> Core::ProposeConfiguration(const Configuration& configuration) {
   if (!leading_) return NotLeader();
-  if (leading_->transfer_to != NodeId()) return Busy("leadership is being handed over");
+  if (leading_->transfer_to != NodeId()) return Busy("a leadership transfer is in progress");
   const Configuration& latest = configurations_.latest();
   RETURN_IF_ERROR(CheckStep(latest, configuration));
-  if (configurations_.full()) return Busy("too many configurations wait for a majority");
+  if (configurations_.full()) return Busy("too many membership changes are uncommitted");
   if (ChangesMembers(latest, configuration)) {
     // Else two leaders can each change a configuration that the other does not know of, and their
     // majorities need not overlap (Ongaro, raft-dev, 2015-07-10).
-    if (commit_ < leading_->first_index) return Busy("the leader is not established yet");
-    if (!configurations_.pending().empty()) return Busy("another change is not committed yet");
+    if (commit_ < leading_->first_index)
+      return Busy("the new leader has not committed an entry in its term yet");
+    if (!configurations_.pending().empty()) return Busy("another membership change is in progress");
   }
   for (const Member& member : configuration.members()) {
     const bool joins = member.role == MemberRole::kVoter && !latest.IsVoter(member.node);
     const uint64_t has = MatchOf(member.node).value();
     // In a young log nothing lags much, but who has not answered yet may not be there at all.
     if (joins && (has == 0 || has + host_->options.promote_lag_max < commit_.value())) {
-      return Busy("node " + std::to_string(member.node.value()) + " has yet to catch up");
+      return Busy("node " + std::to_string(member.node.value()) +
+                  " has not caught up with the leader yet");
     }
   }
   const LogIndex index = Next(log_.last_index());
@@ -64,7 +66,7 @@ Status Core::TransferLeadership(NodeId target) {
   if (target == host_->self || !configurations_.latest().IsVoter(target)) {
     return Fail(ErrorCode::kInvalidArgument, "target: must be another voter of the group");
   }
-  if (leading_->transfer_to != NodeId()) return Busy("leadership is being handed over");
+  if (leading_->transfer_to != NodeId()) return Busy("a leadership transfer is in progress");
   leading_->transfer_to = target;
   leading_->transfer_ticks = 0;
   leading_->handed_over = false;

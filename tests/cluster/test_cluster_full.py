@@ -160,7 +160,7 @@ class FullStores(ClusterTest):
                 with self.assertRaises(metaring.NoSpace):
                     for attempt in range(100):
                         put_all(f'new-{attempt}')
-                wait_until(lambda: any('ended what nobody used any more' in node.said()
+                wait_until(lambda: any('dropped unused checkpoints' in node.said()
                                        for node in cluster.nodes), 'a full one ends it everywhere')
                 _, said = backup.communicate(timeout=120)
             self.assertEqual(backup.returncode, 1)

@@ -148,7 +148,7 @@ class Volumes(KvctlTest):
         self.kvctl('volume', 'delete', 'other', status=1)
         self.assertIn('not formatted as a volume', self.said)
         self.kvctl('keyspace', 'drop', 'vol', status=1)
-        self.assertIn('is a volume with files: kvctl volume delete vol, or drop it with --volume',
+        self.assertIn('holds a volume; use `kvctl volume delete vol`, or pass --volume to drop it',
                       self.said)
         self.assertEqual([v['name'] for v in self.kvctl_json('volume', 'list')], ['vol'])
         self.kvctl('volume', 'delete', 'vol')

@@ -100,7 +100,8 @@ Result<int> Show(Store& store, const KeyspaceArguments& args) {
     }
     return kExitOk;
   }
-  return Fail(ErrorCode::kNotFound, "there is no keyspace \"" + Escaped(args.name) + "\"");
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("keyspace \"{}\" does not exist", Escaped(args.name)));
 }
 
 // Files do not go by the way.
@@ -108,10 +109,9 @@ Status RefuseVolume(Store& store, const std::string& name) {
   ASSIGN_OR_RETURN(const auto kv, store.Open(name));
   ASSIGN_OR_RETURN(const auto volume, kv->Get(fusefs::keys::Volume()));
   if (!volume) return {};
-  return Fail(ErrorCode::kExists,
-              fmt::format("keyspace \"{0}\" is a volume with files: kvctl volume delete {0}, or "
-                          "drop it with --volume",
-                          Escaped(name)));
+  return Fail(ErrorCode::kExists, fmt::format("keyspace \"{0}\" holds a volume; use `kvctl volume "
+                                              "delete {0}`, or pass --volume to drop it anyway",
+                                              Escaped(name)));
 }
 
 Result<int> Drop(Store& store, const KeyspaceArguments& args) {
@@ -146,21 +146,22 @@ void DeclareCreateOptions(const Declared& create) {
                           const std::vector<std::string>& values) {
     AddOption(*create.app, name, value, what)->check(OneOf(values))->capture_default_str();
   };
-  one_of("--mode", args.mode, "strong; eventual is not served yet", {"strong", "eventual"});
+  one_of("--mode", args.mode, "Consistency mode; eventual is not implemented yet",
+         {"strong", "eventual"});
   AddOption(*create.app, "--replicas", args.options.replicas,
-            "Wanted; no more than there are nodes")
+            "Replication factor, capped at the number of nodes")
       ->check(InRange(1U, client::kReplicasMax))
       ->capture_default_str();
-  one_of("--write-ack", args.write_ack, "Who has a write before it is answered",
-         {"majority", "all_in_sync"});
-  one_of(
-      "--placement", args.placement,
-      "What is hashed: the key, the key up to its last '/', or nothing of it: the whole keyspace "
-      "is in one slot, where a scan is one snapshot. Fixed at creation",
-      {"key", "parent", "whole"});
-  one_of("--compression", args.compression, "none or zstd, fixed at creation", {"none", "zstd"});
+  one_of("--write-ack", args.write_ack,
+         "Replicas that must store a write before it is acknowledged", {"majority", "all_in_sync"});
+  one_of("--placement", args.placement,
+         "How keys map to slots, fixed at creation: by the whole key, by the key up to its last "
+         "'/', or all into one slot",
+         {"key", "parent", "whole"});
+  one_of("--compression", args.compression, "Compression of values, fixed at creation",
+         {"none", "zstd"});
   AddOption(*create.app, "--compression-bytes-min", args.options.compression_bytes_min,
-            "Smaller values are stored as they are")
+            "Store smaller values uncompressed")
       ->transform(Size())
       ->capture_default_str();
 }
@@ -179,15 +180,16 @@ nlohmann::json KeyspaceJson(const client::KeyspaceInfo& info) {
 }
 
 std::vector<Command> AddKeyspaceCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "keyspace", "The keyspaces of a store");
+  CLI::App& group = *AddCommand(root, "keyspace", "Manage keyspaces");
   group.require_subcommand(1);
   const Declared create =
-      Declare(group, "create", "Make a keyspace, and the store if need be", true);
+      Declare(group, "create", "Create a keyspace, and the embedded store if it is missing", true);
   DeclareCreateOptions(create);
-  const Declared list = Declare(group, "list", "Name all, with their properties", false);
-  const Declared show = Declare(group, "show", "Print the properties of one", true);
-  const Declared drop = Declare(group, "drop", "Remove a keyspace and all that is in it", true);
-  AddFlag(*drop.app, "--volume", drop.args->may_be_volume, "Also when it is a volume with files");
+  const Declared list = Declare(group, "list", "List keyspaces and their properties", false);
+  const Declared show = Declare(group, "show", "Show the properties of a keyspace", true);
+  const Declared drop = Declare(group, "drop", "Delete a keyspace and all its records", true);
+  AddFlag(*drop.app, "--volume", drop.args->may_be_volume,
+          "Allow dropping a keyspace that holds a volume");
   return {create.Runs(store::IfMissing::kCreate, Create), list.Runs(store::IfMissing::kFail, List),
           show.Runs(store::IfMissing::kFail, Show), drop.Runs(store::IfMissing::kFail, Drop),
           DeclareKeyspaceAlter(group)};

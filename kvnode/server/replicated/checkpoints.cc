@@ -94,7 +94,8 @@ Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<
        })) {
     if (!still) return Fail(still.error());
     if (still->succeeded) continue;
-    return Fail(ErrorCode::kBusy, "writes that had begun before the checkpoint took too long");
+    return Fail(ErrorCode::kBusy,
+                "cannot create a checkpoint: writes in progress did not finish in time; try again");
   }
   return {};
 }
@@ -125,7 +126,7 @@ std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view, state::
   std::vector<CheckpointId> left;
   const auto all = state::ReadCheckpoints(view, scope);
   if (!all) {
-    LogWarn("checkpoints", "slot {} cannot be looked at: {}", scope.slot.value(),
+    LogWarn("checkpoints", "cannot read the checkpoints of slot {}: {}", scope.slot.value(),
             all.error().message);
     return left;
   }

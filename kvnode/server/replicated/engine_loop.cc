@@ -220,7 +220,7 @@ void EngineLoop::TendSegments() {
     }
     if (truncate) {
       if (const Status done = parts_.log.TruncateBefore(*truncate); !done) {
-        LogWarn("server", "the log cannot be truncated now: {}", done.error().message);
+        LogWarn("server", "cannot truncate the log, will retry: {}", done.error().message);
       }
     }
     parts_.log.Replenish();
@@ -235,7 +235,7 @@ void EngineLoop::FlushStore() {
       if (!std::exchange(flush_, false)) return;
     }
     if (const Status flushed = parts_.store.Flush(); !flushed) {
-      LogWarn("server", "the store cannot be flushed now: {}", flushed.error().message);
+      LogWarn("server", "cannot flush the store, will retry: {}", flushed.error().message);
     }
     Post([](strong::Engine& engine) { engine.StoreFlushed(); });
   }

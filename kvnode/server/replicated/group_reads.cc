@@ -42,7 +42,7 @@ Error GroupReads::Elsewhere(GroupId group) const {
   const placement::ClusterNode* const node =
       view == nullptr || leader == parts_.self ? nullptr : view->Find(leader);
   if (node == nullptr) {
-    return {ErrorCode::kUnavailable, fmt::format("no leader of {} is known here yet", slot),
+    return {ErrorCode::kUnavailable, fmt::format("this node knows no leader of {} yet", slot),
             view == nullptr || leader == parts_.self ? "" : GuessHolder(*view, group)};
   }
   return {ErrorCode::kUnavailable,
@@ -108,7 +108,7 @@ Status GroupReads::Ask(std::span<const GroupId> groups, ReadMode mode,
       });
     }
   });
-  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
+  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is shutting down");
   ended.Wait();
   return status;
 }
@@ -127,7 +127,9 @@ Error GroupReads::Seen(std::span<const GroupId> groups, Error error) const {
     if (strong::SlotOf(group).value() != slot) continue;
     if (parts_.loop.reads().LeadsAlone(group)) break;  // nobody else has it
     parts_.loop.Post([group, error](strong::Engine& engine) { engine.Distrust(group, error); });
-    return {ErrorCode::kUnavailable, "it is damaged here and is fetched from another replica"};
+    return {
+        ErrorCode::kUnavailable,
+        "the record is damaged on this node and is being restored from another replica; try again"};
   }
   return error;
 }

@@ -139,7 +139,7 @@ Result<T> GroupReads::Read(std::span<const GroupId> groups, ReadMode mode, const
     if (serves && !result) return Fail(Seen(groups, std::move(result).error()));
     if (serves) return result;
   }
-  return Fail(ErrorCode::kUnavailable, "leadership moves too often; try again");
+  return Fail(ErrorCode::kUnavailable, "the leader changed repeatedly during the read; try again");
 }
 
 }  // namespace metaring::server

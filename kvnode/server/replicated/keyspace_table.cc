@@ -25,16 +25,19 @@ Result<std::shared_ptr<const ReplicatedKv>> KeyspaceTable::Find(
   auto by_name = by_name_.Get();
   if (by_name == nullptr) {
     return Fail(ErrorCode::kUnavailable,
-                "this node is in no cluster yet: kvctl cluster init makes one");
+                "this node is in no cluster yet; run `kvctl cluster init` or `kvctl cluster add`");
   }
   const auto found = by_name->find(name);
   if (found == by_name->end()) {
-    return Fail(ErrorCode::kNotFound, fmt::format("there is no keyspace \"{}\"", Escaped(name)));
+    return Fail(ErrorCode::kNotFound, fmt::format("keyspace \"{}\" does not exist", Escaped(name)));
   }
   const client::KeyspaceInfo& info = found->second.info();
   if (id && *id != info.id) {
-    return Fail(ErrorCode::kStale, fmt::format("keyspace \"{}\" is another one by now: {}, not {}",
-                                               name, info.id.value(), id->value()));
+    return Fail(
+        ErrorCode::kStale,
+        fmt::format(
+            "keyspace \"{}\" was dropped and created again: its id is {}, not {}; open it again",
+            name, info.id.value(), id->value()));
   }
   const ReplicatedKv* const keyspace = &found->second;
   return std::shared_ptr<const ReplicatedKv>(std::move(by_name), keyspace);

@@ -40,7 +40,7 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     if (!leads) continue;
     auto leftovers = state::ReadLeftovers(**view, ground.In(slot), kLeftoversAtATime);
     if (!leftovers) {
-      LogWarn("transactions", "slot {} cannot be looked at: {}", slot.value(),
+      LogWarn("transactions", "cannot read the prepared transactions of slot {}: {}", slot.value(),
               leftovers.error().message);
       parts_.loop.Post([group, error = leftovers.error()](strong::Engine& engine) {
         engine.Distrust(group, error);
@@ -76,10 +76,10 @@ bool LeftoverSweep::Look(int64_t age_min_nanos) {
       }
     }
     if (checkpoints > 0) {
-      LogInfo("checkpoints", "ended what nobody used any more, in {} slots", checkpoints);
+      LogInfo("checkpoints", "dropped unused checkpoints in {} slots", checkpoints);
     }
     if (const size_t transactions = found->size() - checkpoints; transactions > 0) {
-      LogInfo("transactions", "settled {} of {} that were left behind", settled, transactions);
+      LogInfo("transactions", "resolved {} of {} abandoned transactions", settled, transactions);
     }
     settling_ = false;
   });

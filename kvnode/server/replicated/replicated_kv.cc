@@ -59,7 +59,7 @@ Result<SlotId> ReplicatedKv::SlotOf(ByteView key) const {
   uint32_t ring_size = ring_size_.load(std::memory_order_relaxed);
   if (ring_size == 0) {
     const auto view = parts_.map.Get();
-    if (view == nullptr) return Fail(ErrorCode::kUnavailable, "there is no cluster map yet");
+    if (view == nullptr) return Fail(ErrorCode::kUnavailable, "this node has no cluster map yet");
     ring_size = view->ring().ring_size();
     ring_size_.store(ring_size, std::memory_order_relaxed);
   }
@@ -69,8 +69,8 @@ Result<SlotId> ReplicatedKv::SlotOf(ByteView key) const {
 Status ReplicatedKv::CheckRange(const Compare& compare) const {
   if (compare.kind != Compare::Kind::kRangeEmpty || !RangesAreSpread()) return {};
   return Fail(ErrorCode::kUnsupported,
-              "range_empty: keys of a range are in many slots of this keyspace: its placement "
-              "would have to be parent or whole");
+              "range_empty: needs a keyspace with placement parent or whole; in this one a range "
+              "spans many slots");
 }
 
 Result<std::vector<TransactionPart>> ReplicatedKv::Split(const Transaction& transaction) const {
@@ -139,7 +139,7 @@ Result<std::vector<SlotId>> ReplicatedKv::AllSlots() const {
     return std::vector<SlotId>{slot};
   }
   const auto view = parts_.map.Get();
-  if (view == nullptr) return Fail(ErrorCode::kUnavailable, "there is no cluster map yet");
+  if (view == nullptr) return Fail(ErrorCode::kUnavailable, "this node has no cluster map yet");
   std::vector<SlotId> slots;
   slots.reserve(view->ring().ring_size());
   for (uint32_t slot = 0; slot < view->ring().ring_size(); ++slot) {
@@ -350,7 +350,8 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
   size_t bytes = 0;
   for (const auto& [step, place] : places) {
     if (!answers[step]) return Fail(answers[step].error());
-    if (place >= answers[step]->reads.size()) return Fail(ErrorCode::kIo, "a record is missing");
+    if (place >= answers[step]->reads.size())
+      return Fail(ErrorCode::kIo, "a peer's reply lacks a requested record");
     records.push_back(std::move(answers[step]->reads[place]));
     if (records.back()) bytes += records.back()->value.size();
   }
@@ -406,7 +407,7 @@ Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> com
       });
     }
   });
-  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
+  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is shutting down");
   ended.Wait();
   if (!failed) return last;
   if (failed->code != ErrorCode::kUnavailable) return Fail(*std::move(failed));

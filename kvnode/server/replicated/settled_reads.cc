@@ -72,7 +72,8 @@ Result<T> SettledReads::Read(KeyspaceId keyspace, std::span<const GroupId> group
         });
     if (undecided) return std::move(seen.value);
   }
-  return Fail(ErrorCode::kBusy, "transactions of several slots change it all the time");
+  return Fail(ErrorCode::kBusy,
+              "the read kept meeting locks of cross-slot transactions; try again");
 }
 
 Result<bool> SettledReads::SettleDecided(KeyspaceId keyspace,

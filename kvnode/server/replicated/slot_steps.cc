@@ -121,7 +121,7 @@ void SlotSteps::Begin(SlotStep step, int hops, bool may_relay, Done done) const 
 }
 
 void SlotSteps::Route(const std::shared_ptr<Search>& search, NodeId to) const {
-  if (closed_) return search->done(Fail(ErrorCode::kCancelled, "the node is about to stop"));
+  if (closed_) return search->done(Fail(ErrorCode::kCancelled, "the node is shutting down"));
   const Done ended = [this, search, to](Result<Applied> answer) {
     if (answer) return search->done(std::move(answer));
     const NodeId next = NextHop(*search, to, answer.error());
@@ -189,7 +189,7 @@ void SlotSteps::Propose(const SharedStep& step, Done done) const {
                      (*shared)(std::move(answer));
                    });
   });
-  if (!posted) (*shared)(Fail(ErrorCode::kCancelled, "the node is about to stop"));
+  if (!posted) (*shared)(Fail(ErrorCode::kCancelled, "the node is shutting down"));
 }
 
 std::vector<Result<Applied>> SlotSteps::DoAll(std::vector<SlotStep> steps) const {
@@ -264,7 +264,7 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
 }
 
 void SlotSteps::Tell(NodeId node, const SharedStep& step, Done done) const {
-  if (closed_) return done(Fail(ErrorCode::kCancelled, "the node is about to stop"));
+  if (closed_) return done(Fail(ErrorCode::kCancelled, "the node is shutting down"));
   if (node == parts_.self) {
     return parts_.fibers.Spawn([this, step, done = std::move(done)] { done(DoHere(*step)); });
   }

@@ -54,7 +54,9 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
     id_ = all_.NewId(born);
     while (const std::optional<TxnId> floor = Try()) {
       if (Now() >= end_ns) {
-        return Answer(Fail(ErrorCode::kBusy, "other transactions were in the way all the time"));
+        return Answer(Fail(ErrorCode::kBusy,
+                           "the transaction kept conflicting with other transactions and was not "
+                           "applied; try again"));
       }
       // As old as before, unless that is too old.
       id_ = all_.NewId(std::max(id_.born, floor->born + 1));
