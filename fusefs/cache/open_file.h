@@ -114,6 +114,9 @@ class OpenFile {
   // Monotonic nanoseconds when the oldest pending change was made; nothing when none is pending.
   std::optional<int64_t> PendingSince() const;
 
+  // Appends in progress that bypass the kernel's page cache, and have not invalidated it yet.
+  std::atomic<uint32_t>& direct_appends() { return direct_appends_; }
+
  private:
   // Blocks and attributes that are being stored now.
   using Leaving = std::shared_ptr<WriteBackRequest>;
@@ -139,6 +142,7 @@ class OpenFile {
 
   OpenFileContext& context_;
   const Ino ino_;
+  std::atomic<uint32_t> direct_appends_{0};
 
   mutable Mutex mutex_;
   fiber::CondVar turn_ended_;

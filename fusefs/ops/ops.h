@@ -287,7 +287,7 @@ std::vector<BlockRange> RangesOf(int64_t offset, ByteView data, uint32_t block_b
 // the stored block under a compare of the file's version, so bytes outside the ranges keep what
 // other writers put there. Ranges leave in transactions of at most kTransactionBytesMax, each with
 // a size that covers its blocks, so that no crash leaves blocks past the end of the file;
-// attributes leave with the last.
+// attributes leave with the last, but mode bits that the request clears go with the first.
 struct WriteBackRequest {
   InodeRef ref;
   std::vector<BlockRange> ranges;  // in file order, without overlap

@@ -72,11 +72,24 @@ AttributeChange ToChange(const WriteBackRequest& request, const Inode& inode, Ti
   return change;
 }
 
+// For a share before the last, which may never be stored. New content must not stay behind with
+// privileges or permissions that the request takes away.
+AttributeChange RestrictionsOf(const WriteBackRequest& request, const Inode& inode, Time now) {
+  AttributeChange change;
+  if (request.mode) change.mode = *request.mode & inode.mode & ~uint32_t{S_ISUID | S_ISGID};
+  change.mtime = now;
+  change.ctime = now;
+  change.clear_suid_sgid = request.clear_suid_sgid;
+  change.clear_sgid = request.clear_sgid;
+  return change;
+}
+
 // What one transaction stores.
 struct WriteShare {
   std::span<const BlockRange> ranges;
-  int64_t final_size = 0;                     // of the file after the last share
-  std::optional<AttributeChange> attributes;  // set in the last share only
+  int64_t final_size = 0;  // of the file after the last share
+  AttributeChange attributes;
+  bool last = true;
 };
 
 // The leading ranges that fit into one transaction. Each block counts in full, since its stored
@@ -128,7 +141,7 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
     puts.push_back(block.index);
     size = std::max(size, start + inside);
   }
-  if (share.attributes) size = share.final_size;
+  if (share.last) size = share.final_size;
   ASSIGN_OR_RETURN(inode.bytes_allocated, AllocationAfter(ctx, inode, puts, {}, size));
   inode.size = size;
   if (inode.preallocated_blocks_end <= BlocksOf(size, static_cast<uint32_t>(block_bytes))) {
@@ -152,7 +165,7 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored,
   RETURN_IF_ERROR(CheckSpace(ctx, stored.inode.bytes_allocated - allocated, 0));
   batch.Count(ctx.usage.counting(), stored.place,
               {.bytes = stored.inode.bytes_allocated - allocated});
-  if (share.attributes) RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, *share.attributes));
+  RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
   PutRecord(ctx, batch, stored);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (!reply.succeeded) return kLost;
@@ -166,9 +179,11 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   if (HasContent(request) && !stored.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
-  WriteShare share{ranges, std::max(stored.inode.size, request.size.value_or(0)), std::nullopt};
-  if (last)
-    share.attributes = ToChange(request, stored.inode, TimeFromNanos(ctx.clock.WallNanos()));
+  const Time now = TimeFromNanos(ctx.clock.WallNanos());
+  const WriteShare share{
+      ranges, std::max(stored.inode.size, request.size.value_or(0)),
+      last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
+      last};
   return CommitShare(ctx, std::move(stored), share);
 }
 

@@ -5,7 +5,7 @@ import errno
 import os
 import pathlib
 
-from harness import main, needs_root, run
+from harness import ClusterTest, main, needs_root, run
 from mount_harness import MountTest
 from test_users import GROUP, NOBODY, OTHER, as_user
 
@@ -50,6 +50,13 @@ class ReplacedNames(MountTest):
             with self.subTest(number):
                 self.assertEqual(self.lose_create(f'f{number}', uid, mode, flags), expected)
                 self.assertEqual((self.theirs / f'f{number}').read_text(), 'content')
+
+    def test_a_create_that_loses_a_race_truncates(self):
+        self.theirs.chmod(0o777)
+        self.mine.chmod(0o777)
+        for uid in (0, NOBODY):
+            self.assertEqual(self.lose_create(f'f{uid}', uid, 0o666, os.O_WRONLY | os.O_TRUNC), 0)
+            self.assertEqual((self.theirs / f'f{uid}').read_text(), '')
 
     def replace_mine_by_roots(self, name, make, mode):
         owned(self.theirs / name, NOBODY, mode, make)
@@ -113,6 +120,28 @@ class SetGroupId(MountTest):
         self.assertEqual({path: oct(path.stat().st_mode & 0o7777) for path in expected}, expected)
         mount.remount()
         self.assertEqual({path: oct(path.stat().st_mode & 0o7777) for path in expected}, expected)
+
+
+@needs_root
+class PartlyStoredWrite(ClusterTest):
+    def test_it_keeps_no_mode_bit_that_was_taken_away(self):
+        def overflow(descriptor, mode):
+            if mode:
+                os.fchmod(descriptor, mode)
+            os.write(descriptor, b'x' * (8 << 20))
+            os.fsync(descriptor)
+        for name, owner, before, mode, after in (('setuid', 0, 0o4777, None, 0o777),
+                                                 ('private', NOBODY, 0o644, 0o600, 0o600)):
+            with self.subTest(name):
+                mount = self.mount('allow_other,max_bytes=5M', name=name)
+                path = mount.path / 'f'
+                owned(path, owner, before)
+                write = through(os.O_WRONLY, lambda fd: overflow(fd, mode))
+                self.assertEqual(as_user(NOBODY, lambda: write(path)), errno.ENOSPC)
+                mount.kill()
+                mount.start()
+                self.assertGreater(path.stat().st_size, 0)
+                self.assertEqual(oct(path.stat().st_mode & 0o7777), oct(after))
 
 
 if __name__ == '__main__':

@@ -81,6 +81,11 @@ Result<Inode> Filesystem::Current(Inode stored, FlushMark mark) {
   return inode;
 }
 
+void Filesystem::DropPagesBeforeGrowth(Ino ino) {
+  const auto file = files.Find(ino);
+  if (file && file->direct_appends() > 0) invalidator.ContentChanged(ino);
+}
+
 std::optional<Filesystem::KeptAttributes> Filesystem::RecentDirectory(Ino ino) {
   constexpr double kNanosPerSecond = 1e9;
   if (context.recent == nullptr || options.attr_timeout_seconds <= 0) return std::nullopt;
@@ -128,6 +133,7 @@ Result<fuse_entry_param> Filesystem::GiveEntry(const Node& node, FlushMark mark)
     TakeEntryBack(node.inode.ino);
     return Fail(inode.error());
   }
+  DropPagesBeforeGrowth(node.inode.ino);
   fuse_entry_param entry{};
   entry.ino = node.inode.ino.value();
   entry.generation = 1;  // numbers are never reused

@@ -102,6 +102,10 @@ class Filesystem : public FileStore {
   // Attributes that were read after `mark`, with all that is pending. Reads them again if a flush
   // overtook the read. Every reply that carries attributes of a file gets them from here.
   Result<Inode> Current(Inode stored, FlushMark mark);
+  // Call between reading a file's size and replying with it; never from READ or WRITE, whose pages
+  // are locked. The size may include a direct append that the last cached page does not have yet.
+  // If a mapping has dirtied that page, the kernel would write its zeros over the appended bytes.
+  void DropPagesBeforeGrowth(Ino ino);
 
   // Counts one reference for the kernel and makes the entry for a reply; `node` was read after
   // `mark`. On error nothing is counted.

@@ -24,6 +24,7 @@ void HandleGetattr(fuse_req_t request, fuse_ino_t ino, fuse_file_info* /*file*/)
     reply.Fail(inode.error());
     return;
   }
+  filesystem.DropPagesBeforeGrowth(ToIno(ino));
   reply.Attributes(filesystem.ToStat(*inode), filesystem.options.attr_timeout_seconds);
 }
 

@@ -138,16 +138,17 @@ AppendMode AppendModeOf(const Filesystem& filesystem, const fuse_file_info& hand
 
 Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool clear_suid_sgid,
                     const fuse_file_info& handle) {
+  const bool direct = (handle.fh & kHandleDirect) != 0;
+  if (direct) ++file.direct_appends();
   Status status = file.Append(data, clear_suid_sgid, AppendModeOf(filesystem, handle));
-  // Never EINTR for data that may be in the file: the caller would append it again.
-  if (!status && status.error().code == ErrorCode::kUnknownOutcome) {
-    return Fail(ErrorCode::kIo, "an append may or may not be stored: " + status.error().message);
-  }
   // A direct write bypasses the page cache, whose last page would show zeros in its place.
   const bool has_readers =
       (handle.fh & kHandleReads) != 0 || filesystem.opens.handles(file.ino()) > 1;
-  if (status && (handle.fh & kHandleDirect) != 0 && has_readers) {
-    filesystem.invalidator.ContentChanged(file.ino());
+  if (status && direct && has_readers) filesystem.invalidator.ContentChanged(file.ino());
+  if (direct) --file.direct_appends();
+  // Never EINTR for data that may be in the file: the caller would append it again.
+  if (!status && status.error().code == ErrorCode::kUnknownOutcome) {
+    return Fail(ErrorCode::kIo, "an append may or may not be stored: " + status.error().message);
   }
   return status;
 }

@@ -7,9 +7,11 @@
 //    comes with each request and the operations apply it.
 //  - READDIRPLUS, adaptive: a listing that is followed by stats brings the attributes with it.
 //  - PARALLEL_DIROPS, ASYNC_READ, ASYNC_DIO: nothing here needs the kernel to queue them up.
-//  - ATOMIC_O_TRUNC: open truncates; one request instead of two.
 //  - CACHE_SYMLINKS: targets never change.
 //  - EXPORT_SUPPORT: "." and ".." are looked up by number.
+//  - No ATOMIC_O_TRUNC: the kernel sends OPEN without the inode's lock, so an append could land at
+//    the old end of the emptied file. It also makes some checks, such as for ETXTBSY, only after
+//    OPEN. Without the flag it truncates by SETATTR, under the lock and after all checks.
 //  - No WRITEBACK_CACHE: with it the kernel keeps the times and the size of a file as its own truth
 //  and
 //    hands them over when it likes, so a close or an fsync of one file could not promise what this
@@ -31,8 +33,8 @@ namespace {
 
 constexpr unsigned kWanted = FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK | FUSE_CAP_READDIRPLUS |
                              FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_PARALLEL_DIROPS |
-                             FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_ATOMIC_O_TRUNC |
-                             FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_EXPORT_SUPPORT;
+                             FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_CACHE_SYMLINKS |
+                             FUSE_CAP_EXPORT_SUPPORT;
 constexpr unsigned kReadaheadBytesMax = 1 << 20;
 constexpr unsigned kBackgroundRequestsMax = 64;
 static_assert(kWriteBytesMax <= kAppendBytesMax, "one request must fit into one append");

@@ -62,8 +62,8 @@ void Unregister(Filesystem& filesystem, Ino ino, bool writer) {
 // --- open
 // ------------------------------------------------------------------------------------------
 
-// O_TRUNC (FUSE_ATOMIC_O_TRUNC): to nothing, before the handle is given. `change` has the bits to
-// clear.
+// O_TRUNC of a CREATE that finds the file; after OPEN the kernel sends a SETATTR instead. `change`
+// has the bits to clear.
 Result<Node> TruncateToNothing(Filesystem& filesystem, const Node& node, PendingAttributes change,
                                const Reply& reply) {
   change.mtime = filesystem.Now();
