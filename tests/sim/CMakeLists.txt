@@ -20,6 +20,7 @@ metaring_library(metaring_sim_cluster
 metaring_library(metaring_simulation
   SOURCES faults.cc invariants.cc key_load.cc sim_client.cc sim_kv.cc sim_mount.cc sim_read.cc
           sim_server.cc simulation.cc tree_load.cc tree_order.cc txn_client.cc txn_load.cc
+          churn.cc sim_members.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_model_tree)
 
@@ -32,16 +33,18 @@ metaring_test(sim_test ONE_THREAD
 
 metaring_test(thousand_nodes_test ONE_THREAD
   SOURCES thousand_nodes_test.cc
-  DEPS metaring_cluster metaring_sim_cluster
+  DEPS metaring_simulation
   LABEL sim)
 
-# The same seeds in each run of CI, so that what fails there fails everywhere: 500 of them.
+# The same seeds in each run of CI, so that what fails there fails everywhere.
 # Soak has others. There is one thread, which ThreadSanitizer need not see.
 if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   set(seeds_keys 250)
   set(seeds_transactions 100)
   set(seeds_files 150)
-  foreach(load keys transactions files)
+  set(seeds_churn-keys 100)
+  set(seeds_churn-transactions 30)
+  foreach(load keys transactions files churn-keys churn-transactions)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()
@@ -52,6 +55,9 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
     add_test(NAME soak_simulate_${load} COMMAND simulate ${load} 1000 20000)
     set_tests_properties(soak_simulate_${load} PROPERTIES LABELS soak TIMEOUT 7200)
   endforeach()
+  add_test(NAME soak_thousand_nodes COMMAND thousand_nodes_test --gtest_also_run_disabled_tests
+           --gtest_filter=*AThousandNodesHealAndDrain)
+  set_tests_properties(soak_thousand_nodes PROPERTIES LABELS soak TIMEOUT 7200)
 endif()
 
 # The engine, transactions and what is below them, and what mounts owe each other, once more, with
@@ -62,12 +68,13 @@ if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
   return()
 endif()
 set(planted)
-foreach(folder strong txn state raft store log fs_session)
+foreach(folder strong txn state raft store log fs_session controller)
   get_target_property(sources metaring_${folder} SOURCES)
   get_target_property(directory metaring_${folder} SOURCE_DIR)
   list(TRANSFORM sources PREPEND ${directory}/)
   add_library(metaring_planted_${folder} OBJECT ${sources})
-  target_link_libraries(metaring_planted_${folder} PRIVATE metaring_base PkgConfig::LMDB)
+  target_link_libraries(metaring_planted_${folder} PRIVATE metaring_base metaring_wire_node
+                        PkgConfig::LMDB)
   target_compile_definitions(metaring_planted_${folder} PRIVATE METARING_PLANTS)
   list(APPEND planted metaring_planted_${folder})
 endforeach()

@@ -84,8 +84,19 @@ void Faults::EndAll() {
 // -------------------------------------------------------------------------------------------------
 // Nodes
 
+void Faults::Kill(SimNode& node) {
+  killed_.insert(node.id());
+  Crash(node);
+}
+
+void Faults::Revive(SimNode& node) {
+  killed_.erase(node.id());
+  node.disk().SetCapacity(UINT64_MAX);
+  Start(node);
+}
+
 void Faults::Start(SimNode& node) {
-  if (node.up()) return;
+  if (node.up() || killed_.contains(node.id())) return;
   node.Start();
   if (node.up()) {
     // What it had is not in its own memory any more, but in the map's.
@@ -279,6 +290,7 @@ void Faults::MoveLeaders(SimNode& node) {
 }
 
 void Faults::MakeReplica(SimNode& node, GroupId group) {
+  if (parts_.controlled) return;
   node.In(0, [this, &node, group] {
     if (!node.disks_replaced()) {
       return node.engine().CreateGroup(group, parts_.write_ack, {}, [](const Status&) {});
@@ -293,7 +305,7 @@ void Faults::MakeReplica(SimNode& node, GroupId group) {
 void Faults::ReplaceVoters(SimNode&) {
   const GroupId group = AnyGroup();
   SimNode* const leader = LeaderOf(group);
-  if (leader == nullptr) return;
+  if (leader == nullptr || parts_.controlled) return;
   std::vector<NodeId> voters;
   for (const auto& [id, node] : parts_.cluster.nodes) voters.push_back(id);
   while (voters.size() > kVoters) {

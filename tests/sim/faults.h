@@ -9,6 +9,7 @@
 #define METARING_TESTS_SIM_FAULTS_H_
 
 #include <cstdint>
+#include <set>
 #include <vector>
 
 #include "tests/sim/invariants.h"
@@ -24,9 +25,10 @@ class Faults {
     Invariants& invariants;  // hears of who does not start any more
     std::vector<GroupId> groups;
     raft::WriteAck write_ack = raft::WriteAck::kMajority;
-    int64_t lease_ns = 0;   // each fault lasts a part of it, or some
-    bool rots = false;      // one of the logs
-    bool replaces = false;  // disks, by empty ones; not with the former
+    int64_t lease_ns = 0;     // each fault lasts a part of it, or some
+    bool rots = false;        // one of the logs
+    bool replaces = false;    // disks, by empty ones; not with the former
+    bool controlled = false;  // the controller places replicas, so no fault does
   };
   Faults(Parts parts, uint64_t seed) : parts_(std::move(parts)), random_(seed) {}
 
@@ -36,6 +38,9 @@ class Faults {
   bool rotted() const { return rotted_; }
   // The node loses power, and comes back some time later.
   void Crash(SimNode& node);
+  // It stays down, also after EndAll, until it is revived.
+  void Kill(SimNode& node);
+  void Revive(SimNode& node);
 
  private:
   using Fault = void (Faults::*)(SimNode& node);
@@ -76,6 +81,7 @@ class Faults {
   Random random_;
   bool over_ = false;
   bool rotted_ = false;
+  std::set<NodeId> killed_;
   SimNode* replaced_ = nullptr;  // whose disks were, the last time
 };
 

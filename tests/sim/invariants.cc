@@ -98,7 +98,9 @@ void Invariants::CheckLog(NodeId node, GroupId group, const raft::LogView& log) 
 
 void Invariants::CheckState(SimNode& node, const GroupStatus& status) {
   const auto term = node.engine().CoreOf(status.group)->log().TermAt(status.applied_index);
-  const State state{term.value_or(Term()), node.store().DigestOf(strong::SlotOf(status.group))};
+  const bool is_map = strong::ClassOf(status.group) == strong::ClassId(0);
+  const State state{term.value_or(Term()),
+                    is_map ? 0 : node.store().DigestOf(strong::SlotOf(status.group))};
   const auto [known, first] = states_.try_emplace({status.group, status.applied_index}, state);
   if (known->second == state) return;
   if (known->second.term != state.term) {

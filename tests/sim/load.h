@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "kvnode/cluster/current_map.h"
 #include "kvnode/placement/keyspace.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/sim_cluster.h"
@@ -23,7 +24,8 @@ struct LoadParts {
   std::vector<GroupId> groups;
   placement::KeyspaceOptions options;
   int64_t lease_ns = 0;
-  std::function<void(SimNode&)> crash;  // the node comes back after some time
+  std::function<void(SimNode&)> crash;       // the node comes back after some time
+  const cluster::CurrentMap* map = nullptr;  // null: the nodes never change
 };
 
 // One caller.

@@ -21,6 +21,7 @@ struct Bug {
   const char* name;
   Plant plant;
   sim::LoadKind load = sim::LoadKind::kKeys;
+  sim::Nodes nodes = sim::Nodes::kFixed;
 };
 void PrintTo(const Bug& bug, std::ostream* out) {
   *out << bug.name;
@@ -35,7 +36,7 @@ class PlantTest : public testing::TestWithParam<Bug> {
 TEST_P(PlantTest, IsFound) {
   constexpr uint64_t kSeedsMax = 500;
   for (uint64_t seed = 1; seed <= kSeedsMax; ++seed) {
-    const sim::Report report = sim::Simulate(seed, GetParam().load);
+    const sim::Report report = sim::Simulate(seed, GetParam().load, GetParam().nodes);
     if (report.failure.empty()) continue;
     std::cout << GetParam().name << ": seed " << seed << ": " << report.failure << "\n";
     return;
@@ -66,6 +67,18 @@ INSTANTIATE_TEST_SUITE_P(
                     Bug{"CompareNotLocked", Plant::kCompareNotLocked, kTransactions},
                     Bug{"AnswerUndecided", Plant::kAnswerUndecided, kTransactions},
                     Bug{"SettledTwice", Plant::kSettledTwice, kTransactions}),
+    [](const auto& bug) { return std::string(bug.param.name); });
+
+Bug InController(const char* name, Plant plant) {
+  return {name, plant, sim::LoadKind::kKeys, sim::Nodes::kChanging};
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    Controller, PlantTest,
+    testing::Values(InController("RemovedUndrained", Plant::kRemovedUndrained),
+                    InController("LateFounderBelieved", Plant::kLateFounderBelieved),
+                    InController("MemberErased", Plant::kMemberErased),
+                    InController("TargetNotRenewed", Plant::kTargetNotRenewed)),
     [](const auto& bug) { return std::string(bug.param.name); });
 
 INSTANTIATE_TEST_SUITE_P(Files, PlantTest,

@@ -85,6 +85,8 @@ class SimKeyspace {
     int64_t lease_ns = 0;  // answers are waited for in proportion
     // A node is about to send or to do a step of a transaction: what may go wrong then.
     std::function<void(SimNode&)> on_step;
+    // With the keyspace "ks" of those options. Null: a fixed map of all nodes.
+    const cluster::CurrentMap* map = nullptr;
   };
   SimKeyspace(Parts parts, uint64_t seed);
   ~SimKeyspace();  // AllOver
@@ -92,7 +94,7 @@ class SimKeyspace {
   SimKeyspace& operator=(const SimKeyspace&) = delete;
 
   const Parts& parts() const { return parts_; }
-  const cluster::CurrentMap& map() const { return map_; }
+  const cluster::CurrentMap& map() const { return parts_.map != nullptr ? *parts_.map : map_; }
   const placement::KeyspaceInfo& info() const { return info_; }
   SlotId SlotOf(ByteView key) const { return map_.Get()->ring().SlotOf(info_, key); }
   GroupId GroupOf(ByteView key) const { return GroupOf(SlotOf(key)); }

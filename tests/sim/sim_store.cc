@@ -10,7 +10,9 @@ namespace {
 
 constexpr SlotId kEngineSlot{0xffff};  // strong/group_record.h
 
+// Keyspace 0, the cluster map, shares slot 0 with another group and so has no digest.
 SlotId SlotOfKey(ByteView key) {
+  if (key.starts_with(ByteView("\0\0\0\0\0\0", 6))) return kEngineSlot;
   return SlotId(Reader(key).BigU16());
 }
 

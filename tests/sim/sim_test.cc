@@ -19,6 +19,20 @@ TEST(Simulation, TheSameSeedIsTheSameRun) {
   EXPECT_GT(first.operations, 0U);
 }
 
+TEST(Simulation, ChurnRemovesHealsAndTakesBackNodes) {
+  Report sum;
+  for (uint64_t seed = 1; seed <= 8; ++seed) {
+    const Report report = Simulate(seed, LoadKind::kKeys, Nodes::kChanging);
+    EXPECT_EQ(report.failure, "") << "seed " << seed;
+    sum.nodes_removed += report.nodes_removed;
+    sum.nodes_marked_out += report.nodes_marked_out;
+    sum.nodes_taken_back += report.nodes_taken_back;
+  }
+  EXPECT_GT(sum.nodes_removed, 0U);
+  EXPECT_GT(sum.nodes_marked_out, 0U);
+  EXPECT_GT(sum.nodes_taken_back, 0U);
+}
+
 TEST(SimClock, GoesAtItsOwnRateAndNeverBack) {
   VirtualTime time;
   const SimClock slow(time, -20'000, 0);

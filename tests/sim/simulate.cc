@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // simulate keys|transactions|files [FIRST [COUNT]]: lives of a simulated cluster, one for each seed
-// from FIRST on (1, and 1), under one of the loads of load.h.
+// from FIRST on (1, and 1), under one of the loads of load.h. With "churn-" before the load, nodes
+// also join, leave, die and return (churn.h).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -44,12 +45,16 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  const auto load = argc > 1 ? LoadOf(argv[1]) : std::nullopt;
+  constexpr std::string_view kChurn = "churn-";
+  const std::string_view name = argc > 1 ? argv[1] : "";
+  const bool churns = name.starts_with(kChurn);
+  const auto nodes = churns ? metaring::sim::Nodes::kChanging : metaring::sim::Nodes::kFixed;
+  const auto load = LoadOf(name.substr(churns ? kChurn.size() : 0));
   uint64_t first = 1;
   uint64_t count = 1;
   if (!load || argc > 4 || (argc > 2 && !Parse(argv[2], first)) ||
       (argc > 3 && !Parse(argv[3], count))) {
-    fmt::print(stderr, "usage: simulate keys|transactions|files [FIRST [COUNT]]\n");
+    fmt::print(stderr, "usage: simulate [churn-]keys|transactions|files [FIRST [COUNT]]\n");
     return 2;
   }
   // What nodes have to say is for who looks at one seed.
@@ -59,13 +64,16 @@ int main(int argc, char** argv) {
   uint64_t failures = 0;
   metaring::sim::Report sum;
   for (uint64_t seed = first; seed < first + count; ++seed) {
-    const metaring::sim::Report report = metaring::sim::Simulate(seed, *load);
+    const metaring::sim::Report report = metaring::sim::Simulate(seed, *load, nodes);
     sum.steps += report.steps;
     sum.operations += report.operations;
     sum.entries += report.entries;
     sum.terms += report.terms;
     sum.snapshots += report.snapshots;
     sum.rotted += report.rotted;
+    sum.nodes_removed += report.nodes_removed;
+    sum.nodes_marked_out += report.nodes_marked_out;
+    sum.nodes_taken_back += report.nodes_taken_back;
     sum.trace ^= report.trace;
     sum.longest_call_ns = std::max(sum.longest_call_ns, report.longest_call_ns);
     if (report.failure.empty()) continue;
@@ -76,6 +84,10 @@ int main(int argc, char** argv) {
   fmt::print("{} steps, {} entries, {} terms, {} snapshots, {} rotten logs, {} operations judged, ",
              sum.steps, sum.entries, sum.terms, sum.snapshots, sum.rotted, sum.operations);
   fmt::print("longest call {} ms, trace {:016x}\n", sum.longest_call_ns / 1'000'000, sum.trace);
+  if (churns) {
+    fmt::print("{} nodes removed, {} marked out, {} taken back\n", sum.nodes_removed,
+               sum.nodes_marked_out, sum.nodes_taken_back);
+  }
   fmt::print("{} of {} seeds failed\n", failures, count);
   return failures == 0 ? 0 : 1;
 }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "kvnode/cluster/groups.h"
+#include "tests/sim/churn.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/load.h"
@@ -23,6 +24,7 @@ using strong::GroupStatus;
 constexpr int64_t kMillisecond = 1'000'000;
 constexpr int64_t kStormLeases = 120;     // that everything goes wrong for
 constexpr int64_t kPatienceLeases = 200;  // a healed cluster goes on within it
+constexpr int kMachines = 9;  // of a cluster whose nodes change, those yet to join included
 // A cluster that goes on has nobody wait longer for what others have left behind.
 constexpr int64_t kClearedWithin = 6'000 * kMillisecond;
 // Nor do they wait for each other.
@@ -31,12 +33,14 @@ constexpr int64_t kCallMax = 4'000 * kMillisecond;
 
 class Simulation {
  public:
-  Simulation(uint64_t seed, LoadKind load);
+  Simulation(uint64_t seed, LoadKind load, Nodes nodes);
   Report Run();
 
  private:
   NodeOptions OptionsOf(Random& random) const;
   void FoundGroups();
+  void FoundCluster();
+  void AwaitRest();
   void CheckStep(SimNode& node);
   // Runs until it is true; else, after a time or when something is broken: false.
   bool Until(int64_t nanos, const std::function<bool()>& condition);
@@ -49,6 +53,7 @@ class Simulation {
   std::string Picture();
 
   Random random_;
+  const bool changes_;  // Nodes::kChanging
   const int64_t lease_ns_;
   const int64_t drift_ppm_;  // of clocks, at most
   const uint32_t flush_one_in_;
@@ -63,6 +68,8 @@ class Simulation {
   Faults faults_;
   std::map<GroupId, raft::LogIndex> healed_at_;
   Report report_;
+  std::unique_ptr<SimMembers> members_;  // both only if nodes change
+  std::unique_ptr<Churn> churn_;
   std::unique_ptr<Load> load_;
 };
 
@@ -85,20 +92,21 @@ std::vector<GroupId> SomeGroups(const placement::KeyspaceOptions& keyspace, Load
   return groups;
 }
 
-Simulation::Simulation(uint64_t seed, LoadKind load)
+Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
     : random_(seed),
+      changes_(nodes == Nodes::kChanging),
       lease_ns_(static_cast<int64_t>(60 + random_.Below(200)) * kMillisecond),
       drift_ppm_(random_.OneIn(2) ? raft::LeaseLimits().drift_ppm : 10'000),
       flush_one_in_(static_cast<uint32_t>(4 + random_.Below(40))),
       lmdb_(random_.OneIn(10)),
-      rots_(random_.OneIn(3)),
-      replaces_(!rots_ && seed % 2 == 0),
+      rots_(random_.OneIn(3) && !changes_),
+      replaces_(!rots_ && !changes_ && seed % 2 == 0),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load)),
       groups_(SomeGroups(keyspace_, load, random_)),
-      cluster_(static_cast<int>(3 + random_.Below(3)), random_.Next(),
+      cluster_(changes_ ? kMachines : static_cast<int>(3 + random_.Below(3)), random_.Next(),
                [this](NodeId) { return OptionsOf(random_); }),
-      faults_({cluster_, invariants_, groups_, write_ack_, lease_ns_, rots_, replaces_},
+      faults_({cluster_, invariants_, groups_, write_ack_, lease_ns_, rots_, replaces_, changes_},
               random_.Next()) {
   cluster_.network.filter = [this](NodeId from, NodeId, const strong::PeerMessage& message) {
     invariants_.CheckMessage(from, message);
@@ -117,6 +125,16 @@ Simulation::Simulation(uint64_t seed, LoadKind load)
   }
   LoadParts parts{cluster_,  invariants_, groups_,
                   keyspace_, lease_ns_,   [this](SimNode& node) { faults_.Crash(node); }};
+  if (changes_) {
+    const auto slots = static_cast<uint32_t>(groups_.size());
+    members_ = std::make_unique<SimMembers>(
+        SimMembers::Parts{cluster_, invariants_, lease_ns_, slots,
+                          [this](SimNode& node) { faults_.Kill(node); }},
+        random_.Next());
+    churn_ = std::make_unique<Churn>(
+        Churn::Parts{cluster_, *members_, faults_, keyspace_, lease_ns_}, random_.Next());
+    parts.map = &members_->map();
+  }
   switch (load) {
     case LoadKind::kKeys:
       load_ = NewKeyLoad(std::move(parts), random_);
@@ -147,7 +165,7 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   engine.install_bytes_max = rots_ ? 1 << 20 : 256 << random.Below(6);
   // A crash between two Txns of an installation costs a replica its state, and no majority of three
   // survives that and a log that rots, or a disk that is replaced.
-  if (replaces_) engine.install_bytes_max = 1 << 20;
+  if (replaces_ || changes_) engine.install_bytes_max = 1 << 20;
   // Every other clock is as wrong as leases can bear.
   options.clock_rate_ppm = Lag{-drift_ppm_, drift_ppm_}.Draw(random);
   if (random.OneIn(2)) options.clock_rate_ppm = random.OneIn(2) ? drift_ppm_ : -drift_ppm_;
@@ -168,6 +186,28 @@ void Simulation::FoundGroups() {
     }
   }
   Until(lease_ns_, [&] { return made == groups_.size() * voters.size(); });
+}
+
+void Simulation::FoundCluster() {
+  for (int64_t leases = 0; !churn_->Found() && invariants_.broken().empty(); ++leases) {
+    if (leases == kPatienceLeases) return invariants_.Fail("the cluster is not founded");
+    Until(lease_ns_, [] { return false; });
+  }
+  churn_->Start();
+}
+
+// Without an operator, every group gets all its replicas on running nodes.
+void Simulation::AwaitRest() {
+  churn_->Stop();
+  int64_t at_rest = 0;
+  for (int64_t leases = 0; at_rest < 4 && invariants_.broken().empty(); ++leases) {
+    const std::string why = members_->WhyUnsettled();
+    at_rest = why.empty() ? at_rest + 1 : 0;
+    if (leases > kPatienceLeases && !why.empty()) {
+      return invariants_.Fail("it is healed, but " + why + Picture());
+    }
+    Until(lease_ns_, [] { return false; });
+  }
 }
 
 void Simulation::CheckStep(SimNode& node) {
@@ -206,6 +246,7 @@ bool Simulation::GoesOn() {
 
 void Simulation::Heal() {
   faults_.EndAll();
+  if (changes_) AwaitRest();
   load_->Heal();
   for (const auto& [id, node] : cluster_.nodes) {
     for (const GroupId group : groups_) {
@@ -228,13 +269,14 @@ bool Simulation::IsSettled() {
   for (const GroupId group : groups_) {
     std::optional<GroupStatus> leader;
     for (const auto& [id, node] : cluster_.nodes) {
-      const auto status = node->engine().Look(group);
+      const auto status = node->up() ? node->engine().Look(group) : std::nullopt;
       const bool leads = status && status->role == raft::Role::kLeader;
       if (leads && (!leader || leader->term < status->term)) leader = status;
     }
     if (!leader) return false;
     for (const strong::MemberStatus& member : leader->members) {
-      const auto status = cluster_.At(member.node).engine().Look(group);
+      SimNode& node = cluster_.At(member.node);
+      const auto status = node.up() ? node.engine().Look(group) : std::nullopt;
       const bool whole = status && !status->damaged && status->applied_index >= leader->last_index;
       if (!whole) return false;
     }
@@ -259,8 +301,14 @@ void Simulation::Finish() {
 std::string Simulation::Picture() {
   static constexpr std::array kRoles = {"follower", "pre-candidate", "candidate", "leader"};
   std::string picture;
+  if (changes_) {
+    for (const placement::ClusterNode& node : members_->map().Get()->map().nodes) {
+      picture += fmt::format("\n  node {} is {}{}", node.id.value(), NodeStateName(node),
+                             cluster_.At(node.id).up() ? "" : ", down");
+    }
+  }
   for (const auto& [id, node] : cluster_.nodes) {
-    for (const GroupId group : groups_) {
+    for (const GroupId group : changes_ ? members_->Groups() : groups_) {
       const auto status = node->up() ? node->engine().Look(group) : std::nullopt;
       if (!status) continue;
       picture += fmt::format(
@@ -279,7 +327,8 @@ std::string Simulation::Picture() {
 }
 
 Report Simulation::Run() {
-  FoundGroups();
+  if (changes_) FoundCluster();
+  if (!changes_) FoundGroups();
   Storm();
   if (invariants_.broken().empty()) Heal();
   if (invariants_.broken().empty()) Finish();
@@ -289,13 +338,18 @@ Report Simulation::Run() {
   report_.terms = invariants_.terms();
   report_.operations = load_->operations();
   for (const GroupId group : groups_) report_.entries += invariants_.acknowledged(group).value();
+  if (changes_) {
+    report_.nodes_removed = members_->counts().removed;
+    report_.nodes_marked_out = members_->counts().marked_out;
+    report_.nodes_taken_back = members_->counts().taken_back;
+  }
   return report_;
 }
 
 }  // namespace
 
-Report Simulate(uint64_t seed, LoadKind load) {
-  return std::make_unique<Simulation>(seed, load)->Run();
+Report Simulate(uint64_t seed, LoadKind load, Nodes nodes) {
+  return std::make_unique<Simulation>(seed, load, nodes)->Run();
 }
 
 }  // namespace metaring::sim

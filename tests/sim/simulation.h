@@ -14,6 +14,11 @@ namespace metaring::sim {
 // What clients do: load.h.
 enum class LoadKind : uint8_t { kKeys, kTransactions, kFiles };
 
+enum class Nodes : uint8_t {
+  kFixed,     // faults move replicas at random
+  kChanging,  // nodes join, leave, die and return (churn.h), and the controller moves replicas
+};
+
 struct Report {
   std::string failure;  // the first thing that went wrong; empty: nothing did
   uint64_t trace = 0;   // the same for the same seed and program
@@ -24,9 +29,12 @@ struct Report {
   uint64_t snapshots = 0;       // installed
   uint64_t rotted = 0;          // logs
   int64_t longest_call_ns = 0;  // of a client, while nothing went wrong any more
+  uint64_t nodes_removed = 0;
+  uint64_t nodes_marked_out = 0;
+  uint64_t nodes_taken_back = 0;
 };
 
-Report Simulate(uint64_t seed, LoadKind load = LoadKind::kKeys);
+Report Simulate(uint64_t seed, LoadKind load = LoadKind::kKeys, Nodes nodes = Nodes::kFixed);
 
 }  // namespace metaring::sim
 

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A thousand nodes that watch each other and follow the cluster's map, in one process: who they ask
-// (cluster/groups.h), what they think of each other (failure_detector.h) and what a new map asks of
-// them (convergence.h) are production's; the network delays. The map's own group is not
-// here: its replicas have a new map some milliseconds after the first.
+// Large clusters under the production controller. ThousandNodes has heartbeats, failure detection
+// and the spread of maps, without engines. LargeCluster also has Raft, for the map and for slots.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -12,24 +10,26 @@
 #include <memory>
 #include <vector>
 
+#include "kvnode/cluster/controller.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/failure_detector.h"
+#include "kvnode/cluster/map_edit.h"
 #include "kvnode/cluster/map_record.h"
 #include "kvnode/cluster/presence.h"
+#include "kvnode/placement/node_changes.h"
+#include "tests/sim/sim_members.h"
 #include "tests/sim/virtual_time.h"
 #include "tests/unit/placement/maps.h"
 
 namespace metaring::sim {
 namespace {
 
-using cluster::FailureDetector;
 using cluster::MapView;
 
 constexpr uint64_t kNodes = 1000;
 constexpr int64_t kMillisecond = 1'000'000;
 constexpr int64_t kSecond = 1000 * kMillisecond;
 constexpr int64_t kTendEveryNs = 100 * kMillisecond;
-constexpr int64_t kBeatEveryNs = kSecond;
 // A packet is lost, and TCP sends it again.
 constexpr uint64_t kLateOneIn = 50;
 constexpr Lag kLate{200 * kMillisecond, kSecond};
@@ -41,11 +41,10 @@ double ProcessorSeconds() {
 
 struct Member {
   std::shared_ptr<const MapView> view;
-  FailureDetector detector{cluster::FailureLimits()};
+  std::unique_ptr<cluster::Controller> controller;
   cluster::Presence presence;
   bool fetching = false;
   bool up = true;
-  int64_t beat_at_ns = 0;
 };
 
 class ThousandNodes : public testing::Test {
@@ -56,6 +55,7 @@ class ThousandNodes : public testing::Test {
         {.replicas = 3, .write_ack = {}, .founders = {NodeId(1)}, .founded = true});
     Publish(std::move(map));
     for (uint64_t id = 1; id <= kNodes; ++id) {
+      members_[id].controller = std::make_unique<cluster::Controller>(NodeId(id));
       Take(id, newest_);
       time_.In(Lag{0, kTendEveryNs}.Draw(random_), [this, id] { Tend(id); });
     }
@@ -83,7 +83,6 @@ class ThousandNodes : public testing::Test {
     Member& member = members_[id];
     if (member.view && member.view->epoch() >= view->epoch()) return;
     member.view = view;
-    member.detector.Watch(OtherNodes(*view, NodeId(id)), time_.now_ns());
   }
 
   // To a dead node nothing arrives.
@@ -121,15 +120,13 @@ class ThousandNodes : public testing::Test {
     time_.In(kTendEveryNs, [this, id] { Tend(id); });
     Member& member = members_[id];
     if (!member.up) return;
-    for (const cluster::Sign& sign : member.presence.Take()) {
-      member.detector.Heard(sign.node, sign.at_ns);
-      const bool news = sign.map_epoch > member.view->epoch();
-      if (news && !member.fetching) Fetch(id, sign.node.value());
-    }
-    member.detector.Advance(time_.now_ns());
-    if (time_.now_ns() < member.beat_at_ns) return;
-    member.beat_at_ns = time_.now_ns() + kBeatEveryNs;
-    for (const NodeId asked : AskedNodes(*member.view, NodeId(id))) Beat(id, asked.value());
+    cluster::Observations seen;
+    seen.view = member.view;
+    seen.now_ns = time_.now_ns();
+    seen.TakeFrom(member.presence);
+    const cluster::Actions actions = member.controller->Step(seen);
+    if (actions.fetch_map_from && !member.fetching) Fetch(id, actions.fetch_map_from->value());
+    for (const NodeId asked : actions.beat) Beat(id, asked.value());
   }
 
   // Virtual time until all that are up go by the newest map.
@@ -185,7 +182,10 @@ TEST_F(ThousandNodes, WatchingCostsLittle) {
   // Its own questions and their answers; those with the map answer all others.
   EXPECT_LE(messages, 2 * cluster::kControlNodesMax);
   for (uint64_t id = 1; id <= cluster::kControlNodesMax; ++id) {
-    EXPECT_EQ(members_[id].detector.Of(NodeId(kNodes)).liveness, cluster::Liveness::kAlive);
+    const cluster::PeerState& last = members_[id].controller->peers().back();
+    EXPECT_EQ(last.node, NodeId(kNodes));
+    EXPECT_TRUE(last.is_expected);
+    EXPECT_EQ(last.health.liveness, cluster::Liveness::kAlive);
   }
 }
 
@@ -199,6 +199,80 @@ TEST_F(ThousandNodes, ANewMapSaysWhatToDo) {
     EXPECT_EQ(work.create.size(), newest_->ring().SlotsOf(NodeId(id), 3).size() + of_map);
   }
   std::cout << "a plan takes " << (ProcessorSeconds() - begin) / kPlans * 1e3 << " ms\n";
+}
+
+// More nodes than ask each other for heartbeats, so only control nodes can judge the others.
+class LargeCluster : public testing::Test {
+ protected:
+  void Found(int nodes, uint32_t ring_size) {
+    cluster_ = std::make_unique<SimCluster>(nodes, 1, [](NodeId) {
+      NodeOptions options;
+      options.log = SmallLogOptions();
+      return options;
+    });
+    for (const auto& [id, node] : cluster_->nodes) node->Start();
+    members_ =
+        std::make_unique<SimMembers>(SimMembers::Parts{*cluster_, invariants_, kSecond, ring_size,
+                                                       [](SimNode& node) { node.Crash(); }},
+                                     1);
+    cluster_->time.Run(3 * kSecond);
+    members_->Change([nodes](cluster::ClusterState& state) {
+      for (int id = 2; id <= nodes; ++id) {
+        state.map.nodes.push_back(
+            SimMembers::NodeOf(NodeId(static_cast<uint64_t>(id)), std::to_string(id % 8)));
+      }
+      state.map.nodes[0].rack = "1";
+      state.map.tokens = AllocateTokens(state.map);
+      state.map.policy.heal_after_ms = 10'000;
+      return true;
+    });
+    Settle();
+    members_->Change([](cluster::ClusterState& state) {
+      return AddKeyspace(state, "ks", {}, {NodeId(1), NodeId(2), NodeId(3)}).has_value();
+    });
+    Settle();
+  }
+
+  void Settle() {
+    constexpr int kSecondsMax = 600;
+    int seconds = 0;
+    do {
+      cluster_->time.Run(kSecond);
+    } while (!members_->WhyUnsettled().empty() && ++seconds < kSecondsMax);
+    EXPECT_EQ(members_->WhyUnsettled(), "");
+    EXPECT_EQ(invariants_.broken(), "");
+  }
+
+  // Two control nodes and another node die for good, one after the other; then a node is removed.
+  void HealAndRemove() {
+    for (const uint64_t id : {1U, 2U, 19U}) {
+      cluster_->At(NodeId(id)).Crash();
+      Settle();
+    }
+    EXPECT_EQ(members_->counts().marked_out, 3U);
+    EXPECT_EQ(members_->MembersOf(cluster::kMapGroup).size(), cluster::kControlNodesMax);
+    members_->Change([](cluster::ClusterState& state) {
+      return BeginRemoval(state.map, NodeId(3), placement::Force::kNo);
+    });
+    Settle();
+    EXPECT_EQ(members_->counts().removed, 1U);
+    EXPECT_EQ(members_->counts().marked_out, 3U) << "a running node was marked out";
+  }
+
+  Invariants invariants_;
+  std::unique_ptr<SimCluster> cluster_;
+  std::unique_ptr<SimMembers> members_;
+};
+
+TEST_F(LargeCluster, TwentyFourNodesHealAndDrain) {
+  Found(24, 48);
+  HealAndRemove();
+}
+
+// The soak suite runs it.
+TEST_F(LargeCluster, DISABLED_AThousandNodesHealAndDrain) {
+  Found(1000, 2048);
+  HealAndRemove();
 }
 
 }  // namespace

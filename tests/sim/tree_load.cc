@@ -27,7 +27,7 @@ class TreeLoad : public Load {
         time_(parts_.cluster.time),
         fibers_({.time = &time_}),
         keyspace_({parts_.cluster, static_cast<uint32_t>(parts_.groups.size()), parts_.options,
-                   parts_.lease_ns, nullptr},
+                   parts_.lease_ns, nullptr, parts_.map},
                   random_.Next()),
         world_{.invariants = parts_.invariants, .keyspace = keyspace_} {
     time_.Attach(fibers_);

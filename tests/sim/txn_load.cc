@@ -26,7 +26,7 @@ class TxnLoad : public Load {
         time_(parts_.cluster.time),
         fibers_({.time = &time_}),
         keyspace_({parts_.cluster, static_cast<uint32_t>(parts_.groups.size()), parts_.options,
-                   parts_.lease_ns, [this](SimNode& node) { StepOf(node); }},
+                   parts_.lease_ns, [this](SimNode& node) { StepOf(node); }, parts_.map},
                   random_.Next()),
         world_{.invariants = parts_.invariants, .keyspace = keyspace_} {
     time_.Attach(fibers_);

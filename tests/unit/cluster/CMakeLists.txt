@@ -6,3 +6,7 @@ metaring_test(cluster_test
           link_node.cc map_edit_test.cc map_record_test.cc map_wire_test.cc maps.cc messages.cc
           peer_links_test.cc peer_wire_test.cc slot_step_test.cc ../rpc/held_port.cc ../rpc/pki.cc
   DEPS metaring_cluster metaring_sim)
+metaring_test(controller_test ONE_THREAD
+  SOURCES controller_test.cc node_changes_test.cc replica_move_test.cc voter_plan_test.cc
+          ../strong/cluster.cc
+  DEPS metaring_controller metaring_sim_cluster)

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/churn.h"
+
+#include <algorithm>
+#include <array>
+
+#include "kvnode/cluster/map_edit.h"
+#include "kvnode/placement/node_changes.h"
+
+namespace metaring::sim {
+namespace {
+
+constexpr size_t kHoldersMin = 3;
+constexpr int64_t kHealAfterLeases = 8;
+
+}  // namespace
+
+bool Churn::Found() {
+  const auto view = parts_.members.map().Get();
+  if (!view->map().keyspaces.empty()) return true;
+  if (view->map().nodes.size() < first_nodes_) {
+    parts_.members.Change([node = Newcomer()](auto& state) { return PutNode(state, node); });
+    return false;
+  }
+  if (dead_.empty() && !parts_.members.WhyUnsettled().empty()) return false;
+  if (founder_dies_ && dead_.insert(NodeId(3)).second)
+    parts_.faults.Kill(parts_.cluster.At(NodeId(3)));
+  const int64_t rate = random_.OneIn(2) ? 0 : 64 << 10;
+  parts_.members.Change([this, rate](cluster::ClusterState& state) -> Result<bool> {
+    state.map.policy = {kHealAfterLeases * parts_.lease_ns / 1'000'000, 0, rate};
+    RETURN_IF_ERROR(AddKeyspace(state, "ks", parts_.keyspace, {NodeId(1), NodeId(2), NodeId(3)}));
+    return true;
+  });
+  return false;
+}
+
+void Churn::Start() {
+  parts_.cluster.time.In(Lag{parts_.lease_ns, 10 * parts_.lease_ns}.Draw(random_),
+                         [this] { Next(); });
+}
+
+void Churn::Next() {
+  if (stopped_) return;
+  static constexpr std::array kChanges = {&Churn::Join,   &Churn::Remove,  &Churn::Remove,
+                                          &Churn::Cancel, &Churn::Replace, &Churn::Update,
+                                          &Churn::Kill,   &Churn::Kill,    &Churn::Return};
+  (this->*kChanges[random_.Below(kChanges.size())])();
+  Start();
+}
+
+NodeId Churn::AnyMember() {
+  return NodeId(1 + random_.Below(parts_.members.map().Get()->map().nodes.size()));
+}
+
+placement::ClusterNode Churn::Newcomer() {
+  const NodeId id(parts_.members.map().Get()->map().nodes.size() + 1);
+  placement::ClusterNode node = SimMembers::NodeOf(id, random_.OneIn(3) ? "b" : "");
+  node.state = placement::NodeState::kJoining;
+  return node;
+}
+
+size_t Churn::RunningHolders(const placement::ClusterMap& map) const {
+  return static_cast<size_t>(std::ranges::count_if(map.nodes, [this](const auto& node) {
+    return node.TakesTokens() && !dead_.contains(node.id);
+  }));
+}
+
+void Churn::Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit) {
+  parts_.members.Change([this, edit](cluster::ClusterState& state) -> Result<bool> {
+    ASSIGN_OR_RETURN(const bool changed, edit(state));
+    return changed && RunningHolders(state.map) >= kHoldersMin &&
+           state.map.nodes.size() <= parts_.cluster.nodes.size();
+  });
+}
+
+void Churn::Join() {
+  Change([node = Newcomer()](auto& state) { return PutNode(state, node); });
+}
+
+void Churn::Remove() {
+  Change([id = AnyMember()](auto& state) {
+    return BeginRemoval(state.map, id, placement::Force::kNo);
+  });
+}
+
+void Churn::Cancel() {
+  Change([this](cluster::ClusterState& state) -> Result<bool> {
+    for (const placement::ClusterNode& node : state.map.nodes) {
+      if (node.state != placement::NodeState::kLeaving || dead_.contains(node.id)) continue;
+      return CancelRemoval(state.map, NodeId(node.id));
+    }
+    return false;
+  });
+}
+
+void Churn::Replace() {
+  const NodeId id = AnyMember();
+  Change([id, node = Newcomer()](auto& state) { return ReplaceNode(state.map, id, node); });
+}
+
+void Churn::Update() {
+  placement::NodeUpdate update{AnyMember()};
+  if (random_.OneIn(2)) {
+    update.weight = static_cast<uint32_t>(50 + random_.Below(200));
+  } else {
+    update.rack = std::string(1, static_cast<char>('a' + random_.Below(3)));
+  }
+  Change([update](auto& state) { return UpdateNode(state.map, update); });
+}
+
+void Churn::Kill() {
+  const NodeId id = AnyMember();
+  const auto view = parts_.members.map().Get();
+  const auto is_dead = [this](const strong::MemberStatus& each) {
+    return dead_.contains(each.node);
+  };
+  for (const GroupId group : parts_.members.Groups()) {
+    const std::vector<strong::MemberStatus> members = parts_.members.MembersOf(group);
+    if (members.empty() || std::ranges::any_of(members, is_dead)) return;
+  }
+  if (std::ranges::any_of(dead_, [&](NodeId dead) { return view->Find(dead)->IsActive(); })) return;
+  if (RunningHolders(view->map()) <= kHoldersMin) return;
+  dead_.insert(id);
+  parts_.faults.Kill(parts_.cluster.At(id));
+}
+
+// Also a node that was removed meanwhile.
+void Churn::Return() {
+  if (dead_.empty()) return;
+  const auto returns =
+      std::next(dead_.begin(), static_cast<ptrdiff_t>(random_.Below(dead_.size())));
+  parts_.faults.Revive(parts_.cluster.At(*returns));
+  dead_.erase(returns);
+}
+
+}  // namespace metaring::sim

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Churn changes the nodes of a simulated cluster at random: joins, removals, cancelled removals,
+// replacements, new weights and racks, deaths that last, and returns. It stays within what the
+// cluster promises to survive: at least three nodes hold data, and a node dies only when no group
+// counts on another dead one.
+#ifndef METARING_TESTS_SIM_CHURN_H_
+#define METARING_TESTS_SIM_CHURN_H_
+
+#include <cstdint>
+#include <set>
+
+#include "tests/sim/faults.h"
+#include "tests/sim/sim_members.h"
+
+namespace metaring::sim {
+
+// One caller.
+class Churn {
+ public:
+  struct Parts {
+    SimCluster& cluster;
+    SimMembers& members;
+    Faults& faults;
+    placement::KeyspaceOptions keyspace;
+    int64_t lease_ns = 0;
+  };
+  Churn(const Parts& parts, uint64_t seed) : parts_(parts), random_(seed) {}
+
+  // Adds the first nodes and creates the keyspace; sometimes one of its founders is dead by then.
+  // To be called again and again until it returns true.
+  bool Found();
+  void Start();
+  // No further changes. A node that is dead stays so.
+  void Stop() { stopped_ = true; }
+
+ private:
+  void Next();
+  void Join();
+  void Remove();
+  void Cancel();
+  void Replace();
+  void Update();
+  void Kill();
+  void Return();
+  // Applies `edit` unless fewer than three running nodes would hold data.
+  void Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit);
+  size_t RunningHolders(const placement::ClusterMap& map) const;
+  NodeId AnyMember();
+  placement::ClusterNode Newcomer();
+
+  const Parts parts_;
+  Random random_;
+  const size_t first_nodes_ = 3 + random_.Below(3);
+  const bool founder_dies_ = first_nodes_ > 3 && random_.OneIn(2);
+  std::set<NodeId> dead_;
+  bool stopped_ = false;
+};
+
+}  // namespace metaring::sim
+
+#endif  // METARING_TESTS_SIM_CHURN_H_
