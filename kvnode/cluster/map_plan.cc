@@ -156,8 +156,8 @@ std::string HealingHoldText(HealingHold hold) {
       return "healing is suspended because more than a third of the nodes are down; start them, or "
              "remove those that are lost with `kvctl cluster remove`";
     case HealingHold::kTooFewNodes:
-      return "a node is down and too few nodes are left to rebuild its replicas; start it, or add "
-             "a node with `kvctl cluster add`";
+      return "healing is suspended because too few nodes are left; start the node that is down, or "
+             "add a node with `kvctl cluster add`";
   }
   return "";
 }

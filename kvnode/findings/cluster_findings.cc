@@ -32,6 +32,13 @@ std::string SlotCount(uint64_t count) {
 }
 
 Finding Silent(const NodeFacts& facts) {
+  if (facts.node.out && facts.node.state != placement::NodeState::kLeaving) {
+    return {Severity::kProblem, "answer",
+            fmt::format("{} does not answer and is out: its slots were assigned to other nodes",
+                        Escaped(facts.node.name)),
+            "start it to have it taken back or, if it is lost, remove it",
+            fmt::format("kvctl cluster remove {}", facts.node.id.value())};
+  }
   return {Severity::kProblem, "answer",
           fmt::format("{} does not answer: {}", Escaped(facts.node.name), facts.error->message),
           "its log says why, on " + HostOf(facts.node), kReadLog};
@@ -112,6 +119,7 @@ struct KnownWarning {
 };
 constexpr std::string_view kOfSetting = "should be the same";
 constexpr KnownWarning kKnownWarnings[] = {
+    {"healing is suspended", "healing", "see which nodes are down", "kvctl status"},
     {"revocation list", "certificate", "renew it where ca.key is, and copy ca.crl to every node",
      "kvctl cert revoke --renew"},
     {"CA certificate", "certificate",

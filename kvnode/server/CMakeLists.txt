@@ -32,7 +32,7 @@ metaring_library(metaring_server
           api/recovery_service.cc member/forced_recovery.cc member/keyspace_splits.cc
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
-          status/status_page.cc
+          status/keyspace_list.cc status/status_page.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
        metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD)

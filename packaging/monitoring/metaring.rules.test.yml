@@ -217,3 +217,49 @@ tests:
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, state: up, severity: page}
             exp_annotations: {summary: "the mount at a reaches no node"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_cluster_nodes{job="metaring", instance="a", state="out"}'
+        values: "1x70"
+    alert_rule_test:
+      - alertname: MetaringNodeOut
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {job: metaring, severity: ticket}
+            exp_annotations: {summary: "1 nodes are out: start them or remove them"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_cluster_healing_blocked{job="metaring", instance="a"}'
+        values: "1x10"
+    alert_rule_test:
+      - alertname: MetaringHealingBlocked
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: metaring, severity: page}
+            exp_annotations: {summary: "nodes are down and their replicas cannot be rebuilt automatically"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_cluster_maintenance{job="metaring", instance="a"}'
+        values: "1x800"
+    alert_rule_test:
+      - alertname: MetaringMaintenanceLeftOn
+        eval_time: 13h
+        exp_alerts:
+          - exp_labels: {job: metaring, severity: ticket}
+            exp_annotations: {summary: "healing has been suspended for maintenance for 12 hours"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_cluster_moving{job="metaring", instance="a"}'
+        values: "7x30"
+      - series: 'metaring_cluster_moved_bytes_total{job="metaring", instance="a"}'
+        values: "100x30"
+    alert_rule_test:
+      - alertname: MetaringMovementStalled
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: metaring, severity: ticket}
+            exp_annotations: {summary: "7 slots should move, but no data is being sent"}

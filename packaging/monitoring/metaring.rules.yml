@@ -33,6 +33,36 @@ groups:
         annotations:
           summary: "{{ $value }} slots have fewer replicas than they should"
 
+      - alert: MetaringNodeOut
+        expr: max by (job) (metaring_cluster_nodes{state="out"}) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} nodes are out: start them or remove them"
+
+      - alert: MetaringHealingBlocked
+        expr: max by (job) (metaring_cluster_healing_blocked) == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "nodes are down and their replicas cannot be rebuilt automatically"
+
+      - alert: MetaringMaintenanceLeftOn
+        expr: max by (job) (metaring_cluster_maintenance) == 1
+        for: 12h
+        labels: {severity: ticket}
+        annotations:
+          summary: "healing has been suspended for maintenance for 12 hours"
+
+      - alert: MetaringMovementStalled
+        expr: >-
+          sum by (job) (metaring_cluster_moving) > 0
+          and sum by (job) (rate(metaring_cluster_moved_bytes_total[10m])) == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} slots should move, but no data is being sent"
+
       - alert: MetaringReplicaBehind
         expr: metaring_raft_lag_entries > 10000
         for: 15m

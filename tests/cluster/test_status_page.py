@@ -5,12 +5,14 @@
 import json
 import os
 import pathlib
+import re
 import urllib.request
 from urllib.parse import urlsplit
 
 from browser import Browser
 from cluster_harness import Cluster
-from harness import ClusterTest, main, wait_until
+from harness import ClusterTest, main, run, wait_until
+from node_harness import KVCTL
 
 # Where pictures of the page are kept, to look at; nowhere: none are made.
 PICTURES = os.environ.get('METARING_PICTURES')
@@ -77,6 +79,23 @@ class StatusPage(ClusterTest):
         second.start()
         browser.await_text('#sentence', WELL)
         self.assertEqual(browser.text('#findings'), '')
+
+    def test_keyspaces_volumes_and_movement_are_shown(self):
+        first = self.cluster.nodes[0]
+        admin = ['-e', self.cluster.endpoints, '--ca', first.pki / 'ca.crt',
+                 '--cert', first.pki / 'root.crt', '--key', first.pki / 'root.key']
+        run(KVCTL, 'volume', 'create', 'home', *admin)
+        run(KVCTL, 'keyspace', 'create', 'paths', '--placement', 'parent', *admin)
+        wait_until(lambda: re.search(r'home\s+volume.*ks\s+keyspace.*paths\s+keyspace',
+                                     self.browser.text('#keyspaces'), re.S), 'all are listed')
+        self.browser.await_text('#movement', 'rebuilt after 10 minutes')
+        run(KVCTL, 'cluster', 'maintenance', 'on', *admin)
+        self.cluster.nodes[1].kill()  # without it the next removal cannot finish
+        run(KVCTL, 'cluster', 'remove', 3, '--force', '--yes', *admin)
+        self.browser.await_text('#movement', 'Moving 65 slots')
+        self.assertIn('suspended for maintenance', self.browser.text('#movement'))
+        self.assertRegex(self.browser.text('#nodes tbody'), r'node-3\s+\S+\s+leaving')
+        self.take_pictures('moving')
 
     def test_the_page_outlives_its_node(self):
         first = self.cluster.nodes[0]

@@ -7,7 +7,6 @@
 #include <array>
 #include <charconv>
 #include <optional>
-#include <span>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/user_input.h"
@@ -25,17 +24,14 @@ constexpr std::array<PolicyUnit, 4> kTimeUnits{
 constexpr std::array<PolicyUnit, 3> kByteUnits{{{'G', 1 << 30}, {'M', 1 << 20}, {'K', 1 << 10}}};
 constexpr size_t kQuantityBytesMax = 24;  // with 32-bit numbers, no sum overflows
 
-// Takes a number and its unit from the front of `text`. Only the last number may lack a unit, and
-// only if `bare` is its size.
-std::optional<int64_t> TakeQuantity(std::string_view& text, std::span<const PolicyUnit> units,
-                                    std::optional<int64_t> bare) {
+// Takes a number and its unit from the front of `text`.
+std::optional<int64_t> TakeMilliseconds(std::string_view& text) {
   uint32_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc()) return std::nullopt;
   text.remove_prefix(static_cast<size_t>(end - text.data()));
-  if (text.empty()) return bare ? std::optional<int64_t>(*bare * number) : std::nullopt;
-  const auto unit = std::ranges::find(units, text.front(), &PolicyUnit::letter);
-  if (unit == units.end()) return std::nullopt;
+  if (error != std::errc() || text.empty()) return std::nullopt;
+  const auto* const unit = std::ranges::find(kTimeUnits, text.front(), &PolicyUnit::letter);
+  if (unit == kTimeUnits.end()) return std::nullopt;
   text.remove_prefix(1);
   return unit->size * number;
 }
@@ -47,7 +43,7 @@ Result<int64_t> ParseDurationMs(std::string_view what, std::string_view text) {
   int64_t ms = 0;
   bool valid = text.size() <= kQuantityBytesMax;
   while (valid && !rest.empty()) {
-    const auto part = TakeQuantity(rest, kTimeUnits, std::nullopt);
+    const auto part = TakeMilliseconds(rest);
     valid = part.has_value();
     ms += part.value_or(0);
   }
@@ -58,7 +54,7 @@ Result<int64_t> ParseDurationMs(std::string_view what, std::string_view text) {
 }
 
 Result<int64_t> ParseByteRate(std::string_view what, std::string_view text) {
-  const auto bytes = ParseSize(text);
+  const std::optional<uint64_t> bytes = ParseSize(text);
   if (bytes && *bytes > 0 && *bytes <= INT64_MAX) return static_cast<int64_t>(*bytes);
   return Fail(
       ErrorCode::kInvalidArgument,

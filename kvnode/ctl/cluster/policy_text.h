@@ -16,7 +16,7 @@ namespace metaring::ctl {
 // A positive whole number and one of the units s, m, h and d, in milliseconds; several may follow
 // each other, as in 1h30m. kInvalidArgument, naming `what`.
 Result<int64_t> ParseDurationMs(std::string_view what, std::string_view text);
-// A positive whole number of bytes, with K, M or G for powers of 1024. kInvalidArgument.
+// A positive size (base/user_input.h). kInvalidArgument.
 Result<int64_t> ParseByteRate(std::string_view what, std::string_view text);
 
 // What the parsers accept, or "off" for 0.

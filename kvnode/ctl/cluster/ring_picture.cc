@@ -74,7 +74,7 @@ std::string RingPicture::Table() const {
     const placement::NodeLoad load = LoadOf(loads_, node.id);
     text += fmt::format(fmt::runtime(kRow), LetterOf(i), node.id.value(), Escaped(node.name),
                         node.rack.empty() ? "-" : Escaped(node.rack),
-                        placement::NodeStateName(node.state), node.weight, TokensOf(node.id),
+                        placement::NodeStateName(node), node.weight, TokensOf(node.id),
                         load.replicas, fmt::format("{:.1f}%", Percent(load.replicas, all)),
                         fmt::format("{:.1f}%", Percent(load.fair_replicas, all)), load.primaries);
   }

@@ -110,6 +110,7 @@ Result<int> Up(const DevArguments& args) {
 
 Result<int> ShowStatus(const DevArguments& args) {
   ASSIGN_OR_RETURN(const DevCluster cluster, ClusterOf(args));
+  RETURN_IF_ERROR(cluster.NoteRemoved());
   ASSIGN_OR_RETURN(const std::vector<DevNode> nodes, cluster.Look());
   if (args.output == "json") {
     RETURN_IF_ERROR(PrintJson(ToJson(cluster, nodes)));

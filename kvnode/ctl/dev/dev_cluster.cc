@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <map>
 #include <set>
 #include <sstream>
 #include <thread>
@@ -14,6 +15,7 @@
 #include "kvnode/base/input_file.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/dev/process.h"
 
 namespace metaring::ctl {
@@ -27,6 +29,7 @@ constexpr std::chrono::milliseconds kTry{500};
 constexpr size_t kLogTailMax = 400;
 constexpr size_t kPortsOfNode = 3;  // for clients, nodes and /metrics
 constexpr const char* kMark = "metaring-dev";
+constexpr const char* kRemovedMark = "/removed";  // in a node's directory
 
 std::string NameOf(unsigned number) {
   return fmt::format("node-{}", number);
@@ -79,6 +82,7 @@ Result<std::vector<ReservedPort>> ReservePorts(size_t count, const std::vector<D
 
 Result<DevNode> DevCluster::LookAt(unsigned number) const {
   DevNode node;
+  node.number = number;
   node.name = NameOf(number);
   node.config_file = Path(node.name + "/kvnode.toml");
   node.log_file = Path(node.name + "/kvnode.log");
@@ -92,11 +96,46 @@ Result<DevNode> DevCluster::LookAt(unsigned number) const {
   return node;
 }
 
+unsigned DevCluster::NumbersUsed() const {
+  unsigned used = 0;
+  while (::access(Path(NameOf(used + 1) + "/kvnode.toml").c_str(), F_OK) == 0) ++used;
+  return used;
+}
+
+Status DevCluster::NoteRemoved() const {
+  const auto nodes = Look();
+  const auto config = client::LoadClientConfig(admin_config());
+  if (!nodes || !config) return {};  // there is no cluster yet
+  ASSIGN_OR_RETURN(const client::RemoteOptions options, client::RemoteOptionsOf(*config));
+  std::vector<Result<client::RemoteOptions>> running;
+  for (const DevNode& node : *nodes) {
+    ASSIGN_OR_RETURN(client::Endpoint endpoint, client::ParseEndpoint(node.endpoint));
+    if (node.pid) running.emplace_back(OptionsOfEndpoint(options, std::move(endpoint)));
+  }
+  std::vector<client::ClusterMap> maps(running.size());
+  AskEach(running, [&](size_t i, client::RemoteCluster& node) -> Status {
+    ASSIGN_OR_RETURN(const client::NodeHello hello, node.Connect(kTry));
+    if (hello.cluster_id.empty()) return {};
+    ASSIGN_OR_RETURN(maps[i], client::RemoteAdmin(node).GetClusterMap(node.DefaultDeadline()));
+    return {};
+  });
+  for (const DevNode& node : *nodes) {
+    const auto says_removed = [&node](const client::ClusterMap& map) {
+      const client::ClusterNode* const known = FindNode(map, NodeId(node.number));
+      return known != nullptr && known->state == placement::NodeState::kRemoved;
+    };
+    if (std::ranges::none_of(maps, says_removed)) continue;
+    const auto command = node.pid ? CommandLineOf(*node.pid) : std::vector<std::string>();
+    if (IsNode(command, node)) RETURN_IF_ERROR(Terminate(*node.pid, command, kEndMax));
+    RETURN_IF_ERROR(WriteText(Path(node.name + kRemovedMark), "removed from the cluster\n"));
+  }
+  return {};
+}
+
 Result<std::vector<DevNode>> DevCluster::Look() const {
   std::vector<DevNode> nodes;
-  for (unsigned number = 1; number <= kDevNodesMax; ++number) {
-    const std::string config = Path(NameOf(number) + "/kvnode.toml");
-    if (::access(config.c_str(), F_OK) != 0) break;
+  for (unsigned number = 1, used = NumbersUsed(); number <= used; ++number) {
+    if (::access(Path(NameOf(number) + kRemovedMark).c_str(), F_OK) == 0) continue;
     ASSIGN_OR_RETURN(DevNode node, LookAt(number));
     nodes.push_back(std::move(node));
   }
@@ -135,11 +174,10 @@ Result<std::vector<ReservedPort>> DevCluster::MakeMissing(const DevWish& wish,
   const auto count = static_cast<unsigned>(there.size());
   const unsigned wanted = wish.nodes == 0 ? std::max(1U, count) : wish.nodes;
   if (wanted < count) {
-    return Fail(
-        ErrorCode::kInvalidArgument,
-        fmt::format(
-            "--nodes {}: the cluster already has {} nodes, and `kvctl dev` cannot remove nodes",
-            wanted, count));
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("--nodes {}: the cluster already has {} nodes; use `kvctl cluster "
+                            "remove` to remove one",
+                            wanted, count));
   }
   if (there.empty()) {
     RETURN_IF_ERROR(MakePrivate(Path("pki")));
@@ -148,9 +186,10 @@ Result<std::vector<ReservedPort>> DevCluster::MakeMissing(const DevWish& wish,
   const unsigned racks = wish.racks == 0 ? RacksOf(there) : wish.racks;
   ASSIGN_OR_RETURN(std::vector<ReservedPort> ports,
                    ReservePorts(kPortsOfNode * (wanted - count), there));
-  for (unsigned number = count; number < wanted; ++number) {
-    const auto own = std::span(ports).subspan(kPortsOfNode * (number - count), kPortsOfNode);
-    RETURN_IF_ERROR(MakeNode(number + 1, racks, own));
+  const unsigned used = NumbersUsed();
+  for (unsigned i = 0; i < wanted - count; ++i) {
+    const auto own = std::span(ports).subspan(kPortsOfNode * i, kPortsOfNode);
+    RETURN_IF_ERROR(MakeNode(used + i + 1, racks, own));
   }
   return ports;
 }
@@ -220,6 +259,7 @@ Status DevCluster::Up(const DevWish& wish, const Say& say) const {
   RETURN_IF_ERROR(RefuseForeign());
   RETURN_IF_ERROR(MakePrivate(directory_));
   ASSIGN_OR_RETURN(const HeldFile lock, HeldFile::Lock(Path(kMark)));
+  RETURN_IF_ERROR(NoteRemoved());
   std::vector<DevNode> there;
   if (auto found = Look(); found) {
     there = *std::move(found);
@@ -233,7 +273,13 @@ Status DevCluster::Up(const DevWish& wish, const Say& say) const {
     if (node.pid) continue;
     ASSIGN_OR_RETURN(node.pid, Start(node));
   }
-  for (const DevNode& node : nodes) RETURN_IF_ERROR(AwaitAnswer(node));
+  // A node that was removed does not start, and only the others can tell that.
+  std::map<unsigned, Status> answers;
+  for (const DevNode& node : nodes) answers[node.number] = AwaitAnswer(node);
+  RETURN_IF_ERROR(NoteRemoved());
+  ASSIGN_OR_RETURN(nodes, Look());
+  for (const DevNode& node : nodes) RETURN_IF_ERROR(answers[node.number]);
+  RETURN_IF_ERROR(WriteClientConfigs(nodes));
   return Join(nodes, wish, say);
 }
 
@@ -242,6 +288,7 @@ Status DevCluster::Up(const DevWish& wish, const Say& say) const {
 Status DevCluster::Down() const {
   RETURN_IF_ERROR(Look());
   ASSIGN_OR_RETURN(const HeldFile lock, HeldFile::Lock(Path(kMark)));
+  (void)NoteRemoved();  // the next `up` tries again; it must not keep nodes from being stopped
   ASSIGN_OR_RETURN(const std::vector<DevNode> nodes, Look());
   std::vector<Status> outcomes(nodes.size());
   std::vector<std::thread> threads;

@@ -32,6 +32,7 @@ inline constexpr uint32_t kDevRingSize = 64;
 inline constexpr unsigned kDevNodesMax = 64;
 
 struct DevNode {
+  unsigned number = 0;        // also its node id
   std::string name;           // node-1
   std::string rack;           // empty: none
   std::string endpoint;       // HOST:PORT for clients
@@ -64,7 +65,10 @@ class DevCluster {
   // makes one cluster of them. kExists: the directory holds something else; kBusy: somebody else is
   // at it; kInvalidArgument: there are more nodes than are wished for. `say` as SetUpCluster's.
   Status Up(const DevWish& wish, const Say& say) const;
-  // From node-1 on. kNotFound: there is no such cluster.
+  // Asks the running nodes which nodes were removed from the cluster, and leaves those out from now
+  // on. Their directories stay, so that their numbers are not used again.
+  Status NoteRemoved() const;
+  // From node-1 on, without removed nodes. kNotFound: there is no such cluster.
   Result<std::vector<DevNode>> Look() const;
   // Ends the nodes by SIGTERM, all at once, and waits for them.
   Status Down() const;
@@ -72,6 +76,7 @@ class DevCluster {
  private:
   Status RefuseForeign() const;
   Result<DevNode> LookAt(unsigned number) const;
+  unsigned NumbersUsed() const;
   // Returns the ports of the new nodes, which the caller keeps until the nodes listen on them.
   Result<std::vector<ReservedPort>> MakeMissing(const DevWish& wish,
                                                 const std::vector<DevNode>& there) const;

@@ -118,6 +118,8 @@ json ClusterSight::NodesJson() const {
          {"peer_address", node.peer_address},
          {"weight", node.weight},
          {"state", placement::NodeStateName(node.state)},
+         {"out", node.out},
+         {"nearly_full", std::ranges::count(parts_.view->map().full_nodes, node.id) > 0},
          {"liveness", sight.liveness ? json(client::LivenessName(*sight.liveness)) : json()},
          {"silent_ms", sight.silent.count()},
          {"map_epoch", sight.map_epoch},
@@ -136,6 +138,19 @@ json ClusterSight::SlotsJson() const {
           {"lacking", lacking_slots()},
           {"stopped", stopped_slots_},
           {"lacking_runs", std::move(runs)}};
+}
+
+json ClusterSight::MovementJson() const {
+  const placement::ClusterMap& map = parts_.view->map();
+  uint64_t moving = parts_.report.replicas.moving;
+  for (const MemberReport::Peer& peer : parts_.report.peers) {
+    if (peer.health.liveness == cluster::Liveness::kAlive) moving += peer.report.moving;
+  }
+  const bool heals = map.version >= placement::kClusterVersion2;
+  return {{"moving", moving},
+          {"heal_after_ms", heals ? map.policy.heal_after_ms : 0},
+          {"maintenance", map.policy.maintenance_until_ms != 0},
+          {"move_bytes_per_second", map.policy.move_bytes_per_second}};
 }
 
 json ClusterSight::RingJson() const {

@@ -73,6 +73,8 @@ class ClusterSight {
 
   nlohmann::json NodesJson() const;
   nlohmann::json SlotsJson() const;
+  // The healing policy, and the groups that move according to the nodes that this one hears.
+  nlohmann::json MovementJson() const;
   // Where the slots are, which changes with the map alone: runs of slots that have the same nodes,
   // [how many, node, node, node], the preferred leader first.
   nlohmann::json RingJson() const;

@@ -74,6 +74,7 @@ class Member : private cluster::PeerEvents {
   const NodeIdentity& identity() const { return store_->identity(); }
   cluster::PeerInbox& inbox() { return *inbox_; }
   MapKeeper& keeper() { return *keeper_; }
+  const KeyspaceTable& keyspaces() const { return parts_.keyspaces; }
   const cluster::CurrentMap& map() const { return map_; }
   EngineLoop& loop() const { return store_->loop(); }
   const GroupReads& reads() const { return replicated_->reads; }

@@ -3,12 +3,14 @@
 
 #include <fmt/format.h>
 
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <utility>
 
 #include "kvnode/base/clock.h"
 #include "kvnode/findings/cluster_findings.h"
+#include "kvnode/server/status/keyspace_list.h"
 #include "kvnode/server/status/page_files.h"
 
 namespace metaring::server {
@@ -107,8 +109,8 @@ json OwnJson(const Operators::Parts& parts, const client::HealthReport& health,
 }
 
 // `known_epoch`: the ring of that epoch is known to who asks.
-json StatusJson(const Operators::Parts& parts, const Numbers& numbers,
-                std::string_view known_epoch) {
+json StatusJson(const Operators::Parts& parts, const Numbers& numbers, std::string_view known_epoch,
+                KeyspaceList& keyspaces) {
   const client::HealthReport health = HealthOf(parts.facts);
   json status = OwnJson(parts, health, numbers);
   const auto judge = [&](const std::string& sentence, const std::vector<Finding>& findings) {
@@ -116,7 +118,7 @@ json StatusJson(const Operators::Parts& parts, const Numbers& numbers,
     status["well"] = CountWith(findings, Severity::kProblem) == 0;
     status["findings"] = findings::FindingsJson(findings);
   };
-  const Member* const member = parts.membership.Get();
+  Member* const member = parts.membership.Get();
   if (member == nullptr) {
     const Finding finding = Waiting(parts.facts);
     judge(fmt::format("Not serving: {}.", finding.text), {finding});
@@ -131,6 +133,9 @@ json StatusJson(const Operators::Parts& parts, const Numbers& numbers,
   status["self"].update(ReplicasJson(report));
   status["nodes"] = sight.NodesJson();
   status["slots"] = sight.SlotsJson();
+  status["movement"] = sight.MovementJson();
+  status["keyspace_count"] = sight.keyspaces().size();
+  status["keyspaces"] = keyspaces.ToJson(*member, SystemClock().MonotonicNanos());
   if (known_epoch != std::to_string(sight.epoch())) status["ring"] = sight.RingJson();
   status["store"] = Group(numbers, "metaring_store_", kStoreNumbers);
   return status;
@@ -146,17 +151,19 @@ void AddStatusPage(http::Listener& pages, const Operators::Parts& parts,
           200, file.content, file.type, {{"Content-Security-Policy", kPagePolicy}}};
     });
   }
-  pages.Add("/status.json", [parts, numbers = std::move(numbers)](const http::Request& request) {
-    constexpr std::string_view kEpoch = "epoch=";
-    const std::string_view query = request.query;
-    const std::string_view known = query.starts_with(kEpoch) ? query.substr(kEpoch.size()) : "";
-    // Names come from outside, and need not be UTF-8.
-    return http::Response{
-        200,
-        StatusJson(parts, numbers(), known).dump(-1, ' ', false, json::error_handler_t::replace) +
-            "\n",
-        "application/json"};
-  });
+  pages.Add(
+      "/status.json", [parts, numbers = std::move(numbers),
+                       keyspaces = std::make_shared<KeyspaceList>()](const http::Request& request) {
+        constexpr std::string_view kEpoch = "epoch=";
+        const std::string_view query = request.query;
+        const std::string_view known = query.starts_with(kEpoch) ? query.substr(kEpoch.size()) : "";
+        // Names come from outside, and need not be UTF-8.
+        return http::Response{200,
+                              StatusJson(parts, numbers(), known, *keyspaces)
+                                      .dump(-1, ' ', false, json::error_handler_t::replace) +
+                                  "\n",
+                              "application/json"};
+      });
 }
 
 }  // namespace metaring::server

@@ -2,7 +2,7 @@
 //
 // The table of nodes. A row is made once and changed where it changes; a click, or Enter, shows
 // what is known of its node, and Escape hides it. Of many nodes those in trouble come first.
-import {brief, count, describe, duration, element, plural, say} from './format.js';
+import {brief, bytes, count, describe, duration, element, plural, say} from './format.js';
 import {TONES} from './ring.js';
 
 const FEW = 20;  // so many are shown in their order, without a field to search in
@@ -13,11 +13,14 @@ const filter = document.getElementById('filter');
 const rows = new Map();  // by id
 
 const isMissing = (node) => node.liveness === 'suspect' || node.liveness === 'dead';
-const isOdd = (node) => isMissing(node) || node.state !== 'up';
+const isOdd = (node) => isMissing(node) || node.state !== 'up' || node.out || node.nearly_full;
 
 function stateOf(node) {
-  if (isMissing(node)) return `silent ${brief(node.silent_ms / 1000)}`;
-  if (node.state !== 'up') return node.state;
+  const state = node.out && node.state !== 'leaving' ? 'out' : node.state;
+  const silence = `silent ${brief(node.silent_ms / 1000)}`;
+  if (isMissing(node)) return state === 'up' ? silence : `${state}, ${silence}`;
+  if (state !== 'up') return state;
+  if (node.nearly_full) return 'nearly full';
   return node.liveness === 'alive' ? 'up' : 'not known here';
 }
 
@@ -77,6 +80,14 @@ function summaryOf(nodes) {
     `${missing ? `${count(missing)} of them silent` : 'none of them silent'}`;
 }
 
+function movementOf({moving, heal_after_ms: delay, maintenance, move_bytes_per_second: limit}) {
+  const pace = limit ? ` at up to ${bytes(limit)}/s per node` : '';
+  const moves = moving ? `Moving ${plural(moving, 'slot')}${pace}. ` : '';
+  if (maintenance) return `${moves}Healing is suspended for maintenance.`;
+  if (!delay) return `${moves}Automatic healing is off.`;
+  return `${moves}A dead node's replicas are rebuilt after ${duration(delay / 1000)}.`;
+}
+
 function matches(node, words) {
   const text = `${node.name} ${node.rack} ${stateOf(node)}`.toLowerCase();
   return words.every((word) => text.includes(word));
@@ -101,6 +112,7 @@ export function showNodes(status, chosen, choose) {
     if (focused?.isConnected) focused.focus();
   }
   say(document.getElementById('nodes-summary'), summaryOf(nodes));
+  say(document.getElementById('movement'), movementOf(status.movement));
   document.getElementById('search').hidden = !many;
   const more = document.getElementById('more');
   more.hidden = listed.length <= ROWS_MAX;

@@ -109,6 +109,23 @@ function showOwn() {
   showFact('Running', `${self.software}, for ${duration(self.uptime_seconds)}`, null);
 }
 
+// --- keyspaces -----------------------------------------------------------------------------------
+
+function showKeyspaces({keyspaces = [], keyspace_count: total = 0}) {
+  $('keyspaces').hidden = keyspaces.length === 0;
+  $('more-keyspaces').hidden = total <= keyspaces.length;
+  say($('more-keyspaces'), `and ${count(total - keyspaces.length)} more; see kvctl keyspace list`);
+  const body = $('keyspaces').querySelector('tbody');
+  const key = JSON.stringify(keyspaces);
+  if (body.dataset.key === key) return;
+  body.dataset.key = key;
+  body.replaceChildren(...keyspaces.map(({name, volume, write_ack: ack, replicas}) =>
+    element('tr', {}, element('th', {scope: 'row'}, name),
+      element('td', {}, volume === null ? '…' : volume ? 'volume' : 'keyspace'),
+      element('td', {class: 'wide'}, ack === 'majority' ? 'a majority' : 'all in-sync replicas'),
+      element('td', {class: 'number'}, count(replicas)))));
+}
+
 // --- all -----------------------------------------------------------------------------------------
 
 function choose(id) {
@@ -130,6 +147,7 @@ function show() {
   say($('viewpoint'), `${cluster}as ${status.self.name} sees it now`);
   showLoad(status);
   showOwn();
+  showKeyspaces(status);
   showCluster();
   $('load').hidden = $('own').hidden = false;
   $('cluster').hidden = !status.nodes;
