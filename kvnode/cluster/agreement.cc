@@ -52,8 +52,8 @@ std::map<std::string, std::string> Disagreements(
           nodes.size() == 1 ? "" : fmt::format(" and {} more", nodes.size() - 1);
       there.push_back(fmt::format("{} on {}{}", Escaped(value), name_of(nodes[0]), more));
     }
-    all[option] = fmt::format("{} is {}, {} on this node: it should be the same", option,
-                              fmt::join(there, ", "), own.at(option));
+    all[option] = fmt::format("{} is {} but {} on this node; it should be the same on all nodes",
+                              option, fmt::join(there, ", "), own.at(option));
   }
   return all;
 }

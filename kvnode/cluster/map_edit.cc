@@ -33,7 +33,7 @@ auto FindClass(ClusterMap& map, uint32_t replicas, placement::WriteAck write_ack
 }
 
 Error NoKeyspace(const std::string& name) {
-  return {ErrorCode::kNotFound, fmt::format("there is no keyspace \"{}\"", Escaped(name))};
+  return {ErrorCode::kNotFound, fmt::format("keyspace \"{}\" does not exist", Escaped(name))};
 }
 
 auto FindKeyspace(ClusterMap& map, const std::string& name) {
@@ -77,13 +77,14 @@ Result<bool> PutNode(ClusterState& state, const ClusterNode& wanted) {
   if (known != nullptr && known->name != node.name) {
     return Fail(
         ErrorCode::kExists,
-        fmt::format("\"{}\" has the id {}, which is that of \"{}\" for ever: give it another "
-                    "one (node.id)",
+        fmt::format("node \"{}\" has the id {}, which belongs to \"{}\"; give it an unused node.id",
                     Escaped(node.name), node.id.value(), known->name));
   }
   if (known != nullptr && known->state == placement::NodeState::kRemoved) {
-    return Fail(ErrorCode::kExists,
-                fmt::format("node {} was removed: ids are never used again", node.id.value()));
+    return Fail(
+        ErrorCode::kExists,
+        fmt::format("node {} was removed and its id cannot be reused; give it an unused node.id",
+                    node.id.value()));
   }
   if (known != nullptr) {
     node.directory = known->directory;
@@ -111,7 +112,7 @@ Result<bool> SetAddresses(ClusterState& state, NodeId node, const std::string& a
                           const std::string& peer_address) {
   ClusterNode* const known = Find(state.map, node);
   if (known == nullptr) {
-    return Fail(ErrorCode::kNotFound, fmt::format("there is no node {}", node.value()));
+    return Fail(ErrorCode::kNotFound, fmt::format("node {} does not exist", node.value()));
   }
   if (known->address == address && known->peer_address == peer_address) return false;
   known->address = address;
@@ -122,7 +123,7 @@ Result<bool> SetAddresses(ClusterState& state, NodeId node, const std::string& a
 Result<bool> ReplaceDirectory(ClusterState& state, NodeId node, uint64_t directory) {
   ClusterNode* const known = Find(state.map, node);
   if (known == nullptr) {
-    return Fail(ErrorCode::kNotFound, fmt::format("there is no node {}", node.value()));
+    return Fail(ErrorCode::kNotFound, fmt::format("node {} does not exist", node.value()));
   }
   if (known->directory == directory) return false;
   known->directory = directory;
@@ -141,7 +142,8 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
   }
   if (map.keyspaces.size() >= placement::kKeyspacesMax) {
     return Fail(ErrorCode::kTooBig,
-                fmt::format("there are {} keyspaces; that is the limit", placement::kKeyspacesMax));
+                fmt::format("cannot create the keyspace: the limit of {} keyspaces is reached",
+                            placement::kKeyspacesMax));
   }
   KeyspaceInfo info{name, map.keyspace_id_next, options};
   map.keyspace_id_next = KeyspaceId(info.id.value() + 1);
@@ -170,7 +172,7 @@ Result<bool> FinishKeyspace(ClusterState& state, const std::string& name) {
 Result<bool> MarkFounded(ClusterState& state, const ReplicaClass& replica_class) {
   const auto found = FindClass(state.map, replica_class.replicas, replica_class.write_ack);
   if (found == state.map.classes.end()) {
-    return Fail(ErrorCode::kNotFound, "there is no such replica class");
+    return Fail(ErrorCode::kNotFound, "the replica class does not exist");
   }
   if (found->founded) return false;
   found->founded = true;
@@ -197,7 +199,7 @@ Result<bool> SetGrant(ClusterState& state, const Grant& grant) {
   }
   if (grants.size() >= kGrantsMax) {
     return Fail(ErrorCode::kTooBig,
-                fmt::format("there are {} grants; that is the limit", kGrantsMax));
+                fmt::format("cannot add the grant: the limit of {} grants is reached", kGrantsMax));
   }
   grants.insert(at, grant);
   return true;

@@ -13,7 +13,7 @@ namespace metaring::cluster {
 namespace {
 
 tl::unexpected<Error> Damaged(std::string_view what) {
-  return Fail(ErrorCode::kCorrupt, fmt::format("the record of the cluster map: {}", what));
+  return Fail(ErrorCode::kCorrupt, fmt::format("the stored cluster map is damaged: {}", what));
 }
 
 }  // namespace
@@ -38,7 +38,7 @@ Result<ClusterState> DecodeMap(ByteView record) {
                             format, placement::kClusterVersionMax));
   }
   const uint64_t checksum = reader.LittleU64();
-  if (!reader.ok()) return Damaged("it is cut short");
+  if (!reader.ok()) return Damaged("it is truncated");
   if (Xxh3(reader.rest()) != checksum) return Damaged("its checksum is wrong");
   rpc::Decoded<wire::FetchMapReply> body(reader.rest());
   if (!body.status()) return Damaged(body.status().error().message);

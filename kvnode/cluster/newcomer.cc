@@ -44,12 +44,13 @@ Result<decltype(ResultStruct::success)> Ask(rpc::Channel& channel, ByteView meth
 Result<NewcomerIdentity> IdentityOf(wire::IdentifyReply&& reply) {
   NewcomerIdentity identity;
   if (reply.__isset.cluster_id) identity.cluster_id = std::move(reply.cluster_id);
-  if (reply.node_id < 1) return Fail(ErrorCode::kInvalidArgument, "it says no node id");
+  if (reply.node_id < 1) return Fail(ErrorCode::kInvalidArgument, "the node reported no node id");
   identity.node = NodeId(static_cast<uint64_t>(reply.node_id));
   identity.name = std::move(reply.node_name);
   identity.address = std::move(reply.address);
   identity.rack = std::move(reply.rack);
-  if (reply.directory < 0) return Fail(ErrorCode::kInvalidArgument, "its directory is negative");
+  if (reply.directory < 0)
+    return Fail(ErrorCode::kInvalidArgument, "the node reported a negative directory id");
   identity.directory = static_cast<uint64_t>(reply.directory);
   identity.version_max = placement::ClusterVersionOf(reply.cluster_version_max);
   return identity;

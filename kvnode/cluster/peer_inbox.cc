@@ -17,7 +17,7 @@ PeerInbox::PeerInbox(PeerInboxOptions options, Parts parts)
 
 Status PeerInbox::CheckCluster(const std::string& cluster_id) const {
   if (cluster_id == options_.cluster_id) return {};
-  return Fail(ErrorCode::kFormatMismatch, fmt::format("this is a node of cluster {}, not of {}",
+  return Fail(ErrorCode::kFormatMismatch, fmt::format("this node belongs to cluster {}, not {}",
                                                       options_.cluster_id, Escaped(cluster_id)));
 }
 
@@ -27,7 +27,7 @@ Status PeerInbox::CheckSender(const rpc::Identity& peer, const Envelope& envelop
   const placement::ClusterNode* const node = view == nullptr ? nullptr : view->Find(from);
   if (node == nullptr || from == options_.self) {
     return Fail(ErrorCode::kUnavailable,
-                fmt::format("the map here, of epoch {}, has no other node {}",
+                fmt::format("this node's cluster map (epoch {}) has no peer with id {}",
                             view == nullptr ? 0 : view->epoch(), from.value()));
   }
   if (node->state == placement::NodeState::kRemoved) {
@@ -38,8 +38,8 @@ Status PeerInbox::CheckSender(const rpc::Identity& peer, const Envelope& envelop
   if (peer.role != rpc::Role::kNone && !is_its) {
     return Fail(
         ErrorCode::kPermissionDenied,
-        fmt::format("node {} is \"{}\", and this is the certificate of {} \"{}\"", from.value(),
-                    Escaped(node->name), rpc::RoleName(peer.role), peer.name));
+        fmt::format("node {} is named \"{}\", but the peer presented the certificate of {} \"{}\"",
+                    from.value(), Escaped(node->name), rpc::RoleName(peer.role), peer.name));
   }
   if (envelope.version_max < view->map().version) {
     return CheckNodeVersion(view->map(), envelope.version_max,
@@ -49,12 +49,14 @@ Status PeerInbox::CheckSender(const rpc::Identity& peer, const Envelope& envelop
     // The map is fetched from who is heard to have it.
     parts_.presence.Heard(from, parts_.clock.MonotonicNanos(),
                           std::max(envelope.map_epoch, envelope.replaced_epoch));
-    return Fail(ErrorCode::kUnavailable,
-                fmt::format("the map here, of epoch {}, is about to be renewed", view->epoch()));
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format("this node's cluster map (epoch {}) is out of date and is being refreshed",
+                    view->epoch()));
   }
   if (!node->MayHave(envelope.directory)) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("node {} has another data directory since epoch {} of the map",
+                fmt::format("the data directory of node {} was replaced at map epoch {}",
                             from.value(), node->directory_since));
   }
   return {};
@@ -86,7 +88,7 @@ Result<wire::DeliverReply> PeerInbox::Deliver(const rpc::Identity& peer,
   if (waiting_bytes_.fetch_add(bytes) + bytes > options_.waiting_bytes_max) {
     waiting_bytes_.fetch_sub(bytes);
     busy_.fetch_add(1, std::memory_order_relaxed);
-    return Fail(ErrorCode::kBusy, "too much waits for this node's engine");
+    return Fail(ErrorCode::kBusy, "this node's replication queue is full");
   }
   messages_.fetch_add(1, std::memory_order_relaxed);
   // A function must be copyable, a message is only moved.

@@ -43,19 +43,21 @@ Status CheckIdentity(const wire::IdentifyReply& reply, const std::string& cluste
                      int64_t lease_ms, const PeerAddress& meant) {
   if (reply.cluster_id != cluster_id) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("at {} is a node of cluster {}, not of {}", meant.address,
+                fmt::format("the node at {} belongs to cluster {}, not {}", meant.address,
                             Escaped(reply.cluster_id), cluster_id));
   }
   if (reply.node_id != static_cast<int64_t>(meant.node.value()) || reply.node_name != meant.name) {
-    return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("at {} is node {} \"{}\", not {} \"{}\"", meant.address, reply.node_id,
-                            Escaped(reply.node_name), meant.node.value(), meant.name));
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format("the node at {} is {} \"{}\", not {} \"{}\"", meant.address, reply.node_id,
+                    Escaped(reply.node_name), meant.node.value(), meant.name));
   }
   if (lease_ms != 0 && reply.__isset.lease_ms && reply.lease_ms != lease_ms) {
-    return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("node {} promises leases of {} ms, and this one of {} ms: two could "
-                            "lead at a time",
-                            meant.node.value(), reply.lease_ms, lease_ms));
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format(
+            "node {} uses leases of {} ms and this node uses {} ms, which could allow two leaders",
+            meant.node.value(), reply.lease_ms, lease_ms));
   }
   return {};
 }
@@ -68,13 +70,14 @@ Result<std::optional<ClusterState>> FetchedMap(const Result<ByteView>& raw,
   ASSIGN_OR_RETURN(ClusterState state, FromWire(std::move(reply)));
   const placement::ClusterMap& map = state.map;
   if (map.cluster_id != cluster_id) {
-    return Fail(ErrorCode::kFormatMismatch, fmt::format("the map is of cluster {}, not of {}",
-                                                        Escaped(map.cluster_id), cluster_id));
+    return Fail(ErrorCode::kFormatMismatch,
+                fmt::format("the peer sent the map of cluster {}, not {}", Escaped(map.cluster_id),
+                            cluster_id));
   }
   if (map.epoch <= have_epoch) {
-    return Fail(
-        ErrorCode::kInvalidArgument,
-        fmt::format("the map's epoch is {}; one over {} was asked for", map.epoch, have_epoch));
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("the peer sent map epoch {}, but an epoch above {} was requested",
+                            map.epoch, have_epoch));
   }
   RETURN_IF_ERROR(placement::ValidateMap(map));
   return std::optional(std::move(state));
@@ -242,7 +245,7 @@ void PeerLink::Send(strong::PeerMessage&& message) {
   const uint64_t generation = generation_;
   if (flow_->bytes + bytes > 2 * flow_->bytes_max) {
     ++counters_.dropped;
-    const Error why{ErrorCode::kBusy, "too many bytes are under way to it"};
+    const Error why{ErrorCode::kBusy, "the send queue is full"};
     return flow_->OnLoop([generation, why](PeerLink& here) { here.Lost(generation, why); });
   }
   ++counters_.messages;
@@ -340,7 +343,7 @@ void PeerLink::FetchMap(int64_t have_epoch, PeerLinks::MapCallback done) {
 }
 
 void PeerLink::Ask(const SlotStep& step, PeerLinks::StepCallback done) {
-  if (!reachable_) return done(Fail(ErrorCode::kUnavailable, "the node cannot be reached"));
+  if (!reachable_) return done(Fail(ErrorCode::kUnavailable, "the node is unreachable"));
   wire::Node_slot_step_args arguments;
   arguments.request = ToWire(EnvelopeNow(), step);
   arguments.__isset.request = true;
@@ -364,7 +367,7 @@ void PeerLink::Lost(uint64_t generation, const Error& why) {
   if (flow_->delivered.exchange(false)) failures_ = 0;
   ++failures_;
   Note(why);
-  LogWarn("peers", "node {} at {} cannot be reached: {}", address_.node.value(), address_.address,
+  LogWarn("peers", "node {} at {} is unreachable: {}", address_.node.value(), address_.address,
           Escaped(why.message, 512));
   // Who does not answer may be gone without a word.
   if (why.code == ErrorCode::kDeadlineExceeded) {
@@ -410,7 +413,7 @@ void PeerLink::Probed(const Status& answer) {
     return Pause();
   }
   reachable_ = true;
-  LogInfo("peers", "node {} can be reached again", address_.node.value());
+  LogInfo("peers", "node {} is reachable again", address_.node.value());
   parts_.events.Reachable(address_.node, true);
 }
 

@@ -72,13 +72,14 @@ void PeerLinks::FetchMap(NodeId from, int64_t have_epoch, MapCallback done) {
   };
   const auto link = links_.find(from);
   if (link != links_.end()) return link->second->FetchMap(have_epoch, tell);
-  parts_.post([tell] { tell(Fail(ErrorCode::kUnavailable, "there is no way to that node")); });
+  parts_.post(
+      [tell] { tell(Fail(ErrorCode::kUnavailable, "there is no peer connection to that node")); });
 }
 
 void PeerLinks::Ask(NodeId to, const SlotStep& step, StepCallback done) {
   const auto link = links_.find(to);
   if (link != links_.end()) return link->second->Ask(step, std::move(done));
-  done(Fail(ErrorCode::kUnavailable, "there is no way to that node"));
+  done(Fail(ErrorCode::kUnavailable, "there is no peer connection to that node"));
 }
 
 std::vector<PeerLinkStatus> PeerLinks::Look() const {

@@ -44,7 +44,7 @@ raft::LogView RunsFrom(Checks& checks, const wire::AppendRequest& from) {
   }
   if (!checks.ok()) return {};
   std::optional<raft::LogView> view = raft::LogView::FromRuns(std::move(runs), last);
-  if (!view) checks.Wrong("append_request.run_firsts", "they are the runs of no log");
+  if (!view) checks.Wrong("append_request.run_firsts", "the term runs do not form a valid log");
   return view ? *std::move(view) : raft::LogView();
 }
 
@@ -115,7 +115,7 @@ strong::GroupMessage GroupMessageFrom(Checks& checks, wire::GroupMessage&& from,
                      int{has.timeout_now && from.timeout_now} +
                      int{has.leadership_ended && from.leadership_ended};
   if (bodies != 1) {
-    checks.Wrong("term", fmt::format("{} bodies come with it; it must be one", bodies));
+    checks.Wrong("term", fmt::format("the message has {} bodies; it must have one", bodies));
     return group;
   }
   if (has.vote_request) message.body = VoteFrom(checks, from.vote_request);

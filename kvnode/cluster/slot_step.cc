@@ -32,7 +32,8 @@ state::TxnId FromWire(const wire::TransactionId& from) {
 struct CheckBody {
   Status operator()(const state::Prepare& prepare) const {
     if (prepare.part.request_id || !prepare.part.else_reads.empty()) {
-      return Fail(ErrorCode::kInvalidArgument, "command: a prepare has compares and ops alone");
+      return Fail(ErrorCode::kInvalidArgument,
+                  "command: a prepare may contain only compares and ops");
     }
     return state::Validate(prepare.part);
   }
@@ -40,13 +41,13 @@ struct CheckBody {
   Status operator()(const state::Resolve& /*resolve*/) const { return {}; }
   Status operator()(const state::Forget& forget) const {
     if (forget.ids.size() <= state::kForgottenAtOnceMax) return {};
-    return Fail(ErrorCode::kInvalidArgument, "command: forgets too much at a time");
+    return Fail(ErrorCode::kInvalidArgument, "command: too many transaction ids to forget");
   }
   Status operator()(const state::BeginCheckpoint& /*begin*/) const { return {}; }
   Status operator()(const state::EndCheckpoint& /*end*/) const { return {}; }
   template <typename Body>
   Status operator()(const Body& /*body*/) const {
-    return Fail(ErrorCode::kInvalidArgument, "command: it is no step of several slots");
+    return Fail(ErrorCode::kInvalidArgument, "command: not a step of a cross-slot transaction");
   }
 };
 
@@ -58,10 +59,10 @@ bool UsesReserve(const state::Command& command) {
 
 Status TakeCommand(SlotStep& step, Bytes&& raw) {
   const auto command = state::DecodeCommand(raw);
-  if (!command) return Fail(ErrorCode::kInvalidArgument, "command: it does not decode");
+  if (!command) return Fail(ErrorCode::kInvalidArgument, "command: cannot be decoded");
   if (command->scope.slot != strong::SlotOf(step.group) ||
       command->scope.keyspace != step.keyspace) {
-    return Fail(ErrorCode::kInvalidArgument, "command: it is of another slot or keyspace");
+    return Fail(ErrorCode::kInvalidArgument, "command: belongs to another slot or keyspace");
   }
   RETURN_IF_ERROR(std::visit(CheckBody(), command->body));
   step.uses_reserve = UsesReserve(*command);
@@ -128,7 +129,7 @@ Result<SlotStep> FromWire(wire::SlotStepRequest&& request) {
   const auto& has = request.__isset;
   if (int{has.command} + int{has.inquired} + int{has.keys} + int{has.checkpoint} != 1) {
     return Fail(ErrorCode::kInvalidArgument,
-                "exactly one of command, inquired, keys and checkpoint is wanted");
+                "exactly one of command, inquired, keys and checkpoint is required");
   }
   if (has.command) RETURN_IF_ERROR(TakeCommand(step, std::move(request.command)));
   if (has.inquired) step.inquired = FromWire(request.inquired);

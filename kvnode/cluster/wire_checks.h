@@ -48,7 +48,7 @@ class Checks {
     if (number >= static_cast<int>(first) && number <= static_cast<int>(last)) {
       return static_cast<To>(number);
     }
-    Wrong(field, fmt::format("there is no value {}", static_cast<int64_t>(number)));
+    Wrong(field, fmt::format("unknown value {}", static_cast<int64_t>(number)));
     return first;
   }
   void AtMost(std::string_view field, uint64_t count, uint64_t max) {

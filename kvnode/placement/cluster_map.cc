@@ -37,7 +37,7 @@ Status ValidateNode(const ClusterNode& node) {
     return Wrong("node.id is {}; it must be 1 to {}", node.id.value(), INT64_MAX);
   }
   if (node.state < NodeState::kJoining || node.state > NodeState::kRemoved) {
-    return Wrong("node {}: state: there is no value {}", node.id.value(), unsigned(node.state));
+    return Wrong("node {}: state: unknown value {}", node.id.value(), unsigned(node.state));
   }
   if (node.weight > kWeightMax) {
     return Wrong("node {}: weight is {}; the limit is {}", node.id.value(), node.weight,
@@ -62,10 +62,11 @@ Status ValidateNodes(const ClusterMap& map, Nodes& by_id) {
       return Wrong("node {}: former slot {} is outside the ring", node.id.value(), slot.value());
     }
     if (!by_id.emplace(node.id, &node).second) {
-      return Wrong("node.id {} is there twice", node.id.value());
+      return Wrong("duplicate node.id {}", node.id.value());
     }
     if (node.state != NodeState::kRemoved && !names.insert(node.name).second) {
-      return Wrong("node {}: another one has the name \"{}\"", node.id.value(), Escaped(node.name));
+      return Wrong("node {}: another node already has the name \"{}\"", node.id.value(),
+                   Escaped(node.name));
     }
   }
   return {};
@@ -75,17 +76,18 @@ Status ValidateTokens(const ClusterMap& map, const Nodes& by_id) {
   const Token* last = nullptr;
   for (const Token& token : map.tokens) {
     const auto slot = token.slot.value();
-    if (slot >= map.ring_size) return Wrong("token.slot is {} of {} slots", slot, map.ring_size);
+    if (slot >= map.ring_size)
+      return Wrong("token.slot {} is outside the ring of {} slots", slot, map.ring_size);
     if (last != nullptr && last->slot >= token.slot) {
-      return Wrong("token.slot {} comes after {}; they must grow", slot, last->slot.value());
+      return Wrong("token.slot {} follows {}; slots must be ascending", slot, last->slot.value());
     }
     const auto found = by_id.find(token.node);
     if (found == by_id.end()) {
-      return Wrong("the token of slot {}: there is no node {}", slot, token.node.value());
+      return Wrong("the token of slot {} names unknown node {}", slot, token.node.value());
     }
     if (!found->second->TakesTokens()) {
-      return Wrong("the token of slot {}: node {} is {} with weight {} and may have none", slot,
-                   token.node.value(), NodeStateName(*found->second), found->second->weight);
+      return Wrong("the token of slot {}: node {} is {} with weight {} and cannot hold tokens",
+                   slot, token.node.value(), NodeStateName(*found->second), found->second->weight);
     }
     last = &token;
   }
@@ -102,13 +104,13 @@ Status ValidateKeyspaces(const ClusterMap& map) {
     RETURN_IF_ERROR(ValidateKeyspaceName(keyspace.name));
     RETURN_IF_ERROR(ValidateKeyspaceProperties(keyspace.options));
     if (!ids.insert(keyspace.id).second) {
-      return Wrong("keyspace.id {} is there twice", keyspace.id.value());
+      return Wrong("duplicate keyspace.id {}", keyspace.id.value());
     }
     if (!names.insert(keyspace.name).second) {
-      return Wrong("keyspace.name \"{}\" is there twice", keyspace.name);
+      return Wrong("duplicate keyspace.name \"{}\"", keyspace.name);
     }
     if (keyspace.id >= map.keyspace_id_next) {
-      return Wrong("keyspace.id {} is not below the next one, {}", keyspace.id.value(),
+      return Wrong("keyspace.id {} must be below keyspace_id_next, {}", keyspace.id.value(),
                    map.keyspace_id_next.value());
     }
   }
@@ -128,10 +130,10 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
       return Wrong("class.replicas is {}; it must be 1 to {}", each.replicas, kReplicasMax);
     }
     if (each.write_ack != WriteAck::kMajority && each.write_ack != WriteAck::kAllInSync) {
-      return Wrong("class.write_ack: there is no value {}", unsigned(each.write_ack));
+      return Wrong("class.write_ack: unknown value {}", unsigned(each.write_ack));
     }
     if (FindClass(map, each) != &each) {
-      return Wrong("the class of {} replicas is there twice", each.replicas);
+      return Wrong("duplicate class of {} replicas", each.replicas);
     }
     if (each.IsDedicated()) {
       RETURN_IF_ERROR(ValidateDedicatedClass(map, each));
@@ -143,10 +145,10 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
     }
     for (const NodeId founder : each.founders) {
       if (!by_id.contains(founder)) {
-        return Wrong("class.founders: there is no node {}", founder.value());
+        return Wrong("class.founders: unknown node {}", founder.value());
       }
       if (std::count(each.founders.begin(), each.founders.end(), founder) > 1) {
-        return Wrong("class.founders: node {} is there twice", founder.value());
+        return Wrong("class.founders: duplicate node {}", founder.value());
       }
     }
   }
@@ -155,31 +157,34 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
 
 Status ValidateClassChange(const ReplicaClass& from, const ReplicaClass* to) {
   if (to == nullptr && from.IsDedicated()) return {};  // dropped with its keyspace
-  if (to == nullptr) return Wrong("the class of {} replicas vanished", from.replicas);
+  if (to == nullptr)
+    return Wrong("the class of {} replicas is missing from the new map", from.replicas);
   if (to->founders != from.founders || to->since != from.since) {
-    return Wrong("class.founders: those of the class of {} replicas are fixed", from.replicas);
+    return Wrong("class.founders: the founders of the class of {} replicas cannot change",
+                 from.replicas);
   }
   if (from.founded && !to->founded) {
-    return Wrong("the class of {} replicas is founded, which has no end", from.replicas);
+    return Wrong("the class of {} replicas cannot stop being founded", from.replicas);
   }
   return {};
 }
 
 Status ValidateNodeChange(const ClusterNode& from, const ClusterNode* to) {
   const uint64_t id = from.id.value();
-  if (to == nullptr) return Wrong("node {} vanished; it must stay as removed", id);
+  if (to == nullptr)
+    return Wrong("node {} is missing from the new map; it must be kept as removed", id);
   const bool cancelled = from.state == NodeState::kLeaving && to->state == NodeState::kUp;
   if (to->state < from.state && !cancelled) {
     return Wrong("node {} cannot go from {} to {}", id, NodeStateName(from.state),
                  NodeStateName(to->state));
   }
   if (to->name != from.name) {
-    return Wrong("node {} was \"{}\" and cannot be \"{}\"", id, Escaped(from.name),
+    return Wrong("node {} cannot be renamed from \"{}\" to \"{}\"", id, Escaped(from.name),
                  Escaped(to->name));
   }
   const bool same = to->directory == from.directory && to->directory_since == from.directory_since;
   if (!same && to->directory_since <= from.directory_since) {
-    return Wrong("node {}: directory changed, and directory_since stays {}", id,
+    return Wrong("node {}: directory changed, but directory_since is still {}", id,
                  from.directory_since);
   }
   return {};

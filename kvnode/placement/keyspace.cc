@@ -17,7 +17,7 @@ template <typename Enum>
 Status OneOf(const char* property, Enum value, Enum first, Enum last) {
   if (value >= first && value <= last) return {};
   return Fail(ErrorCode::kInvalidArgument,
-              fmt::format("keyspace.{}: there is no value {}", property, unsigned(value)));
+              fmt::format("keyspace.{}: unknown value {}", property, unsigned(value)));
 }
 
 }  // namespace

@@ -37,7 +37,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: page}
-            exp_annotations: {summary: "a does not answer"}
+            exp_annotations: {summary: "a is unreachable"}
 
   - interval: 1m
     input_series:
@@ -48,7 +48,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: page}
-            exp_annotations: {summary: "a runs and serves no clients"}
+            exp_annotations: {summary: "a is running but not ready"}
 
   - interval: 1m
     input_series:
@@ -72,7 +72,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {job: metaring, severity: ticket}
-            exp_annotations: {summary: "3 slots have fewer replicas than they should"}
+            exp_annotations: {summary: "3 slots are under-replicated"}
 
   - interval: 1m
     input_series:
@@ -96,7 +96,7 @@ tests:
         eval_time: 50m
         exp_alerts:
           - exp_labels: {job: metaring, severity: ticket}
-            exp_annotations: {summary: "slots have had 300 new leaders in half an hour"}
+            exp_annotations: {summary: "300 leader elections in the last 30 minutes"}
 
   - interval: 1m
     input_series:
@@ -107,7 +107,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "1 slots on a have a damaged log that is not mended"}
+            exp_annotations: {summary: "1 slots on a are damaged and not yet repaired"}
 
   - interval: 1m
     input_series:
@@ -131,7 +131,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "a is about to be full"}
+            exp_annotations: {summary: "a is nearly full"}
 
   - interval: 1m
     input_series:
@@ -144,7 +144,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "a is about to be full"}
+            exp_annotations: {summary: "a is nearly full"}
 
   - interval: 1m
     input_series:
@@ -170,7 +170,7 @@ tests:
         eval_time: 25m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "the disk of a needs 280ms to store a write"}
+            exp_annotations: {summary: "the disk of a needs 280ms to sync a write"}
 
   - interval: 1m
     input_series:
@@ -183,7 +183,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "a turns 3 requests a second away"}
+            exp_annotations: {summary: "a rejects 3 requests per second as busy"}
 
   - interval: 1m
     input_series:
@@ -194,7 +194,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: page}
-            exp_annotations: {summary: "a answers with errors of its own"}
+            exp_annotations: {summary: "a is failing requests with internal errors"}
 
   - interval: 1m
     input_series:
@@ -205,7 +205,7 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "a and other nodes differ in 2 points"}
+            exp_annotations: {summary: "a has 2 clock or option mismatches with other nodes"}
 
   - interval: 1m
     input_series:
@@ -216,7 +216,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, state: up, severity: page}
-            exp_annotations: {summary: "the mount at a reaches no node"}
+            exp_annotations: {summary: "the mount at a cannot reach any node"}
 
   - interval: 1m
     input_series:

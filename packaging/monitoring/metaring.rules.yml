@@ -10,14 +10,14 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
 
       - alert: MetaringNodeNotReady
         expr: metaring_ready == 0
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} runs and serves no clients"
+          summary: "{{ $labels.instance }} is running but not ready"
 
       - alert: MetaringSlotsWithoutLeader
         expr: metaring_raft_leaderless > 0
@@ -31,7 +31,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} slots have fewer replicas than they should"
+          summary: "{{ $value }} slots are under-replicated"
 
       - alert: MetaringNodeOut
         expr: max by (job) (metaring_cluster_nodes{state="out"}) > 0
@@ -77,14 +77,14 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "slots have had {{ $value }} new leaders in half an hour"
+          summary: "{{ $value }} leader elections in the last 30 minutes"
 
       - alert: MetaringLogDamaged
         expr: metaring_raft_damaged > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} slots on {{ $labels.instance }} have a damaged log that is not mended"
+          summary: "{{ $value }} slots on {{ $labels.instance }} are damaged and not yet repaired"
 
       - alert: MetaringStoreFull
         expr: metaring_store_full == 1
@@ -100,7 +100,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} is about to be full"
+          summary: "{{ $labels.instance }} is nearly full"
 
       - alert: MetaringCertificateExpires
         expr: metaring_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
@@ -115,7 +115,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "the disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} to store a write"
+          summary: "the disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} to sync a write"
 
       - alert: MetaringBusy
         expr: >-
@@ -124,7 +124,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} turns {{ $value | humanize }} requests a second away"
+          summary: "{{ $labels.instance }} rejects {{ $value | humanize }} requests per second as busy"
 
       - alert: MetaringErrors
         expr: >-
@@ -133,18 +133,18 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} answers with errors of its own"
+          summary: "{{ $labels.instance }} is failing requests with internal errors"
 
       - alert: MetaringNodesDisagree
         expr: metaring_cluster_disagreements > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} and other nodes differ in {{ $value }} points"
+          summary: "{{ $labels.instance }} has {{ $value }} clock or option mismatches with other nodes"
 
       - alert: MetaringMountWithoutNodes
         expr: metaring_mount_nodes{state="up"} == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "the mount at {{ $labels.instance }} reaches no node"
+          summary: "the mount at {{ $labels.instance }} cannot reach any node"

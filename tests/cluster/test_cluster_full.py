@@ -80,7 +80,7 @@ class FullDisks(Filling, ClusterTest):
         before = saved.read_bytes()
         self.client.keyspace_create('new')
         self.client.grant_set('alice', 'ks', None)
-        full.await_said('cannot be saved now')
+        full.await_said('cannot save the cluster map')
         with full.connect('alice') as alice, self.assertRaises(Refused) as raised:
             alice.call('get', {1: {1: 'ks'}, 2: 'old-0'})
         self.assertEqual(raised.exception.code, PERMISSION_DENIED)

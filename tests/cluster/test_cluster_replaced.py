@@ -57,8 +57,8 @@ class Replaced(ClusterTest):
         node.start()
         self.assertEqual(node.process.wait(timeout=60), 70)
         node.process = None
-        self.assertIn('data was replaced: since epoch', node.said())
-        self.assertIn('data was replaced: since epoch', node.refuse())
+        self.assertIn('data was replaced and is out of date', node.said())
+        self.assertIn('data was replaced and is out of date', node.refuse())
         shutil.rmtree(self.directory_of(node))
         (node.directory / 'latter').rename(self.directory_of(node))
         node.start()
@@ -76,10 +76,10 @@ class Replaced(ClusterTest):
             node.kill()
             shutil.rmtree(self.directory_of(node))
             node.start()
-            node.await_said('they stay closed until they are given up')
+            node.await_said('they stay unavailable until you restart')
             node.stop()
             node.start('--give-up-lost-slots')
-            node.await_said('are given up (--give-up-lost-slots), and begin empty')
+            node.await_said('were reset to empty (--give-up-lost-slots)')
             values = {key: client.get('single', key) for key in keys}
             self.assertEqual(set(values.values()), {b'x', None})
             for key in keys:
@@ -100,7 +100,7 @@ class Replaced(ClusterTest):
         copy.configure(node={'id': 2, 'start_alone': False})
         node.start()
         copy.start()
-        self.nodes[0].await_said('two processes are node-2')
+        self.nodes[0].await_said('two processes claim to be node-2')
 
     def test_a_keyspace_of_a_new_kind_is_made_while_a_node_is_down(self):
         self.nodes[2].kill()

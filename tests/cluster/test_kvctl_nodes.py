@@ -68,9 +68,9 @@ class Making(PeersTest):
     def test_three_nodes_become_a_cluster(self):
         first = self.nodes[0]
         self.on(first, 'status', status=1)
-        self.assertIn('node-1 is in no cluster yet: kvctl cluster init', self.said)
+        self.assertIn('node-1 is not in a cluster yet; create one with', self.said)
         said = self.init(*self.nodes)
-        for text in ('founded by node-1', 'node 2 node-2', 'node 3 node-3', '64 slots, nodes: 3'):
+        for text in ('created on node-1', 'node 2 node-2', 'node 3 node-3', '64 slots, nodes: 3'):
             self.assertIn(text, said)
         for node in self.nodes:
             status = self.await_well(node)
@@ -79,11 +79,11 @@ class Making(PeersTest):
         self.await_status('-e', first.address, what='one leads the map', such=lambda status: sum(
             each['leads_map'] for each in status['nodes']) == 1)
 
-        self.assertIn('is there already', self.init(*self.nodes))
+        self.assertIn('already exists', self.init(*self.nodes))
         self.init(*self.nodes, slots=128, status=1)
-        self.assertIn('its ring has 64 slots for ever', self.said)
+        self.assertIn('exists with 64 slots; the ring size cannot change', self.said)
         self.on(first, 'cluster', 'init', status=1)
-        self.assertIn('kvctl cluster add takes further nodes', self.said)
+        self.assertIn('add further nodes with `kvctl cluster add`', self.said)
 
     def test_what_was_interrupted_is_completed(self):
         first, second, third = self.nodes
@@ -96,15 +96,15 @@ class Making(PeersTest):
     def test_nodes_are_added_one_by_one(self):
         first, second, third = self.nodes
         self.on(first, 'cluster', 'add', second.node_address, status=1)
-        self.assertIn('in no cluster yet', self.said)
+        self.assertIn('not in a cluster yet', self.said)
         self.init(first, slots=32)
         self.assertIn(b'node 2 node-2 is in cluster',
                       self.on(first, 'cluster', 'add', second.node_address))
         self.assertEqual(self.said, '')
         # Asked of one that need not lead the map.
         self.on(second, 'cluster', 'add', third.node_address)
-        self.assertIn('evenly shared by 2 nodes', self.said)
-        self.assertIn(b'as before', self.on(first, 'cluster', 'add', third.node_address))
+        self.assertIn('balanced over at most 2 nodes', self.said)
+        self.assertIn(b' already', self.on(first, 'cluster', 'add', third.node_address))
         # It may be about to start, so that is tried for as long as there is time.
         impatient = self.directory / 'impatient.toml'
         impatient.write_text(f'ca = "{self.pki}/ca.crt"\ncert = "{self.pki}/root.crt"\n'
@@ -121,7 +121,8 @@ class Making(PeersTest):
         self.assertIn('belongs to cluster', self.said)
         # A founder that waits beside the cluster that it was of, maybe.
         self.kvctl('cluster', 'init', '-e', f'{second.address},{first.address}', status=1)
-        self.assertIn(f'{second.address} waits, but {first.address} is in cluster', self.said)
+        self.assertIn(f'{second.address} is a new node, but {first.address} already belongs to',
+                      self.said)
         self.on(second, 'status', status=1)
 
 
@@ -138,7 +139,7 @@ class Differing(PeersTest):
         third.await_said('changed node.read_mode to "read_index"')
         self.init(*self.nodes, status=1)
         differs = 'node.read_mode is "read_index" on node-3, "lease" on this node'
-        self.assertIn(f'node-3 is not taken in: {differs}', self.said)
+        self.assertIn(f'cannot add node-3: {differs}', self.said)
         third.configure()
         third.send(signal.SIGHUP)
         third.await_said('changed node.read_mode to "lease"')
@@ -226,7 +227,7 @@ class Dev(DevTest):
                     b'as before' in self.kvctl(*transfer, followers[0]['id'], *self.admin))
         wait_until(moved, 'that one leads')
         self.kvctl(*transfer, 'node-9', *self.admin, status=1)
-        self.assertIn('there is no node "node-9"', self.said)
+        self.assertIn('node "node-9" does not exist', self.said)
         self.kvctl(*transfer, 'node-1', *self.client, status=1)
         self.assertIn('permission_denied', self.said)
 

@@ -79,7 +79,7 @@ class Lifecycle(NodeTest):
         identity = node.directory / 'data' / 'NODE'
         good = identity.read_text()
         identity.write_text(good.replace('node 3\n', 'node 1\n', 1))
-        self.assertIn('format version 1, this program knows version 3', node.refuse())
+        self.assertIn('format version 1, but this program supports version 3', node.refuse())
         identity.write_text(good[:-1])
         self.assertIn('NODE is damaged', node.refuse())
         identity.write_text(good)
@@ -127,7 +127,8 @@ class Configuration(NodeTest):
         node.cert('create-node', 'node-2', '--host', '127.0.0.1')
         for section, said in (
                 ({'node': {'id': 2}}, 'belongs to node 1 of'),
-                ({'node': {'cluster_id': '0' * 32}}, f'and this node to cluster {"0" * 32}'),
+                ({'node': {'cluster_id': '0' * 32}},
+                 f'but this node is configured for cluster {"0" * 32}'),
                 ({'node': {'name': 'node-2'}}, 'certificate of node "node-1", but this is node'),
                 ({'tls': {'key': node.pki / 'node-2.key'}}, 'node-2.key')):
             node.configure(**section)

@@ -93,16 +93,17 @@ class Nodes(MistakeTest):
         self.explains('DIR is in use by process N', node.refuse())
         node.stop()
         node.configure(node={'cluster_id': '0' * 32})
-        self.explains('DIR belongs to cluster ID, and this node to cluster ID', node.refuse())
+        self.explains('DIR belongs to cluster ID, but this node is configured for cluster ID',
+                      node.refuse())
         node.configure(node={'id': 2})
-        self.explains('DIR belongs to node N of cluster ID, and this is node N', node.refuse())
+        self.explains('DIR belongs to node N of cluster ID, but this is node N', node.refuse())
         node.configure(node={'data_directory': 'no/such/disk'})
         self.explains('make directory DIR: No such file or directory', node.refuse())
 
     def test_an_empty_directory_in_place_of_a_cluster(self):
         node = self.node()
         node.configure(node={'cluster_id': '0' * 32})
-        self.explains('this node makes no new one in its place', node.start().said())
+        self.explains('not creating a new cluster', node.start().said())
 
     def test_the_certificate(self):
         node = self.node()
@@ -143,7 +144,7 @@ class Clients(MistakeTest):
         node.start()
         node.context('root')
         pki = node.pki
-        self.explains('is in no cluster yet: kvctl cluster init', run(
+        self.explains('is not in a cluster yet; create one with', run(
             KVCTL, 'status', '-e', node.address, '--ca', pki / 'ca.crt', '--cert',
             pki / 'root.crt', '--key', pki / 'root.key', status=1))
 

@@ -85,7 +85,7 @@ class Monitoring(ClusterTest):
         wait_until(lambda: read(last.http_address, '/readyz') == (200, 'ok\n'), 'it is ready')
         for node in others:
             node.kill()
-        wait_until(lambda: 'know no leader' in read(last.http_address, '/readyz')[1],
+        wait_until(lambda: 'have no leader' in read(last.http_address, '/readyz')[1],
                    'it says that it is not ready')
         self.assertEqual(read(last.http_address, '/readyz')[0], 503)
         self.assertEqual(read(last.http_address, '/healthz'), (200, 'ok\n'))

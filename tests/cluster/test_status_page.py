@@ -16,8 +16,8 @@ from node_harness import KVCTL
 
 # Where pictures of the page are kept, to look at; nowhere: none are made.
 PICTURES = os.environ.get('METARING_PICTURES')
-WELL = 'All is well: 3 nodes, and every slot has its 3 replicas.'
-HURT = '1 of 3 nodes does not answer, and everything can still be read and written.'
+WELL = 'Healthy: 3 nodes, and every slot has its 3 replicas.'
+HURT = '1 of 3 nodes is unreachable; all data can still be read and written.'
 
 
 class StatusPage(ClusterTest):
@@ -63,17 +63,18 @@ class StatusPage(ClusterTest):
         self.take_pictures('well')
         second.kill()
         browser.await_text('#sentence', HURT)
-        self.assertIn('node-2 does not answer: node-1 does not hear it', browser.text('#findings'))
+        self.assertIn('node-2 does not answer: node-1 receives no heartbeats from it',
+                      browser.text('#findings'))
         self.assertIn('64\nof 64 slots lack a replica', browser.run(
             '[...document.querySelectorAll("#ring text")].map((text) => text.textContent)'
             '.join("\\n")'))
-        browser.await_text('#nodes tbody', 'silent')
+        browser.await_text('#nodes tbody', 'unreachable')
 
         browser.click('#nodes tbody tr:nth-child(3) button')
         details = browser.text('#node-2')
         self.assertIn(second.address, details)
-        self.assertRegex(details, r'Last heard\s+\d+ \w+ ago')
-        self.assertIn('Inside, those of node-2', browser.text('#ring-text'))
+        self.assertRegex(details, r'Last heartbeat\s+\d+ \w+ ago')
+        self.assertIn('shows the slots of node-2', browser.text('#ring-text'))
         self.take_pictures('hurt')
 
         second.start()
@@ -100,8 +101,8 @@ class StatusPage(ClusterTest):
     def test_the_page_outlives_its_node(self):
         first = self.cluster.nodes[0]
         first.kill()
-        self.browser.await_text('#sentence', 'node-1 does not answer this page.')
-        self.assertIn('what is below is of', self.browser.text('#viewpoint'))
+        self.browser.await_text('#sentence', 'node-1 is not responding.')
+        self.assertIn('last updated at', self.browser.text('#viewpoint'))
         # What the browser itself notes of requests that nobody answers.
         refused = [text for text in self.browser.complaints if 'ERR_CONNECTION_REFUSED' in text]
         self.assertEqual(self.browser.complaints, refused)

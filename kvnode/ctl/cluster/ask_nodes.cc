@@ -17,8 +17,9 @@ namespace {
 Result<client::Endpoint> EndpointOf(const client::ClusterNode& node) {
   auto endpoint = client::ParseEndpoint(node.address);
   if (endpoint) return endpoint;
-  return Fail(ErrorCode::kInvalidArgument,
-              fmt::format("the address of {}: {}", Escaped(node.name), endpoint.error().message));
+  return Fail(
+      ErrorCode::kInvalidArgument,
+      fmt::format("invalid address of {}: {}", Escaped(node.name), endpoint.error().message));
 }
 
 // Clients may ask how a node is, but not for its figures.
@@ -102,7 +103,7 @@ std::vector<Status> AskEach(const std::vector<Result<client::RemoteOptions>>& to
     for (size_t i = next++; i < to.size(); i = next++) {
       if (std::chrono::steady_clock::now() >= end) {
         outcomes[i] = Fail(ErrorCode::kDeadlineExceeded,
-                           "it was not asked: others that do not answer took the time");
+                           "not queried: unreachable nodes used up the time limit");
       } else {
         outcomes[i] = to[i] ? AskOne(*to[i], i, ask) : Status(Fail(to[i].error()));
       }

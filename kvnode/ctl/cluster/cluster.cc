@@ -131,14 +131,14 @@ Result<int> Init(const InitArguments& args) {
 }
 
 Command DeclareInit(CLI::App& group) {
-  CLI::App* app = AddCommand(group, "init", "Make a cluster of nodes that wait for one");
+  CLI::App* app = AddCommand(group, "init", "Create a cluster from new nodes");
   auto args = std::make_shared<InitArguments>();
   DeclareClusterOptions(*app, args->store);
   AddOption(*app, "--nodes", args->nodes,
-            "HOST:PORT[,HOST:PORT...]: where its nodes listen for nodes (listen.nodes, mostly port "
-            "7401), all of them, the first too [the node of -e alone]");
+            "Peer addresses of all nodes, including the first, as HOST:PORT[,HOST:PORT...] "
+            "(listen.nodes, usually port 7401) [only the node of -e]");
   AddOption(*app, "--ring-size", args->ring_size,
-            "Slots, fixed for ever: at least 16 for each node that is ever expected [1024]")
+            "Number of slots; cannot change later, so allow 16 or more per node [1024]")
       ->check(InRange(1U, placement::kRingSizeMax));
   AddOption(*app, "--expected-nodes", args->expected_nodes,
             "Size the ring for the most nodes that the cluster will ever have")
@@ -148,11 +148,10 @@ Command DeclareInit(CLI::App& group) {
             "Start at this cluster version, so that older nodes can join [the newest]")
       ->check(InRange(1U, placement::kClusterVersionMax));
   app->footer(
-      "The node of -e (its clients' listener; the first, when there are several) founds the\n"
-      "cluster; it then takes the other nodes in, at the addresses where nodes talk to nodes\n"
-      "(listen.nodes). Nodes are started before, on new directories.\n"
-      "What was interrupted is completed by the same command. A node that is in another cluster\n"
-      "is refused.");
+      "Start the nodes first, with empty data directories. The first node of -e (a client "
+      "address)\n"
+      "creates the cluster and adds the others by their peer addresses (listen.nodes).\n"
+      "If the command is interrupted, run it again. It refuses a node of another cluster.");
   return {app, [args] { return ExitStatusOf(Init(*args)); }};
 }
 
@@ -179,7 +178,7 @@ Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
                                {"new", !was_in}}));
   } else {
     Print(fmt::format("node {} {} is in cluster {}{}\n", node.id.value(), Shown(node.name),
-                      Shown(map.cluster_id), was_in ? ", as before" : ""));
+                      Shown(map.cluster_id), was_in ? " already" : ""));
   }
   const size_t nodes = NodesOf(map).size() + static_cast<size_t>(!was_in);
   if (const std::string note = NoteOnRing(map.ring_size, nodes); !note.empty()) PrintNote(note);
@@ -187,11 +186,11 @@ Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
 }
 
 Command DeclareAdd(CLI::App& group) {
-  CLI::App* app = AddCommand(group, "add", "Take a node that waits into the cluster");
+  CLI::App* app = AddCommand(group, "add", "Add a node to the cluster");
   auto args = std::make_shared<AddArguments>();
   DeclareClusterOptions(*app, args->store);
   AddOption(*app, "ADDRESS", args->address,
-            "HOST:PORT where it listens for nodes (listen.nodes, mostly port 7401)")
+            "Peer address of the new node, HOST:PORT (listen.nodes, usually port 7401)")
       ->required();
   return {app, [args] {
             return RunOnCluster(
@@ -214,12 +213,12 @@ Command Declare(CLI::App& root, const char* name, const char* what, Body body) {
 }  // namespace
 
 std::vector<Command> AddClusterCommands(CLI::App& root) {
-  CLI::App& group = *AddCommand(root, "cluster", "Make a cluster, and take nodes into it");
+  CLI::App& group = *AddCommand(root, "cluster", "Create a cluster and manage its nodes");
   group.require_subcommand(1);
   std::vector<Command> commands = {
       DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
-      Declare(root, "health", "Exit status 0 when the node that is asked is well", Health),
-      Declare(root, "stats", "The counters of the node that is asked", Stats)};
+      Declare(root, "health", "Check one node; exit with status 0 if it is healthy", Health),
+      Declare(root, "stats", "Show the counters of one node", Stats)};
   for (Command& each : AddNodeCommands(group)) commands.push_back(std::move(each));
   for (Command& each : AddPolicyCommands(group)) commands.push_back(std::move(each));
   commands.push_back(DeclareRecover(group));

@@ -31,8 +31,8 @@ Status RefuseSecond(const client::RemoteOptions& options) {
     if (!hello || hello->cluster_id.empty()) continue;
     return Fail(
         ErrorCode::kExists,
-        fmt::format("{} waits, but {} is in cluster {} already: with -e {}, kvctl cluster "
-                    "add takes nodes into that one",
+        fmt::format("{} is a new node, but {} already belongs to cluster {}; to add nodes to that "
+                    "cluster, run `kvctl cluster add -e {}`",
                     options.nodes.endpoints[0].ToString(), options.nodes.endpoints[i].ToString(),
                     Escaped(hello->cluster_id), options.nodes.endpoints[i].ToString()));
   }
@@ -47,15 +47,16 @@ Status AcceptExisting(const client::ClusterMap& map, const client::NodeHello& fo
                                  node.peer_address) != wanted.peer_addresses.end();
     if (named || static_cast<int64_t>(node.id.value()) == founder.node_id) continue;
     return Fail(ErrorCode::kExists,
-                fmt::format("{} is in cluster {} already, which has {} ({}), not one of --nodes; "
-                            "kvctl cluster add takes further nodes into it",
+                fmt::format("{} already belongs to cluster {}, whose node {} ({}) is not in "
+                            "--nodes; add further nodes with `kvctl cluster add`",
                             Escaped(founder.node_name), Escaped(map.cluster_id), Escaped(node.name),
                             Escaped(node.peer_address)));
   }
   if (wanted.ring_size_must_match && wanted.ring_size && *wanted.ring_size != map.ring_size) {
-    return Fail(ErrorCode::kExists,
-                fmt::format("cluster {} exists already, and its ring has {} slots for ever, not {}",
-                            Escaped(map.cluster_id), map.ring_size, *wanted.ring_size));
+    return Fail(
+        ErrorCode::kExists,
+        fmt::format("cluster {} already exists with {} slots; the ring size cannot change to {}",
+                    Escaped(map.cluster_id), map.ring_size, *wanted.ring_size));
   }
   return {};
 }
@@ -77,12 +78,12 @@ Result<client::ClusterMap> Found(const client::RemoteOptions& options, const Clu
     ASSIGN_OR_RETURN(
         const std::string id,
         admin.InitCluster(wanted.ring_size, cluster->DefaultDeadline(), wanted.cluster_version));
-    say(fmt::format("cluster {} founded by {}", Escaped(id), Escaped(hello.node_name)));
+    say(fmt::format("cluster {} created on {}", Escaped(id), Escaped(hello.node_name)));
     return admin.GetClusterMap(cluster->DefaultDeadline());
   }
   ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(cluster->DefaultDeadline()));
   RETURN_IF_ERROR(AcceptExisting(map, hello, wanted));
-  say(fmt::format("cluster {} is there already", Escaped(map.cluster_id)));
+  say(fmt::format("cluster {} already exists", Escaped(map.cluster_id)));
   return map;
 }
 
@@ -106,7 +107,7 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
     ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
     ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, address));
     if (!was_in) {
-      say(fmt::format("node {} {} ({}) is in it", node.id.value(), Escaped(node.name),
+      say(fmt::format("added node {} {} ({})", node.id.value(), Escaped(node.name),
                       Escaped(address)));
     }
   }
@@ -128,8 +129,9 @@ Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
 Status RefuseWaiting(client::RemoteCluster& cluster) {
   const auto hello = cluster.nodes().hello();
   if (!hello || !hello->cluster_id.empty()) return {};
-  return Fail(ErrorCode::kUnavailable, fmt::format("{} is in no cluster yet: kvctl cluster init",
-                                                   Escaped(hello->node_name)));
+  return Fail(ErrorCode::kUnavailable,
+              fmt::format("{} is not in a cluster yet; create one with `kvctl cluster init`",
+                          Escaped(hello->node_name)));
 }
 
 Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {
@@ -148,8 +150,9 @@ Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {
 std::string NoteOnRing(uint32_t ring_size, size_t nodes) {
   const size_t nodes_max = ring_size / placement::kSlotsPerNodeMin;
   if (nodes <= nodes_max) return "";
-  return fmt::format("{} slots are evenly shared by {} nodes at most ({} slots a node), not by {}",
-                     ring_size, nodes_max, placement::kSlotsPerNodeMin, nodes);
+  return fmt::format(
+      "{} slots can be balanced over at most {} nodes ({} slots per node), but the cluster has {}",
+      ring_size, nodes_max, placement::kSlotsPerNodeMin, nodes);
 }
 
 }  // namespace metaring::ctl

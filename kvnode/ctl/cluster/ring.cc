@@ -99,7 +99,7 @@ std::string TableOf(const KeySlot& found) {
   std::string text =
       fmt::format("slot       {}\nleader     {}\n", found.slot.value(),
                   leader == nullptr
-                      ? "none that answers"
+                      ? "none reachable"
                       : fmt::format("{}, term {}", Shown(leader->node.name), leader->status->term));
   text += fmt::format(fmt::runtime(kRow), "NODE", "NAME", "RACK", "ROLE", "VOTES", "TERM",
                       "APPLIED", "VERSION");
@@ -130,7 +130,7 @@ Result<int> ShowKey(client::RemoteCluster& cluster, const RingArguments& args) {
   }
   if (found.Leader() != nullptr) return kExitOk;
   return Fail(ErrorCode::kUnavailable,
-              fmt::format("no replica of slot {} that answers leads it", found.slot.value()));
+              fmt::format("slot {} has no reachable leader", found.slot.value()));
 }
 
 Result<int> ShowRing(client::RemoteCluster& cluster, const RingArguments& args) {
@@ -160,7 +160,9 @@ Result<NodeId> NodeNamed(const client::ClusterMap& map, const std::string& text)
     if (number && node.id == NodeId(id)) by_id = &node;
   }
   if (by_id != nullptr) return by_id->id;
-  return Fail(ErrorCode::kNotFound, fmt::format("there is no node \"{}\"", Escaped(text)));
+  return Fail(
+      ErrorCode::kNotFound,
+      fmt::format("node \"{}\" does not exist; `kvctl status` lists the nodes", Escaped(text)));
 }
 
 Result<int> Transfer(client::RemoteCluster& cluster, const RingArguments& args) {
@@ -170,7 +172,7 @@ Result<int> Transfer(client::RemoteCluster& cluster, const RingArguments& args) 
   const ReplicaAnswer* leader = found.Leader();
   if (leader == nullptr) {
     return Fail(ErrorCode::kUnavailable,
-                fmt::format("no replica of slot {} that answers leads it", found.slot.value()));
+                fmt::format("slot {} has no reachable leader", found.slot.value()));
   }
   const bool led = leader->node.id == to;
   if (!led) {
@@ -191,21 +193,23 @@ Result<int> Transfer(client::RemoteCluster& cluster, const RingArguments& args) 
 }
 
 Command DeclareRing(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "ring", "Who has which part of the ring, or where a key is");
+  CLI::App* app =
+      AddCommand(root, "ring", "Show how slots are distributed, or where a key is stored");
   auto args = std::make_shared<RingArguments>();
   DeclareClusterOptions(*app, args->store);
-  CLI::Option* keyspace = AddOption(*app, "KEYSPACE", args->keyspace, "Of a key");
-  CLI::Option* key = AddOption(*app, "KEY", args->key, "Its slot and replicas are shown");
+  CLI::Option* keyspace = AddOption(*app, "KEYSPACE", args->keyspace, "Keyspace of the key");
+  CLI::Option* key = AddOption(*app, "KEY", args->key, "Key whose slot and replicas are shown");
   keyspace->needs(key);
-  AddFlag(*app, "--hex", args->hex, "KEY is hexadecimal digits");
-  AddOption(*app, "--replicas", args->replicas, "Shares are those of keyspaces of so many")
+  AddFlag(*app, "--hex", args->hex, "KEY is hexadecimal");
+  AddOption(*app, "--replicas", args->replicas, "Compute the shares for this replication factor")
       ->check(InRange(1U, client::kReplicasMax))
       ->capture_default_str();
   app->footer(
-      "FIRST: slots that a node is the first replica of, which normally leads. In the picture "
-      "each\n"
-      "slot shows whose token is on it; its replicas are the next nodes clockwise, other racks\n"
-      "first. With a key: exit status 1 when none of its replicas says that it leads.");
+      "FIRST: slots for which the node is the preferred leader. The picture shows the node that "
+      "owns\n"
+      "each slot's token; the slot's other replicas are on the next nodes clockwise, other racks "
+      "first.\n"
+      "With a key, the exit status is 1 if its slot has no reachable leader.");
   return {app, [args] {
             return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
               return args->keyspace.empty() ? ShowRing(cluster, *args) : ShowKey(cluster, *args);
@@ -214,14 +218,14 @@ Command DeclareRing(CLI::App& root) {
 }
 
 Command DeclareTransfer(CLI::App& root) {
-  CLI::App* app =
-      AddCommand(root, "transfer-leader", "Make another replica lead the slot of a key");
+  CLI::App* app = AddCommand(root, "transfer-leader",
+                             "Transfer the leadership of a key's slot to another replica");
   auto args = std::make_shared<RingArguments>();
   DeclareClusterOptions(*app, args->store);
   AddOption(*app, "KEYSPACE", args->keyspace, "The keyspace")->required();
   AddOption(*app, "KEY", args->key, "Whose slot")->required();
-  AddOption(*app, "NODE", args->node, "Name or id of the replica that is to lead")->required();
-  AddFlag(*app, "--hex", args->hex, "KEY is hexadecimal digits");
+  AddOption(*app, "NODE", args->node, "Name or id of the new leader")->required();
+  AddFlag(*app, "--hex", args->hex, "KEY is hexadecimal");
   return {app, [args] {
             return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
               return Transfer(cluster, *args);

@@ -68,7 +68,8 @@ bool MapKeeper::Follow() {
   }
   auto state = record ? StateOf(**record) : Result<ClusterState>(Fail(record.error()));
   if (!state) {
-    LogError(kMapLog, "the replica of the map cannot be read: {}", state.error().message);
+    LogError(kMapLog, "cannot read the local replica of the cluster map: {}",
+             state.error().message);
     return false;
   }
   followed_ = applied;
@@ -80,7 +81,7 @@ bool MapKeeper::Take(ClusterState&& state) {
   if (now != nullptr && now->epoch() >= state.map.epoch) return false;
   const Status follows = now == nullptr ? Status() : ValidateChange(now->map(), state.map);
   if (!follows) {
-    LogError(kMapLog, "the map of epoch {} is refused: {}", state.map.epoch,
+    LogError(kMapLog, "rejected the cluster map of epoch {}: {}", state.map.epoch,
              follows.error().message);
     return false;
   }
@@ -89,7 +90,7 @@ bool MapKeeper::Take(ClusterState&& state) {
   PublishGrants(state);
   const Status saved = cluster::SaveMap(parts_.disk, state);
   if (!saved && is_news) {
-    LogError(kMapLog, "the map of epoch {} cannot be saved now: {}", state.map.epoch,
+    LogError(kMapLog, "cannot save the cluster map of epoch {}; will retry: {}", state.map.epoch,
              saved.error().message);
   }
   if (!saved && (now == nullptr || !HasSameReplicas(now->map(), state.map))) {
@@ -113,7 +114,7 @@ void MapKeeper::Publish(ClusterState&& state) {
   const auto view = parts_.map.Get();
   parts_.keyspaces.Publish(view->map().keyspaces, parts_.replicated);
   PublishGrants(view->state());
-  LogDebug(kMapLog, "epoch {} is in force", epoch);
+  LogDebug(kMapLog, "using the cluster map of epoch {}", epoch);
   const MutexLock lock(mutex_);
   published_.NotifyAll();
 }
@@ -159,9 +160,11 @@ Status MapKeeper::Write(const Edit& edit) {
     RETURN_IF_ERROR(placement::ValidateChange(before, read.state.map));
     state::Encoded value = state::Compress(cluster::EncodeMap(read.state));
     if (value.value.size() > kRecordBytesMax) {
-      return Fail(ErrorCode::kTooBig,
-                  fmt::format("nodes, keyspaces and grants take {} bytes together; the limit is {}",
-                              value.value.size(), kRecordBytesMax));
+      return Fail(
+          ErrorCode::kTooBig,
+          fmt::format(
+              "the cluster map (nodes, keyspaces and grants) would take {} bytes; the limit is {}",
+              value.value.size(), kRecordBytesMax));
     }
     const auto reply = system_->Transact(PutOf(read.version, std::move(value)));
     if (!reply && reply.error().code == ErrorCode::kUnavailable) return Fail(Elsewhere());
@@ -170,7 +173,7 @@ Status MapKeeper::Write(const Edit& edit) {
     parts_.on_change();
     return {};
   }
-  return Fail(ErrorCode::kConflict, "the cluster's map is being changed by others; try again");
+  return Fail(ErrorCode::kConflict, "the cluster map was changed concurrently; try again");
 }
 
 Status MapKeeper::Change(const Edit& edit, TimePoint deadline) {
@@ -190,7 +193,7 @@ Status MapKeeper::Await(const std::function<bool(const ClusterState&)>& holds, T
     const auto left = deadline - std::chrono::steady_clock::now();
     if (left.count() <= 0) {
       return Fail(ErrorCode::kDeadlineExceeded,
-                  "it is done, and this node has not taken it up in time");
+                  "the change is committed, but this node did not apply it in time");
     }
     published_.WaitFor(mutex_, left);
   }

@@ -123,7 +123,7 @@ SlotSteps::Send Member::StepsFunction() {
         }
       });
     });
-    if (!posted) (*shared)(Fail(ErrorCode::kCancelled, "the node is about to stop"));
+    if (!posted) (*shared)(Fail(ErrorCode::kCancelled, "the node is shutting down"));
   };
 }
 
@@ -226,8 +226,8 @@ Status Member::CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
   if (known != nullptr && known->name == newcomer.name && known->peer_address != peer_address &&
       IsAlive(known->id)) {
     return Fail(ErrorCode::kExists,
-                fmt::format("node {} \"{}\" lives at {}: what waits at {} has its id and its name, "
-                            "and needs its own (node.id, and a certificate)",
+                fmt::format("node {} \"{}\" is running at {}, and the new node at {} has the same "
+                            "id and name; give it its own node.id and certificate",
                             known->id.value(), known->name, known->peer_address, peer_address));
   }
   const auto differ =
@@ -237,7 +237,7 @@ Status Member::CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
   std::string why;
   for (const auto& [about, text] : differ) why += (why.empty() ? "" : "; ") + text;
   return Fail(ErrorCode::kFormatMismatch,
-              fmt::format("{} is not taken in: {}", Escaped(newcomer.name), why));
+              fmt::format("cannot add {}: {}", Escaped(newcomer.name), why));
 }
 
 void Member::Reachable(NodeId peer, bool reachable) {
@@ -328,7 +328,7 @@ Status Member::TransferLeadership(GroupId group, NodeId to, TimePoint deadline) 
     begun = engine.TransferLeadership(group, to);
     ended.Post();
   });
-  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is about to stop");
+  if (!posted) return Fail(ErrorCode::kUnavailable, "the node is shutting down");
   ended.Wait();
   if (!begun && begun.error().code == ErrorCode::kUnavailable) {
     return Fail(reads().Elsewhere(group));
@@ -336,7 +336,8 @@ Status Member::TransferLeadership(GroupId group, NodeId to, TimePoint deadline) 
   RETURN_IF_ERROR(begun);
   while (loop().reads().Leader(group) != to) {
     if (std::chrono::steady_clock::now() >= deadline) {
-      return Fail(ErrorCode::kDeadlineExceeded, "it was begun, and has not come to an end");
+      return Fail(ErrorCode::kDeadlineExceeded,
+                  "the leadership transfer started but did not finish in time");
     }
     std::this_thread::sleep_for(kLookEvery);
   }

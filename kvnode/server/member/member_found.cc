@@ -66,8 +66,8 @@ Status Member::AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint
   while (const size_t count = CountLeaderless(options)) {
     if (std::chrono::steady_clock::now() >= deadline || fiber::Cancelled()) {
       return Fail(ErrorCode::kDeadlineExceeded,
-                  fmt::format("the keyspace is made, and {} of its slots have no leader yet: they "
-                              "have one when most of their replicas run",
+                  fmt::format("the keyspace was created, but {} of its slots have no leader yet; "
+                              "they elect one when a majority of their replicas is running",
                               count));
     }
     fiber::SleepFor(kLeadersLookEvery);
@@ -80,8 +80,8 @@ Status Member::AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint
 void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
   if (loop().reads().Leader(kMapGroup) != NodeId(identity().node_id)) return;
   if (const Status taken = TryTakeBack(node, endpoint); !taken) {
-    LogWarn(kFoundLog, "node {} waits at {} and cannot be taken back now: {}", node.value(),
-            endpoint.ToString(), taken.error().message);
+    LogWarn(kFoundLog, "cannot readmit node {} at {} yet: {}", node.value(), endpoint.ToString(),
+            taken.error().message);
   }
 }
 
@@ -101,7 +101,7 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
       deadline));
   if (is_new) {
     LogWarn(kFoundLog,
-            "node {} comes back with an empty data directory: it gets everything from the others",
+            "node {} returned with an empty data directory; rebuilding it from the other nodes",
             node.value());
   }
   return newcomer->Adopt(node, map_.Get()->state(), deadline);
@@ -134,9 +134,9 @@ void Member::NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& wo
   }
   if (lost == 0) return;
   LogError(kFoundLog,
-           "{} slots may have been on the lost data directory alone: if they were, what keyspaces "
-           "with one replica had there is gone, and they stay closed until they are given up "
-           "(kvnode --give-up-lost-slots)",
+           "{} slots may have had their only replica on the lost data directory; if so, their data "
+           "in single-replica keyspaces is lost, and they stay unavailable until you restart with "
+           "kvnode --give-up-lost-slots",
            lost);
 }
 
@@ -152,8 +152,8 @@ void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {
   const std::vector<GroupId> lost = LostGroups(input);
   if (lost.empty()) return;
   LogWarn(kFoundLog,
-          "{} slots were on a lost data directory alone, are given up (--give-up-lost-slots), and "
-          "begin empty",
+          "{} slots had their only replica on a lost data directory and were reset to empty "
+          "(--give-up-lost-slots)",
           lost.size());
   for (const GroupId group : lost) {
     given_up_.insert(group);

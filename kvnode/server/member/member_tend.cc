@@ -156,7 +156,7 @@ void Member::Control(int64_t now_ns) {
   for (const LivenessChange& change : actions.liveness) {
     const bool good = change.to == Liveness::kAlive;
     if (good) loop().Post([this, node = change.node](strong::Engine&) { links_->Hurry(node); });
-    LogLine(good ? LogLevel::kInfo : LogLevel::kWarn, kTendLog, "a node's liveness has changed",
+    LogLine(good ? LogLevel::kInfo : LogLevel::kWarn, kTendLog, "node liveness changed",
             {{"node", change.node.value()},
              {"from", cluster::LivenessName(change.from)},
              {"to", cluster::LivenessName(change.to)}});
@@ -239,8 +239,8 @@ void Member::Compare() {
   std::erase_if(doubles_, [&](const auto& each) { return each.second < now_ns - kDoubleNs; });
   for (const auto& [node, seen_ns] : doubles_) {
     now[fmt::format("{} double", node.value())] = fmt::format(
-        "two processes are {}: one of them runs on a copy of its data directory, and "
-        "must be ended before it does harm",
+        "two processes claim to be {}: one runs on a copy of its data directory; stop it before it "
+        "corrupts data",
         name_of(node));
   }
   std::map<std::string, std::string> before;
@@ -301,7 +301,8 @@ void Member::TellAddresses() {
     return any;
   });
   if (!written) {
-    LogWarn(kTendLog, "new addresses are not noted yet: {}", written.error().message);
+    LogWarn(kTendLog, "cannot record new node addresses in the cluster map yet: {}",
+            written.error().message);
   }
   keeper_->Follow();
 }
@@ -360,7 +361,7 @@ bool Member::EraseDropped(strong::Engine& engine, const cluster::MapView& view) 
                         [&](const placement::KeyspaceInfo& each) { return each.id == id; });
   });
   if (!erased) {
-    LogError(kTendLog, "dropped keyspaces cannot be erased: {}", erased.error().message);
+    LogError(kTendLog, "cannot erase dropped keyspaces: {}", erased.error().message);
   }
   if (erased && !*erased) return false;
   erased_epoch_ = view.epoch();

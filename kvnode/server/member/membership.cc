@@ -29,15 +29,15 @@ Status Membership::Begin(const Self& self) {
   const std::string& cluster_id = parts_.config.cluster_id;
   if (parts_.config.start_alone && !cluster_id.empty()) {
     LogWarn("cluster",
-            "{} is empty, and node.cluster_id names cluster {}: this node makes no new one in its "
-            "place, and waits until the other nodes of that cluster take it back",
+            "{} is empty, but node.cluster_id names cluster {}; not creating a new cluster, "
+            "waiting to be readmitted by its other nodes",
             parts_.config.data_directory, cluster_id);
     return {};
   }
   if (!parts_.config.start_alone) {
     LogInfo("cluster",
-            "this node waits to be taken into a cluster: kvctl cluster init; one that has lost its "
-            "data directory is taken back by the others, when most of them run");
+            "waiting to join a cluster: run `kvctl cluster init` or `kvctl cluster add`; a member "
+            "that lost its data directory is readmitted when a majority is running");
     return {};
   }
   RETURN_IF_ERROR(Found(static_cast<uint32_t>(parts_.config.ring_size)));
@@ -65,9 +65,9 @@ uint64_t Membership::directory() const {
 
 Result<Member*> Membership::Need() const {
   if (Member* const member = Get()) return member;
-  return Fail(ErrorCode::kUnavailable,
-              "this node is in no cluster yet (kvctl cluster init makes one), or still opens what "
-              "it has");
+  return Fail(
+      ErrorCode::kUnavailable,
+      "this node is still starting, or is not in a cluster yet; `kvctl cluster init` creates one");
 }
 
 Status Membership::Open(const NodeIdentity& identity, const std::optional<ClusterState>& first) {
@@ -81,7 +81,7 @@ Status Membership::Open(const NodeIdentity& identity, const std::optional<Cluste
 Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
   const MutexLock lock(mutex_);
   if (owned_ != nullptr) {
-    return Fail(ErrorCode::kExists, fmt::format("node {} is in cluster {} already",
+    return Fail(ErrorCode::kExists, fmt::format("node {} already belongs to cluster {}",
                                                 self_.node.value(), owned_->identity().cluster_id));
   }
   std::string cluster_id = parts_.config.cluster_id;
@@ -107,19 +107,21 @@ Status Membership::Adopt(const ClusterState& state) {
   const std::string& own = owned_ ? owned_->identity().cluster_id : parts_.config.cluster_id;
   if (!own.empty() && own != cluster_id) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("node {} is of cluster {}, not of {}", self_.node.value(), own,
+                fmt::format("node {} belongs to cluster {}, not {}", self_.node.value(), own,
                             Escaped(cluster_id)));
   }
   if (owned_ != nullptr) return {};
   RETURN_IF_ERROR(placement::ValidateMap(state.map));
   const placement::ClusterNode* const node = FindNode(state.map, self_.node);
   if (node == nullptr || node->name != self_.name) {
-    return Fail(ErrorCode::kFormatMismatch, fmt::format("the map has no node {} of name \"{}\"",
-                                                        self_.node.value(), self_.name));
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format("the cluster map has no node {} named \"{}\"", self_.node.value(), self_.name));
   }
   if (!node->MayHave(directory_)) {
-    return Fail(ErrorCode::kFormatMismatch,
-                "the map has another data directory for this node: ask it again who it is");
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        "the cluster map records another data directory for this node; repeat `kvctl cluster add`");
   }
   return Open({cluster_id, self_.node.value(), directory_}, state);
 }

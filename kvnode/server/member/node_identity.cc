@@ -69,15 +69,16 @@ Status WriteIdentity(Disk& disk, const NodeIdentity& identity) {
 
 Status CheckIdentity(const std::string& directory, const NodeIdentity& has,
                      const NodeIdentity& wanted) {
-  constexpr char kWhy[] = "node.data_directory, cluster_id or id is another node's";
+  constexpr char kWhy[] = "check node.data_directory, node.cluster_id and node.id";
   if (!wanted.cluster_id.empty() && has.cluster_id != wanted.cluster_id) {
-    return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{} belongs to cluster {}, and this node to cluster {}: {}", directory,
-                            has.cluster_id, wanted.cluster_id, kWhy));
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format("{} belongs to cluster {}, but this node is configured for cluster {}; {}",
+                    directory, has.cluster_id, wanted.cluster_id, kWhy));
   }
   if (has.node_id != wanted.node_id) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{} belongs to node {} of cluster {}, and this is node {}: {}",
+                fmt::format("{} belongs to node {} of cluster {}, but this is node {}; {}",
                             directory, has.node_id, has.cluster_id, wanted.node_id, kWhy));
   }
   return {};
@@ -99,8 +100,8 @@ Result<NodeIdentity> DecodeIdentity(const std::string& where, ByteView text) {
   const auto version = NumberOf<uint32_t>(TakeLine(text, kHead));
   if (version && *version != kVersion && *version != kVersionWithoutDirectory) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{}/NODE has format version {}, this program knows version {}", where,
-                            *version, kVersion));
+                fmt::format("{}/NODE has format version {}, but this program supports version {}",
+                            where, *version, kVersion));
   }
   NodeIdentity identity;
   const auto cluster = TakeLine(text, "cluster ");

@@ -71,7 +71,7 @@ void PeerFinder::Ask(const std::vector<client::Endpoint>& endpoints) {
   std::shared_ptr<const rpc::TlsContext> tls;
   if (!parts_.config.insecure_plain_text) {
     auto loaded = rpc::TlsContext::ForClient(TlsOptionsOf(parts_.config));
-    if (!loaded) return LogWarn(kFinder, "no seed can be asked: {}", loaded.error().message);
+    if (!loaded) return LogWarn(kFinder, "cannot contact the seeds: {}", loaded.error().message);
     tls = *std::move(loaded);
   }
   const auto deadline = std::chrono::steady_clock::now() + kIdentifyWithin;
@@ -82,7 +82,7 @@ void PeerFinder::Ask(const std::vector<client::Endpoint>& endpoints) {
     if (who.cluster_id && *who.cluster_id != parts_.cluster_id) {
       strangers_.insert(address);
       if (known_strangers.contains(address)) continue;
-      LogWarn(kFinder, "at {} is a node of cluster {}, not of {}", address,
+      LogWarn(kFinder, "the node at {} belongs to cluster {}, not {}", address,
               Escaped(*who.cluster_id), parts_.cluster_id);
       continue;
     }
@@ -105,7 +105,8 @@ void PeerFinder::IsAt(NodeId node, const cluster::Whereabouts& where) {
 
 void PeerFinder::Note(const placement::ClusterNode& node, const std::string& address) {
   if (AddressOf(node) == address) return;
-  LogInfo(kFinder, "node {} is at {}, not at {}", node.id.value(), address, node.peer_address);
+  LogInfo(kFinder, "found node {} at {} instead of {}", node.id.value(), address,
+          node.peer_address);
   {
     const MutexLock lock(mutex_);
     elsewhere_[node.id] = {address, node.peer_address};

@@ -60,9 +60,8 @@ Status CheckDirectory(const placement::ClusterMap& map, const NodeIdentity& iden
   if (own == nullptr || own->MayHave(identity.directory)) return {};
   return Fail(
       ErrorCode::kFormatMismatch,
-      fmt::format("{} was replaced: since epoch {} of the cluster's map node {} has another "
-                  "data directory, and what is here is out of date. Move it away, and the "
-                  "node gets everything from the others",
+      fmt::format("{} was replaced and is out of date: since map epoch {}, node {} has another "
+                  "data directory; move this one away, and the node is rebuilt from the others",
                   path, own->directory_since, identity.node_id));
 }
 

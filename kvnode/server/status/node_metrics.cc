@@ -27,26 +27,26 @@ struct OfListeners {
 constexpr std::array kListenerGauges{
     OfListeners{"metaring_connections", "Open connections, by listener (clients, nodes, http).",
                 &rpc::ServerStats::connections, &http::Stats::connections},
-    OfListeners{"metaring_requests_in_flight", "Requests that are being worked on, by listener.",
+    OfListeners{"metaring_requests_in_flight", "Requests in progress, by listener.",
                 &rpc::ServerStats::requests_in_flight},
     OfListeners{"metaring_request_bytes_in_flight",
-                "Bytes of requests that are being received or worked on, by listener.",
+                "Bytes of requests being received or processed, by listener.",
                 &rpc::ServerStats::request_bytes},
 };
 
 constexpr std::array kListenerCounters{
     OfListeners{"metaring_connections_refused_total",
-                "Connections that were closed because there were too many, by listener.",
+                "Connections refused by a connection limit, by listener.",
                 &rpc::ServerStats::connections_refused, &http::Stats::connections_refused},
     OfListeners{"metaring_handshakes_failed_total",
-                "Connections that did not show an accepted certificate in time, by listener.",
+                "Failed or timed-out TLS handshakes, by listener.",
                 &rpc::ServerStats::handshakes_failed, &http::Stats::handshakes_failed},
     OfListeners{"metaring_requests_refused_total",
-                "Requests that were answered BUSY before they were looked at, by listener.",
+                "Requests rejected with BUSY before processing, by listener.",
                 &rpc::ServerStats::requests_refused},
-    OfListeners{"metaring_received_bytes_total", "Bytes of requests, by listener.",
+    OfListeners{"metaring_received_bytes_total", "Bytes received, by listener.",
                 &rpc::ServerStats::bytes_received},
-    OfListeners{"metaring_sent_bytes_total", "Bytes of answers, by listener.",
+    OfListeners{"metaring_sent_bytes_total", "Bytes sent, by listener.",
                 &rpc::ServerStats::bytes_sent},
 };
 
@@ -61,33 +61,28 @@ constexpr std::array kEngineCounters{
     OfEngine{"metaring_cluster_moved_bytes_total",
              "Bytes of log entries and snapshots sent to fill new replicas.",
              &strong::EngineCounters::bytes_moved},
-    OfEngine{"metaring_raft_terms_total",
-             "Terms that slots on this node have entered: each is an election somewhere.",
+    OfEngine{"metaring_raft_terms_total", "Raft term changes seen by the replicas on this node.",
              &strong::EngineCounters::terms},
-    OfEngine{"metaring_raft_campaigns_total",
-             "Elections in which this node was a candidate, for any slot.",
+    OfEngine{"metaring_raft_campaigns_total", "Elections in which this node was a candidate.",
              &strong::EngineCounters::campaigns},
-    OfEngine{"metaring_raft_leaderships_total", "Elections that this node has won.",
+    OfEngine{"metaring_raft_leaderships_total", "Elections won by this node.",
              &strong::EngineCounters::leaderships},
-    OfEngine{"metaring_raft_proposals_total", "Writes that this node, as leader, put into the log.",
+    OfEngine{"metaring_raft_proposals_total", "Writes proposed by this node as leader.",
              &strong::EngineCounters::proposals},
-    OfEngine{"metaring_raft_entries_applied_total",
-             "Entries of the log that have become state, on whichever node they were proposed.",
+    OfEngine{"metaring_raft_entries_applied_total", "Log entries applied on this node.",
              &strong::EngineCounters::entries_applied},
-    OfEngine{"metaring_raft_messages_sent_total", "Messages to other nodes, each of many slots.",
+    OfEngine{"metaring_raft_messages_sent_total", "Raft message batches sent to other nodes.",
              &strong::EngineCounters::messages_sent},
-    OfEngine{"metaring_raft_messages_received_total", "Messages from other nodes.",
+    OfEngine{"metaring_raft_messages_received_total",
+             "Raft message batches received from other nodes.",
              &strong::EngineCounters::messages_received},
-    OfEngine{"metaring_raft_snapshots_sent_total",
-             "Slots that were sent as a whole to a replica that was too far behind.",
+    OfEngine{"metaring_raft_snapshots_sent_total", "Snapshots sent to new or lagging replicas.",
              &strong::EngineCounters::snapshots_sent},
-    OfEngine{"metaring_raft_snapshots_installed_total",
-             "Slots that this node has received as a whole.",
+    OfEngine{"metaring_raft_snapshots_installed_total", "Snapshots installed on this node.",
              &strong::EngineCounters::snapshots_installed},
-    OfEngine{"metaring_raft_damages_total",
-             "Slots whose log was found damaged; their replicas mend it.",
+    OfEngine{"metaring_raft_damages_total", "Replicas found damaged on this node.",
              &strong::EngineCounters::damages},
-    OfEngine{"metaring_raft_repairs_total", "Slots whose log was mended by other replicas.",
+    OfEngine{"metaring_raft_repairs_total", "Damaged replicas repaired from other nodes.",
              &strong::EngineCounters::repairs},
 };
 
@@ -99,35 +94,32 @@ void AddEngine(Families& families, const strong::EngineCounters& counters) {
 
 void AddReplicas(Families& families, const MemberReport& report) {
   const cluster::ReplicaCounts& counts = report.replicas;
-  families.Gauge("metaring_raft_replicas", "Slots that have a replica on this node.")
-      .Add(Number(counts.replicas));
-  families.Gauge("metaring_raft_leaders", "Slots that this node leads.")
-      .Add(Number(counts.leaders));
+  families.Gauge("metaring_raft_replicas", "Replicas on this node.").Add(Number(counts.replicas));
+  families.Gauge("metaring_raft_leaders", "Slots led by this node.").Add(Number(counts.leaders));
   families
       .Gauge("metaring_raft_leaderless",
-             "Slots here whose leader is not known: what is in them can be neither read nor "
-             "written now.")
+             "Replicas on this node that know no leader. Their slots cannot be read or written.")
       .Add(Number(counts.leaderless));
   families
       .Gauge("metaring_raft_under_replicated",
-             "Slots led here that have fewer replicas alive and up to date than they should.")
+             "Slots led by this node with a replica that is missing, down or out of sync.")
       .Add(Number(counts.under_replicated));
   families
       .Gauge("metaring_raft_lag_entries",
-             "Entries that the replica furthest behind lacks, of all slots led here.")
+             "Largest follower lag in the slots led by this node, in log entries.")
       .Add(Number(counts.lag_max));
-  families.Gauge("metaring_raft_damaged", "Slots whose log is damaged here and not mended yet.")
+  families
+      .Gauge("metaring_raft_damaged", "Damaged replicas on this node that are not repaired yet.")
       .Add(Number(counts.damaged));
   families.Gauge("metaring_raft_stopped", "Replicas that this node stopped to prevent divergence.")
       .Add(Number(report.stopped.size()));
-  families.Gauge("metaring_cluster_map_epoch", "The version of the cluster's map that is in force.")
+  families.Gauge("metaring_cluster_map_epoch", "Epoch of the cluster map that this node uses.")
       .Add(static_cast<double>(report.map_epoch));
-  families.Gauge("metaring_cluster_map_leader", "1 on the node that writes the cluster's map.")
+  families.Gauge("metaring_cluster_map_leader", "1 on the leader of the cluster map.")
       .Add(report.leads_map ? 1 : 0);
-  families.Gauge(
-      "metaring_cluster_peers",
-      "Other nodes, as this one hears them: alive, suspect or dead. In a cluster of more "
-      "than 17 only the five that have the map hear all, and others those five.");
+  families.Gauge("metaring_cluster_peers",
+                 "Peers monitored by this node, by state (alive, suspect, dead). With more than 17 "
+                 "nodes, only the five that hold the cluster map monitor all others.");
   using cluster::Liveness;
   for (const Liveness liveness : {Liveness::kAlive, Liveness::kSuspect, Liveness::kDead}) {
     const auto count = std::count_if(report.peers.begin(), report.peers.end(),
@@ -171,39 +163,32 @@ void AddLog(Families& families, const log::LogStats& log, const LogSyncs& syncs)
       .Add(Number(log.bytes));
   families
       .Histogram("metaring_log_sync_duration_seconds",
-                 "Time to write what was queued for the log and to have it on disk. Each write of "
-                 "a client waits for one.")
+                 "Time to write and sync one batch to the log. Every client write waits for one.")
       .Add(syncs.micros);
-  families
-      .Histogram("metaring_log_batch_records", "Records that were written to the log at a time.")
-      .Add(syncs.records);
-  families.Gauge("metaring_log_segments", "Files of the log that are in use.")
-      .Add(Number(log.segments));
+  families.Histogram("metaring_log_batch_records", "Records per log batch.").Add(syncs.records);
+  families.Gauge("metaring_log_segments", "Log segment files in use.").Add(Number(log.segments));
 }
 
 void AddStore(Families& families, const store::Store& store) {
   const store::Usage usage = store.usage();
-  families.Gauge("metaring_store_used_bytes", "Bytes that the store holds, in its file and memory.")
+  families.Gauge("metaring_store_used_bytes", "Bytes used by the store, on disk and in memory.")
       .Add(Number(usage.bytes_used));
   families
       .Gauge("metaring_store_quota_bytes",
-             "Bytes that the store may hold (store.quota_bytes); 0: the disk is the bound.")
+             "The store's quota (store.quota_bytes); 0 means no quota.")
       .Add(Number(usage.bytes_quota));
   families
       .Gauge("metaring_store_reserve_bytes",
-             "Bytes at the end of quota and disk that are kept for deletes (store.reserve_bytes).")
+             "Bytes of quota and disk reserved for deletes (store.reserve_bytes).")
       .Add(Number(usage.bytes_reserve));
   families
-      .Gauge("metaring_store_free_bytes",
-             "Bytes in the store's file that were set free by deletes and are used again.")
+      .Gauge("metaring_store_free_bytes", "Free bytes inside the data file, available for reuse.")
       .Add(Number(usage.bytes_free));
   families
-      .Gauge("metaring_store_overlay_bytes",
-             "Bytes of changes in memory that the store's file does not have yet.")
+      .Gauge("metaring_store_overlay_bytes", "Bytes of changes not yet flushed to the data file.")
       .Add(Number(usage.overlay_bytes));
-  families.Gauge("metaring_store_keys", "Keys in the store's file.")
-      .Add(Number(usage.keys_flushed));
-  families.Gauge("metaring_store_readers", "Reads that are under way in the store.")
+  families.Gauge("metaring_store_keys", "Keys in the data file.").Add(Number(usage.keys_flushed));
+  families.Gauge("metaring_store_readers", "Open read transactions in the store.")
       .Add(Number(store.readers()));
   families
       .Gauge("metaring_store_full",
@@ -216,18 +201,19 @@ void AddStore(Families& families, const store::Store& store) {
 void AddNode(Families& families, const NodeFacts& facts, bool ready) {
   families
       .Gauge("metaring_node_info",
-             "Always 1. What the node is, in its labels: version, cluster, "
-             "its number in it, its name and rack.")
+             "Always 1. The labels give the node's version, cluster, id, name and rack.")
       .Add(1, {{"version", METARING_VERSION},
                {"cluster", facts.cluster_id().value_or("")},
                {"node", fmt::format("{}", facts.node.value())},
                {"name", facts.name},
                {"rack", facts.rack}});
-  families.Gauge("metaring_ready", "1 while the node serves clients: /readyz says why it does not.")
+  families
+      .Gauge("metaring_ready",
+             "1 while the node is ready to serve clients; otherwise /readyz gives the reason.")
       .Add(ready ? 1 : 0);
   families
       .Gauge("metaring_cluster_disagreements",
-             "In how many points this node and others do not agree: `kvctl health` names them.")
+             "Clock, option and identity mismatches with other nodes; `kvctl health` lists them.")
       .Add(Number(facts.disagreements().size()));
 }
 
@@ -252,19 +238,19 @@ void AddListeners(Families& families, const rpc::ServerStats& clients,
 
 void AddQueues(Families& families, const std::vector<QueueLength>& queues) {
   families.Gauge("metaring_queue_length",
-                 "Requests that wait or are under way, by queue (writes, reads, nodes, admins).");
+                 "Requests queued or in progress, by queue (writes, reads, nodes, admins).");
   for (const QueueLength& queue : queues)
     families.Add(Number(queue.length), {{"queue", queue.name}});
   families.Gauge("metaring_queue_limit",
-                 "How many requests a queue takes; those over it are answered BUSY.");
+                 "Capacity of each queue. Further requests are rejected with BUSY.");
   for (const QueueLength& queue : queues)
     families.Add(Number(queue.limit), {{"queue", queue.name}});
 }
 
 void AddCertificates(Families& families, const rpc::TlsExpiry& expiry) {
   families.Gauge("metaring_certificate_expiry_timestamp_seconds",
-                 "When the node's certificate, the first CA and the first revocation list (crl) "
-                 "expire, in seconds since 1970.");
+                 "Expiry of the node certificate, the earliest CA and the earliest revocation list "
+                 "(crl), in seconds since 1970.");
   families.Add(static_cast<double>(expiry.certificate_at), {{"certificate", "node"}});
   families.Add(static_cast<double>(expiry.ca_at), {{"certificate", "ca"}});
   if (expiry.crl_at) {
@@ -284,10 +270,12 @@ void AddMember(Families& families, const Member& member) {
 void AddDisk(Families& families, const std::string& directory) {
   struct statvfs disk {};
   if (::statvfs(directory.c_str(), &disk) != 0) return;
-  families.Gauge("metaring_disk_size_bytes", "Size of the disk that has the node's directory.")
+  families
+      .Gauge("metaring_disk_size_bytes", "Size of the filesystem that holds the data directory.")
       .Add(Number(disk.f_blocks * disk.f_frsize));
   families
-      .Gauge("metaring_disk_free_bytes", "Free bytes of the disk that has the node's directory.")
+      .Gauge("metaring_disk_free_bytes",
+             "Free bytes on the filesystem that holds the data directory.")
       .Add(Number(disk.f_bavail * disk.f_frsize));
 }
 

@@ -43,7 +43,7 @@ void Operators::AddPages() {
   });
   pages_.Add("/healthz", [this](const http::Request&) {
     if (IsAlive()) return Verdict({});
-    return Verdict({"the engine's loop does not turn: the node should be restarted"});
+    return Verdict({"the replication thread is not responding; restart the node"});
   });
   pages_.Add("/readyz", [this](const http::Request&) { return Verdict(WhyNotReady()); });
   AddStatusPage(pages_, parts_, [this] { return Gather().Scalars(); });
@@ -52,7 +52,9 @@ void Operators::AddPages() {
 void Operators::Start() {
   if (parts_.config.listen_http.empty()) return;
   if (const Status started = pages_.Start(); !started) {
-    LogWarn("server", "there are no /metrics, nor what else listen.http shows: {}",
+    LogWarn("server",
+            "cannot start the HTTP listener (listen.http), so /metrics and the status page are "
+            "unavailable: {}",
             started.error().message);
   }
 }
@@ -76,17 +78,15 @@ bool Operators::IsAlive() const {
 }
 
 std::vector<std::string> Operators::WhyNotReady() const {
-  if (parts_.facts.draining) return {"the node is about to stop"};
+  if (parts_.facts.draining) return {"the node is shutting down"};
   const Member* const member = parts_.membership.Get();
   if (member == nullptr) {
-    return {"the node is in no cluster yet (kvctl cluster init), or still opens what it has"};
+    return {"the node is still starting, or is not in a cluster yet (kvctl cluster init)"};
   }
   const cluster::ReplicaCounts counts = member->LastReport().replicas;
   if (2 * counts.leaderless <= counts.replicas) return {};
-  return {
-      fmt::format("{} of {} replicas here know no leader: too few of the other nodes can be "
-                  "reached",
-                  counts.leaderless, counts.replicas)};
+  return {fmt::format("{} of {} local replicas have no leader: too few other nodes are reachable",
+                      counts.leaderless, counts.replicas)};
 }
 
 metrics::Families Operators::Gather() const {

@@ -44,7 +44,8 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
     findings::NodeFacts& facts = nodes.emplace_back();
     facts.node = *each.node;
     if (each.IsMissing()) {
-      facts.error = Error{ErrorCode::kUnavailable, fmt::format("{} does not hear it", own_name)};
+      facts.error = Error{ErrorCode::kUnavailable,
+                          fmt::format("{} receives no heartbeats from it", own_name)};
     }
     if (each.node->id != sight.self()) continue;
     facts.health = health;
@@ -73,8 +74,8 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
                   {Severity::kProblem, "leader",
                    fmt::format("{} of {} slots on {} have no leader, and cannot be written",
                                report.replicas.leaderless, report.replicas.replicas, own_name),
-                   "they find one within seconds when most of their replicas run: start the nodes "
-                   "that do not, on each",
+                   "they elect one when a majority of their replicas is running; start the stopped "
+                   "nodes, on each",
                    "systemctl start metaring-node"});
   return findings;
 }
@@ -83,8 +84,8 @@ std::string SentenceOf(const ClusterSight& sight, const MemberReport& report,
                        const std::vector<Finding>& findings) {
   const size_t missing = sight.missing_nodes();
   const std::string who =
-      fmt::format("{} of {} {} not answer", missing, CountOf(sight.nodes().size(), "node"),
-                  missing == 1 ? "does" : "do");
+      fmt::format("{} of {} {} unreachable", missing, CountOf(sight.nodes().size(), "node"),
+                  missing == 1 ? "is" : "are");
   if (missing > 0 && sight.stopped_slots() > 0) {
     return fmt::format("{}, and {} of {} slots cannot be written.", who, sight.stopped_slots(),
                        sight.slots());
@@ -95,20 +96,20 @@ std::string SentenceOf(const ClusterSight& sight, const MemberReport& report,
                            ? "a slot waits"
                            : fmt::format("{} slots wait", report.replicas.leaderless));
   }
-  if (missing > 0) return who + ", and everything can still be read and written.";
+  if (missing > 0) return who + "; all data can still be read and written.";
   const size_t problems = CountWith(findings, Severity::kProblem);
   if (problems > 0) {
     const std::string more = problems == 1 ? "" : fmt::format("; and {} more", problems - 1);
-    return fmt::format("Something is wrong: {}{}.", findings[0].text, more);
+    return fmt::format("Problem: {}{}.", findings[0].text, more);
   }
   if (!findings.empty()) {
-    return fmt::format("All works, but {} should be looked at.", CountOf(findings.size(), "thing"));
+    return fmt::format("The cluster is serving, with {}.", CountOf(findings.size(), "warning"));
   }
   if (sight.replicas() == 1) {
-    return fmt::format("All is well: {}, and every slot has its replica.",
+    return fmt::format("Healthy: {}, and every slot has its replica.",
                        CountOf(sight.nodes().size(), "node"));
   }
-  return fmt::format("All is well: {}, and every slot has its {} replicas.",
+  return fmt::format("Healthy: {}, and every slot has its {} replicas.",
                      CountOf(sight.nodes().size(), "node"), sight.replicas());
 }
 

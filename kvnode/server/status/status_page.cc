@@ -26,11 +26,11 @@ constexpr char kPagePolicy[] =
 
 Finding Waiting(const NodeFacts& facts) {
   if (facts.cluster_id()) {
-    return {Severity::kProblem, "answer", "the node still opens what it has",
-            "it takes a moment; its log says how far it is", "journalctl -u metaring-node -n 50"};
+    return {Severity::kProblem, "answer", "the node is still starting",
+            "wait, or follow its progress in the log", "journalctl -u metaring-node -n 50"};
   }
-  return {Severity::kProblem, "cluster", "the node is in no cluster yet",
-          "make a cluster of it, or take it into one (kvctl cluster add)", "kvctl cluster init"};
+  return {Severity::kProblem, "cluster", "the node is not in a cluster yet",
+          "add it to a cluster with kvctl cluster add, or create a new one", "kvctl cluster init"};
 }
 
 // Under the names that the metrics have, without their beginning.

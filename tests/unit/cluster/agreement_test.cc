@@ -22,8 +22,8 @@ TEST(Agreement, NamesClocksAndOptionsThatDiffer) {
                      {"2 clock", "the wall clock of n2 is 3600 s behind this node's"},
                      {"3 clock", "the wall clock of n3 is 5 s ahead of this node's"},
                      {"node.read_mode",
-                      "node.read_mode is \"read_index\" on n3 and 1 more, \"lease\" on this "
-                      "node: it should be the same"}}));
+                      "node.read_mode is \"read_index\" on n3 and 1 more but \"lease\" on this "
+                      "node; it should be the same on all nodes"}}));
 }
 
 TEST(Agreement, AClockIsAsFarAwayAsItSurelyIs) {

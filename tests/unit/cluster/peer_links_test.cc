@@ -175,7 +175,7 @@ TEST_F(PeerLinksTest, WhatWouldNeverEndIsLostInstead) {
   Connect(options);
   Send(one, two, Append(one.id(), two.id(), 1, Bytes(10'000, 'x')));
   EXPECT_EQ(one.events.Await(1)[0], "2 unreachable");
-  EXPECT_EQ(LastError(one), "too many bytes are under way to it");
+  EXPECT_EQ(LastError(one), "the send queue is full");
   EXPECT_TRUE(two.messages.lines().empty());
 }
 
@@ -196,8 +196,7 @@ TEST_F(PeerLinksTest, AnotherNodeOrClusterIsNotSpokenTo) {
   one.loop.Run([&] { one.links->SetPeers(AddressesOf(All())); });
   Send(one, two, Beat(2));
   one.events.Await(2);
-  EXPECT_NE(LastError(one).find("is a node of cluster another"), std::string::npos)
-      << LastError(one);
+  EXPECT_NE(LastError(one).find("belongs to cluster another"), std::string::npos) << LastError(one);
   EXPECT_TRUE(two.messages.lines().empty());
 }
 
@@ -210,7 +209,7 @@ TEST_F(PeerLinksTest, ANodeThatPromisesOtherLeasesIsNotSpokenTo) {
   Connect(options);
   Send(one, two, Beat(1));
   one.events.Await(1);
-  EXPECT_NE(LastError(one).find("node 2 promises leases of 4000 ms, and this one of 5000 ms"),
+  EXPECT_NE(LastError(one).find("node 2 uses leases of 4000 ms and this node uses 5000 ms"),
             std::string::npos)
       << LastError(one);
   one.loop.Run([&] { EXPECT_TRUE(one.links->Look().at(0).refused); });
@@ -243,7 +242,9 @@ TEST_F(PeerLinksTest, ACertificateOfAnotherNameSpeaksForNobody) {
   Connect();
   Send(one, two, Beat(1));
   EXPECT_EQ(one.events.Await(1)[0], "2 unreachable");
-  EXPECT_EQ(LastError(one), "node 1 is \"node-1\", and this is the certificate of node \"node-3\"");
+  EXPECT_EQ(
+      LastError(one),
+      "node 1 is named \"node-1\", but the peer presented the certificate of node \"node-3\"");
   EXPECT_TRUE(two.messages.lines().empty());
   EXPECT_EQ(two.inbox->counters().refused, 1U);
 }
@@ -295,7 +296,7 @@ TEST_F(PeerLinksTest, ADirectoryThatWasReplacedIsNotBelieved) {
   two.SetMap(map);
   Send(one, two, Beat(1));
   EXPECT_EQ(one.events.Await(1)[0], "2 unreachable");
-  EXPECT_EQ(LastError(one), "node 1 has another data directory since epoch 7 of the map");
+  EXPECT_EQ(LastError(one), "the data directory of node 1 was replaced at map epoch 7");
   EXPECT_TRUE(two.messages.lines().empty());
 }
 
@@ -393,14 +394,13 @@ TEST_F(PeerLinksTest, WhatIsNoNewerMapOfThisClusterIsRefused) {
     return fetched.Await(++asked).back();
   };
   EXPECT_EQ(error_of([](auto&) {}), "1");
-  EXPECT_EQ(
-      error_of([](auto& map) { map.cluster_id = std::string(32, 'f'); }),
-      "the map is of cluster ffffffffffffffffffffffffffffffff, not of " + std::string(kClusterId));
+  EXPECT_EQ(error_of([](auto& map) { map.cluster_id = std::string(32, 'f'); }),
+            "the peer sent the map of cluster ffffffffffffffffffffffffffffffff, not " +
+                std::string(kClusterId));
   EXPECT_EQ(error_of([](auto& map) { map.epoch = 0; }),
-            "the map's epoch is 0; one over 0 was asked for");
+            "the peer sent map epoch 0, but an epoch above 0 was requested");
   EXPECT_EQ(error_of([](auto& map) { map.epoch = -1; }), "epoch: must not be negative");
-  EXPECT_EQ(error_of([](auto& map) { map.nodes[1].id = map.nodes[0].id; }),
-            "node.id 1 is there twice");
+  EXPECT_EQ(error_of([](auto& map) { map.nodes[1].id = map.nodes[0].id; }), "duplicate node.id 1");
 }
 
 TEST_F(PeerLinksTest, WhoAsksForAMapIsAnsweredAlsoWhenTheWayIsGone) {
@@ -409,7 +409,7 @@ TEST_F(PeerLinksTest, WhoAsksForAMapIsAnsweredAlsoWhenTheWayIsGone) {
   Connect();
   Diary fetched;
   Fetch(one, NodeId(9), 0, fetched);
-  EXPECT_EQ(fetched.Await(1)[0], "there is no way to that node");
+  EXPECT_EQ(fetched.Await(1)[0], "there is no peer connection to that node");
   one.loop.Run([&] {
     one.links->FetchMap(two.id(), 0, [&](const auto&) { fetched.Write("answered"); });
     one.links->SetPeers({});

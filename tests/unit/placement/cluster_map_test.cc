@@ -50,13 +50,13 @@ TEST(ValidateMap, NamesTheFieldOfTheCluster) {
 TEST(ValidateMap, NamesTheFieldOfANode) {
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].id = NodeId(0); }),
             "node.id is 0; it must be 1 to 9223372036854775807");
-  EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[1].id = NodeId(7); }), "node.id 7 is there twice");
+  EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[1].id = NodeId(7); }), "duplicate node.id 7");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[1].name = "node-7"; }),
-            "node 3: another one has the name \"node-7\"");
+            "node 3: another node already has the name \"node-7\"");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].weight = 10'001; }),
             "node 7: weight is 10001; the limit is 10000");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].state = NodeState(9); }),
-            "node 7: state: there is no value 9");
+            "node 7: state: unknown value 9");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].name = ""; }),
             "node 7: name has 0 bytes; it must be 1 to 255");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].rack = std::string(65, 'r'); }),
@@ -88,15 +88,15 @@ TEST(ValidateMap, ALimitOfNodesCountsThoseThatWereRemoved) {
 
 TEST(ValidateMap, TokensAreSortedAndOfNodesThatTakeThem) {
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.tokens[1].slot = SlotId(16); }),
-            "token.slot is 16 of 16 slots");
+            "token.slot 16 is outside the ring of 16 slots");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.tokens[1].slot = SlotId(0); }),
-            "token.slot 0 comes after 0; they must grow");
+            "token.slot 0 follows 0; slots must be ascending");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.tokens[1].node = NodeId(8); }),
-            "the token of slot 9: there is no node 8");
+            "the token of slot 9 names unknown node 8");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.tokens[1].node = NodeId(5); }),
-            "the token of slot 9: node 5 is up with weight 0 and may have none");
+            "the token of slot 9: node 5 is up with weight 0 and cannot hold tokens");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.nodes[0].state = NodeState::kLeaving; }),
-            "the token of slot 9: node 7 is leaving with weight 100 and may have none");
+            "the token of slot 9: node 7 is leaving with weight 100 and cannot hold tokens");
 }
 
 TEST(ValidateMap, NamesTheFieldOfAKeyspace) {
@@ -104,19 +104,19 @@ TEST(ValidateMap, NamesTheFieldOfAKeyspace) {
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.keyspaces[0].options.replicas = 10; }),
             "keyspace.replicas is 10; it must be 1 to 9");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.keyspaces[0].options.mode = Mode(3); }),
-            "keyspace.mode: there is no value 3");
+            "keyspace.mode: unknown value 3");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.keyspaces[0].options.conflict = Conflict::kSiblings; }),
             "keyspace.conflict is only for mode eventual");
   EXPECT_EQ(Refusal([](ClusterMap& m) {
               m.keyspaces.push_back({"other", KeyspaceId(4), {}});
             }),
-            "keyspace.id 4 is there twice");
+            "duplicate keyspace.id 4");
   EXPECT_EQ(Refusal([](ClusterMap& m) {
               m.keyspaces.push_back({"ks", KeyspaceId(5), {}});
             }),
-            "keyspace.name \"ks\" is there twice");
+            "duplicate keyspace.name \"ks\"");
   EXPECT_EQ(Refusal([](ClusterMap& m) { m.keyspace_id_next = KeyspaceId(4); }),
-            "keyspace.id 4 is not below the next one, 4");
+            "keyspace.id 4 must be below keyspace_id_next, 4");
 }
 
 TEST(ValidateChange, IdsOfKeyspacesAreNotGivenOutAgain) {
@@ -163,9 +163,9 @@ TEST(ValidateChange, RefusesWhatIsFixed) {
 
 TEST(ValidateChange, ANodeNeverVanishesNorComesBack) {
   EXPECT_EQ(ChangeRefusal([](ClusterMap& m) { m.nodes.pop_back(); }),
-            "node 5 vanished; it must stay as removed");
+            "node 5 is missing from the new map; it must be kept as removed");
   EXPECT_EQ(ChangeRefusal([](ClusterMap& m) { m.nodes[2].name = "other"; }),
-            "node 5 was \"node-5\" and cannot be \"other\"");
+            "node 5 cannot be renamed from \"node-5\" to \"other\"");
   ClusterMap from = ValidMap();
   from.nodes[2].state = NodeState::kRemoved;
   ClusterMap to = from;

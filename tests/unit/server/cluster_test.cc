@@ -366,8 +366,9 @@ TEST_F(ClusterTest, WhoseClockOrOptionsDifferIsNotTakenIn) {
   wire::NodeAddRequest add;
   add.__set_peer_address(fourth.peer_address());
   const std::string expected =
-      "node-4 is not taken in: the wall clock of node-4 is 3600 s behind this node's; "
-      "node.read_mode is \"read_index\" on node-4, \"lease\" on this node: it should be the same";
+      "cannot add node-4: the wall clock of node-4 is 3600 s behind this node's; "
+      "node.read_mode is \"read_index\" on node-4 but \"lease\" on this node; it should be the "
+      "same on all nodes";
   // Of a clock that took long to say its time less is sure.
   Error refused;
   EXPECT_TRUE(Eventually([&] {
@@ -392,9 +393,9 @@ TEST_F(ClusterTest, ASecondNodeOfAnIdIsNotTakenIn) {
   const auto refused = Ask<Rpc::kNodeAdd>(add);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().message,
-            "node 2 \"node-2\" lives at " + nodes_[1]->peer_address() + ": what waits at " +
-                again.peer_address() +
-                " has its id and its name, and needs its own (node.id, and a certificate)");
+            "node 2 \"node-2\" is running at " + nodes_[1]->peer_address() +
+                ", and the new node at " + again.peer_address() +
+                " has the same id and name; give it its own node.id and certificate");
   again.Stop();
   TestNode other(pki_, 5);
   other.config().node_id = 2;
@@ -403,8 +404,7 @@ TEST_F(ClusterTest, ASecondNodeOfAnIdIsNotTakenIn) {
   const auto named = Ask<Rpc::kNodeAdd>(add);
   ASSERT_FALSE(named);
   EXPECT_EQ(named.error().message,
-            "\"node-5\" has the id 2, which is that of \"node-2\" for ever: give it another one "
-            "(node.id)");
+            "node \"node-5\" has the id 2, which belongs to \"node-2\"; give it an unused node.id");
 }
 
 TEST_F(ClusterTest, LeadershipIsHandedOverWhereItIsAsked) {

@@ -258,7 +258,7 @@ TEST_F(NodeTest, BelievesHeartbeatsOfItsClustersNodesAlone) {
   const auto unknown = peer->Call<Rpc::kHeartbeat>(request);
   ASSERT_FALSE(unknown);
   EXPECT_EQ(unknown.error().code, ErrorCode::kUnavailable);
-  EXPECT_NE(unknown.error().message.find("no other node 2"), std::string::npos);
+  EXPECT_NE(unknown.error().message.find("no peer with id 2"), std::string::npos);
   EXPECT_EQ(peer->Call<Rpc::kIdentify>({})->node_name, "node-1");
 }
 

@@ -73,9 +73,9 @@ export function showLoad(status) {
       continue;
     }
     const load = since(before, newest, kind);
-    const failed = load.failed > 0 ? `, ${rate(load.failed)} a second not done` : '';
+    const failed = load.failed > 0 ? `, ${rate(load.failed)} failures per second` : '';
     say(tile.figure, rate(load.rate));
-    say(tile.rest, load.rate === 0 ? 'none in the last seconds' :
+    say(tile.rest, load.rate === 0 ? 'no recent requests' :
       `half within ${latency(quantile(load, 0.5))}, ` +
       `99 % within ${latency(quantile(load, 0.99))}${failed}`);
     drawLine(tile.line, kind);

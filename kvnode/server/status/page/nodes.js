@@ -17,11 +17,11 @@ const isOdd = (node) => isMissing(node) || node.state !== 'up' || node.out || no
 
 function stateOf(node) {
   const state = node.out && node.state !== 'leaving' ? 'out' : node.state;
-  const silence = `silent ${brief(node.silent_ms / 1000)}`;
+  const silence = `unreachable ${brief(node.silent_ms / 1000)}`;
   if (isMissing(node)) return state === 'up' ? silence : `${state}, ${silence}`;
   if (state !== 'up') return state;
   if (node.nearly_full) return 'nearly full';
-  return node.liveness === 'alive' ? 'up' : 'not known here';
+  return node.liveness === 'alive' ? 'up' : 'not monitored';
 }
 
 function rowOf(node, choose) {
@@ -42,18 +42,18 @@ function rowOf(node, choose) {
 }
 
 function detailsOf(node, status) {
-  const heard = node.id === status.self.id ? 'it has made this page' :
-    node.liveness === null ? `${status.self.name} does not listen for it` :
+  const heard = node.id === status.self.id ? 'serves this page' :
+    node.liveness === null ? `${status.self.name} does not monitor it` :
     `${duration(node.silent_ms / 1000)} ago`;
   return [
-    ['Last heard', heard, isMissing(node)],
-    ['For clients', node.address],
-    ['For nodes', node.peer_address],
+    ['Last heartbeat', heard, isMissing(node)],
+    ['Client address', node.address],
+    ['Peer address', node.peer_address],
     ['Rack', node.rack || 'none'],
     ['Weight', count(node.weight)],
-    ['First for', plural(node.first_replicas, 'slot')],
-    ['Map', node.map_epoch === status.epoch ? `epoch ${node.map_epoch}, as here` :
-      `epoch ${node.map_epoch}; here ${status.epoch}`],
+    ['Preferred leader of', plural(node.first_replicas, 'slot')],
+    ['Map', node.map_epoch === status.epoch ? `epoch ${node.map_epoch}, up to date` :
+      `epoch ${node.map_epoch}; this node has ${status.epoch}`],
   ];
 }
 
@@ -77,7 +77,7 @@ function summaryOf(nodes) {
   const missing = nodes.filter(isMissing).length;
   const where = racks > 1 ? ` in ${plural(racks, 'rack')}` : '';
   return `${plural(nodes.length, 'node')}${where}, ` +
-    `${missing ? `${count(missing)} of them silent` : 'none of them silent'}`;
+    `${missing ? `${count(missing)} unreachable` : 'all reachable'}`;
 }
 
 function movementOf({moving, heal_after_ms: delay, maintenance, move_bytes_per_second: limit}) {

@@ -86,9 +86,9 @@ export function showRing({nodes, slots, ring, epoch}, chosen, choose) {
   }
   svg.replaceChildren(...parts, ...middle(slots));
   const tones = nodes.length > TONES ? 'The ring of all slots.' :
-    'The ring of all slots; each has the tone of its first node.';
+    'The ring of all slots; each has the colour of its preferred leader.';
   const lacking = slots.lacking === 0 ? '' :
     ` ${count(slots.lacking)} of ${count(slots.count)} lack a replica.`;
-  const inside = chosen ? ` Inside, those of ${chosen.name}.` : '';
+  const inside = chosen ? ` The inner ring shows the slots of ${chosen.name}.` : '';
   say(caption, `${tones}${lacking}${inside} The table has the numbers.`);
 }

@@ -77,7 +77,7 @@ function showCertificates({certificates, time_ms: now}) {
     if (!(name in certificates)) continue;
     const left = certificates[name] - now / 1000;
     const day = new Date(certificates[name] * 1000).toISOString().slice(0, 10);
-    showFact(title, left > 0 ? `good for ${duration(left)}, until ${day}` : `expired on ${day}`,
+    showFact(title, left > 0 ? `valid for ${duration(left)}, until ${day}` : `expired on ${day}`,
       null, left < EXPIRY_NEAR_DAYS * 86400);
   }
 }
@@ -98,12 +98,12 @@ function showOwn() {
   }
   showCertificates(status);
   const waiting = Object.values(queues).reduce((sum, queue) => sum + queue.length, 0);
-  showFact('Under way', plural(waiting, 'request'), null);
+  showFact('In progress', plural(waiting, 'request'), null);
   if ('leaders' in self) {
     const state = self.under_replicated === 0 ? 'all up to date' :
-      `of which ${count(self.under_replicated)} are not up to date on every node`;
+      `of which ${count(self.under_replicated)} are under-replicated`;
     const damaged = self.damaged ? `; ${count(self.damaged)} damaged` : '';
-    showFact('Replicas', `${count(self.replicas)} with the map's; leads ${count(self.leaders)}, ` +
+    showFact('Replicas', `${count(self.replicas)} including the cluster map; leads ${count(self.leaders)}, ` +
       `${state}${damaged}`, null, self.under_replicated > 0 || self.damaged > 0);
   }
   showFact('Running', `${self.software}, for ${duration(self.uptime_seconds)}`, null);
@@ -144,7 +144,7 @@ function show() {
   showSentence(status.sentence, !status.well);
   showFindings(status.findings);
   const cluster = status.cluster_id ? `cluster ${status.cluster_id.slice(0, 8)}, ` : '';
-  say($('viewpoint'), `${cluster}as ${status.self.name} sees it now`);
+  say($('viewpoint'), `${cluster}as seen by ${status.self.name}`);
   showLoad(status);
   showOwn();
   showKeyspaces(status);
@@ -155,8 +155,8 @@ function show() {
 
 function showSilence() {
   const name = status?.self.name ?? 'The node';
-  showSentence(`${name} does not answer this page.`, true);
-  if (answeredAt) say($('viewpoint'), `what is below is of ${answeredAt.toLocaleTimeString()}`);
+  showSentence(`${name} is not responding.`, true);
+  if (answeredAt) say($('viewpoint'), `last updated at ${answeredAt.toLocaleTimeString()}`);
 }
 
 async function ask() {

@@ -26,8 +26,9 @@ client::ClusterMap SampleMap() {
 
 TEST(NoteOnRing, IsMadeFromLessThanSixteenSlotsANode) {
   EXPECT_EQ(NoteOnRing(64, 4), "");
-  EXPECT_EQ(NoteOnRing(64, 5),
-            "64 slots are evenly shared by 4 nodes at most (16 slots a node), not by 5");
+  EXPECT_EQ(
+      NoteOnRing(64, 5),
+      "64 slots can be balanced over at most 4 nodes (16 slots per node), but the cluster has 5");
 }
 
 TEST(AskNodes, ThoseThatAreRemovedAreNotAsked) {

@@ -72,7 +72,7 @@ TEST(ClusterSight, OfAWholeClusterNothingIsLacking) {
   EXPECT_EQ(leaders, 64U);
   EXPECT_EQ(first, 64U);
   EXPECT_TRUE(seen.Findings().empty());
-  EXPECT_EQ(seen.Sentence(), "All is well: 3 nodes, and every slot has its 3 replicas.");
+  EXPECT_EQ(seen.Sentence(), "Healthy: 3 nodes, and every slot has its 3 replicas.");
 }
 
 TEST(ClusterSight, OneNodeOfThreeLacksInEverySlotAndStopsNone) {
@@ -87,16 +87,16 @@ TEST(ClusterSight, OneNodeOfThreeLacksInEverySlotAndStopsNone) {
   EXPECT_EQ(node["silent_ms"], 60'000);
   const auto findings = seen.Findings();
   ASSERT_EQ(findings.size(), 1U);
-  EXPECT_EQ(findings[0].text, "node-2 does not answer: node-1 does not hear it");
+  EXPECT_EQ(findings[0].text, "node-2 does not answer: node-1 receives no heartbeats from it");
   EXPECT_EQ(seen.Sentence(),
-            "1 of 3 nodes does not answer, and everything can still be read and written.");
+            "1 of 3 nodes is unreachable; all data can still be read and written.");
 }
 
 TEST(ClusterSight, WithoutAMajoritySlotsCannotBeWritten) {
   Seen seen(64, 3, {2, 3});
   seen.parts.report.replicas.replicas = 65;
   seen.parts.report.replicas.leaderless = 65;
-  EXPECT_EQ(seen.Sentence(), "2 of 3 nodes do not answer, and 64 of 64 slots cannot be written.");
+  EXPECT_EQ(seen.Sentence(), "2 of 3 nodes are unreachable, and 64 of 64 slots cannot be written.");
   const auto findings = seen.Findings();
   ASSERT_EQ(findings.size(), 3U);
   EXPECT_EQ(findings[2].check, "leader");
@@ -105,7 +105,7 @@ TEST(ClusterSight, WithoutAMajoritySlotsCannotBeWritten) {
 TEST(ClusterSight, ADiskThatIsNearlyFullIsWarnedOf) {
   Seen seen(64, 3, {});
   seen.numbers["metaring_disk_free_bytes"] = 1'000'000;
-  EXPECT_EQ(seen.Sentence(), "All works, but 1 thing should be looked at.");
+  EXPECT_EQ(seen.Sentence(), "The cluster is serving, with 1 warning.");
 }
 
 TEST(ClusterSight, TheRingHasEachSlotOnce) {

@@ -77,11 +77,11 @@ TEST(ClusterIds, AreRandomHexDigits) {
 
 TEST_F(Identity, OfAnotherClusterOrNodeIsRefusedSayingWhich) {
   ASSERT_TRUE(TakeIdentity(directory_, {kOne, 1}));
-  const std::string why = ": node.data_directory, cluster_id or id is another node's";
+  const std::string why = "; check node.data_directory, node.cluster_id and node.id";
   EXPECT_EQ(RefusalOf({kTwo, 1}), directory_ + " belongs to cluster " + kOne +
-                                      ", and this node to cluster " + kTwo + why);
+                                      ", but this node is configured for cluster " + kTwo + why);
   EXPECT_EQ(RefusalOf({kOne, 2}),
-            directory_ + " belongs to node 1 of cluster " + kOne + ", and this is node 2" + why);
+            directory_ + " belongs to node 1 of cluster " + kOne + ", but this is node 2" + why);
 }
 
 TEST(IdentityText, IsAsTheHeaderHasIt) {
@@ -96,7 +96,7 @@ TEST(IdentityText, IsAsTheHeaderHasIt) {
 TEST_F(Identity, OfAnotherFormatIsRefusedSayingBoth) {
   Write("metaring node 4\nsomething new\n");
   EXPECT_EQ(RefusalOf({kOne, 1}),
-            directory_ + "/NODE has format version 4, this program knows version 3");
+            directory_ + "/NODE has format version 4, but this program supports version 3");
 }
 
 TEST_F(Identity, ThatIsDamagedIsRefused) {

@@ -90,7 +90,7 @@ TEST(Operators, TheStatusOfANodeInNoClusterSaysSo) {
   TestNode waiting(std::make_shared<const rpc::Pki>(), 1);
   ASSERT_TRUE(waiting.Start());
   const json status = StatusOf(waiting);
-  EXPECT_EQ(status["sentence"], "Not serving: the node is in no cluster yet.");
+  EXPECT_EQ(status["sentence"], "Not serving: the node is not in a cluster yet.");
   EXPECT_EQ(status["well"], false);
   EXPECT_FALSE(status.contains("nodes"));
 }
