@@ -134,6 +134,8 @@ double UnitRing::Crowding(uint32_t slot, Member unit) const {
 }
 
 double UnitRing::PlaceCost(uint32_t slot, Member unit) {
+  // A unit's last token is never taken, and no preference list could be completed without it.
+  if (tokens_[owners_[slot]] < 2) return 0;
   const Effect effect = Try(slot, unit);
   return kCrowdingCost * Crowding(slot, unit) + kWasteCost * (effect.moved - effect.gained) -
          TieBreak(slot, unit);

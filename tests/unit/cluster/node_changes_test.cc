@@ -3,9 +3,11 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <iostream>
 #include <utility>
 
+#include "kvnode/base/random.h"
 #include "kvnode/placement/balance.h"
 #include "tests/unit/placement/maps.h"
 
@@ -66,6 +68,22 @@ TEST(NodeChanges, ASuccessorGetsExactlyTheSlotsOfItsPredecessor) {
   EXPECT_FALSE(*ReplaceNode(map, NodeId(3), NodeOf(9))) << "it can be repeated";
   MarkRemoved(map, {NodeId(3)});
   EXPECT_EQ(ReplaceNode(map, NodeId(4), NodeOf(3)).error().code, ErrorCode::kConflict);
+}
+
+// A node with a single token used to abort the allocation.
+TEST(NodeChanges, AnyWeightsAndRacksGiveAValidMap) {
+  for (uint64_t seed = 1; seed <= 60; ++seed) {
+    Random random(seed);
+    const auto nodes = static_cast<uint32_t>(2 + random.Below(5));
+    ClusterMap map = ChangeableMap(nodes, 1U << random.Below(8));
+    for (int change = 0; change < 6; ++change) {
+      NodeUpdate update{NodeId(1 + random.Below(nodes))};
+      update.weight = std::array{1U, 30U, 100U, kWeightMax}[random.Below(4)];
+      update.rack = std::to_string(random.Below(4));
+      ASSERT_TRUE(UpdateNode(map, update)) << "seed " << seed;
+      EXPECT_EQ(map.tokens.size(), map.ring_size);
+    }
+  }
 }
 
 TEST(NodeChanges, AJoinOrALeaveMovesLittleMoreThanItMust) {
