@@ -83,8 +83,10 @@ placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load) {
 
 // One for each slot of the keyspace.
 std::vector<GroupId> SomeGroups(const placement::KeyspaceOptions& keyspace, LoadKind load,
-                                Random& random) {
-  std::vector<GroupId> groups((load == LoadKind::kKeys ? 1 : 2) + random.Below(3));
+                                Nodes nodes, Random& random) {
+  // A ring needs more slots than replicas to place them on different nodes.
+  const size_t least = nodes == Nodes::kChanging ? 5 : load == LoadKind::kKeys ? 1 : 2;
+  std::vector<GroupId> groups(least + random.Below(3));
   const strong::ClassId of_class = cluster::ClassIdOf(keyspace.replicas, keyspace.write_ack);
   for (size_t i = 0; i < groups.size(); ++i) {
     groups[i] = strong::GroupOf(of_class, SlotId(static_cast<uint16_t>(i)));
@@ -103,7 +105,7 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load)),
-      groups_(SomeGroups(keyspace_, load, random_)),
+      groups_(SomeGroups(keyspace_, load, nodes, random_)),
       cluster_(changes_ ? kMachines : static_cast<int>(3 + random_.Below(3)), random_.Next(),
                [this](NodeId) { return OptionsOf(random_); }),
       faults_({cluster_, invariants_, groups_, write_ack_, lease_ns_, rots_, replaces_, changes_},

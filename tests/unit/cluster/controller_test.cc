@@ -113,7 +113,7 @@ TEST_F(ControllerTest, ANodeIsRemovedOnlyWhenEveryGroupIsReportedOnce) {
   Begin(4);
   state_.map.ring_size = 1;
   state_.map.tokens.resize(1);
-  state_.map.classes = {{3, {}, {NodeId(1)}, true}};
+  state_.map.classes = {{3, placement::WriteAck::kMajority, {NodeId(1)}, true}};
   ASSERT_TRUE(*BeginRemoval(state_.map, NodeId(4), placement::Force::kNo));
   const auto drained = [](GroupId group) {
     return NodeReport{.drained = 1, .drained_digest = GroupDigest(group)};
@@ -132,7 +132,8 @@ TEST_F(ControllerTest, ANodeIsRemovedOnlyWhenEveryGroupIsReportedOnce) {
 
 TEST_F(ControllerTest, AClassIsFoundedWithoutADeadFounder) {
   Begin(5);
-  state_.map.classes = {{3, {}, {NodeId(2), NodeId(3), NodeId(4)}, false}};
+  state_.map.classes = {
+      {3, placement::WriteAck::kMajority, {NodeId(2), NodeId(3), NodeId(4)}, false}};
   down_ = {4};
   founded_[NodeId(2)] = {ClassIdOf(state_.map.classes[0]).value()};
   Run(30);

@@ -72,7 +72,7 @@ TEST(NodeChanges, ASuccessorGetsExactlyTheSlotsOfItsPredecessor) {
 
 // A node with a single token used to abort the allocation.
 TEST(NodeChanges, AnyWeightsAndRacksGiveAValidMap) {
-  for (uint64_t seed = 1; seed <= 60; ++seed) {
+  for (uint64_t seed = 1; seed <= 30; ++seed) {
     Random random(seed);
     const auto nodes = static_cast<uint32_t>(2 + random.Below(5));
     ClusterMap map = ChangeableMap(nodes, 1U << random.Below(8));

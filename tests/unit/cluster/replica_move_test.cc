@@ -16,6 +16,7 @@ int64_t MillisToMove(uint64_t log_keep_bytes, uint64_t snapshots) {
   options.log_keep_bytes = log_keep_bytes;
   Cluster cluster(2, options);
   cluster.Create({1});
+  cluster.engine(2).CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
   EXPECT_EQ(cluster.Leader(), 1U);
   for (int i = 0; i < 48; ++i) EXPECT_TRUE(cluster.Put(1, std::to_string(i), Bytes(64 << 10, 'v')));
   cluster.engine(1).SetMoveRate(1 << 20);
@@ -40,6 +41,7 @@ TEST(ReplicaMove, EntriesAndSnapshotsKeepToTheRate) {
 TEST(ReplicaMove, ALearnerThatMissedItsRemovalCanAsk) {
   Cluster cluster(2);
   cluster.Create({1});
+  cluster.engine(2).CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
   ASSERT_EQ(cluster.Leader(), 1U);
   const raft::Configuration with_learner({{NodeId(1)}, {NodeId(2), raft::MemberRole::kLearner}});
   ASSERT_TRUE(cluster.engine(1).ChangeConfiguration(kGroup, with_learner));
