@@ -35,7 +35,7 @@ class Flood(ClusterTest):
         for node in self.cluster.nodes:
             with node.connect() as connection:
                 found.append({'elections': connection.stats()['metaring_raft_campaigns_total'],
-                              'lost peers': node.said().count('cannot be reached')})
+                              'lost peers': node.said().count('is unreachable')})
         return found
 
     def await_calm(self):

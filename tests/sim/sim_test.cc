@@ -21,7 +21,7 @@ TEST(Simulation, TheSameSeedIsTheSameRun) {
 
 TEST(Simulation, ChurnRemovesHealsAndTakesBackNodes) {
   Report sum;
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
+  for (uint64_t seed = 1; seed <= 8; ++seed) {
     const Report report = Simulate(seed, LoadKind::kKeys, Nodes::kChanging);
     EXPECT_EQ(report.failure, "") << "seed " << seed;
     sum.nodes_removed += report.nodes_removed;

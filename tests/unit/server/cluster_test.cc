@@ -207,7 +207,8 @@ TEST_F(ClusterTest, ANodeThatWaitsSaysSoAndServesNothing) {
   EXPECT_EQ(put.error().code, ErrorCode::kUnavailable);
   EXPECT_NE(put.error().message.find("kvctl cluster init"), std::string::npos);
   EXPECT_EQ(clients_[0]->CodeOf<Rpc::kKeyspaceCreate>(CreateOf("ks")), ErrorCode::kUnavailable);
-  EXPECT_NE(clients_[0]->Call<Rpc::kHealthCheck>({})->message.find("waits"), std::string::npos);
+  EXPECT_NE(clients_[0]->Call<Rpc::kHealthCheck>({})->message.find("not a member of a cluster yet"),
+            std::string::npos);
 }
 
 TEST_F(ClusterTest, IsMadeOnceAndRefusesOthersNodes) {
