@@ -82,20 +82,10 @@ Result<std::string> ReadUpTo(int fd, const std::string& path, size_t bytes_max) 
   return content;
 }
 
-Result<std::string> ReadWholeFile(const std::string& path, size_t bytes_max) {
-  ASSIGN_OR_RETURN(const InputFile file, OpenInputFile(path));
-  const int fd = ::fileno(file.get());
-  if (RegularFileSize(fd) > bytes_max) return TooLarge(path, bytes_max);
-  ASSIGN_OR_RETURN(std::string content, ReadUpTo(fd, path, bytes_max + 1));
-  if (content.size() > bytes_max) return TooLarge(path, bytes_max);
-  return content;
-}
-
-}  // namespace
-
-Result<InputFile> OpenInputFile(const std::string& path) {
+Result<InputFile> OpenForReading(const std::string& path, bool wait_for_writer) {
   // Without O_NONBLOCK, open(2) waits for ever for the writer of a FIFO.
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+  const int fd =
+      ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY | (wait_for_writer ? 0 : O_NONBLOCK));
   if (fd < 0) return Unreadable(path, errno);
   InputFile file(::fdopen(fd, "r"));
   if (file == nullptr) {
@@ -106,13 +96,28 @@ Result<InputFile> OpenInputFile(const std::string& path) {
   struct stat status {};
   if (::fstat(fd, &status) != 0) return Unreadable(path, errno);
   if (S_ISDIR(status.st_mode)) return Unreadable(path, EISDIR);
-  if (S_ISFIFO(status.st_mode) &&
+  if (!wait_for_writer && S_ISFIFO(status.st_mode) &&
       !AwaitInput(fd, std::chrono::steady_clock::now() + kFifoWriterWaitMax) &&
       !FifoHasWriter(fd)) {
     return Unacceptable(path, "no process writes to this FIFO; start the writer first");
   }
   if (::fcntl(fd, F_SETFL, 0) != 0) return Unreadable(path, errno);
   return file;
+}
+
+Result<std::string> ReadWholeFile(const std::string& path, size_t bytes_max) {
+  ASSIGN_OR_RETURN(const InputFile file, OpenForReading(path, /*wait_for_writer=*/false));
+  const int fd = ::fileno(file.get());
+  if (RegularFileSize(fd) > bytes_max) return TooLarge(path, bytes_max);
+  ASSIGN_OR_RETURN(std::string content, ReadUpTo(fd, path, bytes_max + 1));
+  if (content.size() > bytes_max) return TooLarge(path, bytes_max);
+  return content;
+}
+
+}  // namespace
+
+Result<InputFile> OpenInputFile(const std::string& path) {
+  return OpenForReading(path, /*wait_for_writer=*/true);
 }
 
 Result<std::string> ReadTextFile(const std::string& path, size_t bytes_max) {
@@ -129,7 +134,7 @@ Result<std::string> ReadTextFile(const std::string& path, size_t bytes_max) {
 }
 
 Result<std::string> ReadFileTail(const std::string& path, size_t bytes_max) {
-  ASSIGN_OR_RETURN(const InputFile file, OpenInputFile(path));
+  ASSIGN_OR_RETURN(const InputFile file, OpenForReading(path, /*wait_for_writer=*/false));
   const int fd = ::fileno(file.get());
   if (const size_t size = RegularFileSize(fd); size > 0) {
     const auto begin = static_cast<off_t>(size - std::min(size, bytes_max));

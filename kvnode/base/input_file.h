@@ -16,7 +16,7 @@
 
 namespace metaring {
 
-// How long a FIFO may be without a writer.
+// How long ReadTextFile and ReadFileTail wait for a FIFO to get a writer.
 inline constexpr std::chrono::seconds kFifoWriterWaitMax{3};
 // How long ReadTextFile and ReadFileTail wait for the end of a pipe.
 inline constexpr std::chrono::seconds kPipeReadMax{60};
@@ -26,8 +26,8 @@ struct CloseInputFile {
 };
 using InputFile = std::unique_ptr<std::FILE, CloseInputFile>;
 
-// Opens a file or pipe for blocking reads. The errors of ErrnoError, also for a directory;
-// kInvalidArgument for a FIFO without a writer.
+// Opens a stream of data, such as a backup or a value, for blocking reads. Like cat(1) it waits for
+// the writer of a FIFO, however long. The errors of ErrnoError, also for a directory.
 Result<InputFile> OpenInputFile(const std::string& path);
 
 // The content of a configuration file, a node list or a PEM file, without a UTF-8 byte order mark.

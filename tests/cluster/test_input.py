@@ -8,7 +8,7 @@ import pty
 import subprocess
 from unittest import mock
 
-from harness import FUSEFS, held_port, main, run
+from harness import FUSEFS, held_port, main, run, started
 from input_harness import InputTest, metaring
 from node_harness import KVCTL, KVNODE
 
@@ -62,17 +62,25 @@ class Limits(InputTest):
             self.assertIn(says, self.kvnode.refuse('--check-config', status=2))
             self.assertIn(says, run(KVCTL, 'cert', 'revoke', '--dir', self.pki, file, status=2))
 
-    def test_a_fifo_without_a_writer_is_refused(self):
-        fifo = self.directory / 'fifo'
+    def test_a_fifo_without_a_writer_is_refused_unless_it_carries_data(self):
+        fifo, backup = self.directory / 'fifo', self.directory / 'backup'
         os.mkfifo(fifo)
         self.write_config(key=fifo)
         stores = [f'embedded:{self.directory}/store-{number}' for number in range(2)]
         for store in stores:
             run(KVCTL, 'keyspace', 'create', 'ks', '-e', store)
+        run(KVCTL, 'backup', '--keyspace', 'ks', backup, '-e', stores[0])
+        readers = []
+        for name, data, words in (
+                ('dump', backup.read_bytes(), ['backup', 'verify']),
+                ('txn', b'{"then": [{"put": ["k", "late"]}]}', ['txn', '-e', stores[0], 'ks']),
+                ('value', b'late', ['put', '-e', stores[1], 'ks', 'k', '--value-file'])):
+            stream = self.directory / name
+            os.mkfifo(stream)
+            readers.append((self.enterContext(started(KVCTL, *words, stream)), stream, data))
+
         commands = ([KVNODE, '--config', fifo], [KVCTL, '--config', fifo, 'health'],
-                    [KVCTL, '--config', self.config, 'health'], [KVCTL, 'backup', 'verify', fifo],
-                    [KVCTL, 'txn', 'ks', fifo, '-e', stores[0]],
-                    [KVCTL, 'put', 'ks', 'k', '--value-file', fifo, '-e', stores[1]])
+                    [KVCTL, '--config', self.config, 'health'])
         processes = [subprocess.Popen(each, stderr=subprocess.PIPE, text=True) for each in commands]
         for process in processes:
             self.addCleanup(process.kill)
@@ -81,6 +89,13 @@ class Limits(InputTest):
             self.assertEqual(process.returncode, 2)
         with self.assertRaisesRegex(metaring.InvalidArgument, 'no process writes to this FIFO'):
             self.client()
+
+        for reader, stream, data in readers:
+            self.assertIsNone(reader.poll(), f'the reader of {stream.name} waits')
+            stream.write_bytes(data)
+            self.assertEqual(reader.wait(timeout=60), 0)
+        for store in stores:
+            self.assertEqual(run(KVCTL, 'get', 'ks', 'k', '-e', store).strip(), 'late')
 
     def test_a_server_name_of_any_length_is_an_error(self):
         self.kvnode.start()
