@@ -580,6 +580,62 @@ struct NodeStatusReply {
   31: optional i64 cluster_moving
 }
 
+// Compares the replicas of the groups that the node leads, at the same log index. A group is one
+// slot of one replica class: its id is the class times 65536 plus the slot. Cluster version 2.
+struct ReplicaVerifyRequest {
+  1: optional bool start           // absent: only report progress
+  2: optional list<i32> groups     // with start; absent or empty: all
+}
+enum CheckOutcome {
+  EQUAL = 1,
+  INCOMPLETE = 2,  // some replicas were not compared
+  DAMAGED = 3,     // a replica has a wrong checksum, and is rebuilt if there is another
+  DIVERGED = 4,    // intact replicas differ, and the group is stopped
+}
+struct GroupCheck {
+  1: optional i32 group
+  2: optional CheckOutcome outcome
+  3: optional list<i64> damaged    // nodes
+  4: optional list<i64> missing    // nodes that were not compared
+  5: optional i64 records
+}
+struct ReplicaVerifyReply {
+  1: optional i64 pending          // groups without a result yet
+  2: optional list<GroupCheck> checks  // once nothing is pending
+  3: optional list<i32> held       // with start: every group that has a replica on this node
+}
+
+// Without a group: lists the node's replicas that are diverged or incomplete. With a group: saves
+// the replica's records in a file on the node, unless `keep` is set.
+struct ReplicaResolveRequest {
+  1: optional i32 group
+  2: optional bool discard         // then replace the diverged replica by an empty one
+  3: optional bool keep            // the group continues from this replica
+}
+struct HeldCopy {
+  1: optional i32 group
+  2: optional bool diverged
+  3: optional bool incomplete      // it lost records with a damaged page
+  4: optional i64 applied
+  5: optional i32 voters           // of its group
+  6: optional list<i32> keyspaces  // ids
+}
+struct ReplicaResolveReply {
+  1: optional list<HeldCopy> copies
+  2: optional string file          // empty: the replica has no records
+}
+
+// Rewrites the node's data file without free pages, and trims its log. Cluster version 2.
+struct StoreCompactRequest {
+  1: optional bool start           // absent: only report progress
+}
+struct StoreCompactReply {
+  1: optional bool running
+  2: optional i64 finished         // compactions since the node started, failed ones included
+  3: optional string error         // why the last one failed
+  4: optional i64 disk_bytes       // taken by the data file and the log
+}
+
 // What the answering node has of the slot of a key.
 struct SlotStatusRequest {
   1: optional Target target
@@ -710,6 +766,9 @@ service Kv {
   ClusterConfigureReply cluster_configure(1: ClusterConfigureRequest request)
       throws (1: KvError error)
   NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
+  ReplicaVerifyReply replica_verify(1: ReplicaVerifyRequest request) throws (1: KvError error)
+  ReplicaResolveReply replica_resolve(1: ReplicaResolveRequest request) throws (1: KvError error)
+  StoreCompactReply store_compact(1: StoreCompactRequest request) throws (1: KvError error)
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
   ReplicaListReply replica_list(1: ReplicaListRequest request) throws (1: KvError error)
   ClusterRecoverReply cluster_recover(1: ClusterRecoverRequest request) throws (1: KvError error)

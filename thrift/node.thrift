@@ -176,6 +176,33 @@ struct SnapshotReply {
   5: optional i64 offset          // of CONTINUE: what is wanted next
 }
 
+// How far the sender's log has come (kvnode/strong/integrity/rollback.h).
+struct LogMark {
+  1: optional i64 era             // at most 2^37
+  2: optional i64 process
+  3: optional i64 opened
+  4: optional i64 durable
+}
+// The receiver runs on an old copy of its data directory.
+struct RollbackNotice {
+  1: optional LogMark about
+  2: optional i64 era_heard
+}
+enum ReportKind {
+  FINGERPRINT = 1,
+  DIVERGED = 2,
+  DIGEST = 3,
+  DAMAGED = 4,
+  SKIPPED = 5,
+}
+struct CheckReport {
+  1: optional i32 group
+  2: optional ReportKind kind
+  3: optional i64 log_index
+  4: optional i64 checksum
+  5: optional i64 scope           // a checksum too
+}
+
 struct DeliverRequest {
   1: optional string cluster_id   // another cluster's is FORMAT_MISMATCH
   2: optional i64 from_node       // whose certificate is shown; else PERMISSION_DENIED
@@ -195,6 +222,9 @@ struct DeliverRequest {
   13: optional i64 replaced_epoch
   // The highest that the sender supports; absent: 1. Below the cluster version: FORMAT_MISMATCH.
   20: optional i32 cluster_version_max
+  50: optional LogMark mark       // these three from cluster version 2 on
+  51: optional RollbackNotice rollback
+  52: optional list<CheckReport> reports
 }
 // The message waits for the engine; what comes of it is said in messages of the other way.
 struct DeliverReply {

@@ -6,6 +6,7 @@ metaring_library(metaring_client
           embedded/commit_queue.cc embedded/embedded.cc embedded/embedded_kv.cc
           remote/frozen_kv.cc remote/map_fetcher.cc remote/node_set.cc remote/read_cache.cc
           remote/remote_admin.cc remote/remote_call.cc remote/remote_cluster.cc
+          remote/remote_repair.cc
           remote/remote_kv.cc remote/request_ids.cc remote/retry.cc remote/router.cc
           remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
           wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc

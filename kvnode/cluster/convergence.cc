@@ -32,7 +32,7 @@ std::vector<NodeId> ReplicasOf(const MapView& view, const ReplicaClass& replica_
 void Count(const ConvergenceInput& input, const GroupStatus& status,
            const std::vector<NodeId>& target, ReplicaCounts& counts) {
   ++counts.replicas;
-  if (status.damaged) ++counts.damaged;
+  if (status.damaged || status.unsound) ++counts.damaged;
   if (status.leader == NodeId()) ++counts.leaderless;
   if (status.role != raft::Role::kLeader) return;
   ++counts.leaders;
@@ -41,7 +41,8 @@ void Count(const ConvergenceInput& input, const GroupStatus& status,
   for (const MemberStatus& member : status.members) {
     if (member.node == input.self) continue;
     counts.lag_max = std::max(counts.lag_max, LagOf(status, member));
-    well = well && member.reachable && member.in_sync && input.is_alive(member.node);
+    well = well && member.reachable && member.in_sync && !member.stalled &&
+           input.is_alive(member.node);
   }
   if (!well) ++counts.under_replicated;
 }
@@ -199,7 +200,7 @@ class Planner {
     work_.settled = false;
     const bool never_joined = status.members.empty() && status.last_index == raft::LogIndex() &&
                               status.leader == NodeId();
-    if (status.left || never_joined || IsPlanted(Plant::kMemberErased)) {
+    if ((status.left && !status.diverged) || never_joined || IsPlanted(Plant::kMemberErased)) {
       if (work_.destroy.size() < kDestroysMax) work_.destroy.push_back(status.group);
     } else if (input_.asks_if_left) {
       work_.ask_if_left.push_back({status.group, target});

@@ -187,6 +187,26 @@ void Write(Fields& to, const strong::SnapshotReply& reply) {
   to.I64(5, reply.offset);
 }
 
+void Write(Fields& to, const strong::LogMark& mark) {
+  to.I64(1, mark.era);
+  to.I64(2, mark.process);
+  to.I64(3, mark.opened);
+  to.I64(4, mark.durable);
+}
+
+void Write(Fields& to, const strong::RollbackNotice& notice) {
+  to.Struct(1, [&](Fields& fields) { Write(fields, notice.about); });
+  to.I64(2, notice.era_heard);
+}
+
+void Write(Fields& to, const strong::ReplicaReport& report) {
+  to.I32(1, report.group.value());
+  to.I32(2, static_cast<uint32_t>(report.kind));
+  to.I64(3, report.index.value());
+  to.I64(4, report.hash);
+  to.I64(5, report.scope);
+}
+
 void Write(Fields& to, const Envelope& envelope, const strong::PeerMessage& message) {
   const auto write = [](Fields& fields, const auto& value) { Write(fields, value); };
   to.Binary(1, envelope.cluster_id);
@@ -207,6 +227,9 @@ void Write(Fields& to, const Envelope& envelope, const strong::PeerMessage& mess
   to.I64(12, envelope.directory);
   to.I64(13, static_cast<uint64_t>(envelope.replaced_epoch));
   to.I32(20, envelope.version_max);
+  if (message.mark) to.Struct(50, [&](Fields& fields) { Write(fields, *message.mark); });
+  if (message.rollback) to.Struct(51, [&](Fields& fields) { Write(fields, *message.rollback); });
+  to.Structs(52, message.reports, write);
 }
 
 size_t SizeHint(const strong::PeerMessage& message) {

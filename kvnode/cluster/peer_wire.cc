@@ -177,6 +177,22 @@ strong::SnapshotReply SnapshotReplyFrom(Checks& checks, const wire::SnapshotRepl
   return reply;
 }
 
+// So that the counters of the next era are still numbers of the wire.
+constexpr uint64_t kEraMax = uint64_t{1} << (61 - strong::kEraShift);
+
+strong::LogMark MarkFrom(Checks& checks, const wire::LogMark& from) {
+  return {checks.Number("mark.era", from.era, kEraMax), checks.Number("mark.process", from.process),
+          checks.Number("mark.opened", from.opened), checks.Number("mark.durable", from.durable)};
+}
+
+strong::ReplicaReport ReportFrom(Checks& checks, const wire::CheckReport& from) {
+  return {GroupFrom(from.group),
+          checks.Enum("kind", from.kind, strong::ReportKind::kFingerprint,
+                      strong::ReportKind::kSkipped),
+          IndexFrom(checks, "log_index", from.log_index), static_cast<uint64_t>(from.checksum),
+          static_cast<uint64_t>(from.scope)};
+}
+
 // `convert(Checks&, Item&&)` of each, as long as nothing is wrong.
 template <typename To, typename From, typename Convert>
 void FillFrom(Checks& checks, std::string_view field, std::vector<From>& from, std::vector<To>& to,
@@ -236,6 +252,13 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   FillFrom(checks, "chunks", request.chunks, message.chunks, ChunkFrom);
   FillFrom(checks, "snapshot_replies", request.snapshot_replies, message.snapshot_replies,
            SnapshotReplyFrom);
+  FillFrom(checks, "reports", request.reports, message.reports, ReportFrom);
+  if (request.__isset.mark) message.mark = MarkFrom(checks, request.mark);
+  if (request.__isset.rollback) {
+    message.rollback = strong::RollbackNotice{
+        MarkFrom(checks, request.rollback.about),
+        checks.Number("rollback.era_heard", request.rollback.era_heard, kEraMax)};
+  }
   if (checks.ok()) {
     checks.AtMost("payloads", message.PayloadBytes(), strong::kPeerMessageBytesMax);
   }

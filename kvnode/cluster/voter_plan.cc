@@ -71,8 +71,8 @@ VoterStep NextVoters(const VoterPlanInput& input) {
 bool CanLead(const strong::GroupStatus& status, NodeId node) {
   const strong::MemberStatus* const member = FindMember(status, node);
   return member != nullptr && member->role == raft::MemberRole::kVoter && !member->disk_blocked &&
-         member->reachable && member->in_sync && member->match > raft::LogIndex() &&
-         LagOf(status, *member) <= kCloseEntries;
+         member->reachable && member->in_sync && !member->stalled &&
+         member->match > raft::LogIndex() && LagOf(status, *member) <= kCloseEntries;
 }
 
 bool VotersAre(const strong::GroupStatus& status, const std::vector<NodeId>& nodes) {

@@ -10,6 +10,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/findings/damage_findings.h"
 #include "kvnode/findings/setting_findings.h"
 
 namespace metaring::findings {
@@ -97,14 +98,6 @@ void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding
                   "they follow by themselves when their nodes run: while UNDER and LAG fall there "
                   "is nothing to do",
                   "kvctl status"});
-  }
-  if (facts.status->damaged > 0) {
-    to.push_back({Severity::kProblem, "damage",
-                  fmt::format("damaged replicas on {}, which wait for their repair: {}", name,
-                              facts.status->damaged),
-                  "they are made anew from the others; look whether the disk fails, on " +
-                      HostOf(facts.node),
-                  "journalctl -k -p err"});
   }
 }
 
@@ -261,11 +254,15 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
   for (const NodeFacts& facts : nodes) {
     if (facts.error) findings.push_back(Silent(facts));
   }
+  std::vector<Finding> damage_warnings;
   bool any_status = false;
   std::map<NodeId, SeenBy> seen = SeenOf(nodes);
   for (const NodeFacts& facts : nodes) {
     if (facts.error) continue;
     AddProblems(facts, seen[facts.node.id], findings);
+    for (Finding& each : DamageFindings(facts)) {
+      (each.severity == Severity::kProblem ? findings : damage_warnings).push_back(std::move(each));
+    }
     any_status = any_status || facts.status;
   }
   if (any_status && MapLeaderOf(nodes) == nullptr) {
@@ -274,6 +271,7 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
                         "start the nodes that do not run: a majority of them must, on each",
                         "systemctl start metaring-node"});
   }
+  for (Finding& warning : damage_warnings) findings.push_back(std::move(warning));
   for (Finding& warning : SettingFindings(nodes)) findings.push_back(std::move(warning));
   for (Finding& warning : WarningsOf(nodes)) findings.push_back(std::move(warning));
   return findings;

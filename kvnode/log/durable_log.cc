@@ -341,7 +341,8 @@ Status DurableLog::LetGo(const Segment& segment) {
   {
     MutexLock lock(mutex_);
     recycle = segment.file_bytes == files_.file_bytes() &&
-              spares_.size() < options_.spare_segments + options_.recycled_segments_max;
+              spares_.size() < options_.spare_segments + options_.recycled_segments_max &&
+              segment.start >= recycle_from_;
   }
   if (!recycle) return files_.Remove(segment);
   ASSIGN_OR_RETURN(std::string spare, files_.Recycle(segment));
@@ -367,6 +368,18 @@ Status DurableLog::TruncateBefore(Lsn keep_from) {
     truncating_ = TakeOldest(oldest);
     if (!truncating_) return Failed();
   }
+}
+
+void DurableLog::ReleaseSpares() {
+  std::vector<std::string> surplus;
+  {
+    const MutexLock lock(mutex_);
+    recycle_from_ = next_;
+    for (; spares_.size() > options_.spare_segments; spares_.pop_back()) {
+      surplus.push_back(std::move(spares_.back()));
+    }
+  }
+  for (const std::string& spare : surplus) files_.RemoveSpare(spare);
 }
 
 LogStats DurableLog::stats() const {

@@ -46,6 +46,7 @@ class DurableLog final : public Log {
   std::unique_ptr<RecordReader> NewReader() const override;
   Status TruncateBefore(Lsn keep_from) override;
   void Replenish() override;
+  void ReleaseSpares() override;
   LogStats stats() const override;
 
   // The segment that holds a durable position. kNotFound, kIo.
@@ -97,6 +98,7 @@ class DurableLog final : public Log {
   Attempt last_attempt_ GUARDED_BY(mutex_) = Attempt::kDone;
   bool truncating_ GUARDED_BY(mutex_) = false;
   Lsn truncate_to_ GUARDED_BY(mutex_);        // <= durable_
+  Lsn recycle_from_ GUARDED_BY(mutex_);       // segments that start before it are not recycled
   bool unmarked_ GUARDED_BY(mutex_) = false;  // a record was queued since Open
   bool failed_ GUARDED_BY(mutex_) = false;    // for good
   std::string failure_ GUARDED_BY(mutex_);

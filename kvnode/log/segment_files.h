@@ -57,6 +57,8 @@ class SegmentFiles {
   // Turns a segment into a spare and gives its name.
   Result<std::string> Recycle(const Segment& segment);
   Status Remove(const Segment& segment);
+  // One that stays behind is found as a spare again by the next start.
+  void RemoveSpare(const std::string& spare) { (void)disk_.Remove(spare); }
   Result<std::unique_ptr<File>> Open(const Segment& segment) const;
 
   uint64_t file_bytes() const { return file_bytes_; }

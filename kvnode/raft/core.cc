@@ -231,6 +231,24 @@ void Core::LogDamaged(RepairId damage, LogIndex first_lost) {
   Acknowledge(true);
 }
 
+void Core::RolledBack(RepairId damage) {
+  // No majority exists without this replica, so none could repair it. With two voters the other one
+  // has every committed entry, and knows of every election.
+  const size_t voters = configurations_.latest().voters();
+  if (voters == 1 || voters == 2) {
+    damage_ = damage;
+    return;
+  }
+  forgot_ = true;
+  LogDamaged(damage, Next(log_.last_index()));
+}
+
+void Core::Resume() {
+  if (damaged_) Pending().repaired = true;
+  stopped_ = damaged_ = forgot_ = false;
+  Pending().role_changed = true;
+}
+
 void Core::Stop() {
   stopped_ = true;
   BecomeFollower(term(), NodeId());

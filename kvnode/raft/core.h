@@ -103,8 +103,13 @@ class Core {
   // Entries from `first_lost` on are unreadable. The replica neither votes nor leads until the log
   // is repaired from a leader. `damage` is higher than any before.
   void LogDamaged(RepairId damage, LogIndex first_lost);
+  // The node runs on an old copy of its disk, and may have lost entries and votes. `damage` is
+  // higher than any that it used in any life.
+  void RolledBack(RepairId damage);
   // The replica steps down and takes no further part: it does not vote, campaign or accept entries.
   void Stop();
+  // Undoes Stop, by an operator's decision: what this replica has counts as whole from now on.
+  void Resume();
   bool stopped() const { return stopped_; }
 
   // To the network: what became of orders. `base` is that of the message, `last` the last entry

@@ -7,6 +7,7 @@
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
 #include <cstdio>
+#include <filesystem>
 
 #include "kvnode/base/clock.h"
 #include "kvnode/server/daemon.h"
@@ -34,6 +35,9 @@ int Run(const std::string& config_file, bool only_check, bool gives_up) {
     return 0;
   }
   loaded->config.gives_up_lost_slots = gives_up;
+  std::error_code ignored;
+  loaded->config.restart_command = {std::filesystem::read_symlink("/proc/self/exe", ignored),
+                                    "--config", config_file};
   Daemon::BlockSignals();
   return Daemon(config_file, std::move(*loaded)).Run();
 }

@@ -11,8 +11,10 @@
 #include "kvnode/server/api/kv_service.h"
 #include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/recovery_service.h"
+#include "kvnode/server/api/repair_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/member/damaged_store.h"
 #include "kvnode/server/open_files.h"
 
 namespace metaring::server {
@@ -79,12 +81,15 @@ Status Node::Check() {
   RETURN_IF_ERROR(TakeName());
   const NodeIdentity own{config_.cluster_id, facts_.node.value()};
   ASSIGN_OR_RETURN(const auto found, FindIdentity(config_.data_directory, own));
+  found_cluster_id_.reset();
   if (found) found_cluster_id_ = found->cluster_id;
   return {};
 }
 
 Status Node::Start() {
   RETURN_IF_ERROR(Check());
+  RETURN_IF_ERROR(RepairDirectory(config_));
+  RETURN_IF_ERROR(Check());  // a repair may have moved the node's identity aside
   fibers_.Start("fibers");
   node_fibers_.Start("node-fibers");
   reads_.Start(static_cast<unsigned>(config_.read_threads), "read");
@@ -159,6 +164,7 @@ void Node::AddMethods() {
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
   AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
   AddRecoveryMethods(*front_, client_methods_, membership_);
+  AddRepairMethods(*front_, client_methods_, membership_, config_);
   AddInfoMethods(*front_, client_methods_, facts_, membership_);
   AddNodeMethods(*front_, node_methods_, facts_, membership_);
   AddMethodsElsewhere(*front_, client_methods_, node_methods_);

@@ -2,6 +2,7 @@
 #include "kvnode/store/data_file.h"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include <filesystem>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/store/file_copy.h"
 #include "kvnode/store/key_tree.h"
 
 namespace metaring::store {
@@ -68,13 +70,56 @@ Status MakeIfMissing(const std::string& directory, uint64_t map_bytes) {
 
 Result<std::unique_ptr<DataFile>> DataFile::Open(const std::string& directory,
                                                  const StoreOptions& options) {
-  const std::string path = directory + "/data.mdb";
-  RETURN_IF_ERROR(MakeIfMissing(directory, options.map_bytes));
-  ASSIGN_OR_RETURN(auto env, LmdbEnv::Open(directory, options.map_bytes));
-  ASSIGN_OR_RETURN(auto reserve, DiskReserve::Open(path, options.reserve_bytes));
-  std::unique_ptr<DataFile> file(new DataFile(std::move(env), std::move(reserve)));
-  RETURN_IF_ERROR(file->Load());
+  if (const Status there = MakeIfMissing(directory, options.map_bytes); !there) {
+    if (there.error().code == ErrorCode::kCorrupt && options.on_damage) {
+      options.on_damage(there.error());
+    }
+    return Fail(there.error());
+  }
+  std::unique_ptr<DataFile> file(new DataFile(directory, options));
+  RETURN_IF_ERROR(file->OpenFile());
   return file;
+}
+
+Status DataFile::OpenFile() {
+  ASSIGN_OR_RETURN(env_, LmdbEnv::Open(directory_, options_.map_bytes, options_.on_damage));
+  ASSIGN_OR_RETURN(reserve_, DiskReserve::Open(directory_ + "/data.mdb", options_.reserve_bytes));
+  data_end_bytes_ = retained_pages_ = 0;
+  return Load();
+}
+
+Status DataFile::Compact(const std::function<bool()>& is_cancelled) {
+  const std::string aside = directory_ + "/data.new";
+  std::error_code error;
+  const uint64_t available = std::filesystem::space(directory_, error).available;
+  const uint64_t needed = use_.bytes + options_.reserve_bytes;
+  if (available < needed) {
+    return Fail(ErrorCode::kNoSpace,
+                fmt::format("compaction needs {} free bytes for a copy of data.mdb and the disk "
+                            "has {}; free some space first",
+                            needed, available));
+  }
+  Status copied = CopyFile(*env_, aside, options_.map_bytes, is_cancelled);
+  if (copied && ::rename((aside + "/data.mdb").c_str(), (directory_ + "/data.mdb").c_str()) != 0) {
+    copied = Fail(ErrnoError(errno, "rename " + aside + "/data.mdb"));
+  }
+  std::filesystem::remove_all(aside, error);
+  RETURN_IF_ERROR(copied);
+  // The old file has lost its name: what is flushed to it from now on would be lost.
+  if (const Status switched = SwitchToCopy(); !switched) {
+    FatalExit("store", "cannot open the compacted data.mdb: " + switched.error().message);
+  }
+  return {};
+}
+
+Status DataFile::SwitchToCopy() {
+  RETURN_IF_ERROR(SyncDirectory(directory_));
+  // Two environments cannot share a reader table. The old one keeps its own, without a name.
+  if (::unlink((directory_ + "/lock.mdb").c_str()) != 0 && errno != ENOENT) {
+    return Fail(ErrnoError(errno, "remove " + directory_ + "/lock.mdb"));
+  }
+  replaced_.push_back(std::move(env_));
+  return OpenFile();
 }
 
 Status DataFile::Load() {
@@ -82,7 +127,11 @@ Status DataFile::Load() {
     ASSIGN_OR_RETURN(const ReadTxn txn, env_->BeginRead());
     ASSIGN_OR_RETURN(const auto raw, txn.Get(kMetaKey));
     if (!raw) return Fail(ErrorCode::kFormatMismatch, "data.mdb was not made by Metaring");
-    ASSIGN_OR_RETURN(meta_, DecodeMeta(*raw));
+    const auto meta = DecodeMeta(*raw);
+    if (!meta && meta.error().code == ErrorCode::kCorrupt) {
+      return Fail(env_->ReportDamage(meta.error()));
+    }
+    ASSIGN_OR_RETURN(meta_, meta);
     ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
     commit_ = txn.id();
     use_.keys = entries - 1 - meta_.branches;
@@ -91,6 +140,7 @@ Status DataFile::Load() {
 }
 
 Status DataFile::Write(const Overlay& overlay, uint64_t applied) {
+  RETURN_IF_ERROR(env_->CheckHeaders());
   Status written = WriteOnce(overlay, applied);
   // Where there was no room before, somebody may have made some while it was written.
   const bool cut = !written && written.error().code == ErrorCode::kIo && use_.disk_full;
@@ -157,6 +207,8 @@ void DataFile::JudgeRoom() {
 }
 
 Status DataFile::Care(bool quiet) {
+  std::erase_if(replaced_, [](const auto& env) { return env.use_count() == 1; });
+  RETURN_IF_ERROR(env_->CheckHeaders());
   env_->CheckReaders();
   if (use_.tight) {
     const bool was_full = use_.disk_full;

@@ -7,8 +7,11 @@
 #define METARING_KVNODE_STORE_DATA_FILE_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "kvnode/base/result.h"
 #include "kvnode/store/disk_reserve.h"
@@ -33,7 +36,7 @@ class DataFile {
   static Result<std::unique_ptr<DataFile>> Open(const std::string& directory,
                                                 const StoreOptions& options);
 
-  LmdbEnv& env() const { return *env_; }
+  const std::shared_ptr<LmdbEnv>& env() const { return env_; }
   // Of the last Write, or what was found at Open: the index, the LMDB commit, what is used.
   uint64_t applied() const { return meta_.applied; }
   uint64_t commit() const { return commit_; }
@@ -43,6 +46,10 @@ class DataFile {
   // nothing about the file is known any more.
   Status Write(const Overlay& overlay, uint64_t applied);
 
+  // Replaces the file by a copy without free pages; env() and commit() are then the copy's. On
+  // error the old file stays: kNoSpace, kCancelled, kCorrupt, kIo.
+  Status Compact(const std::function<bool()>& is_cancelled);
+
   // Whether the last Write took more page buffers than are kept for good: as long as such writes
   // go on, giving buffers back would only mean to take them again.
   bool WroteMuch() const { return written_pages_ > kRetainedPagesMax; }
@@ -50,21 +57,30 @@ class DataFile {
   // Call about once a second while NeedsCare(), and now and then otherwise. `quiet`: there was no
   // Write of much for a while.
   Status Care(bool quiet);
-  bool NeedsCare() const { return use_.tight || retained_pages_ > kRetainedPagesMax; }
+  bool NeedsCare() const {
+    return use_.tight || retained_pages_ > kRetainedPagesMax || !replaced_.empty();
+  }
 
  private:
   static constexpr uint64_t kRetainedPagesMax = 1024;
 
-  DataFile(std::unique_ptr<LmdbEnv> env, std::unique_ptr<DiskReserve> reserve)
-      : env_(std::move(env)), reserve_(std::move(reserve)) {}
+  DataFile(std::string directory, StoreOptions options)
+      : directory_(std::move(directory)), options_(std::move(options)) {}
+  Status OpenFile();
+  Status SwitchToCopy();
   bool WasForWantOfSpace(const Error& error);
   Status WriteOnce(const Overlay& overlay, uint64_t applied);
   Status Load();
   Status CountUse();
   void JudgeRoom();
 
-  const std::unique_ptr<LmdbEnv> env_;
-  const std::unique_ptr<DiskReserve> reserve_;
+  const std::string directory_;
+  const StoreOptions options_;
+  std::shared_ptr<LmdbEnv> env_;
+  // Files that were compacted, until their last reader is gone. Closing one frees its blocks, which
+  // takes too long for a reader's thread.
+  std::vector<std::shared_ptr<LmdbEnv>> replaced_;
+  std::unique_ptr<DiskReserve> reserve_;
   Meta meta_;
   uint64_t commit_ = 0;
   DataUse use_;

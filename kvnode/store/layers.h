@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "kvnode/base/board.h"
+#include "kvnode/store/lmdb_env.h"
 #include "kvnode/store/overlay.h"
 
 namespace metaring::store {
@@ -20,6 +21,7 @@ struct Layers {
   // commit that holds it (base_commit + 1) may be there already, which makes no difference to a
   // reader.
   uint64_t base_commit = 0;
+  std::shared_ptr<LmdbEnv> env;  // readers keep a file open that a compaction has replaced
 
   uint64_t base_commit_max() const { return base_commit + (frozen == nullptr ? 0 : 1); }
 };

@@ -9,10 +9,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <stdexcept>
 #include <utility>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/base/sanitizers.h"
+#include "kvnode/store/format.h"
 
 namespace metaring::store {
 namespace {
@@ -46,6 +48,53 @@ Error LmdbError(int code, std::string_view what) {
   return code > 0 ? ErrnoError(code, what) : error(ErrorCode::kIo);
 }
 
+const LmdbEnv& OwnerOf(MDB_env* env) {
+  return *static_cast<const LmdbEnv*>(mdb_env_get_userctx(env));
+}
+
+// LmdbError for an operation that reads pages.
+Error PageError(MDB_txn* txn, int code, std::string_view what) {
+  Error error = LmdbError(code, what);
+  if (error.code != ErrorCode::kCorrupt) return error;
+  return OwnerOf(mdb_txn_env(txn)).ReportDamage(std::move(error));
+}
+
+// LMDB asserts on some damaged pages, and aborts when this returns. A read can be abandoned at any
+// point, so reads catch the exception. A write cannot, and still ends the process.
+class PageAssertion : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+[[noreturn]] void OnAssertion(MDB_env* env, const char* message) {
+  (void)OwnerOf(env).ReportDamage({ErrorCode::kCorrupt, fmt::format("data.mdb: {}", message)});
+  throw PageAssertion(message);
+}
+
+template <typename Read>
+int Guarded(const Read& read) {
+  try {
+    return read();
+  } catch (const PageAssertion&) {
+    return MDB_CORRUPTED;
+  }
+}
+
+// A record of the free list is a count and that many page numbers. Looks at one number in each
+// page of it: a zeroed one would make LMDB hand out its own header.
+bool IsFreeListRecord(const MDB_val& key, const MDB_val& value) {
+  constexpr size_t kStride = 512;
+  constexpr size_t kHeaderPages = 2;
+  if (key.mv_size != sizeof(size_t) || value.mv_size < sizeof(size_t)) return false;
+  const auto* const words = static_cast<const size_t*>(value.mv_data);
+  const size_t count = words[0];
+  if (count >= value.mv_size / sizeof(size_t)) return false;
+  for (size_t left = count; left > 0; left -= std::min(left, kStride)) {
+    if (words[left] < kHeaderPages) return false;
+  }
+  return true;
+}
+
 MDB_val ToVal(ByteView bytes) {
   return {bytes.size(), const_cast<char*>(bytes.data())};
 }
@@ -58,9 +107,10 @@ ByteView ToView(const MDB_val& val) {
 Result<std::optional<ByteView>> LmdbTxn::Get(ByteView key) const {
   MDB_val key_val = ToVal(key);
   MDB_val value;
-  const int code = mdb_get(txn_, kData, &key_val, &value);
+  int code = Guarded([&] { return mdb_get(txn_, kData, &key_val, &value); });
   if (code == MDB_NOTFOUND) return std::nullopt;
-  if (code != 0) return Fail(LmdbError(code, "read data.mdb"));
+  if (code == 0 && value.mv_size > kValueBytesMax) code = MDB_CORRUPTED;
+  if (code != 0) return Fail(PageError(txn_, code, "read data.mdb"));
   return ToView(value);
 }
 
@@ -93,7 +143,8 @@ Status WriteTxn::Commit() {
   env_.commit_begun_.store(id(), std::memory_order_seq_cst);
   const int code = mdb_txn_commit(std::exchange(txn_, nullptr));
   if (code == 0) return {};
-  return Fail(LmdbError(code, "commit data.mdb"));
+  Error error = LmdbError(code, "commit data.mdb");
+  return Fail(error.code == ErrorCode::kCorrupt ? env_.ReportDamage(error) : error);
 }
 
 Result<LmdbCursor> LmdbCursor::Open(const LmdbTxn& txn) {
@@ -122,33 +173,59 @@ Result<bool> LmdbCursor::Next() {
   return Move(MDB_NEXT, {});
 }
 
+Result<bool> LmdbCursor::Previous() {
+  return Move(MDB_PREV, {});
+}
+
+Result<bool> LmdbCursor::SeekLast() {
+  return Move(MDB_LAST, {});
+}
+
 Result<bool> LmdbCursor::Move(int operation, ByteView key) {
   MDB_val key_val = ToVal(key);
   MDB_val value;
-  const int code = mdb_cursor_get(cursor_, &key_val, &value, static_cast<MDB_cursor_op>(operation));
+  int code = Guarded([&] {
+    return mdb_cursor_get(cursor_, &key_val, &value, static_cast<MDB_cursor_op>(operation));
+  });
   if (code == MDB_NOTFOUND) return false;
-  if (code != 0) return Fail(LmdbError(code, "read data.mdb"));
+  if (code == 0) {
+    // LMDB takes a page that is only partly zeroed for a good one.
+    const bool sane = key_val.mv_size > 0 && key_val.mv_size <= kLmdbKeyBytesMax &&
+                      value.mv_size <= kValueBytesMax &&
+                      (operation != MDB_NEXT || ToView(key_val) > key_) &&
+                      (operation != MDB_PREV || ToView(key_val) < key_);
+    if (!sane) code = MDB_CORRUPTED;
+  }
+  if (code != 0) return Fail(PageError(mdb_cursor_txn(cursor_), code, "read data.mdb"));
   key_ = ToView(key_val);
   value_ = ToView(value);
   return true;
 }
 
 Status LmdbCursor::Put(ByteView key, ByteView value) {
+  return Write(key, value, 0);
+}
+
+Status LmdbCursor::Append(ByteView key, ByteView value) {
+  return Write(key, value, MDB_APPEND);
+}
+
+Status LmdbCursor::Write(ByteView key, ByteView value, unsigned flags) {
   MDB_val key_val = ToVal(key);
   MDB_val value_val = ToVal(value);
-  const int code = mdb_cursor_put(cursor_, &key_val, &value_val, 0);
-  if (code != 0) return Fail(LmdbError(code, "write data.mdb"));
+  const int code = mdb_cursor_put(cursor_, &key_val, &value_val, flags);
+  if (code != 0) return Fail(PageError(mdb_cursor_txn(cursor_), code, "write data.mdb"));
   return {};
 }
 
 Status LmdbCursor::Erase() {
   const int code = mdb_cursor_del(cursor_, 0);
-  if (code != 0) return Fail(LmdbError(code, "write data.mdb"));
+  if (code != 0) return Fail(PageError(mdb_cursor_txn(cursor_), code, "write data.mdb"));
   return {};
 }
 
-LmdbEnv::LmdbEnv(std::string directory, uint64_t map_bytes)
-    : directory_(std::move(directory)), map_bytes_(map_bytes) {}
+LmdbEnv::LmdbEnv(std::string directory, uint64_t map_bytes, DamageHandler on_damage)
+    : directory_(std::move(directory)), on_damage_(std::move(on_damage)), map_bytes_(map_bytes) {}
 
 LmdbEnv::~LmdbEnv() {
   LockAllShards();
@@ -157,8 +234,9 @@ LmdbEnv::~LmdbEnv() {
   Close();
 }
 
-Result<std::unique_ptr<LmdbEnv>> LmdbEnv::Open(const std::string& directory, uint64_t map_bytes) {
-  std::unique_ptr<LmdbEnv> env(new LmdbEnv(directory, map_bytes));
+Result<std::unique_ptr<LmdbEnv>> LmdbEnv::Open(const std::string& directory, uint64_t map_bytes,
+                                               DamageHandler on_damage) {
+  std::unique_ptr<LmdbEnv> env(new LmdbEnv(directory, map_bytes, std::move(on_damage)));
   RETURN_IF_ERROR(env->OpenEnv());
   return env;
 }
@@ -170,9 +248,14 @@ Status LmdbEnv::OpenEnv() {
     if (code != 0) return Fail(LmdbError(code, "make an LMDB environment"));
     code = mdb_env_set_mapsize(env_, map_bytes_);
     if (code == 0) code = mdb_env_set_maxreaders(env_, kReadersMax);
+    if (code == 0) code = mdb_env_set_userctx(env_, this);
+    if (code == 0) code = mdb_env_set_assert(env_, OnAssertion);
     if (code == 0) code = mdb_env_open(env_, directory_.c_str(), MDB_NOTLS, 0600);
     if (code == 0) break;
     Close();
+    if (code == MDB_INVALID) {
+      return Fail(ReportDamage(LmdbError(code, fmt::format("open {}/data.mdb", directory_))));
+    }
     if (code != ENOMEM || map_bytes_ / 2 < kMapBytesMin) {
       return Fail(LmdbError(
           code, fmt::format("open {}/data.mdb with a map of {} bytes", directory_, map_bytes_)));
@@ -301,13 +384,18 @@ Result<PageUse> LmdbEnv::pages() {
   // numbers.
   MDB_val key;
   MDB_val value;
-  while ((code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0) {
+  const auto next = [&] {
+    const int moved = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
+    return moved == 0 && !IsFreeListRecord(key, value) ? MDB_CORRUPTED : moved;
+  };
+  while ((code = Guarded(next)) == 0) {
     const size_t count = *static_cast<const size_t*>(value.mv_data);
     use.pages_free += count;
     if (*static_cast<const size_t*>(key.mv_data) == txn.id()) use.pages_retired = count;
   }
   mdb_cursor_close(cursor);
-  if (code != MDB_NOTFOUND) return Fail(LmdbError(code, "read the free list of data.mdb"));
+  if (code != MDB_NOTFOUND)
+    return Fail(PageError(txn.txn_, code, "read the free list of data.mdb"));
   return use;
 }
 
@@ -316,6 +404,28 @@ void LmdbEnv::CheckReaders() {
   if (mdb_reader_check(env_, &dead) == 0 && dead > 0) {
     LogInfo("store", "freed the reader slots of {} dead readers", dead);
   }
+}
+
+Status LmdbEnv::CheckHeaders() {
+  constexpr uint32_t kMagic = 0xBEEFC0DE;
+  constexpr off_t kMagicOffset = sizeof(size_t) + 8;  // behind the header that every page has
+  MDB_stat stat;
+  int fd = -1;
+  mdb_env_stat(env_, &stat);
+  mdb_env_get_fd(env_, &fd);
+  for (const off_t page : {0, 1}) {
+    uint32_t magic = 0;
+    const ssize_t got = ::pread(fd, &magic, sizeof(magic), page * stat.ms_psize + kMagicOffset);
+    if (got < 0) return Fail(ErrnoError(errno, "read data.mdb"));
+    if (magic == kMagic && stat.ms_psize != 0) continue;
+    return Fail(ReportDamage({ErrorCode::kCorrupt, "data.mdb: a header page is damaged"}));
+  }
+  return {};
+}
+
+Error LmdbEnv::ReportDamage(Error error) const {
+  if (on_damage_) on_damage_(error);
+  return error;
 }
 
 Result<bool> LmdbEnv::GiveMemoryBack() {

@@ -24,6 +24,7 @@
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
 #include "kvnode/base/shard.h"
+#include "kvnode/store/store.h"
 
 struct MDB_env;
 struct MDB_txn;
@@ -99,18 +100,23 @@ class LmdbCursor {
   // To the entry of `key`; false when there is none.
   Result<bool> SeekExact(ByteView key);
   Result<bool> Next();
+  Result<bool> Previous();
+  Result<bool> SeekLast();
   // Of the entry that it stands on.
   ByteView key() const { return key_; }
   ByteView value() const { return value_; }
 
   // In a write transaction only.
   Status Put(ByteView key, ByteView value);
+  // Put of a key that is greater than all others. It fills pages completely.
+  Status Append(ByteView key, ByteView value);
   // Removes the entry that it stands on.
   Status Erase();
 
  private:
   explicit LmdbCursor(MDB_cursor* cursor) : cursor_(cursor) {}
   Result<bool> Move(int operation, ByteView key);
+  Status Write(ByteView key, ByteView value, unsigned flags);
 
   MDB_cursor* cursor_;
   ByteView key_;
@@ -129,7 +135,8 @@ class LmdbEnv {
  public:
   // Maps `map_bytes` of `directory`/data.mdb, or a smaller power of two when the address space is
   // limited. Errors: kFormatMismatch (no LMDB file), kIo, kNoSpace, kPermissionDenied.
-  static Result<std::unique_ptr<LmdbEnv>> Open(const std::string& directory, uint64_t map_bytes);
+  static Result<std::unique_ptr<LmdbEnv>> Open(const std::string& directory, uint64_t map_bytes,
+                                               DamageHandler on_damage = nullptr);
   LmdbEnv(const LmdbEnv&) = delete;
   LmdbEnv& operator=(const LmdbEnv&) = delete;
   ~LmdbEnv();
@@ -143,6 +150,10 @@ class LmdbEnv {
   Result<PageUse> pages();
   // Frees the reader slots of threads and processes that died.
   void CheckReaders();
+  // kCorrupt if one of the two header pages is damaged. LMDB only notices when it opens the file.
+  Status CheckHeaders();
+  // Tells the damage handler, and returns `error`.
+  Error ReportDamage(Error error) const;
   // False when there are readers, so that it could not be done now.
   Result<bool> GiveMemoryBack();
 
@@ -157,7 +168,7 @@ class LmdbEnv {
     size_t busy GUARDED_BY(mutex) = 0;
   };
 
-  LmdbEnv(std::string directory, uint64_t map_bytes);
+  LmdbEnv(std::string directory, uint64_t map_bytes, DamageHandler on_damage);
   Status OpenEnv();
   Status CoverPages();
   void Close();
@@ -169,6 +180,7 @@ class LmdbEnv {
   bool DropIdleReaders() NO_THREAD_SAFETY_ANALYSIS;
 
   const std::string directory_;
+  const DamageHandler on_damage_;
   uint64_t map_bytes_;                      // moves down in OpenEnv
   MDB_env* env_ = nullptr;                  // changes only under all shards' mutexes
   std::atomic<uint64_t> commit_begun_ = 0;  // the id of the last commit that was begun, done or not

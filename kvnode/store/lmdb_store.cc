@@ -64,7 +64,9 @@ class LmdbStore : public Store {
   uint64_t flushed() const override { return flushed_.load(std::memory_order_acquire); }
   Status Flush() override EXCLUDES(mutex_);
   Usage usage() const override EXCLUDES(mutex_);
-  size_t readers() const override { return file_->env().readers(); }
+  size_t readers() const override { return board_.Get()->env->readers(); }
+  void StartCompaction() override EXCLUDES(mutex_);
+  Compaction compaction() const override EXCLUDES(mutex_);
 
   // The open transaction's.
   void Publish(uint64_t applied) EXCLUDES(mutex_);
@@ -81,10 +83,11 @@ class LmdbStore : public Store {
   bool FlushIsDue(SteadyClock::time_point now) const REQUIRES(mutex_);
   void FlushFrozen() REQUIRES(mutex_);
   void TakeCare(bool quiet) REQUIRES(mutex_);
+  void Compact() REQUIRES(mutex_);
   SteadyClock::duration UntilNextWork(SteadyClock::time_point now) const REQUIRES(mutex_);
 
   const StoreOptions options_;
-  const std::unique_ptr<DataFile> file_;  // the flusher's; env() is everybody's
+  const std::unique_ptr<DataFile> file_;  // the flusher's
   LayerBoard board_;
   std::atomic<uint64_t> sequence_ = 0;  // of the last commit; moves before applied_
   std::atomic<uint64_t> applied_;
@@ -98,6 +101,7 @@ class LmdbStore : public Store {
   uint64_t frozen_applied_ GUARDED_BY(mutex_) = 0;           // what `frozen_` stands for
   uint64_t frozen_last_ GUARDED_BY(mutex_);                  // the applied index of the last freeze
   uint64_t base_commit_ GUARDED_BY(mutex_);                  // of the last flush
+  std::shared_ptr<LmdbEnv> env_ GUARDED_BY(mutex_);          // that has this commit
   DataUse use_ GUARDED_BY(mutex_);                           // as of the last flush or care
   SteadyClock::time_point active_since_ GUARDED_BY(mutex_);  // its first commit
   SteadyClock::time_point retry_at_ GUARDED_BY(mutex_);      // not to flush before it
@@ -105,6 +109,7 @@ class LmdbStore : public Store {
   SteadyClock::time_point last_large_flush_ GUARDED_BY(mutex_);  // see DataFile::WroteMuch
   uint64_t failed_flushes_ GUARDED_BY(mutex_) = 0;
   Error last_failure_ GUARDED_BY(mutex_){ErrorCode::kNoSpace, ""};
+  Compaction compaction_ GUARDED_BY(mutex_);
   bool txn_open_ GUARDED_BY(mutex_) = false;
   bool freeze_wanted_ GUARDED_BY(mutex_) = false;
   bool stop_ GUARDED_BY(mutex_) = false;
@@ -157,8 +162,9 @@ LmdbStore::LmdbStore(std::unique_ptr<DataFile> file, const StoreOptions& options
       active_(std::make_shared<Overlay>(options.overlay_bytes_max)),
       frozen_last_(file_->applied()),
       base_commit_(file_->commit()),
+      env_(file_->env()),
       use_(file_->use()) {
-  board_.Post(std::make_shared<const Layers>(Layers{active_, nullptr, base_commit_}));
+  board_.Post(std::make_shared<const Layers>(Layers{active_, nullptr, base_commit_, env_}));
   flusher_ = std::thread([this] {
     ::pthread_setname_np(::pthread_self(), "flusher");
     RunFlusher();
@@ -178,7 +184,7 @@ LmdbStore::~LmdbStore() {
 }
 
 Result<std::unique_ptr<View>> LmdbStore::NewView() const {
-  ASSIGN_OR_RETURN(Snapshot snapshot, Snapshot::Take(board_, file_->env(), sequence_));
+  ASSIGN_OR_RETURN(Snapshot snapshot, Snapshot::Take(board_, sequence_));
   return std::make_unique<LmdbView>(std::move(snapshot));
 }
 
@@ -194,7 +200,7 @@ Result<std::unique_ptr<Txn>> LmdbStore::Begin() {
     }
     txn_open_ = true;
   }
-  auto snapshot = Snapshot::Take(board_, file_->env(), sequence_);
+  auto snapshot = Snapshot::Take(board_, sequence_);
   if (!snapshot) {
     Abandon();
     return Fail(std::move(snapshot).error());
@@ -257,6 +263,17 @@ Usage LmdbStore::usage() const {
   return usage;
 }
 
+void LmdbStore::StartCompaction() {
+  const MutexLock lock(mutex_);
+  compaction_.running = true;
+  work_.NotifyOne();
+}
+
+Compaction LmdbStore::compaction() const {
+  const MutexLock lock(mutex_);
+  return compaction_;
+}
+
 bool LmdbStore::IsFull(const Overlay& overlay) const {
   if (overlay.bytes_used() >= std::max(options_.overlay_bytes_max, kOverlayBytesMin)) return true;
   if (options_.reserve_bytes == 0) return false;
@@ -284,7 +301,7 @@ void LmdbStore::FreezeIfWanted() {
 }
 
 void LmdbStore::PostLayers() {
-  board_.Post(std::make_shared<const Layers>(Layers{active_, frozen_, base_commit_}));
+  board_.Post(std::make_shared<const Layers>(Layers{active_, frozen_, base_commit_, env_}));
 }
 
 void LmdbStore::RunFlusher() {
@@ -299,6 +316,10 @@ void LmdbStore::RunFlusher() {
     if (FlushIsDue(now)) {
       FlushFrozen();
       last_care = SteadyClock::now();
+      if (!compaction_.running) continue;
+    }
+    if (compaction_.running) {
+      Compact();
       continue;
     }
     if (stop_) break;
@@ -359,6 +380,34 @@ void LmdbStore::FlushFrozen() {
   mutex_.Unlock();
   overlay.reset();
   mutex_.Lock();
+}
+
+void LmdbStore::Compact() {
+  // Deletes that are still in an overlay would not free their pages.
+  const uint64_t target = applied_.load(std::memory_order_relaxed);
+  const uint64_t failed_before = failed_flushes_;
+  while (flushed_.load(std::memory_order_relaxed) < target && failed_flushes_ == failed_before) {
+    freeze_wanted_ = true;
+    FreezeIfWanted();
+    if (frozen_ != nullptr) {
+      FlushFrozen();
+    } else {
+      work_.WaitFor(mutex_, kRetryDelayMin);  // a transaction is open
+    }
+  }
+  mutex_.Unlock();
+  const Status compacted = file_->Compact([this] {
+    const MutexLock lock(mutex_);
+    return stop_;
+  });
+  mutex_.Lock();
+  env_ = file_->env();
+  base_commit_ = file_->commit();
+  use_ = file_->use();
+  PostLayers();
+  TakeCare(false);
+  compaction_ = {false, compaction_.finished + 1, std::nullopt};
+  if (!compacted) compaction_.error = compacted.error();
 }
 
 void LmdbStore::TakeCare(bool quiet) {

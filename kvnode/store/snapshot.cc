@@ -29,11 +29,10 @@ class FailedCursor : public Cursor {
 // versions newer than the snapshot's and cannot be told from it any more; then the board has newer
 // layers. The number may be ahead of the layers too: then the snapshot is as of the last commit
 // that the layers hold.
-Result<Snapshot> Snapshot::Take(const LayerBoard& board, LmdbEnv& env,
-                                const std::atomic<uint64_t>& sequence) {
+Result<Snapshot> Snapshot::Take(const LayerBoard& board, const std::atomic<uint64_t>& sequence) {
   for (;;) {
     auto layers = board.Get();
-    ASSIGN_OR_RETURN(ReadTxn base, env.BeginRead());
+    ASSIGN_OR_RETURN(ReadTxn base, layers->env->BeginRead());
     if (base.id() > layers->base_commit_max()) continue;
     return Snapshot(std::move(layers), std::move(base), sequence.load(std::memory_order_acquire));
   }

@@ -22,8 +22,7 @@ namespace metaring::store {
 class Snapshot {
  public:
   // As of `sequence`, which is read in here, at the right moment.
-  static Result<Snapshot> Take(const LayerBoard& board, LmdbEnv& env,
-                               const std::atomic<uint64_t>& sequence);
+  static Result<Snapshot> Take(const LayerBoard& board, const std::atomic<uint64_t>& sequence);
 
   // The value stays valid as long as the snapshot.
   Result<std::optional<ByteView>> Get(ByteView key) const;

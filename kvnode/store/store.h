@@ -17,6 +17,7 @@
 #define METARING_KVNODE_STORE_STORE_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -87,6 +88,16 @@ struct Usage {
   }
 };
 
+struct Compaction {
+  bool running = false;
+  uint64_t finished = 0;       // since Open, failed ones included
+  std::optional<Error> error;  // of the last one; the old file is then still in use
+};
+
+// Called, on any thread, when a page of the data file turns out to be unreadable. If it returns,
+// the operation that met the page fails. It must not call the store.
+using DamageHandler = std::function<void(const Error&)>;
+
 // Thread-safe, but for Begin and its Txn, which are for one caller at a time.
 class Store {
  public:
@@ -112,6 +123,12 @@ class Store {
   virtual Usage usage() const = 0;
   // Views that are open.
   virtual size_t readers() const { return 0; }
+
+  // Asks for the data file to be rewritten without its free pages, unless that is under way. Reads
+  // go on meanwhile. Flushes wait, and so does Begin once both overlays are full. A crash leaves
+  // the old file or the new one.
+  virtual void StartCompaction() {}
+  virtual Compaction compaction() const { return {}; }
 };
 
 struct StoreOptions {
@@ -120,6 +137,7 @@ struct StoreOptions {
   uint64_t map_bytes = uint64_t{1} << 40;         // address space of the map; the file stays sparse
   uint64_t quota_bytes = 0;                       // of the data file; 0: none
   uint64_t reserve_bytes = 32 << 20;  // see Usage::bytes_reserve; also taken on disk ahead
+  DamageHandler on_damage;            // may be null
 };
 
 // Opens the store in `directory`/data.mdb, or makes it. Starts one thread, named "flusher", which

@@ -86,11 +86,14 @@ void PutProgress(store::Txn& txn, const Group& group) {
   record.damage = group.damage;
   record.damaged = group.core.damaged();
   record.forgot = group.core.forgot();
+  record.diverged = group.diverged;
+  record.incomplete = group.incomplete;
   PutGroupRecord(txn, group.id(), record);
 }
 
 void Applier::Want(Group& group) {
-  if (group.to_apply || group.erasing || group.stuck || group.core.stopped()) return;
+  if (group.to_apply || group.erasing) return;
+  if ((group.stuck || group.core.stopped()) && !group.record_due) return;
   group.to_apply = true;
   queue_.push_back(group.id());
 }
@@ -112,7 +115,7 @@ void Applier::Run() {
   ++shared_.counters.applies;
   for (Group* group : std::exchange(changed_, {})) {
     group->flushed.Applied(shared_.store_txns, group->applied);
-    shared_.table.PublishApplied(group->id(), group->applied);
+    if (!group->incomplete) shared_.table.PublishApplied(group->id(), group->applied);
     shared_.applied_in_round.push_back(group);
   }
   if (!queue_.empty()) shared_.Schedule();
@@ -166,7 +169,7 @@ Status Applier::RunIn(store::Txn& txn) {
 }
 
 Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
-  if (group.core.stopped()) return {};
+  if (group.stuck || group.core.stopped()) return {};
   while (group.applied < group.commit && bytes < shared_.options.apply_bytes_max) {
     const LogIndex index = raft::Next(group.applied);
     ASSIGN_OR_RETURN(const bool applied, ApplyOne(txn, group, index, bytes));
@@ -175,6 +178,8 @@ Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
     group.applied_term = *group.core.log().TermAt(index);
     // Few bytes can be much work. When the time is up, so is the round's share of bytes.
     if (shared_.Now() >= slice_end_ns_) bytes = shared_.options.apply_bytes_max;
+    // The scrubber reads the state as of its marker, when this Txn is committed.
+    if (!shared_.markers.empty() && shared_.markers.back().first == group.id()) break;
   }
   DropPayloads(shared_.payloads, group);
   return {};
@@ -207,6 +212,9 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, ui
     Distrust(shared_, group, reply.error());
     group.stuck = true;
     return false;
+  }
+  if (kind == EntryKind::kNoOp && !payload->empty()) {
+    shared_.markers.emplace_back(group.id(), payload);
   }
   ++shared_.counters.entries_applied;
   AnswerProposal(group, index, std::move(reply));

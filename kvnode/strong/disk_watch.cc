@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/disk_watch.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/logging.h"
@@ -35,6 +36,25 @@ bool DiskWatch::StandsStill() {
          (flushed_ == was_flushed && world.store.BeginWaits());
 }
 
+void DiskWatch::Probe(int64_t now_ns, bool stands_still) {
+  // A longer gap between two looks was a pause of the process.
+  constexpr int64_t kGapNanosMax = 1'500'000'000;
+  const int64_t gap_ns = std::min(now_ns - std::exchange(looked_at_ns_, now_ns), kGapNanosMax);
+  const bool is_full = shared_.DiskOf(shared_.host.self) == DiskState::kFull;
+  const bool awaited = shared_.stage.Awaited();
+  Tally& stall = shared_.counters.disk_stall_millis;
+  // A compaction holds up the store, but not the log.
+  const bool excused = is_full || (!awaited && shared_.world.store.compaction().running);
+  stall = stands_still && !excused ? stall + static_cast<uint64_t>(gap_ns / 1'000'000) : 0;
+  const int64_t every_ns = shared_.options.integrity.disk_probe_ns;
+  if (every_ns == 0 || is_full || (!awaited && now_ns < probe_at_ns_)) return;
+  probe_at_ns_ = now_ns + every_ns;
+  if (awaited) return;
+  shared_.node_at = shared_.stage.end();
+  shared_.stage.Add(GroupId(), RecordType::kNode, EncodeNode(shared_.node));
+  shared_.stage.Mark([] {});
+}
+
 void DiskWatch::Run() {
   space_is_known_ = false;
   const int64_t now_ns = shared_.Now();
@@ -47,6 +67,7 @@ void DiskWatch::Run() {
     --bad_looks_;
   }
   LookAtSpace();
+  Probe(now_ns, stands_still);
   if (!stands_still || bad_looks_ < kLooksToYield) return;
   if (std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
     LogWarn("strong", "the disk takes no writes: other nodes lead, where a majority of them can");

@@ -34,6 +34,8 @@ class DiskWatch {
 
   // Something waits for the log or the store, which is where it was at the last look.
   bool StandsStill();
+  // Counts how long the disk has stood still, and gives an idle one something to write.
+  void Probe(int64_t now_ns, bool stands_still);
   // Brings this node's DiskState up to date.
   void LookAtSpace();
   // Begins to hand over, if a majority is well. True: it hands over.
@@ -45,6 +47,8 @@ class DiskWatch {
   uint32_t bad_looks_ = 0;
   log::Lsn durable_;      // at the last look
   uint64_t flushed_ = 0;  // too
+  int64_t looked_at_ns_ = 0;
+  int64_t probe_at_ns_ = 0;
 };
 
 }  // namespace metaring::strong

@@ -13,6 +13,8 @@
 namespace metaring::strong {
 namespace {
 
+constexpr uint8_t kStalledTicks = 30;  // MemberStatus::stalled
+
 tl::unexpected<Error> NoReplica() {
   return Fail(ErrorCode::kUnavailable, "the group has no replica here");
 }
@@ -35,6 +37,7 @@ Result<std::unique_ptr<Engine>> Engine::Open(const EngineOptions& options, const
   RETURN_IF_ERROR(LoadSplits(parts->shared));
   for (auto& [id, group] : recovered.groups) parts->lifecycle.Restore(id, group);
   parts->support.Start();
+  parts->scrubber.Start();
   return std::unique_ptr<Engine>(new Engine(std::move(parts)));
 }
 
@@ -58,6 +61,10 @@ void Engine::Receive(NodeId from, PeerMessage&& message) {
   ++shared.counters.messages_received;
   parts_->waits.SetReachable(from, true);
   if (!IsSane(message) || from == shared.host.self || from == NodeId()) {
+    ++shared.counters.messages_refused;
+    return;
+  }
+  if (!parts_->ReceiveChecks(from, message)) {
     ++shared.counters.messages_refused;
     return;
   }
@@ -101,6 +108,7 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
   if (!reachable) parts_->replication.Drop(peer);
   if (!reachable) parts_->sender.Drop(peer);
   if (!reachable) shared.peer_pace.Forget(peer);
+  if (reachable) parts_->divergence.SendAgain(peer);
   parts_->waits.SetReachable(peer, reachable);
   for (auto& [id, group] : shared.groups) {
     if (!group.Leads()) continue;
@@ -122,7 +130,9 @@ void Engine::CreateGroup(GroupId id, raft::WriteAck write_ack,
                          const raft::Configuration& configuration, StatusCallback done) {
   Shared& shared = parts_->shared;
   if (shared.failed) return shared.Answer([done = std::move(done)] { done(Ended()); });
-  parts_->lifecycle.Create(id, {write_ack, {}, {}, configuration}, std::move(done));
+  // In the time that a rolled-back node has forgotten, it may have been a voter of the group.
+  const bool forgot = shared.rolled_back && configuration.members().empty();
+  parts_->lifecycle.Create(id, {write_ack, {}, {}, configuration, forgot}, std::move(done));
 }
 
 void Engine::RecreateGroup(GroupId id, raft::WriteAck write_ack,
@@ -165,6 +175,52 @@ void Engine::StopGroup(GroupId id, std::string reason) {
   Group* const group = parts_->shared.Find(id);
   if (group == nullptr || parts_->shared.failed) return;
   strong::StopGroup(parts_->shared, *group, std::move(reason));
+}
+
+// -------------------------------------------------------------------------------------------------
+// Integrity
+
+void Engine::Verify(const std::vector<GroupId>& groups) {
+  if (!parts_->shared.failed) parts_->scrubber.Verify(groups);
+}
+
+Verification Engine::verification() const {
+  return parts_->scrubber.verification();
+}
+
+Status Engine::KeepCopy(GroupId id) {
+  Group* const group = parts_->shared.Find(id);
+  if (parts_->shared.failed) return Ended();
+  if (group == nullptr || !(group->diverged || group->incomplete) || group->erasing) {
+    return Fail(ErrorCode::kNotFound, "this node has no copy of the group to keep");
+  }
+  parts_->divergence.Forget(id);
+  strong::KeepCopy(parts_->shared, *group);
+  parts_->lifecycle.Campaign(*group);
+  return {};
+}
+
+void Engine::DiscardCopy(GroupId id, StatusCallback done) {
+  Shared& shared = parts_->shared;
+  const Group* const group = shared.Find(id);
+  if (group == nullptr || !group->diverged) {
+    return shared.Answer([done = std::move(done)] {
+      done(Fail(ErrorCode::kNotFound, "this node has no diverged copy of the group"));
+    });
+  }
+  DestroyGroup(
+      id, [this, id, write_ack = group->write_ack, then = std::move(done)](const Status& gone) {
+        if (!gone || parts_->shared.failed) return then(gone);
+        // Without a configuration it does not campaign.
+        parts_->lifecycle.Create(id, {write_ack, {}, {}, {}}, [then](const Status& created) {
+          // Convergence may have been quicker.
+          then(!created && created.error().code == ErrorCode::kExists ? Status() : created);
+        });
+      });
+}
+
+log::Lsn Engine::TrimLog() {
+  return parts_->truncator.Trim();
 }
 
 // -------------------------------------------------------------------------------------------------
@@ -310,12 +366,18 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
       known.match = progress.match();
       known.state = progress.state();
       known.reachable = progress.reachable;
+      known.stalled = progress.behind_ticks >= kStalledTicks;
+      // A renewal, of which the core knows nothing.
+      if (parts_->sender.Sends(id, member.node)) known.state = raft::ProgressState::kSnapshot;
     }
     known.disk_blocked = parts_->shared.IsBlocked(member.node);
     status.members.push_back(known);
   }
   status.stopped = core.stopped();
   status.configuration_index = core.configuration_index();
+  status.diverged = group->diverged;
+  status.incomplete = group->incomplete;
+  status.unsound = group->distrusted || group->unreadable || group->diverged;
   if (group->waiting) status.target = group->waiting->target;
   return status;
 }

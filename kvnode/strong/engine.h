@@ -30,6 +30,7 @@
 #include "kvnode/strong/group/options.h"
 #include "kvnode/strong/group/read_table.h"
 #include "kvnode/strong/group/world.h"
+#include "kvnode/strong/integrity/verification.h"
 
 namespace metaring::strong {
 
@@ -82,6 +83,20 @@ class Engine {
   void Distrust(GroupId id, const Error& error);
   // Stops the replica here, if there is one (group/stop.h).
   void StopGroup(GroupId id, std::string reason);
+
+  // --- Integrity (integrity/) ---
+  // Compares the replicas of those of `groups` that are led here; empty: of all. It is not
+  // throttled. verification() tells how far it has come.
+  void Verify(const std::vector<GroupId>& groups);
+  Verification verification() const;
+  // The group goes on from this replica, which is diverged or incomplete. Other diverged replicas
+  // must have been discarded. kNotFound.
+  Status KeepCopy(GroupId id);
+  // Replaces a diverged replica by an empty one that votes. Answered when that is durable.
+  // kNotFound.
+  void DiscardCopy(GroupId id, StatusCallback done);
+  // Releases the log's applied entries now, but for the newest. Returns where the log will begin.
+  log::Lsn TrimLog();
 
   // --- Requests ---
   // Replicates and applies a command of the group's slot (state::EncodeCommand). Refused, surely

@@ -10,6 +10,9 @@
 #include "kvnode/strong/disk_watch.h"
 #include "kvnode/strong/engine.h"
 #include "kvnode/strong/group/shared.h"
+#include "kvnode/strong/integrity/divergence.h"
+#include "kvnode/strong/integrity/rollback.h"
+#include "kvnode/strong/integrity/scrubber.h"
 #include "kvnode/strong/lifecycle.h"
 #include "kvnode/strong/reads/leader_waits.h"
 #include "kvnode/strong/reads/reads.h"
@@ -31,6 +34,8 @@ struct Engine::Parts {
   void RunRound();
   // Takes the group out of everything but its map.
   void Forget(Group& group);
+  // Takes what a message says of logs and replicas. False: the rest of it must be dropped.
+  bool ReceiveChecks(NodeId from, const PeerMessage& message);
 
   Shared shared;
   Applier applier{shared};
@@ -43,6 +48,9 @@ struct Engine::Parts {
   SnapshotReceiver receiver{shared};
   LeaderWaits waits{shared};
   DiskWatch disk{shared};
+  RollbackWatch rollback{shared, support, [this](Group& group) { replication.StageFacts(group); }};
+  DivergenceWatch divergence{shared};
+  Scrubber scrubber{shared};
 
  private:
   void PerformAll();
@@ -55,9 +63,13 @@ struct Engine::Parts {
   // Every few milliseconds while somebody may be late, or is to be served later.
   void ArmLook();
   void OnLook();
+  // There will be a round by then, and within a second if a part keeps watch.
+  void ArmWake(std::optional<int64_t> at_ns);
 
   std::optional<TimerId> tick_;
   std::optional<TimerId> look_;
+  std::optional<TimerId> wake_;
+  int64_t wake_at_ns_ = 0;
 };
 
 }  // namespace metaring::strong

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The round: what all touched cores want, done once for all of them.
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/logging.h"
@@ -20,6 +21,7 @@ Engine::Parts::Parts(const EngineOptions& options, const World& world, const Nod
 Engine::Parts::~Parts() {
   if (tick_) shared.world.timers.Cancel(*tick_);
   if (look_) shared.world.timers.Cancel(*look_);
+  if (wake_) shared.world.timers.Cancel(*wake_);
 }
 
 void Engine::Parts::RunRound() {
@@ -29,6 +31,8 @@ void Engine::Parts::RunRound() {
   disk.Run();
   ProposeDeferredSplits(shared);
   lifecycle.StartChildren();
+  rollback.Run();
+  divergence.Run();
   replication.GoOn();
   PerformAll();
   support.Refresh();
@@ -40,6 +44,7 @@ void Engine::Parts::RunRound() {
   receiver.Run();
   shared.outbox.Send();
   applier.Run();
+  ArmWake(scrubber.Run());
   lifecycle.Run();
   for (Group* const group : shared.applied_in_round) reads.Serve(*group);
   shared.applied_in_round.clear();
@@ -174,6 +179,37 @@ void Engine::Parts::OnLook() {
   ArmLook();
 }
 
+void Engine::Parts::ArmWake(std::optional<int64_t> at_ns) {
+  constexpr int64_t kWatchEveryNanos = 1'000'000'000;
+  if (shared.options.integrity.disk_probe_ns > 0 || divergence.Busy()) {
+    at_ns = std::min(at_ns.value_or(INT64_MAX), shared.Now() + kWatchEveryNanos);
+  }
+  if (!at_ns || (wake_ && wake_at_ns_ <= *at_ns)) return;
+  if (wake_) shared.world.timers.Cancel(*wake_);
+  wake_at_ns_ = *at_ns;
+  wake_ = shared.world.timers.RunAt(*at_ns, [this] {
+    wake_.reset();
+    shared.Schedule();
+  });
+}
+
+bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
+  using Peer = RollbackWatch::Peer;
+  const Peer peer = message.mark ? rollback.Judge(from, *message.mark) : Peer::kKnown;
+  if (peer == Peer::kRestarted) divergence.SendFingerprints(from);
+  if (peer == Peer::kRolledBack) shared.scrub_soon = true;
+  // A replica that is being created would be left out. The notice comes again.
+  if (message.rollback && !lifecycle.Creates()) rollback.Receive(from, *message.rollback);
+  for (const ReplicaReport& report : message.reports) {
+    if (report.kind == ReportKind::kFingerprint || report.kind == ReportKind::kDiverged) {
+      divergence.Receive(from, report);
+    } else {
+      scrubber.Receive(from, report);
+    }
+  }
+  return peer != Peer::kRolledBack;
+}
+
 void Engine::Parts::Forget(Group& group) {
   shared.EndWaiting(group);
   std::erase(shared.touched, &group);
@@ -184,6 +220,7 @@ void Engine::Parts::Forget(Group& group) {
   sender.Forget(group);
   receiver.Forget(group);
   waits.Forget(group.id());
+  divergence.Forget(group.id());
   shared.heartbeats_stale = true;
 }
 

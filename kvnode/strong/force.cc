@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/force.h"
 
+#include <fmt/format.h>
+
 #include <memory>
 #include <utility>
 
@@ -15,6 +17,12 @@ Status Force(Shared& shared, Group& group, const ForceOrder& order) {
     return Fail(ErrorCode::kStale, "the log has changed since the recovery was planned");
   }
   if (group.erasing) return Fail(ErrorCode::kBusy, "this replica is installing a snapshot");
+  if (group.incomplete) {
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("this replica has lost records with a damaged page; accept that first "
+                            "with `kvctl cluster resolve --group {:#x} --keep {} --yes`",
+                            group.id().value(), shared.host.self.value()));
+  }
   std::vector<raft::Member> members{{.node = shared.host.self}};
   for (const NodeId node : order.learners) {
     members.push_back({.node = node, .role = raft::MemberRole::kLearner});

@@ -8,6 +8,7 @@
 #include "kvnode/base/plant.h"
 #include "kvnode/strong/group/group_data.h"
 #include "kvnode/strong/group/split.h"
+#include "kvnode/strong/integrity/divergence.h"
 
 namespace metaring::strong {
 
@@ -53,6 +54,7 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
                                      group.core.forgot(), recovered.broken_places}));
   }
   shared_.table.PublishApplied(id, group.applied);
+  RestoreMarks(shared_, group, recovered.record);
   Begin(group);
 }
 
@@ -108,6 +110,11 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
   if (IsPlanted(Plant::kReturnBelieved)) {
     created.damage = raft::RepairId();
     created.forgot = false;
+  }
+  if (shared_.rolled_back) {
+    // The replica may have been here in the time that this node has forgotten.
+    const uint64_t floor = shared_.node.incarnation >> kEraShift << kEraShift;
+    created.damage = std::max(created.damage, raft::RepairId(floor + 1));
   }
   if (*former) {
     // A leader may still count what the former replica had.

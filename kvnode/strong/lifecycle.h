@@ -31,6 +31,7 @@ class Lifecycle {
   void Run();
   // Nothing of the log before a destroyed group's mark is flushed may go.
   bool Busy() const { return !leaving_.empty(); }
+  bool Creates() const { return !coming_.empty(); }
   void Stop();
 
  private:

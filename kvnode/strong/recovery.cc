@@ -112,7 +112,7 @@ class EntryReader {
     // The running engine applies a split, and reads back the entries that follow it.
     if (entry->kind == EntryKind::kSplit) stuck_.insert(record.group);
     // What is left is read back when the state was renewed.
-    if (stuck_.contains(record.group)) return {};
+    if (stuck_.contains(record.group) || group.record.incomplete) return {};
     return Apply(record.group, group, *entry);
   }
 

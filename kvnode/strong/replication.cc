@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/replication.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "kvnode/base/check.h"
 #include "kvnode/base/plant.h"
+#include "kvnode/strong/integrity/divergence.h"
+#include "kvnode/strong/membership.h"
 
 namespace metaring::strong {
 namespace {
@@ -25,6 +29,23 @@ bool NameConfigurations(GroupMessage& message) {
     append->configurations.push_back({index, std::move(*configuration)});
   }
   return true;
+}
+
+// A follower has committed more than its leader has: one of them is not of this history.
+bool ShowsLongerHistory(const Group& group, const raft::Message& message) {
+  const auto* reply = std::get_if<raft::AppendReply>(&message.body);
+  return reply != nullptr && group.Leads() && message.term == group.core.term() &&
+         group.core.configuration().Find(message.from) != nullptr &&
+         reply->commit > group.core.log().last_index();
+}
+
+// A member has started over with an empty log, in a group that still has its first configuration.
+// No entry holds that one, so the member would never learn who the voters are.
+bool LacksFirstConfiguration(const Group& group, const raft::Message& message) {
+  const auto* reply = std::get_if<raft::AppendReply>(&message.body);
+  if (reply == nullptr || !reply->rejected || reply->match != LogIndex()) return false;
+  return group.Leads() && reply->damage != raft::RepairId() &&
+         group.core.configuration_index() == LogIndex();
 }
 
 }  // namespace
@@ -47,6 +68,12 @@ void Replication::Receive(NodeId from, GroupMessage&& message) {
   if (!message.entries.empty() && shared_.stage.Full()) return;
   const raft::Stepped stepped = group->core.Step(message.message);
   ++shared_.counters.dropped[static_cast<size_t>(stepped.dropped)];
+  if (stepped.dropped == raft::Dropped::kContradiction ||
+      ShowsLongerHistory(*group, message.message)) {
+    Diverge(shared_, *group, fmt::format("the log of node {} contradicts this one", from.value()));
+  } else if (LacksFirstConfiguration(*group, message.message) && shared_.ChecksAllowed()) {
+    (void)ProposeConfiguration(shared_, *group, raft::Configuration(group->core.configuration()));
+  }
   if (stepped.accepted_to > stepped.accepted_after) Accept(*group, stepped, message);
   shared_.Touch(*group);
 }

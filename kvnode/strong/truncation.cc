@@ -2,6 +2,7 @@
 #include "kvnode/strong/truncation.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace metaring::strong {
 namespace {
@@ -80,12 +81,25 @@ void Truncator::Finish() {
   });
 }
 
+log::Lsn Truncator::Trim() {
+  // What a follower that is a moment behind may still need.
+  constexpr uint64_t kKeptBytes = 1 << 20;
+  const uint64_t end = shared_.stage.end().value();
+  trim_to_ = log::Lsn(end - std::min(end, kKeptBytes));
+  shared_.Schedule();
+  return trim_to_;
+}
+
 void Truncator::Run(bool blocked) {
   if (blocked || stage_ == Stage::kWriting || shared_.stage.Full()) return;
   if (stage_ == Stage::kIdle) {
-    if (!Due()) return;
+    if (!Due() && trim_to_ == log::Lsn()) return;
     stage_ = Stage::kScanning;
-    target_ = log::Lsn(shared_.stage.end().value() - shared_.options.log_keep_bytes);
+    target_ = std::exchange(trim_to_, {});
+    if (Due()) {
+      const log::Lsn due(shared_.stage.end().value() - shared_.options.log_keep_bytes);
+      target_ = std::max(target_, due);
+    }
     next_ = GroupId();
   }
   size_t left = shared_.options.truncation_groups_max;

@@ -21,6 +21,8 @@ class Truncator {
 
   // In each round, before the log is written. `blocked`: not now (Lifecycle::Busy).
   void Run(bool blocked);
+  // Engine::TrimLog.
+  log::Lsn Trim();
 
  private:
   enum class Stage { kIdle, kScanning, kWriting };
@@ -35,6 +37,7 @@ class Truncator {
   Replication& replication_;
   Stage stage_ = Stage::kIdle;
   log::Lsn target_;
+  log::Lsn trim_to_;          // asked for by Trim; zero once a pass has begun for it
   GroupId next_;              // the first group that the pass has not seen
   uint64_t flush_asked_ = 0;  // the Txn that a flush was asked for
 };

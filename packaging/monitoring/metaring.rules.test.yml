@@ -111,6 +111,60 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'metaring_store_set_aside_bytes{job="metaring", instance="a"}'
+        values: "4096x20"
+      - series: 'metaring_store_set_aside_bytes{job="metaring", instance="b"}'
+        values: "0x20"
+    alert_rule_test:
+      - alertname: MetaringDataSetAside
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: ticket}
+            exp_annotations: {summary: "a keeps damaged or replaced data"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_raft_rollbacks_total{job="metaring", instance="a"}'
+        values: "1x20"
+      - series: 'metaring_raft_rollbacks_total{job="metaring", instance="b"}'
+        values: "0x20"
+      - series: 'process_start_time_seconds{job="metaring", instance="a"}'
+        values: "0x20"
+    alert_rule_test:
+      - alertname: MetaringNodeRolledBack
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: ticket}
+            exp_annotations: {summary: "a was started from an old copy of its data directory"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_raft_diverged{job="metaring", instance="a"}'
+        values: "2x20"
+      - series: 'metaring_raft_diverged{job="metaring", instance="b"}'
+        values: "0x20"
+    alert_rule_test:
+      - alertname: MetaringReplicasDiverged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: page}
+            exp_annotations: {summary: "a has diverged replicas; their slots are unavailable"}
+
+  - interval: 1m
+    input_series:
+      - series: 'metaring_disk_stall_seconds{job="metaring", instance="a"}'
+        values: "0+60x20"
+      - series: 'metaring_disk_stall_seconds{job="metaring", instance="b"}'
+        values: "0x20"
+    alert_rule_test:
+      - alertname: MetaringDiskHung
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: page}
+            exp_annotations: {summary: "the disk of a completes no writes"}
+
+  - interval: 1m
+    input_series:
       - series: 'metaring_store_full{job="metaring", instance="a"}'
         values: "1x9"
     alert_rule_test:

@@ -86,6 +86,33 @@ groups:
         annotations:
           summary: "{{ $value }} slots on {{ $labels.instance }} are damaged and not yet repaired"
 
+      - alert: MetaringDataSetAside
+        expr: metaring_store_set_aside_bytes > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps damaged or replaced data"
+
+      - alert: MetaringNodeRolledBack
+        expr: >-
+          metaring_raft_rollbacks_total > 0
+          and on (job, instance) (time() - process_start_time_seconds < 3600)
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} was started from an old copy of its data directory"
+
+      - alert: MetaringReplicasDiverged
+        expr: metaring_raft_diverged > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has diverged replicas; their slots are unavailable"
+
+      - alert: MetaringDiskHung
+        expr: metaring_disk_stall_seconds >= 30
+        labels: {severity: page}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} completes no writes"
+
       - alert: MetaringStoreFull
         expr: metaring_store_full == 1
         for: 1m

@@ -58,6 +58,10 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   add_test(NAME soak_thousand_nodes COMMAND thousand_nodes_test --gtest_also_run_disabled_tests
            --gtest_filter=*AThousandNodesHealAndDrain)
   set_tests_properties(soak_thousand_nodes PROPERTIES LABELS soak TIMEOUT 7200)
+  # Seeds above 500 run with the scrub, which must never take a group for diverged.
+  add_custom_target(simulate_scrub DEPENDS simulate)
+  add_test(NAME simulate_scrub COMMAND simulate keys 501 20)
+  set_tests_properties(simulate_scrub PROPERTIES LABELS sim TIMEOUT 1200)
 endif()
 
 # The engine, transactions and what is below them, and what mounts owe each other, once more, with

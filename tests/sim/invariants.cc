@@ -49,6 +49,7 @@ void Invariants::CheckNode(SimNode& node) {
   for (const GroupId group : node.engine().Groups()) {
     const auto status = node.engine().Look(group);
     if (status->role == raft::Role::kLeader) CheckLeader(node.id(), *status);
+    if (status->diverged) Broken(group, "node {} takes its replica for diverged", node.id());
     const bool ordered =
         status->applied_index <= status->commit_index && status->commit_index <= status->last_index;
     if (!ordered && !status->installing) {

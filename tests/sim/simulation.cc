@@ -60,6 +60,7 @@ class Simulation {
   const bool lmdb_;
   const bool rots_;      // a log, once
   const bool replaces_;  // disks by empty ones, one after the other
+  const bool checks_;    // the scrub runs, with all else of strong/integrity
   const raft::WriteAck write_ack_;
   placement::KeyspaceOptions keyspace_;
   std::vector<GroupId> groups_;
@@ -103,6 +104,7 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       lmdb_(random_.OneIn(10)),
       rots_(random_.OneIn(3) && !changes_),
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
+      checks_(seed > 500),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load)),
       groups_(SomeGroups(keyspace_, load, nodes, random_)),
@@ -174,6 +176,10 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   options.wall_error_ns = Lag{-60'000, 60'000}.Draw(random) * kMillisecond;
   options.seed = random.Next();
   options.lmdb = lmdb_;
+  if (checks_) {
+    engine.integrity.peers_take_part = [] { return true; };
+    engine.integrity.scrub_interval_ns = 3 * lease_ns_;
+  }
   return options;
 }
 

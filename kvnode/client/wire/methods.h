@@ -66,6 +66,12 @@ inline constexpr Method<wire::Kv_cluster_configure_args, wire::Kv_cluster_config
     kClusterConfigure{"cluster_configure"};
 inline constexpr Method<wire::Kv_node_status_args, wire::Kv_node_status_result> kNodeStatus{
     "node_status"};
+inline constexpr Method<wire::Kv_replica_verify_args, wire::Kv_replica_verify_result>
+    kReplicaVerify{"replica_verify"};
+inline constexpr Method<wire::Kv_replica_resolve_args, wire::Kv_replica_resolve_result>
+    kReplicaResolve{"replica_resolve"};
+inline constexpr Method<wire::Kv_store_compact_args, wire::Kv_store_compact_result> kStoreCompact{
+    "store_compact"};
 inline constexpr Method<wire::Kv_slot_status_args, wire::Kv_slot_status_result> kSlotStatus{
     "slot_status"};
 inline constexpr Method<wire::Kv_transfer_leader_args, wire::Kv_transfer_leader_result>

@@ -12,6 +12,7 @@
 #include "kvnode/ctl/cluster/node_commands.h"
 #include "kvnode/ctl/cluster/policy.h"
 #include "kvnode/ctl/cluster/recover.h"
+#include "kvnode/ctl/cluster/repair.h"
 #include "kvnode/ctl/cluster/status_report.h"
 #include "kvnode/ctl/cluster/upgrade.h"
 #include "kvnode/ctl/declare.h"
@@ -222,6 +223,8 @@ std::vector<Command> AddClusterCommands(CLI::App& root) {
   for (Command& each : AddNodeCommands(group)) commands.push_back(std::move(each));
   for (Command& each : AddPolicyCommands(group)) commands.push_back(std::move(each));
   commands.push_back(DeclareRecover(group));
+  commands.insert(commands.end(),
+                  {DeclareVerify(group), DeclareResolve(group), DeclareCompact(group)});
   return commands;
 }
 

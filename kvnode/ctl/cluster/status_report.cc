@@ -14,6 +14,7 @@
 #include "kvnode/ctl/cluster/policy.h"
 #include "kvnode/ctl/cluster/policy_text.h"
 #include "kvnode/ctl/cluster/versions.h"
+#include "kvnode/findings/damage_findings.h"
 
 namespace metaring::ctl {
 namespace {
@@ -42,6 +43,7 @@ std::string ShownLiveness(const SeenBy& seen) {
 
 std::string StateOf(const NodeFacts& facts) {
   if (facts.error && facts.node.IsActive()) return "unreachable";
+  if (const char* const damage = findings::DamageState(facts)) return damage;
   if (facts.health.health != client::Health::kOk) return HealthName(facts.health.health);
   return std::string(placement::NodeStateName(facts.node));
 }

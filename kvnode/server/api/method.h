@@ -45,6 +45,9 @@ namespace metaring::server {
   X(Kv, kNodeUpdate, node_update)             \
   X(Kv, kClusterConfigure, cluster_configure) \
   X(Kv, kNodeStatus, node_status)             \
+  X(Kv, kReplicaVerify, replica_verify)       \
+  X(Kv, kReplicaResolve, replica_resolve)     \
+  X(Kv, kStoreCompact, store_compact)         \
   X(Kv, kSlotStatus, slot_status)             \
   X(Kv, kTransferLeader, transfer_leader)
 #define METARING_NODE_METHODS(X) \

@@ -25,6 +25,8 @@ namespace metaring::server {
 struct Config {
   // Of the command line alone, for one life of the process: Member::GiveUpLost.
   bool gives_up_lost_slots = false;
+  // How the process executes itself again (member/damaged_store.h); empty: it does not.
+  std::vector<std::string> restart_command;
 
   std::string data_directory = "/var/lib/metaring";
   std::string cluster_id;
@@ -75,6 +77,8 @@ struct Config {
   int64_t overlay_bytes_max = 8 << 20;
   int64_t overlay_age_ms = 5000;
   int64_t map_bytes = int64_t{1} << 40;
+  int64_t scrub_interval_seconds = 86'400;
+  int64_t scrub_bytes_per_second = 16 << 20;
 
   int64_t segment_bytes = 16 << 20;
   int64_t queued_bytes_max = 8 << 20;

@@ -197,6 +197,12 @@ std::vector<ConfigOption> StorageOptions() {
        "Size of the data file's memory map, which is the most that the file can grow to. The file "
        "is sparse.",
        kFixed, 64 * kMiB, 64 * kTiB},
+      {"store.scrub_interval_seconds", Kind::kNumber, &Config::scrub_interval_seconds,
+       "How often the replicas of the slots that this node leads are read and compared. The node "
+       "also reads its own replicas after each start. 0 turns both off.",
+       kFixed, 0, int64_t{365} * 86'400},
+      {"store.scrub_bytes_per_second", Kind::kBytes, &Config::scrub_bytes_per_second,
+       "Read rate limit of the background scrub on this node.", kFixed, 64 * kKiB, kTiB},
       {"commit_log.segment_bytes", Kind::kBytes, &Config::segment_bytes,
        "Size of each preallocated commit log segment.", kFixed, 4 * kMiB, kGiB},
       {"commit_log.queued_bytes_max", Kind::kBytes, &Config::queued_bytes_max,

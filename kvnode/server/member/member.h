@@ -84,6 +84,7 @@ class Member : private cluster::PeerEvents {
   const store::Store& store() const { return store_->store(); }
   store::Usage usage() const { return store().usage(); }
   log::LogStats log_stats() const { return store_->log_stats(); }
+  ReplicaStore& replica_store() { return *store_; }
   Status ReloadCertificates();
   // In what other nodes do not agree with this one, a sentence each.
   std::vector<std::string> disagreements() const;

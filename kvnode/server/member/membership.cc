@@ -7,6 +7,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/server/member/damaged_store.h"
 
 namespace metaring::server {
 namespace {
@@ -34,7 +35,7 @@ Status Membership::Begin(const Self& self) {
             parts_.config.data_directory, cluster_id);
     return {};
   }
-  if (!parts_.config.start_alone) {
+  if (!parts_.config.start_alone || WasSetAside(parts_.config.data_directory)) {
     LogInfo("cluster",
             "waiting to join a cluster: run `kvctl cluster init` or `kvctl cluster add`; a member "
             "that lost its data directory is readmitted when a majority is running");

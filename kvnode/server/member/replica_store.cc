@@ -9,6 +9,8 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/map_file.h"
+#include "kvnode/server/member/damaged_store.h"
+#include "kvnode/server/member/integrity_options.h"
 
 namespace metaring::server {
 namespace {
@@ -39,6 +41,7 @@ store::StoreOptions StoreOptionsOf(const Config& config) {
   options.map_bytes = Bytes64(config.map_bytes);
   options.quota_bytes = Bytes64(config.quota_bytes);
   options.reserve_bytes = Bytes64(config.reserve_bytes);
+  options.on_damage = DamageHandlerOf(config);
   return options;
 }
 
@@ -116,6 +119,7 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
   };
   // Less than a rank, so that those who try again stay in that order.
   options.raft.jitter_ticks = 1;
+  options.integrity = IntegrityOptionsOf(config_, map);
   return loop_->Start(options);
 }
 

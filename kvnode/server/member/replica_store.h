@@ -55,6 +55,9 @@ class ReplicaStore {
   Disk& disk() { return *disk_; }        // of the directory itself
   EngineLoop& loop() { return *loop_; }  // after StartEngine
   const store::Store& store() const { return *store_; }
+  // For compaction: only the engine writes to them.
+  store::Store& writable_store() { return *store_; }
+  log::Log& log() { return *log_; }
   log::LogStats log_stats() const { return log_->stats(); }  // thread-safe
 
  private:

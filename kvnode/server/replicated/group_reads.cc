@@ -125,8 +125,8 @@ Error GroupReads::Seen(std::span<const GroupId> groups, Error error) const {
   const uint16_t slot = Reader(damaged).BigU16();
   for (const GroupId group : groups) {
     if (strong::SlotOf(group).value() != slot) continue;
-    if (parts_.loop.reads().LeadsAlone(group)) break;  // nobody else has it
     parts_.loop.Post([group, error](strong::Engine& engine) { engine.Distrust(group, error); });
+    if (parts_.loop.reads().LeadsAlone(group)) break;  // nobody else has it
     return {
         ErrorCode::kUnavailable,
         "the record is damaged on this node and is being restored from another replica; try again"};

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <array>
 
+#include "kvnode/server/member/damaged_store.h"
+
 namespace metaring::server {
 namespace {
 
@@ -80,6 +82,14 @@ constexpr std::array kEngineCounters{
              &strong::EngineCounters::snapshots_sent},
     OfEngine{"metaring_raft_snapshots_installed_total", "Snapshots installed on this node.",
              &strong::EngineCounters::snapshots_installed},
+    OfEngine{"metaring_raft_rollbacks_total",
+             "Times this node was told that its data directory is an old copy.",
+             &strong::EngineCounters::rollbacks},
+    OfEngine{"metaring_scrub_read_bytes_total", "Bytes read on this node by scrub and verify.",
+             &strong::EngineCounters::scrubbed_bytes},
+    OfEngine{"metaring_scrub_groups_total",
+             "Comparisons of a slot's replicas that this node has finished as leader.",
+             &strong::EngineCounters::scrubbed_groups},
     OfEngine{"metaring_raft_damages_total", "Replicas found damaged on this node.",
              &strong::EngineCounters::damages},
     OfEngine{"metaring_raft_repairs_total", "Damaged replicas repaired from other nodes.",
@@ -90,6 +100,14 @@ void AddEngine(Families& families, const strong::EngineCounters& counters) {
   for (const OfEngine& each : kEngineCounters) {
     families.Counter(each.name, each.help).Add(Number(counters.*each.value));
   }
+  families
+      .Gauge("metaring_raft_diverged",
+             "Replicas on this node that are stopped because their group has diverged.")
+      .Add(Number(counters.diverged_now));
+  families
+      .Gauge("metaring_disk_stall_seconds",
+             "Time for which the disk has completed no write although one is waiting.")
+      .Add(Number(counters.disk_stall_millis) / 1000);
 }
 
 void AddReplicas(Families& families, const MemberReport& report) {
@@ -268,6 +286,11 @@ void AddMember(Families& families, const Member& member) {
 }
 
 void AddDisk(Families& families, const std::string& directory) {
+  families
+      .Gauge(
+          "metaring_store_set_aside_bytes",
+          "Disk space of damaged files and replaced copies, kept until an operator removes them.")
+      .Add(Number(BytesBelow(SetAsidePath(directory))));
   struct statvfs disk {};
   if (::statvfs(directory.c_str(), &disk) != 0) return;
   families

@@ -118,6 +118,9 @@ struct Group {
   bool erasing = false;       // its data is nobody's state now
   bool distrusted = false;    // its state has a damaged record, and is to be renewed (renewal.h)
   bool stuck = false;         // the next entry cannot be applied before that
+  bool incomplete = false;    // GroupRecord::incomplete; also distrusted and stuck
+  bool diverged = false;      // GroupRecord::diverged; also stopped
+  bool unreadable = false;    // damage was met that no other replica can repair
   uint8_t renewal_ticks = 0;  // until the leader is asked again
 };
 

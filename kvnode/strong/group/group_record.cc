@@ -11,10 +11,13 @@ namespace metaring::strong {
 namespace {
 
 constexpr uint8_t kFormat = 1;
+constexpr uint8_t kFormatWithMarks = 2;
 constexpr uint16_t kSystemSlot = 0xffff;
 constexpr size_t kKeyBytes = 7;
 constexpr uint8_t kDamagedFlag = 1;
 constexpr uint8_t kForgotFlag = 2;
+constexpr uint8_t kDivergedFlag = 4;
+constexpr uint8_t kIncompleteFlag = 8;
 
 enum class Part : char { kGroup = 'g', kConfiguration = 'c', kKeyspace = 'k' };
 
@@ -46,7 +49,7 @@ tl::unexpected<Error> Damaged(GroupId group, const char* what) {
 
 Bytes EncodeGroupRecord(GroupId group, const GroupRecord& record) {
   Bytes body;
-  AppendU8(body, kFormat);
+  AppendU8(body, record.diverged || record.incomplete ? kFormatWithMarks : kFormat);
   AppendU8(body, static_cast<uint8_t>(record.state));
   AppendU8(body, static_cast<uint8_t>(record.write_ack));
   AppendVarint(body, record.applied.value());
@@ -56,7 +59,9 @@ Bytes EncodeGroupRecord(GroupId group, const GroupRecord& record) {
   AppendVarint(body, record.void_before.value());
   AppendVarint(body, record.damage.value());
   AppendU8(body, static_cast<uint8_t>((record.damaged ? kDamagedFlag : 0) |
-                                      (record.forgot ? kForgotFlag : 0)));
+                                      (record.forgot ? kForgotFlag : 0) |
+                                      (record.diverged ? kDivergedFlag : 0) |
+                                      (record.incomplete ? kIncompleteFlag : 0)));
   Bytes raw;
   AppendLittleU64(raw, Xxh3(body, group.value()));
   raw.append(body);
@@ -69,7 +74,8 @@ Result<GroupRecord> DecodeGroupRecord(GroupId group, ByteView raw) {
   if (!reader.ok() || checksum != Xxh3(reader.rest(), group.value())) {
     return Damaged(group, "has a wrong checksum");
   }
-  if (reader.U8() != kFormat) return Damaged(group, "has another format");
+  const uint8_t format = reader.U8();
+  if (format != kFormat && format != kFormatWithMarks) return Damaged(group, "has another format");
   GroupRecord record;
   record.state = static_cast<GroupState>(reader.U8());
   record.write_ack = static_cast<raft::WriteAck>(reader.U8());
@@ -82,6 +88,8 @@ Result<GroupRecord> DecodeGroupRecord(GroupId group, ByteView raw) {
   const uint8_t flags = reader.U8();
   record.damaged = (flags & kDamagedFlag) != 0;
   record.forgot = (flags & kForgotFlag) != 0;
+  record.diverged = (flags & kDivergedFlag) != 0;
+  record.incomplete = (flags & kIncompleteFlag) != 0;
   const bool known = record.state >= GroupState::kNormal && record.state <= GroupState::kRemoved &&
                      record.write_ack <= raft::WriteAck::kAllInSync;
   if (!reader.Done() || !known) return Damaged(group, "does not decode");

@@ -8,10 +8,12 @@
 //   part 'g'      = group record
 //   part 'c'      = index(varint) configuration: the last that was applied (record_codec.h)
 //   part 'k'      = rest is keyspace(u32 BE), the value is empty: the group has had data of it
-//   group record  = checksum(u64 LE) format(u8 = 1) state(u8) write_ack(u8) applied(varint)
+//   group record  = checksum(u64 LE) format(u8) state(u8) write_ack(u8) applied(varint)
 //                   applied_term(varint) term(varint) vote(varint) void_before(varint)
-//                   damage(varint) damaged(u8: 1 damaged, 2 forgot)
-//   checksum      = xxh3(what is behind it, seed = group)
+//                   damage(varint) flags(u8)
+//   flags         = 1 damaged, 2 forgot; in format 2 also 4 diverged, 8 incomplete
+//   format        = 2 while one of those two is set, so that an older node refuses the store; else
+//   1 checksum      = xxh3(what is behind it, seed = group)
 //
 // Example, group 7 in state normal, majority, applied 300 of term 2, vote for node 1:
 //   key    ff ff 67 00 00 00 07
@@ -48,7 +50,9 @@ struct GroupRecord {
   log::Lsn void_before;        // entries of this group before it were replaced by a snapshot
   raft::RepairId damage;
   bool damaged = false;
-  bool forgot = false;  // raft::Restored::forgot
+  bool forgot = false;      // raft::Restored::forgot
+  bool diverged = false;    // stopped until an operator chooses a copy (integrity/divergence.h)
+  bool incomplete = false;  // records were lost with a damaged page: nothing is read or applied
 };
 
 Bytes EncodeGroupRecord(GroupId group, const GroupRecord& record);

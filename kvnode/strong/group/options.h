@@ -15,6 +15,17 @@
 
 namespace metaring::strong {
 
+// Finding damage and divergence (integrity/). As it is made, none of it happens.
+struct IntegrityOptions {
+  // Whether every node of the cluster knows marks, reports and scrub markers. Null: no.
+  std::function<bool()> peers_take_part;
+  // The keyspaces, ascending, that must be equal in all replicas of the group. Null: all.
+  std::function<std::vector<KeyspaceId>(GroupId)> keyspaces_of;
+  int64_t scrub_interval_ns = 0;               // zero: no background scrub
+  uint64_t scrub_bytes_per_second = 16 << 20;  // above zero
+  int64_t disk_probe_ns = 0;  // an idle log is written this often, to notice a hang; zero: never
+};
+
 // Bounds are of the whole engine, unless they say otherwise.
 struct EngineOptions {
   NodeId self;
@@ -49,6 +60,8 @@ struct EngineOptions {
   uint32_t snapshots_max = 2;                        // sent at a time, and received at a time
   uint64_t snapshot_bytes_max = uint64_t{64} << 30;  // of one, in the spool
   uint64_t install_bytes_max = 4 << 20;              // in one Txn of an installation
+
+  IntegrityOptions integrity{};
 };
 
 struct MemberStatus {
@@ -60,6 +73,7 @@ struct MemberStatus {
   raft::ProgressState state = raft::ProgressState::kProbe;
   bool reachable = true;
   bool disk_blocked = false;  // it is full or hangs
+  bool stalled = false;       // entries have waited for it for seconds, and it gets no further
 };
 
 struct GroupStatus {
@@ -78,6 +92,9 @@ struct GroupStatus {
   bool left = false;     // raft::Core::HasLeft: where nobody wants it here it can be destroyed
   bool stopped = false;  // stop.h
   raft::LogIndex configuration_index{};  // of `members`; committed if at most commit_index
+  bool diverged = false;                 // GroupRecord::diverged
+  bool incomplete = false;               // GroupRecord::incomplete
+  bool unsound = false;                  // its state is known to be damaged or diverged
 };
 
 // Names the split of a keyspace off a shared group (strong/group/split.h).
@@ -110,6 +127,13 @@ struct EngineCounters {
   Tally campaigns;    // begun here, rehearsals not counted
   Tally leaderships;  // won here
   Tally bytes_moved;  // entries and snapshots sent to fill new replicas
+  Tally rollbacks;    // noticed of this node
+  Tally scrubbed_bytes;
+  Tally scrubbed_groups;  // led here
+
+  // These two also fall.
+  Tally diverged_now;       // replicas
+  Tally disk_stall_millis;  // that a write has been waiting for the disk
 };
 
 }  // namespace metaring::strong

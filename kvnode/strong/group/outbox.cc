@@ -11,8 +11,10 @@ Outbox::Open& Outbox::Fit(NodeId peer, uint64_t bytes) {
   Open& open = open_[peer];
   const bool full = open.bytes + bytes > kPeerMessageBytesMax ||
                     open.message.groups.size() >= kPeerMessageItemsMax ||
-                    open.message.chunks.size() >= kPeerMessageItemsMax;
+                    open.message.chunks.size() >= kPeerMessageItemsMax ||
+                    open.message.reports.size() >= kPeerMessageItemsMax;
   if (full && !open.message.Empty()) {
+    open.message.mark = mark_;
     peers_.Send(peer, std::exchange(open.message, {}));
     ++messages_sent_;
     open.bytes = 0;
@@ -33,6 +35,10 @@ void Outbox::Add(NodeId peer, SnapshotChunk chunk) {
   Fit(peer, bytes).message.chunks.push_back(std::move(chunk));
 }
 
+void Outbox::Add(NodeId peer, const ReplicaReport& report) {
+  Fit(peer, 0).message.reports.push_back(report);
+}
+
 bool Outbox::HasEntriesFor(NodeId peer) const {
   const auto at = open_.find(peer);
   if (at == open_.end()) return false;
@@ -51,6 +57,7 @@ void Outbox::Send() {
   const WakeBatch together;
   for (auto& [peer, open] : open_) {
     if (open.message.Empty()) continue;
+    open.message.mark = mark_;
     peers_.Send(peer, std::move(open.message));
     ++messages_sent_;
   }

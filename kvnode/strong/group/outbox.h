@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <utility>
 
 #include "kvnode/base/tally.h"
@@ -22,6 +23,9 @@ class Outbox {
   PeerMessage& To(NodeId peer) { return open_[peer].message; }
   void Add(NodeId peer, GroupMessage message);
   void Add(NodeId peer, SnapshotChunk chunk);
+  void Add(NodeId peer, const ReplicaReport& report);
+  // Every message carries it from now on.
+  void SetMark(const LogMark& mark) { mark_ = mark; }
   // Whether a peer will have something to write to its log.
   bool HasEntriesFor(NodeId peer) const;
   // Payload bytes that may still be added for a peer in this round.
@@ -42,6 +46,7 @@ class Outbox {
   Peers& peers_;
   std::map<NodeId, Open> open_;
   Tally messages_sent_;
+  std::optional<LogMark> mark_;
 };
 
 }  // namespace metaring::strong

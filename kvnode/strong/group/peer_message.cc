@@ -31,6 +31,10 @@ bool IsSane(const SnapshotReply& reply) {
   return reply.answer >= SnapshotAnswer::kContinue && reply.answer <= SnapshotAnswer::kWanted;
 }
 
+bool IsSane(const ReplicaReport& report) {
+  return report.kind >= ReportKind::kFingerprint && report.kind <= ReportKind::kSkipped;
+}
+
 template <typename Item>
 bool AreSane(const std::vector<Item>& items) {
   return items.size() <= kPeerMessageItemsMax &&
@@ -41,7 +45,8 @@ bool AreSane(const std::vector<Item>& items) {
 
 bool PeerMessage::Empty() const {
   return !heartbeat && !heartbeat_reply && groups.empty() && questions.empty() &&
-         confirmations.empty() && chunks.empty() && snapshot_replies.empty();
+         confirmations.empty() && chunks.empty() && snapshot_replies.empty() && !rollback &&
+         reports.empty();
 }
 
 uint64_t PeerMessage::PayloadBytes() const {
@@ -55,7 +60,7 @@ uint64_t PeerMessage::PayloadBytes() const {
 
 bool IsSane(const PeerMessage& message) {
   return AreSane(message.groups) && AreSane(message.questions) && AreSane(message.confirmations) &&
-         AreSane(message.chunks) && AreSane(message.snapshot_replies) &&
+         AreSane(message.chunks) && AreSane(message.snapshot_replies) && AreSane(message.reports) &&
          message.PayloadBytes() <= kPeerMessageBytesMax;
 }
 

@@ -110,6 +110,40 @@ struct SnapshotReply {
   uint64_t offset = 0;
 };
 
+// A node's counters (incarnation, support epoch, damage) start over at a multiple of 2^kEraShift
+// when it may have forgotten how far they had come.
+inline constexpr int kEraShift = 24;
+
+// How far the sender's log has come (integrity/rollback.h).
+struct LogMark {
+  uint64_t era = 0;
+  uint64_t process = 0;  // random
+  uint64_t opened = 0;   // the end of the log when this process started
+  uint64_t durable = 0;
+};
+
+struct RollbackNotice {
+  LogMark about;           // of the receiver's message that was dropped
+  uint64_t era_heard = 0;  // the receiver's highest
+};
+
+enum class ReportKind : uint8_t {
+  kFingerprint = 1,  // `hash` is of the committed entry `index` (integrity/divergence.h)
+  kDiverged,         // the sender has stopped its replica
+  kDigest,           // `hash` is of the state at `index` (integrity/scrubber.h)
+  kDamaged,          // in place of a digest: a checksum is wrong
+  kSkipped,          // in place of a digest: not now
+};
+
+struct ReplicaReport {
+  GroupId group;
+  ReportKind kind = ReportKind::kSkipped;
+  raft::LogIndex index;
+  uint64_t hash = 0;
+  uint64_t scope = 0;    // of a digest: a hash of the ids of the keyspaces that it covers
+  uint64_t records = 0;  // of a digest; not sent
+};
+
 struct PeerMessage {
   std::optional<Heartbeat> heartbeat;
   std::optional<HeartbeatReply> heartbeat_reply;
@@ -118,6 +152,10 @@ struct PeerMessage {
   std::vector<Confirmation> confirmations;
   std::vector<SnapshotChunk> chunks;
   std::vector<SnapshotReply> snapshot_replies;
+  // From cluster version 2 on. A message with nothing but a mark is empty.
+  std::optional<LogMark> mark;
+  std::optional<RollbackNotice> rollback;
+  std::vector<ReplicaReport> reports;
 
   bool Empty() const;
   // Of payloads and chunks, what kPeerMessageBytesMax bounds.

@@ -2,6 +2,7 @@
 #include "kvnode/strong/group/renewal.h"
 
 #include <tuple>
+#include <utility>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/state/layout.h"
@@ -38,7 +39,12 @@ bool MeetsDamage(const Error& error, const raft::Configuration& members) {
 }
 
 void Distrust(Shared& shared, Group& group, const Error& error) {
-  if (group.distrusted || !MeetsDamage(error, group.core.configuration())) return;
+  if (group.distrusted || error.code != ErrorCode::kCorrupt) return;
+  if (!MeetsDamage(error, group.core.configuration())) {
+    if (std::exchange(group.unreadable, true)) return;
+    return LogError("strong", "group {:#x} is damaged, and no other replica can repair it: {}",
+                    group.id().value(), error.message);
+  }
   group.distrusted = true;
   group.renewal_ticks = 0;
   ++shared.counters.damages;

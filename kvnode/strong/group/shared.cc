@@ -41,6 +41,12 @@ Group* Shared::Find(GroupId group) {
   return at == groups.end() ? nullptr : &at->second;
 }
 
+bool Shared::ChecksAllowed() {
+  const auto& peers_take_part = options.integrity.peers_take_part;
+  checks_allowed = checks_allowed || (peers_take_part && peers_take_part());
+  return checks_allowed;
+}
+
 DiskState Shared::DiskOf(NodeId of) const {
   const auto at = disks.find(of);
   return at == disks.end() ? DiskState::kWell : at->second;

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "kvnode/state/log_time.h"
@@ -34,6 +35,8 @@ struct Shared {
 
   int64_t Now() const { return world.clock.MonotonicNanos(); }
   Group* Find(GroupId group);
+  // IntegrityOptions::peers_take_part. Once true it stays so.
+  bool ChecksAllowed();
   DiskState DiskOf(NodeId of) const;
   bool IsBlocked(NodeId of) const { return DiskOf(of) != DiskState::kWell; }
   // After each input to a core: what it says is done in the next round. Brings the entries in line
@@ -89,6 +92,12 @@ struct Shared {
   std::map<NodeId, DiskState> disks;  // of this node, and as its supporters said last
   bool heartbeats_stale = true;       // who is led with whom has changed
   bool failed = false;
+  bool checks_allowed = false;
+  bool rolled_back = false;  // this process has learned that its data directory is an old copy
+  bool scrub_soon = false;   // there is a reason to compare all replicas
+  std::set<GroupId> diverged;
+  // Groups whose last applied entry is a scrub marker, with its payload. Of this round.
+  std::vector<std::pair<GroupId, std::shared_ptr<const Bytes>>> markers;
 
   std::function<void()> run_round;  // set by the engine
   std::vector<std::function<void()>> answers;

@@ -21,7 +21,7 @@ void Reads::Read(Group& group, ReadMode mode, ReadCallback done) {
     return Answer(read, Fail(ErrorCode::kUnavailable, "this replica is stopped"));
   }
   if (mode == ReadMode::kStale) {
-    if (!group.erasing) return Answer(read, ReadTicket{group.id(), mode, {}});
+    if (!group.erasing && !group.incomplete) return Answer(read, ReadTicket{group.id(), mode, {}});
     return Answer(read, Fail(ErrorCode::kUnavailable, "the replica is being replaced"));
   }
   if (!group.Leads()) {

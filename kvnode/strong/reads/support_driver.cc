@@ -18,6 +18,14 @@ void SupportDriver::Start() {
   Arm();
 }
 
+void SupportDriver::StartAbove(uint64_t floor) {
+  shared_.node.incarnation = std::max(shared_.node.incarnation, floor);
+  shared_.host.given =
+      raft::SupportGiven(shared_.options.lease,
+                         std::max(shared_.node.support, raft::SupportEpoch(floor)), shared_.Now());
+  Start();
+}
+
 // The one place where an epoch becomes durable before it counts. The node's incarnation stands in
 // the same record, so the first one says both.
 void SupportDriver::RaiseEpoch(raft::SupportEpoch epoch) {

@@ -25,6 +25,8 @@ class SupportDriver {
 
   // Once: makes this life of the node, and its first epoch, durable.
   void Start();
+  // Starts over as after a restart, with an incarnation and epochs above `floor`.
+  void StartAbove(uint64_t floor);
 
   void Receive(NodeId from, const Heartbeat& heartbeat);
   void Receive(NodeId from, const HeartbeatReply& reply);

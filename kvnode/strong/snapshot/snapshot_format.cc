@@ -32,7 +32,7 @@ Result<std::unique_ptr<SnapshotSource>> SnapshotSource::Open(const store::Store&
   ASSIGN_OR_RETURN(source->view_, store.NewView());
   const store::View& view = *source->view_;
   ASSIGN_OR_RETURN(const auto record, ReadGroupRecord(view, group));
-  if (!record || record->state != GroupState::kNormal) {
+  if (!record || record->state != GroupState::kNormal || record->incomplete) {
     return Fail(ErrorCode::kUnavailable, "the store has no state of the group");
   }
   ASSIGN_OR_RETURN(raft::ConfigurationEntry configuration, ReadAppliedConfiguration(view, group));

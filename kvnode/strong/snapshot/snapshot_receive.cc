@@ -263,6 +263,7 @@ void SnapshotReceiver::PutRecord(store::Txn& txn, Group& group, Transfer& transf
   record.damage = group.damage;
   record.damaged = group.core.damaged();
   record.forgot = group.core.forgot();
+  record.diverged = group.diverged;
   // The log stays where the state is renewed; a crash in the middle leaves nothing of either.
   const bool log_stays = whole && transfer.renews;
   record.void_before = transfer.void_before = log_stays ? group.void_before : shared_.stage.end();
@@ -288,7 +289,7 @@ void SnapshotReceiver::Installed(Group& group, Transfer& transfer) {
   group.applied_term = snapshot.term;
   group.flushed = {.known = true, .index = snapshot.index, .watched = {}};
   group.void_before = transfer.void_before;
-  group.erasing = group.distrusted = group.stuck = false;
+  group.erasing = group.distrusted = group.stuck = group.incomplete = group.unreadable = false;
   shared_.table.PublishApplied(group.id(), group.applied);
   shared_.Touch(group);
   ++shared_.counters.snapshots_installed;

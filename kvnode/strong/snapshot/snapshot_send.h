@@ -34,6 +34,7 @@ class SnapshotSender {
   void Forget(const Group& group);
   // Who gets one now.
   std::set<NodeId> Receivers() const;
+  bool Sends(GroupId group, NodeId peer) const { return transfers_.contains({group, peer}); }
 
  private:
   static constexpr uint32_t kResendTicks = 5;

@@ -121,6 +121,10 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   message.snapshot_replies.push_back(
       {GroupId(81), {82, 83}, strong::SnapshotAnswer::kContinue, 84});
   message.snapshot_replies.push_back({GroupId(85), {86, 87}, strong::SnapshotAnswer::kRefused, 0});
+  message.mark = strong::LogMark{91, 92, 93, 94};
+  message.rollback = strong::RollbackNotice{{95, 96, 97, 98}, 99};
+  message.reports.push_back({GroupId(101), strong::ReportKind::kDigest, raft::LogIndex(102),
+                             0xFEDCBA9876543210, 0x8000000000000001});
   CHECK(IsSane(message));
   return message;
 }
@@ -151,6 +155,19 @@ std::string Text(const strong::PeerMessage& message) {
                         chunk.transfer.incarnation, chunk.transfer.number, chunk.term.value(),
                         BodyText()(chunk.snapshot), chunk.bytes_total, chunk.checksum, chunk.offset,
                         Escaped(*chunk.data));
+  }
+  const auto mark_text = [](const strong::LogMark& mark) {
+    return fmt::format("{} {} {} {}\n", mark.era, mark.process, mark.opened, mark.durable);
+  };
+  if (message.mark) text += "mark " + mark_text(*message.mark);
+  if (message.rollback) {
+    text += fmt::format("rollback {} {}", message.rollback->era_heard,
+                        mark_text(message.rollback->about));
+  }
+  for (const strong::ReplicaReport& report : message.reports) {
+    text +=
+        fmt::format("report g{} {} {} {} {}\n", report.group.value(), static_cast<int>(report.kind),
+                    report.index.value(), report.hash, report.scope);
   }
   for (const strong::SnapshotReply& reply : message.snapshot_replies) {
     text += fmt::format("reply g{} {}/{} {} {}\n", reply.group.value(), reply.transfer.incarnation,

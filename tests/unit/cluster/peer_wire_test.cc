@@ -123,6 +123,9 @@ std::vector<BadCase> BadNumbers() {
       {"chunks[0].offset: is 101", [](R& r) { r.chunks[0].offset = 101; }},
       {"chunks[0].bytes_total: is -1", [](R& r) { r.chunks[0].bytes_total = -1; }},
       {"snapshot_replies[1].number: is -1", [](R& r) { r.snapshot_replies[1].number = -1; }},
+      {"mark.durable: is -1", [](R& r) { r.mark.durable = -1; }},
+      {"rollback.era_heard: is", [](R& r) { r.rollback.era_heard = int64_t{1} << 40; }},
+      {"reports[0].log_index: is -1", [](R& r) { r.reports[0].log_index = -1; }},
   };
 }
 

@@ -26,7 +26,7 @@ TEST_F(ClusterFindingsTest, MissingReplicasDamageAndAFullStore) {
   nodes_[2].health.message = "the store is full";
   EXPECT_EQ(Found(),
             (Findings{"problem replicas: node-1 leads 1 slot whose replicas are not all up to date",
-                      "problem damage: damaged replicas on node-2, which wait for their repair: 2",
+                      "problem damage: node-2 has 2 damaged replicas",
                       "problem space: node-3 is read_only: the store is full"}));
 }
 

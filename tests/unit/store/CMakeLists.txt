@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_test(store_model_test SOURCES model_test.cc DEPS metaring_store)
 metaring_test(store_long_key_test SOURCES long_key_test.cc DEPS metaring_store)
+metaring_test(store_file_copy_test SOURCES file_copy_test.cc DEPS metaring_store)
 metaring_test(store_directory_test SOURCES directory_test.cc DEPS metaring_store)
 metaring_test(store_lmdb_store_test
   SOURCES lmdb_store_test.cc

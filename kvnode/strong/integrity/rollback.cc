@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/strong/integrity/rollback.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/logging.h"
+
+namespace metaring::strong {
+namespace {
+
+bool IsSameProcess(const LogMark& a, const LogMark& b) {
+  return a.era == b.era && a.process == b.process && a.opened == b.opened;
+}
+
+}  // namespace
+
+RollbackWatch::RollbackWatch(Shared& shared, SupportDriver& support,
+                             std::function<void(Group&)> stage_facts)
+    : shared_(shared), support_(support), stage_facts_(std::move(stage_facts)) {
+  own_.era = shared.node.incarnation >> kEraShift;
+  own_.process = (shared.options.seed ^ static_cast<uint64_t>(shared.Now())) & INT64_MAX;
+  own_.opened = own_.durable = shared.world.log.durable().value();
+}
+
+void RollbackWatch::Run() {
+  if (!shared_.ChecksAllowed()) return;
+  own_.durable = shared_.world.log.durable().value();
+  shared_.outbox.SetMark(own_);
+}
+
+RollbackWatch::Peer RollbackWatch::Judge(NodeId from, const LogMark& mark) {
+  // The cluster allows them, although the map in an old directory may not say so.
+  shared_.checks_allowed = true;
+  const auto [at, is_first] = heard_.try_emplace(from, mark);
+  if (is_first) return Peer::kRestarted;
+  LogMark& heard = at->second;
+  if (IsSameProcess(mark, heard)) {
+    heard.durable = std::max(heard.durable, mark.durable);
+    return Peer::kKnown;
+  }
+  if (mark.era > heard.era || (mark.era == heard.era && mark.opened >= heard.durable)) {
+    heard = mark;
+    return Peer::kRestarted;
+  }
+  // It may also be a late message of an earlier process; the present one ignores that notice.
+  shared_.outbox.To(from).rollback = RollbackNotice{mark, heard.era};
+  shared_.Schedule();
+  return Peer::kRolledBack;
+}
+
+void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {
+  if (starting_era_ || !IsSameProcess(notice.about, own_)) return;
+  LogError("strong",
+           "node {} has seen a longer log of this node: the data directory is an older copy. Its "
+           "replicas do not vote until their leaders have brought them up to date. Keyspaces with "
+           "one replica have lost the writes made since the copy",
+           from.value());
+  ++shared_.counters.rollbacks;
+  StartEra(std::max(notice.era_heard, shared_.node.incarnation >> kEraShift) + 1);
+}
+
+void RollbackWatch::StartEra(uint64_t era) {
+  starting_era_ = shared_.rolled_back = shared_.scrub_soon = true;
+  const uint64_t floor = era << kEraShift;
+  for (auto& [id, group] : shared_.groups) {
+    group.damage = raft::RepairId(std::max(group.damage.value(), floor) + 1);
+    group.core.RolledBack(group.damage);
+    stage_facts_(group);
+    shared_.Touch(group);
+  }
+  support_.StartAbove(floor);
+  shared_.stage.Mark([this, era] {
+    own_.era = era;
+    starting_era_ = false;
+    shared_.Schedule();
+  });
+}
+
+}  // namespace metaring::strong

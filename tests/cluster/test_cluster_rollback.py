@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node that starts from an old copy of its data directory."""
+
+from cluster_harness import LEADERS, metaring
+from harness import main, wait_until
+from repair_harness import RepairTest, copy_directory, restore_directory, set_aside, value_of
+
+FEW = 20
+
+
+class OldCopy(RepairTest):
+    def test_the_node_catches_up(self):
+        self.start_cluster()
+        node = self.nodes[1]
+        self.put_all('old', count=FEW)
+        node.freeze()  # as a snapshot of a running machine
+        copy_directory(node)
+        node.thaw()
+        self.put_all()
+        for _ in range(2):  # the same copy may be restored again
+            self.await_healthy()
+            node.kill()
+            restore_directory(node)
+            node.start()
+            wait_until(lambda: self.counter(node, 'metaring_raft_rollbacks_total') == 1,
+                       'the node learns that its directory is old')
+            self.await_verified()
+            self.put_all()
+        self.assertIn('older copy', node.said())
+        self.await_healthy()
+        self.assert_survives_loss_of_another(node)
+
+    def test_a_copy_from_before_the_keyspace(self):
+        self.start_cluster()
+        node = self.nodes[1]
+        node.stop()
+        copy_directory(node)
+        node.start()
+        self.client.keyspace_create('later', write_ack=metaring.WriteAck.ALL_IN_SYNC)
+        self.cluster.classes = 2
+        self.keyspace = self.client.keyspace('later')
+        self.put_all()
+        self.cluster.await_whole()
+        node.kill()
+        restore_directory(node)
+        node.start()
+        self.cluster.await_whole()
+        self.await_verified()
+        self.assert_survives_loss_of_another(node)
+
+    def test_no_majority_with_a_lagging_node_that_knows_better(self):
+        self.start_cluster()
+        current, restored, lagging = self.nodes
+        restored.stop()
+        copy_directory(restored)
+        restored.start()
+        self.put_all('old', count=FEW)
+        self.await_healthy()
+        lagging.freeze()
+        wait_until(lambda: sum(self.cluster.status(node)[LEADERS] for node in (current, restored))
+                   == self.cluster.ring_size + 1, 'the others lead every group')
+        with self.cluster.client(timeout=15) as client:  # it waits a third of that for a node
+            for number in range(FEW):
+                client.put('ks', f'key-{number}', value_of(number))
+        current.kill()
+        restored.kill()
+        restore_directory(restored)
+        restored.start()
+        lagging.thaw()
+        restored.await_said('older copy')
+        with self.cluster.client(timeout=3) as client:
+            with self.assertRaises(metaring.Error):
+                client.get('ks', 'key-0')
+        current.start()
+        self.assert_all(count=FEW)
+        self.await_verified()
+
+
+class Diverged(RepairTest):
+    def diverge(self, **keyspace):
+        """Node 1 has the writes "first"; nodes 2 and 3 went on without them and have "second"."""
+        self.start_cluster(keyspace=keyspace)
+        current, restored, lagging = self.nodes
+        self.put_all('old', count=FEW)
+        self.await_healthy()
+        for node in self.nodes:
+            node.kill()
+        copy_directory(restored)
+        current.start()
+        restored.start()
+        self.put_all('first', count=FEW)
+        current.stop()
+        restored.kill()
+        restore_directory(restored)
+        restored.start()
+        lagging.start()
+        self.put_all('second', count=FEW)
+        self.put_all('second', count=FEW)
+        current.start()
+        wait_until(lambda: 'diverged' in self.findings(), 'doctor reports the divergence')
+        self.kvctl('status', status=1)
+
+    def assert_stopped(self):
+        with self.cluster.client(timeout=2) as client:
+            with self.assertRaises(metaring.Error):
+                client.get('ks', 'key-0')
+
+    def saved(self, node):
+        return ''.join(path.read_text() for path in set_aside(node))
+
+    def test_the_operator_keeps_the_minority(self):
+        self.diverge(placement=metaring.Placement.WHOLE)
+        self.assertIn('diverged', self.kvctl('cluster', 'verify', status=1).stdout)
+        self.assert_stopped()
+        for node in self.nodes[1:]:  # a restart does not make the majority right
+            node.stop()
+        for node in self.nodes[1:]:
+            node.start()
+        self.assert_stopped()
+        self.kvctl('cluster', 'resolve', '--keep', 1, '--dry-run')
+        self.assertIn('--yes', self.kvctl('cluster', 'resolve', '--keep', 1, status=2).stderr)
+        self.assertEqual([set_aside(node) for node in self.nodes], [[], [], []])
+        self.kvctl('cluster', 'resolve', '--keep', 1, '--yes')
+        self.assert_all('first', count=FEW)
+        self.await_verified()
+        self.await_healthy()
+        for node in self.nodes[1:]:
+            self.assertIn(value_of(0, 'second').hex(), self.saved(node))
+        self.nodes[0].kill()
+        self.assert_all('first', count=FEW)
+
+    def test_the_operator_keeps_the_majority(self):
+        self.diverge()
+        self.kvctl('cluster', 'verify', status=1)
+        self.kvctl('cluster', 'resolve', '--keep', 3, '--yes')
+        self.await_verified()
+        self.assert_all('second', count=FEW)
+        self.assertIn(value_of(0, 'first').hex(), self.saved(self.nodes[0]))
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,380 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Rolled-back nodes, diverged histories, lost pages and the scrub.
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+
+#include "kvnode/state/layout.h"
+#include "kvnode/strong/integrity/stored_copies.h"
+#include "tests/unit/strong/cluster.h"
+
+namespace metaring::strong {
+namespace {
+
+constexpr int64_t kIntegritySecond = 1'000'000'000;
+
+EngineOptions WithChecks(int64_t scrub_interval_ns = 0) {
+  EngineOptions options;
+  options.integrity.peers_take_part = [] { return true; };
+  options.integrity.scrub_interval_ns = scrub_interval_ns;
+  options.integrity.scrub_bytes_per_second = 256 << 10;
+  options.integrity.disk_probe_ns = 5 * kIntegritySecond;
+  return options;
+}
+
+Bytes DataKey(const Bytes& key) {
+  return state::StoreKey(kScope, state::KeyKind::kData, key);
+}
+
+// The files and the store of a node.
+struct NodeImage {
+  std::map<std::string, Bytes> files;
+  std::map<Bytes, Bytes> pairs;
+};
+
+class Integrity : public testing::Test {
+ protected:
+  explicit Integrity(const EngineOptions& options = WithChecks(), int nodes = 3)
+      : cluster(nodes, options) {
+    for (int id = 1; id <= nodes; ++id) ids.push_back(static_cast<uint64_t>(id));
+    cluster.Create(ids);
+    leader = cluster.Leader();
+    second = leader % ids.size() + 1;
+    third = second % ids.size() + 1;
+    Write("old", 10);
+  }
+
+  void Write(const Bytes& value, int keys) {
+    for (int i = 0; i < keys; ++i) {
+      EXPECT_TRUE(cluster.Put(cluster.Leader(), "key-" + std::to_string(i), value));
+    }
+    cluster.Run(500);
+  }
+
+  void Stop(uint64_t id) {
+    EXPECT_TRUE(cluster.node(id).store().Flush());
+    cluster.node(id).Crash();
+  }
+
+  // Changes the store of a node that is down.
+  template <typename Edit>
+  void EditStore(uint64_t id, const Edit& edit) {
+    store::Store& store = cluster.node(id).store();
+    {
+      const auto txn = store.Begin();
+      edit(**txn);
+      (*txn)->Commit(store.applied() + 1);
+    }
+    EXPECT_TRUE(store.Flush());
+  }
+
+  void DamageRecord(uint64_t id, const Bytes& key) {
+    EditStore(id, [&](store::Txn& txn) {
+      Bytes raw(**txn.Get(DataKey(key)));
+      raw.back() ^= 1;
+      txn.Put(DataKey(key), raw);
+    });
+  }
+
+  NodeImage ImageOf(uint64_t id) {
+    NodeImage image;
+    const std::vector<std::string> names = *cluster.node(id).disk().List();
+    for (const std::string& name : names) {
+      const auto file = cluster.node(id).disk().Open(name);
+      image.files[name] = *(*file)->ReadAt(0, *(*file)->Size());
+    }
+    const auto view = cluster.node(id).store().NewView();
+    const auto cursor = (*view)->NewCursor();
+    for (cursor->Seek({}, {}); cursor->Valid(); cursor->Next()) {
+      image.pairs.emplace(cursor->key(), cursor->value());
+    }
+    return image;
+  }
+
+  void Restore(uint64_t id, const NodeImage& image) {
+    const NodeImage now = ImageOf(id);
+    Disk& disk = cluster.node(id).disk();
+    for (const auto& [name, bytes] : now.files) EXPECT_TRUE(disk.Remove(name));
+    for (const auto& [name, bytes] : image.files) {
+      const auto file = disk.Create(name);
+      EXPECT_TRUE((*file)->WriteAt(0, bytes) && (*file)->Sync());
+    }
+    EXPECT_TRUE(disk.SyncDirectory());
+    EditStore(id, [&](store::Txn& txn) {
+      for (const auto& [key, value] : now.pairs) txn.Delete(key);
+      for (const auto& [key, value] : image.pairs) txn.Put(key, value);
+    });
+  }
+
+  GroupStatus Look(uint64_t id) { return *cluster.engine(id).Look(kGroup); }
+
+  GroupCheck Verify() {
+    Engine& engine = cluster.engine(cluster.Leader());
+    engine.Verify({});
+    EXPECT_TRUE(cluster.RunUntil([&] { return engine.verification().pending == 0; }));
+    return engine.verification().groups.at(kGroup);
+  }
+
+  void ExpectEverywhere(const Bytes& value) {
+    for (const uint64_t id : ids) {
+      EXPECT_TRUE(cluster.RunUntil([&] {
+        return !Look(id).damaged && !Look(id).unsound && cluster.Stored(id, "key-0") == value;
+      })) << id;
+    }
+    cluster.Run(3'000);
+    EXPECT_EQ(Verify().outcome, CheckOutcome::kEqual);
+  }
+
+  bool AllDiverged() { return Look(1).diverged && Look(2).diverged && Look(3).diverged; }
+
+  // `leader` alone has "first". The others, one of them rolled back, went on with "second".
+  void Fork(int first_keys, int second_keys) {
+    for (const uint64_t id : ids) Stop(id);
+    const NodeImage image = ImageOf(second);
+    for (const uint64_t id : {leader, second}) cluster.node(id).Start();
+    Write("first", first_keys);
+    for (const uint64_t id : {leader, second}) Stop(id);
+    Restore(second, image);
+    for (const uint64_t id : {second, third}) cluster.node(id).Start();
+    Write("second", second_keys);
+    cluster.node(leader).Start();
+  }
+
+  void Choose(uint64_t kept) {
+    for (const uint64_t id : ids) {
+      if (id == kept) continue;
+      bool done = false;
+      cluster.engine(id).DiscardCopy(kGroup,
+                                     [&](const Status& status) { done = status.has_value(); });
+      EXPECT_TRUE(cluster.RunUntil([&] { return done; }));
+    }
+    EXPECT_TRUE(cluster.engine(kept).KeepCopy(kGroup));
+  }
+
+  Cluster cluster;
+  std::vector<uint64_t> ids;
+  uint64_t leader = 0;
+  uint64_t second = 0;
+  uint64_t third = 0;
+};
+
+TEST_F(Integrity, ARolledBackNodeCatchesUpEachTime) {
+  const NodeImage image = ImageOf(second);
+  for (const char* const value : {"new", "newer"}) {
+    Write(value, 10);
+    Stop(second);
+    Restore(second, image);
+    cluster.node(second).Start();
+    ExpectEverywhere(value);
+    EXPECT_EQ(cluster.engine(second).counters().rollbacks, 1u);
+  }
+}
+
+TEST_F(Integrity, ACrashOrNewDisksAreNoRollback) {
+  cluster.node(second).Crash();
+  cluster.node(second).Start();
+  cluster.node(third).ReplaceDisks();
+  cluster.node(third).Start();
+  cluster.engine(third).RecreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
+  cluster.Run(100);
+  ExpectEverywhere("old");
+  for (const uint64_t id : ids) EXPECT_EQ(cluster.engine(id).counters().rollbacks, 0u);
+}
+
+TEST_F(Integrity, ARolledBackNodeFormsNoMajorityWithOneThatKnowsIt) {
+  const NodeImage image = ImageOf(second);
+  ASSERT_TRUE(cluster.engine(leader).TransferLeadership(kGroup, NodeId(third)));
+  cluster.Run(1'000);
+  Write("heard", 1);
+  cluster.Isolate(third);
+  cluster.Run(3'000);
+  Write("acknowledged", 10);
+  Stop(leader);
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  cluster.Isolate(third, false);
+  EXPECT_FALSE(cluster.RunUntil(
+      [&] { return Look(second).leader != NodeId() || Look(third).leader != NodeId(); }));
+  cluster.node(leader).Start();
+  ExpectEverywhere("acknowledged");
+}
+
+TEST_F(Integrity, ALongerHistoryOfTheMinorityStopsTheGroupAndCanBeKept) {
+  Fork(10, 2);
+  ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  for (const uint64_t id : ids) {
+    cluster.Run(100);
+    cluster.node(id).Crash();
+    cluster.node(id).Start();
+    EXPECT_TRUE(Look(id).stopped);
+    EXPECT_FALSE(cluster.Put(id, "key-0", "refused"));
+    EXPECT_EQ(cluster.Stored(id, "key-0"), id == leader ? "first" : "second");
+  }
+  Choose(leader);
+  ExpectEverywhere("first");
+  Stop(leader);
+  Write("without it", 1);
+}
+
+TEST_F(Integrity, AShorterHistoryWithTheSameTermsIsFoundByItsFingerprint) {
+  Fork(2, 10);
+  ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  Choose(third);
+  ExpectEverywhere("second");
+}
+
+TEST_F(Integrity, OnlyAStoppedCopyIsKeptOrDiscarded) {
+  EXPECT_EQ(cluster.engine(second).KeepCopy(kGroup).error().code, ErrorCode::kNotFound);
+  Status discarded;
+  cluster.engine(second).DiscardCopy(kGroup, [&](const Status& status) { discarded = status; });
+  cluster.Run(100);
+  EXPECT_FALSE(discarded);
+  ExpectEverywhere("old");
+}
+
+TEST_F(Integrity, VerifyComparesAtOneIndexWhileWritesGoOn) {
+  Engine& engine = cluster.engine(leader);
+  for (int round = 0; round < 20; ++round) {
+    engine.Verify({});
+    for (int i = 0; engine.verification().pending > 0; ++i) {
+      engine.Propose(kGroup, PutCommand("key-0", std::to_string(i)), log::SpaceUse::kNormal,
+                     [](const Result<state::Applied>&) {});
+      cluster.time.Run(50'000);
+    }
+    const GroupCheck check = engine.verification().groups.at(kGroup);
+    EXPECT_EQ(check.outcome, CheckOutcome::kEqual);
+    EXPECT_EQ(check.records, 10u);
+  }
+}
+
+TEST_F(Integrity, VerifyNamesAReplicaThatIsDown) {
+  Stop(third);
+  cluster.Run(2'000);
+  const GroupCheck check = Verify();
+  EXPECT_EQ(check.outcome, CheckOutcome::kIncomplete);
+  EXPECT_EQ(check.missing, std::vector{NodeId(third)});
+}
+
+TEST_F(Integrity, VerifyRebuildsADamagedReplica) {
+  Stop(second);
+  DamageRecord(second, "key-3");
+  cluster.node(second).Start();
+  cluster.Run(2'000);
+  const GroupCheck check = Verify();
+  EXPECT_EQ(check.outcome, CheckOutcome::kDamaged);
+  EXPECT_EQ(check.damaged, std::vector{NodeId(second)});
+  ExpectEverywhere("old");
+}
+
+TEST_F(Integrity, VerifyLetsNoMajorityOverwriteAnIntactReplica) {
+  for (const uint64_t id : {second, third}) {
+    Stop(id);
+    EditStore(id, [](store::Txn& txn) { txn.Delete(DataKey("key-3")); });
+    cluster.node(id).Start();
+  }
+  cluster.Run(5'000);
+  EXPECT_EQ(Verify().outcome, CheckOutcome::kDiverged);
+  EXPECT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  EXPECT_EQ(cluster.Stored(leader, "key-3"), "old");
+}
+
+TEST_F(Integrity, AnIncompleteReplicaServesNothingUntilItIsRebuilt) {
+  Stop(leader);
+  EditStore(leader, [](store::Txn& txn) { txn.Delete(DataKey("key-3")); });
+  store::Store& store = cluster.node(leader).store();
+  EXPECT_FALSE(MarkIncomplete(store, {{DataKey("key-9"), {}}}));
+  EXPECT_EQ(MarkIncomplete(store, {{{}, Bytes("\0\1", 2)}}), std::vector<GroupId>());
+  EXPECT_EQ(MarkIncomplete(store, {{DataKey("key-2"), DataKey("key-4")}}), std::vector{kGroup});
+  cluster.Isolate(leader);
+  cluster.node(leader).Start();
+  cluster.Run(3'000);
+  EXPECT_TRUE(Look(leader).incomplete && Look(leader).unsound);
+  EXPECT_FALSE(cluster.Get(leader, ReadMode::kStale, "key-3"));
+  cluster.Isolate(leader, false);
+  ExpectEverywhere("old");
+}
+
+TEST_F(Integrity, AnIdleDiskThatHangsIsNoticed) {
+  cluster.Run(20'000);
+  EXPECT_EQ(cluster.engine(second).counters().disk_stall_millis, 0u);
+  cluster.node(second).syncs_held = true;
+  cluster.Run(12'000);
+  EXPECT_GE(cluster.engine(second).counters().disk_stall_millis, 5'000u);
+  cluster.node(second).syncs_held = false;
+  cluster.Run(2'000);
+  EXPECT_EQ(cluster.engine(second).counters().disk_stall_millis, 0u);
+}
+
+TEST_F(Integrity, ATrimmedLogStillStarts) {
+  Write(Bytes(200'000, 'v'), 25);
+  const log::Lsn target = cluster.engine(second).TrimLog();
+  cluster.Run(1'000);
+  EXPECT_GT(cluster.node(second).log().begin().value(), 0u);
+  EXPECT_LE(cluster.node(second).log().begin(), target);
+  cluster.node(second).Crash();
+  cluster.node(second).Start();
+  ExpectEverywhere(Bytes(200'000, 'v'));
+}
+
+class IntegrityOfTwo : public Integrity {
+ protected:
+  IntegrityOfTwo() : Integrity(WithChecks(), 2) {}
+};
+
+TEST_F(IntegrityOfTwo, ARolledBackNodeCatchesUp) {
+  const NodeImage image = ImageOf(second);
+  Write("new", 10);
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  ExpectEverywhere("new");
+}
+
+class IntegrityBeforeUpgrade : public Integrity {
+ protected:
+  IntegrityBeforeUpgrade() : Integrity(EngineOptions()) {}
+};
+
+TEST_F(IntegrityBeforeUpgrade, ARolledBackNodeShowsAsStalled) {
+  const NodeImage image = ImageOf(second);
+  Write("new", 10);
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  Write("newer", 1);
+  cluster.Run(5'000);
+  for (const MemberStatus& member : Look(leader).members) {
+    EXPECT_EQ(member.stalled, member.node == NodeId(second));
+  }
+}
+
+class BackgroundScrub : public Integrity {
+ protected:
+  BackgroundScrub() : Integrity(WithChecks(30 * kIntegritySecond)) {}
+};
+
+TEST_F(BackgroundScrub, FindsDamageAfterAStart) {
+  Stop(second);
+  DamageRecord(second, "key-0");
+  cluster.node(second).Start();
+  cluster.Run(100);
+  EXPECT_TRUE(Look(second).unsound);
+  ExpectEverywhere("old");
+}
+
+TEST_F(BackgroundScrub, KeepsToItsRate) {
+  Write(Bytes(100'000, 'v'), 20);
+  Engine& engine = cluster.engine(leader);
+  ASSERT_TRUE(cluster.RunUntil([&] { return engine.counters().scrubbed_bytes > 0; }, 40'000));
+  cluster.Run(4'000);
+  EXPECT_LT(engine.counters().scrubbed_bytes, 1'500'000u);
+  EXPECT_TRUE(cluster.RunUntil([&] { return engine.counters().scrubbed_groups == 1; }));
+  EXPECT_GT(cluster.engine(second).counters().scrubbed_bytes, 2'000'000u);
+  EXPECT_FALSE(Look(leader).diverged);
+}
+
+}  // namespace
+}  // namespace metaring::strong
