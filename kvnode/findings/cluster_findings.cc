@@ -35,14 +35,14 @@ std::string SlotCount(uint64_t count) {
 Finding Silent(const NodeFacts& facts) {
   if (facts.node.out && facts.node.state != placement::NodeState::kLeaving) {
     return {Severity::kProblem, "answer",
-            fmt::format("{} does not answer and is out: its slots were assigned to other nodes",
+            fmt::format("{} is unreachable and marked out: its slots were assigned to other nodes",
                         Escaped(facts.node.name)),
             "start it to have it taken back or, if it is lost, remove it",
             fmt::format("kvctl cluster remove {}", facts.node.id.value())};
   }
   return {Severity::kProblem, "answer",
-          fmt::format("{} does not answer: {}", Escaped(facts.node.name), facts.error->message),
-          "its log says why, on " + HostOf(facts.node), kReadLog};
+          fmt::format("{} is unreachable: {}", Escaped(facts.node.name), facts.error->message),
+          "read its log on " + HostOf(facts.node), kReadLog};
 }
 
 Finding Unwell(const NodeFacts& facts) {
@@ -54,10 +54,10 @@ Finding Unwell(const NodeFacts& facts) {
                   {},
                   {}};
   if (full) {
-    finding.advice = "delete what nobody needs, or give it a larger disk or store.quota_bytes, on ";
+    finding.advice = "delete data, enlarge the disk or raise store.quota_bytes on ";
     finding.command = "df -h /var/lib/metaring";
   } else {
-    finding.advice = "if it is to come back, start it when it has stopped, on ";
+    finding.advice = "if it should run, start it again once it has stopped, on ";
     finding.command = "systemctl start metaring-node";
   }
   finding.advice += HostOf(facts.node);
@@ -83,21 +83,21 @@ void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding
   if (facts.health.health != client::Health::kOk) to.push_back(Unwell(facts));
   if (seen.alive < seen.all()) {
     to.push_back({Severity::kProblem, "network",
-                  fmt::format("{} answers here, but {} of {} other nodes do not hear it", name,
-                              seen.all() - seen.alive, seen.all()),
-                  fmt::format("look at the network between the nodes: all of them must reach {}",
+                  fmt::format("{} is reachable from here, but {} of {} other nodes cannot reach it",
+                              name, seen.all() - seen.alive, seen.all()),
+                  fmt::format("check the network: every node must be able to reach {}",
                               Escaped(facts.node.peer_address)),
                   kReadLog});
   }
   if (!facts.status) return;
   if (facts.status->stopped > 0) to.push_back(StoppedReplicas(facts));
   if (facts.status->under_replicated > 0) {
-    to.push_back({Severity::kProblem, "replicas",
-                  fmt::format("{} leads {} whose replicas are not all up to date", name,
-                              SlotCount(facts.status->under_replicated)),
-                  "they follow by themselves when their nodes run: while UNDER and LAG fall there "
-                  "is nothing to do",
-                  "kvctl status"});
+    to.push_back(
+        {Severity::kProblem, "replicas",
+         fmt::format("{} leads {} whose replicas are not all up to date", name,
+                     SlotCount(facts.status->under_replicated)),
+         "replicas catch up automatically while their nodes run; check that UNDER and LAG decrease",
+         "kvctl status"});
   }
 }
 
@@ -113,19 +113,20 @@ struct KnownWarning {
 constexpr std::string_view kOfSetting = "should be the same";
 constexpr KnownWarning kKnownWarnings[] = {
     {"healing is suspended", "healing", "see which nodes are down", "kvctl status"},
-    {"revocation list", "certificate", "renew it where ca.key is, and copy ca.crl to every node",
+    {"revocation list", "certificate",
+     "renew it on the machine that has ca.key, then copy ca.crl to every node",
      "kvctl cert revoke --renew"},
     {"CA certificate", "certificate",
-     "make another CA, add it to tls.ca everywhere, then make all certificates anew, and drop the "
-     "old one last",
+     "create a new CA, add it to tls.ca everywhere, reissue all certificates, then remove the old "
+     "CA",
      "kvctl cert create-ca --dir new-pki"},
-    {"wall clock", "clock", "set the clocks by the network, on each node",
+    {"wall clock", "clock", "enable time synchronization on every node",
      "timedatectl set-ntp true"},
     {kOfSetting, "setting", kShareSetting, kRestartNode},
     {"copy of its data directory", "copy",
-     "find the process that should not run, by the node's name, and end it: metaring(7) has more",
-     "man metaring"},
-    {"not spoken to", "network", "the nodes' logs have more, on each", kReadLog},
+     "stop one of the two processes, then follow \"A data directory was copied or rolled back\"",
+     "less /usr/share/doc/metaring/operations.md"},
+    {"not spoken to", "network", "read the logs of both nodes", kReadLog},
 };
 
 Finding OfWarning(const std::string& text, const client::ClusterNode& node) {
@@ -139,20 +140,21 @@ Finding OfWarning(const std::string& text, const client::ClusterNode& node) {
   if (says("certificate")) {
     return {
         Severity::kWarning, "certificate", shown,
-        "make it anew where ca.key is, and put it in the place of the old one, on " + HostOf(node),
+        "reissue it on the machine that has ca.key, then replace the old one on " + HostOf(node),
         fmt::format("kvctl cert create-node {} --host {} --force", Typed(node.name, "NAME"),
                     HostOf(node))};
   }
-  return {Severity::kWarning, "other", shown, "metaring(7) has more", "man metaring"};
+  return {Severity::kWarning, "other", shown, "see the runbooks",
+          "less /usr/share/doc/metaring/operations.md"};
 }
 
 void AddSpaceWarnings(const NodeFacts& facts, std::vector<Finding>& to) {
   const client::NodeStatus& status = *facts.status;
   if (facts.health.health == client::Health::kReadOnly) return;
-  const std::string advice = "make room before writes are refused, on " + HostOf(facts.node);
+  const std::string advice = "free space before writes are refused, on " + HostOf(facts.node);
   if (status.bytes_quota > 0 && status.bytes_used >= status.bytes_quota / 100 * kQuotaUsedMax) {
     to.push_back({Severity::kWarning, "space",
-                  fmt::format("{} of its quota of {} are used", ShownBytes(status.bytes_used),
+                  fmt::format("{} of its {} quota is used", ShownBytes(status.bytes_used),
                               ShownBytes(status.bytes_quota)),
                   advice, "kvctl status"});
   }
@@ -160,7 +162,7 @@ void AddSpaceWarnings(const NodeFacts& facts, std::vector<Finding>& to) {
   if (disk != facts.counters.end() && disk->second < kDiskFreeMin) {
     to.push_back(
         {Severity::kWarning, "space",
-         fmt::format("its disk has {} left", ShownBytes(static_cast<uint64_t>(disk->second))),
+         fmt::format("its disk has only {} free", ShownBytes(static_cast<uint64_t>(disk->second))),
          advice, "df -h /var/lib/metaring"});
   }
 }
@@ -188,9 +190,9 @@ std::vector<Finding> WarningsOf(const std::vector<NodeFacts>& nodes) {
       AddSpaceWarnings(facts, own);
       if (std::chrono::abs(facts.clock_difference) > kClockDifferenceMax) {
         own.push_back({Severity::kWarning, "clock",
-                       fmt::format("its clock is {} from this machine's",
+                       fmt::format("its clock differs from this machine's by {}",
                                    ShownDifference(facts.clock_difference)),
-                       "set the clocks by the network, here and on " + HostOf(facts.node),
+                       "enable time synchronization here and on " + HostOf(facts.node),
                        "timedatectl set-ntp true"});
       }
     }
@@ -266,9 +268,8 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
     any_status = any_status || facts.status;
   }
   if (any_status && MapLeaderOf(nodes) == nullptr) {
-    findings.push_back({Severity::kProblem, "map",
-                        "none of the nodes that answer leads the cluster map",
-                        "start the nodes that do not run: a majority of them must, on each",
+    findings.push_back({Severity::kProblem, "map", "no reachable node leads the cluster map",
+                        "a majority must run; on each stopped node",
                         "systemctl start metaring-node"});
   }
   for (Finding& warning : damage_warnings) findings.push_back(std::move(warning));

@@ -12,10 +12,9 @@ std::vector<Finding> KeyspaceFindings(const std::vector<client::KeyspaceInfo>& k
     findings.push_back(
         {Severity::kWarning, "unfinished",
          fmt::format(
-             "keyspace \"{}\" is not whole: what restores it or copies to it still runs, or "
-             "was interrupted",
+             "keyspace \"{}\" is incomplete: a restore or copy is still running or was interrupted",
              keyspace.name),
-         "when nothing runs, complete it by the same `kvctl restore` with --resume, or remove it",
+         "if it was interrupted, repeat the `kvctl restore` with --resume, or drop the keyspace",
          "kvctl keyspace drop " + keyspace.name});
   }
   return findings;

@@ -29,7 +29,7 @@ std::string Difference(const std::string& option, const ByValue& by_value) {
     const std::string more = names.size() == 1 ? "" : fmt::format(" and {} more", names.size() - 1);
     each.push_back(fmt::format("{} on {}{}", Escaped(value), Escaped(names[0]), more));
   }
-  return fmt::format("{} is not the same on all nodes: {}", Escaped(option), fmt::join(each, "; "));
+  return fmt::format("{} differs between nodes: {}", Escaped(option), fmt::join(each, "; "));
 }
 
 }  // namespace

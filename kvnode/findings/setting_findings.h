@@ -12,7 +12,7 @@
 namespace metaring::findings {
 
 inline constexpr char kShareSetting[] =
-    "set it alike in /etc/metaring on every node, then, on each";
+    "set the same value in /etc/metaring on every node, then restart each changed node";
 inline constexpr char kRestartNode[] = "systemctl restart metaring-node";
 
 // Nothing of nodes that were not asked for their settings, or have no such option.

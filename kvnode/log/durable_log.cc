@@ -151,7 +151,9 @@ Status DurableLog::CheckSpace(uint64_t payload_bytes, SpaceUse use) {
       if (failed_) return Failed();
       if (Admits(RecordBytes(payload_bytes), use)) return {};
     }
-    if (tried) return Fail(ErrorCode::kNoSpace, "no disk space for the log beyond its reserve");
+    if (tried)
+      return Fail(ErrorCode::kNoSpace,
+                  "the disk has no space for the log beyond its reserve; free some space");
     RETURN_IF_ERROR(MakeRoom());
   }
 }
@@ -173,7 +175,8 @@ Status DurableLog::MakeRoom() {
   }
   if (ours) attempt = AllocateSpare();
   if (attempt != Attempt::kNoSpace) return {};  // the caller looks again
-  return Fail(ErrorCode::kNoSpace, "no disk space for the log beyond its reserve");
+  return Fail(ErrorCode::kNoSpace,
+              "the disk has no space for the log beyond its reserve; free some space");
 }
 
 void DurableLog::Replenish() {
@@ -274,7 +277,7 @@ void DurableLog::FailForGood(const Error& error) {
   if (failed_) return;
   failed_ = true;
   failure_ = error.message;
-  LogError("log", "failed, nothing more is accepted: {}", failure_);
+  LogError("log", "the log has failed and accepts no more writes: {}", failure_);
 }
 
 Status DurableLog::Failed() const {
@@ -293,8 +296,9 @@ Status DurableLog::Replay(Lsn from, const std::function<Status(const Record&)>& 
   }
   const Lsn first = std::max(from, segments.front().start);
   if (first > opened_end_) {
-    return Fail(ErrorCode::kInvalidArgument, fmt::format("replay from {}, the log ended at {}",
-                                                         first.value(), opened_end_.value()));
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("cannot replay from {}: the log ends at {}", first.value(),
+                            opened_end_.value()));
   }
   RecordChain chain(files_, segments, first);
   while (chain.position() < opened_end_) {
@@ -323,7 +327,8 @@ Result<Segment> DurableLog::HolderOf(Lsn position) const {
     const bool holds = segment.start <= position && position < segment.end();
     if (holds && position < durable()) return segment;
   }
-  return Fail(ErrorCode::kNotFound, fmt::format("the log has nothing at {:#x}", position.value()));
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("the log has no record at {:#x}", position.value()));
 }
 
 // Takes the first segment out of the list, when nothing in it is to be kept.

@@ -108,13 +108,13 @@ Result<Recovered> Recover(SegmentFiles& files, std::vector<Segment> segments, bo
         "log file {}: damaged record at offset {}; later records show that it was durable",
         damaged.FileName(), damaged.OffsetOf(end.position));
     if (!mends || covered == kCoveredMax) return Fail(ErrorCode::kCorrupt, what);
-    LogError("log", "{}; it is given up for lost", what);
+    LogError("log", "{}; skipping it, the other replicas will supply its content", what);
     RETURN_IF_ERROR(Cover(files, damaged, end.position, tail.next));
   }
   const bool claimed = tail.claimed;
   const Segment& last = segments[end.index];
   if (claimed) {
-    LogWarn("log", "cut a torn tail, which was never acknowledged: {} from offset {}",
+    LogWarn("log", "truncated a torn tail that was never acknowledged: {} from offset {}",
             last.FileName(), last.OffsetOf(end.position));
   }
   for (size_t i = segments.size(); --i > end.index;) RETURN_IF_ERROR(files.Remove(segments[i]));

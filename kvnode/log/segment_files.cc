@@ -48,11 +48,10 @@ Result<Segment> SegmentFiles::ReadHeader(Lsn start) const {
   ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   if (header.start != start || header.file_bytes != size || size <= kSegmentHeaderBytes ||
       size % kRecordAlignment != 0) {
-    return Fail(
-        ErrorCode::kCorrupt,
-        fmt::format("log file {}: its header at offset 0 says start {:#x} and {} bytes, the "
-                    "file has {} bytes",
-                    name, header.start.value(), header.file_bytes, size));
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("log file {}: the header at offset 0 gives start {:#x} and a size of "
+                            "{} bytes, but the file has {} bytes",
+                            name, header.start.value(), header.file_bytes, size));
   }
   return Segment{start, size};
 }

@@ -42,7 +42,8 @@ Status MakeFile(const std::string& directory, uint64_t map_bytes) {
   const std::string aside = directory + "/data.new";
   std::error_code error;
   std::filesystem::remove_all(aside, error);
-  if (::mkdir(aside.c_str(), 0700) != 0) return Fail(ErrnoError(errno, "make directory " + aside));
+  if (::mkdir(aside.c_str(), 0700) != 0)
+    return Fail(ErrnoError(errno, "create directory " + aside));
   RETURN_IF_ERROR(WriteFirstMeta(aside, map_bytes));
   if (::rename((aside + "/data.mdb").c_str(), (directory + "/data.mdb").c_str()) != 0) {
     return Fail(ErrnoError(errno, "rename " + aside + "/data.mdb"));
@@ -126,7 +127,9 @@ Status DataFile::Load() {
   {
     ASSIGN_OR_RETURN(const ReadTxn txn, env_->BeginRead());
     ASSIGN_OR_RETURN(const auto raw, txn.Get(kMetaKey));
-    if (!raw) return Fail(ErrorCode::kFormatMismatch, "data.mdb was not made by Metaring");
+    if (!raw)
+      return Fail(ErrorCode::kFormatMismatch,
+                  "data.mdb is not a Metaring store; check the path of the data directory");
     const auto meta = DecodeMeta(*raw);
     if (!meta && meta.error().code == ErrorCode::kCorrupt) {
       return Fail(env_->ReportDamage(meta.error()));
@@ -213,7 +216,7 @@ Status DataFile::Care(bool quiet) {
   if (use_.tight) {
     const bool was_full = use_.disk_full;
     JudgeRoom();
-    if (was_full && !use_.disk_full) LogInfo("store", "the disk has room again");
+    if (was_full && !use_.disk_full) LogInfo("store", "the disk has free space again");
   }
   if (quiet && retained_pages_ > kRetainedPagesMax) {
     ASSIGN_OR_RETURN(const bool done, env_->GiveMemoryBack());

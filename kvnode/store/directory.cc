@@ -106,7 +106,8 @@ Result<std::string> DecodeFormat(const std::string& path, std::string_view text)
   if (parsed.ec != std::errc() || parsed.ptr != version_end) return damaged();
   if (version != kVersion) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{} has directory format version {}, this program knows version {}",
+                fmt::format("{} has directory format version {}, but this program supports version "
+                            "{}; use the release that wrote it",
                             path, version, kVersion));
   }
   const auto id = TakeLine(text, kIdHead);
@@ -157,11 +158,12 @@ Result<bool> Judge(int dir, const std::string& path, IfMissing if_missing) {
   ASSIGN_OR_RETURN(const auto foreign, ForeignName(path));
   if (foreign) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("{} is not a Metaring directory: it holds {} and no FORMAT", path,
-                            Escaped(*foreign)));
+                fmt::format("{} is not a Metaring directory: it contains {} and no FORMAT file; "
+                            "use an empty or new directory",
+                            path, Escaped(*foreign)));
   }
   if (if_missing == IfMissing::kFail) {
-    return Fail(ErrorCode::kNotFound, fmt::format("{} is empty: nothing was made in it", path));
+    return Fail(ErrorCode::kNotFound, fmt::format("{} is empty: it contains no store", path));
   }
   return false;
 }
@@ -176,9 +178,9 @@ Result<Fd> TakeLock(int dir, const std::string& path) {
   long pid = 0;
   if (n > 0) std::from_chars(text, text + n, pid);
   if (pid <= 0) return Fail(ErrorCode::kBusy, fmt::format("{} is in use by another process", path));
-  return Fail(
-      ErrorCode::kBusy,
-      fmt::format("{} is in use by process {}: each has a directory of its own", path, pid));
+  return Fail(ErrorCode::kBusy,
+              fmt::format("{} is in use by process {}; stop that process or use another directory",
+                          path, pid));
 }
 
 Status WriteWhole(int fd, std::string_view text, const std::string& what) {
@@ -218,8 +220,9 @@ Result<bool> MakeDirectory(const std::string& path) {
   if (::mkdir(path.c_str(), 0700) != 0) {
     const int error_number = errno;
     if (error_number == EEXIST) return false;
-    Error error = ErrnoError(error_number, "make directory " + path);
-    if (error_number == ENOENT) error.message += ": its parent must be there, on a mounted disk";
+    Error error = ErrnoError(error_number, "create directory " + path);
+    if (error_number == ENOENT)
+      error.message += "; its parent directory must exist, so check that the disk is mounted";
     return Fail(std::move(error));
   }
   const Fd parent(::open((path + "/..").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));

@@ -20,7 +20,8 @@ Result<Meta> DecodeMeta(ByteView raw) {
   const uint32_t version = reader.LittleU32();
   if (reader.ok() && version != kDataFormatVersion) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("data.mdb has format version {}, this program knows version {}",
+                fmt::format("data.mdb has format version {}, but this program supports version {}; "
+                            "use the release that wrote it",
                             version, kDataFormatVersion));
   }
   Meta meta;

@@ -245,7 +245,7 @@ Status LmdbEnv::OpenEnv() {
   const uint64_t map_bytes_asked = map_bytes_;
   for (;;) {
     int code = mdb_env_create(&env_);
-    if (code != 0) return Fail(LmdbError(code, "make an LMDB environment"));
+    if (code != 0) return Fail(LmdbError(code, "create an LMDB environment"));
     code = mdb_env_set_mapsize(env_, map_bytes_);
     if (code == 0) code = mdb_env_set_maxreaders(env_, kReadersMax);
     if (code == 0) code = mdb_env_set_userctx(env_, this);
@@ -263,7 +263,8 @@ Status LmdbEnv::OpenEnv() {
     map_bytes_ /= 2;
   }
   if (map_bytes_ < std::min(map_bytes_asked, kMapBytesAmple)) {
-    LogWarn("store", "the address space is limited: {}/data.mdb is mapped with {} bytes, not {}",
+    LogWarn("store",
+            "the address space is limited: {}/data.mdb is mapped with {} bytes instead of {}",
             directory_, map_bytes_, map_bytes_asked);
   }
   RETURN_IF_ERROR(CoverPages());
@@ -288,7 +289,8 @@ Status LmdbEnv::CoverPages() {
   struct stat st {};
   if (::fstat(fd, &st) != 0) return Fail(ErrnoError(errno, "stat data.mdb"));
   if (st.st_size >= bytes) return {};
-  LogInfo("store", "{}/data.mdb: {} bytes are missing at its end", directory_, bytes - st.st_size);
+  LogInfo("store", "{}/data.mdb is {} bytes shorter than its last page requires; extending it",
+          directory_, bytes - st.st_size);
   if (::ftruncate(fd, bytes) != 0) return Fail(ErrnoError(errno, "extend data.mdb"));
   return {};
 }

@@ -357,7 +357,7 @@ void LmdbStore::FlushFrozen() {
   const Status written =
       IsPlanted(Plant::kOverlayDropped) ? Status() : file_->Write(*overlay, applied);
   if (!written && written.error().code != ErrorCode::kNoSpace) {
-    FatalExit("store", "cannot flush: " + written.error().message);
+    FatalExit("store", "cannot flush to data.mdb: " + written.error().message);
   }
   mutex_.Lock();
   use_ = file_->use();
@@ -369,7 +369,8 @@ void LmdbStore::FlushFrozen() {
     flushed_.store(applied, std::memory_order_release);
     PostLayers();
   } else {
-    if (!was_full) LogWarn("store", "cannot flush now: {}", written.error().message);
+    if (!was_full)
+      LogWarn("store", "cannot flush to data.mdb, will retry: {}", written.error().message);
     ++failed_flushes_;
     retry_at_ = SteadyClock::now() + retry_delay_;
     retry_delay_ = std::min<SteadyClock::duration>(2 * retry_delay_, kCareInterval);
@@ -413,7 +414,7 @@ void LmdbStore::Compact() {
 void LmdbStore::TakeCare(bool quiet) {
   mutex_.Unlock();
   const Status cared = file_->Care(quiet);
-  if (!cared) FatalExit("store", "cannot go on with data.mdb: " + cared.error().message);
+  if (!cared) FatalExit("store", "data.mdb is no longer usable: " + cared.error().message);
   mutex_.Lock();
   use_ = file_->use();
 }

@@ -67,7 +67,7 @@ Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& ca
   if (!decoded) return Undecodable(index, decoded.error());
   state::Command& command = *decoded;
   if (command.scope.slot != SlotOf(group)) {
-    return Fail(ErrorCode::kInvalidArgument, "the command is of another slot");
+    return Fail(ErrorCode::kInvalidArgument, "the command belongs to another slot");
   }
   RETURN_IF_ERROR(NoteKeyspace(txn, group, cache, command.scope.keyspace));
   ASSIGN_OR_RETURN(command.log_time_nanos,

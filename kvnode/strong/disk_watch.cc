@@ -70,7 +70,9 @@ void DiskWatch::Run() {
   Probe(now_ns, stands_still);
   if (!stands_still || bad_looks_ < kLooksToYield) return;
   if (std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
-    LogWarn("strong", "the disk takes no writes: other nodes lead, where a majority of them can");
+    LogWarn("strong",
+            "the disk is not completing writes; transferring leadership where a majority of "
+            "replicas is healthy");
   }
   for (auto& [id, group] : shared_.groups) {
     if (group.Leads()) Yield(group);

@@ -16,10 +16,10 @@ namespace {
 constexpr uint8_t kStalledTicks = 30;  // MemberStatus::stalled
 
 tl::unexpected<Error> NoReplica() {
-  return Fail(ErrorCode::kUnavailable, "the group has no replica here");
+  return Fail(ErrorCode::kUnavailable, "this node has no replica of the group");
 }
 tl::unexpected<Error> Ended() {
-  return Fail(ErrorCode::kUnavailable, "the engine has ended");
+  return Fail(ErrorCode::kUnavailable, "the node is shutting down");
 }
 
 }  // namespace
@@ -234,7 +234,8 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
   Group* const group = shared.Find(id);
   if (shared.failed || group == nullptr) return refuse(NoReplica().value());
   if (command.size() > kEntryBytesMax) {
-    return refuse({ErrorCode::kInvalidArgument, "command: larger than an entry may be"});
+    return refuse(
+        {ErrorCode::kInvalidArgument, "the command exceeds the size limit of a log entry"});
   }
   if (group->Leads() && use == log::SpaceUse::kNormal && !parts_->disk.FindRoom(*group)) {
     return refuse({ErrorCode::kNoSpace,
@@ -243,7 +244,7 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
   const uint64_t waiting = group->waiting ? group->waiting->proposed_bytes : 0;
   const bool too_much = waiting + command.size() > shared.options.uncommitted_bytes_max;
   if (group->Leads() && (shared.stage.Full() || (waiting > 0 && too_much))) {
-    return refuse({ErrorCode::kBusy, "too much waits for disks"});
+    return refuse({ErrorCode::kBusy, "too many writes are waiting to be stored; retry later"});
   }
   if (group->core.HandsOver()) {
     Waiting& clients = shared.WaitingOf(*group);

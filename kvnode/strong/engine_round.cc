@@ -117,7 +117,7 @@ void Engine::Parts::RoleChanged(Group& group) {
   if (group.core.leader() != NodeId()) shared.Rank(group);
   waits.Look(group);
   LogDebug("strong", "group {:#x} is {} in term {}, led by {}", group.id().value(),
-           group.Leads() ? "leader" : "no leader", group.core.term().value(),
+           group.Leads() ? "leader" : "not leader", group.core.term().value(),
            group.core.leader().value());
 }
 

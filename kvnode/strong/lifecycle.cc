@@ -101,7 +101,8 @@ void Lifecycle::Campaign(Group& group) {
 
 void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
   if (shared_.Find(id) != nullptr || coming_.contains(id) || leaving_.contains(id)) {
-    return Reply(std::move(done), Fail(ErrorCode::kExists, "the group has a replica here"));
+    return Reply(std::move(done),
+                 Fail(ErrorCode::kExists, "this node already has a replica of the group"));
   }
   const auto view = shared_.world.store.NewView();
   if (!view) return Reply(std::move(done), Fail(view.error()));
@@ -146,7 +147,8 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
 void Lifecycle::Destroy(GroupId id, StatusCallback done) {
   const Group* const group = shared_.Find(id);
   if (group == nullptr) {
-    return Reply(std::move(done), Fail(ErrorCode::kUnavailable, "the group has no replica here"));
+    return Reply(std::move(done),
+                 Fail(ErrorCode::kUnavailable, "this node has no replica of the group"));
   }
   Leaving leaving;
   leaving.record.state = GroupState::kRemoved;
@@ -197,10 +199,12 @@ void Lifecycle::Run() {
 
 void Lifecycle::Stop() {
   for (auto& [id, done] : std::exchange(coming_, {})) {
-    Reply(std::move(done), Fail(ErrorCode::kUnknownOutcome, "the engine ended"));
+    Reply(std::move(done),
+          Fail(ErrorCode::kUnknownOutcome, "the node shut down before the change was durable"));
   }
   for (auto& [id, leaving] : std::exchange(leaving_, {})) {
-    Reply(std::move(leaving.done), Fail(ErrorCode::kUnknownOutcome, "the engine ended"));
+    Reply(std::move(leaving.done),
+          Fail(ErrorCode::kUnknownOutcome, "the node shut down before the change was durable"));
   }
 }
 

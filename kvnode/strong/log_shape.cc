@@ -51,9 +51,11 @@ Status LogShape::Visit(const log::Record& record) {
   }
   const auto type = static_cast<RecordType>(record.type);
   if (type < RecordType::kEntry || type > RecordType::kNode) {
-    return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("the log has records of type {}, which are of another form or version",
-                            record.type));
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format(
+            "the log has records of unknown type {}; an embedded store or another release wrote it",
+            record.type));
   }
   if (type == RecordType::kNode) return VisitNode(record);
   const auto at = groups_.find(record.group);
@@ -63,8 +65,8 @@ Status LogShape::Visit(const log::Record& record) {
   if (type == RecordType::kCreated) return VisitCreated(record);
   if (!known) {
     return Fail(ErrorCode::kCorrupt,
-                fmt::format("the log has records of group {:#x}, which the store has never heard "
-                            "of: they do not belong together",
+                fmt::format("the log has records of group {:#x}, which is not in the store: log/ "
+                            "and data.mdb do not belong together",
                             record.group.value()));
   }
   return VisitGroup(record, at->second);
@@ -165,7 +167,7 @@ void LogShape::VisitEntry(const log::Record& record, RecoveredGroup& group) {
                                      group.last().value()));
   }
   if (!group.entries.empty() && entry->term < group.entries.back().term) {
-    return Break(record, "the term of an entry is below that of the one before");
+    return Break(record, "an entry has a lower term than its predecessor");
   }
   if (entry->kind == EntryKind::kConfiguration) {
     auto configuration = DecodeConfiguration(entry->payload);
@@ -203,7 +205,9 @@ Status LogShape::Finish(log::Lsn log_end) {
     if (group.damage_is_new && group.record.forgot) ++hurt;
   }
   if (hurt > 0) {
-    LogWarn("strong", "{} groups may have lost a part of the log and wait for repair", hurt);
+    LogWarn("strong",
+            "{} groups may have lost log entries and are waiting for repair by their leaders",
+            hurt);
   }
   return {};
 }
@@ -222,7 +226,7 @@ Status LogShape::Finish(GroupId id, RecoveredGroup& group, log::Lsn log_end) {
     // Everything that the log had was applied and let go.
     DropEntries(group, applied, applied_term);
   } else if (group.base > applied) {
-    why = fmt::format("entries behind {} are missing", applied.value());
+    why = fmt::format("entries after {} are missing", applied.value());
     DropEntries(group, applied, applied_term);
   } else if (group.base == applied) {
     group.base_term = applied_term;
@@ -240,7 +244,8 @@ Status LogShape::Finish(GroupId id, RecoveredGroup& group, log::Lsn log_end) {
     group.record.damaged = group.damage_is_new = true;
     // Of lost records it is said once for all.
     if (!group.record.forgot) {
-      LogWarn("strong", "group {:#x} has lost a part of its log and waits for repair: {}",
+      LogWarn("strong",
+              "group {:#x} has lost log entries and is waiting for repair by its leader: {}",
               id.value(), why);
     }
   }

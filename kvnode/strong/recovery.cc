@@ -219,7 +219,7 @@ Result<Recovered> Recover(log::Log& log, store::Store& store) {
       log.begin(), [&](const log::Record& record) -> Status { return reader.Visit(record); }));
   RETURN_IF_ERROR(reader.Finish());
   RETURN_IF_ERROR(ReadConfigurations(store, groups));
-  if (reader.applied() > 0) LogInfo("strong", "applied {} entries of the log", reader.applied());
+  if (reader.applied() > 0) LogInfo("strong", "replayed {} log entries", reader.applied());
   return Recovered{std::move(groups), shape.node(), shape.node_at()};
 }
 

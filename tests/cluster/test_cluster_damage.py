@@ -66,7 +66,7 @@ class Damage(ClusterTest):
         self.cluster.await_whole()
         # Whoever leads what is damaged: no read brings anything else than what was written.
         wait_until(lambda: self.reads_everywhere(damaged), 'the damaged records are renewed')
-        self.assertIn('takes its state anew', node.said())
+        self.assertIn('rebuilding it from another replica', node.said())
         self.assert_nobody_has_less()
 
     def damage(self, store, value):

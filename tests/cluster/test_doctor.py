@@ -55,7 +55,7 @@ class Doctor(DoctorTest):
     def test_of_a_cluster_that_is_well_it_says_one_line(self):
         """Where no other test has a mount."""
         script = 'umount --all --lazy --types fuse.fusefs,fuse.metaring; exec "$@"'
-        wait_until(lambda: re.fullmatch(r'all is well: 3 nodes of cluster [0-9a-f]{32}\n', run(
+        wait_until(lambda: re.fullmatch(r'healthy: 3 nodes of cluster [0-9a-f]{32}\n', run(
             'unshare', '--mount', '--propagation', 'private', 'sh', '-c', script, 'sh', KVCTL,
             'doctor', *self.admin, status=None)), 'it says that all is well')
 
@@ -67,8 +67,8 @@ class Doctor(DoctorTest):
         self.assertEqual((report['nodes'], report['answering']), (3, 1))
         silent = [each['text'] for each in findings if each['check'] == 'answer']
         self.assertEqual(len(silent), 2)
-        self.assertRegex(silent[0], r'^node-2 does not answer: .*Connection refused')
-        self.assertRegex(silent[1], r'^node-3 does not answer: ')
+        self.assertRegex(silent[0], r'^node-2 is unreachable: .*Connection refused')
+        self.assertRegex(silent[1], r'^node-3 is unreachable: ')
         self.stop(first)
         _, findings = self.doctor()
         self.assertEqual([each['check'] for each in findings], ['endpoint'] * 3)
@@ -156,7 +156,7 @@ class Bundle(DoctorTest):
                      'logs/1.txt'):
             self.assertIn(name, files)
             self.assertTrue(name == 'MANIFEST.txt' or name.encode() in files['MANIFEST.txt'])
-        self.assertIn(b'node-3 does not answer', files['doctor.txt'])
+        self.assertIn(b'node-3 is unreachable', files['doctor.txt'])
         self.assertIn(b'metaring_requests_total', files['stats.json'])
         self.assertIn(b'server: ready', files['logs/1.txt'])
         self.assertIn(b'[listen]\nclients = "127.0.0.1:', files['settings.txt'])

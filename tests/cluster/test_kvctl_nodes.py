@@ -149,7 +149,7 @@ class Differing(PeersTest):
         third.configure(node={'read_mode': 'read_index'})
         third.send(signal.SIGHUP)
         wait_until(lambda: f'warning    {differs}' in self.health(first), 'health says it')
-        once = ('warning    node.read_mode is not the same on all nodes: '
+        once = ('warning    node.read_mode differs between nodes: '
                 '"read_index" on node-3; "lease" on node-1 and 1 more\n')
         wait_until(lambda: once in self.on(first, 'status').decode(), 'status says it')
         self.assertEqual(self.on(first, 'status').count(b'read_mode'), 1)
@@ -256,8 +256,8 @@ class Dev(DevTest):
             self.assertEqual(self.kvctl('get', 'demo', 'greeting', *self.client), b'hello')
             self.kvctl('put', 'demo', node['name'], 'written without it', *self.client)
             table = self.kvctl('status', *self.admin, status=1).decode()
-            self.assertIn(f'problem    {node["name"]} does not answer', table)
-            self.assertIn(f'not well: {node["name"]} does not answer', self.said)
+            self.assertIn(f'problem    {node["name"]} is unreachable', table)
+            self.assertIn(f'not healthy: {node["name"]} is unreachable', self.said)
             self.kvctl('dev', 'status', '--dir', self.dev, status=1)
             self.assertTrue(all(each['running'] for each in self.up()))
             self.await_well()

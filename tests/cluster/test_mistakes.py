@@ -98,7 +98,7 @@ class Nodes(MistakeTest):
         node.configure(node={'id': 2})
         self.explains('DIR belongs to node N of cluster ID, but this is node N', node.refuse())
         node.configure(node={'data_directory': 'no/such/disk'})
-        self.explains('make directory DIR: No such file or directory', node.refuse())
+        self.explains('create directory DIR: No such file or directory', node.refuse())
 
     def test_an_empty_directory_in_place_of_a_cluster(self):
         node = self.node()

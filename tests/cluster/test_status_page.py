@@ -63,7 +63,7 @@ class StatusPage(ClusterTest):
         self.take_pictures('well')
         second.kill()
         browser.await_text('#sentence', HURT)
-        self.assertIn('node-2 does not answer: node-1 receives no heartbeats from it',
+        self.assertIn('node-2 is unreachable: node-1 receives no heartbeats from it',
                       browser.text('#findings'))
         self.assertIn('64\nof 64 slots lack a replica', browser.run(
             '[...document.querySelectorAll("#ring text")].map((text) => text.textContent)'

@@ -65,23 +65,23 @@ void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
     if (seed.error) {
       if (IsInMap(checkup, seed)) continue;
       to.push_back({checkup.map ? Severity::kWarning : Severity::kProblem, "endpoint",
-                    fmt::format("endpoint {} does not answer: {}", where, seed.error->message),
-                    "look whether a node runs there, or name another one (-e, or endpoints in "
-                    "kvctl.toml); on that machine",
+                    fmt::format("endpoint {} is unreachable: {}", where, seed.error->message),
+                    "correct the endpoint (-e, or endpoints in kvctl.toml), or check the node on "
+                    "that machine",
                     "systemctl status metaring-node"});
     } else if (!seed.map) {
       to.push_back(
           {Severity::kProblem, "endpoint",
-           fmt::format("{} at {} is in no cluster yet", Escaped(seed.hello.node_name), where),
-           "take it into one by the address that it has for nodes, or make one",
+           fmt::format("{} at {} is not in a cluster yet", Escaped(seed.hello.node_name), where),
+           "add it to a cluster by its peer address, or create a cluster",
            checkup.map ? "kvctl cluster add HOST:7401" : "kvctl cluster init"});
     } else if (checkup.map && seed.map->cluster_id != checkup.map->cluster_id) {
       to.push_back(
           {Severity::kProblem, "endpoint",
-           fmt::format("{} is of cluster {}, and others that the configuration names are "
-                       "of cluster {}",
-                       where, Escaped(seed.map->cluster_id), Escaped(checkup.map->cluster_id)),
-           "name nodes of one cluster only, in -e or the configuration",
+           fmt::format(
+               "{} belongs to cluster {}, but other configured endpoints belong to cluster {}",
+               where, Escaped(seed.map->cluster_id), Escaped(checkup.map->cluster_id)),
+           "list nodes of only one cluster in -e or the configuration",
            "kvctl status -e " + where});
     }
   }
@@ -105,7 +105,7 @@ void AddVersions(const Checkup& checkup, std::vector<Finding>& to) {
   }
   to.push_back(
       {Severity::kWarning, "version", fmt::format("versions differ: {}", fmt::join(each, ", ")),
-       "upgrade the older ones, a node at a time", "apt install metaring-node metaring-tools"});
+       "upgrade the older ones, one node at a time", "apt install metaring-node metaring-tools"});
 }
 
 void AddReplicas(const Checkup& checkup, std::vector<Finding>& to) {
@@ -114,10 +114,11 @@ void AddReplicas(const Checkup& checkup, std::vector<Finding>& to) {
     wanted = std::max(wanted, keyspace.options.replicas);
   }
   if (wanted <= checkup.nodes.size()) return;
-  to.push_back({Severity::kWarning, "replicas",
-                fmt::format("keyspaces want {} replicas, and the cluster has {} {}", wanted,
-                            checkup.nodes.size(), checkup.nodes.size() == 1 ? "node" : "nodes"),
-                "add nodes, so that fewer failures lose something", "kvctl cluster add HOST:7401"});
+  to.push_back(
+      {Severity::kWarning, "replicas",
+       fmt::format("keyspaces are configured for {} replicas, but the cluster has {} {}", wanted,
+                   checkup.nodes.size(), checkup.nodes.size() == 1 ? "node" : "nodes"),
+       "add nodes to reach the replication factor", "kvctl cluster add HOST:7401"});
 }
 
 void AddRights(const Checkup& checkup, std::vector<Finding>& to) {
@@ -126,8 +127,8 @@ void AddRights(const Checkup& checkup, std::vector<Finding>& to) {
                   [](const NodeFacts& facts) { return !facts.error && !facts.status; });
   if (!refused) return;
   to.push_back({Severity::kWarning, "rights",
-                "replicas, disks and clocks were not looked at: the nodes show them to admins only",
-                "take an admin's certificate", "kvctl cert create-admin NAME"});
+                "replicas, disks and clocks were not checked: that needs an admin certificate",
+                "use an admin certificate", "kvctl cert create-admin NAME"});
 }
 
 void AddOwnExpiry(const Checkup& checkup, std::vector<Finding>& to) {
@@ -144,7 +145,7 @@ void AddOwnExpiry(const Checkup& checkup, std::vector<Finding>& to) {
         {expired ? Severity::kProblem : Severity::kWarning, "certificate",
          expired ? fmt::format("{} of this client has expired", what)
                  : fmt::format("{} of this client expires in {} days", what, left / kDaySeconds),
-         fmt::format("make {} anew where ca.key is", Escaped(file, 1024)), command});
+         fmt::format("reissue {} on the machine that has ca.key", Escaped(file, 1024)), command});
   };
   check("the certificate", checkup.files.certificate_file, checkup.expiry->certificate_at,
         "kvctl cert create-admin NAME --force");
@@ -160,11 +161,11 @@ void AddMounts(const Checkup& checkup, std::vector<Finding>& to) {
     const std::string place = Escaped(mount.mountpoint, 1024);
     to.push_back(
         {Severity::kProblem, "mount",
-         left ? fmt::format("{} is the place of a mount whose process is gone", place)
-              : fmt::format("{}, where {} is mounted, does not answer", place,
-                            Escaped(mount.source)),
-         left ? "take it away, then mount it again"
-              : "it waits for its nodes; when these are well, take it away, then mount it again",
+         left ? fmt::format("{} is a dead mount: its fusefs process has exited", place)
+              : fmt::format("the mount at {} of {} does not respond", place, Escaped(mount.source)),
+         left ? "unmount it, then mount it again"
+              : "it may be waiting for its nodes; if they are healthy, unmount it and mount it "
+                "again",
          fmt::format("umount {}{}", left ? "" : "--lazy ", place)});
   }
 }

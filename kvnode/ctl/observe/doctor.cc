@@ -46,7 +46,7 @@ Result<int> Diagnose(const StoreOptions& options) {
 std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings) {
   const std::string cluster = checkup.map ? Shown(checkup.map->cluster_id) : "";
   const std::string nodes = Counted(checkup.nodes.size(), "node");
-  if (findings.empty()) return fmt::format("all is well: {} of cluster {}\n", nodes, cluster);
+  if (findings.empty()) return fmt::format("healthy: {} of cluster {}\n", nodes, cluster);
   std::string text;
   for (const Finding& finding : findings) {
     text += fmt::format("{}  {}\n         {}:\n             {}\n",
@@ -57,7 +57,7 @@ std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findi
       fmt::format("{}, {}", Counted(CountOf(findings, Severity::kProblem), "problem"),
                   Counted(CountOf(findings, Severity::kWarning), "warning"));
   if (!checkup.map) return text + counts + "; no cluster was found\n";
-  return text + fmt::format("{}; {} of {} of cluster {} answer\n", counts, checkup.Answering(),
+  return text + fmt::format("{}; {} of {} of cluster {} reachable\n", counts, checkup.Answering(),
                             nodes, cluster);
 }
 
@@ -71,15 +71,13 @@ json DoctorJson(const Checkup& checkup, const std::vector<Finding>& findings) {
 }
 
 std::vector<Command> AddDoctorCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "doctor", "What is wrong or will be, and what to do");
+  CLI::App* app = AddCommand(root, "doctor", "Diagnose problems and suggest fixes");
   auto options = std::make_shared<StoreOptions>();
   DeclareClusterOptions(*app, *options);
   app->footer(
-      "Looks at every node by itself, at the endpoints and certificates of the configuration and "
-      "at\n"
-      "the mounts of this machine; it changes nothing, and ends within a minute, whatever is "
-      "down.\n"
-      "Exit status 1 when it finds a problem; warnings alone are 0.");
+      "Checks every node, the configured endpoints and certificates, and this machine's mounts.\n"
+      "It changes nothing, and finishes within a minute even if nodes are down.\n"
+      "Exit status 1 if it finds a problem; 0 if there are only warnings.");
   return {{app, [options] { return ExitStatusOf(Diagnose(*options)); }}};
 }
 

@@ -52,21 +52,21 @@ Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& optio
   if (problems.empty()) return kExitOk;
   const std::string more =
       problems.size() == 1 ? "" : fmt::format("; and {} more problems", problems.size() - 1);
-  return Fail(ErrorCode::kUnavailable, "the cluster is not well: " + problems[0] + more);
+  return Fail(ErrorCode::kUnavailable, "the cluster is not healthy: " + problems[0] + more);
 }
 
 }  // namespace
 
 std::vector<Command> AddStatusCommand(CLI::App& root) {
-  CLI::App* app = AddCommand(root, "status", "The nodes of a cluster, and whether all is well");
+  CLI::App* app = AddCommand(root, "status", "Show the nodes of a cluster and their health");
   auto options = std::make_shared<StoreOptions>();
   DeclareClusterOptions(*app, *options);
   app->footer(
-      "SEEN AS: what the other nodes say of it. LEADS: slots that it leads; UNDER: of these, "
-      "those\n"
-      "without all of their replicas; LAG: of these, the most entries that a replica is behind.\n"
-      "CLOCK: its clock less this machine's. The figures are for admins.\n"
-      "Exit status 1 when a node does not answer, slots lack replicas or there is damage.");
+      "SEEN AS: its liveness according to the other nodes. LEADS: slots that it leads.\n"
+      "UNDER: how many of those are under-replicated. LAG: the largest replica lag among them, in\n"
+      "log entries. CLOCK: its clock minus this machine's. The figures need an admin certificate.\n"
+      "Exit status 1 if a node is unreachable or damaged, a disk hangs, or slots are "
+      "under-replicated.");
   return {{app, [options] {
              return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {
                return ShowStatus(cluster, *options);

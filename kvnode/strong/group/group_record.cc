@@ -42,7 +42,7 @@ Bytes KeyspaceKey(GroupId group, KeyspaceId keyspace) {
 
 tl::unexpected<Error> Damaged(GroupId group, const char* what) {
   return Fail(ErrorCode::kCorrupt,
-              fmt::format("the record of group {:#x} in the store {}", group.value(), what));
+              fmt::format("the stored record of group {:#x} {}", group.value(), what));
 }
 
 }  // namespace
@@ -75,7 +75,8 @@ Result<GroupRecord> DecodeGroupRecord(GroupId group, ByteView raw) {
     return Damaged(group, "has a wrong checksum");
   }
   const uint8_t format = reader.U8();
-  if (format != kFormat && format != kFormatWithMarks) return Damaged(group, "has another format");
+  if (format != kFormat && format != kFormatWithMarks)
+    return Damaged(group, "has an unsupported format version");
   GroupRecord record;
   record.state = static_cast<GroupState>(reader.U8());
   record.write_ack = static_cast<raft::WriteAck>(reader.U8());
@@ -92,7 +93,7 @@ Result<GroupRecord> DecodeGroupRecord(GroupId group, ByteView raw) {
   record.incomplete = (flags & kIncompleteFlag) != 0;
   const bool known = record.state >= GroupState::kNormal && record.state <= GroupState::kRemoved &&
                      record.write_ack <= raft::WriteAck::kAllInSync;
-  if (!reader.Done() || !known) return Damaged(group, "does not decode");
+  if (!reader.Done() || !known) return Damaged(group, "cannot be decoded");
   return record;
 }
 
@@ -132,7 +133,7 @@ Result<std::vector<KeyspaceId>> ReadKeyspaces(const store::View& view, GroupId g
   for (cursor->SeekPrefix(prefix); cursor->Valid(); cursor->Next()) {
     Reader reader(cursor->key().substr(prefix.size()));
     keyspaces.emplace_back(reader.BigU32());
-    if (!reader.Done()) return Damaged(group, "has a strange keyspace");
+    if (!reader.Done()) return Damaged(group, "has a malformed keyspace id");
   }
   RETURN_IF_ERROR(cursor->status());
   return keyspaces;
@@ -146,7 +147,7 @@ Result<std::vector<GroupId>> ListGroups(const store::View& view) {
     Reader reader(cursor->key().substr(prefix.size()));
     groups.emplace_back(reader.BigU32());
     if (!reader.Done() || cursor->key().size() != kKeyBytes) {
-      return Fail(ErrorCode::kCorrupt, "a strange key among the records of groups");
+      return Fail(ErrorCode::kCorrupt, "the store has a malformed key among its group records");
     }
   }
   RETURN_IF_ERROR(cursor->status());

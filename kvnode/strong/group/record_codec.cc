@@ -16,7 +16,7 @@ constexpr uint8_t kOutOfSync = 2;
 constexpr uint8_t kForgot = 128;
 
 tl::unexpected<Error> Damaged(const char* what) {
-  return Fail(ErrorCode::kCorrupt, std::string("a record of the log does not decode: ") + what);
+  return Fail(ErrorCode::kCorrupt, std::string("cannot decode a log record: ") + what);
 }
 
 void AppendHardState(Bytes& raw, const raft::HardState& hard_state) {
@@ -87,7 +87,7 @@ Result<EntryRecord> DecodeEntry(ByteView raw) {
   const bool known = entry.kind >= EntryKind::kNoOp && entry.kind <= EntryKind::kSplit;
   const bool sane = InBounds(entry.index) && entry.index > LogIndex(0) && InBounds(entry.term) &&
                     InBounds(entry.commit);
-  if (!reader.ok() || !known || !sane) return Damaged("an entry");
+  if (!reader.ok() || !known || !sane) return Damaged("entry");
   return entry;
 }
 
@@ -102,7 +102,7 @@ Result<HardStateRecord> DecodeHardState(ByteView raw) {
   Reader reader(raw);
   HardStateRecord record{TakeHardState(reader), LogIndex(reader.Varint())};
   if (!reader.Done() || !InBounds(record.hard_state.term) || !InBounds(record.commit)) {
-    return Damaged("a hard state");
+    return Damaged("term and vote");
   }
   return record;
 }
@@ -116,7 +116,7 @@ Bytes EncodeTruncated(LogIndex from) {
 Result<LogIndex> DecodeTruncated(ByteView raw) {
   Reader reader(raw);
   const LogIndex from(reader.Varint());
-  if (!reader.Done() || !InBounds(from)) return Damaged("a truncation");
+  if (!reader.Done() || !InBounds(from)) return Damaged("truncation");
   return from;
 }
 
@@ -137,7 +137,7 @@ Result<DamagedRecord> DecodeDamaged(ByteView raw) {
   const uint8_t forgot = reader.U8();
   record.forgot = forgot == 1;
   record.places = reader.Varint();
-  if (!reader.Done() || !InBounds(record.first_lost) || forgot > 1) return Damaged("a damage");
+  if (!reader.Done() || !InBounds(record.first_lost) || forgot > 1) return Damaged("damage marker");
   return record;
 }
 
@@ -150,7 +150,7 @@ Bytes EncodeRepaired(raft::RepairId damage) {
 Result<raft::RepairId> DecodeRepaired(ByteView raw) {
   Reader reader(raw);
   const raft::RepairId damage(reader.Varint());
-  if (!reader.Done()) return Damaged("a repair");
+  if (!reader.Done()) return Damaged("repair marker");
   return damage;
 }
 
@@ -178,7 +178,7 @@ Result<CreatedRecord> DecodeCreated(ByteView raw) {
   const bool named = !record.forgot || record.damage != raft::RepairId();
   if (!IsWhole(reader, record.configuration) || !known || !named ||
       !InBounds(record.hard_state.term)) {
-    return Damaged("a creation");
+    return Damaged("replica creation");
   }
   return record;
 }
@@ -195,7 +195,7 @@ Result<NodeRecord> DecodeNode(ByteView raw) {
   NodeRecord record;
   record.incarnation = reader.Varint();
   record.support = raft::SupportEpoch(reader.Varint());
-  if (!reader.Done()) return Damaged("the node's");
+  if (!reader.Done()) return Damaged("node state");
   return record;
 }
 
@@ -208,7 +208,7 @@ Bytes EncodeConfiguration(const raft::Configuration& configuration) {
 Result<raft::Configuration> DecodeConfiguration(ByteView raw) {
   Reader reader(raw);
   raft::Configuration configuration = TakeConfiguration(reader);
-  if (!IsWhole(reader, configuration)) return Damaged("a configuration");
+  if (!IsWhole(reader, configuration)) return Damaged("configuration");
   return configuration;
 }
 

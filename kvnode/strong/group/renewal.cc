@@ -48,7 +48,7 @@ void Distrust(Shared& shared, Group& group, const Error& error) {
   group.distrusted = true;
   group.renewal_ticks = 0;
   ++shared.counters.damages;
-  LogError("strong", "group {:#x} takes its state anew from another replica: {}",
+  LogError("strong", "group {:#x} is damaged, rebuilding it from another replica: {}",
            group.id().value(), error.message);
   shared.Tick(group);
   shared.Schedule();

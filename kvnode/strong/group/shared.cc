@@ -126,7 +126,8 @@ void Shared::EndWaiting(Group& group) {
   if (!ended) return;
   for (Proposal& proposal : ended->proposals) {
     Answer([done = std::move(proposal.done)] {
-      Error unknown{ErrorCode::kUnknownOutcome, "leadership ended before the entry was committed"};
+      Error unknown{ErrorCode::kUnknownOutcome,
+                    "leadership was lost before the entry was committed"};
       unknown.retry_settles = true;
       done(Fail(std::move(unknown)));
     });
@@ -134,7 +135,7 @@ void Shared::EndWaiting(Group& group) {
   for (HeldProposal& held : ended->held) Answer(std::move(held.again));
   for (WaitingRead& read : ended->reads) {
     Answer([done = std::move(read.done)] {
-      done(Fail(ErrorCode::kUnavailable, "leadership ended before the read was served"));
+      done(Fail(ErrorCode::kUnavailable, "leadership was lost before the read was served"));
     });
   }
 }
@@ -162,7 +163,8 @@ void Shared::Fatal(const Error& error) {
 
 Result<std::shared_ptr<const Bytes>> Shared::Payload(Group& group, raft::LogIndex index) {
   const Entries::Slot* slot = group.entries.Find(index);
-  if (slot == nullptr) return Fail(ErrorCode::kNotFound, "the log has the entry no more");
+  if (slot == nullptr)
+    return Fail(ErrorCode::kNotFound, "the entry has been truncated from the log");
   if (slot->entry.payload) return slot->entry.payload;
   CHECK(slot->placed);
   ASSIGN_OR_RETURN(const log::OwnedRecord record, reader->ReadAt(slot->position));
@@ -170,7 +172,9 @@ Result<std::shared_ptr<const Bytes>> Shared::Payload(Group& group, raft::LogInde
   const bool same = entry && record.group == group.id() && entry->index == index &&
                     record.type == static_cast<uint8_t>(RecordType::kEntry) &&
                     group.core.log().TermAt(index) == entry->term;
-  if (!same) return Fail(ErrorCode::kCorrupt, "the log has something else for an entry");
+  if (!same)
+    return Fail(ErrorCode::kCorrupt,
+                "the log record does not match the entry expected at its position");
   ++counters.entries_read_back;
   read_back_bytes += slot->bytes;
   return std::make_shared<const Bytes>(entry->payload);

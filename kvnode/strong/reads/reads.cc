@@ -22,7 +22,8 @@ void Reads::Read(Group& group, ReadMode mode, ReadCallback done) {
   }
   if (mode == ReadMode::kStale) {
     if (!group.erasing && !group.incomplete) return Answer(read, ReadTicket{group.id(), mode, {}});
-    return Answer(read, Fail(ErrorCode::kUnavailable, "the replica is being replaced"));
+    return Answer(read,
+                  Fail(ErrorCode::kUnavailable, "the replica is being rebuilt from a snapshot"));
   }
   if (!group.Leads()) {
     return Answer(read, Fail(ErrorCode::kUnavailable, "this replica does not lead the group"));

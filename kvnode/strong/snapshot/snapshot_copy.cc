@@ -7,7 +7,7 @@ namespace metaring::strong {
 
 Status SnapshotCopy::Write(ByteView chunk) {
   if (progress_.bytes + chunk.size() > bytes_max_) {
-    return Fail(ErrorCode::kTooBig, "the snapshot is larger than the spool may hold");
+    return Fail(ErrorCode::kTooBig, "the snapshot exceeds the size limit");
   }
   RETURN_IF_ERROR(file_->WriteAt(progress_.bytes, chunk));
   progress_.checksum = ChainChecksum(progress_.checksum, chunk);

@@ -33,7 +33,7 @@ Result<std::unique_ptr<SnapshotSource>> SnapshotSource::Open(const store::Store&
   const store::View& view = *source->view_;
   ASSIGN_OR_RETURN(const auto record, ReadGroupRecord(view, group));
   if (!record || record->state != GroupState::kNormal || record->incomplete) {
-    return Fail(ErrorCode::kUnavailable, "the store has no state of the group");
+    return Fail(ErrorCode::kUnavailable, "the store has no complete state of the group");
   }
   ASSIGN_OR_RETURN(raft::ConfigurationEntry configuration, ReadAppliedConfiguration(view, group));
   source->head_ = {record->applied, record->applied_term, std::move(configuration.configuration)};
@@ -83,7 +83,7 @@ Status PairParser::Feed(ByteView bytes, const Sink& sink) {
     const bool sizes =
         !key.empty() && key.size() <= store::kKeyBytesMax && value.size() <= store::kValueBytesMax;
     if (!sizes || !IsSnapshotKey(group_, key)) {
-      return Fail(ErrorCode::kCorrupt, "a snapshot has a key that is not of its group");
+      return Fail(ErrorCode::kCorrupt, "the snapshot contains a key of another group");
     }
     if (key.starts_with(kSplitMarkerPrefix)) RETURN_IF_ERROR(DecodeSplitMarker(key, value));
     sink(key, value);
@@ -91,7 +91,7 @@ Status PairParser::Feed(ByteView bytes, const Sink& sink) {
   }
   rest_.erase(0, used);
   if (rest_.size() > kPairBytesMax) {
-    return Fail(ErrorCode::kCorrupt, "a snapshot has a pair that never ends");
+    return Fail(ErrorCode::kCorrupt, "the snapshot contains an oversized record");
   }
   return {};
 }

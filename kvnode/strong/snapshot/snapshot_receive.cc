@@ -111,7 +111,7 @@ void SnapshotReceiver::Receive(NodeId from, const SnapshotChunk& chunk) {
   transfer->heard_ns = shared_.Now();
   if (chunk.offset == transfer->bytes) {
     if (const Status taken = Take(*transfer, chunk); !taken) {
-      LogWarn("strong", "a snapshot of group {:#x} is discarded: {}", chunk.group.value(),
+      LogWarn("strong", "discarded a snapshot of group {:#x}: {}", chunk.group.value(),
               taken.error().message);
       return End(chunk.group, SnapshotAnswer::kRefused);
     }
@@ -124,14 +124,14 @@ Status SnapshotReceiver::Take(Transfer& transfer, const SnapshotChunk& chunk) {
   const bool same_head = chunk.bytes_total == transfer.head.bytes_total &&
                          chunk.checksum == transfer.head.checksum &&
                          chunk.snapshot.index == transfer.head.snapshot.index;
-  if (!same_head) return Fail(ErrorCode::kCorrupt, "its chunks contradict each other");
+  if (!same_head) return Fail(ErrorCode::kCorrupt, "its chunks have inconsistent headers");
   RETURN_IF_ERROR(transfer.parser.Feed(*chunk.data, [](ByteView, ByteView) {}));
   RETURN_IF_ERROR(transfer.file->WriteAt(transfer.bytes, *chunk.data));
   transfer.checksum = ChainChecksum(transfer.checksum, *chunk.data);
   transfer.bytes += chunk.data->size();
   if (transfer.bytes < transfer.head.bytes_total) {
     const bool whole = chunk.data->size() == kSnapshotChunkBytesMax;
-    return whole ? Status() : Fail(ErrorCode::kCorrupt, "a chunk in its middle is short");
+    return whole ? Status() : Fail(ErrorCode::kCorrupt, "a chunk before the last one is too short");
   }
   // A stream of nothing has no chunk to sum up.
   const uint64_t checksum = transfer.head.bytes_total == 0 ? 0 : transfer.checksum;

@@ -55,7 +55,7 @@ void SnapshotSender::OnCopy(const Key& key, Work work, Done done) {
     at->second.at_work = false;
     shared_.Schedule();
     if (*result) return done(at->second, std::move(**result));
-    LogWarn("strong", "a snapshot of group {:#x} was given up: {}", key.first.value(),
+    LogWarn("strong", "aborted sending a snapshot of group {:#x}: {}", key.first.value(),
             result->error().message);
     Distrust(shared_, *shared_.Find(key.first), result->error());
     End(key, false);
@@ -117,7 +117,8 @@ void SnapshotSender::Run() {
     Group* const group = shared_.Find(key.first);
     if (group == nullptr || !group->Leads()) continue;
     if (const Status begun = Begin(key); !begun) {
-      LogWarn("strong", "no snapshot of group {:#x}: {}", key.first.value(), begun.error().message);
+      LogWarn("strong", "cannot create a snapshot of group {:#x}: {}", key.first.value(),
+              begun.error().message);
       End(key, false);
     }
   }

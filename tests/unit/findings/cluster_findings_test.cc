@@ -14,8 +14,8 @@ TEST_F(ClusterFindingsTest, OfNodesThatAreWellThereIsNone) {
 
 TEST_F(ClusterFindingsTest, ANodeThatAnswersAndIsNotHeardByOthers) {
   nodes_[0].status->peers[1].liveness = client::Liveness::kDead;
-  EXPECT_EQ(Found(), Findings{"problem network: node-3 answers here, but 1 of 2 other nodes do not "
-                              "hear it"});
+  EXPECT_EQ(Found(), Findings{"problem network: node-3 is reachable from here, but 1 of 2 other "
+                              "nodes cannot reach it"});
   EXPECT_NE(last_.advice.find("host-3:7401"), std::string::npos);
 }
 
@@ -32,7 +32,7 @@ TEST_F(ClusterFindingsTest, MissingReplicasDamageAndAFullStore) {
 
 TEST_F(ClusterFindingsTest, AMapThatNobodyLeads) {
   nodes_[0].status->leads_map = false;
-  EXPECT_EQ(Found(), Findings{"problem map: none of the nodes that answer leads the cluster map"});
+  EXPECT_EQ(Found(), Findings{"problem map: no reachable node leads the cluster map"});
 }
 
 TEST_F(ClusterFindingsTest, WhatSeveralNodesSayIsSaidOnce) {

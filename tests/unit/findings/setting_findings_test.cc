@@ -17,7 +17,7 @@ TEST_F(SettingFindingsTest, WhatDiffersIsToldOnceWithWhoHasWhat) {
   }
   EXPECT_EQ(Found(), Findings());
   nodes_[1].status->settings[1].value = "\"read_index\"";
-  EXPECT_EQ(Found(), Findings{"warning setting: node.read_mode is not the same on all nodes: "
+  EXPECT_EQ(Found(), Findings{"warning setting: node.read_mode differs between nodes: "
                               "\"read_index\" on node-2; \"lease\" on node-1 and 1 more"});
 }
 

@@ -70,7 +70,7 @@ TEST_F(StatusReportTest, ANodeThatDoesNotAnswerIsAProblemAndItsFiguresAreNotShow
   Silence(1);
   SeeAs(0, NodeId(2), Liveness::kDead);
   SeeAs(2, NodeId(2), Liveness::kSuspect);
-  EXPECT_EQ(Problems(), std::vector<std::string>{"node-2 does not answer: Connection refused"});
+  EXPECT_EQ(Problems(), std::vector<std::string>{"node-2 is unreachable: Connection refused"});
   EXPECT_TRUE(Shows("unreachable"));
   EXPECT_TRUE(Shows("dead 1/2"));
   const auto json = Report().ToJson();
@@ -91,7 +91,7 @@ TEST_F(StatusReportTest, ClocksAndCertificatesAreWarnedOf) {
   nodes_[1].clock_difference = milliseconds(-3'600'000);
   nodes_[2].health.warnings = {"the certificate expires in 3 days"};
   EXPECT_EQ(Report().Warnings(),
-            (std::vector<std::string>{"node-2: its clock is -3600 s from this machine's",
+            (std::vector<std::string>{"node-2: its clock differs from this machine's by -3600 s",
                                       "node-3: the certificate expires in 3 days"}));
   EXPECT_TRUE(Problems().empty());
 }

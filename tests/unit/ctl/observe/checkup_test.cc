@@ -60,7 +60,7 @@ class CheckupTest : public testing::Test {
 TEST_F(CheckupTest, OfAClusterThatIsWellIsOneLine) {
   EXPECT_EQ(Found(), Findings());
   EXPECT_EQ(DoctorText(checkup_, {}),
-            "all is well: 3 nodes of cluster 0123456789abcdef0123456789abcdef\n");
+            "healthy: 3 nodes of cluster 0123456789abcdef0123456789abcdef\n");
   EXPECT_EQ(DoctorJson(checkup_, {})["well"], true);
 }
 
@@ -70,11 +70,11 @@ TEST_F(CheckupTest, SaysWhatToDoAndWhere) {
   EXPECT_EQ(Found(), Findings{"problem answer"});
   const std::string text = DoctorText(checkup_, FindingsOf(checkup_));
   EXPECT_EQ(text,
-            "problem  node-2 does not answer: Connection refused\n"
-            "         its log says why, on host-2:\n"
+            "problem  node-2 is unreachable: Connection refused\n"
+            "         read its log on host-2:\n"
             "             journalctl -u metaring-node -n 50\n"
             "1 problem, 0 warnings; 2 of 3 nodes of cluster 0123456789abcdef0123456789abcdef "
-            "answer\n");
+            "reachable\n");
 }
 
 TEST_F(CheckupTest, NobodyAnswers) {

@@ -87,7 +87,7 @@ TEST(ClusterSight, OneNodeOfThreeLacksInEverySlotAndStopsNone) {
   EXPECT_EQ(node["silent_ms"], 60'000);
   const auto findings = seen.Findings();
   ASSERT_EQ(findings.size(), 1U);
-  EXPECT_EQ(findings[0].text, "node-2 does not answer: node-1 receives no heartbeats from it");
+  EXPECT_EQ(findings[0].text, "node-2 is unreachable: node-1 receives no heartbeats from it");
   EXPECT_EQ(seen.Sentence(),
             "1 of 3 nodes is unreachable; all data can still be read and written.");
 }
