@@ -73,6 +73,7 @@ class Batch {
   }
   // This gives space back: it may use the store's reserve.
   void FreesSpace() { transaction_.frees_space = true; }
+  void SetRequestId(const client::RequestId& id) { transaction_.request_id = id; }
 
   // What is counted beside directories, and is not in the volume's counters.
   const std::vector<std::pair<Ino, Usage>>& counted() const { return counted_; }
@@ -80,6 +81,7 @@ class Batch {
   // What is left beside directories, in `epoch`; null: nothing.
   const std::vector<std::pair<Ino, Usage>>& left() const { return left_; }
   const std::shared_ptr<Epoch>& epoch() const { return epoch_; }
+  const client::Transaction& transaction() const { return transaction_; }
   size_t bytes() const { return bytes_; }
   size_t items() const { return transaction_.compares.size() + transaction_.then_ops.size(); }
 

@@ -19,9 +19,16 @@ VolumeParts::VolumeParts(const OpenedVolume& opened, const MountOptions& options
                     : nullptr),
       inos(recent ? *recent : *opened.kv),
       usage(shared ? Counting::kBesideDirectories : Counting::kInVolume),
-      context{
-          recent ? *recent : *opened.kv, opened.volume, inos, usage, clock, recent.get(), shared,
-          shared ? &epochs : nullptr} {}
+      append_ids(NewWriterId().value()),
+      context{recent ? *recent : *opened.kv,
+              opened.volume,
+              inos,
+              usage,
+              clock,
+              recent.get(),
+              shared,
+              shared ? &epochs : nullptr,
+              shared ? &append_ids : nullptr} {}
 
 VolumeParts::~VolumeParts() {
   if (!writer) return;

@@ -10,6 +10,7 @@
 
 #include "fusefs/mount/options.h"
 #include "fusefs/mount/source.h"
+#include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/session/writer_kv.h"
 
@@ -39,6 +40,7 @@ class VolumeParts {
   InoAllocator inos;
   UsageLedger usage;
   Epochs epochs;
+  AppendIds append_ids;
   const Context context;
 };
 

@@ -32,6 +32,8 @@ namespace metaring::fusefs {
 
 inline constexpr int kAttemptsMax = 64;
 
+class AppendIds;
+
 // Thread-safe by its parts; outlives every call.
 struct Context {
   client::Kv& kv;
@@ -44,13 +46,14 @@ struct Context {
   // Others may have files of the volume open: a file that loses its last name, or gets another one,
   // leaves something for them (leftovers.h).
   bool shared = false;
-  Epochs* epochs = nullptr;  // of a mount with a session (fusefs/session)
+  Epochs* epochs = nullptr;         // of a mount with a session (fusefs/session)
+  AppendIds* append_ids = nullptr;  // of a mount whose replies can be lost
   // An attempt with what is remembered; `kv` is the same one.
   RecentRecords::Guess* guess = nullptr;
 
   // The same over another Kv, of which nothing is remembered.
   Context Over(client::Kv& other) const {
-    return {other, volume, inos, usage, clock, nullptr, shared, epochs};
+    return {other, volume, inos, usage, clock, nullptr, shared, epochs, append_ids};
   }
   // The same for such an attempt.
   Context By(RecentRecords::Guess& attempt) const {
@@ -311,13 +314,15 @@ struct PendingAppend {
   struct Attempt {
     int64_t offset = 0;
     uint64_t generation = 0;
+    int64_t began_nanos = 0;                        // monotonic
+    std::optional<client::Transaction> query = {};  // asks for the outcome (append_ids.h)
   };
   Bytes data;  // at most kAppendBytesMax; must not change while `unconfirmed` is set
   std::optional<Attempt> unconfirmed = {};  // the last attempt whose outcome is unknown
 };
 // Stores `changes`, then adds `append.data` at the end of the file in one transaction that also
 // chooses the offset. On kUnknownOutcome it sets `append.unconfirmed`; calling it again with the
-// same `append` does not add the data a second time.
+// same `append` does not add the data a second time, and clears the data if it finds them stored.
 Result<Node> Append(const Context& ctx, const WriteBackRequest& changes, PendingAppend& append);
 
 struct FallocateRequest {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/attributes.h"
 #include "fusefs/ops/block_allocation.h"
 #include "fusefs/ops/block_merge.h"
@@ -150,10 +151,9 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
   return {};
 }
 
-Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored,
-                                        const WriteShare& share) {
+Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const WriteShare& share,
+                                        Batch& batch) {
   const int64_t allocated = stored.inode.bytes_allocated;
-  Batch batch;
   if (!share.ranges.empty() || share.final_size > stored.inode.size) {
     ASSIGN_OR_RETURN(std::vector<Block> blocks, MergeRanges(ctx, stored, share.ranges));
     if (stored.inode.small_content && share.final_size <= ctx.volume.options.small_bytes_max) {
@@ -184,18 +184,31 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
       ranges, std::max(stored.inode.size, request.size.value_or(0)),
       last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
       last};
-  return CommitShare(ctx, std::move(stored), share);
+  Batch batch;
+  return CommitShare(ctx, std::move(stored), share, batch);
 }
 
-// Whether the attempt with the unknown outcome must not be repeated: its bytes are in the file, or
+// Asks the node for the outcome of the unconfirmed attempt. The attempt stays unconfirmed only if
+// the node may have forgotten it.
+Status AskForOutcome(const Context& ctx, PendingAppend& append) {
+  if (!append.unconfirmed || !append.unconfirmed->query) return {};
+  ASSIGN_OR_RETURN(const auto reply, ctx.kv.Transact(*append.unconfirmed->query));
+  const int64_t age_nanos = ctx.clock.MonotonicNanos() - append.unconfirmed->began_nanos;
+  if (reply.succeeded) append.data.clear();
+  if (reply.succeeded || age_nanos < kAppendOutcomeKeptNanos) append.unconfirmed.reset();
+  return {};
+}
+
+// For an attempt whose outcome no node remembers.
+// Whether it must not be repeated: its bytes are in the file, or
 // a later truncation has cut off the place where they went.
 //
 // If the attempt is still in flight, it compares a version that is not newer than `stored`. So at
 // most one of it and the caller's transaction commits, and a caller that loses asks again.
 Result<bool> IsSettled(const Context& ctx, const Stored& stored, const PendingAppend& append) {
-  const auto [offset, generation] = *append.unconfirmed;
+  const int64_t offset = append.unconfirmed->offset;
   const Inode& inode = stored.inode;
-  if (inode.generation != generation || inode.size < offset) return true;
+  if (inode.generation != append.unconfirmed->generation || inode.size < offset) return true;
   if (inode.size - offset < static_cast<int64_t>(append.data.size())) return false;
   const auto ranges = RangesOf(offset, append.data, ctx.volume.options.block_bytes);
   ASSIGN_OR_RETURN(const auto blocks,
@@ -218,7 +231,8 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
     if (!settled) return Fail(settled.error());
     if (*settled) data = {};
   }
-  const PendingAppend::Attempt attempt{stored.inode.size, stored.inode.generation};
+  PendingAppend::Attempt attempt{stored.inode.size, stored.inode.generation,
+                                 ctx.clock.MonotonicNanos()};
   const int64_t end = attempt.offset + static_cast<int64_t>(data.size());
   if (end > kFileBytesMax)
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
@@ -229,9 +243,16 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   // The kernel removes file capabilities before a write, but not before one with direct I/O.
   change.drop_capability = true;
   const auto ranges = RangesOf(attempt.offset, data, ctx.volume.options.block_bytes);
-  auto outcome = CommitShare(ctx, std::move(stored), {ranges, end, change});
-  if (!outcome && outcome.error().code == ErrorCode::kUnknownOutcome && !data.empty()) {
-    append.unconfirmed = attempt;
+  Batch batch;
+  if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
+  auto outcome = CommitShare(ctx, std::move(stored), {ranges, end, change}, batch);
+  const client::Transaction& sent = batch.transaction();
+  if (outcome || outcome.error().code != ErrorCode::kUnknownOutcome) {
+    if (ctx.append_ids != nullptr) ctx.append_ids->Release(*sent.request_id);
+  } else if (!data.empty()) {
+    // Of two attempts with unknown outcomes either may commit, so one query cannot settle both.
+    if (sent.request_id && !append.unconfirmed) attempt.query = OutcomeQuery(sent);
+    append.unconfirmed = std::move(attempt);
   }
   return outcome;
 }
@@ -252,6 +273,7 @@ Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
 }
 
 Result<Node> Append(const Context& ctx, const WriteBackRequest& changes, PendingAppend& append) {
+  RETURN_IF_ERROR(AskForOutcome(ctx, append));
   if (append.data.empty()) return WriteBack(ctx, changes);
   if (append.data.size() > kAppendBytesMax) {
     return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");

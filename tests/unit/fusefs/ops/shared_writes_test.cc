@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/ops/append_ids.h"
 #include "kvnode/client/passing_kv.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
@@ -69,7 +70,7 @@ class SharedWrites : public ::testing::TestWithParam<size_t> {
 
   TestVolume fs_;
   ScriptedKv kv_{fs_.kv()};
-  const Context mine_ = fs_.ctx().Over(kv_);
+  Context mine_ = fs_.ctx().Over(kv_);
   const Bytes start_ = Bytes(GetParam(), '.');
   const Node file_ = fs_.Write(fs_.MakeFile("f"), 0, start_);
   client::Transaction sent_;
@@ -151,6 +152,41 @@ TEST_P(SharedWrites, AnUnansweredAppendThatWasTruncatedAwayDoesNotReturn) {
   TruncateTo(0);
   ASSERT_OK(AppendBy(mine_, append));
   EXPECT_EQ(Content(), "");
+}
+
+TEST_P(SharedWrites, EqualBytesOfAnotherMountAreNotTakenForAnUnansweredAppend) {
+  AppendIds ids(1);
+  mine_.append_ids = &ids;
+  PendingAppend append = Unanswered();
+  OtherAppends("mine");
+  ASSERT_OK(AppendBy(mine_, append));
+  EXPECT_FALSE(Deliver());
+  EXPECT_EQ(Content(), start_ + "minemine");
+}
+
+TEST_P(SharedWrites, AnUnansweredAppendThatWasReplacedIsNotRepeated) {
+  AppendIds ids(1);
+  mine_.append_ids = &ids;
+  PendingAppend append = Unanswered();
+  ASSERT_TRUE(Deliver());
+  TruncateTo(std::ssize(start_));
+  for (int i = 0; i < 300; ++i) {  // more than a node keeps outcomes for one client id
+    PendingAppend later{"x"};
+    ASSERT_OK(AppendBy(mine_, later));
+  }
+  ASSERT_OK(AppendBy(mine_, append));
+  EXPECT_EQ(Content(), start_ + Bytes(300, 'x'));
+}
+
+TEST_P(SharedWrites, AnAppendWhoseOutcomeWasForgottenIsFoundByItsBytes) {
+  AppendIds ids(1);
+  mine_.append_ids = &ids;
+  PendingAppend append = Unanswered();
+  sent_.request_id.reset();
+  ASSERT_TRUE(Deliver());
+  fs_.clock().Advance(2 * kAppendOutcomeKeptNanos);
+  ASSERT_OK(AppendBy(mine_, append));
+  EXPECT_EQ(Content(), start_ + "mine");
 }
 
 TEST_P(SharedWrites, AnEntryCheckSeesTheObjectThatWouldBeRemoved) {
