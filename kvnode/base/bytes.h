@@ -74,7 +74,7 @@ struct Base32Value {
 };
 Base32Value ParseBase32(ByteView digits);
 
-// For logs and messages: printable ASCII as it is, everything else (and the backslash) as \xHH;
+// For logs and messages: printable UTF-8 as it is, everything else (and the backslash) as \xHH;
 // after `max` input bytes "..." (names come from strangers: they must not forge log lines).
 std::string Escaped(ByteView raw, size_t max = 128);
 
