@@ -141,7 +141,7 @@ class Planner {
 
   void Create(GroupId group, raft::WriteAck ack) {
     // One that returns may be what it was before: then the log has no other voters.
-    const bool has_voters = founding_ || returns_ || IsPlanted(Plant::kLateFounderBelieved);
+    const bool has_voters = founding_ || returns_;
     work_.create.push_back({group, ack, has_voters ? founders_ : std::vector<NodeId>(), returns_});
     work_.settled = false;
   }

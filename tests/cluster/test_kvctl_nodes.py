@@ -138,7 +138,7 @@ class Differing(PeersTest):
         third.send(signal.SIGHUP)
         third.await_said('changed node.read_mode to "read_index"')
         self.init(*self.nodes, status=1)
-        differs = 'node.read_mode is "read_index" on node-3, "lease" on this node'
+        differs = 'node.read_mode is "read_index" on node-3 but "lease" on this node'
         self.assertIn(f'cannot add node-3: {differs}', self.said)
         third.configure()
         third.send(signal.SIGHUP)

@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kHoldersMin = 3;
 constexpr int64_t kHealAfterLeases = 8;
+constexpr int kPollsPerLease = 50;
 
 }  // namespace
 
@@ -37,6 +38,15 @@ bool Churn::Found() {
 void Churn::Start() {
   parts_.cluster.time.In(Lag{parts_.lease_ns, 10 * parts_.lease_ns}.Draw(random_),
                          [this] { Next(); });
+}
+
+// During the faults, elections soon end a move that waits for a dead node. Here nothing else does.
+void Churn::Stop() {
+  stopped_ = true;
+  if (random_.OneIn(2)) return;
+  const placement::ClusterNode node = Newcomer();
+  Change([node](auto& state) { return PutNode(state, node); });
+  KillOnceLearner(node.id, 10 * kPollsPerLease);
 }
 
 void Churn::Next() {
@@ -109,7 +119,23 @@ void Churn::Update() {
 }
 
 void Churn::Kill() {
-  const NodeId id = AnyMember();
+  KillIfSurvivable(AnyMember());
+}
+
+void Churn::KillOnceLearner(NodeId id, int polls) {
+  const auto is_learner = [id](const strong::MemberStatus& each) {
+    return each.node == id && each.role != raft::MemberRole::kVoter;
+  };
+  for (const GroupId group : parts_.members.Groups()) {
+    if (std::ranges::any_of(parts_.members.MembersOf(group), is_learner))
+      return KillIfSurvivable(id);
+  }
+  if (polls == 0) return;
+  parts_.cluster.time.In(parts_.lease_ns / kPollsPerLease,
+                         [this, id, polls] { KillOnceLearner(id, polls - 1); });
+}
+
+void Churn::KillIfSurvivable(NodeId id) {
   const auto view = parts_.members.map().Get();
   const auto is_dead = [this](const strong::MemberStatus& each) {
     return dead_.contains(each.node);

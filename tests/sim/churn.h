@@ -31,8 +31,9 @@ class Churn {
   // To be called again and again until it returns true.
   bool Found();
   void Start();
-  // No further changes. A node that is dead stays so.
-  void Stop() { stopped_ = true; }
+  // No further changes, except that a last node may join and die while it receives data. A node
+  // that is dead stays so.
+  void Stop();
 
  private:
   void Next();
@@ -42,6 +43,8 @@ class Churn {
   void Replace();
   void Update();
   void Kill();
+  void KillIfSurvivable(NodeId id);
+  void KillOnceLearner(NodeId id, int polls);
   void Return();
   // Applies `edit` unless fewer than three running nodes would hold data.
   void Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit);

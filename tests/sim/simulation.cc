@@ -71,6 +71,7 @@ class Simulation {
   Report report_;
   std::unique_ptr<SimMembers> members_;  // both only if nodes change
   std::unique_ptr<Churn> churn_;
+  bool healed_ = false;
   std::unique_ptr<Load> load_;
 };
 
@@ -127,8 +128,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
     node->on_step = [this, &node = *node] { CheckStep(node); };
     node->Start();
   }
-  LoadParts parts{cluster_,  invariants_, groups_,
-                  keyspace_, lease_ns_,   [this](SimNode& node) { faults_.Crash(node); }};
+  LoadParts parts{cluster_, invariants_, groups_, keyspace_, lease_ns_, [this](SimNode& node) {
+                    if (!healed_) faults_.Crash(node);
+                  }};
   if (changes_) {
     const auto slots = static_cast<uint32_t>(groups_.size());
     members_ = std::make_unique<SimMembers>(
@@ -253,6 +255,7 @@ bool Simulation::GoesOn() {
 }
 
 void Simulation::Heal() {
+  healed_ = true;
   faults_.EndAll();
   if (changes_) AwaitRest();
   load_->Heal();
