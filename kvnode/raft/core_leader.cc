@@ -60,6 +60,7 @@ bool Core::QuorumSupports() const {
 bool Core::IsIdle(const Progress& member) const {
   if (!member.reachable) return true;
   if (member.match() < log_.last_index() || member.commit < commit_) return false;
+  if (member.unrepaired) return false;
   const Member* entry = configurations_.latest().Find(member.node());
   const bool voter = entry != nullptr && entry->role == MemberRole::kVoter;
   if (write_ack_ == WriteAck::kAllInSync && voter && !entry->in_sync) return false;
@@ -185,10 +186,11 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
     member->ForgetMatch(reply.damage);
     member->notify = true;
     if (reply.forgot) {
-      member->forgot = true;
+      member->forgot = member->unrepaired = true;
       counts_from_ = AppendNoOp();
     }
   }
+  if (!reply.forgot) member->unrepaired = false;
   member->silent_ticks = 0;
   member->reachable = true;
   member->support = std::max(member->support, reply.support);

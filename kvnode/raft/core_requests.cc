@@ -49,7 +49,10 @@ Result<Proposed> Core::ProposeConfiguration(const Configuration& configuration) 
     const bool joins = member.role == MemberRole::kVoter && !latest.IsVoter(member.node);
     const uint64_t has = MatchOf(member.node).value();
     // In a young log nothing lags much, but who has not answered yet may not be there at all.
-    if (joins && (has == 0 || has + host_->options.promote_lag_max < commit_.value())) {
+    const bool lags = has == 0 || has + host_->options.promote_lag_max < commit_.value();
+    // Next to a single voter, a member that cannot vote would block the group and its own repair.
+    const Progress* const progress = FindMember(member.node);
+    if (joins && (lags || (progress != nullptr && progress->unrepaired))) {
       return Busy("node " + std::to_string(member.node.value()) +
                   " has not caught up with the leader yet");
     }

@@ -354,7 +354,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
                      core.log().last_index(),
                      core.commit_index(),
                      group->applied,
-                     core.damaged(),
+                     core.damaged() && !parts_->lifecycle.IsRejoining(*group),
                      group->erasing,
                      {},
                      {},

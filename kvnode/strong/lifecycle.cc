@@ -121,7 +121,14 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
     // A leader may still count what the former replica had.
     created.damage = std::max(created.damage, raft::RepairId((*former)->damage.value() + 1));
     created.hard_state = (*former)->hard_state;
+    // The erased log may have held the entries that removed other members. With an empty log this
+    // replica would vote for one of those, and the group would have two leaders. It therefore joins
+    // like a replica on a new disk, which votes only after a leader has brought it up to date.
+    const bool rejoins = created.configuration.members().empty() &&
+                         created.hard_state.term != raft::Term() && !discarded_.contains(id);
+    if (rejoins && !std::exchange(created.forgot, true)) rejoined_[id] = created.damage;
   }
+  discarded_.erase(id);
   coming_[id] = std::move(done);
   const log::Lsn from = shared_.stage.end();
   shared_.stage.Add(id, RecordType::kCreated, EncodeCreated(created));
@@ -144,12 +151,19 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
   shared_.Schedule();
 }
 
+bool Lifecycle::IsRejoining(const Group& group) const {
+  const auto found = rejoined_.find(group.id());
+  return found != rejoined_.end() && found->second == group.damage;
+}
+
 void Lifecycle::Destroy(GroupId id, StatusCallback done) {
   const Group* const group = shared_.Find(id);
   if (group == nullptr) {
     return Reply(std::move(done),
                  Fail(ErrorCode::kUnavailable, "this node has no replica of the group"));
   }
+  if (group->core.stopped() && !group->core.HasLeft()) discarded_.insert(id);
+  rejoined_.erase(id);
   Leaving leaving;
   leaving.record.state = GroupState::kRemoved;
   leaving.record.write_ack = group->write_ack;

@@ -7,6 +7,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 
 #include "kvnode/strong/group/shared.h"
 #include "kvnode/strong/recovery.h"
@@ -22,6 +23,9 @@ class Lifecycle {
   void Restore(GroupId id, RecoveredGroup& recovered);
   // `created` is of this life alone; what is known here of a former one is added.
   void Create(GroupId id, CreatedRecord created, StatusCallback done);
+  // Whether the replica's only damage, if any, is that it replaces one that was erased here. That
+  // is part of a normal move and is not reported.
+  bool IsRejoining(const Group& group) const;
   // Starts the groups that splits have created, once their records are flushed (group/split.h).
   void StartChildren();
   void Campaign(Group& group);
@@ -53,6 +57,10 @@ class Lifecycle {
   Shared& shared_;
   std::map<GroupId, StatusCallback> coming_;
   std::map<GroupId, Leaving> leaving_;
+  std::map<GroupId, raft::RepairId> rejoined_;  // with the damage that they were created with
+  // Stopped replicas that an operator gave up. Their successors must vote for the copy that is
+  // kept.
+  std::set<GroupId> discarded_;
 };
 
 }  // namespace metaring::strong

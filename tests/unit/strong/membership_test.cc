@@ -127,6 +127,67 @@ TEST(Membership, WhoWasAwayWhenItWasPutOutHearsOfIt) {
   EXPECT_EQ(told, 2);
 }
 
+void ChangeVoters(Cluster& cluster, uint64_t leader, const std::vector<uint64_t>& voters) {
+  ASSERT_TRUE(cluster.engine(leader).SetVoters(kGroup, Ids(voters)));
+  ASSERT_TRUE(
+      cluster.RunUntil([&] { return cluster.engine(leader).Look(kGroup)->target.empty(); }));
+  cluster.Run(100);
+}
+
+void EraseAndRecreate(Cluster& cluster, uint64_t node) {
+  bool erased = false;
+  cluster.engine(node).DestroyGroup(kGroup, [&](const Status& s) { erased = s.has_value(); });
+  ASSERT_TRUE(cluster.RunUntil([&] { return erased; }));
+  cluster.engine(node).CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.engine(node).Look(kGroup).has_value(); }));
+}
+
+TEST(Membership, AnErasedReplicaDoesNotElectAMemberThatMissedItsRemoval) {
+  Cluster cluster(3);
+  cluster.Create({1, 2, 3});
+  const uint64_t leader = cluster.Leader();
+  const uint64_t outdated = leader % 3 + 1;
+  const uint64_t erased = outdated % 3 + 1;
+  ASSERT_TRUE(cluster.Put(leader, "key", "old"));
+  cluster.node(outdated).Crash();
+  ChangeVoters(cluster, leader, {leader, erased});
+  ChangeVoters(cluster, leader, {leader});
+  ASSERT_TRUE(cluster.Put(leader, "key", "new"));
+  EraseAndRecreate(cluster, erased);
+  EXPECT_FALSE(cluster.engine(erased).Look(kGroup)->damaged);
+  cluster.node(leader).Crash();
+  cluster.node(outdated).Start();
+  for (int life = 0; life < 2; ++life) {
+    cluster.Run(10'000);
+    EXPECT_NE(cluster.engine(outdated).Look(kGroup)->role, raft::Role::kLeader);
+    cluster.node(erased).Crash();
+    cluster.node(erased).Start();
+  }
+  cluster.node(leader).Start();
+  ASSERT_EQ(cluster.Leader(), leader);
+  ChangeVoters(cluster, leader, {1, 2, 3});
+  cluster.node(leader).Crash();
+  const uint64_t next = cluster.Leader();
+  ASSERT_NE(next, 0u);
+  EXPECT_EQ(*cluster.Get(next, ReadMode::kReadIndex, "key"), "new");
+}
+
+TEST(Membership, ARejoiningReplicaIsPromotedOnlyWhenItCanVote) {
+  Cluster cluster(2);
+  cluster.Create({1, 2});
+  const uint64_t leader = cluster.Leader();
+  const uint64_t other = 3 - leader;
+  ChangeVoters(cluster, leader, {leader});
+  EraseAndRecreate(cluster, other);
+  ASSERT_TRUE(cluster.engine(leader).SetVoters(kGroup, Ids({1, 2})));
+  ASSERT_TRUE(cluster.StepUntil(
+      [&] { return cluster.engine(leader).CoreOf(kGroup)->configuration().voters() == 2; }));
+  EXPECT_FALSE(cluster.engine(other).CoreOf(kGroup)->damaged());
+  cluster.node(leader).Crash();
+  cluster.node(leader).Start();
+  EXPECT_NE(cluster.Leader(), 0u);
+}
+
 TEST(Lifecycle, WhoComesBackRemembersItsVote) {
   Cluster cluster(3);
   cluster.Create({1, 2, 3});
