@@ -103,6 +103,9 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
     if (seen.converged->report != converged_.report) news_beats_ = kNewsBeats;
     converged_ = *seen.converged;
     converging_ = false;
+    // A pass blocks the engine's loop. With many groups or little CPU, passes would otherwise
+    // follow each other without a gap and starve both clients and the moves that they wait for.
+    rest_until_ns_ = seen.now_ns + std::min(3 * converged_.took_ns, limits_.converge_every_ns);
     made_[self_] = {converged_.founded.begin(), converged_.founded.end()};
   }
   const int64_t every_ns =
@@ -110,7 +113,8 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
   // The step that takes a result starts no plan for it, so that the engine gets time to act.
   const bool due = (converged_.acted && !seen.converged) || epoch_ != converged_epoch_ ||
                    seen.now_ns >= converged_at_ns_ + every_ns;
-  if (converging_ || !due) return;
+  const bool rests = seen.now_ns < rest_until_ns_ && epoch_ == converged_epoch_;
+  if (converging_ || !due || rests) return;
   converging_ = true;
   converged_epoch_ = epoch_;
   converged_at_ns_ = seen.now_ns;

@@ -38,6 +38,7 @@ struct Converged {
   bool settled = true;
   std::vector<strong::ClassId> founded;
   NodeReport report;
+  int64_t took_ns = 0;  // how long the pass ran on the engine's loop
 
   static Converged Of(const ConvergenceWork& work) {
     return {work.Acts(), work.settled && work.counts.leaderless == 0, work.founded, work.report};
@@ -126,6 +127,7 @@ class Controller {
   bool converging_ = false;
   int64_t converged_epoch_ = 0;
   int64_t converged_at_ns_ = 0;
+  int64_t rest_until_ns_ = 0;  // three times as long as the last pass took
   int64_t ask_at_ns_ = INT64_MIN;
 
   std::optional<int64_t> leads_since_ns_;

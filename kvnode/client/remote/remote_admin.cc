@@ -276,9 +276,9 @@ Result<SlotStatus> RemoteAdmin::GetSlotStatus(const std::string& keyspace, ByteV
                          [](wire::SlotStatusReply&& reply) { return FromWire(std::move(reply)); });
 }
 
-Result<ReplicaList> RemoteAdmin::ListReplicas(TimePoint deadline) {
+Result<ReplicaList> RemoteAdmin::ListReplicas(TimePoint deadline, GroupId first, GroupId last) {
   ReplicaList all;
-  for (GroupId first;;) {
+  for (;;) {
     wire::ReplicaListRequest request;
     request.__set_first_group(first.value());
     ASSIGN_OR_RETURN(
@@ -288,7 +288,7 @@ Result<ReplicaList> RemoteAdmin::ListReplicas(TimePoint deadline) {
     for (ReplicaReport& report : page.replicas) all.replicas.push_back(std::move(report));
     all.map_epoch = page.map_epoch;
     all.alive = std::move(page.alive);
-    if (!page.next_group) return all;
+    if (!page.next_group || *page.next_group > last) return all;
     if (*page.next_group <= first) return Fail(ErrorCode::kIo, "the replica list does not advance");
     first = *page.next_group;
   }

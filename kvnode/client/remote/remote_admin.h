@@ -89,8 +89,9 @@ class RemoteAdmin {
   // Of one node.
   Result<NodeStatus> GetNodeStatus(TimePoint deadline, WithSettings with = WithSettings::kNo);
   Result<SlotStatus> GetSlotStatus(const std::string& keyspace, ByteView key, TimePoint deadline);
-  // Of one node: all pages of its replica list, and one step of a forced recovery.
-  Result<ReplicaList> ListReplicas(TimePoint deadline);
+  // Of one node: its replicas from group `first` to at least `last`, and one step of a recovery.
+  Result<ReplicaList> ListReplicas(TimePoint deadline, GroupId first = GroupId(),
+                                   GroupId last = GroupId(UINT32_MAX));
   Result<RecoveryResult> Recover(const RecoveryStep& step, TimePoint deadline);
   // Of the one node that leads the slot of the key. Done when it returns.
   Status TransferLeader(const std::string& keyspace, ByteView key, NodeId to, TimePoint deadline);

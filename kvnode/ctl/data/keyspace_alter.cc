@@ -43,10 +43,13 @@ Result<size_t> CountSettledSlots(const client::RemoteOptions& options,
                                  const client::ClusterMap& map, const placement::ReplicaClass& of) {
   if (of.splitting || !of.founded) return 0;
   const auto nodes = NodesOf(map);
+  const uint32_t first = uint32_t{placement::ClassId(of)} << 16;
   std::vector<client::ReplicaList> lists(nodes.size());
   const auto outcomes =
       AskNodes(options, map, nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
-        ASSIGN_OR_RETURN(lists[i], client::RemoteAdmin(node).ListReplicas(node.DefaultDeadline()));
+        ASSIGN_OR_RETURN(
+            lists[i], client::RemoteAdmin(node).ListReplicas(node.DefaultDeadline(), GroupId(first),
+                                                             GroupId(first + map.ring_size - 1)));
         return {};
       });
   const placement::Ring ring(map);
@@ -57,9 +60,8 @@ Result<size_t> CountSettledSlots(const client::RemoteOptions& options,
                   "the keyspace was altered, but --wait needs an admin certificate");
     }
     for (const client::ReplicaReport& report : lists[i].replicas) {
-      const uint32_t slot = report.group.value() & 0xffff;
-      const bool is_ours = report.group.value() >> 16 == placement::ClassId(of);
-      if (!is_ours || !report.leads || slot >= map.ring_size) continue;
+      const uint32_t slot = report.group.value() - first;
+      if (!report.leads || slot >= map.ring_size) continue;
       const auto wanted = ring.ReplicasOf(SlotId(static_cast<uint16_t>(slot)), of.replicas);
       const bool placed = std::is_permutation(wanted.begin(), wanted.end(), report.voters.begin(),
                                               report.voters.end());

@@ -318,6 +318,7 @@ cluster::ConvergenceInput Member::InputOf(const strong::Engine& engine,
 
 void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, bool nearly_full) {
   const auto view = map_.Get();
+  const int64_t begin_ns = parts_.clock.MonotonicNanos();
   cluster::ConvergenceInput input = InputOf(engine, *view);
   input.map_is_stale = how.map_is_stale;
   input.asks_if_left = how.asks_if_left;
@@ -340,6 +341,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   std::vector<int32_t> founded;
   for (const strong::ClassId each : work.founded) founded.push_back(each.value());
   links_->SetFounded(std::move(founded));
+  converged.took_ns = parts_.clock.MonotonicNanos() - begin_ns;
   links_->SetReport(work.report);
   const MutexLock lock(mutex_);
   for (const cluster::PeerLinkStatus& link : refused) {

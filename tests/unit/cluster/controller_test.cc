@@ -75,6 +75,27 @@ TEST_F(ControllerTest, NothingHealsWhenHealingIsOffOrTheClusterIsNotUpgraded) {
   EXPECT_EQ(state_.map.epoch, 1);
 }
 
+TEST_F(ControllerTest, ASlowPassIsFollowedByARest) {
+  Begin(3);
+  const auto starts_pass = [&](int64_t at_ms, int64_t ended_after_ms = 0) {
+    Observations seen;
+    seen.view = std::make_shared<const MapView>(state_);
+    seen.now_ns = at_ms * 1'000'000;
+    if (ended_after_ms > 0) {
+      seen.converged = Converged();
+      seen.converged->acted = true;
+      seen.converged->took_ns = ended_after_ms * 1'000'000;
+    }
+    return controller_.Step(seen).converge.has_value();
+  };
+  EXPECT_TRUE(starts_pass(1'000));
+  EXPECT_FALSE(starts_pass(1'010, 1));
+  EXPECT_TRUE(starts_pass(1'020));
+  EXPECT_FALSE(starts_pass(1'420, 400));
+  EXPECT_FALSE(starts_pass(2'600));
+  EXPECT_TRUE(starts_pass(2'620));
+}
+
 TEST_F(ControllerTest, ANewOrPausedLeaderListensBeforeItJudges) {
   Begin(5);
   down_ = {4};
