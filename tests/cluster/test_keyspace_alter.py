@@ -57,6 +57,7 @@ class Alter(AdminTest):
         self.assertEqual(self.balances(KEYSPACE), balances_after(moves))
         self.assertEqual(self.copies(1), self.cluster.ring_size)
         self.assert_keys('neighbour', 50)
+        self.kvctl('cluster', 'verify')
         # A client that opened the keyspace with one replica finds the other two.
         self.nodes[0].kill()
         self.assertEqual(len(list(keyspace.scan('key-'))), 50)
@@ -102,6 +103,7 @@ class Alter(AdminTest):
         self.assertEqual(self.balances('bank'), balances_after(moves))
         self.assert_keys('bank', 50)
         self.await_copies(DEDICATED, 4)
+        self.kvctl('cluster', 'verify')
         self.await_status()
 
     def test_bad_input_and_dropping(self):

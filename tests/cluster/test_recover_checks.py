@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What kvctl cluster recover refuses, and what it does at cluster version 1."""
+"""What kvctl cluster recover refuses, and how it treats prepared transactions and version 1."""
 
-from harness import main
+from cluster_harness import metaring
+from harness import Worker, main, wait_until
 from test_recover import RecoverTest, losses
+
+REPLICAS, APPLIED = 2, 6  # fields of SlotStatusReply
 
 
 class Checks(RecoverTest):
@@ -29,6 +32,31 @@ class Checks(RecoverTest):
         self.nodes[2].start()
         self.assert_keys('ks', 10)
         self.await_status()
+
+    def test_a_transaction_whose_coordinator_is_lost_is_aborted(self):
+        self.start()
+        keyspace = self.create('ks', '--replicas', 1)
+        with self.nodes[0].connect() as first:
+            def slot(key):
+                return first.call('slot_status', {1: {1: 'ks'}, 2: key})
+            key_on = {slot(f'key-{number}')[REPLICAS][0]: f'key-{number}' for number in range(40)}
+            keyspace.put(key_on[1], 'old')
+            applied = slot(key_on[1])[APPLIED]
+            # Node 2 coordinates, node 1 prepares, and node 3 keeps the decision waiting.
+            self.nodes[2].freeze()
+            transaction = metaring.Transaction()
+            for node in (2, 1, 3):
+                transaction.put(key_on[node], 'new')
+            impatient = self.keyspace('ks', timeout=5)
+            worker = Worker(self, 'transaction', lambda _: impatient.transact(transaction))
+            wait_until(lambda: slot(key_on[1])[APPLIED] > applied, 'node 1 has prepared')
+        self.lose(2, 3)
+        worker.end()
+        resolved = self.recover('2,3', '--yes')['transactions_resolved']
+        # On a slow machine the node's own sweep comes first.
+        self.assertTrue(resolved or 'resolved 1 of 1' in self.nodes[0].said())
+        self.assertEqual(keyspace.multi_get([key_on[1], key_on[2]]), [b'old', None])
+        self.assertTrue(keyspace.transact(transaction))
 
     def test_a_cluster_at_version_1(self):
         self.start(ring_size=8, version=1)
