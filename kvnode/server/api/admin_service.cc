@@ -161,16 +161,15 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   const placement::ClusterNode* const known = member->map().Get()->Find(node.id);
   if (known != nullptr) node.weight = known->weight;
   if (request.__isset.weight) node.weight = static_cast<uint32_t>(request.weight);
-  RETURN_IF_ERROR(member->keeper().Change(
-      [&](ClusterState& state) -> Result<bool> {
-        RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));
-        ASSIGN_OR_RETURN(const bool put, PutOrReplace(state, node, request));
-        if (identity.cluster_id) return put;
-        ASSIGN_OR_RETURN(const bool replaced,
-                         cluster::ReplaceDirectory(state, node.id, node.directory));
-        return put || replaced;
-      },
-      deadline));
+  const auto edit = [&](ClusterState& state) -> Result<bool> {
+    RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));
+    ASSIGN_OR_RETURN(const bool put, PutOrReplace(state, node, request));
+    if (identity.cluster_id) return put;
+    ASSIGN_OR_RETURN(const bool replaced,
+                     cluster::ReplaceDirectory(state, node.id, node.directory));
+    return put || replaced;
+  };
+  RETURN_IF_ERROR(member->keeper().Change(edit, deadline));
   if (!identity.cluster_id) {
     RETURN_IF_ERROR(newcomer->Adopt(identity.node, member->map().Get()->state(), deadline));
   }

@@ -91,14 +91,13 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
   ASSIGN_OR_RETURN(const cluster::NewcomerIdentity identity, newcomer->Identify(deadline));
   if (identity.cluster_id || identity.node != node || identity.directory == 0) return {};
   bool is_new = false;
-  RETURN_IF_ERROR(keeper_->Change(
-      [&](ClusterState& state) -> Result<bool> {
-        RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));
-        auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
-        is_new = replaced && *replaced;
-        return replaced;
-      },
-      deadline));
+  const auto edit = [&](ClusterState& state) -> Result<bool> {
+    RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));
+    auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
+    is_new = replaced && *replaced;
+    return replaced;
+  };
+  RETURN_IF_ERROR(keeper_->Change(edit, deadline));
   if (is_new) {
     LogWarn(kFoundLog,
             "node {} returned with an empty data directory; rebuilding it from the other nodes",
