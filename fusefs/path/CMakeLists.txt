@@ -61,7 +61,7 @@ install(EXPORT metaring NAMESPACE metaring:: FILE metaringTargets.cmake
   COMPONENT libmetaring DESTINATION ${package})
 configure_package_config_file(metaringConfig.cmake.in metaringConfig.cmake
   INSTALL_DESTINATION ${package} PATH_VARS CMAKE_INSTALL_LIBDIR CMAKE_INSTALL_INCLUDEDIR)
-write_basic_package_version_file(metaringConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file(metaringConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 # From the file, so that it is right below any prefix.
 file(RELATIVE_PATH to_prefix /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
 string(REGEX REPLACE "/$" "" to_prefix ${to_prefix})

@@ -30,7 +30,7 @@ from .volume import Volume
 from .volume_writer import VolumeWriter
 from .wire.kv import ttypes
 
-VERSION = '0.1.0'
+VERSION = '0.2.0'
 _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
 
 
