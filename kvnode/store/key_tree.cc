@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/store/key_tree.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cstdint>
 
 #include "kvnode/store/store.h"
 
@@ -205,7 +208,7 @@ Status KeyTreeWriter::Delete(ByteView key) {
   SetEntryKey(lmdb_key, branch, rest);
   ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
   if (!found) return {};
-  RETURN_IF_ERROR(cursor_.Erase());
+  RETURN_IF_ERROR(Erase());
   return RemoveEmptyBranches(key);
 }
 
@@ -223,10 +226,39 @@ Status KeyTreeWriter::RemoveEmptyBranches(ByteView key) {
     SetBranchKey(lmdb_key, parent, key.substr(chunk_begin, ChunkBytesMax(parent)));
     ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
     if (!found) return Fail(BadBranch());
-    RETURN_IF_ERROR(cursor_.Erase());
+    RETURN_IF_ERROR(Erase());
     --meta_.branches;
   }
   return {};
+}
+
+// A delete makes LMDB step onto a neighbouring page, or take entries from it, without any check. If
+// that page is zeroed, LMDB reads and writes out of bounds. Cursor moves do check, so the cursor
+// visits both neighbours first. Deletes come in key order, so this happens about once per page.
+Status KeyTreeWriter::Erase() {
+  if (cursor_.key() < checked_first_ || cursor_.key() > checked_last_) {
+    checked_first_ = checked_last_ = cursor_.key();
+    RETURN_IF_ERROR(LeavePage(&LmdbCursor::Previous, nullptr));
+    RETURN_IF_ERROR(cursor_.SeekExact(checked_first_));
+    RETURN_IF_ERROR(LeavePage(&LmdbCursor::Next, &checked_last_));
+    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(checked_first_));
+    if (!found) return Fail(ErrorCode::kCorrupt, "data.mdb has keys out of order");
+  }
+  return cursor_.Erase();
+}
+
+// LMDB does not tell where a page ends, but keys point into their pages. A page that this
+// transaction has changed is on the heap and need not be aligned.
+Status KeyTreeWriter::LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last) {
+  static const auto kPageBytes = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
+  const auto address = [this] { return reinterpret_cast<uintptr_t>(cursor_.key().data()); };
+  const uintptr_t start = address();
+  for (;;) {
+    ASSIGN_OR_RETURN(const bool moved, (cursor_.*step)());
+    if (!moved || std::max(address(), start) - std::min(address(), start) >= kPageBytes) return {};
+    if (address() / kPageBytes != start / kPageBytes) last = nullptr;
+    if (last != nullptr) *last = cursor_.key();
+  }
 }
 
 }  // namespace metaring::store

@@ -69,10 +69,18 @@ class KeyTreeWriter {
 
  private:
   Status RemoveEmptyBranches(ByteView key);
+  // Removes the entry under the cursor.
+  Status Erase();
+  // Moves the cursor to another page, or to the end. `last`, if given, receives the last key that
+  // is certainly on the first page.
+  Status LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last);
 
   LmdbCursor& cursor_;
   Meta& meta_;
   std::vector<uint64_t> branches_;  // scratch: from the root's child down
+  // The pages next to those of this range of LMDB keys, both ends included, are readable.
+  Bytes checked_first_;
+  Bytes checked_last_;
 };
 
 }  // namespace metaring::store

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Zeroed pages in data.mdb, found at the start and while the node runs."""
 
+import socket
+
 from cluster_harness import metaring
 from harness import Worker, main, wait_until
-from repair_harness import (KEYS, PAGE_BYTES, RepairTest, data_of, pages_with, set_aside, value_of,
-                            zero_pages)
+from repair_harness import (KEYS, PAGE_BYTES, RepairTest, copy_directory, data_of, pages_with,
+                            restore_directory, set_aside, value_of, zero_pages)
 
 MIDDLE = value_of(KEYS // 2)
 
@@ -119,12 +121,57 @@ class LastCopy(RepairTest):
         self.put_all()
         self.await_verified()
 
+    def test_systemd_is_asked_to_wait_for_the_repair(self):
+        zero_pages(self.node, pages_with(self.node, MIDDLE))
+        path = str(self.directory / 'notify')
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+            notify.bind(path)
+            notify.settimeout(60)
+            self.node.start(NOTIFY_SOCKET=path)
+            state = ''
+            while 'STATUS=Repairing data.mdb' not in state:
+                state = notify.recv(4096).decode()
+        self.assertIn('WATCHDOG=1\nEXTEND_TIMEOUT_USEC=', state)
+        self.node.await_said('there is no other replica')
+
     def test_a_file_beyond_repair_is_left_as_it_is(self):
         zero_pages(self.node, [0])
         before = (data_of(self.node) / 'data.mdb').read_bytes()
         for _ in range(2):
             self.assertIn('restore a backup', self.node.refuse())
         self.assertEqual((data_of(self.node) / 'data.mdb').read_bytes(), before)
+
+
+class Neighbours(RepairTest):
+    def test_deletes_next_to_a_zeroed_page(self):
+        """LMDB moves on to the next page, and refills a page from its neighbour, unchecked."""
+        self.start_cluster(count=1, keyspace={'placement': metaring.Placement.WHOLE},
+                           store={'scrub_interval_seconds': 0})
+        node = self.nodes[0]
+        for number in range(100):
+            self.keyspace.put(f'{number:03}', f'value-{number:03}-' + 'v' * 200)
+        node.stop()
+        copy_directory(node)
+        pages = pages_with(node, b'value-050-')
+        lost = [number for number in range(100)
+                if pages_with(node, b'value-%03d-' % number) & pages]
+        for deleted in (range(lost[0] - 5, lost[0]), range(lost[-1] + 1, lost[-1] + 20)):
+            restore_directory(node)
+            zero_pages(node, pages)
+            repairs = node.said().count('replaced the damaged data.mdb')
+            node.start()
+            transaction = metaring.Transaction()
+            for number in deleted:
+                transaction.delete(f'{number:03}')
+            self.client.transact('ks', transaction)
+            wait_until(lambda: node.said().count('there is no other replica') > repairs
+                       or node.process.poll() is not None, 'the node has met the page')
+            self.assertIsNone(node.process.poll())
+            self.kvctl('cluster', 'resolve', '--keep', 1, '--yes')
+            for number in set(range(100)).difference(lost):
+                value = self.keyspace.get(f'{number:03}')
+                self.assertEqual(value is None, number in deleted, number)
+            node.stop()
 
 
 if __name__ == '__main__':

@@ -4,12 +4,19 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <condition_variable>
 #include <ctime>
 #include <filesystem>
+#include <mutex>
+#include <stop_token>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "kvnode/base/disk.h"
@@ -63,9 +70,28 @@ Status MarkDamaged(const std::string& directory) {
                             "; start the node again");
 }
 
+// Copying a large file takes longer than systemd waits for a start, and after ExecuteAgain its
+// watchdog is running. Both are put off for as long as the copy grows.
+void ReportProgress(const std::stop_token& stop, const std::string& copy) {
+  constexpr std::chrono::seconds kEvery{1};
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any pause;
+  uint64_t reported = UINT64_MAX;
+  do {
+    const uint64_t bytes = BytesBelow(copy);
+    if (std::exchange(reported, bytes) == bytes) continue;
+    const std::string state = fmt::format(
+        "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=900000000\nSTATUS=Repairing data.mdb, {} MiB copied",
+        bytes >> 20);
+    ::sd_notify(0, state.c_str());
+  } while (!pause.wait_for(lock, stop, kEvery, [&] { return stop.stop_requested(); }));
+}
+
 Status Salvage(const Config& config) {
   const std::string& directory = config.data_directory;
   const std::string copy = directory + "/data.new";
+  const std::jthread progress(ReportProgress, copy);
   store::StoreOptions options;
   options.map_bytes = static_cast<uint64_t>(config.map_bytes);
   options.reserve_bytes = 0;
