@@ -272,6 +272,7 @@ void PeerLink::Overtake(const strong::PeerMessage& message) {
   strong::PeerMessage copy;
   copy.heartbeat = message.heartbeat;
   copy.heartbeat_reply = message.heartbeat_reply;
+  copy.mark = message.mark;  // without it, a rolled-back node would be believed
   if (copy.Empty()) return;
   bypass_.Call("deliver", EncodeDeliver(EnvelopeNow(), copy), In(options_.probe_deadline),
                [](const Result<ByteView>& /*reply*/) {});

@@ -19,11 +19,16 @@ const strong::MemberStatus* FindMember(const strong::GroupStatus& status, NodeId
   return found == status.members.end() ? nullptr : &*found;
 }
 
+// A damaged replica has a complete log, so only the snapshot on its way tells that it lacks data.
+bool GetsSnapshot(const strong::MemberStatus& member) {
+  return member.state == raft::ProgressState::kSnapshot;
+}
+
 // It answers and has the current configuration, so it can help to commit the next one.
 bool IsHealthy(const VoterPlanInput& input, const strong::MemberStatus& member) {
   if (member.node == input.self) return true;
   return input.is_alive(member.node) && member.reachable && member.match > raft::LogIndex() &&
-         member.match >= input.status.configuration_index;
+         member.match >= input.status.configuration_index && !GetsSnapshot(member);
 }
 
 void AddMissing(const VoterPlanInput& input, VoterStep& step) {
@@ -72,7 +77,8 @@ bool CanLead(const strong::GroupStatus& status, NodeId node) {
   const strong::MemberStatus* const member = FindMember(status, node);
   return member != nullptr && member->role == raft::MemberRole::kVoter && !member->disk_blocked &&
          member->reachable && member->in_sync && !member->stalled &&
-         member->match > raft::LogIndex() && LagOf(status, *member) <= kCloseEntries;
+         member->match > raft::LogIndex() && LagOf(status, *member) <= kCloseEntries &&
+         !GetsSnapshot(*member);
 }
 
 bool VotersAre(const strong::GroupStatus& status, const std::vector<NodeId>& nodes) {

@@ -67,6 +67,8 @@ void StepToTarget(Shared& shared, Group& group) {
     group.waiting->target.clear();
     return;
   }
+  // A damaged replica must not remove the last one from which it can be rebuilt.
+  if (group.distrusted && next->voters() == 1) return;
   // A learner that lacks few entries may still lack many bytes, and commits would wait for them.
   for (const raft::Progress& member : group.core.progress()) {
     const bool promoted =

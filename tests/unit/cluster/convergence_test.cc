@@ -4,10 +4,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/cluster/voter_plan.h"
 
 namespace metaring::cluster {
 namespace {
@@ -78,6 +80,20 @@ TEST_F(ConvergenceTest, ControlNodesAreTheFirstFive) {
   Map(7, true);
   const auto control = ControlNodes(view_->map());
   EXPECT_EQ(control, (std::vector<NodeId>{NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)}));
+}
+
+TEST_F(ConvergenceTest, AReplicaThatIsBeingRebuiltNeitherLeadsNorBecomesTheOnlyOne) {
+  GroupStatus& status = Has(GroupAt(0), Role::kLeader, {1, 2});
+  strong::MemberStatus& other = status.members.back();
+  other.reachable = true;
+  const std::vector<NodeId> target{other.node};
+  const std::function<bool(NodeId)> is_alive = [](NodeId) { return true; };
+  const auto next = [&] { return NextVoters({status, target, kSelf, is_alive, {}}).voters; };
+  EXPECT_TRUE(CanLead(status, other.node));
+  EXPECT_EQ(next(), target);
+  other.state = raft::ProgressState::kSnapshot;
+  EXPECT_FALSE(CanLead(status, other.node));
+  EXPECT_EQ(next(), (std::vector{kSelf, other.node}));
 }
 
 TEST_F(ConvergenceTest, EachFounderMakesAllGroupsWithAllOfThemAndSaysSo) {

@@ -333,6 +333,24 @@ TEST_F(IntegrityOfTwo, ARolledBackNodeCatchesUp) {
   ExpectEverywhere("new");
 }
 
+TEST_F(IntegrityOfTwo, ADamagedLeaderDoesNotRemoveTheIntactReplica) {
+  Stop(second);
+  DamageRecord(second, "key-3");
+  cluster.node(second).Start();
+  Write("old", 1);
+  if (cluster.Leader() != second) {
+    ASSERT_TRUE(cluster.engine(cluster.Leader()).TransferLeadership(kGroup, NodeId(second)));
+  }
+  ASSERT_TRUE(cluster.RunUntil([&] { return Look(second).role == raft::Role::kLeader; }));
+  cluster.Run(500);
+  cluster.engine(second).Verify({});
+  ASSERT_TRUE(cluster.RunUntil([&] { return Look(second).unsound; }));
+  ASSERT_TRUE(cluster.engine(second).SetVoters(kGroup, {NodeId(second)}));
+  ExpectEverywhere("old");
+  EXPECT_EQ(Look(second).members.size(), 2U);
+  EXPECT_EQ(cluster.Stored(second, "key-3"), "old");
+}
+
 class IntegrityBeforeUpgrade : public Integrity {
  protected:
   IntegrityBeforeUpgrade() : Integrity(EngineOptions()) {}
