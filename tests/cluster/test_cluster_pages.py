@@ -167,6 +167,7 @@ class Neighbours(RepairTest):
             wait_until(lambda: node.said().count('there is no other replica') > repairs
                        or node.process.poll() is not None, 'the node has met the page')
             self.assertIsNone(node.process.poll())
+            wait_until(lambda: 'damage' in self.findings(), 'doctor reports the damage')
             self.kvctl('cluster', 'resolve', '--keep', 1, '--yes')
             for number in set(range(100)).difference(lost):
                 value = self.keyspace.get(f'{number:03}')

@@ -337,7 +337,7 @@ TEST_F(IntegrityOfTwo, ADamagedLeaderDoesNotRemoveTheIntactReplica) {
   Stop(second);
   DamageRecord(second, "key-3");
   cluster.node(second).Start();
-  Write("old", 1);
+  cluster.Run(10'000);  // a node that has just restarted accepts no transfer
   if (cluster.Leader() != second) {
     ASSERT_TRUE(cluster.engine(cluster.Leader()).TransferLeadership(kGroup, NodeId(second)));
   }
