@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Zeroed pages in data.mdb, found at the start and while the node runs."""
 
+import contextlib
 import socket
 
 from cluster_harness import metaring
@@ -163,7 +164,8 @@ class Neighbours(RepairTest):
             transaction = metaring.Transaction()
             for number in deleted:
                 transaction.delete(f'{number:03}')
-            self.client.transact('ks', transaction)
+            with contextlib.suppress(metaring.Error):  # the node may restart before it replies
+                self.client.transact('ks', transaction, timeout=10)
             wait_until(lambda: node.said().count('there is no other replica') > repairs
                        or node.process.poll() is not None, 'the node has met the page')
             self.assertIsNone(node.process.poll())
