@@ -250,13 +250,14 @@ Status KeyTreeWriter::Erase() {
 // LMDB does not tell where a page ends, but keys point into their pages. A page that this
 // transaction has changed is on the heap and need not be aligned.
 Status KeyTreeWriter::LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last) {
-  static const auto kPageBytes = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
+  static const auto kSystemPageBytes = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
   const auto address = [this] { return reinterpret_cast<uintptr_t>(cursor_.key().data()); };
   const uintptr_t start = address();
   for (;;) {
     ASSIGN_OR_RETURN(const bool moved, (cursor_.*step)());
-    if (!moved || std::max(address(), start) - std::min(address(), start) >= kPageBytes) return {};
-    if (address() / kPageBytes != start / kPageBytes) last = nullptr;
+    if (!moved || std::max(address(), start) - std::min(address(), start) >= kSystemPageBytes)
+      return {};
+    if (address() / kSystemPageBytes != start / kSystemPageBytes) last = nullptr;
     if (last != nullptr) *last = cursor_.key();
   }
 }
