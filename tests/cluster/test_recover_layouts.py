@@ -51,6 +51,20 @@ class Layouts(RecoverTest):
         self.alter('ks', 2)
         self.assert_keys('ks', 30)
 
+    def test_the_survivor_has_split_but_lacks_the_map_of_the_alter(self):
+        self.start(6, ring_size=8)
+        self.create('all', '--replicas', 6, '--write-ack', 'all_in_sync', keys=30)
+        last = self.nodes[5]  # has no replica of the map, only the file
+        old_map = (last.directory / 'data/MAP').read_bytes()
+        self.kvctl('keyspace', 'alter', 'all', '--replicas', 7)
+        wait_until(lambda: sum(each[GROUP] >> 16 == 256 for each in self.reports(last)) == 8,
+                   'every slot is split')
+        self.lose(1, 2, 3, 4, 5, 6)
+        (last.directory / 'data/MAP').write_bytes(old_map)
+        last.start()
+        self.recover('1,2,3,4,5', '--yes')
+        self.assert_keys('all', 30)
+
     def test_the_survivor_knows_of_an_alter_but_has_not_split(self):
         self.start(ring_size=8)
         self.create('ks', '--replicas', 2, keys=40)

@@ -147,15 +147,41 @@ void ExecuteAll(strong::Engine& engine, const placement::ClusterMap& map,
       forced, empty);
 }
 
+// A split can reach a survivor before the map that ordered it. If that map is lost, the keyspace's
+// data is in groups of a class that the map lacks; this adds the class again.
+void RestoreSplitClasses(placement::ClusterMap& map, const strong::SplitTable& splits) {
+  for (const placement::KeyspaceInfo& keyspace : map.keyspaces) {
+    if (placement::FindDedicatedClass(map, keyspace.id) != nullptr) continue;
+    const strong::ClassId parent = cluster::ClassIdOf(map, keyspace);
+    for (uint32_t slot = 0; slot < map.ring_size; ++slot) {
+      const GroupId shared = strong::GroupOf(parent, SlotId(static_cast<uint16_t>(slot)));
+      if (!splits.HasLeft(shared, keyspace.id)) continue;
+      placement::ReplicaClass& restored = map.classes.emplace_back();
+      restored.replicas = keyspace.options.replicas;
+      restored.write_ack = keyspace.options.write_ack;
+      restored.founded = true;
+      restored.since = map.epoch + 1;
+      restored.keyspace = keyspace.id;
+      restored.id = strong::ClassOf(splits.Owner(shared, keyspace.id)).value();
+      restored.parent = parent.value();
+      restored.splitting = true;
+      break;
+    }
+  }
+}
+
 Status FenceLostNodes(Member& member, const std::vector<NodeId>& lost, Member::TimePoint deadline) {
   // A map group that was just forced needs a log sync to elect its leader.
   const auto latest = std::min(deadline, std::chrono::steady_clock::now() + kMapLeaderWait);
   while (!member.reads().Leads(cluster::kMapGroup) && std::chrono::steady_clock::now() < latest) {
     std::this_thread::sleep_for(kMapLeaderPoll);
   }
-  return member.keeper().Change(
-      [&](cluster::ClusterState& state) { return placement::FenceLost(state.map, lost); },
-      deadline);
+  const auto fence = [&](cluster::ClusterState& state) {
+    Result<bool> fenced = placement::FenceLost(state.map, lost);
+    if (fenced && *fenced) RestoreSplitClasses(state.map, member.loop().reads().splits());
+    return fenced;
+  };
+  return member.keeper().Change(fence, deadline);
 }
 
 // The periodic sweep does the same, but only for transactions that are ten seconds old.

@@ -16,6 +16,15 @@ namespace {
 constexpr size_t kSplitQuestionsMax = 256;  // in flight, per class
 constexpr size_t kDroppedAtOnceMax = 64;
 
+// A forced recovery can lose the map that added a class, although a survivor has split its groups.
+bool HoldsLiveKeyspace(strong::Engine& engine, const placement::ClusterMap& map, GroupId group) {
+  return std::any_of(map.keyspaces.begin(), map.keyspaces.end(), [&](const auto& keyspace) {
+    const GroupId mapped =
+        strong::GroupOf(cluster::ClassIdOf(map, keyspace), strong::SlotOf(group));
+    return engine.reads().splits().Owner(mapped, keyspace.id) == group;
+  });
+}
+
 bool DestroyDroppedClasses(strong::Engine& engine, const placement::ClusterMap& map) {
   if (map.class_id_next == placement::kDedicatedClassIdMin) return true;
   size_t destroyed = 0;
@@ -24,6 +33,7 @@ bool DestroyDroppedClasses(strong::Engine& engine, const placement::ClusterMap& 
     // A higher id belongs to a map that has not arrived here yet.
     if (id < placement::kDedicatedClassIdMin || id >= map.class_id_next) continue;
     if (placement::FindClassById(map, id) != nullptr) continue;
+    if (HoldsLiveKeyspace(engine, map, group)) continue;
     engine.DestroyGroup(group, [](const Status&) {});
     if (++destroyed == kDroppedAtOnceMax) break;
   }
