@@ -52,6 +52,15 @@ std::vector<SeedFacts> AskSeeds(const client::RemoteOptions& options) {
   return seeds;
 }
 
+// In a long list, unreachable endpoints can use up the time before a live one is asked.
+std::optional<client::ClusterMap> MapFromAny(const client::RemoteOptions& options) {
+  const auto cluster = client::RemoteCluster::Open(options);
+  if (!cluster) return std::nullopt;
+  auto map = client::RemoteAdmin(**cluster).GetClusterMap((*cluster)->DefaultDeadline());
+  if (!map) return std::nullopt;
+  return *std::move(map);
+}
+
 bool IsInMap(const Checkup& checkup, const SeedFacts& seed) {
   return std::any_of(checkup.nodes.begin(), checkup.nodes.end(), [&](const NodeFacts& facts) {
     return facts.node.address == seed.endpoint.ToString();
@@ -194,6 +203,7 @@ Result<Checkup> Examine(const client::RemoteOptions& options) {
                                         seed.map->epoch > checkup.map->epoch);
     if (newer) checkup.map = seed.map;
   }
+  if (!checkup.map && checkup.seeds.size() > kAskedAtOnceMax) checkup.map = MapFromAny(options);
   if (checkup.map) checkup.nodes = FactsOf(options, *checkup.map);
   return checkup;
 }
