@@ -3,6 +3,7 @@
 
 import json
 import shutil
+import struct
 import subprocess
 
 from cluster_harness import Cluster
@@ -11,6 +12,7 @@ from node_harness import KVCTL
 from test_damage import find_all
 
 PAGE_BYTES = 4096
+LMDB_BRANCH_OR_LEAF = 0x03
 KEYS = 200
 
 
@@ -39,9 +41,20 @@ def zero_pages(node, pages):
             file.write(bytes(PAGE_BYTES))
 
 
+def is_unused(file, offset):
+    """Whether the offset is in the free space of a tree page, where LMDB leaves stale bytes."""
+    page, within = divmod(offset, PAGE_BYTES)
+    file.seek(page * PAGE_BYTES)
+    number, flags, free_end = struct.unpack('<Q2xH2xH', file.read(16))
+    return number == page and flags & LMDB_BRANCH_OR_LEAF and within < free_end
+
+
 def pages_with(node, content):
     """The pages of data.mdb that hold `content`, old versions of them included."""
-    return {offset // PAGE_BYTES for offset in find_all(data_of(node) / 'data.mdb', content)}
+    path = data_of(node) / 'data.mdb'
+    with open(path, 'rb') as file:
+        return {offset // PAGE_BYTES for offset in find_all(path, content)
+                if not is_unused(file, offset)}
 
 
 def set_aside(node):

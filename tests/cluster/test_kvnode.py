@@ -146,7 +146,7 @@ class Configuration(NodeTest):
         more = node.directory / 'conf.d'
         more.mkdir()
         (more / 'ten.toml').write_text('\n[limits]\n\nrequests_max = "many"\n')
-        self.assertIn(f'{more}/ten.toml:4: limits.requests_max must be a number', node.refuse(
+        self.assertIn(f'{more}/ten.toml:4: limits.requests_max must be an integer', node.refuse(
             status=2))
         self.assertFalse((node.directory / 'data').exists())
 
