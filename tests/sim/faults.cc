@@ -75,7 +75,9 @@ void Faults::EndAll() {
     node->Resume();
   }
   for (const auto& [id, node] : parts_.cluster.nodes) {
-    for (const auto& [other, peer] : parts_.cluster.nodes) Tell(id, other, true);
+    for (const auto& [other, peer] : parts_.cluster.nodes) {
+      Tell(id, other, !killed_.contains(other));
+    }
     // A crash may have come before one that was asked for was made.
     for (const GroupId group : parts_.groups) MakeReplica(*node, group);
   }
