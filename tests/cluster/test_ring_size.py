@@ -26,7 +26,7 @@ class RingSize(LifecycleTest):
         for _ in range(2):
             self.assertEqual(json.loads(init('--expected-nodes', 1000, '-o', 'json'))['ring_size'],
                              16_384)
-        self.assertIn('not 512', init('--expected-nodes', 17, status=1))
+        self.assertIn('cannot change to 512', init('--expected-nodes', 17, status=1))
         self.assertIn('not 256', init('--expected-nodes', 3, status=1))
 
     def ring_findings(self):

@@ -65,7 +65,8 @@ class EngineLoopTest : public testing::Test {
     auto log = log::OpenLog(log_disk, log_options);
     ASSERT_TRUE(log) << log.error().message;
     log_ = std::move(*log);
-    auto store = store::OpenLmdbStore(directory_ / "store", {.map_bytes = 1 << 30});
+    auto store =
+        store::OpenLmdbStore(directory_ / "store", {.map_bytes = 1 << 30, .on_damage = nullptr});
     ASSERT_TRUE(store) << store.error().message;
     store_ = std::move(*store);
     loop_ = std::make_unique<EngineLoop>(EngineLoop::Parts{
