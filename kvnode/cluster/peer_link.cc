@@ -49,7 +49,7 @@ Status CheckIdentity(const wire::IdentifyReply& reply, const std::string& cluste
   if (reply.node_id != static_cast<int64_t>(meant.node.value()) || reply.node_name != meant.name) {
     return Fail(
         ErrorCode::kFormatMismatch,
-        fmt::format("the node at {} is {} \"{}\", not {} \"{}\"", meant.address, reply.node_id,
+        fmt::format("the node at {} is node {} \"{}\", not {} \"{}\"", meant.address, reply.node_id,
                     Escaped(reply.node_name), meant.node.value(), meant.name));
   }
   if (lease_ms != 0 && reply.__isset.lease_ms && reply.lease_ms != lease_ms) {

@@ -27,7 +27,7 @@ class RingSize(LifecycleTest):
             self.assertEqual(json.loads(init('--expected-nodes', 1000, '-o', 'json'))['ring_size'],
                              16_384)
         self.assertIn('cannot change to 512', init('--expected-nodes', 17, status=1))
-        self.assertIn('not 256', init('--expected-nodes', 3, status=1))
+        self.assertIn('cannot change to 256', init('--expected-nodes', 3, status=1))
 
     def ring_findings(self):
         return [each for each in self.kvctl_json('doctor')['findings'] if each['check'] == 'ring']

@@ -140,12 +140,17 @@ def write_cluster(work, out, stack):
                         ['maintenance', 'on']):
             nodes.kvctl('cluster', *command)
     write_cluster_phase(nodes, work, stack, 1)
+    if version >= 2:  # a split that reaches the store
+        nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')
     for at, node in enumerate(nodes.all):  # a clean stop flushes
         nodes.ports[at] = {'clients': node.address, 'nodes': node.node_address}
         nodes.configure(at)
         node.stop()
         node.start()
         nodes.await_settled()
+    if version >= 2:  # a split and scrub markers that stay in the logs
+        nodes.kvctl('keyspace', 'alter', 'packed', '--replicas', '4', '--wait')
+        nodes.kvctl('cluster', 'verify')
     tree = write_cluster_phase(nodes, work, stack, 2)
     expected = {**describe(nodes.target), 'tree': tree, 'cluster_version': version,
                 'grants': kvctl_json('grant', 'list', *nodes.target),

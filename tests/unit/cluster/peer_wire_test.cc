@@ -135,8 +135,9 @@ std::vector<BadCase> BadShapes() {
     return r.groups[kAppendAt].append_request;
   };
   return {
-      {"groups[0].term: 2 bodies", [](R& r) { r.groups[0].__isset.vote_reply = true; }},
-      {"groups[7].term: 0 bodies", [](R& r) { r.groups[7].timeout_now = false; }},
+      {"groups[0].term: the message has 2 bodies",
+       [](R& r) { r.groups[0].__isset.vote_reply = true; }},
+      {"groups[7].term: the message has 0 bodies", [](R& r) { r.groups[7].timeout_now = false; }},
       {"groups[4].append_request.kinds: unknown value 5", [=](R& r) { append(r).kinds[0] = 5; }},
       {"groups[4].append_request.kinds: unknown value -1", [=](R& r) { append(r).kinds[2] = -1; }},
       {"groups[4].append_request.kinds: has 2; it must have 3",
