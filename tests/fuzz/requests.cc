@@ -19,7 +19,10 @@
 #include "kvnode/base/check.h"
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/node_service.h"
+#include "kvnode/server/api/recovery_service.h"
+#include "kvnode/server/api/repair_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/unit/server/alone_replicas.h"
@@ -61,7 +64,8 @@ class Node {
       : replicas_(kRingSize, kSegmentBytes),
         membership_({config_, clock_, keyspaces_, grants_, TheThreads().fibers, settings_}),
         front_({grants_, keyspaces_, counters_, TheThreads().fibers, TheThreads().node_fibers,
-                TheThreads().reads, TheThreads().admins, clock_}) {
+                TheThreads().reads, TheThreads().admins, clock_, readiness_}) {
+    readiness_.Opened();
     keyspaces_.Publish({server::AloneReplicas::KeyspaceOf("ks", 1, placement::Placement::kWhole)},
                        replicas_.parts());
     facts_.node = NodeId(1);
@@ -78,6 +82,9 @@ class Node {
     AddKvMethods(front_, clients_);
     AddAdminMethods(front_, clients_, keyspaces_, grants_, membership_);
     AddStatusMethods(front_, clients_, membership_, facts_, clock_);
+    AddLifecycleMethods(front_, clients_, membership_, clock_);
+    AddRecoveryMethods(front_, clients_, membership_);
+    AddRepairMethods(front_, clients_, membership_, config_);
     AddInfoMethods(front_, clients_, facts_, membership_);
     AddNodeMethods(front_, nodes_, facts_, membership_);
     AddMethodsElsewhere(front_, clients_, nodes_);
@@ -94,6 +101,7 @@ class Node {
   server::KeyspaceTable keyspaces_;
   const cluster::OwnSettings settings_;
   server::Membership membership_;
+  server::Readiness readiness_{membership_, clock_, false};
   server::Counters counters_;
   server::NodeFacts facts_;
   server::Front front_;

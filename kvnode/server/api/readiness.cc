@@ -28,7 +28,7 @@ Status Readiness::CheckServes(Rpc rpc) const {
   if (!opened_) {
     return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
   }
-  if (!WorksWithoutCluster(rpc)) RETURN_IF_ERROR(membership_.Need());
+  if (needs_cluster_ && !WorksWithoutCluster(rpc)) RETURN_IF_ERROR(membership_.Need());
   return {};
 }
 

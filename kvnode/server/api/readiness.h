@@ -25,9 +25,9 @@ class Readiness {
   // A restarted node that cannot reach a majority trusts its own map after this long.
   static constexpr std::chrono::seconds kMapWaitMax{3};
 
-  // Both outlive it.
-  Readiness(const Membership& membership, const Clock& clock)
-      : membership_(membership), clock_(clock) {}
+  // Both outlive it. `needs_cluster` is false if keyspaces are served without a cluster map.
+  Readiness(const Membership& membership, const Clock& clock, bool needs_cluster = true)
+      : membership_(membership), clock_(clock), needs_cluster_(needs_cluster) {}
 
   // The node has opened its data directory, or has found that it belongs to no cluster yet.
   void Opened();
@@ -43,6 +43,7 @@ class Readiness {
 
   const Membership& membership_;
   const Clock& clock_;
+  const bool needs_cluster_;
   std::atomic<bool> opened_{false};
   std::atomic<int64_t> opened_at_ns_{0};
   mutable std::atomic<bool> map_is_current_{false};  // never reset
