@@ -203,6 +203,7 @@ Result<std::vector<Block>> Filesystem::ReadBlocks(const Node& node, uint64_t fir
   return blocks;
 }
 
+// NOLINTNEXTLINE(readability-make-member-function-const): it changes the open file.
 Status Filesystem::Flush(Ino ino) {
   const auto file = files.Find(ino);
   // What has no name any more does not outlive a crash, stored or not.

@@ -19,17 +19,17 @@ namespace {
 constexpr int64_t kDeadlineMsMax = kRequestDeadlineMax.count();
 
 // Where a value is, for messages.
-struct Place {
+struct SettingOrigin {
   std::string file;
   const toml::value& value;
 };
 
-tl::unexpected<Error> Wrong(const Place& at, const std::string& what) {
+tl::unexpected<Error> Wrong(const SettingOrigin& at, const std::string& what) {
   return Fail(ErrorCode::kInvalidArgument,
               fmt::format("{}:{}: {}", at.file, at.value.location().line(), what));
 }
 
-Result<std::string> StringAt(const Place& at, const std::string& key) {
+Result<std::string> StringAt(const SettingOrigin& at, const std::string& key) {
   if (!at.value.is_string()) return Wrong(at, key + " must be a string in quotes");
   std::string text = at.value.as_string().str;
   if (text.empty()) return Wrong(at, key + " must not be empty");
@@ -37,14 +37,14 @@ Result<std::string> StringAt(const Place& at, const std::string& key) {
 }
 
 // A path is relative to the directory of the file that names it.
-Status SetPath(const Place& at, const std::string& key, std::string& to) {
+Status SetPath(const SettingOrigin& at, const std::string& key, std::string& to) {
   ASSIGN_OR_RETURN(const std::string text, StringAt(at, key));
   const auto directory = std::filesystem::path(at.file).parent_path();
   to = std::filesystem::path(ResolvePath(text, directory)).lexically_normal().string();
   return {};
 }
 
-Status SetEndpoints(const Place& at, NodeList& to) {
+Status SetEndpoints(const SettingOrigin& at, NodeList& to) {
   const std::string directory = std::filesystem::path(at.file).parent_path().string();
   if (!at.value.is_array() && !at.value.is_string()) {
     return Wrong(at, "endpoints must be a list of \"HOST:PORT\"");
@@ -60,7 +60,7 @@ Status SetEndpoints(const Place& at, NodeList& to) {
   return {};
 }
 
-Status SetDeadline(const Place& at, std::chrono::milliseconds& to) {
+Status SetDeadline(const SettingOrigin& at, std::chrono::milliseconds& to) {
   if (!at.value.is_integer() || at.value.as_integer() < 1 ||
       at.value.as_integer() > kDeadlineMsMax) {
     return Wrong(at, fmt::format("deadline_ms must be an integer from 1 to {}", kDeadlineMsMax));
@@ -69,7 +69,7 @@ Status SetDeadline(const Place& at, std::chrono::milliseconds& to) {
   return {};
 }
 
-Status SetReadMode(const Place& at, std::optional<ReadMode>& to) {
+Status SetReadMode(const SettingOrigin& at, std::optional<ReadMode>& to) {
   ASSIGN_OR_RETURN(const std::string text, StringAt(at, "read_mode"));
   Result<ReadMode> mode = ParseReadMode(text);
   if (!mode) return Wrong(at, mode.error().message);
@@ -77,7 +77,7 @@ Status SetReadMode(const Place& at, std::optional<ReadMode>& to) {
   return {};
 }
 
-Status SetKey(const Place& at, const std::string& key, ClientConfig& to) {
+Status SetKey(const SettingOrigin& at, const std::string& key, ClientConfig& to) {
   const std::map<std::string, std::string*> paths = {{"ca", &to.ca_file},
                                                      {"cert", &to.certificate_file},
                                                      {"certificate", &to.certificate_file},

@@ -112,14 +112,14 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
   }
   text += fmt::format("surviving nodes: {}; groups without a majority: {}\n\n",
                       survey.survivors.size(), plan.without_majority);
-  constexpr auto kRow = "{:<24} {:>8} {:>6}  {}\n";
-  text += fmt::format(kRow, "KEYSPACE", "REPLICAS", "SLOTS", "AFTER RECOVERY");
+  constexpr auto kLossRow = "{:<24} {:>8} {:>6}  {}\n";
+  text += fmt::format(kLossRow, "KEYSPACE", "REPLICAS", "SLOTS", "AFTER RECOVERY");
   for (const KeyspaceLoss& each : plan.keyspaces) {
     for (auto at = each.slots.rbegin(); at != each.slots.rend(); ++at) {
       const bool first = at == each.slots.rbegin();
       // "No loss" is said only of a whole keyspace.
       const bool part = !first && at->first == Loss::kNone;
-      text += fmt::format(kRow, first ? Shown(each.name) : "",
+      text += fmt::format(kLossRow, first ? Shown(each.name) : "",
                           first ? std::to_string(each.replicas) : "", at->second,
                           part ? "intact" : LossText(at->first));
     }

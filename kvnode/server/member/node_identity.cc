@@ -34,7 +34,7 @@ std::optional<ByteView> TakeLine(ByteView& text, ByteView head) {
 }
 
 template <typename Number>
-std::optional<Number> NumberOf(const std::optional<ByteView>& digits, int base = 10) {
+std::optional<Number> ParseDigits(const std::optional<ByteView>& digits, int base = 10) {
   Number number = 0;
   if (!digits) return std::nullopt;
   const char* const last = digits->data() + digits->size();
@@ -97,7 +97,7 @@ Bytes EncodeIdentity(const NodeIdentity& identity) {
 
 Result<NodeIdentity> DecodeIdentity(const std::string& where, ByteView text) {
   const ByteView whole = text;
-  const auto version = NumberOf<uint32_t>(TakeLine(text, kHead));
+  const auto version = ParseDigits<uint32_t>(TakeLine(text, kHead));
   if (version && *version != kVersion && *version != kVersionWithoutDirectory) {
     return Fail(ErrorCode::kFormatMismatch,
                 fmt::format("{}/NODE has format version {}, but this program supports version {}",
@@ -105,10 +105,10 @@ Result<NodeIdentity> DecodeIdentity(const std::string& where, ByteView text) {
   }
   NodeIdentity identity;
   const auto cluster = TakeLine(text, "cluster ");
-  const auto id = NumberOf<uint64_t>(TakeLine(text, "id "));
+  const auto id = ParseDigits<uint64_t>(TakeLine(text, "id "));
   if (version && cluster && cluster->size() == kIdDigits && id) {
     identity = {Bytes(*cluster), *id,
-                NumberOf<uint64_t>(TakeLine(text, "directory "), 16).value_or(0)};
+                ParseDigits<uint64_t>(TakeLine(text, "directory "), 16).value_or(0)};
     if (EncodeIdentity(identity) == whole) return identity;
   }
   return Fail(ErrorCode::kFormatMismatch, fmt::format("{}/NODE is damaged", where));
