@@ -159,7 +159,7 @@ class Taking {
       return false;
     }
     if (Escaped(text, text.size()) != text) {
-      why_ = fmt::format("\"{}\" contains a backslash or an unprintable character", Escaped(text));
+      why_ = "the value contains a backslash or an unprintable character";
       return false;
     }
     const auto& choices = option_.choices;

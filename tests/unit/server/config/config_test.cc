@@ -117,9 +117,8 @@ TEST_F(ConfigFiles, RefuseWrongTypesAndValuesOutOfRange) {
   EXPECT_EQ(RefusalOf("[node]\nid = 0\n").find("kvnode.toml:2: node.id must be"), 0U);
   EXPECT_EQ(RefusalOf("[node]\nid = 1.5\n").find("kvnode.toml:2: node.id must be"), 0U);
   EXPECT_EQ(RefusalOf("[node]\nrack = 3\n"), "kvnode.toml:2: node.rack must be a string in quotes");
-  EXPECT_EQ(
-      RefusalOf("[node]\nrack = \"a\\nb\"\n"),
-      "kvnode.toml:2: node.rack: \"a\\x0ab\" contains a backslash or an unprintable character");
+  EXPECT_EQ(RefusalOf("[node]\nrack = \"a\\nb\"\n"),
+            "kvnode.toml:2: node.rack: the value contains a backslash or an unprintable character");
   EXPECT_EQ(RefusalOf("[tls]\nallow_tls12 = 1\n"),
             "kvnode.toml:2: tls.allow_tls12 must be true or false");
   EXPECT_EQ(RefusalOf("[logging]\nlevel = \"loud\"\n"),
