@@ -67,6 +67,13 @@ struct RequestId {
   3: optional i64 lowest_outstanding  // the client retries nothing below it any more; default 0
 }
 
+// How many replicas of an EVENTUAL keyspace must answer a request.
+enum Consistency {
+  ONE = 1,
+  QUORUM = 2,  // more than half
+  ALL = 3,
+}
+
 // How far a read may be behind.
 enum ReadMode {
   LEASE = 1,       // linearizable, by the leader's lease; without one as READ_INDEX
@@ -288,7 +295,7 @@ struct HealthCheckReply {
 
 enum Mode {
   STRONG = 1,    // linearizable
-  EVENTUAL = 2,  // not served yet: UNSUPPORTED
+  EVENTUAL = 2,  // available without a majority; needs cluster version 2
 }
 enum WriteAck {
   MAJORITY = 1,
@@ -322,6 +329,9 @@ struct Keyspace {
   // A restore or copy is filling it, or was interrupted; a mark of what it is filled from, not 0.
   // Absent: it is whole.
   10: optional i64 filled_from
+  110: optional Consistency consistency  // EVENTUAL: of requests that name none; default QUORUM
+  // Mode EVENTUAL with 10 to 100 replicas: this field has the number, and `replicas` is 9.
+  111: optional i32 many_replicas
 }
 enum NodeState {
   JOINING = 1,  // it has slots, and is still being filled
@@ -376,6 +386,18 @@ struct DedicatedClass {
   6: optional bool splitting      // some slots may still be in the shared class; absent: false
   7: optional i64 since           // epoch of the map that first had it
 }
+// A copy of the ring that determines the replicas of EVENTUAL keyspaces.
+struct EventualLayout {
+  1: optional list<i32> token_slots  // as in ClusterMapReply; both absent: the map's own tokens
+  2: optional list<i64> token_nodes
+  3: optional map<i64, string> racks  // by node; nodes without a rack are left out
+  4: optional map<i32, i32> replicas  // by keyspace id
+}
+struct EventualPlacement {
+  1: optional i64 epoch              // of the map in which a move last began or ended
+  2: optional EventualLayout current_layout  // holds the data
+  3: optional EventualLayout next_layout     // the data is being copied to it; absent: no move
+}
 struct ClusterMapRequest {
 }
 struct ClusterMapReply {
@@ -394,6 +416,7 @@ struct ClusterMapReply {
   31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
   40: optional list<DedicatedClass> dedicated_classes
   41: optional i32 class_id_next    // id of the next dedicated class; absent: 256
+  110: optional EventualPlacement eventual  // absent: there is no EVENTUAL keyspace
 }
 
 struct KeyspaceCreateRequest {
@@ -426,7 +449,7 @@ struct KeyspaceFinishReply {
 // are added or removed in the background. Needs cluster version 2.
 struct KeyspaceAlterRequest {
   1: optional string name
-  2: optional i32 replicas        // 1 to 9
+  2: optional i32 replicas        // 1 to 9; mode EVENTUAL: up to the number of nodes, at most 100
   3: optional i32 deadline_ms
 }
 struct KeyspaceAlterReply {
@@ -551,6 +574,17 @@ struct StoppedReplica {
   1: optional i32 group            // 32 bits
   2: optional string reason        // one sentence for a person
 }
+// A node's part in the EVENTUAL keyspaces.
+struct EventualStatus {
+  1: optional i64 hints            // writes that it keeps for replicas that were unreachable
+  2: optional i64 hint_bytes
+  // Each of its slots was found equal on all replicas at this time or later, in ms since 1970.
+  // Absent: some slot has not been since the node started.
+  3: optional i64 agreed_at_ms
+  4: optional i64 incoming         // slots that it is still copying from other nodes
+  5: optional i64 outgoing         // slots that it no longer owns and is still handing over
+  6: optional string failure       // why it does not serve these keyspaces; absent: it does
+}
 struct NodeStatusRequest {
   1: optional bool settings       // the reply is to have them; absent: false
 }
@@ -578,6 +612,22 @@ struct NodeStatusReply {
   30: optional i64 moving          // groups that it leads whose members differ from the ring's
   // Of the map's leader: groups of the whole cluster that are not known to match the ring.
   31: optional i64 cluster_moving
+  110: optional EventualStatus eventual  // absent: there is no EVENTUAL keyspace
+}
+
+// Compares the answering node's slots of an EVENTUAL keyspace with their other replicas, and
+// exchanges the records that differ.
+struct KeyspaceRepairRequest {
+  1: optional string name
+  2: optional bool start           // absent: only report progress
+}
+struct KeyspaceRepairReply {
+  1: optional bool running
+  2: optional i64 slots            // of the last pass; absent: none was started since the node was
+  3: optional i64 slots_done       // the failed ones included
+  4: optional i64 slots_failed     // a replica did not answer
+  5: optional i64 records          // that differed
+  6: optional i64 bytes            // that were exchanged
 }
 
 // Compares the replicas of the groups that the node leads, at the same log index. A group is one
@@ -652,6 +702,12 @@ struct ReplicaView {
   2: optional bool voter           // else a learner
   3: optional i64 match            // the last entry that it is known to have; by the leader alone
 }
+// What one node has of a key of an EVENTUAL keyspace.
+struct EventualKeyStatus {
+  1: optional string version       // for a person; absent: it has no record of the key
+  2: optional i32 values           // 0: a tombstone; more than 1: siblings
+  3: optional map<i64, i64> hints  // by the node that they are for: pending hints of the key
+}
 struct SlotStatusReply {
   1: optional i32 slot
   2: optional list<i64> replicas   // where the ring wants them, the preferred leader first
@@ -661,6 +717,7 @@ struct SlotStatusReply {
   6: optional i64 applied          // entry up to which the answering replica has everything
   7: optional list<ReplicaView> members  // as the answering replica knows them
   8: optional i64 version          // of the key's record in the answering replica; absent: none
+  110: optional EventualKeyStatus eventual  // mode EVENTUAL, where `role` is NONE
 }
 
 // Hands the leadership of a slot on; asked of its leader. Done when the reply comes.
@@ -754,6 +811,7 @@ service Kv {
   KeyspaceDropReply keyspace_drop(1: KeyspaceDropRequest request) throws (1: KvError error)
   KeyspaceFinishReply keyspace_finish(1: KeyspaceFinishRequest request) throws (1: KvError error)
   KeyspaceAlterReply keyspace_alter(1: KeyspaceAlterRequest request) throws (1: KvError error)
+  KeyspaceRepairReply keyspace_repair(1: KeyspaceRepairRequest request) throws (1: KvError error)
 
   GrantSetReply grant_set(1: GrantSetRequest request) throws (1: KvError error)
   GrantListReply grant_list(1: GrantListRequest request) throws (1: KvError error)

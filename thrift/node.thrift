@@ -39,6 +39,10 @@ struct NodeReport {
   6: optional i64 drained_digest  // of those groups; 64 bits
   7: optional bool nearly_full
   8: optional i64 moving          // groups that it leads whose members differ from the ring
+  // Eventual keyspaces.
+  110: optional i64 eventual_epoch     // of the map that the next two refer to
+  111: optional i64 eventual_incoming  // slots that it is still copying
+  112: optional i64 eventual_outgoing  // slots and hints that it is still handing over
 }
 struct HeartbeatRequest {
   1: optional string cluster_id
@@ -304,6 +308,20 @@ struct SlotStepReply {
   4: optional TransactionId floor
 }
 
+// --- eventual keyspaces --------------------------------------------------------------------------
+
+// From cluster version 2 on. Fields 1 to 6 are as in DeliverRequest.
+struct EventualDeliverRequest {
+  1: optional string cluster_id
+  2: optional i64 from_node
+  3: optional i64 to_node
+  4: optional i64 map_epoch
+  5: optional i64 directory
+  6: optional i64 replaced_epoch
+  7: optional list<binary> messages  // as kvnode/eventual encodes them; none: only a sign of life
+  20: optional i32 cluster_version_max
+}
+
 service Node {
   IdentifyReply identify(1: IdentifyRequest request) throws (1: kv.KvError error)
   HeartbeatReply heartbeat(1: HeartbeatRequest request) throws (1: kv.KvError error)
@@ -311,6 +329,8 @@ service Node {
   // BUSY: too much waits for this node's engine; it is lost, as if the network had lost it.
   // Sent as a oneway message it is not answered: the answer to a later one stands for it.
   DeliverReply deliver(1: DeliverRequest request) throws (1: kv.KvError error)
+  // The same for the drivers of eventual keyspaces, on a connection of their own.
+  DeliverReply eventual_deliver(1: EventualDeliverRequest request) throws (1: kv.KvError error)
   FetchMapReply fetch_map(1: FetchMapRequest request) throws (1: kv.KvError error)
   AdoptReply adopt(1: AdoptRequest request) throws (1: kv.KvError error)
   // May be sent again, whatever came of it. UNAVAILABLE: this node does not lead the group.

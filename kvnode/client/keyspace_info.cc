@@ -7,16 +7,22 @@
 
 namespace metaring::client {
 
-Status ValidateKeyspaceOptions(const KeyspaceOptions& options) {
+Status ValidateClusterKeyspace(const KeyspaceOptions& options) {
   RETURN_IF_ERROR(placement::ValidateKeyspaceProperties(options));
   if (options.compression_bytes_min > state::kValueBytesMax) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("keyspace.compression_bytes_min is {}; the limit is {}",
                             options.compression_bytes_min, state::kValueBytesMax));
   }
+  return {};
+}
+
+Status ValidateKeyspaceOptions(const KeyspaceOptions& options) {
+  RETURN_IF_ERROR(ValidateClusterKeyspace(options));
   if (options.mode == Mode::kEventual) {
     return Fail(ErrorCode::kUnsupported,
-                "keyspace mode eventual is not supported yet; use mode strong");
+                "an embedded store has only one replica and cannot hold an eventual keyspace; use "
+                "mode strong, or a cluster");
   }
   return {};
 }

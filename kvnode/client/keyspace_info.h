@@ -13,6 +13,7 @@
 namespace metaring::client {
 
 using placement::Compression;
+using placement::Consistency;
 using placement::KeyspaceInfo;
 using placement::KeyspaceOptions;
 using placement::kReplicasMax;
@@ -29,7 +30,9 @@ inline KeyspaceOptions VolumeKeyspaceOptions() {
 }
 
 // As placement::ValidateKeyspaceProperties, with the largest value as the limit of
-// compression_bytes_min; kUnsupported for Mode::kEventual, which no node serves yet.
+// compression_bytes_min; kInvalidArgument otherwise.
+Status ValidateClusterKeyspace(const KeyspaceOptions& options);
+// The same for an embedded store, where Mode::kEventual is kUnsupported.
 Status ValidateKeyspaceOptions(const KeyspaceOptions& options);
 
 }  // namespace metaring::client

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -41,6 +42,17 @@ struct StoppedReplica {
   std::string reason;
 };
 
+// A node's part in the eventual keyspaces.
+struct EventualStatus {
+  uint64_t hints = 0;  // writes that it keeps for replicas that were unreachable
+  uint64_t hint_bytes = 0;
+  // Each of its slots was found equal on all replicas at this wall-clock time or later.
+  std::optional<std::chrono::milliseconds> agreed_at{};
+  uint64_t incoming = 0;  // slots that it is still copying from other nodes
+  uint64_t outgoing = 0;  // slots that it no longer owns and is still handing over
+  std::string failure{};  // why it does not serve these keyspaces; empty: it does
+};
+
 struct NodeStatus {
   NodeId node;
   int64_t map_epoch = 0;          // of the map that it goes by
@@ -63,6 +75,7 @@ struct NodeStatus {
   uint64_t moving = 0;  // groups that it leads whose members differ from the ring's
   // Of the map's leader: groups of the whole cluster that are not known to match the ring.
   std::optional<uint64_t> cluster_moving{};
+  std::optional<EventualStatus> eventual{};  // if the cluster has an eventual keyspace
 };
 
 enum class ReplicaRole : uint8_t { kNone = 0, kFollower = 1, kCandidate = 2, kLeader = 3 };
@@ -71,6 +84,13 @@ struct ReplicaView {
   NodeId node;
   bool voter = false;             // else a learner
   std::optional<uint64_t> match;  // the last entry that it is known to have; by the leader alone
+};
+
+// What one node has of a key of an eventual keyspace.
+struct EventualKeyStatus {
+  std::string version{};               // for a person; empty: it has no record of the key
+  uint32_t values = 0;                 // 0: a tombstone; more than 1: siblings
+  std::map<NodeId, uint64_t> hints{};  // by the node that they are for
 };
 
 // What the answering node has of the slot of a key.
@@ -83,6 +103,7 @@ struct SlotStatus {
   uint64_t applied = 0;  // entry up to which the answering replica has everything
   std::vector<ReplicaView> members;
   std::optional<uint64_t> version;  // of the key's record; nothing: no record there
+  std::optional<EventualKeyStatus> eventual{};
 };
 
 }  // namespace metaring::client

@@ -16,6 +16,7 @@
 #include "kvnode/base/board.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/cluster/cluster_state.h"
+#include "kvnode/placement/eventual_ring.h"
 #include "kvnode/placement/ring.h"
 
 namespace metaring::cluster {
@@ -24,7 +25,8 @@ namespace metaring::cluster {
 class MapView {
  public:
   // With a valid map.
-  explicit MapView(ClusterState state) : state_(std::move(state)), ring_(state_.map) {
+  explicit MapView(ClusterState state)
+      : state_(std::move(state)), ring_(state_.map), eventual_(state_.map) {
     for (const placement::ClusterNode& node : state_.map.nodes) {
       nodes_.emplace(node.id, &node);
       replaced_epoch_ = std::max(replaced_epoch_, node.directory_since);
@@ -37,6 +39,7 @@ class MapView {
   const ClusterState& state() const { return state_; }
   const placement::ClusterMap& map() const { return state_.map; }
   const placement::Ring& ring() const { return ring_; }
+  const placement::EventualRing& eventual() const { return eventual_; }
   int64_t epoch() const { return state_.map.epoch; }
   // The last in which a node's data directory was replaced; 0: none was.
   int64_t replaced_epoch() const { return replaced_epoch_; }
@@ -49,6 +52,7 @@ class MapView {
  private:
   const ClusterState state_;
   const placement::Ring ring_;
+  const placement::EventualRing eventual_;
   std::unordered_map<NodeId, const placement::ClusterNode*> nodes_;
   int64_t replaced_epoch_ = 0;
 };

@@ -23,6 +23,7 @@ strong::ClassId ClassIdOf(uint32_t replicas, placement::WriteAck write_ack) {
 
 strong::ClassId ClassIdOf(const placement::ClusterMap& map,
                           const placement::KeyspaceInfo& keyspace) {
+  if (keyspace.options.IsEventual()) return kNoClass;
   const placement::ReplicaClass* const own = placement::FindDedicatedClass(map, keyspace.id);
   if (own == nullptr) return ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack);
   return strong::ClassId(own->splitting ? own->parent : own->id);

@@ -24,6 +24,8 @@ strong::ClassId ClassIdOf(uint32_t replicas, placement::WriteAck write_ack);
 inline strong::ClassId ClassIdOf(const placement::ReplicaClass& replica_class) {
   return strong::ClassId(placement::ClassId(replica_class));
 }
+// No map has this class. Eventual keyspaces belong to it, because they have no Raft groups.
+inline constexpr strong::ClassId kNoClass{placement::kDedicatedClassIdMin - 1};
 // The class to send requests for a keyspace to. During a split this is the shared class, whose
 // replicas know which slots have moved (strong::SplitTable).
 strong::ClassId ClassIdOf(const placement::ClusterMap& map,

@@ -9,6 +9,7 @@
 
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/placement/allocation.h"
+#include "kvnode/placement/eventual_move.h"
 #include "kvnode/rpc/identity.h"
 
 namespace metaring::cluster {
@@ -135,8 +136,9 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
                                  const placement::KeyspaceOptions& options,
                                  const std::vector<NodeId>& founders) {
   RETURN_IF_ERROR(placement::ValidateKeyspaceName(name));
-  RETURN_IF_ERROR(client::ValidateKeyspaceOptions(options));
+  RETURN_IF_ERROR(client::ValidateClusterKeyspace(options));
   ClusterMap& map = state.map;
+  if (options.IsEventual()) RETURN_IF_ERROR(CheckEventualReplicas(map, options.replicas));
   if (FindKeyspace(map, name) != map.keyspaces.end()) {
     return Fail(ErrorCode::kExists, "keyspace \"" + name + "\" exists already");
   }
@@ -148,7 +150,9 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
   KeyspaceInfo info{name, map.keyspace_id_next, options};
   map.keyspace_id_next = KeyspaceId(info.id.value() + 1);
   map.keyspaces.push_back(info);
-  if (FindClass(map, options.replicas, options.write_ack) == map.classes.end()) {
+  if (options.IsEventual()) {
+    placement::PlaceEventualKeyspaces(map);
+  } else if (FindClass(map, options.replicas, options.write_ack) == map.classes.end()) {
     map.classes.push_back({options.replicas, options.write_ack, founders, false, map.epoch + 1});
   }
   return info;
@@ -160,6 +164,7 @@ Status DropKeyspace(ClusterState& state, const std::string& name) {
   std::erase_if(state.map.classes,
                 [&](const ReplicaClass& each) { return each.keyspace == found->id; });
   state.map.keyspaces.erase(found);
+  placement::PlaceEventualKeyspaces(state.map);
   return {};
 }
 

@@ -15,6 +15,14 @@
 
 namespace metaring::cluster {
 
+// A node's part in the eventual keyspaces.
+struct EventualReport {
+  int64_t map_epoch = 0;  // of the map that the counts refer to; 0: there is no report
+  uint64_t incoming = 0;  // slots that it is still copying
+  uint64_t outgoing = 0;  // slots that it no longer owns, and hints, that it must still hand over
+  friend bool operator==(const EventualReport&, const EventualReport&) = default;
+};
+
 struct NodeReport {
   int64_t map_epoch = 0;  // of the map that the counts refer to; 0: there is no report
   uint64_t replicas = 0;
@@ -25,6 +33,7 @@ struct NodeReport {
   uint64_t drained = 0;         // the committed configuration has no leaving node
   uint64_t drained_digest = 0;  // sum of GroupDigest over the drained groups
   bool nearly_full = false;
+  EventualReport eventual{};
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };
 

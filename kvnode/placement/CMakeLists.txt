@@ -4,4 +4,5 @@ metaring_library(metaring_placement
           cluster_version.cc node_changes.cc
           preference.cc rack_share.cc refinement.cc ring.cc slot.cc unit_ring.cc
           dedicated_class.cc fence.cc
+          eventual_move.cc eventual_ring.cc
   DEPS metaring_base)

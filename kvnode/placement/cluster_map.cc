@@ -9,6 +9,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/placement/eventual_move.h"
 
 namespace metaring::placement {
 namespace {
@@ -235,6 +236,7 @@ Status ValidateMap(const ClusterMap& map) {
   RETURN_IF_ERROR(ValidateNodes(map, by_id));
   RETURN_IF_ERROR(ValidateTokens(map, by_id));
   RETURN_IF_ERROR(ValidateClasses(map, by_id));
+  RETURN_IF_ERROR(ValidateEventualPlacement(map));
   return ValidateKeyspaces(map);
 }
 

@@ -7,6 +7,8 @@
 #define METARING_KVNODE_PLACEMENT_CLUSTER_MAP_H_
 
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -110,6 +112,23 @@ struct ClusterPolicy {
   friend bool operator==(const ClusterPolicy&, const ClusterPolicy&) = default;
 };
 
+// A copy of the ring and of the replication factors, which determines the replicas of eventual
+// keyspaces.
+struct EventualLayout {
+  std::vector<Token> tokens{};
+  std::map<NodeId, std::string> racks{};      // of the nodes that have tokens and a rack
+  std::map<KeyspaceId, uint32_t> replicas{};  // of every eventual keyspace
+  friend bool operator==(const EventualLayout&, const EventualLayout&) = default;
+};
+
+// Where eventual keyspaces are stored (eventual_move.h). It is empty while there are none.
+struct EventualPlacement {
+  int64_t epoch = 0;                     // of the map in which a move last began or ended
+  EventualLayout current{};              // these replicas hold the data
+  std::optional<EventualLayout> next{};  // the data is being copied to these
+  friend bool operator==(const EventualPlacement&, const EventualPlacement&) = default;
+};
+
 struct ClusterMap {
   std::string cluster_id;                 // 32 hex digits
   int64_t epoch = 0;                      // grows with every change of the map
@@ -127,6 +146,7 @@ struct ClusterMap {
   uint32_t version = kClusterVersion1;  // the cluster version; never decreases
   ClusterPolicy policy{};
   std::vector<NodeId> full_nodes{};  // nearly out of space, so they get no new replicas; in order
+  EventualPlacement eventual{};
 };
 
 // Nothing when `map` has no such node.

@@ -7,6 +7,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/placement/cluster_version.h"
+#include "kvnode/placement/eventual_move.h"
 
 namespace metaring::placement {
 namespace {
@@ -81,7 +82,11 @@ Result<bool> AlterReplicas(ClusterMap& map, const std::string& name, uint32_t re
   altered.replicas = replicas;
   RETURN_IF_ERROR(ValidateKeyspaceProperties(altered));
   if (keyspace->options.replicas == replicas) return false;
-  if (FindDedicatedClass(map, keyspace->id) == nullptr) {
+  if (altered.IsEventual()) {
+    // Lowering the factor is always possible, even if it stays above the number of nodes.
+    if (replicas > keyspace->options.replicas)
+      RETURN_IF_ERROR(CheckEventualReplicas(map, replicas));
+  } else if (FindDedicatedClass(map, keyspace->id) == nullptr) {
     RETURN_IF_ERROR(AddDedicatedClass(map, *keyspace));
   }
   keyspace->options = altered;

@@ -22,6 +22,15 @@ Status OneOf(const char* property, Enum value, Enum first, Enum last) {
 
 }  // namespace
 
+std::string_view ConflictName(Conflict conflict) {
+  return conflict == Conflict::kSiblings ? "siblings" : "lww";
+}
+
+std::string_view ConsistencyName(Consistency consistency) {
+  if (consistency == Consistency::kOne) return "one";
+  return consistency == Consistency::kAll ? "all" : "quorum";
+}
+
 Status ValidateKeyspaceName(const std::string& name) {
   const bool allowed = name.find_first_not_of(kNameCharacters) == std::string::npos;
   if (!name.empty() && name.size() <= kNameBytesMax && allowed && name[0] != '.') return {};
@@ -38,13 +47,22 @@ Status ValidateKeyspaceProperties(const KeyspaceOptions& options) {
   RETURN_IF_ERROR(OneOf("conflict", options.conflict, Conflict::kLww, Conflict::kSiblings));
   RETURN_IF_ERROR(
       OneOf("compression", options.compression, Compression::kNone, Compression::kZstd));
-  if (options.replicas < 1 || options.replicas > kReplicasMax) {
+  RETURN_IF_ERROR(OneOf("consistency", options.consistency, Consistency::kOne, Consistency::kAll));
+  const uint32_t replicas_max = options.IsEventual() ? kEventualReplicasMax : kReplicasMax;
+  if (options.replicas < 1 || options.replicas > replicas_max) {
     return Fail(
         ErrorCode::kInvalidArgument,
-        fmt::format("keyspace.replicas is {}; it must be 1 to {}", options.replicas, kReplicasMax));
+        fmt::format("keyspace.replicas is {}; it must be 1 to {}", options.replicas, replicas_max));
   }
   if (options.mode == Mode::kStrong && options.conflict != Conflict::kLww) {
     return Fail(ErrorCode::kInvalidArgument, "keyspace.conflict is only for mode eventual");
+  }
+  if (options.mode == Mode::kStrong && options.consistency != Consistency::kQuorum) {
+    return Fail(ErrorCode::kInvalidArgument, "keyspace.consistency is only for mode eventual");
+  }
+  if (options.IsEventual() && options.write_ack != WriteAck::kMajority) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "keyspace.write_ack is only for mode strong; set the consistency level instead");
   }
   return {};
 }

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
@@ -22,14 +23,17 @@ enum class Placement : uint8_t {
   kWhole = 3,   // the keyspace's id: all its keys are in one slot
 };
 enum class Conflict : uint8_t { kLww = 1, kSiblings = 2 };
+// How many replicas of an eventual keyspace must answer a request.
+enum class Consistency : uint8_t { kOne = 1, kQuorum = 2, kAll = 3 };
 enum class Compression : uint8_t { kNone = 0, kZstd = 1 };
 
-inline constexpr uint32_t kReplicasMax = 9;
+inline constexpr uint32_t kReplicasMax = 9;  // of a strong keyspace
+inline constexpr uint32_t kEventualReplicasMax = 100;
 
 // Who opens a keyspace may trust these: they were validated before they were stored.
 struct KeyspaceOptions {
   Mode mode = Mode::kStrong;  // fixed at creation, as are placement, conflict and compression
-  uint32_t replicas = 3;      // wanted, 1 to kReplicasMax; effective: no more than there are nodes
+  uint32_t replicas = 3;      // wanted, from 1; effective: no more than there are nodes
   WriteAck write_ack = WriteAck::kMajority;
   Placement placement = Placement::kKey;
   Conflict conflict = Conflict::kLww;  // of mode eventual; mode strong has only the default
@@ -37,6 +41,9 @@ struct KeyspaceOptions {
   uint32_t compression_bytes_min = 512;  // smaller values are stored as they are
   // A restore or copy is filling it, or was interrupted: a mark of the source. 0: it is whole.
   uint64_t filled_from = 0;
+  Consistency consistency = Consistency::kQuorum;  // of mode eventual, for requests that name none
+
+  bool IsEventual() const { return mode == Mode::kEventual; }
 };
 
 struct KeyspaceInfo {
@@ -44,6 +51,9 @@ struct KeyspaceInfo {
   KeyspaceId id;     // never used again, also not by one of the same name
   KeyspaceOptions options;
 };
+
+std::string_view ConflictName(Conflict conflict);           // "lww"
+std::string_view ConsistencyName(Consistency consistency);  // "quorum"
 
 // kInvalidArgument, naming the property and its limit.
 Status ValidateKeyspaceName(const std::string& name);

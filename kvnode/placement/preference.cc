@@ -9,9 +9,9 @@
 namespace metaring::placement {
 
 RoundSizes RoundSizesOf(std::span<const uint32_t> rack_sizes, uint32_t replicas) {
-  RoundSizes sizes{};
+  RoundSizes sizes(replicas);
   uint32_t left = replicas;
-  for (uint32_t round = 0; round < kReplicasMax && left > 0; ++round) {
+  for (uint32_t round = 0; round < replicas && left > 0; ++round) {
     const auto racks = std::count_if(rack_sizes.begin(), rack_sizes.end(),
                                      [round](uint32_t size) { return size > round; });
     sizes[round] = std::min(left, static_cast<uint32_t>(racks));
@@ -21,8 +21,14 @@ RoundSizes RoundSizesOf(std::span<const uint32_t> rack_sizes, uint32_t replicas)
 }
 
 PreferenceWalk::PreferenceWalk(std::vector<RackIndex> rack_of, uint32_t replicas)
-    : rack_of_(std::move(rack_of)), replicas_(replicas), seen_by_(rack_of_.size()) {
-  CHECK(replicas >= 1 && replicas <= kReplicasMax && rack_of_.size() < kNobody);
+    : rack_of_(std::move(rack_of)),
+      replicas_(replicas),
+      round_sizes_(replicas),
+      round_begins_(replicas),
+      seen_by_(rack_of_.size()),
+      taken_(replicas),
+      list_(replicas) {
+  CHECK(replicas >= 1 && replicas <= kEventualReplicasMax && rack_of_.size() < kNobody);
   const auto last = std::max_element(rack_of_.begin(), rack_of_.end());
   const size_t racks = last == rack_of_.end() ? 0 : size_t{*last} + 1;
   rack_seen_by_.resize(racks);
@@ -47,7 +53,7 @@ std::span<const uint32_t> PreferenceWalk::From(std::span<const Member> owners, u
     std::fill(rack_seen_by_.begin(), rack_seen_by_.end(), 0);
     ++walk_;
   }
-  std::array<uint32_t, kReplicasMax> taken{};
+  std::fill(taken_.begin(), taken_.end(), 0);
   uint32_t left = size_;
   uint32_t position = slot;
   for (reach_ = 0; left > 0 && reach_ < owners.size(); ++reach_) {
@@ -58,8 +64,8 @@ std::span<const uint32_t> PreferenceWalk::From(std::span<const Member> owners, u
       if (rack_seen_by_[rack] != walk_) rack_count_[rack] = 0;
       rack_seen_by_[rack] = walk_;
       const uint32_t round = rack_count_[rack]++;
-      if (round < kReplicasMax && taken[round] < round_sizes_[round]) {
-        list_[round_begins_[round] + taken[round]++] = position;
+      if (round < replicas_ && taken_[round] < round_sizes_[round]) {
+        list_[round_begins_[round] + taken_[round]++] = position;
         --left;
       }
     }

@@ -13,7 +13,6 @@
 #ifndef METARING_KVNODE_PLACEMENT_PREFERENCE_H_
 #define METARING_KVNODE_PLACEMENT_PREFERENCE_H_
 
-#include <array>
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -28,13 +27,13 @@ inline constexpr Member kNobody = 0xFFFF;  // a slot without a token
 using RackIndex = uint16_t;                // counted from 0
 
 // Of each round, how many members it takes, when racks of these sizes are asked for `replicas`.
-using RoundSizes = std::array<uint32_t, kReplicasMax>;
+using RoundSizes = std::vector<uint32_t>;
 RoundSizes RoundSizesOf(std::span<const uint32_t> rack_sizes, uint32_t replicas);
 
 // One caller. `owners` below is one member or kNobody for each slot of the ring.
 class PreferenceWalk {
  public:
-  // The racks of the members. `replicas` is 1 to kReplicasMax.
+  // The racks of the members. `replicas` is 1 to kEventualReplicasMax.
   PreferenceWalk(std::vector<RackIndex> rack_of, uint32_t replicas);
 
   // Which members have tokens. To be told again when a member gets its first or loses its last.
@@ -50,8 +49,8 @@ class PreferenceWalk {
  private:
   std::vector<RackIndex> rack_of_;
   uint32_t replicas_;
-  RoundSizes round_sizes_{};
-  std::array<uint32_t, kReplicasMax> round_begins_{};
+  RoundSizes round_sizes_;
+  std::vector<uint32_t> round_begins_;
   uint32_t size_ = 0;
 
   // Of the last walk. What carries another walk's number is as good as zero.
@@ -60,7 +59,8 @@ class PreferenceWalk {
   std::vector<uint32_t> seen_by_;       // by member
   std::vector<uint32_t> rack_seen_by_;  // by rack
   std::vector<uint32_t> rack_count_;    // by rack: members seen
-  std::array<uint32_t, kReplicasMax> list_{};
+  std::vector<uint32_t> taken_;         // by round
+  std::vector<uint32_t> list_;
 };
 
 }  // namespace metaring::placement

@@ -17,18 +17,31 @@ struct Members {
   std::vector<Member> owners;  // by slot
 };
 
-Members MembersOf(const ClusterMap& map) {
-  std::unordered_map<NodeId, std::string_view> rack_names;
-  for (const ClusterNode& node : map.nodes) rack_names.emplace(node.id, node.rack);
+std::map<NodeId, std::string> RacksByNode(const ClusterMap& map) {
+  std::map<NodeId, std::string> racks;
+  for (const ClusterNode& node : map.nodes) racks.emplace(node.id, node.rack);
+  return racks;
+}
+
+uint32_t LargestFactor(const EventualLayout& layout) {
+  uint32_t largest = 1;
+  for (const auto& [keyspace, replicas] : layout.replicas) largest = std::max(largest, replicas);
+  return largest;
+}
+
+Members MembersOf(uint32_t ring_size, const std::vector<Token>& tokens,
+                  const std::map<NodeId, std::string>& racks) {
   Members members;
-  members.owners.assign(map.ring_size, kNobody);
+  members.owners.assign(ring_size, kNobody);
   std::unordered_map<NodeId, Member> member_of;
   std::unordered_map<std::string_view, RackIndex> rack_of;
-  for (const Token& token : map.tokens) {
+  for (const Token& token : tokens) {
     const auto [found, is_new] =
         member_of.emplace(token.node, static_cast<Member>(members.ids.size()));
     if (is_new) {
-      const auto rack = rack_of.emplace(rack_names.at(token.node), rack_of.size());
+      const auto named = racks.find(token.node);
+      const std::string_view name = named == racks.end() ? std::string_view() : named->second;
+      const auto rack = rack_of.emplace(name, rack_of.size());
       members.ids.push_back(token.node);
       members.racks.push_back(rack.first->second);
     }
@@ -39,10 +52,18 @@ Members MembersOf(const ClusterMap& map) {
 
 }  // namespace
 
-Ring::Ring(const ClusterMap& map) : ring_size_(map.ring_size) {
-  const Members members = MembersOf(map);
+Ring::Ring(const ClusterMap& map)
+    : Ring(map.ring_size, map.tokens, RacksByNode(map), kReplicasMax) {}
+
+Ring::Ring(uint32_t ring_size, const EventualLayout& layout)
+    : Ring(ring_size, layout.tokens, layout.racks, LargestFactor(layout)) {}
+
+Ring::Ring(uint32_t ring_size, const std::vector<Token>& tokens,
+           const std::map<NodeId, std::string>& racks, uint32_t replicas_max)
+    : ring_size_(ring_size) {
+  const Members members = MembersOf(ring_size, tokens, racks);
   node_count_ = static_cast<uint32_t>(members.ids.size());
-  PreferenceWalk walk(members.racks, kReplicasMax);
+  PreferenceWalk walk(members.racks, replicas_max);
   walk.Count(members.owners);
   list_size_ = walk.size();
   lists_.reserve(size_t{ring_size_} * list_size_);

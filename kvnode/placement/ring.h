@@ -7,7 +7,9 @@
 #define METARING_KVNODE_PLACEMENT_RING_H_
 
 #include <cstdint>
+#include <map>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "kvnode/base/bytes.h"
@@ -20,6 +22,8 @@ class Ring {
  public:
   // `map` is valid. In a ring without tokens every list is empty.
   explicit Ring(const ClusterMap& map);
+  // The ring of a layout. Its lists are as long as the largest replication factor needs.
+  Ring(uint32_t ring_size, const EventualLayout& layout);
 
   uint32_t ring_size() const { return ring_size_; }
   // How many nodes have tokens.
@@ -40,6 +44,9 @@ class Ring {
   std::vector<SlotId> SlotsOf(NodeId node, uint32_t replicas) const;
 
  private:
+  Ring(uint32_t ring_size, const std::vector<Token>& tokens,
+       const std::map<NodeId, std::string>& racks, uint32_t replicas_max);
+
   uint32_t ring_size_;
   uint32_t node_count_ = 0;
   uint32_t list_size_ = 0;     // of each list in lists_

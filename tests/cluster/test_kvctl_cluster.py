@@ -152,8 +152,9 @@ class Data(KvctlNodeTest):
                                  'compression': 'zstd', 'compression_bytes_min': 512,
                                  'unfinished': False})
         self.kvctl('keyspace', 'create', 'ks', status=1)
-        self.kvctl('keyspace', 'create', 'other', '--mode', 'eventual', status=1)
-        self.assertIn('eventual', self.said)
+        self.kvctl('keyspace', 'create', 'other', '--mode', 'eventual', '--replicas', '9',
+                   status=1)
+        self.assertIn('add nodes', self.said)
         self.kvctl('keyspace', 'create', 'other', '--replicas', '10', status=2)
         self.kvctl('keyspace', 'drop', 'ks')
         self.assertEqual(self.kvctl_json('keyspace', 'list'), [])

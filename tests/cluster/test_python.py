@@ -203,8 +203,8 @@ class Administration(PythonTest):
         self.assertEqual(admin.keyspace_list(), [made])
         with self.assertRaises(metaring.Exists):
             admin.keyspace_create('ks')
-        with self.assertRaises(metaring.Unsupported):
-            admin.keyspace_create('other', mode=metaring.Mode.EVENTUAL)
+        with self.assertRaises(metaring.InvalidArgument):
+            admin.keyspace_create('other', mode=metaring.Mode.EVENTUAL, replicas=9)
         with self.assertRaises(metaring.InvalidArgument):
             admin.keyspace_create('../up')
         admin.put('ks', 'k', 'v')

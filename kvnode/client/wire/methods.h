@@ -46,6 +46,8 @@ inline constexpr Method<wire::Kv_keyspace_finish_args, wire::Kv_keyspace_finish_
     kKeyspaceFinish{"keyspace_finish"};
 inline constexpr Method<wire::Kv_keyspace_alter_args, wire::Kv_keyspace_alter_result>
     kKeyspaceAlter{"keyspace_alter"};
+inline constexpr Method<wire::Kv_keyspace_repair_args, wire::Kv_keyspace_repair_result>
+    kKeyspaceRepair{"keyspace_repair"};
 inline constexpr Method<wire::Kv_replica_list_args, wire::Kv_replica_list_result> kReplicaList{
     "replica_list"};
 inline constexpr Method<wire::Kv_cluster_recover_args, wire::Kv_cluster_recover_result>

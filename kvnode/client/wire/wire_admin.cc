@@ -15,6 +15,13 @@ wire::Keyspace ToWire(KeyspaceInfo info) {
   if (info.id != KeyspaceId{}) to.__set_id(static_cast<int32_t>(info.id.value()));
   to.__set_mode(static_cast<wire::Mode::type>(options.mode));
   to.__set_replicas(static_cast<int32_t>(options.replicas));
+  // Released clients reject a map with a larger number in `replicas`.
+  if (options.IsEventual() && options.replicas > kReplicasMax) {
+    to.__set_many_replicas(std::exchange(to.replicas, static_cast<int32_t>(kReplicasMax)));
+  }
+  if (options.consistency != Consistency::kQuorum) {
+    to.__set_consistency(static_cast<wire::Consistency::type>(options.consistency));
+  }
   to.__set_write_ack(static_cast<wire::WriteAck::type>(options.write_ack));
   to.__set_placement(static_cast<wire::Placement::type>(options.placement));
   to.__set_compression(static_cast<wire::Compression::type>(options.compression));
@@ -40,6 +47,10 @@ Result<KeyspaceInfo> FromWire(wire::Keyspace&& from) {
   RETURN_IF_ERROR(
       SetEnum("keyspace.mode", set.mode, from.mode, Mode::kStrong, Mode::kEventual, options.mode));
   RETURN_IF_ERROR(SetUnsigned("keyspace.replicas", set.replicas, from.replicas, options.replicas));
+  RETURN_IF_ERROR(SetUnsigned("keyspace.many_replicas", set.many_replicas, from.many_replicas,
+                              options.replicas));
+  RETURN_IF_ERROR(SetEnum("keyspace.consistency", set.consistency, from.consistency,
+                          Consistency::kOne, Consistency::kAll, options.consistency));
   RETURN_IF_ERROR(SetEnum("keyspace.write_ack", set.write_ack, from.write_ack, WriteAck::kMajority,
                           WriteAck::kAllInSync, options.write_ack));
   RETURN_IF_ERROR(SetEnum("keyspace.placement", set.placement, from.placement, Placement::kKey,

@@ -105,6 +105,60 @@ Result<placement::Token> TokenFromWire(int32_t slot, int64_t node) {
   return placement::Token{SlotId(static_cast<uint16_t>(slot)), NodeId(id)};
 }
 
+wire::EventualLayout LayoutToWire(const placement::EventualLayout& from, const ClusterMap& map) {
+  wire::EventualLayout to;
+  if (from.tokens != map.tokens) {
+    for (const placement::Token& token : from.tokens) {
+      to.token_slots.push_back(token.slot.value());
+      to.token_nodes.push_back(static_cast<int64_t>(token.node.value()));
+    }
+    to.__isset.token_slots = to.__isset.token_nodes = true;
+  }
+  for (const auto& [node, rack] : from.racks) to.racks[static_cast<int64_t>(node.value())] = rack;
+  for (const auto& [keyspace, replicas] : from.replicas) {
+    to.replicas[static_cast<int32_t>(keyspace.value())] = static_cast<int32_t>(replicas);
+  }
+  to.__isset.racks = to.__isset.replicas = true;
+  return to;
+}
+
+Result<placement::EventualLayout> LayoutFromWire(const wire::EventualLayout& from,
+                                                 const ClusterMap& map) {
+  if (from.token_slots.size() != from.token_nodes.size()) {
+    return Wrong("eventual.token_nodes", "must have the same length as token_slots");
+  }
+  placement::EventualLayout to;
+  if (!from.__isset.token_slots) to.tokens = map.tokens;
+  for (size_t i = 0; i < from.token_slots.size(); ++i) {
+    ASSIGN_OR_RETURN(to.tokens.emplace_back(),
+                     TokenFromWire(from.token_slots[i], from.token_nodes[i]));
+  }
+  for (const auto& [node, rack] : from.racks) to.racks[NodeId(static_cast<uint64_t>(node))] = rack;
+  for (const auto& [keyspace, replicas] : from.replicas) {
+    to.replicas[KeyspaceId(static_cast<uint32_t>(keyspace))] = static_cast<uint32_t>(replicas);
+  }
+  return to;
+}
+
+wire::EventualPlacement EventualToWire(const ClusterMap& map) {
+  wire::EventualPlacement to;
+  to.__set_epoch(map.eventual.epoch);
+  to.__set_current_layout(LayoutToWire(map.eventual.current, map));
+  if (map.eventual.next) to.__set_next_layout(LayoutToWire(*map.eventual.next, map));
+  return to;
+}
+
+// `map` has its tokens.
+Status EventualFromWire(const wire::EventualPlacement& from, ClusterMap& map) {
+  if (from.epoch < 0) return Wrong("eventual.epoch", "must not be negative");
+  map.eventual.epoch = from.epoch;
+  ASSIGN_OR_RETURN(map.eventual.current, LayoutFromWire(from.current_layout, map));
+  if (from.__isset.next_layout) {
+    ASSIGN_OR_RETURN(map.eventual.next, LayoutFromWire(from.next_layout, map));
+  }
+  return {};
+}
+
 }  // namespace
 
 wire::NodeInfo ToWire(const ClusterNode& node) {
@@ -202,6 +256,7 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
   }
   if (map.policy != placement::ClusterPolicy()) to.__set_policy(ToWire(map.policy));
   if (!map.full_nodes.empty()) to.__set_full_nodes(IdsToWire(map.full_nodes));
+  if (!map.eventual.current.replicas.empty()) to.__set_eventual(EventualToWire(map));
   if (map.version != placement::kClusterVersion1) {
     to.__set_cluster_version(static_cast<int32_t>(map.version));
   }
@@ -241,6 +296,7 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
   }
   RETURN_IF_ERROR(SetUnsigned("class_id_next", from.__isset.class_id_next, from.class_id_next,
                               to.class_id_next));
+  if (from.__isset.eventual) RETURN_IF_ERROR(EventualFromWire(from.eventual, to));
   uint32_t id_next = 1;
   RETURN_IF_ERROR(SetUnsigned("keyspace_id_next", from.__isset.keyspace_id_next,
                               from.keyspace_id_next, id_next));

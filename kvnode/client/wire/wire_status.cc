@@ -42,6 +42,51 @@ Result<ReplicaView> ReplicaFromWire(const wire::ReplicaView& from) {
   return to;
 }
 
+wire::EventualStatus EventualStatusToWire(const EventualStatus& from) {
+  wire::EventualStatus to;
+  to.__set_hints(static_cast<int64_t>(from.hints));
+  to.__set_hint_bytes(static_cast<int64_t>(from.hint_bytes));
+  if (from.agreed_at) to.__set_agreed_at_ms(from.agreed_at->count());
+  to.__set_incoming(static_cast<int64_t>(from.incoming));
+  to.__set_outgoing(static_cast<int64_t>(from.outgoing));
+  if (!from.failure.empty()) to.__set_failure(from.failure);
+  return to;
+}
+
+Result<EventualStatus> EventualStatusFromWire(const wire::EventualStatus& from) {
+  EventualStatus to;
+  RETURN_IF_ERROR(SetFigure("eventual.hints", from.hints, to.hints));
+  RETURN_IF_ERROR(SetFigure("eventual.hint_bytes", from.hint_bytes, to.hint_bytes));
+  RETURN_IF_ERROR(SetFigure("eventual.incoming", from.incoming, to.incoming));
+  RETURN_IF_ERROR(SetFigure("eventual.outgoing", from.outgoing, to.outgoing));
+  if (from.agreed_at_ms < 0) return Wrong("eventual.agreed_at_ms", "must not be negative");
+  if (from.__isset.agreed_at_ms) to.agreed_at = std::chrono::milliseconds(from.agreed_at_ms);
+  to.failure = from.failure;
+  return to;
+}
+
+wire::EventualKeyStatus KeyStatusToWire(const EventualKeyStatus& from) {
+  wire::EventualKeyStatus to;
+  if (!from.version.empty()) to.__set_version(from.version);
+  to.__set_values(static_cast<int32_t>(from.values));
+  for (const auto& [node, count] : from.hints) {
+    to.hints[static_cast<int64_t>(node.value())] = static_cast<int64_t>(count);
+  }
+  to.__isset.hints = true;
+  return to;
+}
+
+Result<EventualKeyStatus> KeyStatusFromWire(const wire::EventualKeyStatus& from) {
+  EventualKeyStatus to;
+  to.version = from.version;
+  ASSIGN_OR_RETURN(to.values, Unsigned("eventual.values", from.values));
+  for (const auto& [node, count] : from.hints) {
+    ASSIGN_OR_RETURN(const NodeId id, NodeOf("eventual.hints", node));
+    RETURN_IF_ERROR(SetFigure("eventual.hints", count, to.hints[id]));
+  }
+  return to;
+}
+
 }  // namespace
 
 wire::NodeStatusReply ToWire(const NodeStatus& status) {
@@ -64,6 +109,7 @@ wire::NodeStatusReply ToWire(const NodeStatus& status) {
   }
   to.__isset.peers = true;
   to.__set_leads_map(status.leads_map);
+  if (status.eventual) to.__set_eventual(EventualStatusToWire(*status.eventual));
   to.__set_moving(static_cast<int64_t>(status.moving));
   if (status.cluster_moving) to.__set_cluster_moving(static_cast<int64_t>(*status.cluster_moving));
   to.__set_cluster_version_max(static_cast<int32_t>(status.cluster_version_max));
@@ -103,6 +149,9 @@ Result<NodeStatus> FromWire(wire::NodeStatusReply&& from) {
     to.peers.push_back(peer);
   }
   to.leads_map = from.leads_map;
+  if (from.__isset.eventual) {
+    ASSIGN_OR_RETURN(to.eventual, EventualStatusFromWire(from.eventual));
+  }
   RETURN_IF_ERROR(SetFigure("moving", from.moving, to.moving));
   if (from.__isset.cluster_moving) {
     RETURN_IF_ERROR(SetFigure("cluster_moving", from.cluster_moving, to.cluster_moving.emplace()));
@@ -137,6 +186,7 @@ wire::SlotStatusReply ToWire(const SlotStatus& status) {
     if (member.match) view.__set_match(static_cast<int64_t>(*member.match));
   }
   to.__isset.members = true;
+  if (status.eventual) to.__set_eventual(KeyStatusToWire(*status.eventual));
   if (status.version) to.__set_version(static_cast<int64_t>(*status.version));
   return to;
 }
@@ -162,6 +212,9 @@ Result<SlotStatus> FromWire(wire::SlotStatusReply&& from) {
   for (const wire::ReplicaView& view : from.members) {
     ASSIGN_OR_RETURN(const ReplicaView member, ReplicaFromWire(view));
     to.members.push_back(member);
+  }
+  if (from.__isset.eventual) {
+    ASSIGN_OR_RETURN(to.eventual, KeyStatusFromWire(from.eventual));
   }
   if (from.__isset.version) {
     ASSIGN_OR_RETURN(to.version, Unsigned("version", from.version));

@@ -126,7 +126,8 @@ Result<wire::ClusterInitReply> Init(Membership& membership,
 // A node that has replicas to receive is joining until it has them.
 Result<bool> PutOrReplace(ClusterState& state, placement::ClusterNode node,
                           const wire::NodeAddRequest& request) {
-  if (state.map.version >= placement::kClusterVersion2 && !state.map.classes.empty()) {
+  const bool stores_data = !state.map.classes.empty() || !state.map.keyspaces.empty();
+  if (state.map.version >= placement::kClusterVersion2 && stores_data) {
     node.state = placement::NodeState::kJoining;
   }
   if (!request.__isset.replaces) return cluster::PutNode(state, node);

@@ -34,6 +34,7 @@ namespace metaring::server {
   X(Kv, kKeyspaceDrop, keyspace_drop)         \
   X(Kv, kKeyspaceFinish, keyspace_finish)     \
   X(Kv, kKeyspaceAlter, keyspace_alter)       \
+  X(Kv, kKeyspaceRepair, keyspace_repair)     \
   X(Kv, kReplicaList, replica_list)           \
   X(Kv, kClusterRecover, cluster_recover)     \
   X(Kv, kGrantSet, grant_set)                 \
@@ -50,12 +51,13 @@ namespace metaring::server {
   X(Kv, kStoreCompact, store_compact)         \
   X(Kv, kSlotStatus, slot_status)             \
   X(Kv, kTransferLeader, transfer_leader)
-#define METARING_NODE_METHODS(X) \
-  X(Node, kIdentify, identify)   \
-  X(Node, kHeartbeat, heartbeat) \
-  X(Node, kDeliver, deliver)     \
-  X(Node, kFetchMap, fetch_map)  \
-  X(Node, kAdopt, adopt)         \
+#define METARING_NODE_METHODS(X)              \
+  X(Node, kIdentify, identify)                \
+  X(Node, kHeartbeat, heartbeat)              \
+  X(Node, kDeliver, deliver)                  \
+  X(Node, kEventualDeliver, eventual_deliver) \
+  X(Node, kFetchMap, fetch_map)               \
+  X(Node, kAdopt, adopt)                      \
   X(Node, kSlotStep, slot_step)
 
 template <Rpc kRpc>

@@ -38,6 +38,7 @@ std::vector<NodeId> Member::FoundersFor(const placement::ClusterMap& map, uint32
 }
 
 size_t Member::CountLeaderless(const placement::KeyspaceOptions& options) const {
+  if (options.IsEventual()) return 0;
   const auto view = map_.Get();
   const std::vector<ReplicaClass>& classes = view->map().classes;
   const auto found = std::find_if(classes.begin(), classes.end(), [&](const ReplicaClass& each) {

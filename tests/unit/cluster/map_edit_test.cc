@@ -102,7 +102,8 @@ TEST(Keyspaces, GetIdsThatAreNeverUsedAgain) {
   EXPECT_EQ(AddKeyspace(state, ".x", {}, {NodeId(1)}).error().code, ErrorCode::kInvalidArgument);
   KeyspaceOptions eventual;
   eventual.mode = Mode::kEventual;
-  EXPECT_EQ(AddKeyspace(state, "e", eventual, {NodeId(1)}).error().code, ErrorCode::kUnsupported);
+  eventual.replicas = 9;  // more than there are nodes
+  EXPECT_EQ(AddKeyspace(state, "e", eventual, {}).error().code, ErrorCode::kInvalidArgument);
   EXPECT_TRUE(DropKeyspace(state, "one"));
   EXPECT_EQ(DropKeyspace(state, "one").error().code, ErrorCode::kNotFound);
   EXPECT_GT(AddKeyspace(state, "one", {}, {NodeId(1)})->id, one->id);

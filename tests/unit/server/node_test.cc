@@ -172,10 +172,11 @@ TEST_F(NodeTest, KeyspacesTellTheirPropertiesAndTheirId) {
   EXPECT_EQ(root_->CodeOf<Rpc::kKeyspaceCreate>(request), ErrorCode::kExists);
   request.keyspace.__set_name("eventual");
   request.keyspace.__set_mode(wire::Mode::EVENTUAL);
+  request.keyspace.__set_replicas(4);
   const auto refused = root_->Call<Rpc::kKeyspaceCreate>(request);
   ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error().code, ErrorCode::kUnsupported);
-  EXPECT_NE(refused.error().message.find("eventual"), std::string::npos);
+  EXPECT_EQ(refused.error().code, ErrorCode::kInvalidArgument);
+  EXPECT_NE(refused.error().message.find("only 1 node"), std::string::npos);
   request.keyspace.__set_mode(wire::Mode::STRONG);
   request.keyspace.__set_replicas(10);
   EXPECT_EQ(root_->CodeOf<Rpc::kKeyspaceCreate>(request), ErrorCode::kInvalidArgument);

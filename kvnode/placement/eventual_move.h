@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// How eventual keyspaces follow the ring.
+//
+// They have no Raft configuration that says where their data is, so the map says it. It keeps the
+// layout that holds the data, and during a move also the layout that will. A change of the ring or
+// of a replication factor does not touch either. The leader of the map then begins a move:
+//
+//     settled --BeginEventualMove--> moving --FinishEventualMove--> settled
+//                                    |    ^
+//                                    +----+ BeginEventualMove, if the ring changes again
+//
+// One move covers all slots and keyspaces. It ends when every node of the next layout has copied
+// its slots (cluster/eventual_plan.h). A function that takes a map to edit expects the caller to
+// increment its epoch afterwards.
+#ifndef METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
+#define METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
+
+#include <cstdint>
+
+#include "kvnode/base/result.h"
+#include "kvnode/placement/cluster_map.h"
+
+namespace metaring::placement {
+
+// The layout that the map's ring and keyspaces ask for. Empty if there is no eventual keyspace.
+EventualLayout WantedLayout(const ClusterMap& map);
+
+// Whether the data is where the ring wants it.
+bool IsEventualSettled(const ClusterMap& map);
+// Whether the current or the next layout gives tokens to the node.
+bool IsInEventualLayout(const ClusterMap& map, NodeId node);
+
+// Whether the last layout, next or current, differs from the wanted one.
+bool NeedsEventualMove(const ClusterMap& map);
+// Makes the wanted layout the next one. If it equals the current one, the move is cancelled.
+void BeginEventualMove(ClusterMap& map);
+// Makes the next layout the current one. Does nothing if there is none.
+void FinishEventualMove(ClusterMap& map);
+
+// kUnsupported below cluster version 2. kInvalidArgument if fewer nodes hold data than `replicas`.
+// Factors up to the default always pass, so that a cluster can start small and grow.
+Status CheckEventualReplicas(const ClusterMap& map, uint32_t replicas);
+// Updates the layouts after keyspaces were added to the map or dropped from it.
+void PlaceEventualKeyspaces(ClusterMap& map);
+
+// Part of ValidateMap. kInvalidArgument names the field.
+Status ValidateEventualPlacement(const ClusterMap& map);
+
+}  // namespace metaring::placement
+
+#endif  // METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
