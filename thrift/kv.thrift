@@ -22,7 +22,17 @@ enum ErrorCode {
   NOT_FOUND = 2,          // a thing that the request names does not exist (not: a missing key)
   EXISTS = 3,             // a thing that must not exist does
   PERMISSION_DENIED = 4,  // the caller's role and grants do not allow this
+  // 5 to 12 and 14 come only from the methods of files.thrift.
+  NOT_PERMITTED = 5,
+  NOT_DIRECTORY = 6,
+  IS_DIRECTORY = 7,
+  NOT_EMPTY = 8,
+  NAME_TOO_LONG = 9,
+  TOO_MANY_LINKS = 10,
+  NO_DATA = 11,           // there is no such xattr
+  OUT_OF_RANGE = 12,
   TOO_BIG = 13,           // over a fixed limit
+  FILE_TOO_BIG = 14,
   NO_SPACE = 15,          // quota or disk is full; deletes and reads go on
   READ_ONLY = 16,
   STALE = 17,             // keyspace_id was given and the keyspace is another one by now
@@ -49,6 +59,7 @@ exception KvError {
   // UNAVAILABLE: HOST:PORT of the node that can answer, as far as this one knows (it leads what the
   // request is about); ask it at once. Absent: any other node.
   4: optional string ask
+  130: optional i32 error_number  // the errno of Linux; absent: not a method of files.thrift
 }
 
 // How a value is encoded. The writer chooses and the reader decodes, so that compressed values also

@@ -9,7 +9,7 @@ metaring_library(metaring_fs_mount
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
           handlers/permission_rules.cc handlers/removal_handlers.cc handlers/xattr_handlers.cc
           kernel/caller_credentials.cc
-          kernel/caller_state.cc kernel/calling_syscall.cc kernel/errno_table.cc
+          kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/interrupts.cc kernel/invalidator.cc kernel/kernel_io.cc kernel/reply.cc
           kernel/request_loop.cc
   DEPS metaring_fs_cache metaring_fs_session metaring_fs_ops metaring_fs_meta metaring_client

@@ -7,7 +7,7 @@ namespace metaring::fusefs {
 
 Result<Node> GetAttr(const Context& ctx, const InodeRef& ref) {
   ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, ref));
-  return Node{std::move(stored.inode), std::move(stored.place)};
+  return Node{std::move(stored.inode), std::move(stored.place), stored.version};
 }
 
 std::optional<RecentDirectory> RecallAttr(const Context& ctx, Ino directory,

@@ -6,7 +6,7 @@ namespace metaring::fusefs {
 
 Result<Node> Lookup(const Context& ctx, Ino parent, std::string_view name) {
   ASSIGN_OR_RETURN(Stored stored, LoadByName(ctx, parent, name));
-  return Node{std::move(stored.inode), std::move(stored.place)};
+  return Node{std::move(stored.inode), std::move(stored.place), stored.version};
 }
 
 Result<std::optional<Ino>> Recall(const Context& ctx, Ino parent, std::string_view name) {

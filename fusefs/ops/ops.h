@@ -76,6 +76,8 @@ struct Caller {
 struct Node {
   Inode inode;
   Place place;
+  // Of the record with its attributes. Valid only in the result of a read, not of a change.
+  uint64_t version = 0;
   InodeRef ref() const { return {inode.ino, place, inode.IsDirectory()}; }
 };
 
@@ -303,6 +305,8 @@ struct WriteBackRequest {
   std::optional<Time> ctime;
   bool clear_suid_sgid = false;
   bool clear_sgid = false;  // as in SetAttrRequest
+  // Drops the old content in the same transaction. `ranges` must fit into one, and `size` be set.
+  bool replace = false;
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
 

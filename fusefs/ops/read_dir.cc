@@ -16,14 +16,14 @@ namespace {
 constexpr Cookie kCookieMax = UINT64_MAX >> 1;
 
 DirectoryEntry ToDirectoryEntry(const ReadDirRequest& request, const keys::EntryName& key,
-                                EntryRecord record) {
+                                EntryRecord record, uint64_t version) {
   DirectoryEntry entry;
   entry.name = key.name;
   entry.cookie = key.hash >> 1;
   entry.ino = record.ino;
   entry.type = record.type;
   if (request.attributes && record.inode) {
-    entry.node.emplace(Node{std::move(*record.inode), {request.directory, entry.name}});
+    entry.node.emplace(Node{std::move(*record.inode), {request.directory, entry.name}, version});
   }
   return entry;
 }
@@ -45,7 +45,7 @@ Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page,
               request.directory.value(), Escaped(key->name), record.error().message);
       continue;
     }
-    found.push_back(ToDirectoryEntry(request, *key, *std::move(record)));
+    found.push_back(ToDirectoryEntry(request, *key, *std::move(record), item.record.version));
   }
   return {};
 }
@@ -75,7 +75,8 @@ Status FillAttributes(const Context& ctx, std::vector<DirectoryEntry>& found) {
   for (DirectoryEntry& entry : found) {
     if (entry.node) continue;
     auto& stored = S_ISDIR(entry.type) ? *next_directory++ : *next_own++;
-    if (stored) entry.node = Node{std::move(stored->inode), std::move(stored->place)};
+    if (stored)
+      entry.node = Node{std::move(stored->inode), std::move(stored->place), stored->version};
   }
   return {};
 }

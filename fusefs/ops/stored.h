@@ -26,7 +26,7 @@ struct Stored {
   DirectoryCounters counters;             // directories
   uint64_t epoch = 0;                     // of what has no name any more: LeftoverRecord
 
-  Node node() const { return {inode, place}; }
+  Node node() const { return {inode, place, version}; }
   // The ino beside whose keys small content and large xattrs lie (P of keys.h).
   Ino home() const { return header || place.own() ? inode.ino : place.parent; }
 };

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "fusefs/ops/ops.h"
+#include "kvnode/base/errno_table.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -56,7 +57,8 @@ Result<Node> Walk(const Context& ctx, std::string_view path, Follow follow) {
       continue;
     }
     if (++symlinks > kSymlinksMax) {
-      return Fail(ErrorCode::kTooManyLinks, "more than 40 symbolic links in the path");
+      return Fail(
+          Error{ErrorCode::kTooManyLinks, "more than 40 symbolic links in the path", kSymlinkLoop});
     }
     const std::string& target = found.inode.symlink_target;
     if (target.starts_with('/')) at = root;

@@ -152,7 +152,7 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
 }
 
 Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const WriteShare& share,
-                                        Batch& batch) {
+                                        Batch& batch, int64_t freed = 0) {
   const int64_t allocated = stored.inode.bytes_allocated;
   if (!share.ranges.empty() || share.final_size > stored.inode.size) {
     ASSIGN_OR_RETURN(std::vector<Block> blocks, MergeRanges(ctx, stored, share.ranges));
@@ -162,9 +162,9 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
       RETURN_IF_ERROR(PutBlocks(ctx, batch, stored, std::move(blocks), share));
     }
   }
-  RETURN_IF_ERROR(CheckSpace(ctx, stored.inode.bytes_allocated - allocated, 0));
+  RETURN_IF_ERROR(CheckSpace(ctx, stored.inode.bytes_allocated - allocated - freed, 0));
   batch.Count(ctx.usage.counting(), stored.place,
-              {.bytes = stored.inode.bytes_allocated - allocated});
+              {.bytes = stored.inode.bytes_allocated - allocated - freed});
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
   PutRecord(ctx, batch, stored);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
@@ -179,13 +179,15 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   if (HasContent(request) && !stored.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
+  Batch batch;
+  const int64_t freed = request.replace ? stored.inode.bytes_allocated : 0;
+  if (request.replace) TruncateToNothing(ctx, batch, stored);
   const Time now = TimeFromNanos(ctx.clock.WallNanos());
   const WriteShare share{
       ranges, std::max(stored.inode.size, request.size.value_or(0)),
       last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
       last};
-  Batch batch;
-  return CommitShare(ctx, std::move(stored), share, batch);
+  return CommitShare(ctx, std::move(stored), share, batch, freed);
 }
 
 // Asks the node for the outcome of the unconfirmed attempt. The attempt stays unconfirmed only if

@@ -36,7 +36,8 @@ metaring_library(metaring_server
           status/keyspace_list.cc status/status_page.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
-       metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD)
+       metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD
+       metaring_wire_files)
 target_compile_definitions(metaring_server PUBLIC METARING_VERSION="${PROJECT_VERSION}")
 metaring_binary(kvnode INSTALL SOURCES main.cc DEPS metaring_server CLI11::CLI11)
 if(NOT METARING_SANITIZE AND NOT METARING_ANALYSIS_ONLY)

@@ -122,7 +122,7 @@ def check_error_codes(pages, files):
     """With the errno that a mount makes of each."""
     page = pages['metaring.7']
     errno, waiting = set(), []
-    for line in files['fusefs/mount/kernel/errno_table.cc'].lines:
+    for line in files['kvnode/base/errno_table.cc'].lines:
         if code := re.search(r'case ErrorCode::k(\w+):', line):
             waiting.append(re.sub(r'(?<!^)([A-Z])', r'_\1', code.group(1)).lower())
         elif number := re.search(r'return (E\w+);', line):

@@ -5,8 +5,8 @@
 
 #include <utility>
 
-#include "fusefs/mount/kernel/errno_table.h"
 #include "kvnode/base/check.h"
+#include "kvnode/base/errno_table.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/fiber/fiber.h"
 

@@ -8,12 +8,14 @@
 #include <array>
 #include <kv_types.tcc>
 
+#include "kvnode/base/errno_table.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::server {
 namespace {
 
 constexpr char kAudit[] = "audit";
+constexpr size_t kFileRequestsMax = 256;
 constexpr int64_t kDenialEveryNanos = 100'000'000;
 constexpr int64_t kSlowEveryNanos = 250'000'000;
 
@@ -51,6 +53,10 @@ Bytes EncodeRefusal(ByteView method, const Error& error) {
   wire::Kv_get_result result;
   result.error = client::ToWire(error, retry_after);
   result.__isset.error = true;
+  if (method.starts_with("file_")) {
+    result.error.__set_code(static_cast<wire::ErrorCode::type>(error.code));
+    result.error.__set_error_number(ToErrno(error));
+  }
   Bytes out;
   rpc::AppendEncoded(out, result);
   return out;
@@ -160,6 +166,11 @@ Status Front::StillWanted(const Exchange& exchange) {
 bool Front::RunElsewhere(Runs runs, std::unique_ptr<Job>& job) {
   if (runs == Runs::kOnReadThread) return parts_.reads.Push(job);
   if (runs == Runs::kOnAdminThread) return parts_.admins.Push(job);
+  if (runs == Runs::kOnFileFiber && parts_.file_fibers != nullptr) {
+    if (parts_.file_fibers->live() >= kFileRequestsMax) return false;
+    parts_.file_fibers->Run(*new FiberTask(std::move(job)));
+    return true;
+  }
   fiber::Pool& fibers = runs == Runs::kOnNodeFiber ? parts_.node_fibers : parts_.fibers;
   if (fibers.live() >= limits_.writes_max) return false;
   fibers.Run(*new FiberTask(std::move(job)));

@@ -39,6 +39,7 @@ enum class Runs {
   kOnReadThread,   // it may take long, and reads only
   kOnFiber,        // it waits for the engine
   kOnNodeFiber,    // the same for other nodes, for which clients may be waiting in turn
+  kOnFileFiber,    // it sends requests to the cluster, so it must not take their fibers
   kOnAdminThread,  // it waits for whole nodes, or for disks
 };
 
@@ -84,6 +85,7 @@ class Front {
     ReadPool& admins;
     const Clock& clock;
     const Readiness& readiness;
+    fiber::Pool* file_fibers = nullptr;  // null: they share `fibers`
   };
   explicit Front(const Parts& parts);
 

@@ -6,6 +6,7 @@
 #ifndef METARING_KVNODE_SERVER_API_METHOD_H_
 #define METARING_KVNODE_SERVER_API_METHOD_H_
 
+#include <Files.h>
 #include <Kv.h>
 #include <Node.h>
 
@@ -15,6 +16,24 @@
 
 namespace metaring::server {
 
+#define METARING_FILE_METHODS(X)                \
+  X(Files, kFileStat, file_stat)                \
+  X(Files, kFileStatMany, file_stat_many)       \
+  X(Files, kFileList, file_list)                \
+  X(Files, kFileRead, file_read)                \
+  X(Files, kFileReadlink, file_readlink)        \
+  X(Files, kFileGetXattr, file_get_xattr)       \
+  X(Files, kFileListXattr, file_list_xattr)     \
+  X(Files, kFileMkdir, file_mkdir)              \
+  X(Files, kFileCreate, file_create)            \
+  X(Files, kFileSymlink, file_symlink)          \
+  X(Files, kFileWrite, file_write)              \
+  X(Files, kFileSetattr, file_setattr)          \
+  X(Files, kFileSetXattr, file_set_xattr)       \
+  X(Files, kFileRemoveXattr, file_remove_xattr) \
+  X(Files, kFileLink, file_link)                \
+  X(Files, kFileRename, file_rename)            \
+  X(Files, kFileRemove, file_remove)
 #define METARING_KV_METHODS(X)                \
   X(Kv, kHello, hello)                        \
   X(Kv, kGet, get)                            \
@@ -72,13 +91,15 @@ struct MethodOf;
     using Reply = decltype(Result::success);         \
   };                                                 \
   static_assert(RowOf(Rpc::rpc).method == #name);
+METARING_FILE_METHODS(METARING_METHOD_OF)
 METARING_KV_METHODS(METARING_METHOD_OF)
 METARING_NODE_METHODS(METARING_METHOD_OF)
 
 // Nobody makes one: that these are not abstract says that no method was forgotten.
 #define METARING_OVERRIDES(service, rpc, name) \
   void name(MethodOf<Rpc::rpc>::Reply&, const MethodOf<Rpc::rpc>::Request&) override {}
-struct EveryKvMethod : wire::KvIf {
+struct EveryKvMethod : wire::FilesIf {
+  METARING_FILE_METHODS(METARING_OVERRIDES)
   METARING_KV_METHODS(METARING_OVERRIDES)
 };
 struct EveryNodeMethod : wire::NodeIf {
@@ -89,6 +110,7 @@ static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryNod
 
 #undef METARING_OVERRIDES
 #undef METARING_METHOD_OF
+#undef METARING_FILE_METHODS
 #undef METARING_KV_METHODS
 #undef METARING_NODE_METHODS
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/kernel/errno_table.h"
+#include "kvnode/base/errno_table.h"
 
 #include <gtest/gtest.h>
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A switch without default, so that a new code does not build until it has its errno.
-#include "fusefs/mount/kernel/errno_table.h"
+#include "kvnode/base/errno_table.h"
 
 #include <cerrno>
 
-namespace metaring::fusefs::mount {
+namespace metaring {
 
 int ToErrno(ErrorCode code) {
   switch (code) {
@@ -65,4 +65,4 @@ int ToErrno(ErrorCode code) {
   return EIO;
 }
 
-}  // namespace metaring::fusefs::mount
+}  // namespace metaring

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The one place where errno is made from ErrorCode.
+#ifndef METARING_KVNODE_BASE_ERRNO_TABLE_H_
+#define METARING_KVNODE_BASE_ERRNO_TABLE_H_
+
+#include <cerrno>
+
+#include "kvnode/base/result.h"
+
+namespace metaring {
+
+// Positive, as errno(3) has it.
+int ToErrno(ErrorCode code);
+
+// Error::ask of a kTooManyLinks that is about symbolic links.
+inline constexpr char kSymlinkLoop[] = "loop";
+// As above, but ELOOP for that error.
+inline int ToErrno(const Error& error) {
+  const bool loops = error.code == ErrorCode::kTooManyLinks && error.ask == kSymlinkLoop;
+  return loops ? ELOOP : ToErrno(error.code);
+}
+
+}  // namespace metaring
+
+#endif  // METARING_KVNODE_BASE_ERRNO_TABLE_H_

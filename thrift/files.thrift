@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The files of a volume, by path. Any node serves these methods, on the same port and connection as
+// kv.thrift. They need cluster version 2.
+//
+// Target     `target.keyspace` is the volume. Reads need a read grant for it and updates a write
+//            grant. File permissions are not checked. Reads are linearizable whatever
+//            `target.read_mode` says, and `target.checkpoint` is UNSUPPORTED.
+// Paths      They start at the root of the volume, with or without a slash. Symbolic links are
+//            followed inside the volume. At most 4095 bytes (so 2048 levels), 255 bytes for a name
+//            and 40 symbolic links.
+// Errors     KvError, with `error_number` set to the errno of Linux.
+// Versions   FileStat.version changes when the attributes, xattrs or content of the object change,
+//            and when it is renamed. A directory's version does not cover its entries. Versions can
+//            only be compared for equality. An update with `if_version` fails with STALE (ESTALE)
+//            unless the object still has that version.
+// Retries    An update with a `request_id` is applied at most once, however often it is sent and to
+//            whichever nodes. A repeat of an update that was applied succeeds.
+include "kv.thrift"
+
+namespace cpp metaring.wire
+namespace py metaring.wire.files
+namespace perl Metaring
+
+const i32 FILE_WRITE_BYTES_MAX = 524288
+const i32 FILE_READ_BYTES_MAX = 1048576
+const i32 FILE_LIST_ENTRIES_MAX = 1000
+const i32 FILE_STAT_PATHS_MAX = 1000
+const i32 FILE_STAT_PATH_BYTES_MAX = 262144  // of all paths of one file_stat_many
+
+// An absent number is 0. Times are seconds since 1970 and nanoseconds after that second.
+struct FileStat {
+  1: optional i64 ino
+  2: optional i32 mode             // file type and permission bits, as st_mode
+  3: optional i32 nlink
+  4: optional i64 uid
+  5: optional i64 gid
+  6: optional i64 rdev
+  7: optional i64 size             // of a directory: its number of entries
+  8: optional i64 bytes_allocated
+  9: optional i64 atime_seconds
+  10: optional i32 atime_nanos
+  11: optional i64 mtime_seconds
+  12: optional i32 mtime_nanos
+  13: optional i64 ctime_seconds
+  14: optional i32 ctime_nanos
+  15: optional binary symlink_target
+  16: optional i64 version         // greater than 0
+}
+
+// --- reads ---------------------------------------------------------------------------------------
+
+struct FileStatRequest {
+  1: optional kv.Target target
+  2: optional binary path          // absent, here and in every request: the root
+  3: optional bool no_follow       // here and below: do not follow a final symbolic link
+}
+struct FileStatReply {
+  1: optional FileStat stat
+}
+
+struct FileStatManyRequest {
+  1: optional kv.Target target
+  2: optional list<binary> paths
+  3: optional bool no_follow
+}
+// Exactly one field is set.
+struct FileStatResult {
+  1: optional FileStat stat
+  2: optional kv.KvError error
+}
+struct FileStatManyReply {
+  1: optional list<FileStatResult> results  // in the order of the paths; not one snapshot
+}
+
+// One page of a directory, without "." and "..", in no particular order. An entry that exists
+// during the whole listing is returned exactly once. STALE: the path now names another directory.
+struct FileListRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional binary cursor        // from the previous page; absent: the first page
+  4: optional i32 limit            // 1 to FILE_LIST_ENTRIES_MAX; absent: the maximum
+  5: optional bool attributes      // fill in FileEntry.stat
+}
+struct FileEntry {
+  1: optional binary name
+  2: optional i64 ino
+  3: optional i32 type             // the S_IFMT bits of its mode
+  4: optional FileStat stat        // absent if not requested, or if the entry was just removed
+}
+struct FileListReply {
+  1: optional list<FileEntry> entries
+  2: optional binary cursor        // absent: this is the last page
+}
+
+struct FileReadRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional i64 offset           // absent: 0
+  4: optional i32 length           // 0 to FILE_READ_BYTES_MAX; absent: the maximum
+}
+struct FileReadReply {
+  1: optional binary data          // shorter than `length` only at the end of the file
+  2: optional FileStat stat        // the version that `data` was read from
+}
+
+struct FileReadlinkRequest {
+  1: optional kv.Target target
+  2: optional binary path
+}
+struct FileReadlinkReply {
+  1: optional binary symlink_target
+}
+
+struct FileGetXattrRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional bool no_follow
+  4: optional binary name          // with its namespace, such as "user.colour"
+}
+struct FileGetXattrReply {
+  1: optional binary value
+}
+
+struct FileListXattrRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional bool no_follow
+}
+struct FileListXattrReply {
+  1: optional list<binary> names
+}
+
+// --- updates -------------------------------------------------------------------------------------
+
+struct FileUpdateReply {
+  // The object as this update left it. Absent after file_remove, if the object has already been
+  // changed again, and in the reply to a repeated request.
+  1: optional FileStat stat
+}
+
+// The owner of a new object. Absent fields are 0 (root).
+struct FileOwner {
+  1: optional i64 uid
+  2: optional i64 gid
+}
+
+// For file_mkdir and file_create. EXISTS if the name is taken.
+struct FileCreateRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i32 mode             // permission bits; absent: 0755 for a directory, else 0644
+  5: optional FileOwner owner
+  6: optional i32 umask            // cleared from `mode` unless the directory has a default ACL
+}
+
+struct FileSymlinkRequest {
+  1: optional kv.Target target
+  2: optional binary path          // of the new link
+  3: optional kv.RequestId request_id
+  4: optional binary symlink_target
+  5: optional FileOwner owner
+}
+
+// Writes to an existing file, atomically. At most one of `offset`, `append` and `replace`.
+struct FileWriteRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional binary data          // at most FILE_WRITE_BYTES_MAX
+  6: optional i64 offset           // absent: 0
+  7: optional bool append          // at the end of the file
+  8: optional bool replace         // `data` becomes the whole content
+}
+
+struct FileTime {
+  1: optional i64 seconds
+  2: optional i32 nanos            // 0 to 999,999,999
+}
+// Changes the attributes that are present. Cutting more than 3072 blocks off a file takes several
+// steps, unless the new size is 0.
+struct FileSetattrRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional bool no_follow
+  6: optional i32 mode             // permission bits
+  7: optional i64 uid
+  8: optional i64 gid
+  9: optional i64 size
+  10: optional FileTime atime
+  11: optional FileTime mtime
+}
+
+struct FileSetXattrRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional bool no_follow
+  6: optional binary name
+  7: optional binary value         // at most 64 KiB
+  8: optional bool create          // EXISTS if the xattr is there
+  9: optional bool replace         // NO_DATA if it is not
+}
+
+struct FileRemoveXattrRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional bool no_follow
+  6: optional binary name
+}
+
+// Creates a hard link. A final symbolic link in `path` is not followed.
+struct FileLinkRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional binary new_path
+}
+
+struct FileRenameRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version       // of the object at `path`
+  5: optional binary new_path
+  6: optional bool no_replace      // EXISTS if `new_path` is taken
+}
+
+// Removes a file, a symbolic link or an empty directory.
+struct FileRemoveRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional kv.RequestId request_id
+  4: optional i64 if_version
+  5: optional bool directory       // true: as rmdir(2); false: as unlink(2); absent: either
+}
+
+service Files extends kv.Kv {
+  FileStatReply file_stat(1: FileStatRequest request) throws (1: kv.KvError error)
+  FileStatManyReply file_stat_many(1: FileStatManyRequest request) throws (1: kv.KvError error)
+  FileListReply file_list(1: FileListRequest request) throws (1: kv.KvError error)
+  FileReadReply file_read(1: FileReadRequest request) throws (1: kv.KvError error)
+  FileReadlinkReply file_readlink(1: FileReadlinkRequest request) throws (1: kv.KvError error)
+  FileGetXattrReply file_get_xattr(1: FileGetXattrRequest request) throws (1: kv.KvError error)
+  FileListXattrReply file_list_xattr(1: FileListXattrRequest request) throws (1: kv.KvError error)
+
+  FileUpdateReply file_mkdir(1: FileCreateRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_create(1: FileCreateRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_symlink(1: FileSymlinkRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_write(1: FileWriteRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_setattr(1: FileSetattrRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_set_xattr(1: FileSetXattrRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_remove_xattr(1: FileRemoveXattrRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_link(1: FileLinkRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_rename(1: FileRenameRequest request) throws (1: kv.KvError error)
+  FileUpdateReply file_remove(1: FileRemoveRequest request) throws (1: kv.KvError error)
+}
