@@ -24,6 +24,8 @@ ALLOWED = {
     'kvnode/txn': ['kvnode/state'],
     'kvnode/placement': [],
     'kvnode/raft': [],
+    # lease -> state: the sessions of a slot are records of the state machine.
+    'kvnode/lease': ['kvnode/state'],
     'kvnode/quorum': [],
     'kvnode/strong': ['kvnode/raft', 'kvnode/log', 'kvnode/state', 'kvnode/store',
                       'kvnode/placement', 'kvnode/rpc', 'thrift'],
@@ -64,6 +66,10 @@ ALLOWED = {
     # mount -> http, metrics: /metrics of a mount is as that of a node.
     'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics'],
 }
+for _user in ('kvnode/client', 'kvnode/cluster', 'kvnode/server'):
+    ALLOWED[_user].append('kvnode/lease')
+for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fusefs/mount'):
+    ALLOWED[_user] += ['kvnode/client/lease_kv.h', 'kvnode/lease/lease.h']
 EVERYBODY = ['kvnode/base']
 
 # Headers of libraries that only some may see: prefix -> folders (with all below them).
