@@ -60,6 +60,10 @@ exception KvError {
   // request is about); ask it at once. Absent: any other node.
   4: optional string ask
   130: optional i32 error_number  // the errno of Linux; absent: not a method of files.thrift
+  // Present when a consistency level could not be met. UNAVAILABLE: nothing was written.
+  // UNKNOWN_OUTCOME: some replicas may have the write. Waiting helps only if a node returns.
+  100: optional i32 replicas_needed
+  101: optional i32 replicas_alive
 }
 
 // How a value is encoded. The writer chooses and the reader decodes, so that compressed values also
@@ -102,12 +106,34 @@ struct Target {
   4: optional ReadMode read_mode   // of reads; absent: LEASE or READ_INDEX, as the node is set
   // Of reads: the keyspace as it was at that checkpoint. NOT_FOUND when it is over.
   5: optional i64 checkpoint
+  // Eventual keyspaces only; absent: the keyspace's default.
+  100: optional Consistency consistency
+}
+
+// In an eventual keyspace a version is a stamp: a reading of a hybrid logical clock, in
+// microseconds since 1970. A keyspace with siblings also keeps a version vector for each key.
+
+// One entry of a version vector: the writes of a key that `actor` coordinated, up to `counter`.
+struct Dot {
+  1: optional i64 actor
+  2: optional i64 counter
+}
+struct Sibling {
+  1: optional binary value
+  2: optional Codec codec    // of `value`; absent: NONE
+  3: optional i64 version
 }
 
 struct Record {
   1: optional binary value
   2: optional Codec codec    // of `value`; absent: NONE
   3: optional i64 version    // at which it was last written: grows with every write of its slot
+  // Siblings: `value` is the newest of the concurrent values. These are the rest, newest first.
+  100: optional list<Sibling> others
+  101: optional binary context   // siblings: a write with it replaces all of these values; opaque
+  102: optional list<Dot> dots   // siblings: the version vector
+  // Eventual: the replicas that answered hold every write of the key up to this stamp; absent: 0.
+  103: optional i64 settled
 }
 
 // --- hello ---------------------------------------------------------------------------------------
@@ -135,6 +161,7 @@ struct HelloReply {
   // Which features the cluster allows. Absent: version 1, or the node is in no cluster yet.
   20: optional i32 cluster_version
   21: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
+  100: optional i64 stamp         // the node's clock (WriteOrder); absent: no eventual keyspaces
 }
 
 // --- reads ---------------------------------------------------------------------------------------
@@ -145,6 +172,8 @@ struct GetRequest {
 }
 struct GetReply {
   1: optional Record record       // absent: there is no such key
+  // Eventual, in place of `record`: no value, and the version of the delete, or 0 if none is kept.
+  100: optional Record tombstone
 }
 
 struct MultiGetRequest {
@@ -153,6 +182,7 @@ struct MultiGetRequest {
 }
 struct MaybeRecord {
   1: optional Record record       // absent: there is no such key
+  100: optional Record tombstone  // as in GetReply
 }
 struct MultiGetReply {
   1: optional list<MaybeRecord> records  // one for each key, in their order, from one snapshot
@@ -186,24 +216,48 @@ struct ScanReply {
 
 // --- writes --------------------------------------------------------------------------------------
 
+// Orders a write in an eventual keyspace, which does not use request ids. The coordinator stamps
+// the write with its clock or with `stamp_min`, whichever is higher.
+struct WriteOrder {
+  // Above every version that the client has seen, so that its writes stay in order across
+  // coordinators. INVALID_ARGUMENT if it is beyond the skew limit. Absent: 0.
+  1: optional i64 stamp_min
+  // CONFLICT, and nothing is written, if the stamp would be higher. This stops a delayed request
+  // from overwriting later writes. Absent: no limit.
+  2: optional i64 stamp_max
+  // This is a retry after a lost reply. Its stamp is exactly `stamp_min`, which is that of the
+  // first attempt, so it cannot overwrite a later write. Absent: false.
+  3: optional bool replay
+  // Siblings: from a read of the key, at most 64 KiB. The write replaces the values that the read
+  // returned. Absent: it replaces none.
+  4: optional binary context
+}
+
 struct PutRequest {
   1: optional Target target
   2: optional binary key
   3: optional binary value        // absent: empty
   4: optional Codec codec         // of `value`; absent: NONE
   5: optional RequestId request_id
+  100: optional WriteOrder order
 }
 struct PutReply {
   1: optional i64 version
+  100: optional binary context    // siblings: covers this write and the context that it had
+  101: optional Dot dot           // siblings: identifies this write
 }
 
 struct DeleteRequest {
   1: optional Target target
   2: optional binary key
   3: optional RequestId request_id
+  100: optional WriteOrder order
 }
 struct DeleteReply {
-  1: optional bool existed
+  1: optional bool existed        // eventual: as far as the coordinator knows
+  100: optional binary context    // as in PutReply
+  101: optional Dot dot
+  102: optional i64 version       // eventual: the stamp of the delete
 }
 
 enum CompareKind {

@@ -10,7 +10,7 @@ metaring_library(metaring_client
           remote/remote_kv.cc remote/request_ids.cc remote/retry.cc remote/router.cc
           remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
           wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc
-          wire/wire_recovery.cc
+          wire/wire_eventual.cc wire/wire_recovery.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
        metaring_placement metaring_wire toml11::toml11)
 

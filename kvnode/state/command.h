@@ -6,6 +6,7 @@
 #define METARING_KVNODE_STATE_COMMAND_H_
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -30,6 +31,8 @@ enum class Codec : uint8_t {
   kZstd = 1,  // one zstd frame (RFC 8878) that states its content size
 };
 
+struct Versions;  // versions.h
+
 // What a read returns.
 struct Record {
   Bytes value;
@@ -37,6 +40,7 @@ struct Record {
   // Of a strong record: the slot's revision at which it was last written. Grows with every write of
   // the slot; 0 is never the version of a record.
   uint64_t version = 0;
+  std::shared_ptr<const Versions> versions = {};  // of an eventual keyspace; may be null
 };
 
 struct Compare {

@@ -3,10 +3,12 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <string_view>
 #include <utility>
 
 #include "kvnode/client/wire/wire_checks.h"
+#include "kvnode/client/wire/wire_eventual.h"
 
 namespace metaring::client {
 namespace {
@@ -64,7 +66,11 @@ wire::KvError ToWire(Error error, std::chrono::milliseconds retry_after) {
   wire::KvError to;
   to.__set_code(static_cast<wire::ErrorCode::type>(code));
   METARING_SET_BYTES(to, message, error.message);
-  if (error.code == ErrorCode::kUnavailable) METARING_SET_BYTES(to, ask, error.ask);
+  if (IsLevelUnmet(error)) {
+    SetReplicaCounts(to, error);
+  } else if (error.code == ErrorCode::kUnavailable) {
+    METARING_SET_BYTES(to, ask, error.ask);
+  }
   if (retry_after.count() > 0) {
     constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
     to.__set_retry_after_ms(static_cast<int32_t>(std::min<int64_t>(retry_after.count(), kMax)));
@@ -83,6 +89,7 @@ RemoteError FromWire(wire::KvError&& from) {
     to.retry_after = std::chrono::milliseconds(from.retry_after_ms);
   }
   if (to.error.code == ErrorCode::kUnavailable) to.error.ask = std::move(from.ask);
+  TakeReplicaCounts(from, to.error);
   return to;
 }
 
@@ -99,6 +106,9 @@ wire::Target ToWire(RequestTarget target) {
     to.__set_read_mode(static_cast<wire::ReadMode::type>(*target.read_mode));
   }
   if (target.checkpoint) to.__set_checkpoint(static_cast<int64_t>(target.checkpoint->value()));
+  if (target.consistency) {
+    to.__set_consistency(static_cast<wire::Consistency::type>(*target.consistency));
+  }
   return to;
 }
 
@@ -122,6 +132,11 @@ Result<RequestTarget> FromWire(wire::Target&& from) {
   }
   if (from.__isset.checkpoint) {
     to.checkpoint = state::CheckpointId(static_cast<uint64_t>(from.checkpoint));
+  }
+  if (from.__isset.consistency) {
+    ASSIGN_OR_RETURN(to.consistency,
+                     EnumOf("target.consistency", from.consistency, placement::Consistency::kOne,
+                            placement::Consistency::kAll));
   }
   return to;
 }
@@ -152,6 +167,7 @@ wire::Record ToWire(state::Record record) {
   METARING_SET_BYTES(to, value, record.value);
   SetCodec(to, record.codec);
   to.__set_version(static_cast<int64_t>(record.version));
+  if (record.versions) SetVersions(to, *record.versions);
   return to;
 }
 
@@ -160,24 +176,47 @@ Result<state::Record> FromWire(wire::Record&& from) {
   ASSIGN_OR_RETURN(to.codec, CodecOf(from.__isset.codec, from.codec));
   ASSIGN_OR_RETURN(to.version, Unsigned("version", from.version));
   to.value = std::move(from.value);
+  RETURN_IF_ERROR(TakeVersions(from, to));
   return to;
 }
 
+namespace {
+
+// `Holder` is GetReply or MaybeRecord.
+template <typename Holder>
+void SetRecord(Holder& to, std::optional<state::Record>&& record) {
+  if (!record) return;
+  const bool deleted = record->versions && record->versions->deleted;
+  (deleted ? to.tombstone : to.record) = ToWire(std::move(*record));
+  to.__isset.tombstone = deleted;
+  to.__isset.record = !deleted;
+}
+
+template <typename Holder>
+Result<std::optional<state::Record>> TakeRecord(Holder& from) {
+  if (!from.__isset.record && !from.__isset.tombstone) return std::nullopt;
+  ASSIGN_OR_RETURN(state::Record record,
+                   FromWire(std::move(from.__isset.record ? from.record : from.tombstone)));
+  if (!from.__isset.record) {
+    state::Versions versions = record.versions ? *record.versions : state::Versions();
+    versions.deleted = true;
+    record.versions = std::make_shared<const state::Versions>(std::move(versions));
+  }
+  return record;
+}
+
+}  // namespace
+
 std::vector<wire::MaybeRecord> ToWire(std::vector<std::optional<state::Record>> records) {
   std::vector<wire::MaybeRecord> to(records.size());
-  for (size_t i = 0; i < records.size(); ++i) {
-    if (!records[i]) continue;
-    to[i].record = ToWire(std::move(*records[i]));
-    to[i].__isset.record = true;
-  }
+  for (size_t i = 0; i < records.size(); ++i) SetRecord(to[i], std::move(records[i]));
   return to;
 }
 
 Result<std::vector<std::optional<state::Record>>> FromWire(std::vector<wire::MaybeRecord>&& from) {
   std::vector<std::optional<state::Record>> to(from.size());
   for (size_t i = 0; i < from.size(); ++i) {
-    if (!from[i].__isset.record) continue;
-    auto record = FromWire(std::move(from[i].record));
+    auto record = TakeRecord(from[i]);
     if (!record) return Fail(Within(Item("records", i), std::move(record).error()));
     to[i] = std::move(*record);
   }
@@ -188,15 +227,12 @@ Result<std::vector<std::optional<state::Record>>> FromWire(std::vector<wire::May
 
 wire::GetReply ToWire(std::optional<state::Record> record) {
   wire::GetReply to;
-  to.__isset.record = record.has_value();
-  if (record) to.record = ToWire(std::move(*record));
+  SetRecord(to, std::move(record));
   return to;
 }
 
 Result<std::optional<state::Record>> FromWire(wire::GetReply&& from) {
-  if (!from.__isset.record) return std::nullopt;
-  ASSIGN_OR_RETURN(state::Record record, FromWire(std::move(from.record)));
-  return record;
+  return TakeRecord(from);
 }
 
 wire::ScanRequest ToWire(state::ScanRequest request) {

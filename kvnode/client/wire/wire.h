@@ -19,6 +19,7 @@
 
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/placement/keyspace.h"
 #include "kvnode/state/checkpoint.h"
 #include "kvnode/state/codec.h"
 #include "kvnode/state/command.h"
@@ -55,6 +56,7 @@ struct RequestTarget {
   std::chrono::milliseconds deadline = kRequestDeadlineDefault;  // from the request's arrival on
   std::optional<ReadMode> read_mode = std::nullopt;              // nothing: as the node is set
   std::optional<state::CheckpointId> checkpoint = std::nullopt;  // of reads: as it was there
+  std::optional<placement::Consistency> consistency = std::nullopt;  // nothing: the default
 };
 
 // A deadline is brought into its limits.
@@ -66,6 +68,7 @@ Result<state::RequestId> FromWire(const wire::RequestId& from);
 
 // --- records -------------------------------------------------------------------------------------
 
+// A record that is `deleted` (state/versions.h) travels in the `tombstone` of its reply.
 wire::Record ToWire(state::Record record);
 Result<state::Record> FromWire(wire::Record&& from);
 
