@@ -6,6 +6,10 @@
 // at most 20 MiB, one connection with as many requests in flight as the client likes: they are
 // answered in any order, matched by seqid.
 //
+// Any node answers any request: it forwards what another node leads, with the caller's identity,
+// request id and deadline. A client that calls `hello` routes requests itself, and is told which
+// node to ask instead (KvError.ask). Before cluster version 2 every client is.
+//
 // The rule of evolution (README.md beside this file): one request and one reply struct for each
 // method; every field optional, so "absent" always has a stated meaning; ids are never used again;
 // a reader skips fields that it does not know. `hello` tells which versions a node speaks.
@@ -96,6 +100,14 @@ enum ReadMode {
   STALE = 3,       // whatever the asked node has, if it has a replica: nothing newer is promised
 }
 
+// Set by a node that forwards a request; clients leave it out. PERMISSION_DENIED unless the
+// connection has the certificate of that node.
+struct Caller {
+  1: optional i64 node     // the id of the forwarding node
+  2: optional string role  // of the client, as in HelloReply; absent: the node acts as an admin
+  3: optional string name  // the CN of the client's certificate
+}
+
 // What a request to a keyspace is about; the first field of each of them.
 struct Target {
   1: optional string keyspace      // its name
@@ -108,6 +120,7 @@ struct Target {
   5: optional i64 checkpoint
   // Eventual keyspaces only; absent: the keyspace's default.
   100: optional Consistency consistency
+  140: optional Caller caller
 }
 
 // In an eventual keyspace a version is a stamp: a reading of a hybrid logical clock, in
@@ -146,6 +159,8 @@ struct HelloRequest {
   2: optional i32 version_max
   3: optional string cluster_id   // when given, it must be the node's, else FORMAT_MISMATCH
   4: optional string client_name  // program and version, for the node's log; at most 128 B
+  // Keep forwarding this connection's requests, as without `hello`; absent: false.
+  140: optional bool forward
 }
 struct HelloReply {
   1: optional i32 version         // the highest that both speak; none in common: UNSUPPORTED
@@ -185,7 +200,7 @@ struct MaybeRecord {
   100: optional Record tombstone  // as in GetReply
 }
 struct MultiGetReply {
-  1: optional list<MaybeRecord> records  // one for each key, in their order, from one snapshot
+  1: optional list<MaybeRecord> records  // one for each key, in order; one snapshot of each slot
 }
 
 struct ScanRequest {
@@ -198,8 +213,8 @@ struct ScanRequest {
   // A record with a wrong checksum is an item that says so; absent: it ends the scan with CORRUPT.
   7: optional bool keep_damaged
   // The slots of the ring that are looked in, ascending; absent: all in which there can be such
-  // keys. The node must lead each of them, else UNAVAILABLE: who scans a cluster asks each node for
-  // the slots that it leads and merges the answers.
+  // keys. After `hello` the node must lead each of them, else UNAVAILABLE: such a client asks each
+  // node for the slots that it leads and merges the answers.
   8: optional list<i32> slots
 }
 struct ScanItem {
@@ -208,7 +223,7 @@ struct ScanItem {
   3: optional bool damaged        // with keep_damaged; absent: false
 }
 // A page ends at `limit` records or 4 MiB of values. It is one snapshot of each slot; several pages
-// are not.
+// are not. A forwarded page may end earlier: only an absent cursor ends the scan.
 struct ScanReply {
   1: optional list<ScanItem> items  // in byte order of the keys
   2: optional binary cursor         // where the next page begins; absent: there is none
@@ -291,8 +306,8 @@ struct Op {
 
 // If every compare holds all ops are applied in their order, else none is and the reads are done.
 // At most 2 MiB of keys and values together, and 8192 compares, ops and reads. The keys may be
-// anywhere in the keyspace, in 64 slots at most; the node that leads the first one's, in the order
-// of the fields, is to be asked. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
+// anywhere in the keyspace, in 128 slots at most; the node that leads the first one's, in the order
+// of the fields, coordinates. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
 // INVALID_ARGUMENT: two compares of one key cannot both hold.
 // BUSY: others had their locks in the way all the time.
 struct TransactRequest {
@@ -348,6 +363,9 @@ enum Health {
   DRAINING = 3,   // it is about to stop: go elsewhere
 }
 struct HealthCheckRequest {
+  // Also check the data of the whole cluster. This asks every node; absent: false.
+  140: optional bool check_data
+  141: optional i32 deadline_ms   // the check takes at most half of it, and at most 5 s
 }
 struct HealthCheckReply {
   1: optional Health health
@@ -356,6 +374,10 @@ struct HealthCheckReply {
   // What is well and will not stay so, for a person: a certificate or a revocation list that
   // expires soon. One sentence each; absent: none.
   4: optional list<string> warnings
+  // With check_data. Absent: not checked, as by an older node.
+  140: optional bool readable     // every slot has a leader that a majority follows
+  141: optional bool writable     // besides, a majority of each slot's replicas has free space
+  142: optional string data_message  // why not, for a person
 }
 
 enum Mode {
@@ -487,6 +509,7 @@ struct ClusterMapReply {
 struct KeyspaceCreateRequest {
   1: optional Keyspace keyspace          // without id
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceCreateReply {
   1: optional Keyspace keyspace          // with all defaults and the id
@@ -499,6 +522,7 @@ struct KeyspaceListReply {
 struct KeyspaceDropRequest {
   1: optional string name
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceDropReply {
 }
@@ -507,6 +531,7 @@ struct KeyspaceDropReply {
 struct KeyspaceFinishRequest {
   1: optional string name
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceFinishReply {
 }
@@ -516,6 +541,7 @@ struct KeyspaceAlterRequest {
   1: optional string name
   2: optional i32 replicas        // 1 to 9; mode EVENTUAL: up to the number of nodes, at most 100
   3: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceAlterReply {
 }
@@ -533,6 +559,7 @@ struct Grant {
 }
 struct GrantSetRequest {
   1: optional Grant grant
+  140: optional Caller caller
 }
 struct GrantSetReply {
 }
@@ -570,6 +597,7 @@ struct NodeAddRequest {
   // The new node takes over the slots and the weight of this node, whose removal begins. Needs
   // cluster version 2.
   30: optional i64 replaces
+  140: optional Caller caller
 }
 struct NodeAddReply {
   1: optional NodeInfo node
@@ -581,6 +609,7 @@ struct ClusterUpgradeRequest {
   1: optional i32 cluster_version  // absent: the highest that the answering node supports
   2: optional list<i64> without    // nodes that need not answer; absent: none
   3: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct ClusterUpgradeReply {
   1: optional i32 cluster_version  // now in force
@@ -593,6 +622,7 @@ struct NodeRemoveRequest {
   2: optional bool force           // even if fewer nodes remain than a keyspace has replicas
   3: optional bool cancel          // keep a LEAVING node instead
   4: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct NodeRemoveReply {
 }
@@ -603,6 +633,7 @@ struct NodeUpdateRequest {
   3: optional string rack
   4: optional bool force           // as in NodeRemoveRequest, for weight 0
   5: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct NodeUpdateReply {
 }
@@ -612,6 +643,7 @@ struct ClusterConfigureRequest {
   2: optional i64 maintenance_ms   // from now; 0: end it; negative: until it is ended
   3: optional i64 move_bytes_per_second  // 0, or at least 1 MiB
   4: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct ClusterConfigureReply {
   1: optional ClusterPolicy policy  // after the change

@@ -22,8 +22,10 @@ namespace metaring::fusefs {
 // the rest is for keys and the record. Items: less than half for the same reason.
 inline constexpr size_t kBatchBytesMax = state::kTransactionBytesMax / 2;
 inline constexpr size_t kBatchItemsMax = 3072;
-// What one transaction may touch: each place (keys.h) can be in a slot of its own.
-inline constexpr size_t kBatchPlacesMax = state::kTransactionSlotsMax;
+// What one transaction may touch: each place (keys.h) can be in a slot of its own. Nodes of
+// the first release accept no more slots than this.
+inline constexpr size_t kBatchPlacesMax = 64;
+static_assert(kBatchPlacesMax <= state::kTransactionSlotsMax);
 
 // One caller.
 class Batch {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "kvnode/placement/cluster_map.h"
 
@@ -32,11 +33,19 @@ enum class Health : uint8_t {
   kDraining = 3,  // it is about to stop
 };
 
+// Whether the data of the whole cluster can be used.
+struct DataHealth {
+  bool readable = false;
+  bool writable = false;
+  std::string message{};  // why not; empty if both hold
+};
+
 struct HealthReport {
   Health health = Health::kOk;
   std::string message;  // for a person; empty: nothing to say
   std::chrono::seconds uptime{0};
   std::vector<std::string> warnings{};  // what is well and will not stay so, a sentence each
+  std::optional<DataHealth> data{};     // nothing: not checked
 };
 
 }  // namespace metaring::client

@@ -6,6 +6,7 @@
 #ifndef METARING_KVNODE_RPC_CALL_H_
 #define METARING_KVNODE_RPC_CALL_H_
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -32,6 +33,13 @@ class CallOrigin {
   virtual void Answer(Bytes frame, size_t request_bytes) = 0;
   // The body of a failed answer to a method; empty when the method has none.
   virtual Bytes EncodeRefusal(ByteView method, const Error& error) const = 0;
+
+  // Whether the peer follows redirects. Only handlers set and read it.
+  bool follows_redirects() const { return follows_redirects_.load(std::memory_order_relaxed); }
+  void set_follows_redirects(bool follows) { follows_redirects_ = follows; }
+
+ private:
+  std::atomic<bool> follows_redirects_{false};
 };
 
 // One caller at a time; may outlive the server's Stop.
@@ -54,7 +62,12 @@ class Call {
   Call& operator=(const Call&) = delete;
 
   const std::string& method() const { return method_; }
-  const Identity& peer() const { return origin_->peer(); }
+  // Whose request it is: the other end of the connection, unless that acts for somebody else.
+  const Identity& peer() const { return acts_for_ ? *acts_for_ : origin_->peer(); }
+  void ActFor(Identity caller) { acts_for_ = std::make_unique<Identity>(std::move(caller)); }
+  bool follows_redirects() const { return acts_for_ || origin_->follows_redirects(); }
+  // For this and all later calls of the connection.
+  void SetFollowsRedirects(bool follows) const { origin_->set_follows_redirects(follows); }
   const std::string& remote_address() const { return origin_->remote_address(); }
   // The connection is gone: nobody will read the answer.
   bool cancelled() const { return origin_->gone(); }
@@ -108,6 +121,7 @@ class Call {
   int32_t seqid_;
   bool oneway_;
   TimePoint deadline_ = TimePoint::max();
+  std::unique_ptr<const Identity> acts_for_;
 };
 
 // The frame of a failed answer.

@@ -4,7 +4,7 @@ metaring_library(metaring_replicated
   SOURCES replicated/batch_view.cc replicated/checkpoints.cc replicated/group_reads.cc
           replicated/leftovers.cc replicated/replicated_kv.cc replicated/replicated_parts.cc
           replicated/settled_reads.cc replicated/slot_steps.cc replicated/transactions.cc
-          replicated/write_gate.cc
+          replicated/transaction_budget.cc replicated/write_gate.cc
   DEPS metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.
@@ -25,6 +25,7 @@ metaring_library(metaring_server
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
           api/lifecycle_service.cc
+          api/cluster_client.cc api/data_check.cc api/forwarded_scan.cc api/forwarder.cc
           config/config.cc config/config_table.cc
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc
           member/member_tend.cc member/membership.cc member/node_identity.cc member/peer_finder.cc

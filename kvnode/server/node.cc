@@ -156,8 +156,10 @@ void Node::AddMethods() {
   facts_.settings = [this] { return settings_.Get(); };
   facts_.all_settings = [this] { return all_settings_.Get(); };
   facts_.counters = [this] { return operators_->Gather().Scalars(); };
+  facts_.check_data = [this](DataCheck::TimePoint deadline) { return data_check_.Run(deadline); };
   front_ = std::make_unique<Front>(Front::Parts{grants_, keyspaces_, counters_, fibers_,
-                                                node_fibers_, reads_, admins_, clock_, readiness_});
+                                                node_fibers_, reads_, admins_, clock_, readiness_,
+                                                nullptr, &forwarder_});
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
@@ -192,6 +194,7 @@ void Node::Stop(std::chrono::milliseconds drain) {
   facts_.draining = true;
   membership_.HandOver();
   if (clients_) clients_->Stop(drain);
+  cluster_client_.Close();
   reads_.Stop();
   admins_.Stop();
   fibers_.Stop();
@@ -199,6 +202,7 @@ void Node::Stop(std::chrono::milliseconds drain) {
   if (nodes_) nodes_->Stop(Millis(0));
   node_fibers_.Stop();
   if (operators_) operators_->Stop();
+  forwarder_.AwaitIdle();
   membership_.Stop();
   front_.reset();
   started_ = false;
@@ -214,6 +218,7 @@ Status Node::ReloadCertificates() {
   RETURN_IF_ERROR(clients_->Reload());
   RETURN_IF_ERROR(nodes_->Reload());
   RETURN_IF_ERROR(operators_->Reload());
+  RETURN_IF_ERROR(cluster_client_.ReloadCertificates());
   Member* const member = membership_.Get();
   return member == nullptr ? Status() : member->ReloadCertificates();
 }
@@ -223,6 +228,7 @@ void Node::Apply(const Config& config) {
   front_->limits().slow_request_ms = config.slow_request_ms;
   front_->limits().read_mode =
       config.read_mode == "lease" ? ReadMode::kLease : ReadMode::kReadIndex;
+  cluster_client_.set_read_mode(front_->limits().read_mode);
   expiry_warning_days_ = config.expiry_warning_days;
   reads_.set_queued_max(static_cast<size_t>(config.reads_queued_max));
   if (operators_) operators_->Apply(config);

@@ -17,6 +17,8 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/rpc/server.h"
+#include "kvnode/server/api/cluster_client.h"
+#include "kvnode/server/api/data_check.h"
 #include "kvnode/server/api/expiry.h"
 #include "kvnode/server/api/front.h"
 #include "kvnode/server/api/node_service.h"
@@ -95,6 +97,9 @@ class Node {
   Grants grants_;
   Membership membership_;
   Readiness readiness_{membership_, clock_};
+  ClusterClient cluster_client_{config_, membership_};
+  Forwarder forwarder_{cluster_client_, membership_};
+  DataCheck data_check_{cluster_client_, membership_, clock_};
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -20,7 +20,7 @@ inline constexpr size_t kValueBytesMax = 16 << 20;
 // Of one transaction, keys and values together: it is one logged command. Room for a key of 1 MiB.
 inline constexpr size_t kTransactionBytesMax = 2 << 20;
 inline constexpr size_t kTransactionItemsMax = 8192;  // compares, ops and reads together
-inline constexpr size_t kTransactionSlotsMax = 64;    // in which its keys are
+inline constexpr size_t kTransactionSlotsMax = 128;   // in which its keys are
 inline constexpr size_t kMultiGetKeysMax = 4096;
 inline constexpr size_t kScanLimitMax = 10'000;   // records of one page
 inline constexpr size_t kScanBytesMax = 4 << 20;  // of one page, but always at least one record

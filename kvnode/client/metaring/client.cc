@@ -84,6 +84,15 @@ Result<HealthStatus> Client::HealthCheck() {
                       report.uptime, std::move(report.warnings)};
 }
 
+Result<ClusterHealth> Client::CheckCluster() {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  client::RemoteCluster& cluster = core_->cluster();
+  ASSIGN_OR_RETURN(const client::HealthReport report,
+                   RemoteAdmin(cluster).CheckCluster(cluster.DefaultDeadline()));
+  const client::DataHealth data = report.data.value_or(client::DataHealth());
+  return ClusterHealth{data.readable, data.writable, data.message};
+}
+
 Result<std::map<std::string, int64_t>> Client::Stats() {
   RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();

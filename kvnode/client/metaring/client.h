@@ -63,6 +63,13 @@ struct HealthStatus {
   std::vector<std::string> warnings;  // what is well and will not stay so, a sentence each
 };
 
+// Whether the data of the whole cluster can be used.
+struct ClusterHealth {
+  bool readable = false;  // every slot has a leader that a majority follows
+  bool writable = false;  // besides, a majority of each slot's replicas has free space
+  std::string message;    // why not; empty if both hold
+};
+
 // As the cluster has it; the defaults are the cluster's.
 struct KeyspaceProperties {
   unsigned replicas = 3;
@@ -88,7 +95,10 @@ class Client {
   // something is asked, and anew whenever that is needed.
   static Result<Client> Open(const ClientOptions& options);
 
+  // Of the node that answers.
   Result<HealthStatus> HealthCheck();
+  // Takes up to five seconds if data is unavailable. kUnsupported: the node is too old for this.
+  Result<ClusterHealth> CheckCluster();
   // Counters of the node that answers, by name.
   Result<std::map<std::string, int64_t>> Stats();
 
@@ -100,7 +110,8 @@ class Client {
   Status DropKeyspace(const std::string& name);
   Result<std::vector<std::string>> ListKeyspaces();
 
-  // Loads the certificates anew, for connections to come. On error nothing changes.
+  // Loads the certificates anew, for connections to come. On error nothing changes. The client
+  // also does this by itself when it connects and finds that the files were replaced.
   Status ReloadCertificates();
 
   const std::shared_ptr<ClientCore>& core() const { return core_; }

@@ -29,7 +29,7 @@ struct CommitReply {
 //   auto reply = ks.Commit(metaring::Transaction()
 //                              .IfAbsent("alice").Put("alice", "42").Add("count", 1)
 //                              .ElseRead("alice"));
-// Its keys may be anywhere in the keyspace, in 64 slots at most. At most 2 MiB of keys and values
+// Its keys may be anywhere in the keyspace, in 128 slots at most. At most 2 MiB of keys and values
 // together, and 8192 compares, writes and reads.
 class Transaction {
  public:

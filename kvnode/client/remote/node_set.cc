@@ -2,6 +2,7 @@
 #include "kvnode/client/remote/node_set.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <limits>
@@ -28,6 +29,21 @@ constexpr std::chrono::seconds kAttemptMin{2};
 uint64_t RandomSeed() {
   std::random_device device;
   return uint64_t{device()} << 32 | device();
+}
+
+// Changes when one of the files is replaced or rewritten.
+std::string StampOf(const std::optional<rpc::TlsOptions>& tls) {
+  std::string stamp;
+  if (!tls) return stamp;
+  for (const std::string* const path :
+       {&tls->ca_file, &tls->certificate_file, &tls->key_file, &tls->crl_file}) {
+    struct stat file {};
+    // A pipe can be read only once.
+    if (::stat(path->c_str(), &file) != 0 || !S_ISREG(file.st_mode)) continue;
+    stamp += fmt::format("{} {} {}.{};", file.st_ino, file.st_size, file.st_ctim.tv_sec,
+                         file.st_ctim.tv_nsec);
+  }
+  return stamp;
 }
 
 // What a refused greeting means for the calls that wait for it: they were not sent, so it is never
@@ -74,9 +90,11 @@ Result<std::unique_ptr<NodeSet>> NodeSet::Open(NodeSetOptions options) {
   }
   auto nodes = std::unique_ptr<NodeSet>(new NodeSet(std::move(options)));
   nodes->threads_.Start("metaring-io", nodes->options_.io_threads);
+  std::string stamp = StampOf(nodes->options_.tls);
   ASSIGN_OR_RETURN(auto certificates, nodes->LoadCertificates());
   {
     const MutexLock lock(nodes->mutex_);
+    nodes->certificates_stamp_ = std::move(stamp);
     nodes->certificates_ = std::move(certificates);
   }
   nodes->SetSeeds(nodes->options_.endpoints);
@@ -91,16 +109,18 @@ Result<std::unique_ptr<NodeSet>> NodeSet::Open(NodeSetOptions options) {
 
 NodeSet::~NodeSet() {
   if (finder_) finder_->Stop();
-  {
-    const MutexLock lock(mutex_);
-    closed_ = true;
-    for (auto& [number, node] : nodes_) Retire(node);
-    for (const auto& waiting : waiting_) waiting->delay->Cut();
-    for (const auto& retired : retired_) {
-      if (const auto channel = retired.lock(); channel != nullptr) channel->Close();
-    }
-  }
+  Close();
   threads_.Stop();
+}
+
+void NodeSet::Close() {
+  const MutexLock lock(mutex_);
+  closed_ = true;
+  for (auto& [number, node] : nodes_) Retire(node);
+  for (const auto& waiting : waiting_) waiting->delay->Cut();
+  for (const auto& retired : retired_) {
+    if (const auto channel = retired.lock(); channel != nullptr) channel->Close();
+  }
 }
 
 Result<std::shared_ptr<const rpc::TlsContext>> NodeSet::LoadCertificates() const {
@@ -118,6 +138,21 @@ Status NodeSet::ReloadCertificates() {
   return {};
 }
 
+// Costs a few stat calls, and only while a node has no connection. Files that do not load, perhaps
+// because only some are renewed yet, are tried again after their next change.
+void NodeSet::RenewCertificates(Node& node) {
+  if (std::string stamp = StampOf(options_.tls); stamp != certificates_stamp_) {
+    certificates_stamp_ = std::move(stamp);
+    if (auto loaded = LoadCertificates()) {
+      certificates_ = *std::move(loaded);
+      LogInfo("client", "loaded the renewed certificates");
+    } else {
+      LogWarn("client", "keeping the previous certificates: {}", loaded.error().message);
+    }
+  }
+  if (node.certificates != certificates_) Retire(node);
+}
+
 void NodeSet::Retire(Node& node) {
   std::erase_if(retired_, [](const auto& each) { return each.expired(); });
   retired_.insert(retired_.end(), node.channels.begin(), node.channels.end());
@@ -129,7 +164,7 @@ void NodeSet::MakeChannels(size_t number, Node& node) {
   rpc::ChannelOptions to;
   to.host = node.endpoint.host;
   to.port = node.endpoint.port;
-  to.tls = certificates_;
+  to.tls = node.certificates = certificates_;
   to.allow_insecure_plain_text = options_.allow_insecure_plain_text;
   to.server_name =
       options_.server_name.empty() ? node.endpoint.certificate_name : options_.server_name;
@@ -212,6 +247,7 @@ NodeSet::Pick NodeSet::PickChannel(const Wish& wish) {
   bool first_choice = wished && wish.first == node;
   if (wished && !wish.first) first_choice = IsCalled(node, wish.then.front());
   Node& picked = nodes_.at(node);
+  if (picked.channels.empty() || !ChannelOf(picked)->connected()) RenewCertificates(picked);
   if (picked.channels.empty()) MakeChannels(node, picked);
   return {ChannelOf(picked), node, first_choice};
 }

@@ -58,6 +58,8 @@ struct NodeSetOptions {
   // A node that gives no sign of life for so long is passed over until it does (rpc::Waits).
   std::chrono::milliseconds silence_max{1'500};
   RetryLimits retry;
+  // Set when the client runs inside that node. Requests then carry it in `Caller` (kv.thrift).
+  std::optional<NodeId> own_node = std::nullopt;
 };
 
 // What a node has said of itself on its newest connection.
@@ -84,6 +86,8 @@ class NodeSet {
   static Result<std::unique_ptr<NodeSet>> Open(NodeSetOptions options);
   // Not on an own thread. Ends all calls: their callbacks have come when it returns.
   ~NodeSet();
+  // Ends all calls soon, and fails later ones with kUnavailable.
+  void Close();
   NodeSet(const NodeSet&) = delete;
   NodeSet& operator=(const NodeSet&) = delete;
 
@@ -155,11 +159,12 @@ class NodeSet {
   Retry::Verdict Judge(Retry& retry, const Failure& failure,
                        std::optional<size_t> round = std::nullopt);
   const RetryLimits& retry_limits() const { return options_.retry; }
+  const std::optional<NodeId>& own_node() const { return options_.own_node; }
   // Attempts that were judged to be repeated, since the start.
   uint64_t retries() const { return retries_.load(std::memory_order_relaxed); }
 
   // Loads the certificates anew, for connections to come; the old ones go with their last call. On
-  // error nothing changes.
+  // error nothing changes. Files that were replaced are also loaded before each new connection.
   Status ReloadCertificates();
 
   // What was last said; absent before the first connection.
@@ -175,6 +180,7 @@ class NodeSet {
     bool is_member = false;
     std::optional<NodeId> id;  // that it has said, or that the map has for its address
     std::vector<std::shared_ptr<rpc::Channel>> channels;  // empty: not asked yet
+    std::shared_ptr<const rpc::TlsContext> certificates;  // of its channels
     unsigned failures = 0;                                // in a row
     TimePoint down_until;                                 // with failures > 0
 
@@ -196,6 +202,7 @@ class NodeSet {
   void MakeChannels(size_t number, Node& node) REQUIRES(mutex_);
   const std::shared_ptr<rpc::Channel>& ChannelOf(const Node& node) const REQUIRES(mutex_);
   void Retire(Node& node) REQUIRES(mutex_);
+  void RenewCertificates(Node& node) REQUIRES(mutex_);
   void TurnFrom(size_t node) REQUIRES(mutex_);
   TimePoint NowIfAnyIsDown() const;
   Bytes MakeHello() const;
@@ -216,7 +223,8 @@ class NodeSet {
   mutable Mutex mutex_;
   bool closed_ GUARDED_BY(mutex_) = false;
   std::shared_ptr<const rpc::TlsContext> certificates_ GUARDED_BY(mutex_);
-  Nodes nodes_ GUARDED_BY(mutex_);  // never empty
+  std::string certificates_stamp_ GUARDED_BY(mutex_);  // of the files when they were last loaded
+  Nodes nodes_ GUARDED_BY(mutex_);                     // never empty
   size_t next_number_ GUARDED_BY(mutex_) = 0;
   size_t preferred_ GUARDED_BY(mutex_) = 0;         // of nodes_
   std::vector<Member> members_ GUARDED_BY(mutex_);  // as the map has them

@@ -55,6 +55,17 @@ Result<HealthReport> RemoteAdmin::HealthCheck(TimePoint deadline) {
       [](wire::HealthCheckReply&& reply) { return FromWire(std::move(reply)); });
 }
 
+Result<HealthReport> RemoteAdmin::CheckCluster(TimePoint deadline) {
+  wire::HealthCheckRequest request;
+  request.__set_check_data(true);
+  Result<HealthReport> report =
+      Ask<HealthReport>(cluster_, kHealthCheck, request, Repeatable::kAlways, deadline,
+                        [](wire::HealthCheckReply&& reply) { return FromWire(std::move(reply)); });
+  if (!report || report->data) return report;
+  return Fail(ErrorCode::kUnsupported,
+              "this node cannot check the cluster's data; upgrade the nodes first");
+}
+
 Result<ClusterMap> RemoteAdmin::GetClusterMap(TimePoint deadline) {
   return Ask<ClusterMap>(cluster_, kClusterMap, {}, Repeatable::kAlways, deadline,
                          [](wire::ClusterMapReply&& reply) { return FromWire(std::move(reply)); });

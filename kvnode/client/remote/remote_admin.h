@@ -36,6 +36,8 @@ class RemoteAdmin {
   explicit RemoteAdmin(RemoteCluster& cluster) : cluster_(cluster) {}
 
   Result<HealthReport> HealthCheck(TimePoint deadline);
+  // The same with HealthReport::data. kUnsupported: the node is too old to check it.
+  Result<HealthReport> CheckCluster(TimePoint deadline);
   Result<ClusterMap> GetClusterMap(TimePoint deadline);
   // By name, as metaring(7) lists them.
   Result<std::map<std::string, int64_t>> Stats(TimePoint deadline);

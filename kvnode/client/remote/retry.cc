@@ -91,10 +91,14 @@ Error Retry::Final(Error error) const {
     error.message += "; previous error: " + down_->message;
   }
   const bool wrong_anyway = error.code == ErrorCode::kInvalidArgument;
-  if (!maybe_done_since_ || wrong_anyway || error.code == ErrorCode::kUnknownOutcome) return error;
-  return {ErrorCode::kUnknownOutcome,
-          fmt::format("the write may have been applied; last attempt: {} ({})", error.message,
-                      ErrorCodeName(error.code))};
+  if (!maybe_done_since_ || wrong_anyway) return error;
+  if (error.code != ErrorCode::kUnknownOutcome) {
+    error = {ErrorCode::kUnknownOutcome,
+             fmt::format("the write may have been applied; last attempt: {} ({})", error.message,
+                         ErrorCodeName(error.code))};
+  }
+  error.retry_settles = repeatable_ == Repeatable::kUnderOneId;
+  return error;
 }
 
 }  // namespace metaring::client

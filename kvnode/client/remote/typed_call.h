@@ -34,6 +34,11 @@ class TypedCall final : public RemoteCall {
         method_(method_of),
         convert_(std::move(convert)),
         done_(std::move(done)) {
+    if constexpr (requires { request.target.caller; }) {
+      NameNode(nodes, request.target);
+    } else if constexpr (requires { request.caller; }) {
+      NameNode(nodes, request);
+    }
     arguments_.request = std::move(request);
     arguments_.__isset.request = true;
   }
@@ -72,6 +77,13 @@ class TypedCall final : public RemoteCall {
   }
 
  private:
+  template <typename Struct>
+  static void NameNode(const NodeSet& nodes, Struct& holder) {
+    if (!nodes.own_node()) return;
+    holder.caller.__set_node(static_cast<int64_t>(nodes.own_node()->value()));
+    holder.__isset.caller = true;
+  }
+
   const MethodOf method_;
   typename MethodOf::Arguments arguments_;
   Convert convert_;

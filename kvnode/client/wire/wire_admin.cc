@@ -98,6 +98,11 @@ wire::HealthCheckReply ToWire(const HealthReport& report) {
   if (!report.message.empty()) to.__set_message(report.message);
   to.__set_uptime_seconds(report.uptime.count());
   if (!report.warnings.empty()) to.__set_warnings(report.warnings);
+  if (report.data) {
+    to.__set_readable(report.data->readable);
+    to.__set_writable(report.data->writable);
+    if (!report.data->message.empty()) to.__set_data_message(report.data->message);
+  }
   return to;
 }
 
@@ -108,6 +113,9 @@ Result<HealthReport> FromWire(wire::HealthCheckReply&& from) {
   to.message = std::move(from.message);
   to.uptime = std::chrono::seconds(from.uptime_seconds);
   to.warnings = std::move(from.warnings);
+  if (from.__isset.readable) {
+    to.data = DataHealth{from.readable, from.writable, std::move(from.data_message)};
+  }
   return to;
 }
 

@@ -56,6 +56,24 @@ Result<int> Health(client::RemoteCluster& cluster, const StoreOptions& options) 
   return report.health == client::Health::kOk ? kExitOk : kExitFailure;
 }
 
+Result<int> HealthOfCluster(client::RemoteCluster& cluster, const StoreOptions& options) {
+  client::RemoteAdmin admin(cluster);
+  ASSIGN_OR_RETURN(const auto report, admin.CheckCluster(cluster.DefaultDeadline()));
+  const client::DataHealth data = report.data.value_or(client::DataHealth());
+  if (options.json()) {
+    json shown = ToJson(report);
+    shown.update(
+        {{"readable", data.readable}, {"writable", data.writable}, {"data_message", data.message}});
+    RETURN_IF_ERROR(PrintJson(shown));
+  } else {
+    const char* const state = data.writable ? "ok" : data.readable ? "read-only" : "unavailable";
+    Print(data.message.empty() ? fmt::format("{}: data can be read and written\n", state)
+                               : fmt::format("{}: {}\n", state, Shown(data.message)));
+    PrintWarnings(report);
+  }
+  return data.readable && data.writable ? kExitOk : kExitFailure;
+}
+
 Result<int> Stats(client::RemoteCluster& cluster, const StoreOptions& options) {
   client::RemoteAdmin admin(cluster);
   ASSIGN_OR_RETURN(const auto counters, admin.Stats(cluster.DefaultDeadline()));
@@ -211,15 +229,32 @@ Command Declare(CLI::App& root, const char* name, const char* what, Body body) {
           }};
 }
 
+Command DeclareHealth(CLI::App& root) {
+  struct Arguments {
+    StoreOptions store;
+    bool whole_cluster = false;
+  };
+  CLI::App* app =
+      AddCommand(root, "health", "Check one node or the cluster; exit with status 0 if healthy");
+  auto args = std::make_shared<Arguments>();
+  DeclareClusterOptions(*app, args->store);
+  AddFlag(*app, "--cluster", args->whole_cluster,
+          "Check that all data in the cluster can be read and written");
+  return {app, [args] {
+            return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
+              return (args->whole_cluster ? HealthOfCluster : Health)(cluster, args->store);
+            });
+          }};
+}
+
 }  // namespace
 
 std::vector<Command> AddClusterCommands(CLI::App& root) {
   CLI::App& group = *AddCommand(root, "cluster", "Create a cluster and manage its nodes");
   group.require_subcommand(1);
-  std::vector<Command> commands = {
-      DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
-      Declare(root, "health", "Check one node; exit with status 0 if it is healthy", Health),
-      Declare(root, "stats", "Show the counters of one node", Stats)};
+  std::vector<Command> commands = {DeclareInit(group), DeclareAdd(group), DeclareUpgrade(group),
+                                   DeclareHealth(root),
+                                   Declare(root, "stats", "Show the counters of one node", Stats)};
   for (Command& each : AddNodeCommands(group)) commands.push_back(std::move(each));
   for (Command& each : AddPolicyCommands(group)) commands.push_back(std::move(each));
   commands.push_back(DeclareRecover(group));

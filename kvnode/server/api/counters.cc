@@ -93,6 +93,9 @@ void Counters::AddTo(metrics::Families& families) const {
   for (const AccessRow& row : kAccessTable) {
     families.Add(took[static_cast<size_t>(row.rpc)], {{"method", row.method}});
   }
+  families.Counter("metaring_forwarded_requests_total",
+                   "Requests that this node forwarded for clients that do not route.");
+  families.Add(static_cast<double>(forwarded_.load(std::memory_order_relaxed)), {});
   families.Counter("metaring_keyspace_requests_total",
                    "Requests in a keyspace, by kind (read, write, other) and outcome (done, "
                    "failed).");

@@ -36,6 +36,7 @@ struct EndedRequest {
 class Counters {
  public:
   void Add(const EndedRequest& request);
+  void AddForwarded() { forwarded_.fetch_add(1, std::memory_order_relaxed); }
   // Requests, all together.
   uint64_t ended() const;
   void AddTo(metrics::Families& families) const;
@@ -77,6 +78,7 @@ class Counters {
     std::array<OfRpc, kRpcCount> rpcs;
   };
   std::array<Shard, kShardCount> shards_;
+  Count forwarded_{0};
   ByName keyspaces_;
   ByName clients_;
 };

@@ -94,6 +94,28 @@ std::string Front::AboutOf(const wire::Grant& grant) {
                      access < kNames.size() ? kNames[access] : "unknown");
 }
 
+Status Front::AcceptCaller(Exchange& exchange, const wire::Caller& caller) {
+  const rpc::Identity& peer = exchange.call.peer();
+  const bool may_forward = peer.role == rpc::Role::kNode || peer.role == rpc::Role::kNone;
+  if (!may_forward || parts_.forwarder == nullptr) {
+    (void)Denied(exchange);
+    return Fail(ErrorCode::kPermissionDenied, "caller: only nodes may set this field");
+  }
+  RETURN_IF_ERROR(parts_.readiness.CheckServes(exchange.rpc));
+  ASSIGN_OR_RETURN(rpc::Identity original, parts_.forwarder->CallerOf(peer, caller));
+  exchange.call.ActFor(std::move(original));
+  return {};
+}
+
+bool Front::Forward(Exchange& exchange, const Error* local) {
+  if (exchange.forwardable == nullptr || !exchange.forwardable->IsDue(exchange, local))
+    return false;
+  const std::unique_ptr<Forwardable> request = std::move(exchange.forwardable);
+  parts_.counters.AddForwarded();
+  request->Send(*this, std::move(exchange), local);
+  return true;
+}
+
 Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   if (!claims) return Fail(std::move(claims).error());
   const bool of_keyspace = claims->about.empty();

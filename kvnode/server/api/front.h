@@ -9,7 +9,7 @@
 // id. Then it runs here, on a thread that may wait or on a fiber, unless nobody waits for it any
 // more.
 // After: it is counted, its reply or its KvError is sent, a slow one is logged, an admin action is
-// audited.
+// audited. A request that another node must answer may be forwarded instead (forwarder.h).
 #ifndef METARING_KVNODE_SERVER_API_FRONT_H_
 #define METARING_KVNODE_SERVER_API_FRONT_H_
 
@@ -27,6 +27,7 @@
 #include "kvnode/rpc/log_limiter.h"
 #include "kvnode/server/access/grants.h"
 #include "kvnode/server/api/counters.h"
+#include "kvnode/server/api/forwarder.h"
 #include "kvnode/server/api/method.h"
 #include "kvnode/server/api/read_pool.h"
 #include "kvnode/server/api/readiness.h"
@@ -70,6 +71,7 @@ struct Exchange {
   std::shared_ptr<const ReplicatedKv> keyspace;  // of requests with a Target
   ReadMode read_mode = ReadMode::kReadIndex;
   std::optional<state::CheckpointId> checkpoint;  // of reads, and of what is about one
+  std::unique_ptr<Forwardable> forwardable;       // null: the request is not forwarded
 };
 
 // Thread-safe, after all Add.
@@ -86,6 +88,7 @@ class Front {
     const Clock& clock;
     const Readiness& readiness;
     fiber::Pool* file_fibers = nullptr;  // null: they share `fibers`
+    Forwarder* forwarder = nullptr;      // null: nothing is forwarded, to or from here
   };
   explicit Front(const Parts& parts);
 
@@ -105,6 +108,8 @@ class Front {
  private:
   template <Rpc kRpc, typename Body>
   class Pending;
+  template <Rpc kRpc>
+  friend class ForwardableRequest;
 
   // What a request says about itself, wherever its struct has it.
   struct Claims {
@@ -122,6 +127,10 @@ class Front {
   static ReadMode ReadModeOf(client::ReadMode mode);
   static std::string AboutOf(const wire::Grant& grant);
 
+  // Finds out whose request it is, keeps a copy if it may be forwarded, and admits it.
+  template <Rpc kRpc>
+  Status Receive(Exchange& exchange, typename MethodOf<kRpc>::Request& request);
+  Status AcceptCaller(Exchange& exchange, const wire::Caller& caller);
   // Allowed, and its keyspace is there.
   Status Admit(Exchange& exchange, Result<Claims>&& claims);
   // Audits it too.
@@ -133,6 +142,9 @@ class Front {
   template <Rpc kRpc, typename Body>
   void GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Request&& request,
             const Body& body);
+  // True: the forwarder has taken the exchange. `local`: why this node failed; null: it has not
+  // tried yet.
+  bool Forward(Exchange& exchange, const Error* local);
   void NoteEnd(const Exchange& exchange, const Error* error);
   void Refuse(Exchange& exchange, const Error& error);
   template <Rpc kRpc>
@@ -200,7 +212,25 @@ Result<Front::Claims> Front::ClaimsOf(Request& request) {
 }
 
 template <Rpc kRpc>
+Status Front::Receive(Exchange& exchange, typename MethodOf<kRpc>::Request& request) {
+  if constexpr (requires { request.target.caller; }) {
+    if (request.target.__isset.caller) {
+      RETURN_IF_ERROR(AcceptCaller(exchange, request.target.caller));
+    }
+  } else if constexpr (requires { request.caller; }) {
+    if (request.__isset.caller) RETURN_IF_ERROR(AcceptCaller(exchange, request.caller));
+  }
+  if constexpr (IsForwarded(kRpc)) {
+    if (parts_.forwarder != nullptr && !exchange.call.follows_redirects()) {
+      exchange.forwardable = parts_.forwarder->Keep<kRpc>(request);
+    }
+  }
+  return Admit(exchange, ClaimsOf(request));
+}
+
+template <Rpc kRpc>
 void Front::Finish(Exchange& exchange, const Result<typename MethodOf<kRpc>::Reply>& reply) {
+  if (!reply && Forward(exchange, &reply.error())) return;
   if (!reply) return Refuse(exchange, reply.error());
   Result<Bytes> frame = exchange.call.EncodeSuccess(*reply);
   if (!frame) return Refuse(exchange, frame.error());
@@ -215,7 +245,7 @@ void Front::Add(rpc::Dispatcher& dispatcher, Runs runs, Body body) {
       std::string(RowOf(kRpc).method),
       [this, runs, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
-        const Status admitted = Admit(exchange, ClaimsOf(arguments.request));
+        const Status admitted = Receive<kRpc>(exchange, arguments.request);
         if (!admitted) return Refuse(exchange, admitted.error());
         if (runs == Runs::kHere) {
           return Finish<kRpc>(exchange, body(std::as_const(exchange), arguments.request));
@@ -231,7 +261,7 @@ void Front::AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body) {
       std::string(RowOf(kRpc).method), [this, tried = std::move(tried), body = std::move(body)](
                                            rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
-        const Status admitted = Admit(exchange, ClaimsOf(arguments.request));
+        const Status admitted = Receive<kRpc>(exchange, arguments.request);
         if (!admitted) return Refuse(exchange, admitted.error());
         if (auto reply = tried(std::as_const(exchange), arguments.request)) {
           return Finish<kRpc>(exchange, *reply);
@@ -243,6 +273,7 @@ void Front::AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body) {
 template <Rpc kRpc, typename Body>
 void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Request&& request,
                  const Body& body) {
+  if (Forward(exchange, nullptr)) return;
   auto pending =
       std::make_unique<Pending<kRpc, Body>>(*this, std::move(exchange), std::move(request), body);
   Exchange& waiting = pending->exchange();

@@ -56,6 +56,7 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& members
   const rpc::Identity& peer = exchange.call.peer();
   LogDebug("server", "connection from {}: {} \"{}\" using {}", exchange.call.remote_address(),
            rpc::RoleName(peer.role), peer.name, Escaped(request.client_name));
+  exchange.call.SetFollowsRedirects(!request.forward);
   reply.__set_version(version);
   if (const auto cluster_id = facts.cluster_id()) reply.__set_cluster_id(*cluster_id);
   reply.__set_node_id(static_cast<int64_t>(facts.node.value()));
@@ -160,10 +161,18 @@ void AddInfoMethods(Front& front, rpc::Dispatcher& dispatcher, const NodeFacts& 
       [&facts, &membership](const Exchange& exchange, wire::HelloRequest& request) {
         return Hello(facts, membership, exchange, request);
       });
-  front.Add<Rpc::kHealthCheck>(dispatcher, Runs::kHere,
-                               [&facts](const Exchange&, wire::HealthCheckRequest&) {
-                                 return Result<wire::HealthCheckReply>(ToWire(HealthOf(facts)));
-                               });
+  front.AddTried<Rpc::kHealthCheck>(
+      dispatcher,
+      [&facts](const Exchange&,
+               wire::HealthCheckRequest& request) -> std::optional<Result<wire::HealthCheckReply>> {
+        if (request.check_data && facts.check_data) return std::nullopt;
+        return ToWire(HealthOf(facts));
+      },
+      [&facts](const Exchange& exchange, wire::HealthCheckRequest&) {
+        client::HealthReport report = HealthOf(facts);
+        report.data = facts.check_data(exchange.call.deadline());
+        return Result<wire::HealthCheckReply>(ToWire(report));
+      });
   front.Add<Rpc::kClusterMap>(
       dispatcher, Runs::kHere,
       [&membership](const Exchange&, wire::ClusterMapRequest&) { return ClusterMap(membership); });

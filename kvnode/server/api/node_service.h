@@ -40,6 +40,8 @@ struct NodeFacts {
   std::function<cluster::Settings()> settings;  // that others should share
   std::function<cluster::Settings()> all_settings;
   std::function<std::map<std::string, int64_t>()> counters;  // for `stats`; takes milliseconds
+  // DataCheck::Run; may be null.
+  std::function<client::DataHealth(std::chrono::steady_clock::time_point deadline)> check_data;
 };
 
 // The node's own word on itself, as `health_check` and /status.json have it. Thread-safe.

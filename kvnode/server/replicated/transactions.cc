@@ -40,8 +40,11 @@ void SleepUntil(const Clock& clock, std::optional<int64_t> at_ns) {
 
 class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
  public:
-  Attempts(Transactions& all, const TransactionGround& ground, std::vector<TransactionPart> parts)
-      : all_(all), ground_(ground), parts_(std::move(parts)) {}
+  Attempts(Transactions& all, const TransactionGround& ground, std::vector<TransactionPart> parts,
+           TransactionBudget::Share share)
+      : all_(all), ground_(ground), parts_(std::move(parts)), share_(std::move(share)) {}
+
+  void ReturnShare() { all_.budget_.Return(share_); }
 
   Result<TransactReply> Await() {
     answered_.Wait();
@@ -67,6 +70,7 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
  private:
   struct Arrived {
     size_t lane = 0;
+    SlotId from;
     Result<Applied> answer;
   };
 
@@ -102,6 +106,9 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
       }
       for (Arrived& each : TakeArrived()) {
         --in_flight_;
+        if (!each.answer && each.answer.error().code == ErrorCode::kUnavailable) {
+          all_.budget_.NoteStalled(share_, ground_.GroupOf(each.from));
+        }
         coordinator.Answered(Now(), each.lane, std::move(each.answer));
       }
     }
@@ -117,8 +124,9 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   }
 
   void Send(const txn::Task& task) {
-    const auto done = [self = shared_from_this(), lane = task.lane](Result<Applied> answer) {
-      self->Arrive(lane, std::move(answer));
+    const auto done = [self = shared_from_this(), lane = task.lane,
+                       slot = task.message.to](Result<Applied> answer) {
+      self->Arrive({lane, slot, std::move(answer)});
     };
     const SlotSteps& steps = all_.parts_.steps;
     if (task.message.kind != Message::Kind::kOwn) {
@@ -159,11 +167,11 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
     return decide;
   }
 
-  void Arrive(size_t lane, Result<Applied> answer) {
+  void Arrive(Arrived arrived) {
     fiber::Baton* waiter = nullptr;
     {
       const MutexLock lock(mutex_);
-      arrived_.push_back({lane, std::move(answer)});
+      arrived_.push_back(std::move(arrived));
       waiter = std::exchange(waiter_, nullptr);
     }
     if (waiter != nullptr) waiter->Post();
@@ -186,6 +194,7 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   Transactions& all_;
   const TransactionGround ground_;
   const std::vector<TransactionPart> parts_;
+  TransactionBudget::Share share_;
   TxnId id_;  // of this attempt
   txn::Meetings met_;
   uint64_t pause_ns_ = 0;
@@ -252,17 +261,17 @@ Result<TransactReply> Transactions::Run(const TransactionGround& ground,
 
 Result<TransactReply> Transactions::Coordinate(const TransactionGround& ground,
                                                std::vector<TransactionPart> parts) {
-  const size_t count = parts.size();
-  if (parts_under_way_.fetch_add(count) + count > kPartsUnderWayMax) {
-    parts_under_way_ -= count;
-    return Fail(ErrorCode::kBusy, "too many cross-slot transactions are in progress on this node");
-  }
-  const auto attempts = std::make_shared<Attempts>(*this, ground, std::move(parts));
+  std::vector<GroupId> groups;
+  groups.reserve(parts.size());
+  for (const TransactionPart& part : parts) groups.push_back(ground.GroupOf(part.slot));
+  ASSIGN_OR_RETURN(TransactionBudget::Share share, budget_.Admit(groups));
+  const auto attempts =
+      std::make_shared<Attempts>(*this, ground, std::move(parts), std::move(share));
   // It is under way until it is settled.
   const WriteGate::Pass pass(parts_.steps.gate(), ground.keyspace);
-  parts_.fibers.Spawn([this, attempts, pass, count] {
+  parts_.fibers.Spawn([attempts, pass] {
     attempts->Go();
-    parts_under_way_ -= count;
+    attempts->ReturnShare();
   });
   return attempts->Await();
 }

@@ -15,6 +15,7 @@
 
 #include "kvnode/base/mutex.h"
 #include "kvnode/server/replicated/slot_steps.h"
+#include "kvnode/server/replicated/transaction_budget.h"
 #include "kvnode/state/machine.h"
 #include "kvnode/txn/coordinator.h"
 
@@ -83,9 +84,6 @@ class Transactions {
  private:
   class Attempts;
   static constexpr size_t kForgottenTogether = 64;
-  // Slots of all transactions that are coordinated here and not settled yet. Each has a step in
-  // flight or about to be repeated, which is work for the engine's loop; over it, kBusy.
-  static constexpr size_t kPartsUnderWayMax = 2048;
 
   // Where its outcome is kept, its client and its sequence.
   using RequestKey = std::tuple<TransactionGround, SlotId, uint64_t, uint64_t>;
@@ -102,7 +100,7 @@ class Transactions {
 
   const Parts parts_;
   std::atomic<uint64_t> ids_{0};
-  std::atomic<size_t> parts_under_way_{0};
+  TransactionBudget budget_;
   Mutex mutex_;
   std::map<RequestKey, std::vector<Repeated*>> under_way_ GUARDED_BY(mutex_);
   std::map<std::pair<TransactionGround, SlotId>, std::vector<state::TxnId>> forgotten_

@@ -5,6 +5,7 @@ metaring_test(server_test
           ../rpc/held_port.cc ../rpc/pki.cc ../rpc/raw_client.cc
           access/access_test.cc access/grants_test.cc
           api/expiry_test.cc api/front_test.cc api/name_table_test.cc api/read_pool_test.cc
+          api/forwarded_scan_test.cc replicated/transaction_budget_test.cc
           config/config_test.cc
           member/cluster_sight_test.cc member/node_identity_test.cc member/peer_finder_test.cc
           replicated/batch_view_test.cc replicated/checkpoints_test.cc

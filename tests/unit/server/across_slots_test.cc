@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <map>
 #include <thread>
 #include <vector>
 
@@ -21,7 +22,7 @@ using state::Compare;
 using state::Op;
 using state::Transaction;
 
-constexpr uint32_t kSlotsOfRing = 128;
+constexpr uint32_t kSlotsOfRing = 256;
 constexpr int kAccounts = 8;
 constexpr int64_t kBalance = 1'000;
 
@@ -151,6 +152,20 @@ TEST_F(AcrossSlotsTest, ARetryWaitsForItsRequestThatIsStillUnderWay) {
   EXPECT_LE(log_index() - before, 3U) << "one decision, that it is forgotten, and this put";
 }
 
+TEST_F(AcrossSlotsTest, KeysIn128DifferentSlotsCommitTogether) {
+  std::map<SlotId, Bytes> keys;
+  for (int i = 0; keys.size() < 128; ++i) {
+    const Bytes key = "k" + std::to_string(i);
+    keys.emplace(*kv_.SlotOf(key), key);
+  }
+  Transaction wide;
+  for (const auto& [slot, key] : keys) wide.then_ops.push_back(NumberOp(Op::Kind::kPut, key, 7));
+  const auto reply = kv_.Transact(wide);
+  ASSERT_TRUE(reply) << reply.error().message;
+  EXPECT_TRUE(reply->succeeded);
+  for (const auto& [slot, key] : keys) EXPECT_EQ(Number(key), 7);
+}
+
 TEST_F(AcrossSlotsTest, LimitsAreNamed) {
   Transaction wide;
   for (int i = 0; i < 400; ++i) {
@@ -159,7 +174,7 @@ TEST_F(AcrossSlotsTest, LimitsAreNamed) {
   const auto refused = kv_.Transact(wide);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kInvalidArgument);
-  EXPECT_NE(refused.error().message.find("64 slots"), std::string::npos);
+  EXPECT_NE(refused.error().message.find("128 slots"), std::string::npos);
   Transaction text;
   text.then_ops = {NumberOp(Op::Kind::kPut, "n", 1), NumberOp(Op::Kind::kPut, "text", 1)};
   text.then_ops[1].value = "no number";

@@ -33,7 +33,7 @@ class ClusterTest : public testing::Test {
       nodes_[i]->config().listen_clients = client_ports_[i].address();
       nodes_[i]->config().listen_nodes = node_ports_[i].address();
       ASSERT_TRUE(nodes_[i]->Start());
-      clients_.push_back(nodes_[i]->Client("root"));
+      clients_.push_back(nodes_[i]->RoutingClient("root"));
       addresses_[i] = nodes_[i]->address();
     }
   }
@@ -121,7 +121,7 @@ class ClusterTest : public testing::Test {
   void Return(size_t i) {
     const Status started = nodes_[i]->Start();
     ASSERT_TRUE(started) << started.error().message;
-    clients_[i] = nodes_[i]->Client("root");
+    clients_[i] = nodes_[i]->RoutingClient("root");
   }
   void PutMany(const std::string& value) {
     for (int i = 0; i < 32; ++i) {

@@ -62,16 +62,30 @@ std::string TestNode::peer_address() const {
 std::unique_ptr<TestClient> TestNode::Client(const std::string& name) {
   return Connect(name, node_->client_port());
 }
+std::unique_ptr<TestClient> TestNode::RoutingClient(const std::string& name) {
+  return Connect(name, node_->client_port(), true);
+}
 std::unique_ptr<TestClient> TestNode::NodeClient(const std::string& name) {
   return Connect(name, node_->node_port());
 }
 
-std::unique_ptr<TestClient> TestNode::Connect(const std::string& name, uint16_t port) {
+std::unique_ptr<TestClient> TestNode::Connect(const std::string& name, uint16_t port, bool greets) {
   if (!std::filesystem::exists(pki_->PathOf(name + ".crt"))) pki_->Issue(name, RoleOf(name));
   rpc::ChannelOptions options;
   options.host = "127.0.0.1";
   options.port = port;
   options.tls = pki_->ClientContext(name);
+  const auto hello = [] {
+    Bytes frame = rpc::BeginFrame(rpc::MessageType::kCall, "hello", 0);
+    rpc::AppendEncoded(frame, wire::Kv_hello_args());
+    return frame;
+  };
+  // A node that is starting refuses it, and the next connection tries again.
+  const auto accept = [](const Result<ByteView>& reply) -> Status {
+    if (reply && rpc::Decoded<wire::Kv_hello_result>(*reply)->__isset.success) return {};
+    return Fail(ErrorCode::kUnavailable, "hello failed");
+  };
+  if (greets) options.greeting = rpc::Greeting{"hello", hello, accept};
   return std::make_unique<TestClient>(threads_, options);
 }
 

@@ -105,10 +105,12 @@ class TestNode {
   // With the certificate NAME, made on the first use: "root" is an admin, names that begin with
   // "node" are nodes, all others clients.
   std::unique_ptr<TestClient> Client(const std::string& name);
+  // The same, but it calls `hello` on each connection, so it gets redirects.
+  std::unique_ptr<TestClient> RoutingClient(const std::string& name);
   std::unique_ptr<TestClient> NodeClient(const std::string& name);  // on the nodes' listener
 
  private:
-  std::unique_ptr<TestClient> Connect(const std::string& name, uint16_t port);
+  std::unique_ptr<TestClient> Connect(const std::string& name, uint16_t port, bool greets = false);
 
   const std::shared_ptr<const rpc::Pki> pki_;
   WrongClock clock_;

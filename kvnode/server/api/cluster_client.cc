@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/api/cluster_client.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "kvnode/client/decoding_kv.h"
+#include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/client/remote/remote_kv.h"
+#include "kvnode/placement/cluster_version.h"
+#include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/member/membership.h"
+
+namespace metaring::server {
+namespace {
+
+// Saves the round trip for a key that this node can read without waiting.
+class LocalFirstKv final : public client::RemoteKv {
+ public:
+  LocalFirstKv(client::RemoteCluster& remote, std::shared_ptr<const ReplicatedKv> local,
+               const std::atomic<ReadMode>& read_mode)
+      : RemoteKv(remote, local->info()), local_(std::move(local)), read_mode_(read_mode) {}
+
+  using RemoteKv::Get;
+  Result<MaybeRecord> Get(ByteView key) override {
+    if (auto record = local_->TryGet(key, read_mode_.load())) return *std::move(record);
+    return RemoteKv::Get(key);
+  }
+
+ private:
+  const std::shared_ptr<const ReplicatedKv> local_;
+  const std::atomic<ReadMode>& read_mode_;
+};
+
+Result<client::RemoteOptions> ClientOptionsOf(const Config& config, const Member& member) {
+  const NodeId self(member.identity().node_id);
+  const auto view = member.map().Get();
+  const placement::ClusterNode* const node = view->Find(self);
+  if (node == nullptr) return Fail(ErrorCode::kUnavailable, "this node is not in the cluster map");
+  ASSIGN_OR_RETURN(client::Endpoint own, client::ParseEndpoint(node->address));
+  client::RemoteOptions options;
+  options.nodes.endpoints = {std::move(own)};
+  if (!config.insecure_plain_text) options.nodes.tls = TlsOptionsOf(config);
+  options.nodes.allow_insecure_plain_text = config.insecure_plain_text;
+  options.nodes.server_name = "*";  // any node of this cluster, as on peer connections
+  options.nodes.cluster_id = member.identity().cluster_id;
+  options.nodes.client_name = "kvnode " METARING_VERSION;
+  options.nodes.io_threads = std::max(static_cast<unsigned>(config.io_threads) / 2, 1U);
+  options.nodes.own_node = self;
+  return options;
+}
+
+}  // namespace
+
+ClusterClient::ClusterClient(const Config& config, const Membership& membership)
+    : config_(config), membership_(membership) {}
+
+ClusterClient::~ClusterClient() = default;
+
+Result<std::unique_ptr<client::Kv>> ClusterClient::OpenKv(const client::KeyspaceInfo& keyspace) {
+  ASSIGN_OR_RETURN(client::RemoteCluster* const remote, Remote());
+  ASSIGN_OR_RETURN(auto local, membership_.Get()->keyspaces().Find(keyspace.name, keyspace.id));
+  return std::unique_ptr<client::Kv>(std::make_unique<client::DecodingKv>(
+      std::make_unique<LocalFirstKv>(*remote, std::move(local), read_mode_), keyspace.options));
+}
+
+Result<client::RemoteCluster*> ClusterClient::Remote() {
+  ASSIGN_OR_RETURN(const Member* const member, membership_.Need());
+  const auto view = member->map().Get();
+  RETURN_IF_ERROR(RequireClusterVersion(view->map(), placement::kClusterVersion2,
+                                        "serving requests for other nodes"));
+  client::RemoteCluster* remote = remote_.load(std::memory_order_acquire);
+  if (remote == nullptr) {
+    ASSIGN_OR_RETURN(remote, Open());
+  }
+  if (routed_epoch_ < view->epoch() && routed_epoch_.exchange(view->epoch()) < view->epoch()) {
+    RETURN_IF_ERROR(remote->router().Take(view->map()));
+  }
+  return remote;
+}
+
+Result<client::RemoteCluster*> ClusterClient::Open() {
+  const MutexLock lock(mutex_);
+  if (closed_) return Fail(ErrorCode::kUnavailable, "the node is shutting down");
+  if (owned_ != nullptr) return owned_.get();
+  ASSIGN_OR_RETURN(const auto options, ClientOptionsOf(config_, *membership_.Get()));
+  auto opened = client::RemoteCluster::Open(options);
+  if (!opened) {
+    return Fail(ErrorCode::kUnavailable,
+                "this node cannot connect to other nodes: " + opened.error().message);
+  }
+  RETURN_IF_ERROR((*opened)->router().Take(membership_.Get()->map().Get()->map()));
+  owned_ = *std::move(opened);
+  remote_.store(owned_.get(), std::memory_order_release);
+  return owned_.get();
+}
+
+Status ClusterClient::ReloadCertificates() {
+  client::RemoteCluster* const remote = remote_.load(std::memory_order_acquire);
+  return remote == nullptr ? Status() : remote->nodes().ReloadCertificates();
+}
+
+void ClusterClient::Close() {
+  const MutexLock lock(mutex_);
+  closed_ = true;
+  if (owned_ != nullptr) owned_->nodes().Close();
+}
+
+}  // namespace metaring::server

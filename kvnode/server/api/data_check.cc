@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/api/data_check.h"
+
+#include <fmt/format.h>
+
+#include <Kv.tcc>
+#include <algorithm>
+#include <atomic>
+#include <kv_types.tcc>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "kvnode/client/remote/typed_call.h"
+#include "kvnode/cluster/groups.h"
+#include "kvnode/placement/cluster_version.h"
+#include "kvnode/server/api/cluster_client.h"
+#include "kvnode/server/api/forwarded_scan.h"
+#include "kvnode/server/member/cluster_sight.h"
+#include "kvnode/server/member/membership.h"
+
+namespace metaring::server {
+namespace {
+
+using client::DataHealth;
+using ProbeEnd = DataCheck::TimePoint;
+
+// Long enough for the elections after a node has failed.
+constexpr std::chrono::seconds kProbeTimeMax{5};
+constexpr std::chrono::seconds kFullQueryTimeMax{1};
+constexpr std::chrono::seconds kResultReusedFor{1};
+constexpr char kProbedPrefix[] = "\xff\xff\xff\xffhealth";
+
+// The groups of one replica class that hold data.
+struct ProbedClass {
+  const placement::KeyspaceInfo* keyspace = nullptr;  // any of the class
+  bool has_all_slots = false;
+  std::set<int32_t> slots{};
+};
+
+std::vector<ProbedClass> ClassesToProbe(const cluster::MapView& view) {
+  std::map<std::pair<strong::ClassId, uint32_t>, ProbedClass> by_class;
+  for (const placement::KeyspaceInfo& keyspace : view.map().keyspaces) {
+    if (keyspace.options.mode != placement::Mode::kStrong) continue;
+    // A keyspace that is being split off its class differs from the others in its replicas.
+    ProbedClass& probed =
+        by_class[{cluster::ClassIdOf(view.map(), keyspace), keyspace.options.replicas}];
+    if (probed.has_all_slots) continue;
+    probed.keyspace = &keyspace;
+    probed.slots.insert(view.ring().SlotOf(keyspace, ByteView()).value());
+    probed.has_all_slots = keyspace.options.placement != placement::Placement::kWhole;
+    for (uint32_t slot = 0; probed.has_all_slots && slot < view.ring().ring_size(); ++slot) {
+      probed.slots.insert(static_cast<int32_t>(slot));
+    }
+  }
+  std::vector<ProbedClass> classes;
+  classes.reserve(by_class.size());
+  for (auto& [id, probed] : by_class) classes.push_back(std::move(probed));
+  return classes;
+}
+
+// Calls `begin(i, done)` for i below `count`, and waits until each has called `done()`.
+template <typename Begin>
+void AwaitEach(size_t count, const Begin& begin) {
+  if (count == 0) return;
+  fiber::Baton ended;
+  std::atomic<size_t> left{count};
+  const auto done = [&] {
+    if (--left == 0) ended.Post();
+  };
+  for (size_t i = 0; i < count; ++i) begin(i, done);
+  ended.Wait();
+}
+
+Status ReadEverySlot(client::RemoteCluster& remote, const std::vector<ProbedClass>& classes,
+                     ProbeEnd end) {
+  std::vector<Status> outcomes(classes.size());
+  AwaitEach(classes.size(), [&](size_t i, const auto& done) {
+    const ProbedClass& probed = classes[i];
+    wire::ScanRequest request;
+    request.target.__set_keyspace(probed.keyspace->name);
+    request.__isset.target = true;
+    request.__set_start_key(kProbedPrefix);
+    request.__set_limit(1);
+    request.__set_keys_only(true);
+    request.__set_slots({probed.slots.begin(), probed.slots.end()});
+    ForwardedScan::Begin(remote, *probed.keyspace, std::move(request), end,
+                         [&outcomes, i, done](const Result<wire::ScanReply>& page) {
+                           if (!page) outcomes[i] = Fail(page.error());
+                           done();
+                         });
+  });
+  for (const Status& outcome : outcomes) {
+    // A keyspace that was dropped meanwhile has no data to miss.
+    if (!outcome && outcome.error().code != ErrorCode::kNotFound) return outcome;
+  }
+  return {};
+}
+
+// The nodes that cannot store writes: their stores are full, or they do not answer.
+struct NodesWithoutSpace {
+  std::set<NodeId> all{};
+  size_t full = 0;
+};
+
+NodesWithoutSpace FindFullNodes(client::RemoteCluster& remote, const placement::ClusterMap& map,
+                                ProbeEnd end) {
+  std::vector<std::optional<bool>> is_full(map.nodes.size());  // nothing: no answer
+  AwaitEach(map.nodes.size(), [&](size_t i, const auto& done) {
+    client::Route route;
+    route.once = true;
+    route.node = remote.nodes().Find(map.nodes[i].id);
+    if (!route.node || remote.nodes().IsDown(*route.node)) return done();
+    client::BeginCall(
+        remote.nodes(), client::kHealthCheck, wire::HealthCheckRequest(),
+        client::Repeatable::kAlways, end,
+        [](const wire::HealthCheckReply& reply) {
+          return Result<bool>(reply.health == wire::Health::READ_ONLY);
+        },
+        [&is_full, i, done](const Result<bool>& answer) {
+          if (answer) is_full[i] = *answer;
+          done();
+        },
+        route);
+  });
+  NodesWithoutSpace nodes;
+  for (size_t i = 0; i < map.nodes.size(); ++i) {
+    if (is_full[i].value_or(true)) nodes.all.insert(map.nodes[i].id);
+    if (is_full[i].value_or(false)) ++nodes.full;
+  }
+  return nodes;
+}
+
+DataHealth JudgeSpace(const placement::Ring& ring, const std::vector<ProbedClass>& classes,
+                      const NodesWithoutSpace& nodes) {
+  if (nodes.full == 0) return {true, true, ""};
+  std::set<int32_t> stopped;
+  for (const ProbedClass& probed : classes) {
+    for (const int32_t slot : probed.slots) {
+      const auto replicas =
+          ring.ReplicasOf(SlotId(static_cast<uint16_t>(slot)), probed.keyspace->options.replicas);
+      const auto lacking =
+          std::ranges::count_if(replicas, [&](NodeId node) { return nodes.all.contains(node); });
+      if (2 * static_cast<size_t>(lacking) >= replicas.size()) stopped.insert(slot);
+    }
+  }
+  if (stopped.empty()) return {true, true, ""};
+  return {true, false,
+          fmt::format("{} of {} slots cannot be written, because the store is full on {} of the "
+                      "nodes; free space or add nodes",
+                      stopped.size(), ring.ring_size(), nodes.full)};
+}
+
+DataHealth JudgeByLiveness(const Member& member, const ClusterSight& sight) {
+  if (sight.stopped_slots() > 0) {
+    return {false, false,
+            fmt::format("{} of {} slots have no majority, because {} of {} nodes are unreachable",
+                        sight.stopped_slots(), sight.slots(), sight.missing_nodes(),
+                        sight.nodes().size())};
+  }
+  if (member.usage().Full()) return {true, false, "the store of the answering node is full"};
+  return {true, true, ""};
+}
+
+}  // namespace
+
+DataHealth DataCheck::Run(TimePoint deadline) {
+  using std::chrono::steady_clock;
+  const TimePoint began = steady_clock::now();
+  const TimePoint end =
+      began + std::min<steady_clock::duration>((deadline - began) / 2, kProbeTimeMax);
+  {
+    const MutexLock lock(mutex_);
+    while (running_) {
+      if (!finished_.WaitFor(mutex_, end - steady_clock::now()) && running_) {
+        return {false, false, "some slots did not answer in time"};
+      }
+      if (last_at_ > began) return last_;
+    }
+    // A failure is not reused: it may be due to another caller's short deadline.
+    if (last_.writable && began < last_at_ + kResultReusedFor) return last_;
+    running_ = true;
+  }
+  DataHealth health = Probe(end);
+  const MutexLock lock(mutex_);
+  running_ = false;
+  last_ = health;
+  last_at_ = steady_clock::now();
+  finished_.NotifyAll();
+  return health;
+}
+
+DataHealth DataCheck::Probe(TimePoint end) {
+  const Result<Member*> joined = membership_.Need();
+  if (!joined) return {false, false, joined.error().message};
+  const Member& member = **joined;
+  const auto view = member.map().Get();
+  const auto judge_by_liveness = [&] {
+    return JudgeByLiveness(
+        member, ClusterSight({view, NodeId(member.identity().node_id), member.LastReport(),
+                              clock_.MonotonicNanos(),
+                              [&](GroupId group) { return member.loop().reads().Leader(group); }}));
+  };
+  const std::vector<ProbedClass> classes = ClassesToProbe(*view);
+  if (classes.empty() || view->map().version < placement::kClusterVersion2) {
+    return judge_by_liveness();
+  }
+  const Result<client::RemoteCluster*> remote = cluster_.Remote();
+  if (!remote) return {false, false, remote.error().message};
+  if (const Status read = ReadEverySlot(**remote, classes, end); !read) {
+    // It names the cause better, if it sees one.
+    if (DataHealth seen = judge_by_liveness(); !seen.readable) return seen;
+    return {false, false, "some slots cannot be read: " + read.error().message};
+  }
+  const TimePoint query_end = std::chrono::steady_clock::now() + kFullQueryTimeMax;
+  return JudgeSpace(view->ring(), classes,
+                    FindFullNodes(**remote, view->map(), std::min(end, query_end)));
+}
+
+}  // namespace metaring::server
