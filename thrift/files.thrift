@@ -204,7 +204,7 @@ struct FileSetXattrRequest {
   6: optional binary name
   7: optional binary value         // at most 64 KiB
   8: optional bool create          // EXISTS if the xattr is there
-  9: optional bool replace         // NO_DATA if it is not
+  9: optional bool replace         // NO_XATTR if it is not
 }
 
 struct FileRemoveXattrRequest {

@@ -33,7 +33,7 @@ enum ErrorCode {
   NOT_EMPTY = 8,
   NAME_TOO_LONG = 9,
   TOO_MANY_LINKS = 10,
-  NO_DATA = 11,           // there is no such xattr
+  NO_XATTR = 11,          // there is no such xattr
   OUT_OF_RANGE = 12,
   TOO_BIG = 13,           // over a fixed limit
   FILE_TOO_BIG = 14,
