@@ -392,6 +392,7 @@ LogStats DurableLog::stats() const {
   LogStats stats = stats_;
   stats.segments = segments_.size();
   stats.lacks_spares = spares_.size() < options_.spare_segments;
+  stats.cannot_grow = stats.lacks_spares && last_attempt_ == Attempt::kNoSpace;
   return stats;
 }
 

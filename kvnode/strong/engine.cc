@@ -238,6 +238,9 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
         {ErrorCode::kInvalidArgument, "the command exceeds the size limit of a log entry"});
   }
   if (group->Leads() && use == log::SpaceUse::kNormal && !parts_->disk.FindRoom(*group)) {
+    if (!shared.world.store.usage().Full() && parts_->truncator.MakeRoom()) {
+      return refuse({ErrorCode::kBusy, "the log is being trimmed to make room; retry later"});
+    }
     return refuse({ErrorCode::kNoSpace,
                    "the disk or the quota is full: only reads and deletes are accepted"});
   }

@@ -90,7 +90,24 @@ log::Lsn Truncator::Trim() {
   return trim_to_;
 }
 
+bool Truncator::MakeRoom() {
+  // The log's own thread renames the segments that a pass has released.
+  constexpr int64_t kTrimEveryNanos = 100'000'000;
+  const log::LogStats stats = shared_.world.log.stats();
+  if (!stats.cannot_grow || stats.segments < 2) return false;
+  if (stage_ != Stage::kIdle || shared_.Now() < make_room_at_ns_) return true;
+  make_room_at_ns_ = shared_.Now() + kTrimEveryNanos;
+  trim_to_ = shared_.stage.end();
+  shared_.Schedule();
+  return true;
+}
+
 void Truncator::Run(bool blocked) {
+  constexpr uint64_t kLookEveryBytes = 1 << 20;
+  if (shared_.stage.end().value() >= look_at_ || shared_.IsBlocked(shared_.host.self)) {
+    look_at_ = shared_.stage.end().value() + kLookEveryBytes;
+    MakeRoom();
+  }
   if (blocked || stage_ == Stage::kWriting || shared_.stage.Full()) return;
   if (stage_ == Stage::kIdle) {
     if (!Due() && trim_to_ == log::Lsn()) return;

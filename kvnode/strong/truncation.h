@@ -23,6 +23,9 @@ class Truncator {
   void Run(bool blocked);
   // Engine::TrimLog.
   log::Lsn Trim();
+  // Trims a log that has no disk space to grow, so that it can reuse its segments. Followers that
+  // are behind then need a snapshot. True: a trim is under way.
+  bool MakeRoom();
 
  private:
   enum class Stage { kIdle, kScanning, kWriting };
@@ -40,6 +43,8 @@ class Truncator {
   log::Lsn trim_to_;          // asked for by Trim; zero once a pass has begun for it
   GroupId next_;              // the first group that the pass has not seen
   uint64_t flush_asked_ = 0;  // the Txn that a flush was asked for
+  int64_t make_room_at_ns_ = INT64_MIN;
+  uint64_t look_at_ = 0;  // Run calls MakeRoom when the log reaches this position
 };
 
 }  // namespace metaring::strong

@@ -59,6 +59,22 @@ TEST_F(DiskWatchTest, TheReservesOfAMajorityAreKeptForDeletes) {
   EXPECT_EQ(RefusalOfPut(1), std::nullopt);
 }
 
+TEST(FullLog, ReusesItsSegmentsWhenTheDiskHasNoRoomForMore) {
+  Cluster cluster(1);
+  cluster.Create({1});
+  ASSERT_EQ(cluster.Leader(), 1u);
+  sim::SimDisk& disk = cluster.node(1).disk();
+  constexpr uint64_t kValueBytes = 500'000;
+  const uint64_t capacity = 2 * disk.used_bytes();
+  disk.SetCapacity(capacity);
+  for (uint64_t written = 0; written < capacity; written += kValueBytes) {
+    const auto put = cluster.Put(1, "key", Bytes(kValueBytes, 'v'));
+    ASSERT_TRUE(put || put.error().code == ErrorCode::kBusy) << written;
+    cluster.Run(100);
+  }
+  EXPECT_TRUE(cluster.Put(1, "key", "last"));
+}
+
 TEST_F(DiskWatchTest, ADiskThatTakesASecondEachTimeIsNotTrustedAgainAtOnce) {
   Found();
   const sim::Lag good = std::exchange(cluster_.node(1).sync_lag, {1'200'000'000, 1'200'000'000});
