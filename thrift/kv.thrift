@@ -453,6 +453,7 @@ struct ReplicaClass {
   5: optional list<i64> founders  // the nodes that make its logs, together
   6: optional i64 since           // epoch of the map that first had it; absent: 0
   30: optional list<i64> absent_founders  // were down when it became founded
+  150: optional i32 id  // 256 to 65535, never reused; absent: it follows from the first two fields
 }
 // Cluster-wide settings for healing and data movement.
 struct ClusterPolicy {
@@ -502,7 +503,7 @@ struct ClusterMapReply {
   30: optional ClusterPolicy policy
   31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
   40: optional list<DedicatedClass> dedicated_classes
-  41: optional i32 class_id_next    // id of the next dedicated class; absent: 256
+  41: optional i32 class_id_next    // the next class id to assign; absent: 256
   110: optional EventualPlacement eventual  // absent: there is no EVENTUAL keyspace
 }
 

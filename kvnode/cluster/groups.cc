@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/placement/shared_class.h"
 
 namespace metaring::cluster {
 namespace {
@@ -25,7 +26,7 @@ strong::ClassId ClassIdOf(const placement::ClusterMap& map,
                           const placement::KeyspaceInfo& keyspace) {
   if (keyspace.options.IsEventual()) return kNoClass;
   const placement::ReplicaClass* const own = placement::FindDedicatedClass(map, keyspace.id);
-  if (own == nullptr) return ClassIdOf(keyspace.options.replicas, keyspace.options.write_ack);
+  if (own == nullptr) return strong::ClassId(placement::SharedClassIdIn(map, keyspace.options));
   return strong::ClassId(own->splitting ? own->parent : own->id);
 }
 

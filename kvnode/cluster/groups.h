@@ -19,7 +19,7 @@ namespace metaring::cluster {
 inline constexpr GroupId kMapGroup = strong::GroupOf(strong::ClassId(0), SlotId(0));
 inline constexpr size_t kControlNodesMax = 5;
 
-// The class of strong keyspaces with these properties; two of them are never the same.
+// The id of the first class that a cluster has for these properties (placement/shared_class.h).
 strong::ClassId ClassIdOf(uint32_t replicas, placement::WriteAck write_ack);
 inline strong::ClassId ClassIdOf(const placement::ReplicaClass& replica_class) {
   return strong::ClassId(placement::ClassId(replica_class));

@@ -10,6 +10,7 @@
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/placement/allocation.h"
 #include "kvnode/placement/eventual_move.h"
+#include "kvnode/placement/shared_class.h"
 #include "kvnode/rpc/identity.h"
 
 namespace metaring::cluster {
@@ -147,14 +148,11 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
                 fmt::format("cannot create the keyspace: the limit of {} keyspaces is reached",
                             placement::kKeyspacesMax));
   }
+  if (!options.IsEventual()) RETURN_IF_ERROR(placement::AddSharedClass(map, options, founders));
   KeyspaceInfo info{name, map.keyspace_id_next, options};
   map.keyspace_id_next = KeyspaceId(info.id.value() + 1);
   map.keyspaces.push_back(info);
-  if (options.IsEventual()) {
-    placement::PlaceEventualKeyspaces(map);
-  } else if (FindClass(map, options.replicas, options.write_ack) == map.classes.end()) {
-    map.classes.push_back({options.replicas, options.write_ack, founders, false, map.epoch + 1});
-  }
+  if (options.IsEventual()) placement::PlaceEventualKeyspaces(map);
   return info;
 }
 

@@ -8,6 +8,7 @@
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/node_changes.h"
+#include "kvnode/placement/shared_class.h"
 
 namespace metaring::cluster {
 namespace {
@@ -28,6 +29,7 @@ class MapPlanner {
     const int64_t until_ms = map_.policy.maintenance_until_ms;
     plan_.change.ends_maintenance = until_ms != 0 && until_ms <= input_.wall_ms;
     PlanOut();
+    PlanRetired();
     PlanReported();
     PlanRemoved();
     return std::move(plan_);
@@ -82,6 +84,17 @@ class MapPlanner {
     } else {
       plan_.change.out = std::move(overdue);
     }
+  }
+
+  // A group of one or two replicas cannot move off a dead node, and would keep it in the map.
+  void PlanRetired() {
+    const bool has_lost_node = std::ranges::any_of(input_.nodes, [this](const PeerState& peer) {
+      return peer.IsMissing() && !NodeOf(peer).IsActive();
+    });
+    plan_.change.retires_classes =
+        has_lost_node && std::ranges::any_of(map_.classes, [this](const auto& each) {
+          return placement::IsUnusedClass(map_, each);
+        });
   }
 
   void PlanReported() {
@@ -167,6 +180,7 @@ Result<bool> ApplyMapChange(ClusterState& state, const MapChange& change) {
   for (const placement::ReplicaClass& each : change.founded) {
     RETURN_IF_ERROR(MarkFounded(state, each));
   }
+  if (change.retires_classes) placement::RetireUnusedClasses(state.map);
   placement::MarkIn(state.map, change.in);
   placement::MarkOut(state.map, change.out);
   placement::MarkUp(state.map, change.up);

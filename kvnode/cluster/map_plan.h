@@ -7,8 +7,9 @@
 //   joining -> up       it votes in all of its groups
 //   leaving -> removed  the leaders of all groups report that no leaving node is a member
 //
-// It also marks classes as founded, lists the nodes that are nearly full, and ends a maintenance
-// window that has expired. At cluster version 1 it only marks classes as founded.
+// It also marks classes as founded, retires unused classes when a node is lost, lists the nodes
+// that are nearly full, and ends a maintenance window that has expired. At cluster version 1 it
+// only marks classes as founded.
 #ifndef METARING_KVNODE_CLUSTER_MAP_PLAN_H_
 #define METARING_KVNODE_CLUSTER_MAP_PLAN_H_
 
@@ -58,10 +59,11 @@ struct MapChange {
   std::vector<NodeId> removed;
   std::optional<std::vector<NodeId>> full_nodes;
   bool ends_maintenance = false;
+  bool retires_classes = false;
 
   bool empty() const {
     return founded.empty() && out.empty() && in.empty() && up.empty() && removed.empty() &&
-           !full_nodes && !ends_maintenance;
+           !full_nodes && !ends_maintenance && !retires_classes;
   }
 };
 

@@ -10,6 +10,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/eventual_move.h"
+#include "kvnode/placement/shared_class.h"
 
 namespace metaring::placement {
 namespace {
@@ -140,6 +141,12 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
       RETURN_IF_ERROR(ValidateDedicatedClass(map, each));
       continue;
     }
+    if (each.id != 0 && (each.id < kDedicatedClassIdMin || each.id >= map.class_id_next)) {
+      return Wrong("class.id {} is out of range", each.id);
+    }
+    if (FindSharedClass(map, {.replicas = each.replicas, .write_ack = each.write_ack}) != &each) {
+      return Wrong("duplicate class of {} replicas", each.replicas);
+    }
     if (each.founders.empty() || each.founders.size() > kReplicasMax) {
       return Wrong("class.founders has {} nodes; it must have 1 to {}", each.founders.size(),
                    kReplicasMax);
@@ -156,8 +163,10 @@ Status ValidateClasses(const ClusterMap& map, const Nodes& by_id) {
   return {};
 }
 
-Status ValidateClassChange(const ReplicaClass& from, const ReplicaClass* to) {
-  if (to == nullptr && from.IsDedicated()) return {};  // dropped with its keyspace
+Status ValidateClassChange(const ReplicaClass& from, const ClusterMap& map) {
+  const ReplicaClass* const to = FindClass(map, from);
+  // Dropping or retiring a class leaves class_id_next above its first value.
+  if (to == nullptr && map.class_id_next != kDedicatedClassIdMin) return {};
   if (to == nullptr)
     return Wrong("the class of {} replicas is missing from the new map", from.replicas);
   if (to->founders != from.founders || to->since != from.since) {
@@ -259,7 +268,7 @@ Status ValidateChange(const ClusterMap& from, const ClusterMap& to) {
     RETURN_IF_ERROR(ValidateNodeChange(node, found == nodes.end() ? nullptr : found->second));
   }
   for (const ReplicaClass& each : from.classes) {
-    RETURN_IF_ERROR(ValidateClassChange(each, FindClass(to, each)));
+    RETURN_IF_ERROR(ValidateClassChange(each, to));
   }
   if (to.class_id_next < from.class_id_next) return Wrong("class_id_next cannot decrease");
   if (to.keyspace_id_next < from.keyspace_id_next) {

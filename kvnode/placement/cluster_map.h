@@ -91,9 +91,9 @@ struct ReplicaClass {
   // Founders that were down when the class became founded. They may not have created their
   // replicas, and create them as replicas that need repair.
   std::vector<NodeId> absent_founders{};
-  // The rest is set only in a class that is dedicated to one keyspace (dedicated_class.h).
+  // The rest, but for `id`, is set only in a class of one keyspace (dedicated_class.h).
   KeyspaceId keyspace{};
-  uint16_t id = 0;
+  uint16_t id = 0;         // from ClusterMap::class_id_next; 0: SharedClassId
   uint16_t parent = 0;     // the id of the shared class that the keyspace was split from
   bool splitting = false;  // some slots may still be served by the shared class
 
@@ -136,11 +136,11 @@ struct ClusterMap {
   std::vector<ClusterNode> nodes;         // in any order
   std::vector<Token> tokens;              // by slot, at most one in each (allocation.h)
   std::vector<KeyspaceInfo> keyspaces;    // in any order
-  std::vector<ReplicaClass> classes;      // in any order; one stays when its last keyspace goes
+  std::vector<ReplicaClass> classes;      // in any order (shared_class.h)
   // Grows with each keyspace that is made: who has an id below it and is not in `keyspaces` was
   // dropped, and never comes back.
   KeyspaceId keyspace_id_next{1};
-  // The id of the next dedicated class. A class with a lower id that is not in `classes` was
+  // The next class id to assign. A class with a lower id that is not in `classes` was
   // dropped.
   uint32_t class_id_next = kDedicatedClassIdMin;
   uint32_t version = kClusterVersion1;  // the cluster version; never decreases
@@ -156,8 +156,8 @@ const ClusterNode* FindNode(const ClusterMap& map, NodeId id);
 Status ValidateMap(const ClusterMap& map);
 // The same for `to` as what comes after the valid map `from`: another cluster or ring size, an
 // epoch that does not grow, a node that vanished, came back or changed its name, a keyspace whose
-// fixed properties changed, ids of keyspaces that are given out again, a class that vanished, has
-// other founders or is founded no more, a data directory that changed without its epoch.
+// fixed properties changed, ids of keyspaces that are given out again, a class that has other
+// founders or is founded no more, a data directory that changed without its epoch.
 Status ValidateChange(const ClusterMap& from, const ClusterMap& to);
 
 }  // namespace metaring::placement

@@ -8,6 +8,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/eventual_move.h"
+#include "kvnode/placement/shared_class.h"
 
 namespace metaring::placement {
 namespace {
@@ -17,7 +18,7 @@ static_assert(kReplicasMax < kAllInSyncClassBit);
 
 Status AddDedicatedClass(ClusterMap& map, const KeyspaceInfo& keyspace) {
   const KeyspaceOptions& options = keyspace.options;
-  const uint16_t parent_id = SharedClassId(options.replicas, options.write_ack);
+  const uint16_t parent_id = SharedClassIdIn(map, options);
   const ReplicaClass* const parent = FindClassById(map, parent_id);
   if (parent == nullptr || !parent->founded) {
     return Fail(ErrorCode::kBusy,
@@ -53,7 +54,7 @@ uint16_t SharedClassId(uint32_t replicas, WriteAck write_ack) {
 }
 
 uint16_t ClassId(const ReplicaClass& replica_class) {
-  if (replica_class.IsDedicated()) return replica_class.id;
+  if (replica_class.id != 0) return replica_class.id;
   return SharedClassId(replica_class.replicas, replica_class.write_ack);
 }
 
@@ -117,7 +118,10 @@ Status ValidateDedicatedClass(const ClusterMap& map, const ReplicaClass& replica
     return invalid("id is out of range");
   }
   const ReplicaClass* const parent = FindClassById(map, replica_class.parent);
-  if (parent == nullptr || parent->IsDedicated()) return invalid("parent is not a shared class");
+  // The parent may be retired once the split is over.
+  if (parent == nullptr ? replica_class.splitting : parent->IsDedicated()) {
+    return invalid("parent is not a shared class");
+  }
   if (FindDedicatedClass(map, replica_class.keyspace) != &replica_class) {
     return invalid("its keyspace has another dedicated class");
   }

@@ -55,6 +55,21 @@ class Removal(LifecycleTest):
         self.node(1).kill()
         self.assert_nothing_lost()
 
+    def test_groups_that_hold_no_keyspace_do_not_keep_a_dead_node(self):
+        self.start_cluster(4)
+        self.fill(replicas=2)
+        self.kvctl('keyspace', 'alter', 'ks', '--replicas', 3)
+        self.client.keyspace_create('dropped', replicas=1)
+        self.kvctl('cluster', 'wait')
+        self.client.keyspace_drop('dropped')
+        self.node(4).kill()
+        self.kvctl('cluster', 'remove', 4, '--yes', '--wait')
+        self.await_replicas(SLOT_REPLICAS + 3)
+        self.assert_nothing_lost()
+        self.fill(name='again', replicas=1)
+        self.await_replicas(SLOT_REPLICAS + RING_SIZE + 3)
+        self.assert_nothing_lost()
+
     def test_a_half_joined_node_is_removed(self):
         self.start_cluster(3)
         self.fill(80, 64 << 10)
@@ -108,6 +123,7 @@ class Removal(LifecycleTest):
         self.kvctl('cluster', 'set-node', 2, '--weight', 0, '--rack', 'b', '--yes', '--wait')
         wait_until(lambda: self.replicas_of(self.node(2)) == 1, 'node 2 holds only the map')
         writer.join()
+        self.kvctl('cluster', 'add', self.node(2).node_address)  # changes nothing
         second = self.kvctl_json('status')['nodes'][1]
         self.assertEqual((second['weight'], second['rack'], second['state']), (0, 'b', 'up'))
         self.kvctl('cluster', 'set-node', 2, '--yes', status=2)

@@ -46,6 +46,7 @@ wire::ReplicaClass ClassToWire(const ReplicaClass& from) {
   if (from.founded) to.__set_founded(true);
   if (from.since != 0) to.__set_since(from.since);
   if (!from.absent_founders.empty()) to.__set_absent_founders(IdsToWire(from.absent_founders));
+  if (from.id != 0) to.__set_id(from.id);
   return to;
 }
 
@@ -64,6 +65,8 @@ Result<ReplicaClass> ClassFromWire(const wire::ReplicaClass& from) {
   if (from.since < 0) return Wrong("class.since", "must not be negative");
   to.since = from.since;
   ASSIGN_OR_RETURN(to.absent_founders, IdsFromWire("class.absent_founders", from.absent_founders));
+  if (from.id < 0 || from.id > UINT16_MAX) return Wrong("class.id", "is out of range");
+  to.id = static_cast<uint16_t>(from.id);
   return to;
 }
 

@@ -109,6 +109,7 @@ class MovementWait {
                   "`kvctl status`, then continue with `kvctl cluster wait`");
     }
     if (!leaving_) {
+      if (std::ranges::any_of(map_.classes, &placement::ReplicaClass::splitting)) return false;
       return left == 0 && std::ranges::none_of(map_.nodes, [](const client::ClusterNode& node) {
                return node.state == NodeState::kLeaving ||
                       (node.state == NodeState::kJoining && !node.out);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/placement/shared_class.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -211,8 +212,7 @@ class RecoveryPlanner {
   Loss LossOfSlot(const placement::KeyspaceInfo& keyspace, uint32_t slot) {
     const placement::KeyspaceOptions& options = keyspace.options;
     const placement::ReplicaClass* const own = placement::FindDedicatedClass(map_, keyspace.id);
-    const uint16_t class_id =
-        own != nullptr ? own->id : placement::SharedClassId(options.replicas, options.write_ack);
+    const uint16_t class_id = own != nullptr ? own->id : placement::SharedClassIdIn(map_, options);
     const Survivors& group = groups_[GroupIdOf(class_id, slot)];
     if (own != nullptr && !group.HasData() && UnsplitParent(*own, slot) != nullptr) {
       return Loss::kRecentWrites;

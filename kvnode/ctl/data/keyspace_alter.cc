@@ -25,6 +25,7 @@
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/ring.h"
+#include "kvnode/placement/shared_class.h"
 
 namespace metaring::ctl {
 namespace {
@@ -86,10 +87,7 @@ Status AwaitAltered(client::RemoteCluster& cluster, const AlterArguments& args, 
     if (map.epoch <= epoch_before && keyspace->options.replicas != args.replicas) continue;
     const placement::KeyspaceOptions& options = keyspace->options;
     const placement::ReplicaClass* of = placement::FindDedicatedClass(map, id);
-    if (of == nullptr) {
-      of = placement::FindClassById(map,
-                                    placement::SharedClassId(options.replicas, options.write_ack));
-    }
+    if (of == nullptr) of = placement::FindSharedClass(map, options);
     if (of == nullptr || options.replicas != args.replicas) {
       return Fail(ErrorCode::kConflict,
                   fmt::format("keyspace \"{}\" was altered again meanwhile, to {} replicas",

@@ -159,8 +159,11 @@ Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& members
   node.peer_address = endpoint.ToString();
   node.rack = identity.rack;
   node.directory = identity.directory;
-  const placement::ClusterNode* const known = member->map().Get()->Find(node.id);
-  if (known != nullptr) node.weight = known->weight;
+  const auto view = member->map().Get();
+  if (const placement::ClusterNode* const known = view->Find(node.id)) {
+    node.weight = known->weight;
+    if (node.rack.empty()) node.rack = known->rack;
+  }
   if (request.__isset.weight) node.weight = static_cast<uint32_t>(request.weight);
   const auto edit = [&](ClusterState& state) -> Result<bool> {
     RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));

@@ -31,7 +31,7 @@ bool DestroyDroppedClasses(strong::Engine& engine, const placement::ClusterMap& 
   for (const GroupId group : engine.Groups()) {
     const uint32_t id = strong::ClassOf(group).value();
     // A higher id belongs to a map that has not arrived here yet.
-    if (id < placement::kDedicatedClassIdMin || id >= map.class_id_next) continue;
+    if (group == cluster::kMapGroup || id >= map.class_id_next) continue;
     if (placement::FindClassById(map, id) != nullptr) continue;
     if (HoldsLiveKeyspace(engine, map, group)) continue;
     engine.DestroyGroup(group, [](const Status&) {});

@@ -12,6 +12,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/placement/shared_class.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/member/member.h"
 
@@ -40,12 +41,9 @@ std::vector<NodeId> Member::FoundersFor(const placement::ClusterMap& map, uint32
 size_t Member::CountLeaderless(const placement::KeyspaceOptions& options) const {
   if (options.IsEventual()) return 0;
   const auto view = map_.Get();
-  const std::vector<ReplicaClass>& classes = view->map().classes;
-  const auto found = std::find_if(classes.begin(), classes.end(), [&](const ReplicaClass& each) {
-    return cluster::ClassIdOf(each) == cluster::ClassIdOf(options.replicas, options.write_ack);
-  });
+  const ReplicaClass* const found = placement::FindSharedClass(view->map(), options);
   // What was founded before is led, or waits for more than a new keyspace; others see to theirs.
-  if (found == classes.end() || found->founded) return 0;
+  if (found == nullptr || found->founded) return 0;
   const std::vector<NodeId>& founders = found->founders;
   const NodeId self(identity().node_id);
   if (std::find(founders.begin(), founders.end(), self) == founders.end()) return 0;

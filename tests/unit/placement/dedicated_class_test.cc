@@ -7,6 +7,7 @@
 
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/fence.h"
+#include "kvnode/placement/shared_class.h"
 #include "tests/unit/placement/maps.h"
 
 namespace metaring::placement {
@@ -66,6 +67,32 @@ TEST(DedicatedClass, TheirNumberIsLimited) {
   EXPECT_TRUE(ValidateMap(map));
   map.keyspaces.erase(map.keyspaces.begin());
   EXPECT_FALSE(ValidateMap(map));
+}
+
+TEST(SharedClass, IsRetiredOnlyWithoutKeyspacesAndReturnsWithANewId) {
+  ClusterMap map = MapWithKeyspaces(1);
+  const KeyspaceOptions single{.replicas = 1};
+  ASSERT_TRUE(AddSharedClass(map, single, {NodeId(1)}));
+  EXPECT_EQ(SharedClassIdIn(map, single), 1);
+  const ClusterMap before = map;
+  RetireUnusedClasses(map);
+  EXPECT_EQ(map.classes, std::vector{before.classes.front()});
+  ASSERT_TRUE(AddSharedClass(map, single, {NodeId(2)}));
+  EXPECT_GE(SharedClassIdIn(map, single), kDedicatedClassIdMin);
+  ++map.epoch;
+  EXPECT_TRUE(ValidateChange(before, map));
+}
+
+TEST(SharedClass, StaysUntilItsLastKeyspaceIsSplitOff) {
+  ClusterMap map = MapWithKeyspaces(1);
+  ASSERT_TRUE(AlterReplicas(map, "ks1", 5));
+  RetireUnusedClasses(map);
+  ASSERT_EQ(map.classes.size(), 2u);
+  FinishSplit(map, map.classes.back().id);
+  RetireUnusedClasses(map);
+  ASSERT_EQ(map.classes.size(), 1u);
+  EXPECT_TRUE(map.classes.front().IsDedicated());
+  EXPECT_TRUE(ValidateMap(map));
 }
 
 TEST(FenceLost, RemovesTheNodesOnceAndSkipsAhead) {
