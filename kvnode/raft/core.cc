@@ -82,8 +82,11 @@ Dropped Core::Misplaced(const Message& message) const {
 
 Dropped Core::Dispatch(const Message& message, Stepped& stepped) {
   const auto& body = message.body;
-  // A former follower is still told that this replica no longer leads.
-  if (stopped_ && !std::holds_alternative<AppendReply>(body)) return Dropped::kDamaged;
+  // A former follower is still told that this replica no longer leads, and it still learns that it
+  // was removed.
+  const bool is_reply =
+      std::holds_alternative<AppendReply>(body) || std::holds_alternative<VoteReply>(body);
+  if (stopped_ && !is_reply) return Dropped::kDamaged;
   if (const auto* vote = std::get_if<VoteRequest>(&body)) return OnVoteRequest(message, *vote);
   if (const auto* append = std::get_if<AppendRequest>(&body)) {
     return OnAppend(message, *append, stepped);
@@ -245,7 +248,7 @@ void Core::RolledBack(RepairId damage) {
 
 void Core::Resume() {
   if (damaged_) Pending().repaired = true;
-  stopped_ = damaged_ = forgot_ = false;
+  stopped_ = damaged_ = forgot_ = outside_ = false;
   Pending().role_changed = true;
 }
 

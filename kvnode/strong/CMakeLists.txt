@@ -10,5 +10,5 @@ metaring_library(metaring_strong
           reads/leader_waits.cc reads/reads.cc reads/support_driver.cc
           snapshot/snapshot_copy.cc snapshot/snapshot_format.cc snapshot/snapshot_receive.cc
           snapshot/snapshot_send.cc
-          force.cc group/split.cc group/split_record.cc
+          force.cc group/history.cc group/split.cc group/split_record.cc
   DEPS metaring_raft metaring_log metaring_store metaring_state metaring_base)

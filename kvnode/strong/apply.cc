@@ -75,6 +75,13 @@ Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& ca
   return cache.machine.Apply(txn, index.value(), command);
 }
 
+Status NoteApplied(store::Txn& txn, GroupId group, ApplyCache& cache, const AppliedEntry& entry,
+                   bool may_start) {
+  if (cache.fingerprinted == entry.id.term) return {};
+  if (entry.command) cache.fingerprinted = entry.id.term;
+  return ExtendHistory(txn, group, entry, may_start);
+}
+
 void PutProgress(store::Txn& txn, const Group& group) {
   GroupRecord record;
   record.state = group.erasing ? GroupState::kErasing : GroupState::kNormal;
@@ -169,13 +176,25 @@ Status Applier::RunIn(store::Txn& txn) {
 }
 
 Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
+  constexpr uint64_t kEntryCost = 64;  // so that empty entries count too
   if (group.stuck || group.core.stopped()) return {};
   while (group.applied < group.commit && bytes < shared_.options.apply_bytes_max) {
     const LogIndex index = raft::Next(group.applied);
-    ASSIGN_OR_RETURN(const bool applied, ApplyOne(txn, group, index, bytes));
+    ASSIGN_OR_RETURN(const auto payload, shared_.Payload(group, index));
+    bytes += payload->size() + kEntryCost;
+    ASSIGN_OR_RETURN(const bool applied, ApplyOne(txn, group, index, payload));
     if (!applied) break;
+    AppliedEntry entry{{index, *group.core.log().TermAt(index)}, group.applied_term, {}};
+    if (group.entries.Find(index)->entry.kind == EntryKind::kCommand) entry.command = *payload;
+    // Before the upgrade nothing may be cached: the history has to start with the next entry.
+    const bool may_start = shared_.ChecksAllowed();
+    if (may_start && group.cache) {
+      RETURN_IF_ERROR(NoteApplied(txn, group.id(), *group.cache, entry, true));
+    } else {
+      RETURN_IF_ERROR(ExtendHistory(txn, group.id(), entry, may_start));
+    }
     group.applied = index;
-    group.applied_term = *group.core.log().TermAt(index);
+    group.applied_term = entry.id.term;
     // Few bytes can be much work. When the time is up, so is the round's share of bytes.
     if (shared_.Now() >= slice_end_ns_) bytes = shared_.options.apply_bytes_max;
     // The scrubber reads the state as of its marker, when this Txn is committed.
@@ -185,10 +204,8 @@ Status Applier::ApplySome(store::Txn& txn, Group& group, uint64_t& bytes) {
   return {};
 }
 
-Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, uint64_t& bytes) {
-  constexpr uint64_t kEntryCost = 64;  // so that empty entries count too
-  ASSIGN_OR_RETURN(const auto payload, shared_.Payload(group, index));
-  bytes += payload->size() + kEntryCost;
+Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index,
+                               const std::shared_ptr<const Bytes>& payload) {
   const EntryKind kind = group.entries.Find(index)->entry.kind;
   if (kind == EntryKind::kSplit) {
     const Result<SplitEntry> split = DecodeSplit(*payload);
@@ -208,7 +225,7 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index, ui
     StopGroup(shared_, group, reply.error().message);
     return false;
   }
-  if (!reply && MeetsDamage(reply.error(), group.core.configuration())) {
+  if (!reply && MeetsDamage(reply.error(), group.core.configuration(), shared_.host.self)) {
     Distrust(shared_, group, reply.error());
     group.stuck = true;
     return false;

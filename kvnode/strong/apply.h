@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/shared.h"
 
 namespace metaring::strong {
@@ -19,6 +20,10 @@ namespace metaring::strong {
 // replica may. Nothing was written, and the entry must not count as applied (stop.h).
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache,
                                   raft::LogIndex index, EntryKind kind, ByteView payload);
+
+// ExtendHistory, but without reading the store for most commands.
+Status NoteApplied(store::Txn& txn, GroupId group, ApplyCache& cache, const AppliedEntry& entry,
+                   bool may_start);
 
 // The group's record as of now. The one place where the applied index is put into the Txn.
 void PutProgress(store::Txn& txn, const Group& group);
@@ -42,7 +47,8 @@ class Applier {
   Status ApplySome(store::Txn& txn, Group& group, uint64_t& bytes);
   // False: it met a damaged record, and is to be applied again when the state was renewed; or it
   // does not decode, and the group is stopped.
-  Result<bool> ApplyOne(store::Txn& txn, Group& group, raft::LogIndex index, uint64_t& bytes);
+  Result<bool> ApplyOne(store::Txn& txn, Group& group, raft::LogIndex index,
+                        const std::shared_ptr<const Bytes>& payload);
   Result<ApplyCache*> CacheOf(const store::View& view, Group& group);
   void AnswerProposal(Group& group, raft::LogIndex index, Result<state::Applied> reply);
 

@@ -45,7 +45,7 @@ struct Engine::Parts {
   Truncator truncator{shared, replication};
   Lifecycle lifecycle{shared};
   SnapshotSender sender{shared};
-  SnapshotReceiver receiver{shared};
+  SnapshotReceiver receiver{shared, &DivergesFrom};
   LeaderWaits waits{shared};
   DiskWatch disk{shared};
   RollbackWatch rollback{shared, support, [this](Group& group) { replication.StageFacts(group); }};

@@ -93,8 +93,8 @@ Status FinishErasures(store::Store& store, std::map<GroupId, RecoveredGroup>& gr
 // The second reading.
 class EntryReader {
  public:
-  EntryReader(store::Store& store, std::map<GroupId, RecoveredGroup>& groups)
-      : store_(store), groups_(groups) {}
+  EntryReader(store::Store& store, std::map<GroupId, RecoveredGroup>& groups, NodeId self)
+      : store_(store), groups_(groups), self_(self) {}
 
   Status Visit(const log::Record& record) {
     if (record.type != static_cast<uint8_t>(RecordType::kEntry)) return {};
@@ -147,10 +147,13 @@ class EntryReader {
     if (!reply && reply.error().code == ErrorCode::kIo) return Fail(reply.error());
     const auto& latest = group.later.empty() ? group.configuration : group.later.back();
     const bool undecodable = !reply && reply.error().code == ErrorCode::kFormatMismatch;
-    if (undecodable || (!reply && MeetsDamage(reply.error(), latest.configuration))) {
+    if (undecodable || (!reply && MeetsDamage(reply.error(), latest.configuration, self_))) {
       stuck_.insert(id);
       return {};
     }
+    AppliedEntry applied{{entry.index, entry.term}, group.record.applied_term, {}};
+    if (entry.kind == EntryKind::kCommand) applied.command = entry.payload;
+    RETURN_IF_ERROR(NoteApplied(*txn_, id, cache->second, applied, false));
     group.record.applied = entry.index;
     group.record.applied_term = entry.term;
     changed_.insert(id);
@@ -161,6 +164,7 @@ class EntryReader {
 
   store::Store& store_;
   std::map<GroupId, RecoveredGroup>& groups_;
+  const NodeId self_;
   std::map<GroupId, ApplyCache> caches_;
   std::unique_ptr<store::Txn> txn_;
   std::set<GroupId> changed_;  // in the open Txn
@@ -202,7 +206,7 @@ raft::Restored RecoveredGroup::ToRestored() const {
   return restored;
 }
 
-Result<Recovered> Recover(log::Log& log, store::Store& store) {
+Result<Recovered> Recover(log::Log& log, store::Store& store, NodeId self) {
   const log::Lsn log_end = log.durable();
   ASSIGN_OR_RETURN(auto found, ReadStore(store));
   RETURN_IF_ERROR(BoundVoid(store, found, log_end));
@@ -214,7 +218,7 @@ Result<Recovered> Recover(log::Log& log, store::Store& store) {
   std::map<GroupId, RecoveredGroup>& groups = shape.groups();
   std::erase_if(groups,
                 [](const auto& item) { return item.second.record.state == GroupState::kRemoved; });
-  EntryReader reader(store, groups);
+  EntryReader reader(store, groups, self);
   RETURN_IF_ERROR(log.Replay(
       log.begin(), [&](const log::Record& record) -> Status { return reader.Visit(record); }));
   RETURN_IF_ERROR(reader.Finish());

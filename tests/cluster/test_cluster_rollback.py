@@ -76,7 +76,7 @@ class OldCopy(RepairTest):
 
 
 class Diverged(RepairTest):
-    def diverge(self, **keyspace):
+    def diverge(self, truncate=False, **keyspace):
         """Node 1 has the writes "first"; nodes 2 and 3 went on without them and have "second"."""
         self.start_cluster(keyspace=keyspace)
         current, restored, lagging = self.nodes
@@ -95,6 +95,13 @@ class Diverged(RepairTest):
         lagging.start()
         self.put_all('second', count=FEW)
         self.put_all('second', count=FEW)
+        if truncate:  # the others no longer have the entries to compare
+            for _ in range(8):
+                self.keyspace.put('large', bytes(range(256)) * 1024)
+            for node in (restored, lagging):
+                with node.connect() as client:
+                    client.call('store_compact', {1: True})
+                    wait_until(lambda: not client.call('store_compact', {}).get(1), 'it is done')
         current.start()
         wait_until(lambda: 'diverged' in self.findings(), 'doctor reports the divergence')
         self.kvctl('status', status=1)
@@ -126,6 +133,11 @@ class Diverged(RepairTest):
         for node in self.nodes[1:]:
             self.assertIn(value_of(0, 'second').hex(), self.saved(node))
         self.nodes[0].kill()
+        self.assert_all('first', count=FEW)
+
+    def test_a_snapshot_does_not_replace_the_minority(self):
+        self.diverge(truncate=True, placement=metaring.Placement.WHOLE)
+        self.kvctl('cluster', 'resolve', '--keep', 1, '--yes')
         self.assert_all('first', count=FEW)
 
     def test_the_operator_keeps_the_majority(self):

@@ -177,6 +177,10 @@ class UndecodableEntry(UpgradeTest):
         nodes = self.cluster(store={'overlay_age_ms': 600_000})
         nodes.kvctl('keyspace', 'create', 'ks', '--placement', 'whole')
         nodes.kvctl('put', 'ks', 'key', 'from-the-future')
+        # Restarted nodes compare their last committed commands, and would find the edit below.
+        for _ in range(2):
+            nodes.await_settled()
+            nodes.kvctl('put', 'ks', 'padding', 'value')
         nodes.await_settled()
         nodes[2].kill()
         toggle_codec(nodes[2].directory / 'data', b'from-the-future')

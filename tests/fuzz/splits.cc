@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Split entries and markers, which arrive from peers in logs and snapshots.
+// Split entries, split markers and histories, which arrive from peers in logs and snapshots.
 #include <vector>
 
 #include "kvnode/base/check.h"
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/split_record.h"
 #include "tests/fuzz/fuzz_target.h"
 
@@ -14,6 +15,11 @@ void RunInput(ByteView input) {
     CHECK(entry->damages.size() == entry->configuration.members().size());
     CHECK(strong::DecodeSplit(strong::EncodeSplit(*entry)));
   }
+  Bytes sealed;
+  AppendLittleU64(sealed, Xxh3(input, 7));
+  const strong::History history = strong::DecodeHistory(GroupId(7), sealed.append(input));
+  CHECK(strong::DecodeHistory(GroupId(7), strong::EncodeHistory(GroupId(7), history)) == history);
+  CHECK(!strong::FindFork(history, {}, history, {}));
   const size_t key_bytes = input.size() < 4 ? 0 : input.size() - 4;
   Ended(strong::DecodeSplitMarker(input.substr(0, key_bytes), input.substr(key_bytes)));
 }

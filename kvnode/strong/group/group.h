@@ -63,6 +63,7 @@ struct ApplyCache {
   state::Machine machine;
   state::LogTimes log_times;
   std::vector<KeyspaceId> keyspaces;  // ascending
+  raft::Term fingerprinted;           // the history has a command of this term
   // Of a group that has no record in the store yet; goes there with the first one.
   std::optional<raft::ConfigurationEntry> initial;
 };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/strong/group/group_data.h"
 
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/ids.h"
 
 namespace metaring::strong {
@@ -51,6 +52,7 @@ Result<bool> EraseSome(store::Txn& txn, GroupId group, uint64_t bytes_max) {
     if (!erased) return false;
   }
   DeleteAppliedConfiguration(txn, group);
+  txn.Delete(HistoryKey(group));
   return true;
 }
 

@@ -7,6 +7,7 @@
 //                                                             state machine never makes such a key
 //   part 'g'      = group record
 //   part 'c'      = index(varint) configuration: the last that was applied (record_codec.h)
+//   part 'h'      = the terms of the applied entries (history.h)
 //   part 'k'      = rest is keyspace(u32 BE), the value is empty: the group has had data of it
 //   group record  = checksum(u64 LE) format(u8) state(u8) write_ack(u8) applied(varint)
 //                   applied_term(varint) term(varint) vote(varint) void_before(varint)

@@ -34,13 +34,13 @@ void HandOver(const Shared& shared, Group& group) {
 
 }  // namespace
 
-bool MeetsDamage(const Error& error, const raft::Configuration& members) {
-  return !state::DamagedKey(error).empty() && members.voters() > 1;
+bool MeetsDamage(const Error& error, const raft::Configuration& members, NodeId self) {
+  return !state::DamagedKey(error).empty() && members.voters() > 0 && !IsLastCopy(members, self);
 }
 
 void Distrust(Shared& shared, Group& group, const Error& error) {
   if (group.distrusted || error.code != ErrorCode::kCorrupt) return;
-  if (!MeetsDamage(error, group.core.configuration())) {
+  if (!MeetsDamage(error, group.core.configuration(), shared.host.self)) {
     if (std::exchange(group.unreadable, true)) return;
     return LogError("strong", "group {:#x} is damaged, and no other replica can repair it: {}",
                     group.id().value(), error.message);

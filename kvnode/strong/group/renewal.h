@@ -7,7 +7,7 @@
 //
 //   damage met --leads--> hands over --follows--> asks the leader --snapshot--> state replaced
 //
-// A group with one voter has nobody to ask: there the record stays damaged, and is an outcome.
+// The only voter of a group has nobody to ask: there the record stays damaged, and is an outcome.
 #ifndef METARING_KVNODE_STRONG_GROUP_RENEWAL_H_
 #define METARING_KVNODE_STRONG_GROUP_RENEWAL_H_
 
@@ -15,8 +15,13 @@
 
 namespace metaring::strong {
 
+// Whether no other replica is sure to have what this one has.
+inline bool IsLastCopy(const raft::Configuration& members, NodeId self) {
+  return members.voters() == 1 && members.IsVoter(self);
+}
+
 // Whether it is a damaged record that others have, too.
-bool MeetsDamage(const Error& error, const raft::Configuration& members);
+bool MeetsDamage(const Error& error, const raft::Configuration& members, NodeId self);
 
 // A damaged record of the group was met here; once until the state is renewed.
 void Distrust(Shared& shared, Group& group, const Error& error);

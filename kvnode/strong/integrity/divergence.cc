@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/group/stop.h"
 
 namespace metaring::strong {
@@ -50,12 +51,28 @@ void Diverge(Shared& shared, Group& group, std::string_view evidence) {
   shared.scrub_soon = true;
 }
 
+Result<bool> DivergesFrom(Shared& shared, Group& group, NodeId sender, const History& history,
+                          EntryId last) {
+  if (group.commit == raft::LogIndex() || !shared.ChecksAllowed()) return false;
+  ASSIGN_OR_RETURN(const auto view, shared.world.store.NewView());
+  ASSIGN_OR_RETURN(const History own, ReadHistory(*view, group.id()));
+  auto fork = FindFork(own, {group.applied, group.applied_term}, history, last);
+  if (const auto term = group.core.log().TermAt(group.commit); term && !fork) {
+    fork = FindFork({}, {group.commit, *term}, history, last);
+  }
+  if (!fork) return false;
+  Diverge(shared, group,
+          fmt::format("node {} has committed other entries from {} or earlier", sender.value(),
+                      fork->value()));
+  return true;
+}
+
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record) {
   if (record.diverged) StopDiverged(shared, group, "found before this node restarted");
   if (!record.incomplete) return;
   group.incomplete = group.distrusted = group.stuck = true;
   shared.table.Close(group.id());
-  if (group.core.configuration().voters() != 1) {
+  if (!IsLastCopy(group.core.configuration(), shared.host.self)) {
     ++shared.counters.damages;
     return shared.Tick(group);
   }

@@ -6,10 +6,11 @@
 // writes. So no side wins by itself: every replica stops (group/stop.h), durably, and keeps its
 // data until an operator chooses a copy.
 //
-// Three things reveal it: a Raft message that contradicts committed entries; the scrub
-// (scrubber.h); and fingerprints, because both histories may use the same terms and indexes. When a
-// peer restarts, both nodes send the hash of the last committed command of each group that they
-// share, and the node with the longer history compares it with its own log.
+// Four things reveal it: a Raft message that contradicts committed entries; a snapshot with another
+// history (group/history.h); the scrub (scrubber.h); and fingerprints, because both histories may
+// use the same terms and indexes. When a peer restarts, both nodes send the hash of the last
+// committed command of each group that they share, and the node with the longer history compares it
+// with its own log.
 #ifndef METARING_KVNODE_STRONG_INTEGRITY_DIVERGENCE_H_
 #define METARING_KVNODE_STRONG_INTEGRITY_DIVERGENCE_H_
 
@@ -19,12 +20,18 @@
 #include <string_view>
 #include <vector>
 
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/shared.h"
 
 namespace metaring::strong {
 
 // Stops the replica and records that in the store. `evidence` is a clause for the operator.
 void Diverge(Shared& shared, Group& group, std::string_view evidence);
+
+// Before a snapshot that ends with `last` replaces the replica's state. True: the snapshot lacks
+// entries that are committed here, and the replica has stopped.
+Result<bool> DivergesFrom(Shared& shared, Group& group, NodeId sender, const History& history,
+                          EntryId last);
 
 // At the start: stops or closes a replica whose record is marked as diverged or incomplete.
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record);

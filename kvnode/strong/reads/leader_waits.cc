@@ -16,7 +16,7 @@ NodeId LeaderWaits::LeaderOf(const Group& group) const {
 }
 
 bool LeaderWaits::MayHear(const Group& group) const {
-  if (group.core.HasLeft()) return false;
+  if (group.core.HasLeft() || group.core.stopped()) return false;
   const raft::Configuration& members = group.core.configuration();
   size_t here = 0;
   for (const raft::Member& member : members.members()) {

@@ -6,6 +6,7 @@
 #include "kvnode/base/plant.h"
 #include "kvnode/state/layout.h"
 #include "kvnode/strong/group/group_data.h"
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/split_record.h"
 
@@ -37,7 +38,8 @@ Result<std::unique_ptr<SnapshotSource>> SnapshotSource::Open(const store::Store&
   }
   ASSIGN_OR_RETURN(raft::ConfigurationEntry configuration, ReadAppliedConfiguration(view, group));
   source->head_ = {record->applied, record->applied_term, std::move(configuration.configuration)};
-  source->prefixes_ = {ConfigurationKey(group), SplitMarkerPrefix(group), KeyspacePrefix(group)};
+  source->prefixes_ = {ConfigurationKey(group), HistoryKey(group), SplitMarkerPrefix(group),
+                       KeyspacePrefix(group)};
   ASSIGN_OR_RETURN(const std::vector<KeyspaceId> keyspaces, ReadKeyspaces(view, group));
   for (const KeyspaceId keyspace : keyspaces) {
     source->prefixes_.push_back(ScopePrefix(group, keyspace));
@@ -66,7 +68,8 @@ Result<Bytes> SnapshotSource::Next(uint64_t bytes_wanted) {
 }
 
 bool IsSnapshotKey(GroupId group, ByteView key) {
-  if (key == ConfigurationKey(group) || key.starts_with(KeyspacePrefix(group))) return true;
+  if (key == ConfigurationKey(group) || key == HistoryKey(group)) return true;
+  if (key.starts_with(KeyspacePrefix(group))) return true;
   if (key.starts_with(kSplitMarkerPrefix)) return key.starts_with(SplitMarkerPrefix(group));
   Reader reader(key);
   return reader.BigU16() == SlotOf(group).value() && reader.ok();

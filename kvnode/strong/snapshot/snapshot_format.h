@@ -5,8 +5,8 @@
 //
 //   snapshot = pair*
 //   pair     = key value                 length-prefixed, as they stand in the store, in the order:
-//                                        the applied configuration, split markers, keyspaces,
-//                                        data by keyspace
+//                                        the applied configuration, the history, split markers,
+//                                        keyspaces, data by keyspace
 //   checksum = xxh3(chunk, seed = the checksum so far), from 0, over the stream in pieces of
 //              kSnapshotChunkBytesMax
 #ifndef METARING_KVNODE_STRONG_SNAPSHOT_SNAPSHOT_FORMAT_H_

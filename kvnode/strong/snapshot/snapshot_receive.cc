@@ -125,7 +125,10 @@ Status SnapshotReceiver::Take(Transfer& transfer, const SnapshotChunk& chunk) {
                          chunk.checksum == transfer.head.checksum &&
                          chunk.snapshot.index == transfer.head.snapshot.index;
   if (!same_head) return Fail(ErrorCode::kCorrupt, "its chunks have inconsistent headers");
-  RETURN_IF_ERROR(transfer.parser.Feed(*chunk.data, [](ByteView, ByteView) {}));
+  const Bytes history_key = HistoryKey(chunk.group);
+  RETURN_IF_ERROR(transfer.parser.Feed(*chunk.data, [&](ByteView key, ByteView value) {
+    if (key == history_key) transfer.history = DecodeHistory(chunk.group, value);
+  }));
   RETURN_IF_ERROR(transfer.file->WriteAt(transfer.bytes, *chunk.data));
   transfer.checksum = ChainChecksum(transfer.checksum, *chunk.data);
   transfer.bytes += chunk.data->size();
@@ -142,9 +145,13 @@ Status SnapshotReceiver::Take(Transfer& transfer, const SnapshotChunk& chunk) {
 }
 
 void SnapshotReceiver::Complete(Group& group, Transfer& transfer) {
+  const raft::InstallSnapshot& snapshot = transfer.head.snapshot;
+  const Result<bool> diverges =
+      diverges_(shared_, group, transfer.from, transfer.history, {snapshot.index, snapshot.term});
+  if (diverges.value_or(true)) return End(group.id(), SnapshotAnswer::kRefused);
   transfer.stage = Stage::kComplete;
-  const raft::Stepped stepped = group.core.Step(
-      {group.id(), transfer.from, shared_.host.self, transfer.head.term, transfer.head.snapshot});
+  const raft::Stepped stepped =
+      group.core.Step({group.id(), transfer.from, shared_.host.self, transfer.head.term, snapshot});
   ++shared_.counters.dropped[static_cast<size_t>(stepped.dropped)];
   shared_.Touch(group);
 }

@@ -15,6 +15,7 @@
 #include <memory>
 #include <string>
 
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/group/shared.h"
 #include "kvnode/strong/snapshot/snapshot_format.h"
 
@@ -23,7 +24,10 @@ namespace metaring::strong {
 // One caller.
 class SnapshotReceiver {
  public:
-  explicit SnapshotReceiver(Shared& shared) : shared_(shared) {}
+  // DivergesFrom of integrity/divergence.h.
+  using ForkCheck = Result<bool> (*)(Shared&, Group&, NodeId, const History&, EntryId);
+
+  SnapshotReceiver(Shared& shared, ForkCheck diverges) : shared_(shared), diverges_(diverges) {}
 
   void Receive(NodeId from, const SnapshotChunk& chunk);
   // Output::install.
@@ -50,6 +54,7 @@ class SnapshotReceiver {
     uint64_t txn = 0;     // of the last step
     log::Lsn void_before{};
     int64_t heard_ns = 0;  // of the last chunk
+    History history{};     // of the snapshot
   };
 
   // Senders repeat what is not answered, so one that is silent for so long has given up.
@@ -76,6 +81,7 @@ class SnapshotReceiver {
   void End(GroupId group, SnapshotAnswer answer);
 
   Shared& shared_;
+  const ForkCheck diverges_;
   std::map<GroupId, Transfer> transfers_;  // at most EngineOptions::snapshots_max
   // For a place, in their order, with the first chunk's head: one for each leader and group. They
   // are told that the beginning is wanted when they ask, and again when there is a place.

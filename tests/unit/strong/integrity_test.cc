@@ -129,8 +129,18 @@ class Integrity : public testing::Test {
 
   bool AllDiverged() { return Look(1).diverged && Look(2).diverged && Look(3).diverged; }
 
+  // Afterwards these nodes have none of the earlier entries.
+  void TrimLogs(const std::vector<uint64_t>& nodes) {
+    for (int i = 0; i < 8; ++i) {
+      EXPECT_TRUE(cluster.Put(cluster.Leader(), "large", Bytes(200'000, 'v')));
+    }
+    cluster.Run(500);
+    for (const uint64_t id : nodes) cluster.engine(id).TrimLog();
+    cluster.Run(1'000);
+  }
+
   // `leader` alone has "first". The others, one of them rolled back, went on with "second".
-  void Fork(int first_keys, int second_keys) {
+  void Fork(int first_keys, int second_keys, bool trims = false) {
     for (const uint64_t id : ids) Stop(id);
     const NodeImage image = ImageOf(second);
     for (const uint64_t id : {leader, second}) cluster.node(id).Start();
@@ -139,6 +149,7 @@ class Integrity : public testing::Test {
     Restore(second, image);
     for (const uint64_t id : {second, third}) cluster.node(id).Start();
     Write("second", second_keys);
+    if (trims) TrimLogs({second, third});
     cluster.node(leader).Start();
   }
 
@@ -224,6 +235,46 @@ TEST_F(Integrity, AShorterHistoryWithTheSameTermsIsFoundByItsFingerprint) {
   ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
   Choose(third);
   ExpectEverywhere("second");
+}
+
+TEST_F(Integrity, ASnapshotDoesNotOverwriteALongerHistory) {
+  Fork(10, 2, true);
+  ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  Choose(leader);
+  ExpectEverywhere("first");
+}
+
+TEST_F(Integrity, ASnapshotDoesNotOverwriteAHistoryWithTheSameTerms) {
+  Fork(2, 10, true);
+  ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  EXPECT_EQ(cluster.Stored(leader, "key-0"), "first");
+  Choose(third);
+  ExpectEverywhere("second");
+}
+
+TEST_F(Integrity, ASnapshotReplacesAReplicaThatOnlyLags) {
+  Stop(leader);
+  Write("new", 10);
+  TrimLogs({second, third});
+  cluster.node(leader).Start();
+  ExpectEverywhere("new");
+  EXPECT_EQ(cluster.engine(leader).counters().snapshots_installed, 1u);
+}
+
+TEST_F(Integrity, ADamagedLearnerOfOneVoterIsRebuilt) {
+  ASSERT_TRUE(cluster.engine(leader).SetVoters(kGroup, {NodeId(leader)}));
+  ASSERT_TRUE(cluster.RunUntil([&] { return Look(leader).members.size() == 1; }));
+  cluster.Run(1'000);
+  ASSERT_TRUE(cluster.engine(leader).ChangeConfiguration(
+      kGroup, raft::Configuration({{.node = NodeId(leader)},
+                                   {.node = NodeId(second), .role = raft::MemberRole::kLearner}})));
+  Write("new", 10);
+  Stop(second);
+  EditStore(second, [](store::Txn& txn) { txn.Delete(DataKey("key-3")); });
+  ASSERT_TRUE(MarkIncomplete(cluster.node(second).store(), {{DataKey("key-2"), DataKey("key-4")}}));
+  cluster.node(second).Start();
+  Write("newer", 1);
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(second, "key-3") == "new"; }));
 }
 
 TEST_F(Integrity, OnlyAStoppedCopyIsKeptOrDiscarded) {

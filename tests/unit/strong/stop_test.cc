@@ -73,6 +73,21 @@ TEST(StopGroup, EveryReplicaThatCannotDecodeTheEntryStopsOrNeverLearnsOfIt) {
   }
 }
 
+TEST(StopGroup, AStoppedReplicaHoldsNoRequestAndLearnsOfItsRemoval) {
+  Cluster cluster(3);
+  cluster.Create({1, 2, 3});
+  ASSERT_EQ(cluster.Leader(), 1U);
+  cluster.engine(3).StopGroup(kGroup, "for the test");
+  bool answered = false;
+  cluster.engine(3).AwaitLeader(kGroup, 60'000'000'000, [&](NodeId) { answered = true; });
+  cluster.Run(100);
+  EXPECT_TRUE(answered);
+  ASSERT_TRUE(cluster.engine(1).SetVoters(kGroup, {NodeId(1), NodeId(2)}));
+  cluster.Run(5'000);
+  cluster.engine(3).AskIfLeft(kGroup, {NodeId(1)});
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.engine(3).Look(kGroup)->left; }));
+}
+
 TEST(StopGroup, TheOthersElectALeaderAndTheStoppedReplicaKeepsItsState) {
   for (const auto write_ack : {raft::WriteAck::kMajority, raft::WriteAck::kAllInSync}) {
     Cluster cluster(3);
