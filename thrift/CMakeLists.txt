@@ -28,8 +28,9 @@ endfunction()
 metaring_thrift(metaring_records records)
 metaring_thrift(metaring_wire kv SERVICE Kv)
 metaring_thrift(metaring_wire_files files SERVICE Files DEPS metaring_wire)
+metaring_thrift(metaring_wire_lease lease SERVICE Leases DEPS metaring_wire)
 metaring_thrift(metaring_wire_node node SERVICE Node DEPS metaring_wire)
 
 # For programs in other languages.
-install(FILES files.thrift kv.thrift node.thrift records.thrift COMPONENT idl
+install(FILES files.thrift kv.thrift lease.thrift node.thrift records.thrift COMPONENT idl
   DESTINATION ${CMAKE_INSTALL_DATADIR}/metaring/thrift)

@@ -108,6 +108,28 @@ struct Caller {
   3: optional string name  // the CN of the client's certificate
 }
 
+// One lease of a session (lease.thrift).
+struct LeaseTerms {
+  1: optional i64 id         // chosen by the session, never used again; not 0
+  2: optional binary prefix  // at most 512 B
+  3: optional bool write     // absent: a read lease
+  4: optional i64 epoch      // the session's epoch when it first asked for the lease
+}
+struct LeaseFence {
+  1: optional i32 slot
+  2: optional i64 id
+}
+// What a read or write of a lease session says about its leases. Requests without it wait for the
+// leases of all sessions, and fail with BUSY if that takes too long.
+struct LeaseClaim {
+  1: optional i64 session
+  2: optional i64 epoch      // a write recalls the session's own leases of later epochs
+  3: optional i64 raft_term  // only the leader of this term grants
+  // At most 4 alternatives, in the slot of the first key. The reply names the one that was granted.
+  4: optional list<LeaseTerms> asks
+  5: optional list<LeaseFence> fences  // transact: STALE if one of these leases has ended
+}
+
 // What a request to a keyspace is about; the first field of each of them.
 struct Target {
   1: optional string keyspace      // its name
@@ -121,6 +143,7 @@ struct Target {
   // Eventual keyspaces only; absent: the keyspace's default.
   100: optional Consistency consistency
   140: optional Caller caller
+  120: optional LeaseClaim lease
 }
 
 // In an eventual keyspace a version is a stamp: a reading of a hybrid logical clock, in
@@ -177,6 +200,7 @@ struct HelloReply {
   20: optional i32 cluster_version
   21: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
   100: optional i64 stamp         // the node's clock (WriteOrder); absent: no eventual keyspaces
+  120: optional bool leases  // the node serves lease.thrift, and the cluster version allows it
 }
 
 // --- reads ---------------------------------------------------------------------------------------
@@ -189,6 +213,7 @@ struct GetReply {
   1: optional Record record       // absent: there is no such key
   // Eventual, in place of `record`: no value, and the version of the delete, or 0 if none is kept.
   100: optional Record tombstone
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 struct MultiGetRequest {
@@ -201,6 +226,7 @@ struct MaybeRecord {
 }
 struct MultiGetReply {
   1: optional list<MaybeRecord> records  // one for each key, in order; one snapshot of each slot
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 struct ScanRequest {
@@ -227,6 +253,7 @@ struct ScanItem {
 struct ScanReply {
   1: optional list<ScanItem> items  // in byte order of the keys
   2: optional binary cursor         // where the next page begins; absent: there is none
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 // --- writes --------------------------------------------------------------------------------------
@@ -325,6 +352,7 @@ struct TransactReply {
   3: optional i32 failed_compare  // not succeeded: index of the first compare that does not hold
   // Not succeeded: the else_reads, in their order; one snapshot, if all keys are in one slot.
   4: optional list<MaybeRecord> reads
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------

@@ -300,6 +300,9 @@ struct SlotStepRequest {
   // From cluster version 2 on. The sender cannot reach the step's destination, and the receiver
   // passes it on: to the group's leader if this is 0, or to this node if the step has hold_ms.
   60: optional i64 relay_to
+  // Of a prepare or of keys, in a keyspace that can have leases: the step waits for them.
+  120: optional kv.LeaseClaim lease
+  121: optional i64 lease_owner   // hash of the identity of the client that sent `lease`
 }
 struct SlotStepReply {
   1: optional kv.TransactReply reply

@@ -34,6 +34,14 @@ enum class Plant : uint8_t {
   kRemovedUndrained,      // a leaving node is removed while groups still count on it
   kMemberErased,          // a replica that the ring does not want is erased while it still votes
   kTargetNotRenewed,      // a change of voters keeps waiting for a node that the ring has dropped
+  kRecallNotAwaited,      // a write goes ahead before read leases are released
+  kReadPassesWriteLease,  // a read does not wait for another session's buffered writes
+  kReclaimNotAwaited,     // a new leader serves before the sessions have reclaimed their leases
+  kFenceIgnored,          // a flush lands although its lease has ended
+  kGrantDuringWrite,      // a lease is granted while a conflicting write is in the log
+  kGrantOnLockedKey,      // a lease is granted on a key that a prepared transaction will write
+  kSessionExpiresEarly,   // a leader ends a session that its client still relies on
+  kOldLeadersGrantKept,   // a client accepts a grant that its reclaim has already left out
 };
 
 #ifdef METARING_PLANTS

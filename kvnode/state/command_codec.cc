@@ -17,6 +17,7 @@
 //   kind 8   = forget: count(varint) id*
 //   kind 9   = begin checkpoint: checkpoint(u64 LE) idle_seconds(varint)
 //   kind 10  = end checkpoint: checkpoint(u64 LE)
+//   kind 11  = lease session: session(u64 LE) fields (lease_session.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
 //   request id = client(u64 LE) sequence(varint) lowest_outstanding(varint)
 //
@@ -43,6 +44,7 @@ enum class CommandKind : uint8_t {
   kForget = 8,
   kBeginCheckpoint = 9,
   kEndCheckpoint = 10,
+  kLeaseSession = 11,
 };
 constexpr uint8_t kHasRequestId = 1;
 constexpr uint8_t kFreesSpace = 2;
@@ -244,6 +246,13 @@ BeginCheckpoint TakeBeginCheckpoint(Reader& reader) {
   return begin;
 }
 
+LeaseSession TakeLeaseSession(Reader& reader) {
+  LeaseSession session;
+  session.id = reader.LittleU64();
+  Expect(reader, TakeLeaseFields(reader, session));
+  return session;
+}
+
 bool KindsAreKnown(const Transaction& transaction) {
   for (const Compare& c : transaction.compares) {
     if (c.kind < Compare::Kind::kExists || c.kind > Compare::Kind::kRangeEmpty) return false;
@@ -350,6 +359,13 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EndCheckpoint& en
   return raw;
 }
 
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const LeaseSession& session) {
+  Bytes raw = Begin(CommandKind::kLeaseSession, scope, log_time_nanos, 32);
+  AppendLittleU64(raw, session.id);
+  AppendLeaseFields(raw, session);
+  return raw;
+}
+
 Result<Command> DecodeCommand(ByteView raw) {
   Reader reader(raw);
   const uint8_t format = reader.U8();
@@ -391,6 +407,9 @@ Result<Command> DecodeCommand(ByteView raw) {
       break;
     case CommandKind::kEndCheckpoint:
       command.body = EndCheckpoint{CheckpointId(reader.LittleU64())};
+      break;
+    case CommandKind::kLeaseSession:
+      command.body = TakeLeaseSession(reader);
       break;
     default:
       return Fail(ErrorCode::kCorrupt,

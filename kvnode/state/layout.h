@@ -12,6 +12,7 @@
 //   kind 'e'     : no rest; the value is the log time (i64 LE) of the scope (log_time.h)
 //   kinds 'f', 'l', 'm', 'o', 'p', 't': transactions over several slots (txn.h)
 //   kinds 'k', 's': checkpoints (checkpoint.h)
+//   kind 'n'     : lease sessions (lease_session.h)
 //
 //   stored record = flags(u8) version(varint) checksum(u64 LE) payload
 //   flags         = codec(bits 0-3) chunked(bit 4)
@@ -59,6 +60,7 @@ enum class KeyKind : char {
   kTxnMark = 't',
   kKept = 'k',
   kCheckpoint = 's',
+  kLeaseSession = 'n',
 };
 
 inline constexpr size_t kScopePrefixBytes = 7;

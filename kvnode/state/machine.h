@@ -15,6 +15,7 @@
 
 #include "kvnode/state/checkpoint.h"
 #include "kvnode/state/layout.h"
+#include "kvnode/state/lease_session.h"
 #include "kvnode/state/txn.h"
 #include "kvnode/store/store.h"
 
@@ -42,7 +43,7 @@ struct Command {
   Scope scope;
   int64_t log_time_nanos = 0;  // in the log: the step of log_time.h; when it is applied: the sum
   std::variant<Transaction, StageChunk, Publish, Prepare, Decide, Settle, Resolve, Forget,
-               BeginCheckpoint, EndCheckpoint>
+               BeginCheckpoint, EndCheckpoint, LeaseSession>
       body;
 };
 
@@ -57,6 +58,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Resolve& resolve)
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Forget& forget);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const BeginCheckpoint& begin);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EndCheckpoint& end);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const LeaseSession& session);
 Result<Command> DecodeCommand(ByteView raw);  // kCorrupt
 
 // One caller. Holds nothing but what it may forget at any time.
@@ -89,6 +91,8 @@ class Machine {
                         const BeginCheckpoint& begin);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const EndCheckpoint& end);
+  static Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
+                               uint64_t version, const LeaseSession& session);
   Result<Applied> Apply(store::Txn& txn, uint64_t version, const Command& command);
 
  private:

@@ -21,8 +21,10 @@ Standing ReadTable::Of(GroupId group) const {
   const auto at = shard.groups.find(group);
   if (at == shard.groups.end()) return {};
   const Published& published = at->second;
-  const bool alone = published.gate != nullptr && published.gate->needs_nobody();
-  return {published.applied, published.leader, alone};
+  if (published.gate == nullptr) return {published.applied, published.leader};
+  const raft::ReadGate& gate = *published.gate;
+  return {published.applied, published.leader, gate.needs_nobody(), gate.term(),
+          published.applied >= gate.read_index()};
 }
 
 std::optional<ReadTicket> ReadTable::TicketAtOnce(GroupId group, ReadMode mode,

@@ -49,6 +49,8 @@ struct Standing {
   NodeId leader;             // as far as this node knows; zero: not known
   bool leads_alone = false;  // this node leads it and is a majority alone: reads by lease are as
                              // good as any, and never wait
+  raft::Term led_term = {};  // in which this node leads it and serves reads; zero: it does not
+  bool caught_up = false;    // with led_term: all that is committed is applied
 };
 
 // Thread-safe.

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The part of Table that registers, renews and ends sessions.
+#include <algorithm>
+
+#include "kvnode/base/plant.h"
+#include "kvnode/lease/table.h"
+
+namespace metaring::lease {
+namespace {
+
+constexpr int64_t kSessionBytes = 224;
+constexpr int64_t kTickEveryNsMax = 5'000 * kNanosPerMs;
+
+Answer Only(Answer::Outcome outcome) {
+  return {.outcome = outcome};
+}
+
+}  // namespace
+
+// The previous leader renewed nothing after `now_ns`, so one term from now is long enough.
+Table::Table(SlotId slot, uint64_t raft_term, const std::vector<state::LeaseSession>& logged,
+             int64_t now_ns, Usage& usage)
+    : slot_(slot), raft_term_(raft_term), usage_(usage) {
+  for (const state::LeaseSession& record : logged) {
+    Register(record, now_ns);
+    output_.notices.emplace_back(Caller{record.id, record.owner}, Notice{slot_, {}});
+  }
+}
+
+Table::~Table() {
+  while (!sessions_.empty()) Unregister(sessions_.begin()->first);
+}
+
+Table::Session& Table::Register(const state::LeaseSession& record, int64_t now_ns) {
+  Session& session = sessions_[record.id];
+  session.record = record;
+  session.expires_ns = now_ns + session.term_ns();
+  tick_at_ns_ = std::min(tick_at_ns_, session.expires_ns);
+  ++unreclaimed_;
+  if (record.may_write) ++unreclaimed_writers_;
+  usage_.bytes += kSessionBytes;
+  ++usage_.sessions;
+  return session;
+}
+
+void Table::Unregister(uint64_t session) {
+  Session& leaving = sessions_.at(session);
+  while (!leaving.leases.empty()) Erase(leaving, leaving.leases.begin()->first);
+  MarkReclaimed(leaving);
+  sessions_.erase(session);
+  usage_.bytes -= kSessionBytes;
+  --usage_.sessions;
+}
+
+void Table::MarkReclaimed(Session& session) {
+  if (std::exchange(session.reclaimed, true)) return;
+  --unreclaimed_;
+  if (session.record.may_write) --unreclaimed_writers_;
+}
+
+Answer Table::Renew(const Applicant& applicant, const Report& report, int64_t now_ns) {
+  using enum Answer::Outcome;
+  const bool joins = report.action == Report::Action::kJoin;
+  const auto at = sessions_.find(applicant.caller.session);
+  if (at == sessions_.end()) return joins ? Join(applicant, report.serial, now_ns) : Only(kGone);
+  Session& session = at->second;
+  if (session.caller() != applicant.caller) return Only(joins ? kRefused : kGone);
+  if (session.logging) return Only(kRetry);
+  if (joins && report.serial > session.record.serial) return Join(applicant, report.serial, now_ns);
+  if (report.serial != session.record.serial) return Only(joins ? kRefused : kGone);
+  const bool lost_grant = session.record.may_write && !applicant.may_write;
+  if (report.action == Report::Action::kLeave || lost_grant || session.phase == Phase::kEnding) {
+    End(session);
+    return Only(kRetry);
+  }
+  // A join that was delayed in the network can register an expired session again.
+  if (!joins && report.token != session.record.token) return Only(kGone);
+  if (!session.reclaimed) {
+    if (report.action != Report::Action::kReclaim || report.raft_term != raft_term_) {
+      return {.outcome = kReclaim, .token = session.record.token, .raft_term = raft_term_};
+    }
+    Reclaim(session, report.reclaimed, now_ns);
+    if (session.phase == Phase::kEnding) return Only(kRetry);
+  }
+  for (const uint64_t id : report.released) Erase(session, id);
+  return Extend(session, now_ns);
+}
+
+// A client joins with a higher serial only after it has dropped all its leases of the slot.
+Answer Table::Join(const Applicant& applicant, uint64_t serial, int64_t now_ns) {
+  const Caller& caller = applicant.caller;
+  if (sessions_.contains(caller.session)) {
+    Unregister(caller.session);
+  } else if (sessions_.size() >= kSessionsMax || usage_.bytes + kSessionBytes > usage_.bytes_max) {
+    return Only(Answer::Outcome::kRefused);
+  }
+  const int64_t term_ms = TermMsWithinLimits(applicant.term_ms, applicant.may_write);
+  Session& session = Register({caller.session, serial, caller.owner, static_cast<uint32_t>(term_ms),
+                               applicant.may_write, 0},
+                              now_ns);
+  MarkReclaimed(session);
+  session.phase = Phase::kJoining;
+  session.logging = true;
+  output_.commands.push_back(session.record);
+  return Only(Answer::Outcome::kRetry);
+}
+
+void Table::Reclaim(Session& session, const std::vector<Terms>& leases, int64_t now_ns) {
+  const bool writes = std::ranges::any_of(
+      leases, [](const Terms& terms) { return terms.want.mode == Mode::kWrite; });
+  if (writes && !session.record.may_write) return End(session);
+  for (const Terms& terms : leases) {
+    // Refusing would break the lease, so a node that is over its limit takes it and recalls it.
+    Insert(session, terms);
+    if (usage_.bytes > usage_.bytes_max) Recall(session.leases.at(terms.id)->second, now_ns);
+  }
+  MarkReclaimed(session);
+}
+
+// An unanswered recall stops renewals, so no holder delays a request for more than one term.
+Answer Table::Extend(Session& session, int64_t now_ns) const {
+  Answer answer{
+      .outcome = Answer::Outcome::kRenewed, .token = session.record.token, .raft_term = raft_term_};
+  int64_t from_ns = now_ns;
+  for (const auto& [id, at_ns] : session.recalled_at_ns) {
+    answer.recalled.push_back(id);
+    from_ns = std::min(from_ns, at_ns);
+  }
+  session.expires_ns = std::max(session.expires_ns, from_ns + session.term_ns());
+  answer.valid_ms = std::max<int64_t>(session.expires_ns - now_ns, 0) / kNanosPerMs;
+  return answer;
+}
+
+void Table::End(Session& session) {
+  session.phase = Phase::kEnding;
+  if (std::exchange(session.logging, true)) return;
+  output_.commands.push_back({.id = session.record.id});
+}
+
+bool Table::Evict(uint64_t session) {
+  const auto at = sessions_.find(session);
+  if (at == sessions_.end()) return false;
+  // A session that is only just joining holds nothing yet.
+  if (at->second.phase != Phase::kJoining) End(at->second);
+  return true;
+}
+
+bool Table::IsChanging(uint64_t session) const {
+  const auto at = sessions_.find(session);
+  return at != sessions_.end() && at->second.logging;
+}
+
+void Table::Logged(uint64_t session, std::optional<uint64_t> version) {
+  Session& changed = sessions_.at(session);
+  changed.logging = false;
+  if (!version) {
+    changed.phase = Phase::kEnding;  // an older record may still be in the log
+    tick_at_ns_ = 0;
+  } else if (changed.phase == Phase::kJoining) {
+    changed.phase = Phase::kLive;
+    changed.record.token = *version;
+  } else {
+    output_.notices.emplace_back(changed.caller(), Notice{slot_, {}});
+    Unregister(session);
+  }
+}
+
+void Table::Tick(int64_t now_ns) {
+  if (now_ns < tick_at_ns_) return;
+  tick_at_ns_ = now_ns + kTickEveryNsMax;
+  contention_.Prune(now_ns);
+  for (auto& [id, session] : sessions_) {
+    const int64_t early_ns = IsPlanted(Plant::kSessionExpiresEarly) ? session.term_ns() / 2 : 0;
+    const bool expired = session.phase == Phase::kLive && now_ns >= session.expires_ns - early_ns;
+    if (expired) ++usage_.expiries;
+    if (expired || session.phase == Phase::kEnding) {
+      End(session);
+    } else {
+      tick_at_ns_ = std::min(tick_at_ns_, session.expires_ns - early_ns);
+    }
+  }
+}
+
+void Table::Resign() {
+  for (const auto& [id, session] : sessions_) {
+    output_.notices.emplace_back(session.caller(), Notice{slot_, {}});
+  }
+}
+
+}  // namespace metaring::lease
