@@ -142,6 +142,9 @@ struct Target {
   5: optional i64 checkpoint
   // Eventual keyspaces only; absent: the keyspace's default.
   100: optional Consistency consistency
+  // STALE, and nothing is done, if the keyspace is eventual. A client that has not looked up the
+  // keyspace sets it, because the two modes differ in how a write is retried. Absent: false.
+  101: optional bool expects_strong
   140: optional Caller caller
   120: optional LeaseClaim lease
 }
