@@ -370,6 +370,7 @@ Status DurableLog::TruncateBefore(Lsn keep_from) {
     const Status gone = LetGo(oldest);
     MutexLock lock(mutex_);
     if (!gone) FailForGood(gone.error());
+    if (last_attempt_ == Attempt::kNoSpace) last_attempt_ = Attempt::kDone;
     truncating_ = TakeOldest(oldest);
     if (!truncating_) return Failed();
   }
@@ -392,7 +393,7 @@ LogStats DurableLog::stats() const {
   LogStats stats = stats_;
   stats.segments = segments_.size();
   stats.lacks_spares = spares_.size() < options_.spare_segments;
-  stats.cannot_grow = stats.lacks_spares && last_attempt_ == Attempt::kNoSpace;
+  stats.cannot_grow = last_attempt_ == Attempt::kNoSpace;
   return stats;
 }
 

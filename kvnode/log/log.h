@@ -89,7 +89,7 @@ struct LogStats {
   uint64_t bytes = 0;         // written since Open, headers included
   uint64_t segments = 0;      // files in use, spares not counted
   bool lacks_spares = false;  // fewer than LogOptions::spare_segments
-  bool cannot_grow = false;   // and the disk had no space for another one at the last attempt
+  bool cannot_grow = false;   // the disk refused a spare, and no segment was released since
 };
 
 // Thread-safe.

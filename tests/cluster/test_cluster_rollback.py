@@ -137,7 +137,11 @@ class Diverged(RepairTest):
 
     def test_a_snapshot_does_not_replace_the_minority(self):
         self.diverge(truncate=True, placement=metaring.Placement.WHOLE)
-        self.kvctl('cluster', 'resolve', '--keep', 1, '--yes')
+
+        def is_resolved():  # the groups stop one after the other
+            self.kvctl('cluster', 'resolve', '--keep', 1, '--yes', status=None)
+            return value_of(0, 'second').hex() in self.saved(self.nodes[1])
+        wait_until(is_resolved, 'the copy of node 1 is kept')
         self.assert_all('first', count=FEW)
 
     def test_the_operator_keeps_the_majority(self):

@@ -3,6 +3,8 @@
 
 #include <fmt/format.h>
 
+#include <utility>
+
 #include "kvnode/base/logging.h"
 #include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/group/stop.h"
@@ -155,7 +157,8 @@ void DivergenceWatch::Run() {
   const int64_t now_ns = shared_.Now();
   std::erase_if(
       sent_, [&](const auto& each) { return now_ns - each.second.at_ns > kSendAgainWithinNanos; });
-  if (shared_.diverged.empty() || now_ns < tell_at_ns_) return;
+  const bool has_news = shared_.diverged.size() > std::exchange(told_, shared_.diverged.size());
+  if (shared_.diverged.empty() || (now_ns < tell_at_ns_ && !has_news)) return;
   tell_at_ns_ = now_ns + kNoticeEveryNanos;
   TellMembers();
 }

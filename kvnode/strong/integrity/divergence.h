@@ -80,6 +80,7 @@ class DivergenceWatch {
   std::deque<Lookup> lookups_;
   std::map<NodeId, Sent> sent_;
   int64_t tell_at_ns_ = 0;
+  size_t told_ = 0;  // diverged groups at the last Run
 };
 
 }  // namespace metaring::strong
