@@ -112,7 +112,7 @@ struct Caller {
 struct LeaseTerms {
   1: optional i64 id         // chosen by the session, never used again; not 0
   2: optional binary prefix  // at most 512 B
-  3: optional bool write     // absent: a read lease
+  3: optional bool exclusive // a write lease; absent: a read lease
   4: optional i64 epoch      // the session's epoch when it first asked for the lease
 }
 struct LeaseFence {
