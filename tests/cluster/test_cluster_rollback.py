@@ -4,6 +4,7 @@
 from cluster_harness import LEADERS, metaring
 from harness import main, wait_until
 from repair_harness import RepairTest, copy_directory, restore_directory, set_aside, value_of
+from runbooks import kvctl_commands
 
 FEW = 20
 
@@ -134,6 +135,13 @@ class Diverged(RepairTest):
             self.assertIn(value_of(0, 'second').hex(), self.saved(node))
         self.nodes[0].kill()
         self.assert_all('first', count=FEW)
+
+    def test_the_runbook_keeps_the_minority(self):
+        self.diverge(placement=metaring.Placement.WHOLE)
+        for command in kvctl_commands('Replicas have diverged'):
+            self.kvctl(*command, status=None if '--yes' not in command else 0)
+        self.assert_all('first', count=FEW)
+        self.await_verified()
 
     def test_a_snapshot_does_not_replace_the_minority(self):
         self.diverge(truncate=True, placement=metaring.Placement.WHOLE)

@@ -2,23 +2,51 @@
 """The commands of the node runbooks in docs/operations.md work as they are written."""
 
 import json
-import re
+import unittest
 
+from cluster_harness import metaring
 from harness import ROOT, ClusterTest, main, run, wait_until
 from lifecycle_harness import LifecycleTest
 from node_harness import KVCTL
+from runbooks import incidents, kvctl_commands
+
+# The test that causes each incident, takes its action and checks the outcome.
+DRILLS = {
+    'A node is down': 'healing.five_nodes_survive_three_deaths_in_a_row',
+    'Healing is suspended': 'runbooks.healing_is_suspended',
+    'Data does not move': 'node_removal.a_removal_can_be_cancelled_and_survives_restarts',
+    'A node lost its disk': 'cluster_replaced.each_loses_its_directory_in_turn',
+    'The only replica of a keyspace is lost':
+        'cluster_replaced.what_it_had_alone_begins_empty_once_an_admin_has_given_it_up',
+    'A majority is down': 'cluster_faults.without_a_majority_nothing_is_done_and_then_it_goes_on',
+    'A majority is lost permanently': 'runbooks.a_majority_is_lost_permanently',
+    'A data directory was copied or rolled back': 'cluster_rollback.the_node_catches_up',
+    'Replicas have diverged': 'cluster_rollback.the_runbook_keeps_the_minority',
+    'Data on a node is damaged': 'cluster_pages.a_page_of_records_at_the_start',
+    'A replica has stopped': 'upgrade.the_replica_stops_and_the_others_go_on',
+    'A disk is slow or hangs': 'cluster_compact.status_and_doctor_name_it_although_nobody_writes',
+    'A disk or quota is full': 'mount_full.deletes_make_room_again',
+    'The network is partitioned or unstable': 'cluster_network.leaders_are_cut_off',
+    'ZooKeeper is down': 'zookeeper.outages_and_an_empty_answer_leave_the_list_alone',
+    'The cluster has outgrown its ring': 'ring_size.doctor_warns_when_the_ring_is_outgrown',
+    'A mount hangs or is dead': 'doctor.a_mount_whose_process_is_gone',
+}
+
+
+class Drills(unittest.TestCase):
+    def test_each_incident_has_a_drill(self):
+        self.assertCountEqual(incidents(), DRILLS)
+        for drill in DRILLS.values():
+            module, case = drill.split('.')
+            source = (ROOT / f'tests/cluster/test_{module}.py').read_text()
+            self.assertTrue(f'def test_{case}(' in source, drill)
 
 
 class Runbooks(LifecycleTest):
     def follow(self, title, new_node=None):
-        page = (ROOT / 'docs/operations.md').read_text()
-        section = page.partition(f'\n### {title}\n')[2].partition('\n##')[0]
-        commands = re.findall(r'^    kvctl (.*)$', section, re.M)
-        self.assertTrue(commands, title)
-        for command in commands:
-            if new_node:
-                command = command.replace('node-d:7401', new_node.node_address)
-            self.kvctl(*command.split())
+        address = new_node.node_address if new_node else ''
+        for command in kvctl_commands(title):
+            self.kvctl(*(word.replace('node-d:7401', address) for word in command))
 
     def verify(self, states):
         wait_until(lambda: not self.kvctl_json('status')['problems'], 'kvctl status is content')
@@ -47,6 +75,18 @@ class Runbooks(LifecycleTest):
             self.kvctl('cluster', 'add', self.start_new_node().node_address)
         self.follow('Healing is suspended')
         self.verify({number: 'up' for number in (1, 2, 3, 6, 7)})
+
+    def test_a_majority_is_lost_permanently(self):
+        self.start_cluster(3)
+        self.fill(write_ack=metaring.WriteAck.ALL_IN_SYNC)
+        self.await_replicas(3 * (self.cluster.ring_size + 1))
+        self.node(2).kill()
+        self.node(3).kill()
+        self.follow('A majority is lost permanently')
+        for _ in range(2):
+            self.kvctl('cluster', 'add', self.start_new_node().node_address)
+        self.kvctl('cluster', 'wait')
+        self.verify({1: 'up', 4: 'up', 5: 'up'})
 
 
 class DevCluster(ClusterTest):
