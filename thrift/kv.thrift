@@ -707,11 +707,11 @@ struct StoppedReplica {
 struct EventualStatus {
   1: optional i64 hints            // writes that it keeps for replicas that were unreachable
   2: optional i64 hint_bytes
-  // Each of its slots was found equal on all replicas at this time or later, in ms since 1970.
-  // Absent: some slot has not been since the node started.
+  // It has every write that the other replicas had at this time, in ms since 1970. Absent: it has
+  // not compared with all of them since it started or since slots last moved.
   3: optional i64 agreed_at_ms
-  4: optional i64 incoming         // slots that it is still copying from other nodes
-  5: optional i64 outgoing         // slots that it no longer owns and is still handing over
+  4: optional i64 incoming         // slots that are being refilled after it lost its data
+  5: optional i64 outgoing         // slots that it still has to copy to other nodes, or to erase
   6: optional string failure       // why it does not serve these keyspaces; absent: it does
 }
 struct NodeStatusRequest {
@@ -752,11 +752,12 @@ struct KeyspaceRepairRequest {
 }
 struct KeyspaceRepairReply {
   1: optional bool running
-  2: optional i64 slots            // of the last pass; absent: none was started since the node was
+  // Of the last pass: pairs of a slot and a peer. Absent: there was none since the node started.
+  2: optional i64 slots
   3: optional i64 slots_done       // the failed ones included
-  4: optional i64 slots_failed     // a replica did not answer
-  5: optional i64 records          // that differed
-  6: optional i64 bytes            // that were exchanged
+  4: optional i64 slots_failed     // the peer did not answer, or the slot moved
+  5: optional i64 records          // that the node sent
+  6: optional i64 bytes            // the same, digests included
 }
 
 // Compares the replicas of the groups that the node leads, at the same log index. A group is one
@@ -831,11 +832,16 @@ struct ReplicaView {
   2: optional bool voter           // else a learner
   3: optional i64 match            // the last entry that it is known to have; by the leader alone
 }
-// What one node has of a key of an EVENTUAL keyspace.
-struct EventualKeyStatus {
-  1: optional string version       // for a person; absent: it has no record of the key
-  2: optional i32 values           // 0: a tombstone; more than 1: siblings
-  3: optional map<i64, i64> hints  // by the node that they are for: pending hints of the key
+// One replica's copy of a key of an EVENTUAL keyspace.
+struct KeyCopy {
+  1: optional i64 node
+  2: optional bool answered        // absent: it is unreachable, and so are the fields from 4 on
+  3: optional bool incoming        // the slot is still being copied to it
+  4: optional bool damaged         // its record has a wrong checksum
+  5: optional i64 version          // of the newest write or delete; absent: it has no record
+  6: optional i32 values           // 0: a tombstone; more than 1: siblings
+  7: optional i64 digest           // equal on replicas that agree; 64 bits
+  8: optional list<i64> hints_for  // nodes that it still has to send the key to
 }
 struct SlotStatusReply {
   1: optional i32 slot
@@ -846,7 +852,7 @@ struct SlotStatusReply {
   6: optional i64 applied          // entry up to which the answering replica has everything
   7: optional list<ReplicaView> members  // as the answering replica knows them
   8: optional i64 version          // of the key's record in the answering replica; absent: none
-  110: optional EventualKeyStatus eventual  // mode EVENTUAL, where `role` is NONE
+  110: optional list<KeyCopy> copies  // mode EVENTUAL, where `role` is NONE: of every replica
 }
 
 // Hands the leadership of a slot on; asked of its leader. Done when the reply comes.

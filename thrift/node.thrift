@@ -40,9 +40,10 @@ struct NodeReport {
   7: optional bool nearly_full
   8: optional i64 moving          // groups that it leads whose members differ from the ring
   // Eventual keyspaces.
-  110: optional i64 eventual_epoch     // of the map that the next two refer to
-  111: optional i64 eventual_incoming  // slots that it is still copying
-  112: optional i64 eventual_outgoing  // slots and hints that it is still handing over
+  110: optional i64 eventual_epoch    // of the map that the next three refer to
+  111: optional i64 eventual_moving   // slots that it is refilling, copying or erasing
+  112: optional bool eventual_copied  // it has done its part of the move
+  113: optional bool eventual_stray   // it holds slots that it is no replica of
 }
 struct HeartbeatRequest {
   1: optional string cluster_id

@@ -7,7 +7,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -46,10 +45,10 @@ struct StoppedReplica {
 struct EventualStatus {
   uint64_t hints = 0;  // writes that it keeps for replicas that were unreachable
   uint64_t hint_bytes = 0;
-  // Each of its slots was found equal on all replicas at this wall-clock time or later.
+  // It has every write that the other replicas had at this wall-clock time.
   std::optional<std::chrono::milliseconds> agreed_at{};
-  uint64_t incoming = 0;  // slots that it is still copying from other nodes
-  uint64_t outgoing = 0;  // slots that it no longer owns and is still handing over
+  uint64_t incoming = 0;  // slots that are being refilled after it lost its data
+  uint64_t outgoing = 0;  // slots that it still has to copy to other nodes, or to erase
   std::string failure{};  // why it does not serve these keyspaces; empty: it does
 };
 
@@ -86,11 +85,16 @@ struct ReplicaView {
   std::optional<uint64_t> match;  // the last entry that it is known to have; by the leader alone
 };
 
-// What one node has of a key of an eventual keyspace.
-struct EventualKeyStatus {
-  std::string version{};               // for a person; empty: it has no record of the key
-  uint32_t values = 0;                 // 0: a tombstone; more than 1: siblings
-  std::map<NodeId, uint64_t> hints{};  // by the node that they are for
+// One replica's copy of a key of an eventual keyspace.
+struct KeyCopy {
+  NodeId node{};
+  bool answered = false;
+  bool incoming = false;  // the slot is still being copied to it
+  bool damaged = false;
+  uint64_t version = 0;             // of the newest write or delete; 0: it has no record
+  uint32_t values = 0;              // 0: a tombstone; more than 1: siblings
+  uint64_t digest = 0;              // equal on replicas that agree
+  std::vector<NodeId> hints_for{};  // nodes that it still has to send the key to
 };
 
 // What the answering node has of the slot of a key.
@@ -103,7 +107,7 @@ struct SlotStatus {
   uint64_t applied = 0;  // entry up to which the answering replica has everything
   std::vector<ReplicaView> members;
   std::optional<uint64_t> version;  // of the key's record; nothing: no record there
-  std::optional<EventualKeyStatus> eventual{};
+  std::vector<KeyCopy> copies{};    // of an eventual keyspace
 };
 
 }  // namespace metaring::client

@@ -6,7 +6,9 @@
 
 #include "kvnode/base/plant.h"
 #include "kvnode/cluster/convergence.h"
+#include "kvnode/cluster/eventual_plan.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/placement/eventual_move.h"
 #include "kvnode/placement/node_changes.h"
 #include "kvnode/placement/shared_class.h"
 
@@ -32,6 +34,10 @@ class MapPlanner {
     PlanRetired();
     PlanReported();
     PlanRemoved();
+    const EventualPlan eventual = PlanEventual(input_.view, input_.nodes);
+    plan_.change.eventual = eventual.step;
+    plan_.unplaced += eventual.unplaced;
+    if (!placement::IsEventualSettled(map_)) plan_.change.up.clear();
     return std::move(plan_);
   }
 
@@ -143,6 +149,7 @@ class MapPlanner {
     if (!AllGroupsAreDrained() && !is_planted) return;
     for (const PeerState& peer : input_.nodes) {
       if (NodeOf(peer).state != placement::NodeState::kLeaving) continue;
+      if (HoldsEventualData(map_, peer)) continue;
       // A node that runs erases its data first.
       const bool erases = HasReported(peer) && peer.report.replicas > 0;
       if (!erases || is_planted) plan_.change.removed.push_back(peer.node);
@@ -186,6 +193,8 @@ Result<bool> ApplyMapChange(ClusterState& state, const MapChange& change) {
   placement::MarkUp(state.map, change.up);
   if (change.full_nodes) state.map.full_nodes = *change.full_nodes;
   placement::MarkRemoved(state.map, change.removed);
+  if (change.eventual == EventualStep::kFinishMove) placement::FinishEventualMove(state.map);
+  if (change.eventual == EventualStep::kBeginMove) placement::BeginEventualMove(state.map);
   if (change.ends_maintenance) state.map.policy.maintenance_until_ms = 0;
   return true;
 }

@@ -50,6 +50,8 @@ inline constexpr size_t kHealedNodesMin = 3;
 // A sentence for operators; empty for kNone.
 std::string HealingHoldText(HealingHold hold);
 
+enum class EventualStep : uint8_t { kNone, kBeginMove, kFinishMove };  // eventual_plan.h
+
 struct MapChange {
   int64_t epoch = 0;  // of the map that it was planned for
   std::vector<placement::ReplicaClass> founded;
@@ -59,11 +61,12 @@ struct MapChange {
   std::vector<NodeId> removed;
   std::optional<std::vector<NodeId>> full_nodes;
   bool ends_maintenance = false;
+  EventualStep eventual = EventualStep::kNone;
   bool retires_classes = false;
 
   bool empty() const {
     return founded.empty() && out.empty() && in.empty() && up.empty() && removed.empty() &&
-           !full_nodes && !ends_maintenance && !retires_classes;
+           !full_nodes && !ends_maintenance && !retires_classes && eventual == EventualStep::kNone;
   }
 };
 

@@ -17,9 +17,10 @@ namespace metaring::cluster {
 
 // A node's part in the eventual keyspaces.
 struct EventualReport {
-  int64_t map_epoch = 0;  // of the map that the counts refer to; 0: there is no report
-  uint64_t incoming = 0;  // slots that it is still copying
-  uint64_t outgoing = 0;  // slots that it no longer owns, and hints, that it must still hand over
+  int64_t map_epoch = 0;  // of the map that the rest refers to; 0: there is no report
+  uint64_t moving = 0;    // slots that it is refilling, copying or erasing
+  bool copied = false;    // it has copied its moving slots to their next replicas
+  bool stray = false;     // it holds slots that it is no replica of
   friend bool operator==(const EventualReport&, const EventualReport&) = default;
 };
 

@@ -278,8 +278,9 @@ wire::NodeReport ToWire(const NodeReport& report) {
   to.__set_nearly_full(report.nearly_full);
   if (report.eventual.map_epoch != 0) {
     to.__set_eventual_epoch(report.eventual.map_epoch);
-    to.__set_eventual_incoming(static_cast<int64_t>(report.eventual.incoming));
-    to.__set_eventual_outgoing(static_cast<int64_t>(report.eventual.outgoing));
+    to.__set_eventual_moving(static_cast<int64_t>(report.eventual.moving));
+    to.__set_eventual_copied(report.eventual.copied);
+    to.__set_eventual_stray(report.eventual.stray);
   }
   return to;
 }
@@ -296,8 +297,8 @@ Result<NodeReport> FromWire(const wire::NodeReport& from) {
   to.drained_digest = static_cast<uint64_t>(from.drained_digest);
   to.nearly_full = from.nearly_full;
   to.eventual = {static_cast<int64_t>(checks.Number("report.eventual_epoch", from.eventual_epoch)),
-                 checks.Number("report.eventual_incoming", from.eventual_incoming, UINT32_MAX),
-                 checks.Number("report.eventual_outgoing", from.eventual_outgoing, UINT32_MAX)};
+                 checks.Number("report.eventual_moving", from.eventual_moving, UINT32_MAX),
+                 from.eventual_copied, from.eventual_stray};
   RETURN_IF_ERROR(checks.Take());
   return to;
 }

@@ -22,7 +22,9 @@ metaring_library(metaring_ctl_store
           data/keyspace_alter.cc
           files/fs.cc files/fs_show.cc files/volume.cc
           observe/status.cc
-          cluster/cluster_nodes.cc cluster/compact.cc cluster/resolve.cc cluster/verify.cc
+          cluster/cluster_nodes.cc cluster/compact.cc
+          cluster/eventual_key.cc cluster/eventual_repair.cc cluster/eventual_status.cc
+          cluster/resolve.cc cluster/verify.cc
           security/grant.cc
   DEPS metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
        metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)

@@ -14,6 +14,7 @@
 #include "kvnode/ctl/bench/bench.h"
 #include "kvnode/ctl/bench/bench_kv.h"
 #include "kvnode/ctl/cluster/cluster.h"
+#include "kvnode/ctl/cluster/eventual_repair.h"
 #include "kvnode/ctl/cluster/ring.h"
 #include "kvnode/ctl/command.h"
 #include "kvnode/ctl/completion.h"
@@ -43,8 +44,8 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   for (const auto& add :
        {AddKvCommands, AddTxnCommand, AddKeyspaceCommands, AddVolumeCommands, AddFsCommands,
         AddBackupCommands, AddStatusCommand, AddTopCommand, AddDoctorCommand, AddDebugCommands,
-        AddRingCommands, AddClusterCommands, AddGrantCommands, AddCertCommands, AddDevCommands,
-        AddBenchCommands, AddBenchKvCommand, AddCompletionCommand}) {
+        AddRingCommands, AddRepairCommand, AddClusterCommands, AddGrantCommands, AddCertCommands,
+        AddDevCommands, AddBenchCommands, AddBenchKvCommand, AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

@@ -11,6 +11,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/findings/damage_findings.h"
+#include "kvnode/findings/eventual_findings.h"
 #include "kvnode/findings/setting_findings.h"
 
 namespace metaring::findings {
@@ -263,6 +264,9 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
     if (facts.error) continue;
     AddProblems(facts, seen[facts.node.id], findings);
     for (Finding& each : DamageFindings(facts)) {
+      (each.severity == Severity::kProblem ? findings : damage_warnings).push_back(std::move(each));
+    }
+    for (Finding& each : EventualFindings(facts)) {
       (each.severity == Severity::kProblem ? findings : damage_warnings).push_back(std::move(each));
     }
     any_status = any_status || facts.status;

@@ -10,9 +10,9 @@
 //                                    |    ^
 //                                    +----+ BeginEventualMove, if the ring changes again
 //
-// One move covers all slots and keyspaces. It ends when every node of the next layout has copied
-// its slots (cluster/eventual_plan.h). A function that takes a map to edit expects the caller to
-// increment its epoch afterwards.
+// One move covers all slots and keyspaces. It ends when the current replicas have copied their
+// slots to the next ones (cluster/eventual_plan.h). A function that takes a map to edit expects the
+// caller to increment its epoch afterwards.
 #ifndef METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
 #define METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
 

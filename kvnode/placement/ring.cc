@@ -52,8 +52,8 @@ Members MembersOf(uint32_t ring_size, const std::vector<Token>& tokens,
 
 }  // namespace
 
-Ring::Ring(const ClusterMap& map)
-    : Ring(map.ring_size, map.tokens, RacksByNode(map), kReplicasMax) {}
+Ring::Ring(const ClusterMap& map, uint32_t replicas_max)
+    : Ring(map.ring_size, map.tokens, RacksByNode(map), replicas_max) {}
 
 Ring::Ring(uint32_t ring_size, const EventualLayout& layout)
     : Ring(ring_size, layout.tokens, layout.racks, LargestFactor(layout)) {}

@@ -21,7 +21,7 @@ namespace metaring::placement {
 class Ring {
  public:
   // `map` is valid. In a ring without tokens every list is empty.
-  explicit Ring(const ClusterMap& map);
+  explicit Ring(const ClusterMap& map, uint32_t replicas_max = kReplicasMax);
   // The ring of a layout. Its lists are as long as the largest replication factor needs.
   Ring(uint32_t ring_size, const EventualLayout& layout);
 
@@ -34,7 +34,7 @@ class Ring {
   }
 
   // Replicas that a keyspace of `replicas` really has: no more than nodes have tokens, nor than
-  // kReplicasMax.
+  // the ring was built for.
   uint32_t EffectiveReplicas(uint32_t replicas) const;
   // The preference list of `slot`, which is also the order in which its replicas campaign: distinct
   // nodes, distinct racks first (preference.h), EffectiveReplicas(replicas) of them. A view of the

@@ -64,6 +64,7 @@ class LmdbStore : public Store {
   uint64_t flushed() const override { return flushed_.load(std::memory_order_acquire); }
   Status Flush() override EXCLUDES(mutex_);
   Usage usage() const override EXCLUDES(mutex_);
+  void SetBytesElsewhere(uint64_t bytes) override { bytes_elsewhere_ = bytes; }
   size_t readers() const override { return board_.Get()->env->readers(); }
   void StartCompaction() override EXCLUDES(mutex_);
   Compaction compaction() const override EXCLUDES(mutex_);
@@ -92,6 +93,7 @@ class LmdbStore : public Store {
   std::atomic<uint64_t> sequence_ = 0;  // of the last commit; moves before applied_
   std::atomic<uint64_t> applied_;
   std::atomic<uint64_t> flushed_;  // flushed <= applied
+  std::atomic<uint64_t> bytes_elsewhere_{0};
 
   mutable Mutex mutex_;
   CondVar work_;  // for the flusher
@@ -254,7 +256,7 @@ Usage LmdbStore::usage() const {
   MutexLock lock(mutex_);
   Usage usage;
   usage.overlay_bytes = active_->bytes_used() + (frozen_ == nullptr ? 0 : frozen_->bytes_used());
-  usage.bytes_used = use_.bytes + usage.overlay_bytes;
+  usage.bytes_used = use_.bytes + usage.overlay_bytes + bytes_elsewhere_;
   usage.bytes_quota = options_.quota_bytes;
   usage.bytes_reserve = options_.reserve_bytes;
   usage.bytes_free = use_.free_bytes;

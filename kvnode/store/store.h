@@ -121,6 +121,8 @@ class Store {
   virtual Status Flush() = 0;
 
   virtual Usage usage() const = 0;
+  // Space of another store that shares the quota. From now on Usage::bytes_used includes it.
+  virtual void SetBytesElsewhere(uint64_t /*bytes*/) {}
   // Views that are open.
   virtual size_t readers() const { return 0; }
 

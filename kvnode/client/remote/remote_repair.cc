@@ -83,6 +83,18 @@ Result<std::string> RemoteRepair::Resolve(uint32_t group, CopyAction action) {
       [](const wire::ReplicaResolveReply& reply) -> Result<std::string> { return reply.file; });
 }
 
+Result<RepairProgress> RemoteRepair::Repair(const std::string& keyspace, bool start) {
+  wire::KeyspaceRepairRequest request;
+  request.__set_name(keyspace);
+  request.__set_start(start);
+  return AskNode<RepairProgress>(
+      node_, kKeyspaceRepair, std::move(request), Repeatable::kAlways, node_.DefaultDeadline(),
+      [](const wire::KeyspaceRepairReply& reply) -> Result<RepairProgress> {
+        return RepairProgress{reply.__isset.slots, reply.running, reply.slots, reply.slots_done,
+                              reply.slots_failed,  reply.records, reply.bytes};
+      });
+}
+
 Result<CompactProgress> RemoteRepair::Compact(bool start) {
   wire::StoreCompactRequest request;
   request.__set_start(start);

@@ -49,6 +49,16 @@ struct CompactProgress {
   std::string error;
 };
 
+struct RepairProgress {
+  bool started = false;  // since the node was
+  bool running = false;
+  int64_t slots = 0;
+  int64_t slots_done = 0;
+  int64_t slots_failed = 0;
+  int64_t records = 0;
+  int64_t bytes = 0;
+};
+
 // Thread-safe. Its cluster outlives it.
 class RemoteRepair {
  public:
@@ -63,6 +73,9 @@ class RemoteRepair {
   Result<std::string> Resolve(uint32_t group, CopyAction action);
 
   Result<CompactProgress> Compact(bool start);
+
+  // Of an eventual keyspace.
+  Result<RepairProgress> Repair(const std::string& keyspace, bool start);
 
  private:
   RemoteCluster& node_;

@@ -65,24 +65,33 @@ Result<EventualStatus> EventualStatusFromWire(const wire::EventualStatus& from) 
   return to;
 }
 
-wire::EventualKeyStatus KeyStatusToWire(const EventualKeyStatus& from) {
-  wire::EventualKeyStatus to;
-  if (!from.version.empty()) to.__set_version(from.version);
+wire::KeyCopy KeyCopyToWire(const KeyCopy& from) {
+  wire::KeyCopy to;
+  to.__set_node(static_cast<int64_t>(from.node.value()));
+  to.__set_incoming(from.incoming);
+  if (!from.answered) return to;
+  to.__set_answered(true);
+  to.__set_damaged(from.damaged);
+  if (from.version != 0) to.__set_version(static_cast<int64_t>(from.version));
   to.__set_values(static_cast<int32_t>(from.values));
-  for (const auto& [node, count] : from.hints) {
-    to.hints[static_cast<int64_t>(node.value())] = static_cast<int64_t>(count);
-  }
-  to.__isset.hints = true;
+  to.__set_digest(static_cast<int64_t>(from.digest));
+  for (const NodeId node : from.hints_for)
+    to.hints_for.push_back(static_cast<int64_t>(node.value()));
+  to.__isset.hints_for = true;
   return to;
 }
 
-Result<EventualKeyStatus> KeyStatusFromWire(const wire::EventualKeyStatus& from) {
-  EventualKeyStatus to;
-  to.version = from.version;
-  ASSIGN_OR_RETURN(to.values, Unsigned("eventual.values", from.values));
-  for (const auto& [node, count] : from.hints) {
-    ASSIGN_OR_RETURN(const NodeId id, NodeOf("eventual.hints", node));
-    RETURN_IF_ERROR(SetFigure("eventual.hints", count, to.hints[id]));
+Result<KeyCopy> KeyCopyFromWire(const wire::KeyCopy& from) {
+  KeyCopy to;
+  ASSIGN_OR_RETURN(to.node, NodeOf("copy.node", from.node));
+  to.answered = from.answered;
+  to.incoming = from.incoming;
+  to.damaged = from.damaged;
+  RETURN_IF_ERROR(SetFigure("copy.version", from.version, to.version));
+  ASSIGN_OR_RETURN(to.values, Unsigned("copy.values", from.values));
+  to.digest = static_cast<uint64_t>(from.digest);
+  for (const int64_t node : from.hints_for) {
+    ASSIGN_OR_RETURN(to.hints_for.emplace_back(), NodeOf("copy.hints_for", node));
   }
   return to;
 }
@@ -186,7 +195,8 @@ wire::SlotStatusReply ToWire(const SlotStatus& status) {
     if (member.match) view.__set_match(static_cast<int64_t>(*member.match));
   }
   to.__isset.members = true;
-  if (status.eventual) to.__set_eventual(KeyStatusToWire(*status.eventual));
+  for (const KeyCopy& copy : status.copies) to.copies.push_back(KeyCopyToWire(copy));
+  to.__isset.copies = !to.copies.empty();
   if (status.version) to.__set_version(static_cast<int64_t>(*status.version));
   return to;
 }
@@ -213,8 +223,8 @@ Result<SlotStatus> FromWire(wire::SlotStatusReply&& from) {
     ASSIGN_OR_RETURN(const ReplicaView member, ReplicaFromWire(view));
     to.members.push_back(member);
   }
-  if (from.__isset.eventual) {
-    ASSIGN_OR_RETURN(to.eventual, KeyStatusFromWire(from.eventual));
+  for (const wire::KeyCopy& copy : from.copies) {
+    ASSIGN_OR_RETURN(to.copies.emplace_back(), KeyCopyFromWire(copy));
   }
   if (from.__isset.version) {
     ASSIGN_OR_RETURN(to.version, Unsigned("version", from.version));

@@ -82,6 +82,10 @@ Result<KeySlot> FindKeySlot(client::RemoteCluster& cluster, const std::string& k
   const auto deadline = cluster.DefaultDeadline();
   KeySlot found;
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info, admin.FindKeyspace(keyspace, deadline));
+  if (info.options.IsEventual()) {
+    return Fail(ErrorCode::kUnsupported,
+                "keyspace \"" + info.name + "\" is eventual, and its slots have no leaders");
+  }
   ASSIGN_OR_RETURN(found.map, admin.GetClusterMap(deadline));
   RETURN_IF_ERROR(placement::ValidateMap(found.map));
   const placement::Ring ring(found.map);

@@ -15,13 +15,17 @@ namespace metaring::ctl {
 
 MovementPlan::MovementPlan(const placement::ClusterMap& before, const placement::ClusterMap& after)
     : move_bytes_per_second_(after.policy.move_bytes_per_second) {
-  const placement::Ring from(before);
-  const placement::Ring to(after);
-  for (const placement::ReplicaClass& each : after.classes) {
+  std::vector<uint32_t> factors;
+  factors.reserve(after.classes.size());
+  for (const placement::ReplicaClass& each : after.classes) factors.push_back(each.replicas);
+  for (const auto& [keyspace, factor] : after.eventual.current.replicas) factors.push_back(factor);
+  const placement::Ring from(before, placement::kEventualReplicasMax);
+  const placement::Ring to(after, placement::kEventualReplicasMax);
+  for (const uint32_t factor : factors) {
     for (uint32_t number = 0; number < after.ring_size; ++number) {
       const SlotId slot(static_cast<uint16_t>(number));
-      const auto old_list = from.ReplicasOf(slot, each.replicas);
-      const auto new_list = to.ReplicasOf(slot, each.replicas);
+      const auto old_list = from.ReplicasOf(slot, factor);
+      const auto new_list = to.ReplicasOf(slot, factor);
       for (const NodeId node : old_list) {
         ++changes_[node].before;
         if (std::ranges::count(new_list, node) == 0) ++changes_[node].loses;

@@ -2,11 +2,9 @@
 #include "kvnode/ctl/cluster/movement_wait.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <string>
 #include <thread>
 #include <utility>
@@ -14,6 +12,7 @@
 
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/cluster/progress_bar.h"
 #include "kvnode/ctl/note.h"
 
 namespace metaring::ctl {
@@ -24,36 +23,6 @@ using WaitClock = std::chrono::steady_clock;
 constexpr std::chrono::milliseconds kMovementPollEvery{300};
 constexpr std::chrono::seconds kLeaderlessMax{120};
 constexpr std::chrono::seconds kStalledAfter{60};
-
-// Redraws one line on a terminal. Elsewhere it prints a line every few seconds.
-class ProgressBar {
- public:
-  void Show(uint64_t left) {
-    constexpr uint64_t kWidth = 30;
-    constexpr std::chrono::seconds kLineEvery{5};
-    total_ = std::max(total_, left);
-    if (total_ == 0 || left == shown_) return;
-    if (!is_terminal_ && left != 0 && WaitClock::now() < line_at_) return;
-    shown_ = left;
-    line_at_ = WaitClock::now() + kLineEvery;
-    const std::string done((total_ - left) * kWidth / total_, '#');
-    const std::string line = fmt::format("[{:-<{}}] {:>3}%  {} groups left", done, kWidth,
-                                         (total_ - left) * 100 / total_, left);
-    (void)std::fputs((is_terminal_ ? "\r" + line + "\x1b[K" : line + "\n").c_str(), stderr);
-    is_open_ = is_terminal_;
-  }
-
-  void EndLine() {
-    if (std::exchange(is_open_, false)) (void)std::fputs("\n", stderr);
-  }
-
- private:
-  const bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
-  bool is_open_ = false;
-  uint64_t total_ = 0;
-  uint64_t shown_ = UINT64_MAX;
-  WaitClock::time_point line_at_;
-};
 
 class MovementWait {
  public:
@@ -140,7 +109,7 @@ class MovementWait {
   client::ClusterMap map_;
   const std::optional<NodeId> leaving_;
   std::optional<NodeId> leader_;
-  ProgressBar bar_;
+  ProgressBar bar_{"groups"};
   int64_t reported_epoch_ = 0;
   uint64_t left_ = UINT64_MAX;
   WaitClock::time_point led_at_ = WaitClock::now();

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/placement/eventual_ring.h"
 #include "kvnode/placement/shared_class.h"
 #include "kvnode/placement/slot.h"
 
@@ -128,7 +129,10 @@ class RecoveryPlanner {
  public:
   RecoveryPlanner(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
                   const ReplicaLists& survivors)
-      : map_(map), first_survivor_(survivors.empty() ? NodeId() : survivors.begin()->first) {
+      : map_(map),
+        lost_(lost),
+        eventual_(map),
+        first_survivor_(survivors.empty() ? NodeId() : survivors.begin()->first) {
     for (const auto& [node, list] : survivors) {
       for (const client::ReplicaReport& each : list.replicas) groups_[each.group].Add(node, each);
     }
@@ -209,8 +213,20 @@ class RecoveryPlanner {
     return parent.HoldsUnsplit(of.id) ? &parent : nullptr;
   }
 
+  // A write at level one may have been on any lost replica alone.
+  Loss LossOfEventualSlot(KeyspaceId keyspace, uint32_t slot) const {
+    const std::vector<NodeId> replicas =
+        eventual_.Of(keyspace, SlotId(static_cast<uint16_t>(slot))).current;
+    const auto left = static_cast<size_t>(std::ranges::count_if(
+        replicas, [this](NodeId node) { return std::ranges::count(lost_, node) == 0; }));
+    if (left == 0) return Loss::kEverything;
+    if (left < replicas.size()) return Loss::kRecentWrites;
+    return repeated_ ? Loss::kUnknown : Loss::kNone;
+  }
+
   Loss LossOfSlot(const placement::KeyspaceInfo& keyspace, uint32_t slot) {
     const placement::KeyspaceOptions& options = keyspace.options;
+    if (options.IsEventual()) return LossOfEventualSlot(keyspace.id, slot);
     const placement::ReplicaClass* const own = placement::FindDedicatedClass(map_, keyspace.id);
     const uint16_t class_id = own != nullptr ? own->id : placement::SharedClassIdIn(map_, options);
     const Survivors& group = groups_[GroupIdOf(class_id, slot)];
@@ -233,6 +249,8 @@ class RecoveryPlanner {
   }
 
   const placement::ClusterMap& map_;
+  const std::vector<NodeId>& lost_;
+  const placement::EventualRing eventual_;
   const NodeId first_survivor_;
   bool repeated_ = false;  // an earlier run has fenced a lost node
   std::unordered_map<GroupId, Survivors> groups_;

@@ -11,6 +11,7 @@
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/cluster_setup.h"
+#include "kvnode/ctl/cluster/eventual_key.h"
 #include "kvnode/ctl/cluster/key_slot.h"
 #include "kvnode/ctl/cluster/ring_picture.h"
 #include "kvnode/ctl/declare.h"
@@ -122,6 +123,10 @@ std::string TableOf(const KeySlot& found) {
 
 Result<int> ShowKey(client::RemoteCluster& cluster, const RingArguments& args) {
   ASSIGN_OR_RETURN(const Bytes key, ParseBytes(args.key, args.hex));
+  RETURN_IF_ERROR(RefuseWaiting(cluster));
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo info, client::RemoteAdmin(cluster).FindKeyspace(
+                                                        args.keyspace, cluster.DefaultDeadline()));
+  if (info.options.IsEventual()) return ShowEventualKey(cluster, info, key, args.store.json());
   ASSIGN_OR_RETURN(const KeySlot found, FindKeySlot(cluster, args.keyspace, key));
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(ToJson(found)));
@@ -209,7 +214,8 @@ Command DeclareRing(CLI::App& root) {
       "owns\n"
       "each slot's token; the slot's other replicas are on the next nodes clockwise, other racks "
       "first.\n"
-      "With a key, the exit status is 1 if its slot has no reachable leader.");
+      "With a key, the exit status is 1 if its slot has no reachable leader. For an eventual\n"
+      "keyspace it is 1 if no replica is reachable.");
   return {app, [args] {
             return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
               return args->keyspace.empty() ? ShowRing(cluster, *args) : ShowKey(cluster, *args);

@@ -11,6 +11,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/client/liveness_name.h"
+#include "kvnode/ctl/cluster/eventual_status.h"
 #include "kvnode/ctl/cluster/policy.h"
 #include "kvnode/ctl/cluster/policy_text.h"
 #include "kvnode/ctl/cluster/versions.h"
@@ -119,6 +120,7 @@ std::string StatusReport::Table() const {
   for (const NodeFacts& facts : nodes_) text += Row(facts);
   text += VersionLines(map_, nodes_);
   text += MovementLines();
+  text += EventualLines(map_, nodes_);
   for (const std::string& warning : Warnings()) text += fmt::format("warning    {}\n", warning);
   for (const std::string& problem : Problems()) text += fmt::format("problem    {}\n", problem);
   return text;
@@ -158,6 +160,7 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
   to["under_replicated"] = status.under_replicated;
   to["lag_max"] = status.lag_max;
   to["moving"] = status.moving;
+  if (status.eventual) to["eventual"] = EventualJson(*status.eventual);
   to["damaged"] = status.damaged;
   to["cluster_version_max"] = status.cluster_version_max;
   to["stopped"] = status.stopped;

@@ -20,6 +20,8 @@ struct KeyspaceArguments {
   std::string name;
   std::string mode = "strong";
   std::string write_ack = "majority";
+  std::string conflict = "lww";
+  std::string consistency = "quorum";
   std::string placement = "key";
   std::string compression = "none";
   client::KeyspaceOptions options;
@@ -51,6 +53,9 @@ client::KeyspaceOptions OptionsOf(const KeyspaceArguments& args) {
   client::KeyspaceOptions options = args.options;
   if (args.mode == "eventual") options.mode = client::Mode::kEventual;
   if (args.write_ack == "all_in_sync") options.write_ack = client::WriteAck::kAllInSync;
+  if (args.conflict == "siblings") options.conflict = placement::Conflict::kSiblings;
+  if (args.consistency == "one") options.consistency = client::Consistency::kOne;
+  if (args.consistency == "all") options.consistency = client::Consistency::kAll;
   if (args.placement == "parent") options.placement = client::Placement::kParent;
   if (args.placement == "whole") options.placement = client::Placement::kWhole;
   if (args.compression == "zstd") options.compression = client::Compression::kZstd;
@@ -76,11 +81,12 @@ Result<int> List(Store& store, const KeyspaceArguments& args) {
   for (const client::KeyspaceInfo& info : keyspaces) {
     const client::KeyspaceOptions& options = info.options;
     const bool compressed = options.compression != client::Compression::kNone;
-    Print(fmt::format(kRow, info.name, NameOf(options.mode), options.replicas,
-                      NameOf(options.write_ack), NameOf(options.placement),
-                      NameOf(options.compression),
-                      compressed ? std::to_string(options.compression_bytes_min) : "-",
-                      options.filled_from == 0 ? "" : "  unfinished"));
+    Print(fmt::format(
+        kRow, info.name, NameOf(options.mode), options.replicas,
+        options.IsEventual() ? ConsistencyName(options.consistency) : NameOf(options.write_ack),
+        NameOf(options.placement), NameOf(options.compression),
+        compressed ? std::to_string(options.compression_bytes_min) : "-",
+        options.filled_from == 0 ? "" : "  unfinished"));
   }
   return kExitOk;
 }
@@ -146,12 +152,22 @@ void DeclareCreateOptions(const Declared& create) {
                           const std::vector<std::string>& values) {
     AddOption(*create.app, name, value, what)->check(OneOf(values))->capture_default_str();
   };
-  one_of("--mode", args.mode, "Consistency mode; eventual is not implemented yet",
+  one_of("--mode", args.mode, "strong is linearizable; eventual stays available without a majority",
          {"strong", "eventual"});
   AddOption(*create.app, "--replicas", args.options.replicas,
-            "Replication factor, capped at the number of nodes")
-      ->check(InRange(1U, client::kReplicasMax))
+            "Replication factor: at most 9, or with mode eventual the number of nodes")
+      ->check(InRange(1U, placement::kEventualReplicasMax))
       ->capture_default_str();
+  create.app->parse_complete_callback([&args] {
+    if (args.mode == "strong" && args.options.replicas > client::kReplicasMax) {
+      throw CLI::ValidationError("--replicas", "a strong keyspace has 1 to 9 replicas");
+    }
+  });
+  one_of("--conflict", args.conflict,
+         "Mode eventual: keep the last of concurrent writes, or all of them", {"lww", "siblings"});
+  one_of("--consistency", args.consistency,
+         "Mode eventual: replicas that must answer a request that names no level",
+         {"one", "quorum", "all"});
   one_of("--write-ack", args.write_ack,
          "Replicas that must store a write before it is acknowledged", {"majority", "all_in_sync"});
   one_of("--placement", args.placement,
@@ -169,14 +185,20 @@ void DeclareCreateOptions(const Declared& create) {
 }  // namespace
 
 nlohmann::json KeyspaceJson(const client::KeyspaceInfo& info) {
-  return {{"name", info.name},
-          {"mode", NameOf(info.options.mode)},
-          {"replicas", info.options.replicas},
-          {"write_ack", NameOf(info.options.write_ack)},
-          {"placement", NameOf(info.options.placement)},
-          {"compression", NameOf(info.options.compression)},
-          {"compression_bytes_min", info.options.compression_bytes_min},
-          {"unfinished", info.options.filled_from != 0}};
+  nlohmann::json to = {{"name", info.name},
+                       {"mode", NameOf(info.options.mode)},
+                       {"replicas", info.options.replicas},
+                       {"write_ack", NameOf(info.options.write_ack)},
+                       {"placement", NameOf(info.options.placement)},
+                       {"compression", NameOf(info.options.compression)},
+                       {"compression_bytes_min", info.options.compression_bytes_min},
+                       {"unfinished", info.options.filled_from != 0}};
+  if (info.options.IsEventual()) {
+    to.erase("write_ack");
+    to["conflict"] = ConflictName(info.options.conflict);
+    to["consistency"] = ConsistencyName(info.options.consistency);
+  }
+  return to;
 }
 
 std::vector<Command> AddKeyspaceCommands(CLI::App& root) {

@@ -17,6 +17,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/cluster/movement_wait.h"
 #include "kvnode/ctl/data/keyspace.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -86,6 +87,7 @@ Status AwaitAltered(client::RemoteCluster& cluster, const AlterArguments& args, 
     // The node that answered may not have the change yet.
     if (map.epoch <= epoch_before && keyspace->options.replicas != args.replicas) continue;
     const placement::KeyspaceOptions& options = keyspace->options;
+    if (options.IsEventual()) return AwaitMovement(cluster.options(), map, std::nullopt);
     const placement::ReplicaClass* of = placement::FindDedicatedClass(map, id);
     if (of == nullptr) of = placement::FindSharedClass(map, options);
     if (of == nullptr || options.replicas != args.replicas) {
@@ -109,6 +111,10 @@ Result<int> AlterKeyspace(client::RemoteCluster& cluster, const AlterArguments& 
       placement::RequireClusterVersion(map, placement::kClusterVersion2, "altering a keyspace"));
   ASSIGN_OR_RETURN(client::KeyspaceInfo info,
                    admin.FindKeyspace(args.name, cluster.DefaultDeadline()));
+  if (!info.options.IsEventual() && args.replicas > client::kReplicasMax) {
+    PrintNote("--replicas: a strong keyspace has 1 to 9 replicas");
+    return kExitUsage;
+  }
   RETURN_IF_ERROR(admin.AlterKeyspace(args.name, args.replicas, cluster.DefaultDeadline()));
   const uint32_t before = std::exchange(info.options.replicas, args.replicas);
   if (!args.store.json()) {
@@ -137,7 +143,7 @@ Command DeclareKeyspaceAlter(CLI::App& group) {
   DeclareClusterOptions(*app, args->store);
   AddOption(*app, "NAME", args->name, "The keyspace or volume")->required();
   AddOption(*app, "--replicas", args->replicas, "Replication factor, capped at the number of nodes")
-      ->check(InRange(1U, client::kReplicasMax))
+      ->check(InRange(1U, placement::kEventualReplicasMax))
       ->required();
   AddFlag(*app, "--wait", args->wait, "Wait until every slot has its new replicas");
   return {app, [args] {

@@ -10,6 +10,7 @@
 
 #include "kvnode/base/errno_table.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/client/wire/wire_eventual.h"
 
 namespace metaring::server {
 namespace {
@@ -148,8 +149,28 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
     auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
     if (!found && !map_is_current) return map_is_current;
     ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
+    exchange.consistency = claims->consistency;
+    if (exchange.keyspace->info().options.IsEventual()) return AdmitEventual(exchange);
   }
   return {};
+}
+
+Status Front::AdmitEventual(Exchange& exchange) const {
+  constexpr std::array kServed{Rpc::kGet, Rpc::kMultiGet,  Rpc::kScan,
+                               Rpc::kPut, Rpc::kDeleteKey, Rpc::kSlotStatus};
+  const std::string& name = exchange.keyspace->info().name;
+  if (exchange.checkpoint || exchange.rpc == Rpc::kCheckpointCreate) {
+    return Fail(client::NeedsStrong(name, "checkpoints"));
+  }
+  if (std::ranges::find(kServed, exchange.rpc) == kServed.end()) {
+    const std::string_view method = RowOf(exchange.rpc).method;
+    if (exchange.rpc == Rpc::kTransact) return Fail(client::NeedsStrong(name, "transactions"));
+    if (method.starts_with("file_")) return Fail(client::NeedsStrong(name, "volumes"));
+    return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
+  }
+  if (find_eventual_) exchange.eventual = find_eventual_();
+  if (exchange.eventual != nullptr) return {};
+  return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
 }
 
 Error Front::Denied(const Exchange& exchange) {

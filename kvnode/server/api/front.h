@@ -15,6 +15,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -61,6 +62,8 @@ inline constexpr std::chrono::milliseconds kUnavailableRetryAfter{100};
 // The typed exception of any method of both services; empty for a method that is none.
 Bytes EncodeRefusal(ByteView method, const Error& error);
 
+class EventualNode;
+
 // One request from its arrival to its answer.
 struct Exchange {
   Exchange(Rpc rpc_in, rpc::Call&& call_in) : rpc(rpc_in), call(std::move(call_in)) {}
@@ -72,6 +75,8 @@ struct Exchange {
   ReadMode read_mode = ReadMode::kReadIndex;
   std::optional<state::CheckpointId> checkpoint;  // of reads, and of what is about one
   std::unique_ptr<Forwardable> forwardable;       // null: the request is not forwarded
+  EventualNode* eventual = nullptr;               // serves the keyspace, if it is an eventual one
+  std::optional<placement::Consistency> consistency;
 };
 
 // Thread-safe, after all Add.
@@ -93,6 +98,8 @@ class Front {
   explicit Front(const Parts& parts);
 
   FrontLimits& limits() { return limits_; }
+  // Before any request. `find` returns null while the node is in no cluster.
+  void SetEventual(std::function<EventualNode*()> find) { find_eventual_ = std::move(find); }
 
   // `body(const Exchange&, Request&) -> Result<Reply>`.
   template <Rpc kRpc, typename Body>
@@ -120,6 +127,7 @@ class Front {
     std::string about;  // empty: the keyspace
     std::optional<ReadMode> read_mode;
     std::optional<state::CheckpointId> checkpoint;
+    std::optional<placement::Consistency> consistency;
   };
   template <typename Request>
   static Result<Claims> ClaimsOf(Request& request);
@@ -133,6 +141,7 @@ class Front {
   Status AcceptCaller(Exchange& exchange, const wire::Caller& caller);
   // Allowed, and its keyspace is there.
   Status Admit(Exchange& exchange, Result<Claims>&& claims);
+  Status AdmitEventual(Exchange& exchange) const;
   // Audits it too.
   Error Denied(const Exchange& exchange);
   // An error when nobody waits for the answer any more.
@@ -152,6 +161,7 @@ class Front {
 
   const Parts parts_;
   FrontLimits limits_;
+  std::function<EventualNode*()> find_eventual_;
   rpc::LogLimiter denials_;
   rpc::LogLimiter slow_;
 };
@@ -195,6 +205,7 @@ Result<Front::Claims> Front::ClaimsOf(Request& request) {
     claims.needs_keyspace = true;
     if (target.read_mode) claims.read_mode = ReadModeOf(*target.read_mode);
     claims.checkpoint = target.checkpoint;
+    claims.consistency = target.consistency;
   } else if constexpr (requires { request.keyspace.name; }) {
     claims.keyspace = request.keyspace.name;
   } else if constexpr (requires { request.name; }) {
@@ -274,6 +285,8 @@ template <Rpc kRpc, typename Body>
 void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Request&& request,
                  const Body& body) {
   if (Forward(exchange, nullptr)) return;
+  // It waits for other nodes, which must not block a read thread.
+  if (exchange.eventual != nullptr) runs = Runs::kOnFiber;
   auto pending =
       std::make_unique<Pending<kRpc, Body>>(*this, std::move(exchange), std::move(request), body);
   Exchange& waiting = pending->exchange();

@@ -84,6 +84,10 @@ struct Config {
   int64_t queued_bytes_max = 8 << 20;
   int64_t spare_segments = 1;
 
+  int64_t hint_bytes_max = 256 << 20;
+  int64_t anti_entropy_interval_ms = 10'000;
+  int64_t tombstone_age_ms = 120'000;
+
   std::string log_level = "info";
   std::string log_format = "text";
   std::string log_file;

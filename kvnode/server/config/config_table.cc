@@ -203,6 +203,18 @@ std::vector<ConfigOption> StorageOptions() {
        kFixed, 0, int64_t{365} * 86'400},
       {"store.scrub_bytes_per_second", Kind::kBytes, &Config::scrub_bytes_per_second,
        "Read rate limit of the background scrub on this node.", kFixed, 64 * kKiB, kTiB},
+      {"store.hint_bytes_max", Kind::kBytes, &Config::hint_bytes_max,
+       "Maximum size of the hints that this node keeps for each unreachable replica of eventual "
+       "keyspaces. Anti-entropy repairs the writes that do not fit.",
+       kFixed, 0, kTiB},
+      {"store.anti_entropy_interval_ms", Kind::kNumber, &Config::anti_entropy_interval_ms,
+       "How often this node compares each slot of the eventual keyspaces with its other replicas. "
+       "Comparing equal replicas reads no data.",
+       kFixed, 100, 24 * kHourMs},
+      {"store.tombstone_age_ms", Kind::kNumber, &Config::tombstone_age_ms,
+       "Minimum time for which the record of a delete is kept in an eventual keyspace. It is never "
+       "purged before every replica has it, whatever this value is.",
+       kFixed, 0, kHourMs * 24 * 365},
       {"commit_log.segment_bytes", Kind::kBytes, &Config::segment_bytes,
        "Size of each preallocated commit log segment.", kFixed, 4 * kMiB, kGiB},
       {"commit_log.queued_bytes_max", Kind::kBytes, &Config::queued_bytes_max,
