@@ -4,6 +4,8 @@ go wrong."""
 
 from .admin import (Access, ClusterMap, Compression, Grant, Health, HealthCheck, KeyspaceInfo, Mode,
                     NodeInfo, Placement, ReadMode, WriteAck)
+from .admin import Consistency, Resolution
+from .any_keyspace import Keyspace
 from .client import VERSION as __version__
 from .client import Client
 from .config import Config, load_config
@@ -13,8 +15,10 @@ from .errors import (Busy, Cancelled, Conflict, Corrupt, DeadlineExceeded, Error
                      NameTooLong, NoData, NoSpace, NotDirectory, NotEmpty, NotFound, NotPermitted,
                      OutOfRange, PermissionDenied, ReadOnly, Stale, TooBig, TooManyLinks,
                      Unavailable, UnknownOutcome, Unsupported)
-from .keyspace import Item, Keyspace
+from .keyspace import Item
 from .node_list import Endpoint
+from .session import Session
+from .siblings import Siblings, SiblingsConflict
 from .transaction import Record, Transaction, TransactReply, decode_i64, encode_i64
 from .volume import DirectoryEntry, Volume
 from .volume_records import Stat
@@ -28,5 +32,6 @@ __all__ = [
     'NotPermitted', 'OutOfRange', 'PermissionDenied', 'Placement', 'ReadMode', 'ReadOnly',
     'Record', 'Stale', 'Stat', 'TooBig', 'TooManyLinks', 'TransactReply', 'Transaction',
     'Unavailable', 'UnknownOutcome', 'Unsupported', 'Volume', 'WriteAck', '__version__',
+    'Consistency', 'Resolution', 'Session', 'Siblings', 'SiblingsConflict',
     'decode_i64', 'encode_i64', 'load_config',
 ]

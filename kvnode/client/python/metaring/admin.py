@@ -5,7 +5,7 @@ import dataclasses
 import enum
 from typing import Any, TypeVar
 
-from .errors import Unsupported
+from .errors import InvalidArgument, Unsupported
 
 Kind = TypeVar('Kind', bound=enum.IntEnum)
 
@@ -19,6 +19,21 @@ class Health(enum.IntEnum):
 class Mode(enum.IntEnum):
     STRONG = 1
     EVENTUAL = 2
+
+
+class Consistency(enum.IntEnum):
+    """How many replicas of an eventual keyspace must answer a request."""
+
+    ONE = 1
+    QUORUM = 2
+    ALL = 3
+
+
+class Resolution(enum.IntEnum):
+    """What an eventual keyspace does with concurrent writes of a key."""
+
+    LWW = 1       # the last writer wins
+    SIBLINGS = 2  # all values stay until a write replaces them
 
 
 class WriteAck(enum.IntEnum):
@@ -89,6 +104,8 @@ class KeyspaceInfo:
     placement: Placement
     compression: Compression
     compression_bytes_min: int
+    conflict: Resolution = Resolution.LWW          # of an eventual keyspace
+    consistency: Consistency = Consistency.QUORUM  # its default level
 
 
 @dataclasses.dataclass(frozen=True)
@@ -107,6 +124,17 @@ def _known(kind: type[Kind], value: int | None, default: Kind) -> Kind:
                           ) from None
 
 
+def parse_choice(kind: type[Kind], name: str, value: object) -> Kind | None:
+    """A member of `kind`, its lowercase name or its number; None stays None. InvalidArgument."""
+    for member in kind:
+        if value == member.name.lower() or (value == member and not isinstance(value, bool)):
+            return member
+    if value is None:
+        return None
+    names = ', '.join(repr(member.name.lower()) for member in kind)
+    raise InvalidArgument(f'{name} must be one of {names}, not {value!r}')
+
+
 def to_health(reply: Any) -> HealthCheck:
     return HealthCheck(_known(Health, reply.health, Health.OK), reply.message or '',
                        reply.uptime_seconds or 0, tuple(reply.warnings or ()))
@@ -123,11 +151,13 @@ def to_keyspace(keyspace: Any) -> KeyspaceInfo:
     bytes_min = keyspace.compression_bytes_min
     return KeyspaceInfo(
         keyspace.name or '', keyspace.id or 0, _known(Mode, keyspace.mode, Mode.STRONG),
-        3 if keyspace.replicas is None else keyspace.replicas,
+        keyspace.many_replicas or (3 if keyspace.replicas is None else keyspace.replicas),
         _known(WriteAck, keyspace.write_ack, WriteAck.MAJORITY),
         _known(Placement, keyspace.placement, Placement.KEY),
         _known(Compression, keyspace.compression, Compression.NONE),
-        512 if bytes_min is None else bytes_min)
+        512 if bytes_min is None else bytes_min,
+        _known(Resolution, keyspace.conflict, Resolution.LWW),
+        _known(Consistency, keyspace.consistency, Consistency.QUORUM))
 
 
 def to_grant(grant: Any) -> Grant:

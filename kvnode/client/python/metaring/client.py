@@ -15,15 +15,20 @@ from types import TracebackType
 from typing import Any
 
 from . import admin, fork
+from .any_keyspace import EventualOptions, Keyspace, Level
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
 from .errors import InvalidArgument
-from .keyspace import Item, Keyspace
+from .eventual import EventualState
+from .keyspace import Item
 from .node_list import parse_entries
 from .node_set import Node, NodeSet, NodeSource, Route
 from .request_ids import RequestIds
 from .retry import Repeatable
+from .ring import REPLICAS_MAX
 from .router import Place
 from .scan_pages import Scan
+from .session import Session
+from .siblings import Merge
 from .slot_reads import SlotReads, multi_get, scan_page, scan_request
 from .transaction import Text, Transaction, TransactReply
 from .volume import Volume
@@ -47,14 +52,15 @@ class Client:
                  server_name: str | None = None, cluster_id: str | None = None,
                  timeout: float | None = None, insecure_plain_text: bool | None = None,
                  read_mode: admin.ReadMode | str | None = None, name: str = '',
-                 certificate: str | None = None) -> None:
+                 certificate: str | None = None, consistency: Level = None,
+                 session: Session | None = None, merge: Merge | None = None) -> None:
         """`config` names a kvctl.toml (config.py); what is also given as an argument is taken from
         there instead. Without a file, and without endpoints or certificates, the file is that of
         METARING_CONFIG, else ~/.config/metaring/kvctl.toml. Names and lists (node_list.py) are
         looked up again when a node fails. `endpoints` may be a function: it is asked for the nodes
         now, and again when one fails. `read_mode` is that of all reads. `name`
-        is for the nodes' logs. `certificate` is another name for `cert`. InvalidArgument,
-        NotFound."""
+        is for the nodes' logs. `certificate` is another name for `cert`. `consistency`, `session`
+        and `merge` are defaults for eventual keyspaces. InvalidArgument, NotFound."""
         if certificate is not None:
             if cert is not None:
                 raise InvalidArgument('cert and certificate are one argument; give only one')
@@ -80,6 +86,8 @@ class Client:
         self.request_ids = RequestIds()
         shown = f'metaring-python {VERSION} {name}'.strip().encode('ascii', 'replace')
         self._nodes = NodeSet(chosen, shown[:_NAME_BYTES_MAX].decode(), source)
+        self.eventual = EventualState(self._nodes)
+        self._eventual_options = EventualOptions().override(consistency, session, merge)
         self._lock = threading.Lock()
         self._compression: dict[str, int | None] = {}  # guarded by the lock, as the next
         self._writers: dict[str, VolumeWriter] = {}  # by volume
@@ -110,30 +118,40 @@ class Client:
 
     # --- one keyspace ---
 
-    def keyspace(self, name: str) -> Keyspace:
-        """The operations on it, without naming it each time."""
-        return Keyspace(self, name)
+    def keyspace(self, name: str, *, consistency: Level = None, session: Session | None = None,
+                 merge: Merge | None = None) -> Keyspace:
+        """The operations on it, without naming it each time. The options apply only to an eventual
+        keyspace: the default level, a session, and a function that merges siblings."""
+        if consistency is None and session is None and merge is None:
+            return Keyspace(self, name, options=self._eventual_options)
+        return Keyspace(self, name, eventual_only=True,
+                        options=self._eventual_options.override(consistency, session, merge))
 
-    def get(self, keyspace: str, key: Text, *, timeout: float | None = None) -> bytes | None:
+    def get(self, keyspace: str, key: Text, *, timeout: float | None = None,
+            consistency: Level = None) -> bytes | None:
         """The value; None for a missing key."""
-        return self.keyspace(keyspace).get(key, timeout=timeout)
+        return self.keyspace(keyspace).get(key, timeout=timeout, consistency=consistency)
 
-    def multi_get(self, keyspace: str, keys: Sequence[Text], *, timeout: float | None = None
-                  ) -> list[bytes | None]:
+    def multi_get(self, keyspace: str, keys: Sequence[Text], *, timeout: float | None = None,
+                  consistency: Level = None) -> list[bytes | None]:
         """One value for each key, in their order, from one snapshot."""
-        return self.keyspace(keyspace).multi_get(keys, timeout=timeout)
+        return self.keyspace(keyspace).multi_get(keys, timeout=timeout, consistency=consistency)
 
     def scan(self, keyspace: str, prefix: Text = b'', **options: Any) -> Iterator[Item]:
         """As Keyspace.scan."""
         return self.keyspace(keyspace).scan(prefix, **options)
 
-    def put(self, keyspace: str, key: Text, value: Text, *, timeout: float | None = None) -> int:
+    def put(self, keyspace: str, key: Text, value: Text, *, timeout: float | None = None,
+            consistency: Level = None, context: bytes | None = None) -> int:
         """The version that the record has now."""
-        return self.keyspace(keyspace).put(key, value, timeout=timeout)
+        return self.keyspace(keyspace).put(key, value, timeout=timeout, consistency=consistency,
+                                           context=context)
 
-    def delete(self, keyspace: str, key: Text, *, timeout: float | None = None) -> bool:
+    def delete(self, keyspace: str, key: Text, *, timeout: float | None = None,
+               consistency: Level = None, context: bytes | None = None) -> bool:
         """Whether there was such a key."""
-        return self.keyspace(keyspace).delete(key, timeout=timeout)
+        return self.keyspace(keyspace).delete(key, timeout=timeout, consistency=consistency,
+                                              context=context)
 
     def transact(self, keyspace: str, transaction: Transaction, *, timeout: float | None = None
                  ) -> TransactReply:
@@ -161,17 +179,26 @@ class Client:
     def cluster_map(self, *, timeout: float | None = None) -> admin.ClusterMap:
         return admin.to_cluster_map(self._read('cluster_map', ttypes.ClusterMapRequest(), timeout))
 
-    def keyspace_create(self, name: str, *, mode: admin.Mode | None = None,
+    def keyspace_create(self, name: str, *, mode: admin.Mode | str | None = None,
                         replicas: int | None = None, write_ack: admin.WriteAck | None = None,
                         placement: admin.Placement | None = None,
                         compression: admin.Compression | None = None,
                         compression_bytes_min: int | None = None,
+                        conflict: admin.Resolution | str | None = None, consistency: Level = None,
                         timeout: float | None = None) -> admin.KeyspaceInfo:
         """None: the default of thrift/kv.thrift. Exists. Without a request id: when the answer is
         lost this is UnknownOutcome; keyspace_list tells."""
         wanted = ttypes.Keyspace(name=name, mode=mode, replicas=replicas, write_ack=write_ack,
                                  placement=placement, compression=compression,
                                  compression_bytes_min=compression_bytes_min)
+        if isinstance(mode, str):
+            wanted.mode = admin.parse_choice(admin.Mode, 'mode', mode)
+        wanted.conflict = admin.parse_choice(admin.Resolution, 'conflict', conflict)
+        wanted.consistency = admin.parse_choice(admin.Consistency, 'consistency', consistency)
+        if wanted.mode != admin.Mode.EVENTUAL and (conflict or consistency):
+            raise InvalidArgument("conflict and consistency need mode='eventual'")
+        if wanted.mode == admin.Mode.EVENTUAL and (replicas or 0) > REPLICAS_MAX:
+            wanted.replicas, wanted.many_replicas = REPLICAS_MAX, replicas
         request = ttypes.KeyspaceCreateRequest(keyspace=wanted)
         reply = self.call('keyspace_create', request, Repeatable.IF_NOT_BEGUN, timeout)
         return admin.to_keyspace(reply.keyspace or ttypes.Keyspace())
@@ -204,12 +231,12 @@ class Client:
     def call(self, method: str, request: Any, repeatable: Repeatable,
              timeout: float | None) -> Any:
         """One request of thrift/kv.thrift as it is generated; the reply struct."""
-        return self._nodes.call(method, request, repeatable, self._seconds(timeout))
+        return self._nodes.call(method, request, repeatable, self.seconds(timeout))
 
     def call_by_key(self, method: str, request: Any, repeatable: Repeatable,
                     timeout: float | None, key: bytes) -> Any:
         """The same, about the slot of that key: the node that leads it is asked first."""
-        began, seconds = time.monotonic(), self._seconds(timeout)
+        began, seconds = time.monotonic(), self.seconds(timeout)
         place = self._place(request.target, seconds, key)
         seconds = max(seconds - (time.monotonic() - began), 0.001)
         route = Route(place, self._is_stale(request), keyspace=True)
@@ -222,7 +249,7 @@ class Client:
 
     def scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         """The next items of a scan, of all nodes that have some, and whether there are more."""
-        self._nodes.refresh_map(self._seconds(timeout))
+        self._nodes.refresh_map(self.seconds(timeout))
         known = self._nodes.router.places_of(request.target.keyspace)
         if known is None or known[1].placement is not admin.Placement.WHOLE:
             return scan_page(self._nodes, self._slot_reads(request, timeout), request, scan)
@@ -247,7 +274,7 @@ class Client:
                 return bytes_min
         return None
 
-    def _seconds(self, timeout: float | None) -> float:
+    def seconds(self, timeout: float | None) -> float:
         seconds = self.timeout if timeout is None else timeout
         if not 0 < seconds <= DEADLINE_MS_MAX / 1000:
             raise InvalidArgument(f'timeout must be > 0 and <= {DEADLINE_MS_MAX // 1000} s')
@@ -259,7 +286,7 @@ class Client:
 
     def _slot_reads(self, request: Any, timeout: float | None) -> SlotReads:
         return SlotReads(self._nodes, request.target.keyspace, self._is_stale(request),
-                         self._seconds(timeout))
+                         self.seconds(timeout))
 
     @staticmethod
     def _is_stale(request: Any) -> bool:

@@ -238,6 +238,7 @@ class Connection:
         if result.error is not None:
             said = result.error
             error = error_of(said.code, said.message, said.retry_after_ms, said.ask)
+            error.replicas_needed, error.replicas_alive = said.replicas_needed, said.replicas_alive
             # Its leadership ended, and the next leader knows; without a hint nobody does.
             can_be_settled = (error.code is ErrorCode.UNKNOWN_OUTCOME
                               and error.retry_after_ms > 0)

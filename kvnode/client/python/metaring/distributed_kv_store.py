@@ -4,8 +4,8 @@
 import os
 from typing import Any
 
+from .any_keyspace import Keyspace, Level
 from .client import Client
-from .keyspace import Keyspace
 from .node_set import NodeSource
 from .transaction import Text
 
@@ -42,13 +42,13 @@ class DistributedKVStore:
     def close(self) -> None:
         self._client.close()
 
-    def put(self, key: Text, value: Text) -> None:
-        self._keyspace.put(key, value)
+    def put(self, key: Text, value: Text, *, consistency: Level = None) -> None:
+        self._keyspace.put(key, value, consistency=consistency)
 
-    def get(self, key: Text) -> bytes | None:
+    def get(self, key: Text, *, consistency: Level = None) -> bytes | None:
         """None for a missing key."""
-        return self._keyspace.get(key)
+        return self._keyspace.get(key, consistency=consistency)
 
-    def delete(self, key: Text) -> bool:
+    def delete(self, key: Text, *, consistency: Level = None) -> bool:
         """Whether there was such a key."""
-        return self._keyspace.delete(key)
+        return self._keyspace.delete(key, consistency=consistency)

@@ -45,6 +45,9 @@ class Error(Exception):
     """The base of all. `message` is one sentence for a person."""
 
     code: ClassVar[ErrorCode] = ErrorCode.INTERNAL
+    # Set if a consistency level could not be met.
+    replicas_needed: int | None = None
+    replicas_alive: int | None = None
 
     def __init__(self, message: str, retry_after_ms: int = 0, ask: str = '') -> None:
         super().__init__(message)
@@ -54,6 +57,12 @@ class Error(Exception):
 
     def __str__(self) -> str:
         return f'{self.message} ({self.code.name.lower()})'
+
+    def restated(self, kind: type['Error'], message: str) -> 'Error':
+        """Internal: another error with the same replica counts."""
+        error = kind(message)
+        error.replicas_needed, error.replicas_alive = self.replicas_needed, self.replicas_alive
+        return error
 
 
 class InvalidArgument(Error):

@@ -113,7 +113,7 @@ class Keyspace:
 
     def put(self, key: Text, value: Text, *, timeout: float | None = None) -> int:
         """The version that the record has now."""
-        plain = _bounded(to_bytes(value, 'value'))
+        plain = bounded(to_bytes(value, 'value'))
         encoded, codec = self._encode(plain, timeout)
         request = ttypes.PutRequest(target=self._target(), key=to_bytes(key, 'key'),
                                     value=encoded, codec=codec)
@@ -147,7 +147,7 @@ class Keyspace:
         request = ttypes.CheckpointCreateRequest(target=self._target(), idle_seconds=idle_seconds)
         reply = self._caller.call_by_key('checkpoint_create', request, Repeatable.IF_NOT_BEGUN,
                                          timeout, b'')
-        then = Keyspace(self._caller, self.name, reply.checkpoint)
+        then = type(self)(self._caller, self.name, reply.checkpoint)
         try:
             yield then
         finally:
@@ -165,14 +165,20 @@ class Keyspace:
         while more and (left is None or left > 0):
             if left is not None:
                 request.limit = min(request.limit, left)
-            items, more = self._caller.scan_page(request, scan, timeout)
+            items, more = self._scan_page(request, scan, timeout)
             if left is not None:
                 left -= len(items)
             for item in items:
-                yield _item(item, request)
+                yield self._scan_item(item, request)
+
+    def _scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
+        return self._caller.scan_page(request, scan, timeout)
+
+    def _scan_item(self, item: Any, request: Any) -> Item:
+        return _item(item, request)
 
     def _target(self, reads: bool = False) -> Any:
-        return ttypes.Target(keyspace=self.name, checkpoint=self._checkpoint,
+        return ttypes.Target(keyspace=self.name, checkpoint=self._checkpoint, expects_strong=True,
                              read_mode=self._caller.read_mode if reads else None)
 
     def _read(self, method: str, request: Any, timeout: float | None, key: bytes) -> Any:
@@ -193,7 +199,7 @@ class Keyspace:
     def _encode_op(self, op: Any, timeout: float | None) -> Any:
         if op.kind != ttypes.OpKind.PUT:
             return op
-        value, codec = self._encode(_bounded(op.value), timeout)
+        value, codec = self._encode(bounded(op.value), timeout)
         return ttypes.Op(kind=op.kind, key=op.key, value=value, codec=codec)
 
 
@@ -203,7 +209,7 @@ def _first_key(request: Any) -> bytes:
     return keys[0] if keys else b''
 
 
-def _bounded(value: bytes) -> bytes:
+def bounded(value: bytes) -> bytes:
     if len(value) > compression.VALUE_BYTES_MAX:
         raise InvalidArgument(f'value has {len(value)} bytes; the limit is '
                               f'{compression.VALUE_BYTES_MAX}')

@@ -35,6 +35,10 @@ _FETCH_SECONDS = 2.0  # of one fetch of the map, which is tried once
 _DOWN_SECONDS_MIN, _DOWN_SECONDS_MAX = 0.1, 3.0
 # An attempt leaves time for others: a third of what is left, and this at least.
 _ATTEMPT_SECONDS_MIN = 2.0
+# How long a request to an eventual keyspace waits for one replica while others can be asked. A
+# write waits for longer than the window of its stamp (eventual_writes.py).
+_EVENTUAL_PATIENCE_SECONDS = {'get': 0.2, 'multi_get': 0.5, 'scan': 1.0, 'put': 1.5,
+                              'delete_key': 1.5}
 _log = logging.getLogger('metaring')
 Node = str | tuple[str, int]
 NodeSource = Callable[[], Iterable[Node]]
@@ -52,6 +56,7 @@ class Route:
     once: bool = False
     tried: list[Endpoint] = dataclasses.field(default_factory=list)  # since the last wait
     asked: Endpoint | None = None  # that the last node has named
+    patience: float | None = None  # seconds for one node, while others have not been silent
 
 
 class Elsewhere(Exception):
@@ -186,7 +191,8 @@ class NodeSet:
         try:
             endpoint, first_choice = self._choose(route)
             end = self._attempt_end(deadline, route, repeatable)
-            connection = self._take(endpoint, end)
+            end = min(end, time.monotonic() + self._patience(method, request, route, endpoint))
+            connection = self._take_by(endpoint, end, deadline)
             try:
                 set_deadline(request, end - time.monotonic())
                 reply = connection.call(method, request, end)
@@ -206,6 +212,23 @@ class NodeSet:
         if route.place is not None and not first_choice and not route.any_replica:
             self.router.note_leads(route.place, connection.endpoint)
         return reply
+
+    def _take_by(self, endpoint: Endpoint | None, end: float, deadline: float) -> Connection:
+        try:
+            return self._take(endpoint, end)
+        except AttemptFailed as failure:
+            # The attempt has run out of time, but the call has not.
+            if failure.error.code is ErrorCode.DEADLINE_EXCEEDED and end < deadline:
+                failure.error = Unavailable(failure.error.message)
+            raise
+
+    def _patience(self, method: str, request: Any, route: Route, node: Endpoint | None) -> float:
+        patience = route.patience
+        if getattr(getattr(request, 'target', None), 'consistency', None) is not None:
+            patience = _EVENTUAL_PATIENCE_SECONDS.get(method)
+        if patience is None or node in self._silent or len(self._silent) + 1 >= len(self._nodes()):
+            return math.inf
+        return patience
 
     def _attempt_end(self, deadline: float, route: Route, repeatable: Repeatable) -> float:
         if not route.keyspace or repeatable is Repeatable.IF_NOT_BEGUN or len(self._nodes()) == 1:

@@ -21,6 +21,7 @@ BACKOFF_SECONDS_MIN = 0.010       # doubling, each wait a random part of the upp
 BACKOFF_SECONDS_MAX = 0.25
 # In a row without a wait: nodes that point at each other must not be asked in circles.
 REDIRECTS_MAX = 4
+_NOTHING_WRITTEN = '; nothing was written'  # as kvnode/client/wire/wire_eventual.cc says it
 
 
 class Repeatable(enum.Enum):
@@ -59,6 +60,7 @@ class Retry:
         self._wrong: set[Any] = set()  # nodes that will not do, as far as is known
         self._down: Error | None = None  # what the last node said that may come back
         self._silent = False  # the last attempt was
+        self._unmet: Error | None = None  # a coordinator found too few replicas for the level
         self._backoff = 0.0
         self._maybe_done = False  # some attempt may have been; then stays
 
@@ -79,8 +81,12 @@ class Retry:
                 error = self._given_up(self._down, now)
             raise self.final(error) from failure.__cause__
         self._silent = failure.silent
+        if error.replicas_needed is not None:
+            self._unmet = error
         if self._may_repeat(failure, nodes):
             wait = self._wait(failure, len(nodes) if round_size is None else round_size)
+            if self._unmet is not None and failure.elsewhere and wait > 0:
+                raise self.final(self._unmet) from None
             end = self._deadline
             if self._maybe_done:
                 end = min(end, self._began + RETRY_WRITES_SECONDS_MAX)
@@ -101,6 +107,12 @@ class Retry:
     def final(self, error: Error) -> Error:
         """What the request comes to when it ends with `error`."""
         code = error.code
+        if error.replicas_needed is not None:
+            if self._repeatable is Repeatable.ALWAYS:
+                return error.restated(Unavailable, error.message.replace(_NOTHING_WRITTEN, ''))
+            if self._maybe_done:
+                return error.restated(UnknownOutcome, error.message.replace(
+                    _NOTHING_WRITTEN, '; the write may have been applied'))
         if code is ErrorCode.DEADLINE_EXCEEDED and self._down is not None:
             error = type(error)(f'{error.message}; previous error: {self._down.message}',
                                 error.retry_after_ms)

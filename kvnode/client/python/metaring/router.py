@@ -13,10 +13,10 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from .admin import KeyspaceInfo, WriteAck
+from .admin import KeyspaceInfo, Mode, WriteAck
 from .node_list import Endpoint, parse_endpoint
 from .errors import InvalidArgument
-from .ring import CAN_HASH, Ring
+from .ring import CAN_HASH, REPLICAS_MAX, Ring
 
 _HOLD_SECONDS_MIN = 0.05  # between fetches of the map: doubling while they bring nothing new
 _HOLD_SECONDS_MAX = 10.0
@@ -29,6 +29,12 @@ class Place:
     replicas: int
     write_ack: WriteAck
     slot: int
+    eventual: bool = False  # then it has no leader
+
+
+def place_in(keyspace: KeyspaceInfo, slot: int) -> Place:
+    return Place(min(keyspace.replicas, REPLICAS_MAX), keyspace.write_ack, slot,
+                 keyspace.mode is Mode.EVENTUAL)
 
 
 class Router:
@@ -92,7 +98,7 @@ class Router:
         ring, info = self._known(keyspace)
         if ring is None or info is None:
             return None
-        return Place(info.replicas, info.write_ack, ring.slot_of(info, key))
+        return place_in(info, ring.slot_of(info, key))
 
     def places_of(self, keyspace: str) -> tuple[Ring, KeyspaceInfo] | None:
         """What is needed to split a request by slots; None: it is not to be split."""
@@ -124,6 +130,8 @@ class Router:
         return order if leader is None else [leader, *(each for each in order if each != leader)]
 
     def note_leads(self, place: Place, node: Endpoint) -> None:
+        if place.eventual:
+            return
         with self._lock:
             self._leaders[place] = node
 

@@ -19,7 +19,7 @@ from .errors import Corrupt, DeadlineExceeded, InvalidArgument, TooBig
 from .node_set import Elsewhere, NodeSet, Route
 from .retry import Repeatable, Retry
 from .ring import Ring
-from .router import Place
+from .router import Place, place_in
 from .scan_pages import Scan, Step, merged
 from .wire.kv import ttypes
 
@@ -84,7 +84,7 @@ class SlotReads:
 
     def _place(self, slot: int) -> Place:
         assert self._info is not None
-        return Place(self._info.replicas, self._info.write_ack, slot)
+        return place_in(self._info, slot)
 
     def _route(self, part: _Part) -> Route:
         if part.slots is not None and len(part.slots) == 1:
@@ -106,7 +106,7 @@ class SlotReads:
     def _plan_after(self, part: _Part, failed: Elsewhere) -> list[_Part]:
         asked = None if part.redirected else failed.asked
         failed.failure.redirected = asked is not None
-        round_size = None if self._info is None else self._info.replicas + 1
+        round_size = None if self._info is None else self._place(0).replicas + 1
         self._nodes.pause(part.retry.wait_after(failed.failure, time.monotonic(),
                                                 self._nodes.nodes(), round_size))
         slots = part.slots
@@ -184,7 +184,7 @@ def scan_page(nodes: NodeSet, reads: SlotReads, request: Any, scan: Scan
         return slots
 
     def ask(slots: Slots | None, route: Route, seconds: float) -> None:
-        step = scan.step(slots is not None)
+        step = scan.step(slots is not None or request.target.consistency is not None)
         part = scan_request(request, step)
         if slots is not None:
             share = request.limit * len(slots) // asked
