@@ -97,6 +97,11 @@ class FullDisks(Filling, ClusterTest):
         else:
             self.fail('the disks are never full')
         self.assert_old_is_there()
+
+        def is_read_only():
+            health = self.client.health_check()
+            return not health and health.readable and 'full' in health.data_message
+        wait_until(is_read_only, 'the health check says so')
         # Deletes go on.
         for number in range(KEYS // 2, KEYS):
             self.assertTrue(self.keyspace.delete(f'old-{number}'))

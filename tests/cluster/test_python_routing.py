@@ -4,6 +4,7 @@ move, die and point at each other."""
 
 import os
 import sys
+import threading
 import time
 import unittest
 import unittest.mock
@@ -209,6 +210,72 @@ class RoutingTest(unittest.TestCase):
         self.nodes.hook, self.nodes.moved = None, {}
         self.client.put('ks', keys[0], 'v')
         self.assertEqual(self.nodes.count('put', 1), 2)
+
+    def test_a_silent_node_is_left_long_before_a_third_of_the_timeout(self):
+        self.know_the_map()
+        released = threading.Event()
+        self.addCleanup(released.set)
+
+        def hangs(node, method, request):
+            if node == 1:
+                self.nodes.move_all_from(1)
+                if not released.wait(60):
+                    return ttypes.GetReply()  # the client was still waiting
+                raise Close
+        key = self.nodes.key_at(1)
+        self.nodes.hook = hangs
+        self.assertEqual(self.client.get('ks', key, timeout=3600), b'of ' + key)
+
+    def test_leaders_are_asked_in_parallel(self):
+        all_asked = threading.Barrier(3, timeout=60)
+
+        def meet(node, method, request):
+            if method != 'cluster_map':
+                all_asked.wait()
+        self.nodes.hook = meet
+        # A scripted node that waits answers no `hello`.
+        with unittest.mock.patch('metaring.node_set._SILENCE_SECONDS', 1000):
+            self.assertEqual(len(self.client.multi_get('ks', KEYS, timeout=300)), len(KEYS))
+            self.assertEqual(len(list(self.client.scan('ks', timeout=300))), len(KEYS))
+        self.assertFalse(all_asked.broken)
+
+    def test_bulk_writes_go_to_their_leaders_and_keep_their_ids_when_one_dies(self):
+        self.assertEqual(self.client.put_many('ks', dict.fromkeys(KEYS, 'a')), len(KEYS))
+        self.assertEqual({self.nodes.records[key] for key in KEYS}, {b'a'})
+
+        def dies(node, method, request):
+            if node == 1 and method == 'put':
+                self.nodes.move_all_from(1)
+                raise Close
+        self.nodes.hook = dies
+        self.client.put_many('ks', dict.fromkeys(KEYS, 'b'))
+        self.assertEqual({self.nodes.records[key] for key in KEYS}, {b'b'})
+        sent = {(request.key, request.value, request.request_id.client, request.request_id.sequence)
+                for node in self.nodes.nodes for method, request in node.asked if method == 'put'}
+        self.assertEqual(len(sent), 2 * len(KEYS))
+        self.assertEqual(len({each[2:] for each in sent}), 2 * len(KEYS))
+
+    def test_a_bulk_write_without_a_reply_is_not_called_refused(self):
+        def fails(node, method, request):
+            if method == 'put' and self.nodes.count('put') == 1:
+                raise Close
+            return refusal(ttypes.ErrorCode.NO_SPACE) if method == 'put' else None
+        self.nodes.hook = fails
+        self.assertRaises(metaring.UnknownOutcome, self.client.put_many, 'ks', {'k': 'v'})
+        self.assertRaises(metaring.NoSpace, self.client.put_many, 'ks', {'k': 'v'})
+
+    def test_the_read_cache_follows_own_writes(self):
+        client = self.open(0, read_cache_bytes=1 << 20, read_cache_ttl=3600)
+        before = client.get('ks', KEYS[0])
+        self.client.put('ks', KEYS[0], 'other')
+        self.assertEqual(client.get('ks', KEYS[0]), before)
+        client.put('ks', KEYS[0], 'own')
+        self.assertEqual(client.get('ks', KEYS[0]), b'own')
+        self.nodes.records[KEYS[0]] = b'in a transaction'
+        self.nodes.hook = lambda node, method, request: (
+            ttypes.TransactReply(succeeded=True) if method == 'transact' else None)
+        client.transact('ks', metaring.Transaction().put('first', '').put(KEYS[0], ''))
+        self.assertEqual(client.get('ks', KEYS[0]), b'in a transaction')
 
     def test_multi_get_is_split_and_put_together_in_order(self):
         keys = [KEYS[7], b'none', *KEYS, KEYS[7]]

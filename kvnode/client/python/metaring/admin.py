@@ -70,10 +70,22 @@ class Access(enum.IntEnum):
 
 @dataclasses.dataclass(frozen=True)
 class HealthCheck:
-    health: Health
+    """True if the cluster's data can be read and written. If the data was not checked, true if the
+    answering node is OK."""
+
+    health: Health  # of the node that answered
     message: str  # for a person; mostly empty
     uptime_seconds: int
     warnings: tuple[str, ...] = ()
+    # Of the whole cluster. None: not checked, as by a node of an older release.
+    readable: bool | None = None
+    writable: bool | None = None
+    data_message: str = ''  # why it is not readable or not writable
+
+    def __bool__(self) -> bool:
+        if self.readable is None:
+            return self.health is Health.OK
+        return self.readable and bool(self.writable)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -137,7 +149,8 @@ def parse_choice(kind: type[Kind], name: str, value: object) -> Kind | None:
 
 def to_health(reply: Any) -> HealthCheck:
     return HealthCheck(_known(Health, reply.health, Health.OK), reply.message or '',
-                       reply.uptime_seconds or 0, tuple(reply.warnings or ()))
+                       reply.uptime_seconds or 0, tuple(reply.warnings or ()), reply.readable,
+                       reply.writable, reply.data_message or '')
 
 
 def to_cluster_map(reply: Any) -> ClusterMap:

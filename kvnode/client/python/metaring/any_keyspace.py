@@ -14,9 +14,11 @@ from typing import Any, TypeVar
 
 from . import keyspace
 from .admin import Consistency, KeyspaceInfo, Mode, parse_choice
+from .bulk import BulkWriter, Write
 from .errors import InvalidArgument, Stale
 from .eventual import EventualCall, EventualCaller
 from .keyspace import Item
+from .parallel import run_parts
 from .scan_pages import Scan
 from .session import Session
 from .siblings import Merge, Siblings, merged_value, siblings_of
@@ -124,6 +126,21 @@ class Keyspace(keyspace.Keyspace):
         return self._run(strong if context is None else None,
                          lambda call: call.delete(to_bytes(key, 'key'), _checked(context)),
                          consistency, timeout)
+
+    def _write_batch(self, writer: BulkWriter, batch: list[Write], timeout: float | None) -> None:
+        """Eventual writes have their own retry rules, so they run on threads, one at a time."""
+        def write_one(write: Write) -> tuple[()]:
+            def eventual(call: EventualCall) -> int:
+                if write.value is None:
+                    return call.delete(write.key, None)
+                request = ttypes.PutRequest(key=write.key, value=write.value, codec=write.codec)
+                return call.put(request, None)
+
+            write.result = self._run(None, eventual, None, timeout)
+            return ()
+
+        self._run(functools.partial(writer.write, batch), lambda _: run_parts(batch, write_one),
+                  None, timeout)
 
     def _scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         def eventual(call: EventualCall) -> tuple[list[Any], bool]:

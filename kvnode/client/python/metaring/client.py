@@ -10,18 +10,20 @@ import dataclasses
 import os
 import threading
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any
 
 from . import admin, fork
 from .any_keyspace import EventualOptions, Keyspace, Level
+from .bulk import BulkWriter
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
 from .errors import InvalidArgument
 from .eventual import EventualState
 from .keyspace import Item
 from .node_list import parse_entries
 from .node_set import Node, NodeSet, NodeSource, Route
+from .read_cache import ReadCache
 from .request_ids import RequestIds
 from .retry import Repeatable
 from .ring import REPLICAS_MAX
@@ -53,14 +55,19 @@ class Client:
                  timeout: float | None = None, insecure_plain_text: bool | None = None,
                  read_mode: admin.ReadMode | str | None = None, name: str = '',
                  certificate: str | None = None, consistency: Level = None,
-                 session: Session | None = None, merge: Merge | None = None) -> None:
+                 session: Session | None = None, merge: Merge | None = None,
+                 read_cache_bytes: int = 0, read_cache_ttl: float = 1.0) -> None:
         """`config` names a kvctl.toml (config.py); what is also given as an argument is taken from
         there instead. Without a file, and without endpoints or certificates, the file is that of
         METARING_CONFIG, else ~/.config/metaring/kvctl.toml. Names and lists (node_list.py) are
         looked up again when a node fails. `endpoints` may be a function: it is asked for the nodes
         now, and again when one fails. `read_mode` is that of all reads. `name`
         is for the nodes' logs. `certificate` is another name for `cert`. `consistency`, `session`
-        and `merge` are defaults for eventual keyspaces. InvalidArgument, NotFound."""
+        and `merge` are defaults for eventual keyspaces.
+
+        With `read_cache_bytes`, results of `get` in strong keyspaces are cached for
+        `read_cache_ttl` seconds. They may then be that much behind the writes of other clients, but
+        not behind this client's. InvalidArgument, NotFound."""
         if certificate is not None:
             if cert is not None:
                 raise InvalidArgument('cert and certificate are one argument; give only one')
@@ -84,6 +91,7 @@ class Client:
         self.timeout = chosen.deadline_ms / 1000
         self.read_mode = chosen.read_mode
         self.request_ids = RequestIds()
+        self.read_cache = ReadCache(read_cache_bytes, read_cache_ttl)
         shown = f'metaring-python {VERSION} {name}'.strip().encode('ascii', 'replace')
         self._nodes = NodeSet(chosen, shown[:_NAME_BYTES_MAX].decode(), source)
         self.eventual = EventualState(self._nodes)
@@ -153,6 +161,16 @@ class Client:
         return self.keyspace(keyspace).delete(key, timeout=timeout, consistency=consistency,
                                               context=context)
 
+    def put_many(self, keyspace: str, items: Mapping[Any, Text] | Iterable[tuple[Text, Text]], *,
+                 timeout: float | None = None) -> int:
+        """As Keyspace.put_many."""
+        return self.keyspace(keyspace).put_many(items, timeout=timeout)
+
+    def delete_many(self, keyspace: str, keys: Iterable[Text], *, timeout: float | None = None
+                    ) -> int:
+        """As Keyspace.delete_many."""
+        return self.keyspace(keyspace).delete_many(keys, timeout=timeout)
+
     def transact(self, keyspace: str, transaction: Transaction, *, timeout: float | None = None
                  ) -> TransactReply:
         """If every compare holds all is done, else nothing is and the reads are."""
@@ -167,9 +185,17 @@ class Client:
 
     # --- the node and the cluster ---
 
-    def health_check(self, *, timeout: float | None = None) -> admin.HealthCheck:
-        """How the node is that is asked now."""
-        return admin.to_health(self._read('health_check', ttypes.HealthCheckRequest(), timeout))
+    def health_check(self, *, timeout: float | None = None, check_data: bool = True
+                     ) -> admin.HealthCheck:
+        """The state of the node that answers, and with `check_data` of the whole cluster's data.
+        The result is false if that cannot be read and written, which takes up to five seconds to
+        find out."""
+        request = ttypes.HealthCheckRequest(check_data=check_data or None)
+        return admin.to_health(self._read('health_check', request, timeout))
+
+    def certificate_name(self) -> str:
+        """The name under which grants are given to this client; '' until a node has answered."""
+        return self._nodes.own_name
 
     def stats(self, *, timeout: float | None = None) -> dict[str, int]:
         """The node's counters, by name."""
@@ -211,7 +237,10 @@ class Client:
     def keyspace_drop(self, name: str, *, timeout: float | None = None) -> None:
         """And all that is in it. NotFound."""
         request = ttypes.KeyspaceDropRequest(name=name)
-        self.call('keyspace_drop', request, Repeatable.IF_NOT_BEGUN, timeout)
+        try:
+            self.call('keyspace_drop', request, Repeatable.IF_NOT_BEGUN, timeout)
+        finally:
+            self.read_cache.clear()
 
     def grant_set(self, client: str, keyspace: str, access: admin.Access | None, *,
                   timeout: float | None = None) -> None:
@@ -258,6 +287,10 @@ class Client:
                                  b'')
         items = reply.items or []
         return items, scan.went_on(step, items, None, bool(reply.cursor))
+
+    def bulk_writer(self, target: Any, method: str, timeout: float | None) -> BulkWriter:
+        """For the batches of one put_many or delete_many."""
+        return BulkWriter(self._nodes, self.request_ids, target, method, self.seconds(timeout))
 
     def compression_bytes_min(self, keyspace: str, timeout: float | None) -> int | None:
         """Asked once: a keyspace keeps it, and one of the same name that is made later can read

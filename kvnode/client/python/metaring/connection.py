@@ -1,31 +1,40 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One connection to one node: TLS 1.3, frames, one call at a time.
+"""One connection to one node: TLS 1.3, frames, one call or one pipeline at a time.
 
 How a call fails is an AttemptFailed, which says whether the node may have received it: a frame that
 was not written to its end was not.
+
+A node that is stopped, or whose machine is off, closes no connection. A call may therefore have a
+limit of `silence`, in seconds: after a third of it without a byte, `hello` is sent on the same
+connection, and the call times out if that gets no reply either. A slow request is not affected.
 """
 
 import ipaddress
 import logging
+import math
 import socket
 import ssl
 import struct
 import time
+from collections.abc import Callable
 from typing import Any
 
 from . import pem
-from .config import Config
+from .config import DEADLINE_MS_MAX, Config
 from .errors import (DeadlineExceeded, Error, ErrorCode, FormatMismatch, InvalidArgument,
                      PermissionDenied, TooBig, Unavailable, UnknownOutcome, Unsupported,
                      error_of)
 from .node_list import Endpoint
 from .protocol import FRAME_BYTES_MAX, DecodeError, decode_reply, encode_call
 from .retry import AttemptFailed
-from .wire.kv import Kv, constants
+from .wire.kv import Kv, constants, ttypes
 
 CONNECT_SECONDS_MAX = 5.0  # with handshake and greeting
 _CHUNK_BYTES = 64 << 10
 _WORDS_OF_ANOTHER_PROTOCOL = 256 << 20  # what a length over it most likely is
+_PROBE_SEQUENCE = 0  # calls begin at 1
+_PROBE = encode_call('hello', _PROBE_SEQUENCE, Kv.hello_args(request=ttypes.HelloRequest()))
+_PROBE_NAME = struct.pack('!i5si', 5, b'hello', _PROBE_SEQUENCE)  # follows the message type
 _log = logging.getLogger('metaring')
 
 
@@ -105,6 +114,8 @@ class Connection:
         self.endpoint = endpoint
         self.usable = True
         self._sequence = 0
+        self._unread = memoryview(b'')  # received, and not part of a returned frame yet
+        self._probing = False  # a `hello` for a sign of life has no reply yet
         deadline = min(deadline, time.monotonic() + CONNECT_SECONDS_MAX)
         try:
             plain = socket.create_connection(endpoint, timeout=_left(deadline))
@@ -159,29 +170,34 @@ class Connection:
             pass
         return False  # closed, or something that nobody asked for
 
-    def call(self, method: str, request: Any, deadline: float) -> Any:
+    def call(self, method: str, request: Any, deadline: float, silence: float | None = None
+             ) -> Any:
         """The reply struct; AttemptFailed."""
         self._sequence = self._sequence % 0x7fff_ffff + 1
         arguments = getattr(Kv, f'{method}_args')(request=request)
-        result = getattr(Kv, f'{method}_result')()
         try:
-            frame = encode_call(method, self._sequence, arguments)
+            message = encode_call(method, self._sequence, arguments)
         except InvalidArgument as error:
             raise AttemptFailed(error) from None
-        if len(frame) > FRAME_BYTES_MAX:
+        if len(message) > FRAME_BYTES_MAX:
             raise AttemptFailed(TooBig(f'{method}: the request exceeds {FRAME_BYTES_MAX} bytes'))
-        self.usable = False  # until the answer is there, however this ends
-        self._send(frame, deadline)
-        raw = self._receive(deadline)
-        self.usable = True
-        return self._answer(method, raw, result)
+        replies: list[bytes] = []
+        self.pipeline(_framed(message), 1, deadline, silence, replies.append)
+        return self.answer(method, self._sequence, replies[0])
 
-    def _send(self, frame: bytes, deadline: float) -> None:
-        data = memoryview(struct.pack('!I', len(frame)) + frame)
+    def pipeline(self, frames: bytes, count: int, deadline: float, silence: float | None,
+                 take: Callable[[bytes], None]) -> None:
+        """Sends `count` frames, then gives each reply to `take`, in the order of their arrival.
+        AttemptFailed, whose `maybe_done` is about the last frame."""
+        self.usable = False  # until all replies are there, however this ends
+        self._send(frames, deadline, silence)
+        for _ in range(count):
+            take(self._receive(deadline, silence))
+        self.usable = not self._probing and not self._unread
+
+    def _send(self, frames: bytes, deadline: float, silence: float | None) -> None:
         try:
-            while data:
-                self._socket.settimeout(_left(deadline))
-                data = data[self._socket.send(data[:_CHUNK_BYTES]):]
+            self._send_bytes(frames, deadline, silence)
         except TimeoutError as error:
             self.close()
             raise AttemptFailed(DeadlineExceeded('timed out sending the request')) from error
@@ -189,25 +205,36 @@ class Connection:
             self.close()
             raise _failed_connecting(self.endpoint, error) from error
 
-    def _receive(self, deadline: float) -> bytes:
+    def _send_bytes(self, frames: bytes, deadline: float, silence: float | None) -> None:
+        data = memoryview(frames)
+        while data:
+            self._socket.settimeout(min(_left(deadline), silence or math.inf))
+            data = data[self._socket.send(data[:_CHUNK_BYTES]):]
+
+    def _receive(self, deadline: float, silence: float | None) -> bytes:
         try:
-            size, = struct.unpack('!I', self._receive_bytes(4, deadline))
-            if size > _WORDS_OF_ANOTHER_PROTOCOL:
-                raise DecodeError(f'a frame of {size} bytes')
-            if size > FRAME_BYTES_MAX:
-                self.close()
-                raise AttemptFailed(TooBig(f'{self.endpoint}: reply too large: {size} bytes'),
-                                    maybe_done=True)
-            return self._receive_bytes(size, deadline)
+            raw = self._receive_frame(deadline, silence)
+            while self._probing and raw.startswith(_PROBE_NAME, 4):
+                self._probing = False
+                raw = self._receive_frame(deadline, silence)
+            return raw
         except TimeoutError as error:
             self.close()
             raise AttemptFailed(DeadlineExceeded(f'{self.endpoint}: the reply timed out'),
                                 maybe_done=True) from error
-        except DecodeError as error:
-            raise self._garbage(error) from error
         except OSError as error:
             self.close()
             raise self._broken(error) from error
+
+    def _receive_frame(self, deadline: float, silence: float | None) -> bytes:
+        size = int.from_bytes(self._receive_bytes(4, deadline, silence), 'big')
+        if size > _WORDS_OF_ANOTHER_PROTOCOL:
+            raise self.garbage(f'a frame of {size} bytes')
+        if size > FRAME_BYTES_MAX:
+            self.close()
+            raise AttemptFailed(TooBig(f'{self.endpoint}: reply too large: {size} bytes'),
+                                maybe_done=True)
+        return self._receive_bytes(size, deadline, silence)
 
     def _broken(self, error: OSError) -> AttemptFailed:
         failure = _failed_connecting(self.endpoint, error)
@@ -217,22 +244,38 @@ class Connection:
         failure.maybe_done = True
         return failure
 
-    def _receive_bytes(self, count: int, deadline: float) -> bytes:
-        data = bytearray(count)
-        view = memoryview(data)
-        while view:
-            self._socket.settimeout(_left(deadline))
-            got = self._socket.recv_into(view)
-            if got == 0:
+    def _receive_bytes(self, count: int, deadline: float, silence: float | None) -> bytes:
+        data = bytearray()
+        while len(self._unread) < count:
+            data += self._unread
+            count -= len(self._unread)
+            self._unread = memoryview(self._receive_some(deadline, silence))
+            if not self._unread:
                 raise ConnectionResetError('closed by the peer')
-            view = view[got:]
+        data += self._unread[:count]
+        self._unread = self._unread[count:]
         return bytes(data)
 
-    def _answer(self, method: str, raw: bytes, result: Any) -> Any:
+    def _receive_some(self, deadline: float, silence: float | None) -> bytes:
+        wait = silence or math.inf
+        if silence is not None and not self._probing:
+            self._socket.settimeout(min(_left(deadline), silence / 3))
+            try:
+                return self._socket.recv(_CHUNK_BYTES)
+            except TimeoutError:
+                wait -= silence / 3
+            self._probing = True
+            self._send_bytes(_framed(_PROBE), deadline, wait)
+        self._socket.settimeout(min(_left(deadline), wait))
+        return self._socket.recv(_CHUNK_BYTES)
+
+    def answer(self, method: str, sequence: int, raw: bytes) -> Any:
+        """The reply struct in the message `raw`; AttemptFailed."""
+        result = getattr(Kv, f'{method}_result')()
         try:
-            error = decode_reply(raw, method, self._sequence, result)
+            error = decode_reply(raw, method, sequence, result)
         except DecodeError as wrong:
-            raise self._garbage(wrong) from wrong
+            raise self.garbage(str(wrong)) from wrong
         if error is not None:
             raise _failed_by_thrift(error)
         if result.error is not None:
@@ -245,18 +288,28 @@ class Connection:
             raise AttemptFailed(error, elsewhere=error.code is ErrorCode.UNAVAILABLE, said=True,
                                 maybe_done=can_be_settled)
         if result.success is None:
-            raise self._garbage(DecodeError('the reply is empty'))
+            raise self.garbage('the reply is empty')
         return result.success
 
-    def _garbage(self, error: DecodeError) -> AttemptFailed:
+    def garbage(self, why: str) -> AttemptFailed:
+        """Closes the connection after an invalid reply, and returns the failure."""
         self.close()
-        return AttemptFailed(UnknownOutcome(f'{self.endpoint}: invalid reply: {error}'),
+        return AttemptFailed(UnknownOutcome(f'{self.endpoint}: invalid reply: {why}'),
                              maybe_done=True)
 
 
 def _failed_by_thrift(error: Error) -> AttemptFailed:
     return AttemptFailed(error, maybe_done=error.code is ErrorCode.INTERNAL,
                          elsewhere=error.code is ErrorCode.UNSUPPORTED)
+
+
+def _framed(message: bytes) -> bytes:
+    return struct.pack('!I', len(message)) + message
+
+
+def milliseconds(seconds: float) -> int:
+    """As a valid `deadline_ms`."""
+    return min(max(math.ceil(seconds * 1000), 1), DEADLINE_MS_MAX)
 
 
 def _left(deadline: float) -> float:

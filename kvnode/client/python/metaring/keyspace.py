@@ -8,12 +8,14 @@ UnknownOutcome from each that writes.
 """
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from . import compression
 from .admin import ReadMode
-from .errors import Corrupt, InvalidArgument
+from .bulk import BulkWriter, Write, batches
+from .errors import Corrupt, InvalidArgument, ReadOnly
+from .read_cache import ReadCache
 from .request_ids import RequestIds
 from .retry import Repeatable
 from .scan_pages import Scan
@@ -40,6 +42,7 @@ class Caller(Protocol):
 
     request_ids: RequestIds
     read_mode: ReadMode | None
+    read_cache: ReadCache
 
     def call_by_key(self, method: str, request: Any, repeatable: Repeatable,
                     timeout: float | None, key: bytes) -> Any:
@@ -50,6 +53,9 @@ class Caller(Protocol):
 
     def scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         """The next items of the scan, and whether there are more."""
+
+    def bulk_writer(self, target: Any, method: str, timeout: float | None) -> BulkWriter:
+        """For the batches of one put_many or delete_many."""
 
     def compression_bytes_min(self, keyspace: str, timeout: float | None) -> int | None:
         """From which size on its values are compressed; None: never."""
@@ -71,7 +77,13 @@ class Keyspace:
     def get_record(self, key: Text, *, timeout: float | None = None) -> Record | None:
         """The value with its version, which Transaction.require_version compares."""
         request = ttypes.GetRequest(target=self._target(True), key=to_bytes(key, 'key'))
-        return _record(self._read('get', request, timeout, request.key).record)
+
+        def read() -> Record | None:
+            return _record(self._read('get', request, timeout, request.key).record)
+
+        if self._checkpoint is not None:
+            return read()
+        return self._caller.read_cache.get(self.name, request.key, read)
 
     def multi_get(self, keys: Sequence[Text], *, timeout: float | None = None
                   ) -> list[bytes | None]:
@@ -124,6 +136,30 @@ class Keyspace:
         """Whether there was such a key."""
         request = ttypes.DeleteRequest(target=self._target(), key=to_bytes(key, 'key'))
         return bool(self._write('delete_key', request, timeout, request.key).existed)
+
+    def put_many(self, items: Mapping[Any, Text] | Iterable[tuple[Text, Text]], *,
+                 timeout: float | None = None) -> int:
+        """Stores many keys much faster than a loop of `put`, and returns their number. `items` may
+        be a generator of any length. A key that occurs twice keeps its last value.
+
+        It is not atomic: after any exception, some of the items may be stored. `timeout` is how
+        long it may go without progress."""
+        def to_write(item: Any) -> Write:
+            if not isinstance(item, (tuple, list)) or len(item) != 2:
+                raise InvalidArgument('items must be a mapping, or pairs of key and value')
+            value = bounded(to_bytes(item[1], 'value'))
+            return Write(to_bytes(item[0], 'key'), *self._encode(value, timeout))
+
+        pairs = items.items() if isinstance(items, Mapping) else items
+        return sum(len(batch) for batch in self._write_many('put', map(to_write, pairs), timeout))
+
+    def delete_many(self, keys: Iterable[Text], *, timeout: float | None = None) -> int:
+        """Deletes keys as `put_many` stores them, and returns how many existed."""
+        if isinstance(keys, (str, bytes)):
+            raise InvalidArgument('keys must be an iterable of keys, not a single str or bytes')
+        writes = (Write(to_bytes(key, 'key')) for key in keys)
+        return sum(bool(write.result) for batch in self._write_many('delete_key', writes, timeout)
+                   for write in batch)
 
     def transact(self, transaction: Transaction, *, timeout: float | None = None
                  ) -> TransactReply:
@@ -186,7 +222,30 @@ class Keyspace:
 
     def _write(self, method: str, request: Any, timeout: float | None, key: bytes) -> Any:
         with self._caller.request_ids.one() as request.request_id:
-            return self._caller.call_by_key(method, request, Repeatable.UNDER_ONE_ID, timeout, key)
+            try:
+                return self._caller.call_by_key(method, request, Repeatable.UNDER_ONE_ID, timeout,
+                                                key)
+            finally:
+                changed = (op.key for op in request.then_ops) if method == 'transact' else (key,)
+                self._caller.read_cache.drop(self.name, changed)
+
+    def _write_many(self, method: str, writes: Iterable[Write], timeout: float | None
+                    ) -> Iterator[list[Write]]:
+        """Yields each batch when it is done."""
+        if self._checkpoint is not None:
+            raise ReadOnly('a checkpoint is read-only')
+        if not isinstance(self.name, str):
+            raise InvalidArgument(f'keyspace must be a str, not {type(self.name).__name__}')
+        writer = self._caller.bulk_writer(self._target(), method, timeout)
+        for batch in batches(writes):
+            try:
+                self._write_batch(writer, batch, timeout)
+            finally:
+                self._caller.read_cache.drop(self.name, (write.key for write in batch))
+            yield batch
+
+    def _write_batch(self, writer: BulkWriter, batch: list[Write], timeout: float | None) -> None:
+        writer.write(batch)
 
     def _encode(self, value: bytes, timeout: float | None) -> tuple[bytes, int | None]:
         if not compression.CAN_COMPRESS or len(value) < _COMPRESSED_BYTES_MIN:

@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import fork
-from .config import DEADLINE_MS_MAX, Config
-from .connection import Connection, check_hello, tls_context
+from .config import Config
+from .connection import Connection, check_hello, milliseconds, tls_context
 from .errors import (Cancelled, DeadlineExceeded, Error, ErrorCode, Unavailable, UnknownOutcome,
                      Unsupported)
 from .node_list import (Endpoint, Entry, find_nodes, may_change, parse_entries, read_nodes)
@@ -39,9 +39,14 @@ _ATTEMPT_SECONDS_MIN = 2.0
 # write waits for longer than the window of its stamp (eventual_writes.py).
 _EVENTUAL_PATIENCE_SECONDS = {'get': 0.2, 'multi_get': 0.5, 'scan': 1.0, 'put': 1.5,
                               'delete_key': 1.5}
+# A node that gives no sign of life for so long is left for another. The limit doubles each time
+# within one call, so that a slow network still gets the call through.
+_SILENCE_SECONDS = 1.0
 _log = logging.getLogger('metaring')
 Node = str | tuple[str, int]
 NodeSource = Callable[[], Iterable[Node]]
+# What one attempt does on a connection, given the attempt's end and its limit of silence.
+Exchange = Callable[[Connection, float, float | None], Any]
 
 
 @dataclasses.dataclass
@@ -57,6 +62,7 @@ class Route:
     tried: list[Endpoint] = dataclasses.field(default_factory=list)  # since the last wait
     asked: Endpoint | None = None  # that the last node has named
     patience: float | None = None  # seconds for one node, while others have not been silent
+    silences: int = 0  # attempts that timed out
 
 
 class Elsewhere(Exception):
@@ -93,6 +99,7 @@ class NodeSet:
         self._preferred = 0
         self._idle: list[Connection] = []
         self._cluster_id = config.cluster_id
+        self.own_name = ''  # who the nodes take this client for, once one has answered
         fork.register(self)
 
     def reset_after_fork(self) -> None:
@@ -128,23 +135,38 @@ class NodeSet:
             connection.close()
 
     def call(self, method: str, request: Any, repeatable: Repeatable, seconds: float,
-             route: Route | None = None) -> Any:
+             route: Route | None = None, maybe_done: bool = False) -> Any:
         """The reply struct, within `seconds`, retries included; Error. With a route that is `once`
-        also Elsewhere."""
+        also Elsewhere. `maybe_done`: the caller has sent this write before."""
         fork.check()
         began = time.monotonic()
         deadline = began + seconds
         route = route or Route()
-        retry = Retry(repeatable, began, deadline)
+        retry = Retry(repeatable, began, deadline, maybe_done)
+        exchange = _one_call(method, request)
+        patience = route.patience
+        if getattr(getattr(request, 'target', None), 'consistency', None) is not None:
+            patience = _EVENTUAL_PATIENCE_SECONDS.get(method)
         while True:
             if self._closed.is_set():
                 raise retry.final(Cancelled('the client is closed'))
             try:
-                return self._attempt(method, request, deadline, route, repeatable)
+                return self._attempt(exchange, deadline, route, repeatable, patience)
             except AttemptFailed as failure:
                 self._note_failure(failure, route)
                 wait = self._judge(retry, failure, route)
             self._closed.wait(wait)
+
+    def try_once(self, node: Endpoint | None, exchange: Exchange, deadline: float) -> None:
+        """One attempt of writes with request ids, at `node` (None: any). A failure only affects
+        which nodes are asked later; the caller repeats what got no reply."""
+        if self._closed.is_set():
+            return
+        route = Route(keyspace=True, node=node)
+        try:
+            self._attempt(exchange, deadline, route, Repeatable.UNDER_ONE_ID)
+        except AttemptFailed as failure:
+            self._note_failure(failure, route)
 
     def _judge(self, retry: Retry, failure: AttemptFailed, route: Route) -> float:
         if route.once and (failure.error.code is ErrorCode.UNAVAILABLE or (
@@ -177,29 +199,38 @@ class NodeSet:
         # That an answer is too large is not the node's fault.
         elif failure.elsewhere or (failure.maybe_done
                                    and failure.error.code is not ErrorCode.TOO_BIG):
-            self._note_down(node)
+            timed_out = isinstance(failure.__cause__, TimeoutError)
+            self._note_down(node, timed_out)
             self._avoid(node)
-            if isinstance(failure.__cause__, TimeoutError):
+            if timed_out:
                 self._silent.add(node)
+                route.silences += 1
             if route.keyspace:
                 self.router.note_down(route.place, node)
 
-    def _attempt(self, method: str, request: Any, deadline: float, route: Route,
-                 repeatable: Repeatable) -> Any:
+    def _attempt(self, exchange: Exchange, deadline: float, route: Route, repeatable: Repeatable,
+                 patience: float | None = None) -> Any:
+        if not self._looked_up:
+            self._looked_up = True
+            self._ask_source()
         if not self._slots.acquire(timeout=max(deadline - time.monotonic(), 0)):
             raise AttemptFailed(DeadlineExceeded('timed out waiting for a free connection'))
         try:
             endpoint, first_choice = self._choose(route)
             end = self._attempt_end(deadline, route, repeatable)
-            end = min(end, time.monotonic() + self._patience(method, request, route, endpoint))
-            connection = self._take_by(endpoint, end, deadline)
+            end = min(end, time.monotonic() + self._patience(patience, endpoint))
+            silence = self._silence_max(endpoint, route, patience)
+            connection = self._take(endpoint, deadline, end, silence)
             try:
-                set_deadline(request, end - time.monotonic())
-                reply = connection.call(method, request, end)
+                may_leave = repeatable is not Repeatable.IF_NOT_BEGUN
+                reply = exchange(connection, end, silence if may_leave else None)
             except AttemptFailed as failure:
                 failure.node = connection.endpoint
-                if failure.error.code is ErrorCode.DEADLINE_EXCEEDED and end < deadline:
+                left_early = not failure.said and time.monotonic() < deadline
+                if failure.error.code is ErrorCode.DEADLINE_EXCEEDED and (
+                        end < deadline or left_early):
                     failure.silent = failure.maybe_done
+                    failure.elsewhere = left_early and not failure.maybe_done
                     kind = UnknownOutcome if failure.maybe_done else Unavailable
                     failure.error = kind(failure.error.message)
                 raise
@@ -213,19 +244,7 @@ class NodeSet:
             self.router.note_leads(route.place, connection.endpoint)
         return reply
 
-    def _take_by(self, endpoint: Endpoint | None, end: float, deadline: float) -> Connection:
-        try:
-            return self._take(endpoint, end)
-        except AttemptFailed as failure:
-            # The attempt has run out of time, but the call has not.
-            if failure.error.code is ErrorCode.DEADLINE_EXCEEDED and end < deadline:
-                failure.error = Unavailable(failure.error.message)
-            raise
-
-    def _patience(self, method: str, request: Any, route: Route, node: Endpoint | None) -> float:
-        patience = route.patience
-        if getattr(getattr(request, 'target', None), 'consistency', None) is not None:
-            patience = _EVENTUAL_PATIENCE_SECONDS.get(method)
+    def _patience(self, patience: float | None, node: Endpoint | None) -> float:
         if patience is None or node in self._silent or len(self._silent) + 1 >= len(self._nodes()):
             return math.inf
         return patience
@@ -235,6 +254,14 @@ class NodeSet:
             return deadline
         now = time.monotonic()
         return min(deadline, now + max((deadline - now) / 3, _ATTEMPT_SECONDS_MIN))
+
+    def _silence_max(self, endpoint: Endpoint | None, route: Route, patience: float | None
+                     ) -> float | None:
+        """None: there is no other node to turn to."""
+        nodes = self._nodes()
+        if len(nodes) == 1 and endpoint in (None, nodes[0]):
+            return None
+        return max(_SILENCE_SECONDS * (1 << min(route.silences, 12)), patience or 0)
 
     # --- which node ---
 
@@ -275,9 +302,11 @@ class NodeSet:
         until, _ = self._down.get(node, (0.0, 0.0))
         return until > time.monotonic()
 
-    def _note_down(self, node: Endpoint) -> None:
+    def _note_down(self, node: Endpoint, timed_out: bool = False) -> None:
         _, hold = self._down.get(node, (0.0, 0.0))
-        hold = min(max(hold * 2, _DOWN_SECONDS_MIN), _DOWN_SECONDS_MAX)
+        # The others name a silent leader until they have elected another.
+        least = _SILENCE_SECONDS if timed_out else _DOWN_SECONDS_MIN
+        hold = min(max(hold * 2, least), _DOWN_SECONDS_MAX)
         self._down[node] = time.monotonic() + hold, hold
 
     # --- the map ---
@@ -291,8 +320,8 @@ class NodeSet:
         ring = None
         deadline = time.monotonic() + min(seconds, _FETCH_SECONDS)
         try:
-            reply = self._attempt('cluster_map', ttypes.ClusterMapRequest(), deadline, Route(),
-                                  Repeatable.ALWAYS)
+            reply = self._attempt(_one_call('cluster_map', ttypes.ClusterMapRequest()), deadline,
+                                  Route(), Repeatable.ALWAYS)
             ring = Ring(reply)
         except AttemptFailed as failure:
             _log.debug('cannot fetch the cluster map: %s', failure.error)
@@ -333,10 +362,8 @@ class NodeSet:
         """All that are known."""
         return self._nodes()
 
-    def _take(self, wanted: Endpoint | None, deadline: float) -> Connection:
-        if not self._looked_up:
-            self._looked_up = True
-            self._ask_source()
+    def _take(self, wanted: Endpoint | None, deadline: float, end: float, silence: float | None
+              ) -> Connection:
         while True:
             with self._lock:
                 endpoint = wanted or self._endpoints[self._preferred]
@@ -344,19 +371,20 @@ class NodeSet:
                 at = next((i for i, each in enumerate(self._idle) if each.endpoint == endpoint), -1)
                 connection = self._idle.pop(at) if at >= 0 else None
             if connection is None:
-                return self._connect(endpoint, deadline)
+                connect_by = min(end, time.monotonic() + (silence or math.inf))
+                return self._connect(endpoint, deadline, connect_by)
             if connection.alive():
                 return connection
             connection.close()
             self._ask_source()  # that node has been restarted, or is gone
 
-    def _connect(self, endpoint: Endpoint, deadline: float) -> Connection:
+    def _connect(self, endpoint: Endpoint, deadline: float, connect_by: float) -> Connection:
         with self._lock:
             context = self._context
         try:
-            connection = Connection(endpoint, self._config, context, deadline)
+            connection = Connection(endpoint, self._config, context, connect_by)
             try:
-                self._greet(connection, deadline)
+                self._greet(connection, connect_by)
             except AttemptFailed:
                 connection.close()
                 raise
@@ -384,6 +412,7 @@ class NodeSet:
         check_hello(reply, connection.endpoint, cluster_id)
         with self._lock:
             self._cluster_id = self._cluster_id or reply.cluster_id
+            self.own_name = reply.peer_name or ''
             if reply.node_id and len(self._met) < _NODES_MAX:
                 self._met[reply.node_id] = connection.endpoint
 
@@ -423,6 +452,13 @@ class NodeSet:
             self._know(fresh)
 
 
+def _one_call(method: str, request: Any) -> Exchange:
+    def exchange(connection: Connection, end: float, silence: float | None) -> Any:
+        set_deadline(request, end - time.monotonic())
+        return connection.call(method, request, end, silence)
+    return exchange
+
+
 def greeting_refused(error: Error) -> Error:
     """What it means for the calls that wait for it: they were not sent, so it is never what would
     leave their outcome open, nor is it their own fault."""
@@ -439,4 +475,4 @@ def set_deadline(request: Any, seconds: float) -> None:
     target = getattr(request, 'target', None)
     holder = request if target is None and hasattr(request, 'deadline_ms') else target
     if holder is not None:
-        holder.deadline_ms = min(max(math.ceil(seconds * 1000), 1), DEADLINE_MS_MAX)
+        holder.deadline_ms = milliseconds(seconds)

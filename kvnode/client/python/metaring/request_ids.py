@@ -19,7 +19,7 @@ from .errors import Busy
 from .wire.kv import ttypes
 
 OUTCOMES_PER_CLIENT_MAX = 256
-LANES_MAX = 64
+LANES_MAX = 256  # enough for the bulk writes of 64 threads
 
 
 class _Lane:
@@ -55,18 +55,29 @@ class RequestIds:
     def one(self) -> Iterator[Any]:
         """A RequestId for one write and its retries, which end with the block. Busy when all lanes
         are full."""
+        with self.many(1) as (request_id,):
+            yield ttypes.RequestId(*request_id)
+
+    @contextlib.contextmanager
+    def many(self, count: int) -> Iterator[list[tuple[int, int, int]]]:
+        """The same for several writes; each id as client, sequence and lowest_outstanding."""
         fork.check()
-        with self._lock:
-            lane = self._free_lane()
-            sequence = lane.next
-            lane.next += 1
-            request_id = ttypes.RequestId(client=lane.client, sequence=sequence,
-                                          lowest_outstanding=lane.lowest)
+        taken: list[tuple[_Lane, range]] = []
+        ids: list[tuple[int, int, int]] = []
         try:
-            yield request_id
+            with self._lock:
+                while len(ids) < count:
+                    lane = self._free_lane()
+                    end = min(lane.next + count - len(ids), lane.lowest + OUTCOMES_PER_CLIENT_MAX)
+                    sequences, lane.next = range(lane.next, end), end
+                    taken.append((lane, sequences))
+                    ids += [(lane.client, sequence, lane.lowest) for sequence in sequences]
+            yield ids
         finally:
             with self._lock:
-                lane.end(sequence)
+                for lane, sequences in taken:
+                    for sequence in sequences:
+                        lane.end(sequence)
 
     def _free_lane(self) -> _Lane:
         for lane in self._lanes:

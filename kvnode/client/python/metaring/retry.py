@@ -50,11 +50,13 @@ class AttemptFailed(Exception):
 class Retry:
     """One request. One caller. Times are of time.monotonic()."""
 
-    def __init__(self, repeatable: Repeatable, began: float, deadline: float) -> None:
+    def __init__(self, repeatable: Repeatable, began: float, deadline: float,
+                 maybe_done: bool = False) -> None:
         self._repeatable = repeatable
         self._began = began
         self._deadline = deadline
         self._attempts = 0
+        self.timeouts = 0  # attempts that a node did not answer in time
         self._this_round = 0  # nodes that were of no use since the last wait
         self._redirects = 0  # since the last wait
         self._wrong: set[Any] = set()  # nodes that will not do, as far as is known
@@ -62,7 +64,7 @@ class Retry:
         self._silent = False  # the last attempt was
         self._unmet: Error | None = None  # a coordinator found too few replicas for the level
         self._backoff = 0.0
-        self._maybe_done = False  # some attempt may have been; then stays
+        self._maybe_done = maybe_done  # some attempt may have been; then stays
 
     def wait_after(self, failure: AttemptFailed, now: float, nodes: Collection[Any],
                    round_size: int | None = None) -> float:
@@ -70,6 +72,7 @@ class Retry:
         none. `nodes`: those that there are to turn to; `round_size`: how many of them before a
         wait, None: all."""
         self._attempts += 1
+        self.timeouts += isinstance(failure.__cause__, TimeoutError)
         self._note_node(failure)
         if failure.maybe_done and self._repeatable is not Repeatable.ALWAYS:
             self._maybe_done = True

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reads of many slots, split by the nodes that lead them: the rule of
-kvnode/client/remote/slot_reads.h, one request after the other.
+kvnode/client/remote/slot_reads.h. The nodes are asked in parallel.
 
 A node answers for all slots that it is asked for, or for none: then it says who leads the first
 that it does not lead. They are asked of that one, and when that does not lead them all either they
@@ -17,6 +17,7 @@ from .admin import KeyspaceInfo, Placement
 from .node_list import Endpoint
 from .errors import Corrupt, DeadlineExceeded, InvalidArgument, TooBig
 from .node_set import Elsewhere, NodeSet, Route
+from .parallel import run_parts
 from .retry import Repeatable, Retry
 from .ring import Ring
 from .router import Place, place_in
@@ -28,7 +29,8 @@ _VALUES_BYTES_MAX = 16 << 20
 _MORE_RECORDS = 16  # above a part's share of a page: keys are not spread quite evenly
 
 Slots = list[int]
-# Asks for these slots (None: for everything) by that route, within so many seconds.
+# Asks for these slots (None: for everything) by that route, within so many seconds. It runs on
+# several threads at once.
 Ask = Callable[[Slots | None, Route, float], None]
 
 
@@ -57,21 +59,21 @@ class SlotReads:
 
     def run(self, slots_in: Callable[[Ring, KeyspaceInfo], Slots], ask: Ask) -> None:
         """`slots_in` says what is read; nothing: one request is for everything. Error."""
-        todo = [_Part(None, Retry(Repeatable.ALWAYS, self._began, self._deadline))]
-        while todo:
-            part = todo.pop()
+        def read(part: _Part) -> list[_Part]:
             if part.slots is None and (parts := self._first_plan(slots_in, part.retry)):
-                todo += parts
-                continue
+                run_parts(parts, read)
+                return []
             left = self._deadline - time.monotonic()
             if left <= 0:
                 raise part.retry.final(DeadlineExceeded('the request timed out'))
             try:
                 ask(None if part.slots is None else sorted(part.slots), self._route(part), left)
             except Elsewhere as failed:
-                todo += self._plan_after(part, failed)
-            else:
-                self._learn(part)
+                return self._plan_after(part, failed)
+            self._learn(part)
+            return []
+
+        run_parts([_Part(None, Retry(Repeatable.ALWAYS, self._began, self._deadline))], read)
 
     def _first_plan(self, slots_in: Callable[[Ring, KeyspaceInfo], Slots], retry: Retry
                     ) -> list[_Part]:
@@ -89,7 +91,8 @@ class SlotReads:
     def _route(self, part: _Part) -> Route:
         if part.slots is not None and len(part.slots) == 1:
             return Route(self._place(part.slots[0]), self._any_replica, keyspace=True)
-        return Route(None, self._any_replica, keyspace=True, node=part.node, once=True)
+        return Route(None, self._any_replica, keyspace=True, node=part.node, once=True,
+                     silences=part.retry.timeouts)
 
     def _grouped(self, slots: Slots, retry: Retry, replanned: bool) -> list[_Part]:
         ring, info = self._ring, self._info
@@ -144,7 +147,8 @@ def multi_get(nodes: NodeSet, reads: SlotReads, request: Any) -> list[Any]:
     def ask(slots: Slots | None, route: Route, seconds: float) -> None:
         wanted = range(len(keys)) if slots is None else [
             at for slot in slots for at in by_slot[slot]]
-        part = ttypes.MultiGetRequest(target=request.target, keys=[keys[at] for at in wanted])
+        part = ttypes.MultiGetRequest(target=copy.copy(request.target),
+                                      keys=[keys[at] for at in wanted])
         reply = nodes.call('multi_get', part, Repeatable.ALWAYS, seconds, route)
         records = reply.records or []
         if len(records) != len(wanted):
@@ -163,8 +167,9 @@ def multi_get(nodes: NodeSet, reads: SlotReads, request: Any) -> list[Any]:
 def scan_request(request: Any, step: Step) -> Any:
     """`request` for that step."""
     return ttypes.ScanRequest(
-        target=request.target, start_key=step.start, end_key=step.end or None, limit=request.limit,
-        cursor=step.cursor, keys_only=request.keys_only, keep_damaged=request.keep_damaged)
+        target=copy.copy(request.target), start_key=step.start, end_key=step.end or None,
+        limit=request.limit, cursor=step.cursor, keys_only=request.keys_only,
+        keep_damaged=request.keep_damaged)
 
 
 def scan_page(nodes: NodeSet, reads: SlotReads, request: Any, scan: Scan

@@ -244,5 +244,24 @@ TEST(RemoteTls, WorksWithCertificatesAndReloadsThem) {
   EXPECT_EQ(cluster->nodes().hello()->own_role, "admin");
 }
 
+TEST(RemoteTls, ANewConnectionUsesReplacedCertificateFiles) {
+  const rpc::Pki pki;
+  pki.Issue("node", rpc::Role::kNode);
+  pki.Issue("client", rpc::Role::kClient);
+  TestNode::Options node_options;
+  node_options.tls = pki.OptionsOf("node");
+  const TestNode node(node_options);
+  RemoteOptions options = ClientOptions({node.endpoint()});
+  options.nodes.tls = pki.OptionsOf("client");
+  const auto cluster = *RemoteCluster::Open(options);
+  ASSERT_EQ(cluster->Connect(std::chrono::seconds(30))->own_role, "client");
+  pki.Issue("client", rpc::Role::kAdmin);
+  EXPECT_EQ(cluster->Connect(std::chrono::seconds(30))->own_role, "client");
+  const auto channel = cluster->nodes().PickChannel().channel;
+  channel->Disconnect();
+  while (channel->connected()) std::this_thread::yield();
+  EXPECT_EQ(cluster->Connect(std::chrono::seconds(30))->own_role, "admin");
+}
+
 }  // namespace
 }  // namespace metaring::client
