@@ -165,7 +165,8 @@ class Forwarding(ForwardingTest):
         peer = self.stock(node, 'node-2')
         self.assertEqual(self.refusal(peer.get, get(b'k')).code, Code.PERMISSION_DENIED)
         target = ttypes.Target(keyspace='ks', caller=ttypes.Caller(2, 'client', 'nobody'))
-        self.assertIn('"nobody" may not call get', self.refusal(peer.get, get(b'k', target)).message)
+        error = self.refusal(peer.get, get(b'k', target))
+        self.assertIn('"nobody" may not call get', error.message)
 
     def test_admin_requests_through_each_node(self):
         self.admin.grant_set('owner', '*', metaring.Access.ADMIN)

@@ -130,7 +130,8 @@ class Refusals(FaultTest):
                 continue
             with self.subTest(name=name), self.assertRaises(metaring.Error) as caught:
                 self.client(self.node(refusal(code, 'why'))).keyspace_drop('ks')
-            self.assertEqual((caught.exception.code.name, caught.exception.message), (name, 'why'))
+            self.assertEqual((caught.exception.code, caught.exception.message),
+                             (metaring.ErrorCode[name], 'why'))
         with self.assertRaises(metaring.Internal):
             self.client(self.node(refusal(4711))).keyspace_drop('ks')
 

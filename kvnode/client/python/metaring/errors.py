@@ -22,6 +22,7 @@ class ErrorCode(enum.IntEnum):
     NAME_TOO_LONG = 9
     TOO_MANY_LINKS = 10
     NO_DATA = 11
+    NO_XATTR = 11  # its name in thrift/kv.thrift
     OUT_OF_RANGE = 12
     TOO_BIG = 13
     FILE_TOO_BIG = 14
