@@ -42,6 +42,17 @@ enum class Plant : uint8_t {
   kGrantOnLockedKey,      // a lease is granted on a key that a prepared transaction will write
   kSessionExpiresEarly,   // a leader ends a session that its client still relies on
   kOldLeadersGrantKept,   // a client accepts a grant that its reclaim has already left out
+  // Eventual keyspaces (tests/sim/eventual/plants_test.cc).
+  kReplyBeforeSync,    // a replica acknowledges records that are not on its disk
+  kQuorumTooSmall,     // half of the replicas count as a quorum
+  kNextSetIgnored,     // while a slot moves, only the old replicas count
+  kPurgeUnconfirmed,   // a tombstone is purged although a replica has not confirmed it
+  kPurgeUnfenced,      // records that were sent before a purge are accepted after it
+  kStraysIgnored,      // tombstones are purged while a former replica still holds the slot
+  kEmptyReplicaRead,   // a replica that lost its disk serves reads at once
+  kErasedUndelivered,  // a former replica erases its slot without handing it over
+  kRetryRestamped,     // a retry gets a new stamp
+  kContextIgnored,     // a write replaces siblings that its client has not seen
 };
 
 #ifdef METARING_PLANTS
