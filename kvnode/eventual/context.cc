@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/context.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/plant.h"
+
+namespace metaring::eventual {
+namespace {
+
+uint64_t Micros(int64_t millis) {
+  return static_cast<uint64_t>(millis) * 1'000;
+}
+
+}  // namespace
+
+Context::Context(const Parts& parts, const Options& settings)
+    : self(parts.self),
+      options(settings),
+      host(parts.host),
+      clock(parts.clock),
+      stamps(Micros(settings.skew_max_ms)),
+      journal(parts.log, parts.store, parts.host),
+      replicas(journal, counters, parts.seed),
+      exchange(parts, counters) {}
+
+Result<const KeyspaceLayout*> Context::FindKeyspace(KeyspaceId keyspace) const {
+  if (const KeyspaceLayout* found = layout ? layout->Find(keyspace) : nullptr) return found;
+  if (layout && layout->IsDropped(keyspace)) {
+    return Fail(ErrorCode::kNotFound,
+                fmt::format("there is no eventual keyspace with id {}", keyspace.value()));
+  }
+  return Fail(ErrorCode::kUnavailable,
+              "this node has not received the current cluster map yet; try again");
+}
+
+SlotHead Context::HeadOf(Scope scope) {
+  const SlotReplicas& sets = *layout->Find(scope);
+  SlotHead head{.scope = scope, .epoch = layout->epoch(), .fingerprint = sets.fingerprint};
+  if (sets.Contains(self)) {
+    head.generation = replicas.Of(scope).generation;
+    head.purged = replicas.Of(scope).purged;
+  }
+  return head;
+}
+
+bool Context::Accepts(const SlotHead& head) const {
+  const SlotReplicas* sets = layout->Find(head.scope);
+  return sets != nullptr && sets->Contains(self) &&
+         (head.epoch >= layout->epoch() || head.fingerprint == sets->fingerprint);
+}
+
+Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord> records) {
+  if (generation < replica.generation && !IsPlanted(Plant::kPurgeUnfenced)) {
+    return Verdict::kOldGeneration;
+  }
+  const KeyspaceLayout& keyspace = *layout->Find(replica.scope.keyspace);
+  Verdict verdict = Verdict::kOk;
+  for (auto& [key, record] : records) {
+    if (record.IsAbsent()) continue;
+    if (record.seen.entries().empty() == keyspace.HasSiblings() ||
+        layout->ScopeOf(keyspace, key) != replica.scope) {
+      ++counters.packets_malformed;
+      verdict = Verdict::kDamaged;
+    } else if (record.HasValue() ? journal.IsFull() : journal.IsStalled()) {
+      verdict = Verdict::kNoSpace;
+    } else if (!stamps.Observe(record.stamp(), Wall())) {
+      ++counters.stamps_refused;
+      verdict = Verdict::kTooFarAhead;
+    } else {
+      replicas.Merge(replica, key, std::move(record));
+    }
+  }
+  return verdict;
+}
+
+CallId Context::Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
+                     std::function<void(const SlotReply*)> done, bool wait_for_disk) {
+  size_t bytes = 0;
+  for (const KeyedRecord& each : records) bytes += each.key.size() + each.record.ValueBytes();
+  const Replica& replica = replicas.Of(scope);
+  SlotHead head = HeadOf(scope);
+  head.generation = replica.generation;  // also of a slot that this node is handing over
+  head.purged = replica.purged;
+  return exchange.Call<SlotReply>(peer, StoreRequest{head, std::move(records)},
+                                  wait_for_disk ? replica.written : 0,
+                                  Allowing(options.request_timeout_ms, bytes),
+                                  [this, scope, callback = std::move(done)](SlotReply* reply) {
+                                    if (reply != nullptr) Adopt(scope, *reply);
+                                    callback(reply);
+                                  });
+}
+
+void Context::Adopt(Scope scope, const SlotReply& reply) {
+  if (layout->IsReplica(scope, self)) {
+    replicas.Adopt(replicas.Of(scope), reply.generation, reply.purged);
+  }
+}
+
+void Context::FillIfComplete(Replica& replica) {
+  if (replica.filled) return;
+  const auto has_sent = [&](NodeId node) {
+    return node == self || !layout->IsIn(node) || replica.received.contains(node);
+  };
+  if (std::ranges::all_of(layout->Find(replica.scope)->current, has_sent)) {
+    replicas.MarkFilled(replica);
+  }
+}
+
+quorum::Stamp Context::AgreedAt(const Replica& replica) const {
+  quorum::Stamp agreed = Wall();
+  for (const NodeId peer : layout->Find(replica.scope)->all) {
+    if (peer == self) continue;
+    const auto received = replica.received.find(peer);
+    agreed = std::min(agreed, received == replica.received.end() ? 0 : received->second);
+  }
+  return agreed;
+}
+
+// A write that a peer accepts after `agreed` has a stamp from no earlier than one retry period
+// before that, by a clock that may differ from the client's and from this node's.
+quorum::Stamp Context::SettledAt(const Replica& replica) const {
+  const quorum::Stamp agreed = AgreedAt(replica);
+  const uint64_t margin = Micros(options.replay_age_max_ms + 2 * options.skew_max_ms);
+  if (!no_strays_since || agreed < *no_strays_since + Micros(options.skew_max_ms)) return 0;
+  return agreed > margin ? agreed - margin : 0;
+}
+
+}  // namespace metaring::eventual

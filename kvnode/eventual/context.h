@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Context is what the parts of the driver share: the local replicas, the map, the clocks and the
+// exchange of messages.
+#ifndef METARING_KVNODE_EVENTUAL_CONTEXT_H_
+#define METARING_KVNODE_EVENTUAL_CONTEXT_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "kvnode/eventual/exchange.h"
+#include "kvnode/eventual/replicas.h"
+#include "kvnode/quorum/hybrid_clock.h"
+
+namespace metaring::eventual {
+
+// A message carries records or keys up to this size, but at least one.
+inline constexpr size_t kBatchBytes = 1 << 20;
+// Background work that failed is tried again after this time.
+inline constexpr int64_t kRetryMillis = 1'000;
+
+// One caller.
+struct Context {
+  Context(const Parts& parts, const Options& settings);
+
+  int64_t NowMillis() const { return clock.MonotonicNanos() / 1'000'000; }
+  quorum::Stamp Wall() const { return static_cast<quorum::Stamp>(clock.WallNanos() / 1'000); }
+  bool IsReachable(NodeId node) const { return node == self || host.IsReachable(node); }
+  // The time to allow for a message that carries `bytes`.
+  static int64_t Allowing(int64_t millis, size_t bytes) {
+    return millis + static_cast<int64_t>(bytes >> 12);
+  }
+
+  // The keyspace of a client's request: kUnavailable before the first map, else kNotFound.
+  Result<const KeyspaceLayout*> FindKeyspace(KeyspaceId keyspace) const;
+
+  // The slot must exist in the layout.
+  SlotHead HeadOf(Scope scope);
+  // Whether this node is a replica of the slot, and the sender's map is no older for that slot.
+  bool Accepts(const SlotHead& head) const;
+  // Merges records that a replica sent in `generation`, if they are acceptable.
+  Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord> records);
+
+  // Sends records that were just loaded from the local replica, once they are on its disk. `done`
+  // gets the peer's reply, or null if there was none.
+  CallId Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
+              std::function<void(const SlotReply*)> done, bool wait_for_disk = true);
+  // Learns from a peer's reply how far tombstones were purged.
+  void Adopt(Scope scope, const SlotReply& reply);
+
+  // Marks the replica as filled if every current replica that is not out has sent its copy.
+  void FillIfComplete(Replica& replica);
+  // A time at which the replica had everything that its peers had; 0 if there is none.
+  quorum::Stamp AgreedAt(const Replica& replica) const;
+  // state::Versions::settled.
+  quorum::Stamp SettledAt(const Replica& replica) const;
+
+  const NodeId self;
+  const Options options;
+  Host& host;
+  const Clock& clock;
+  Counters counters;
+  quorum::HybridClock stamps;
+  Journal journal;
+  Replicas replicas;
+  Exchange exchange;
+  std::shared_ptr<const Layout> layout;  // null until the first map
+  // Wall clock. Since then every node is known to hold only slots that it is a replica of.
+  std::optional<quorum::Stamp> no_strays_since;
+};
+
+}  // namespace metaring::eventual
+
+#endif  // METARING_KVNODE_EVENTUAL_CONTEXT_H_

@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/driver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <type_traits>
+#include <utility>
+
+#include "kvnode/eventual/answers.h"
+#include "kvnode/eventual/inspection.h"
+#include "kvnode/eventual/local_reader.h"
+#include "kvnode/eventual/purger.h"
+#include "kvnode/eventual/replica_service.h"
+#include "kvnode/eventual/synchronizer.h"
+#include "kvnode/eventual/write_router.h"
+#include "kvnode/state/read.h"
+
+namespace metaring::eventual {
+namespace {
+
+constexpr size_t kTurnBytesMax = 4 << 20;  // a turn that writes more commits in between
+constexpr int64_t kPublishMillis = 1'000;
+
+Status ValidateKeys(const std::vector<Bytes>& keys) {
+  if (keys.size() > state::kMultiGetKeysMax) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("keys has {} entries, the limit is {}",
+                                                         keys.size(), state::kMultiGetKeysMax));
+  }
+  for (const Bytes& key : keys) RETURN_IF_ERROR(state::ValidateKey(key));
+  return {};
+}
+
+Result<std::vector<SlotId>> SlotsToScan(const Layout& layout, const KeyspaceLayout& keyspace,
+                                        std::vector<SlotId> slots,
+                                        const state::ScanRequest& request) {
+  const placement::Placement placed = keyspace.info.options.placement;
+  if (slots.empty() && (placed == placement::Placement::kWhole ||
+                        (placed == placement::Placement::kParent && request.one_place))) {
+    return std::vector<SlotId>{layout.ScopeOf(keyspace, request.begin).slot};
+  }
+  const size_t ring_size = keyspace.slots->size();
+  if (slots.empty()) {
+    for (size_t slot = 0; slot < ring_size; ++slot) slots.emplace_back(static_cast<uint16_t>(slot));
+  }
+  std::ranges::sort(slots);
+  slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
+  if (slots.back().value() >= ring_size) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("slot {} is outside the ring of {} slots",
+                                                         slots.back().value(), ring_size));
+  }
+  return slots;
+}
+
+}  // namespace
+
+struct Driver::Impl {
+  Impl(const Parts& parts, const Options& options)
+      : context(parts, options), local_reader(parts.store, context.replicas) {}
+
+  void Handle(Caller caller, Message& message);
+  Result<const KeyspaceLayout*> Admit(KeyspaceId keyspace) const;
+  void Tick();
+  void Publish();
+  Status Commit();
+  void CommitIfLarge();
+  KeyspaceStatus StatusOf(const KeyspaceLayout& keyspace);
+
+  Context context;
+  LocalReader local_reader;
+  Hints hints{context};
+  Reads reads{context};
+  Writes writes{context, hints};
+  WriteRouter router{context, reads, writes};
+  Synchronizer synchronizer{context};
+  Purger purger{context};
+  std::atomic<quorum::Stamp> stamp{0};
+  int64_t next_tick_ms = 0;
+  int64_t next_publish_ms = 0;
+  uint64_t published_losses = 0;
+};
+
+void Driver::Impl::Handle(Caller caller, Message& message) {
+  if (auto* store = std::get_if<StoreRequest>(&message)) return Serve(context, caller, *store);
+  if (auto* read = std::get_if<ReadRequest>(&message)) return Serve(context, caller, *read);
+  if (auto* compare = std::get_if<CompareRequest>(&message)) {
+    return Serve(context, caller, *compare);
+  }
+  if (auto* ranges = std::get_if<RangesRequest>(&message)) return Serve(context, caller, *ranges);
+  if (auto* purge = std::get_if<PurgeRequest>(&message)) return Serve(context, caller, *purge);
+  if (auto* forward = std::get_if<ForwardRequest>(&message)) return router.Serve(caller, *forward);
+  if (auto* inspect = std::get_if<InspectRequest>(&message)) {
+    return Serve(context, hints, caller, *inspect);
+  }
+  context.exchange.Reply(caller,
+                         CensusReply{context.layout->epoch(), synchronizer.HoldsStrayData()}, 0);
+}
+
+Result<const KeyspaceLayout*> Driver::Impl::Admit(KeyspaceId keyspace) const {
+  if (reads.size() + writes.size() + router.size() >= context.options.requests_max) {
+    return Fail(ErrorCode::kBusy,
+                "too many requests to eventual keyspaces are in flight on this "
+                "node; try again");
+  }
+  return context.FindKeyspace(keyspace);
+}
+
+void Driver::Impl::Tick() {
+  const int64_t now = context.NowMillis();
+  if (now < next_tick_ms) return;
+  next_tick_ms = now + kPollIntervalMillis / 2;
+  context.exchange.Expire();
+  reads.Tick();
+  writes.Tick();
+  synchronizer.Tick();
+  purger.Tick();
+  if (now >= next_publish_ms) Publish();
+}
+
+void Driver::Impl::Publish() {
+  next_publish_ms = context.NowMillis() + kPublishMillis;
+  published_losses = context.replicas.losses();
+  local_reader.Publish(context);
+}
+
+Status Driver::Impl::Commit() {
+  if (published_losses != context.replicas.losses()) Publish();
+  return context.journal.Commit();
+}
+
+void Driver::Impl::CommitIfLarge() {
+  if (context.journal.uncommitted_bytes() > kTurnBytesMax) context.journal.Check(Commit());
+}
+
+KeyspaceStatus Driver::Impl::StatusOf(const KeyspaceLayout& keyspace) {
+  KeyspaceStatus status{.keyspace = keyspace.info.id};
+  quorum::Stamp agreed = context.Wall();
+  for (size_t index = 0; index < keyspace.slots->size(); ++index) {
+    if (!(*keyspace.slots)[index].Contains(context.self)) continue;
+    const Replica& replica =
+        context.replicas.Of({status.keyspace, SlotId(static_cast<uint16_t>(index))});
+    ++status.slots;
+    status.slots_filling += replica.filled ? 0 : 1;
+    status.records += replica.records;
+    status.tombstones += replica.tombstones;
+    agreed = std::min(agreed, context.AgreedAt(replica));
+  }
+  status.agreed_at_ms = static_cast<int64_t>(agreed / 1'000);
+  synchronizer.AddTo(status);
+  return status;
+}
+
+Driver::Driver(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Driver::~Driver() = default;
+
+Result<std::unique_ptr<Driver>> Driver::Open(const Parts& parts, const Options& options) {
+  auto impl = std::make_unique<Impl>(parts, options);
+  Context& context = impl->context;
+  RETURN_IF_ERROR(context.journal.Open(kLossRow));
+  impl->hints.Open();
+  RETURN_IF_ERROR(context.replicas.Open());
+  context.exchange.SetHandler(
+      [self = impl.get()](Caller caller, Message& message) { self->Handle(caller, message); });
+  return std::unique_ptr<Driver>(new Driver(std::move(impl)));
+}
+
+void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
+  Context& context = impl_->context;
+  const std::shared_ptr<const Layout> old = context.layout;
+  if (old && map->epoch <= old->map().epoch) return;
+  if (!old) {
+    const placement::ClusterNode* node = placement::FindNode(*map, context.self);
+    context.replicas.NoteFirstMap(node != nullptr && node->directory_since != 0,
+                                  map->keyspace_id_next);
+  }
+  context.layout = std::make_shared<Layout>(std::move(map));
+  const Layout& layout = *context.layout;
+  const bool epoch_changed = !old || old->epoch() != layout.epoch();
+  const bool replicas_changed = epoch_changed || old->members() != layout.members();
+  if (epoch_changed) context.replicas.ForgetReceived();
+  impl_->Publish();
+  impl_->writes.OnLayout(epoch_changed);
+  impl_->reads.OnLayout(epoch_changed);
+  impl_->synchronizer.OnLayout(replicas_changed);
+  impl_->purger.OnLayout(epoch_changed);
+  if (replicas_changed || old->keyspaces().size() != layout.keyspaces().size()) {
+    impl_->hints.OnLayout();
+  }
+}
+
+void Driver::Receive(NodeId from, ByteView packet) {
+  Context& context = impl_->context;
+  if (!context.layout || !context.layout->members().contains(from)) return;
+  context.exchange.Receive(from, packet);
+  impl_->CommitIfLarge();
+}
+
+void Driver::Read(Target target, std::vector<Bytes> keys, Done<std::vector<state::Record>> done) {
+  const auto keyspace = impl_->Admit(target.keyspace);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  if (const Status valid = ValidateKeys(keys); !valid) return done(Fail(valid.error()));
+  if (keys.empty()) return done(std::vector<state::Record>());
+  auto on_read = [id = target.keyspace, keys,
+                  callback = std::move(done)](Result<std::vector<ReadResult>> results) {
+    if (!results) return callback(Fail(results.error()));
+    callback(ToClientRecords(id, keys, std::move(*results)));
+  };
+  impl_->reads.Get(**keyspace, target.level.value_or((*keyspace)->info.options.consistency),
+                   std::move(keys), std::move(on_read));
+}
+
+void Driver::Scan(Target target, std::vector<SlotId> slots, state::ScanRequest request,
+                  Done<state::ScanPage> done) {
+  const auto keyspace = impl_->Admit(target.keyspace);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  if (const Status valid = state::Validate(request); !valid) return done(Fail(valid.error()));
+  const auto scanned = SlotsToScan(*impl_->context.layout, **keyspace, std::move(slots), request);
+  if (!scanned) return done(Fail(scanned.error()));
+  ReadRequest range{.limit = request.limit, .keys_only = request.keys_only};
+  range.end = request.end.empty() ? PrefixEnd(request.begin) : std::move(request.end);
+  range.begin = std::move(request.cursor > request.begin ? request.cursor : request.begin);
+  impl_->reads.Scan(target.keyspace, target.level.value_or((*keyspace)->info.options.consistency),
+                    *scanned, std::move(range),
+                    [id = target.keyspace, limit = request.limit,
+                     callback = std::move(done)](Result<ScanResult> result) {
+                      if (!result) return callback(Fail(result.error()));
+                      callback(ToClientPage(id, limit, std::move(*result)));
+                    });
+}
+
+void Driver::Write(WriteRequest request, Done<state::Written> done) {
+  const auto keyspace = impl_->Admit(request.target.keyspace);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  impl_->router.Write(std::move(request), std::move(done));
+  impl_->CommitIfLarge();
+}
+
+void Driver::Inspect(KeyspaceId keyspace, const Bytes& key,
+                     Done<std::vector<ReplicaVersion>> done) {
+  InspectKey(impl_->context, keyspace, key, std::move(done));
+}
+
+Result<RepairProgress> Driver::StartRepair(KeyspaceId keyspace) {
+  RETURN_IF_ERROR(impl_->context.FindKeyspace(keyspace));
+  return impl_->synchronizer.StartRepair(keyspace);
+}
+
+Result<bool> Driver::Poll() {
+  Context& context = impl_->context;
+  if (!context.layout) return false;
+  impl_->Tick();
+  bool has_more = impl_->hints.Deliver();
+  has_more = impl_->synchronizer.Work() || has_more;
+  do {
+    RETURN_IF_ERROR(impl_->Commit());
+    context.exchange.Release(context.journal.durable());
+    context.exchange.SendPackets();
+  } while (context.exchange.DeliverLocal());
+  impl_->stamp.store(context.stamps.Next(context.Wall()), std::memory_order_relaxed);
+  return has_more;
+}
+
+DriverStatus Driver::status() {
+  Context& context = impl_->context;
+  DriverStatus status{.counters = context.counters};
+  if (context.layout) {
+    const Synchronizer& synchronizer = impl_->synchronizer;
+    if (synchronizer.HasStreamed()) status.streamed_epoch = context.layout->map().eventual.epoch;
+    status.holds_stray_data = synchronizer.HoldsStrayData();
+    for (const auto& [id, keyspace] : context.layout->keyspaces()) {
+      status.keyspaces.push_back(impl_->StatusOf(keyspace));
+    }
+  }
+  impl_->hints.AddTo(status);
+  return status;
+}
+
+std::optional<state::Record> Driver::TryGet(Target target, ByteView key) const {
+  return impl_->local_reader.Get(target, key);
+}
+
+uint64_t Driver::stamp() const {
+  return std::max(impl_->stamp.load(std::memory_order_relaxed), impl_->context.Wall());
+}
+
+}  // namespace metaring::eventual

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/purger.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/plant.h"
+
+namespace metaring::eventual {
+namespace {
+
+constexpr size_t kTombstonesPerBatch = 2048;
+
+}  // namespace
+
+void Purger::OnLayout(bool epoch_changed) {
+  Abandon();
+  round_.clear();
+  if (!epoch_changed) return;
+  context_.exchange.Cancel(std::exchange(census_calls_, {}));
+  confirmed_.clear();
+  context_.no_strays_since.reset();
+  next_census_ms_ = 0;
+}
+
+void Purger::Abandon() {
+  if (batch_) context_.exchange.Cancel(batch_->calls);
+  batch_.reset();
+}
+
+void Purger::Tick() {
+  if (context_.layout->keyspaces().empty() || context_.layout->map().eventual.next) return;
+  const int64_t now = context_.NowMillis();
+  if (!context_.no_strays_since) {
+    if (now >= next_census_ms_) TakeCensus();
+    return;
+  }
+  if (round_.empty() && !batch_ && now >= next_round_ms_) {
+    next_round_ms_ = now + context_.options.anti_entropy_interval_ms;
+    PlanRound();
+  }
+  if (!batch_) StartNextBatch();
+}
+
+void Purger::TakeCensus() {
+  next_census_ms_ = context_.NowMillis() + kRetryMillis;
+  context_.exchange.Cancel(std::exchange(census_calls_, {}));
+  bool is_complete = true;
+  for (const auto& member : context_.layout->members()) {
+    const NodeId node = member.first;
+    if (confirmed_.contains(node) || IsPlanted(Plant::kStraysIgnored)) continue;
+    is_complete = false;
+    if (!context_.IsReachable(node)) continue;
+    census_calls_.push_back(context_.exchange.Call<CensusReply>(
+        node, CensusRequest(), 0, kRetryMillis, [this, node](const CensusReply* reply) {
+          if (reply != nullptr && reply->epoch == context_.layout->epoch() &&
+              !reply->holds_stray_data) {
+            confirmed_.insert(node);
+          }
+        }));
+  }
+  if (is_complete) context_.no_strays_since = context_.Wall();
+}
+
+void Purger::PlanRound() {
+  for (const auto& [id, keyspace] : context_.layout->keyspaces()) {
+    for (size_t index = 0; index < keyspace.slots->size(); ++index) {
+      const std::vector<NodeId>& replicas = (*keyspace.slots)[index].current;
+      const Scope scope{id, SlotId(static_cast<uint16_t>(index))};
+      if (!replicas.empty() && replicas.front() == context_.self &&
+          context_.replicas.Of(scope).tombstones > 0) {
+        round_.push_back(scope);
+      }
+    }
+  }
+}
+
+std::vector<KeyedRecord> Purger::Collect(Batch& batch) {
+  const quorum::Stamp old_enough =
+      context_.Wall() - static_cast<uint64_t>(context_.options.tombstone_age_min_ms) * 1'000;
+  std::vector<Bytes> rows;
+  size_t bytes = 0;
+  const auto cursor = context_.journal.view().NewCursor();
+  for (cursor->Seek(RowKey(batch.scope, RowKind::kTombstone),
+                    TombstoneKey(batch.scope, "", old_enough));
+       cursor->Valid() && rows.size() < kTombstonesPerBatch && bytes < kBatchBytes;
+       cursor->Next()) {
+    bytes += rows.emplace_back(cursor->key()).size();
+  }
+  context_.journal.Check(cursor->status());
+  batch.has_more = cursor->Valid();
+
+  std::vector<KeyedRecord> records;
+  for (const Bytes& row : rows) {
+    Reader reader(ByteView(row).substr(kRowPrefixBytes));
+    const quorum::Stamp stamp = reader.BigU64();
+    const Bytes key(reader.rest());
+    StoredRecord stored = context_.replicas.LoadOrDiscard(context_.replicas.Of(batch.scope), key);
+    if (!stored.record.IsTombstone() || stored.record.stamp() != stamp) {
+      context_.journal.Delete(row);  // left behind by a damaged record
+      continue;
+    }
+    batch.highest = stamp;
+    batch.tombstones.push_back({key, stored.digest});
+    records.push_back({key, std::move(stored.record)});
+  }
+  return records;
+}
+
+void Purger::StartNextBatch() {
+  while (!round_.empty() && !context_.journal.IsStalled()) {
+    Batch batch{.scope = round_.front()};
+    round_.pop_front();
+    std::vector<NodeId> replicas = context_.layout->Find(batch.scope)->all;
+    const size_t down =
+        std::erase_if(replicas, [this](NodeId node) { return !context_.IsReachable(node); });
+    if (down > 0 && !IsPlanted(Plant::kPurgeUnconfirmed)) continue;
+    const std::vector<KeyedRecord> records = Collect(batch);
+    if (records.empty()) continue;
+    for (const NodeId node : replicas) {
+      batch.calls.push_back(context_.Push(node, batch.scope, records,
+                                          [this](const SlotReply* reply) { OnConfirmed(reply); }));
+    }
+    batch.awaited = replicas.size();
+    batch_ = std::move(batch);
+    return;
+  }
+}
+
+void Purger::OnConfirmed(const SlotReply* reply) {
+  if (reply == nullptr || reply->verdict != Verdict::kOk) return Abandon();
+  batch_->generation = std::max(batch_->generation, reply->generation);
+  if (--batch_->awaited > 0) return;
+
+  const Scope scope = batch_->scope;
+  Replica& replica = context_.replicas.Of(scope);
+  context_.replicas.Adopt(replica, std::max(batch_->generation, replica.generation) + 1,
+                          batch_->highest);
+  const PurgeRequest request{context_.HeadOf(scope), std::move(batch_->tombstones)};
+  batch_->calls.clear();
+  for (const NodeId node : context_.layout->Find(scope)->all) {
+    const auto on_purged = [this, node](const SlotReply*) {
+      if (node != context_.self) return;
+      if (batch_->has_more) round_.push_back(batch_->scope);
+      batch_.reset();
+      StartNextBatch();
+    };
+    const CallId call = context_.exchange.Call<SlotReply>(
+        node, request, replica.written, context_.options.request_timeout_ms, on_purged);
+    if (node == context_.self) batch_->calls.push_back(call);
+  }
+}
+
+}  // namespace metaring::eventual

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Purger removes tombstones. Its safety depends on no clock and no grace period.
+//
+// 1. Census. Every node of the cluster must confirm, once for each epoch, that it holds no slot
+//    that it is not a replica of. A node that is out may hold a deleted value, so tombstones stay
+//    until it has handed its data over or is removed.
+// 2. Confirmation. The first replica of a slot sends a batch of tombstones to all replicas, which
+//    answer with their generation once they have the batch on disk.
+// 3. Purge. It tells them to remove the batch and to enter a higher generation than any of those.
+//    Records that were read before step 2 and are still in the network carry a lower generation,
+//    and are refused.
+//
+// A replica that misses step 3 spreads its tombstones again, and a later round removes them.
+#ifndef METARING_KVNODE_EVENTUAL_PURGER_H_
+#define METARING_KVNODE_EVENTUAL_PURGER_H_
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "kvnode/eventual/context.h"
+
+namespace metaring::eventual {
+
+// One caller.
+class Purger {
+ public:
+  explicit Purger(Context& context) : context_(context) {}
+
+  void OnLayout(bool epoch_changed);
+  void Tick();
+
+ private:
+  struct Batch {
+    Scope scope{};
+    std::vector<KeyedDigest> tombstones{};
+    quorum::Stamp highest = 0;
+    uint64_t generation = 0;
+    bool has_more = false;  // the slot has further tombstones that are old enough
+    size_t awaited = 0;
+    std::vector<CallId> calls{};
+  };
+
+  void TakeCensus();
+  void PlanRound();
+  void StartNextBatch();
+  std::vector<KeyedRecord> Collect(Batch& batch);
+  void OnConfirmed(const SlotReply* reply);
+  void Abandon();
+
+  Context& context_;
+  std::set<NodeId> confirmed_;  // in this epoch's census
+  std::vector<CallId> census_calls_;
+  int64_t next_census_ms_ = 0;
+  int64_t next_round_ms_ = 0;
+  std::deque<Scope> round_;
+  std::optional<Batch> batch_;
+};
+
+}  // namespace metaring::eventual
+
+#endif  // METARING_KVNODE_EVENTUAL_PURGER_H_

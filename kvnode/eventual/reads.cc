@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/reads.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/state/read.h"
+
+namespace metaring::eventual {
+namespace {
+
+using Outcome = quorum::Tally::Outcome;
+
+// Each reply is complete only below its own `next`, so the merged page ends at the lowest.
+void MergeScanned(ScanResult& scan, ReadReply& reply) {
+  if (!reply.next.empty() && (scan.next.empty() || reply.next < scan.next)) {
+    scan.next = std::move(reply.next);
+    scan.records.erase(scan.records.lower_bound(scan.next), scan.records.end());
+  }
+  for (auto& [key, record] : reply.scanned) {
+    if (!scan.next.empty() && key >= scan.next) break;
+    quorum::Merge(scan.records[std::move(key)], std::move(record));
+  }
+}
+
+}  // namespace
+
+void Reads::Get(const KeyspaceLayout& keyspace, placement::Consistency level,
+                std::vector<Bytes> keys, Done<std::vector<ReadResult>> done) {
+  Request request{.level = level, .got = std::move(done)};
+  std::map<Scope, size_t> part_of;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const Scope scope = context_.layout->ScopeOf(keyspace, keys[i]);
+    const auto [entry, is_new] = part_of.try_emplace(scope, request.parts.size());
+    if (is_new) request.parts.push_back({.scope = scope});
+    request.parts[entry->second].keys.push_back(i);
+  }
+  request.keys = std::move(keys);
+  Start(std::move(request));
+}
+
+void Reads::Scan(KeyspaceId keyspace, placement::Consistency level,
+                 const std::vector<SlotId>& slots, ReadRequest range, Done<ScanResult> done) {
+  Request request{.level = level, .range = std::move(range), .scanned = std::move(done)};
+  for (const SlotId slot : slots) request.parts.push_back({.scope = {keyspace, slot}});
+  Start(std::move(request));
+}
+
+void Reads::Start(Request request) {
+  const uint64_t id = ++next_id_;
+  request.timer = Timer(context_, 0);
+  Restart(id, requests_.emplace_hint(requests_.end(), id, std::move(request))->second);
+  Decide(id);
+}
+
+void Reads::Restart(uint64_t id, Request& request) {
+  context_.exchange.Cancel(std::exchange(request.calls, {}));
+  request.results.assign(request.keys.size(), {});
+  request.scan = {};
+  for (Part& part : request.parts) {
+    part.votes.Clear();
+    part.digests.clear();
+    part.settled = 0;
+  }
+  Ask(id, request);
+}
+
+void Reads::Ask(uint64_t id, Request& request) {
+  std::map<NodeId, std::vector<size_t>> parts_by_node;
+  for (size_t i = 0; i < request.parts.size(); ++i) {
+    Part& part = request.parts[i];
+    const SlotReplicas& sets = *context_.layout->Find(part.scope);
+    if (part.votes.Count(context_, request.level, quorum::Access::kRead, sets).outcome !=
+        Outcome::kWaiting) {
+      continue;
+    }
+    const bool at_one = request.level == placement::Consistency::kOne;
+    part.asks_all = !at_one || !sets.IsCurrent(context_.self) || part.votes.HasVoted(context_.self);
+    for (const NodeId node : at_one ? sets.current : sets.all) {
+      if (part.votes.Awaits(context_, node) && (part.asks_all || node == context_.self)) {
+        parts_by_node[node].push_back(i);
+      }
+    }
+  }
+  for (auto& [node, parts] : parts_by_node) {
+    ReadRequest message = request.range;
+    for (const size_t i : parts) {
+      SlotRead& read = message.slots.emplace_back();
+      read.head = context_.HeadOf(request.parts[i].scope);
+      read.head.generation = std::max(read.head.generation, request.parts[i].generation);
+      for (const size_t key : request.parts[i].keys) read.keys.push_back(request.keys[key]);
+    }
+    request.calls.push_back(context_.exchange.Call<ReadReply>(
+        node, std::move(message), 0, context_.options.request_timeout_ms,
+        [this, id, asked = node, indexes = std::move(parts)](ReadReply* reply) {
+          if (reply != nullptr && reply->slots.size() == indexes.size()) {
+            OnReply(id, asked, indexes, *reply);
+          }
+        }));
+  }
+}
+
+void Reads::OnReply(uint64_t id, NodeId node, const std::vector<size_t>& parts, ReadReply& reply) {
+  Request& request = requests_.at(id);
+  // An answer from before a purge may hold a value whose tombstone a later answer no longer has.
+  bool crosses_purge = false;
+  for (size_t i = 0; i < parts.size(); ++i) {
+    Part& part = request.parts[parts[i]];
+    const SlotReply& head = reply.slots[i].reply;
+    if (head.verdict != Verdict::kOk) continue;
+    crosses_purge = crosses_purge || head.generation < part.generation ||
+                    (head.generation > part.generation && !part.digests.empty());
+    part.generation = std::max(part.generation, head.generation);
+  }
+  if (crosses_purge) return request.answered ? Finish(id) : Restart(id, request);
+
+  bool asks_others = false;
+  for (size_t i = 0; i < parts.size(); ++i) {
+    Part& part = request.parts[parts[i]];
+    const Verdict verdict = reply.slots[i].reply.verdict;
+    if (verdict == Verdict::kOtherMap) request.timer.Hurry(context_.NowMillis());
+    asks_others = asks_others || (verdict != Verdict::kOk && !part.asks_all);
+    TakeAnswer(request, part, node, reply.slots[i]);
+  }
+  if (!request.answered) {
+    MergeScanned(request.scan, reply);
+    if (asks_others) Ask(id, request);
+  }
+  Decide(id);
+}
+
+void Reads::TakeAnswer(Request& request, Part& part, NodeId node, SlotAnswer& answer) {
+  if (part.votes.HasVoted(node)) return;
+  if (answer.reply.verdict != Verdict::kOk) return part.votes.Note(node, answer.reply.verdict);
+  if (answer.records.size() != part.keys.size() || answer.digests.size() != part.keys.size()) {
+    return;
+  }
+  part.votes.Note(node, Verdict::kOk);
+  part.settled = std::max(part.settled, answer.settled);
+  const auto own = part.digests.find(context_.self);
+  std::vector<KeyedRecord> to_merge;
+  for (size_t i = 0; i < part.keys.size(); ++i) {
+    if (own != part.digests.end() && own->second[i] == answer.digests[i]) continue;
+    if (node != context_.self && context_.options.read_repair) {
+      to_merge.push_back({request.keys[part.keys[i]], answer.records[i]});
+    }
+    if (request.answered) continue;
+    quorum::Merge(request.results[part.keys[i]].record, std::move(answer.records[i]));
+  }
+  part.digests[node] = std::move(answer.digests);
+  if (to_merge.empty() || !context_.layout->IsReplica(part.scope, context_.self)) return;
+  context_.Adopt(part.scope, answer.reply);
+  Replica& replica = context_.replicas.Of(part.scope);
+  const uint64_t root = replica.root;
+  context_.Store(replica, answer.reply.generation, std::move(to_merge));
+  if (replica.root != root) ++context_.counters.read_repairs;
+}
+
+void Reads::Decide(uint64_t id) {
+  Request& request = requests_.at(id);
+  const bool expired = request.timer.HasExpired(context_.NowMillis());
+  bool is_met = true;
+  bool awaits_replies = false;
+  for (const Part& part : request.parts) {
+    const SlotReplicas& sets = *context_.layout->Find(part.scope);
+    awaits_replies = awaits_replies || std::ranges::any_of(sets.all, [&](NodeId node) {
+                       return part.asks_all && part.votes.Awaits(context_, node);
+                     });
+    if (request.answered) continue;
+    const quorum::Tally tally =
+        part.votes.Count(context_, request.level, quorum::Access::kRead, sets);
+    if (tally.outcome == Outcome::kMet) continue;
+    is_met = false;
+    if (tally.outcome == Outcome::kWaiting && !expired) continue;
+    Error error = part.votes.Explain(context_, request.level, tally, false);
+    if (part.votes.HasRefusal(Verdict::kTooBig)) {
+      error = {ErrorCode::kTooBig, fmt::format("the values exceed {} bytes together; read fewer "
+                                               "keys at a time",
+                                               state::kReadBytesMax)};
+    } else if (part.votes.HasRefusal(Verdict::kDamaged) && sets.all.size() == 1) {
+      error = {ErrorCode::kCorrupt,
+               "a record has a wrong checksum and no other replica; put or delete its key"};
+    }
+    Answer(request, std::move(error));
+    return Finish(id);
+  }
+  if (!is_met) return;
+  if (!request.answered) Answer(request, std::nullopt);
+  if (expired || !awaits_replies || request.keys.empty() || !context_.options.read_repair) {
+    Finish(id);
+  }
+}
+
+void Reads::Answer(Request& request, std::optional<Error> error) {
+  request.answered = true;
+  request.timer.ExpireAt(context_.NowMillis() + context_.options.resend_ms);
+  if (request.scanned) {
+    return error ? request.scanned(Fail(*std::move(error)))
+                 : request.scanned(std::move(request.scan));
+  }
+  if (error) return request.got(Fail(*std::move(error)));
+  for (const Part& part : request.parts) {
+    for (const size_t key : part.keys) request.results[key].settled = part.settled;
+  }
+  request.got(std::move(request.results));
+}
+
+void Reads::Finish(uint64_t id) {
+  const auto entry = requests_.extract(id);
+  const Request& request = entry.mapped();
+  context_.exchange.Cancel(request.calls);
+  if (!context_.options.read_repair) return;
+  for (const Part& part : request.parts) {
+    if (context_.layout->IsReplica(part.scope, context_.self)) Repair(request, part);
+  }
+}
+
+void Reads::Repair(const Request& request, const Part& part) {
+  for (const auto& [node, digests] : part.digests) {
+    std::vector<KeyedRecord> records;
+    for (size_t i = 0; i < part.keys.size() && node != context_.self; ++i) {
+      const uint64_t digest = digests[i];
+      if (std::ranges::all_of(part.digests,
+                              [&](const auto& each) { return each.second[i] == digest; })) {
+        continue;
+      }
+      const Bytes& key = request.keys[part.keys[i]];
+      auto stored = context_.replicas.Load(context_.replicas.Of(part.scope), key);
+      if (!stored || stored->digest == digest || stored->record.IsAbsent()) continue;
+      records.push_back({key, std::move(stored->record)});
+    }
+    if (records.empty()) continue;
+    context_.counters.read_repairs += records.size();
+    context_.Push(node, part.scope, std::move(records), [](const SlotReply*) {});
+  }
+}
+
+void Reads::Tick() {
+  const int64_t now = context_.NowMillis();
+  for (auto entry = requests_.begin(); entry != requests_.end();) {
+    const uint64_t id = entry->first;
+    if (!entry->second.answered && entry->second.timer.TakeResend(now)) Ask(id, entry->second);
+    Decide(id);
+    entry = requests_.upper_bound(id);
+  }
+}
+
+void Reads::OnLayout(bool epoch_changed) {
+  for (auto entry = requests_.begin(); entry != requests_.end();) {
+    const uint64_t id = entry->first;
+    Request& request = entry->second;
+    const auto keyspace = context_.FindKeyspace(request.parts.front().scope.keyspace);
+    if (!keyspace && !request.answered) Answer(request, keyspace.error());
+    if (request.answered) {
+      Finish(id);
+    } else if (epoch_changed) {
+      Restart(id, request);
+    }
+    entry = requests_.upper_bound(id);
+  }
+}
+
+}  // namespace metaring::eventual

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/replicas.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <utility>
+
+#include "kvnode/base/plant.h"
+
+namespace metaring::eventual {
+namespace {
+
+constexpr size_t kEraseRowsMax = 512;
+constexpr size_t kEraseBytesMax = 2 << 20;
+constexpr uint64_t kLeafSeed = 0x6c656166;  // keeps the leaf independent of the slot
+
+Bytes Varints(std::initializer_list<uint64_t> values) {
+  Bytes row;
+  for (const uint64_t value : values) AppendVarint(row, value);
+  return row;
+}
+
+}  // namespace
+
+size_t LeafOf(ByteView key) {
+  return Xxh3(key, kLeafSeed) % kLeaves;
+}
+
+Status Replicas::Open() {
+  if (const auto row = journal_.Get(kMetaRow)) {
+    Reader reader(*row);
+    const uint64_t format = reader.Varint();
+    era_ = reader.Varint();
+    refill_below_ = KeyspaceId(static_cast<uint32_t>(reader.Varint()));
+    if (format != kStoreFormat || !reader.Done()) {
+      return Fail(ErrorCode::kFormatMismatch,
+                  "the store of the eventual keyspaces has an unknown format; start the version of "
+                  "kvnode that wrote it");
+    }
+  }
+  return journal_.Commit();
+}
+
+void Replicas::NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next) {
+  const bool log_was_damaged = journal_.Get(kLossRow).has_value();
+  if (refill_below_ && !log_was_damaged) return;
+  refill_below_ = disk_was_replaced || log_was_damaged ? keyspace_id_next : KeyspaceId();
+  ++era_;
+  journal_.Put(kMetaRow, Varints({kStoreFormat, era_, refill_below_->value()}));
+  if (log_was_damaged) journal_.Delete(kLossRow);
+}
+
+Replica& Replicas::Of(Scope scope) {
+  const auto [entry, is_new] = replicas_.try_emplace(scope);
+  if (is_new) {
+    entry->second.scope = scope;
+    LoadState(entry->second);
+  }
+  return entry->second;
+}
+
+void Replicas::LoadState(Replica& replica) {
+  replica.actor = random_.Next() >> 1;
+  replica.filled = replica.scope.keyspace >= refill_below_ || IsPlanted(Plant::kEmptyReplicaRead);
+  const auto row = journal_.Get(RowKey(replica.scope, RowKind::kState));
+  if (!row) return;
+  Reader state(*row);
+  const uint64_t era = state.Varint();
+  const quorum::Actor actor = state.Varint();
+  replica.generation = state.Varint();
+  replica.purged = state.Varint();
+  replica.filled = state.Varint() != 0;
+  replica.saved = era == era_ && state.Done();
+  replica.filled = replica.filled && replica.saved;
+  if (replica.saved) replica.actor = actor;
+
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix(RowKey(replica.scope, RowKind::kLeaf)); cursor->Valid(); cursor->Next()) {
+    replica.leaves.resize(kLeaves);
+    Leaf& leaf = replica.leaves[static_cast<uint8_t>(cursor->key().back()) % kLeaves];
+    Reader reader(cursor->value());
+    leaf.digest = reader.Varint();
+    leaf.records = static_cast<uint32_t>(reader.Varint());
+    leaf.tombstones = static_cast<uint32_t>(reader.Varint());
+    replica.root ^= leaf.digest;
+    replica.records += leaf.records;
+    replica.tombstones += leaf.tombstones;
+  }
+  journal_.Check(cursor->status());
+}
+
+std::vector<KeyspaceId> Replicas::StoredKeyspaces() {
+  std::vector<KeyspaceId> keyspaces;
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix("k"); cursor->Valid();) {
+    keyspaces.emplace_back(Reader(cursor->key().substr(1)).BigU32());
+    cursor->Seek(PrefixEnd(KeyspacePrefix(keyspaces.back())), PrefixEnd("k"));
+  }
+  journal_.Check(cursor->status());
+  return keyspaces;
+}
+
+std::vector<SlotId> Replicas::StoredSlots(KeyspaceId keyspace) {
+  std::vector<SlotId> slots;
+  const Bytes prefix = KeyspacePrefix(keyspace) + static_cast<char>(RowKind::kState);
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix(prefix); cursor->Valid(); cursor->Next()) {
+    slots.emplace_back(Reader(cursor->key().substr(prefix.size())).BigU16());
+  }
+  journal_.Check(cursor->status());
+  return slots;
+}
+
+std::optional<StoredRecord> Replicas::Load(const Replica& replica, ByteView key) {
+  const auto row = journal_.Get(RowKey(replica.scope, RowKind::kRecord, key));
+  return row ? Decode(replica, key, *row) : StoredRecord();
+}
+
+std::optional<StoredRecord> Replicas::Decode(const Replica& replica, ByteView key, ByteView row) {
+  Result<StoredRecord> stored = DecodeRows(journal_.view(), replica.scope, key, row);
+  if (stored) return std::move(*stored);
+  if (IsDamagedRecord(stored.error())) {
+    ++counters_.records_damaged;
+  } else {
+    journal_.Check(Fail(stored.error()));
+  }
+  return std::nullopt;
+}
+
+StoredRecord Replicas::LoadOrDiscard(Replica& replica, ByteView key) {
+  if (std::optional<StoredRecord> stored = Load(replica, key)) return std::move(*stored);
+  journal_.Delete(RowKey(replica.scope, RowKind::kRecord, key));
+  for (uint32_t index = 0; journal_.Get(ContinuationKey(replica.scope, key, index)); ++index) {
+    journal_.Delete(ContinuationKey(replica.scope, key, index));
+  }
+  Recount(replica);
+  replica.actor = random_.Next() >> 1;
+  replica.filled = false;
+  replica.received.clear();
+  ++losses_;
+  Save(replica);
+  return {};
+}
+
+// The digest in a damaged row cannot be trusted, so the tree is rebuilt from the other rows.
+void Replicas::Recount(Replica& replica) {
+  replica.leaves.assign(kLeaves, Leaf());
+  replica.root = replica.records = replica.tombstones = 0;
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix(RowKey(replica.scope, RowKind::kRecord)); cursor->Valid();
+       cursor->Next()) {
+    const ByteView key = cursor->key().substr(kRowPrefixBytes);
+    const auto stored = DecodeRows(journal_.view(), replica.scope, key, cursor->value());
+    // Leaving out further damaged rows makes the leaf differ, so that a peer sends them again.
+    if (stored) Count(replica, LeafOf(key), stored->digest, stored->record.IsTombstone(), 1);
+  }
+  journal_.Check(cursor->status());
+  for (size_t leaf = 0; leaf < kLeaves; ++leaf) SaveLeaf(replica, leaf);
+}
+
+void Replicas::Count(Replica& replica, size_t leaf, uint64_t digest, bool tombstone, int sign) {
+  replica.leaves.resize(kLeaves);
+  replica.leaves[leaf].digest ^= digest;
+  replica.leaves[leaf].records += sign;
+  replica.root ^= digest;
+  replica.records += sign;
+  if (!tombstone) return;
+  replica.leaves[leaf].tombstones += sign;
+  replica.tombstones += sign;
+}
+
+void Replicas::Replace(Replica& replica, ByteView key, const StoredRecord& old,
+                       const quorum::Record& record) {
+  const Scope scope = replica.scope;
+  const size_t leaf = LeafOf(key);
+  if (!old.record.IsAbsent()) Count(replica, leaf, old.digest, old.record.IsTombstone(), -1);
+  if (old.record.IsTombstone()) journal_.Delete(TombstoneKey(scope, key, old.record.stamp()));
+  uint32_t index = 0;
+  if (record.IsAbsent()) {
+    journal_.Delete(RowKey(scope, RowKind::kRecord, key));
+  } else {
+    const EncodedRecord encoded = EncodeRows(key, record);
+    journal_.Put(RowKey(scope, RowKind::kRecord, key), encoded.row);
+    for (const Bytes& more : encoded.continuations) {
+      journal_.Put(ContinuationKey(scope, key, index++), more);
+    }
+    if (record.IsTombstone()) journal_.Put(TombstoneKey(scope, key, record.stamp()), "");
+    Count(replica, leaf, encoded.digest, record.IsTombstone(), 1);
+  }
+  for (; index < old.continuations; ++index) journal_.Delete(ContinuationKey(scope, key, index));
+  SaveLeaf(replica, leaf);
+  if (!replica.saved) Save(replica);
+}
+
+bool Replicas::Merge(Replica& replica, ByteView key, quorum::Record record) {
+  const StoredRecord old = LoadOrDiscard(replica, key);
+  quorum::Record merged = old.record;
+  if (!quorum::Merge(merged, std::move(record))) return false;
+  Replace(replica, key, old, merged);
+  return true;
+}
+
+void Replicas::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged) {
+  if (generation <= replica.generation && purged <= replica.purged) return;
+  replica.generation = std::max(replica.generation, generation);
+  replica.purged = std::max(replica.purged, purged);
+  Save(replica);
+}
+
+void Replicas::MarkFilled(Replica& replica) {
+  replica.filled = true;
+  Save(replica);
+}
+
+void Replicas::ForgetReceived() {
+  for (auto& [scope, replica] : replicas_) replica.received.clear();
+}
+
+void Replicas::Save(Replica& replica) {
+  journal_.Put(
+      RowKey(replica.scope, RowKind::kState),
+      Varints({era_, replica.actor, replica.generation, replica.purged, replica.filled ? 1U : 0U}));
+  replica.saved = true;
+  Touch(replica);
+}
+
+void Replicas::SaveLeaf(Replica& replica, size_t leaf) {
+  replica.leaves.resize(kLeaves);
+  const Leaf& counts = replica.leaves[leaf];
+  const Bytes key = RowKey(replica.scope, RowKind::kLeaf, Bytes(1, static_cast<char>(leaf)));
+  if (counts.records == 0) {
+    journal_.Delete(key);
+  } else {
+    journal_.Put(key, Varints({counts.digest, counts.records, counts.tombstones}));
+  }
+  Touch(replica);
+}
+
+void Replicas::Touch(Replica& replica) {
+  replica.written = journal_.written();
+  written_[replica.scope.slot.value() % written_.size()].store(replica.written);
+}
+
+bool Replicas::IsDurable(SlotId slot) const {
+  return written_[slot.value() % written_.size()].load() <= journal_.durable();
+}
+
+// Records go one by one, so that the tree stays right if the slot comes back before the end.
+bool Replicas::EraseSome(Scope scope) {
+  Replica& replica = Of(scope);
+  std::vector<Bytes> keys;
+  size_t bytes = 0;
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix(RowKey(scope, RowKind::kRecord));
+       cursor->Valid() && keys.size() < kEraseRowsMax && bytes < kEraseBytesMax; cursor->Next()) {
+    keys.emplace_back(cursor->key().substr(kRowPrefixBytes));
+    bytes += cursor->key().size() + cursor->value().size();
+  }
+  journal_.Check(cursor->status());
+  const bool has_more = cursor->Valid();
+  replica.actor = random_.Next() >> 1;
+  replica.received.clear();
+  Save(replica);
+  for (const Bytes& key : keys) Replace(replica, key, LoadOrDiscard(replica, key), {});
+  if (has_more) return false;
+  for (const RowKind kind :
+       {RowKind::kTombstone, RowKind::kContinuation, RowKind::kLeaf, RowKind::kState}) {
+    if (!DeleteSome(RowKey(scope, kind))) return false;
+  }
+  replicas_.erase(scope);
+  return true;
+}
+
+bool Replicas::DropSome(KeyspaceId keyspace) {
+  replicas_.erase(replicas_.lower_bound({keyspace, SlotId()}),
+                  replicas_.upper_bound({keyspace, SlotId(UINT16_MAX)}));
+  return DeleteSome(KeyspacePrefix(keyspace));
+}
+
+bool Replicas::DeleteSome(ByteView prefix) {
+  std::vector<Bytes> rows;
+  size_t bytes = 0;
+  const auto cursor = journal_.view().NewCursor();
+  for (cursor->SeekPrefix(prefix);
+       cursor->Valid() && rows.size() < 8 * kEraseRowsMax && bytes < kEraseBytesMax;
+       cursor->Next()) {
+    bytes += rows.emplace_back(cursor->key()).size();
+  }
+  journal_.Check(cursor->status());
+  const bool is_last = !cursor->Valid();
+  for (const Bytes& row : rows) journal_.Delete(row);
+  return is_last;
+}
+
+}  // namespace metaring::eventual

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Replicas holds this node's copies of slots: their records, and for each a small state and a
+// digest tree that every write keeps up to date. rows.h has the stored form.
+//
+// The tree has a root and 64 leaves. A key belongs to a leaf by its hash, and a leaf is the XOR of
+// the digests of its records. Memory use depends on the number of slots, not of keys.
+#ifndef METARING_KVNODE_EVENTUAL_REPLICAS_H_
+#define METARING_KVNODE_EVENTUAL_REPLICAS_H_
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "kvnode/base/random.h"
+#include "kvnode/eventual/journal.h"
+#include "kvnode/eventual/requests.h"
+#include "kvnode/eventual/rows.h"
+
+namespace metaring::eventual {
+
+inline constexpr size_t kLeaves = 64;
+size_t LeafOf(ByteView key);
+
+struct Leaf {
+  uint64_t digest = 0;
+  uint32_t records = 0;
+  uint32_t tombstones = 0;
+};
+
+struct Replica {
+  Scope scope{};
+  // Identifies this incarnation of the replica. It changes whenever records may have been lost.
+  quorum::Actor actor = 0;
+  // Raised by each purge. Records that were sent in an earlier generation are refused.
+  uint64_t generation = 0;
+  quorum::Stamp purged = 0;  // the highest stamp of a purged tombstone
+  // False from the loss of records until every other replica has sent its copy. It serves no reads
+  // meanwhile.
+  bool filled = true;
+  bool saved = false;  // the fields above are in the store
+
+  std::vector<Leaf> leaves{};  // empty until the first record
+  uint64_t root = 0;
+  uint64_t records = 0;
+  uint64_t tombstones = 0;
+  uint64_t written = 0;  // the journal's sequence number of the last change
+  // For each peer, a time by its clock. This replica has everything that the peer had then.
+  std::map<NodeId, quorum::Stamp> received{};
+
+  uint64_t LeafDigest(size_t leaf) const { return leaves.empty() ? 0 : leaves[leaf].digest; }
+};
+
+// One caller, except for IsDurable.
+class Replicas {
+ public:
+  Replicas(Journal& journal, Counters& counters, uint64_t seed)
+      : journal_(journal), counters_(counters), random_(seed) {}
+
+  // Before anything else. kFormatMismatch for a store of another format.
+  Status Open();
+  // With the first map. If this node has lost data, the keyspaces that exist now must be refilled.
+  void NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next);
+
+  // The reference is valid until the replica is erased or its keyspace is forgotten.
+  Replica& Of(Scope scope);
+  // The keyspaces that have rows in the store, and their slots that do.
+  std::vector<KeyspaceId> StoredKeyspaces();
+  std::vector<SlotId> StoredSlots(KeyspaceId keyspace);
+
+  // Nothing if the record is damaged.
+  std::optional<StoredRecord> Load(const Replica& replica, ByteView key);
+  std::optional<StoredRecord> Decode(const Replica& replica, ByteView key, ByteView row);
+  // Discards a damaged record, which makes the replica unfilled, and returns an absent one.
+  StoredRecord LoadOrDiscard(Replica& replica, ByteView key);
+  // Replaces `old`, which was just loaded. An absent record removes the key.
+  void Replace(Replica& replica, ByteView key, const StoredRecord& old,
+               const quorum::Record& record);
+  // Merges a record of another replica. Returns whether the local one changed.
+  bool Merge(Replica& replica, ByteView key, quorum::Record record);
+
+  // Raises the generation and the purged stamp to these values.
+  void Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged);
+  void MarkFilled(Replica& replica);
+  // Clears Replica::received everywhere.
+  void ForgetReceived();
+  // Each removes a bounded number of rows, and returns true when nothing is left.
+  bool EraseSome(Scope scope);
+  bool DropSome(KeyspaceId keyspace);
+
+  // Counts the times that a replica became unfilled.
+  uint64_t losses() const { return losses_; }
+  // Thread-safe. True only if every committed change of the slot is on disk.
+  bool IsDurable(SlotId slot) const;
+
+ private:
+  void LoadState(Replica& replica);
+  void Save(Replica& replica);
+  void SaveLeaf(Replica& replica, size_t leaf);
+  void Touch(Replica& replica);
+  void Count(Replica& replica, size_t leaf, uint64_t digest, bool tombstone, int sign);
+  void Recount(Replica& replica);
+  bool DeleteSome(ByteView prefix);
+
+  Journal& journal_;
+  Counters& counters_;
+  Random random_;
+  uint64_t era_ = 0;  // raised when the log was damaged; a state of an earlier era is not trusted
+  // A replica without a state is unfilled if its keyspace is below this. None until the first map.
+  std::optional<KeyspaceId> refill_below_;
+  uint64_t losses_ = 0;
+  std::map<Scope, Replica> replicas_;
+  std::array<std::atomic<uint64_t>, 1024> written_{};  // Replica::written, hashed by slot
+};
+
+}  // namespace metaring::eventual
+
+#endif  // METARING_KVNODE_EVENTUAL_REPLICAS_H_

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/votes.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string_view>
+
+namespace metaring::eventual {
+namespace {
+
+std::string_view ReasonOf(Verdict verdict) {
+  switch (verdict) {
+    case Verdict::kFilling:
+      return "is still being refilled after it lost data";
+    case Verdict::kDamaged:
+      return "found a damaged record";
+    case Verdict::kNoSpace:
+      return "is out of disk space";
+    case Verdict::kTooFarAhead:
+      return "refused a stamp that is too far ahead of its clock (synchronize the nodes' clocks)";
+    default:
+      return "";
+  }
+}
+
+}  // namespace
+
+const Votes::Entry* Votes::Find(NodeId node) const {
+  const auto entry = std::ranges::find(verdicts_, node, &Entry::node);
+  return entry == verdicts_.end() ? nullptr : &*entry;
+}
+
+void Votes::Note(NodeId node, Verdict verdict) {
+  if (verdict == Verdict::kOtherMap || verdict == Verdict::kOldGeneration || HasVoted(node)) return;
+  verdicts_.push_back({node, verdict});
+}
+
+bool Votes::HasAccepted(NodeId node) const {
+  const Entry* entry = Find(node);
+  return entry != nullptr && entry->verdict == Verdict::kOk;
+}
+
+bool Votes::HasRefusal(Verdict verdict) const {
+  return std::ranges::find(verdicts_, verdict, &Entry::verdict) != verdicts_.end();
+}
+
+quorum::Tally Votes::Count(const Context& context, placement::Consistency level,
+                           quorum::Access access, const SlotReplicas& sets) const {
+  return quorum::Count(ToLevel(level), access, sets.current, sets.next, [&](NodeId node) {
+    if (HasAccepted(node)) return quorum::Vote::kAnswered;
+    return Awaits(context, node) ? quorum::Vote::kAwaited : quorum::Vote::kUnavailable;
+  });
+}
+
+Error Votes::Explain(const Context& context, placement::Consistency level,
+                     const quorum::Tally& tally, bool maybe_applied) const {
+  const bool timed_out = tally.outcome == quorum::Tally::Outcome::kWaiting;
+  Error error = context.host.LevelUnmet(
+      level, tally.needed, timed_out ? tally.answered : tally.available, maybe_applied);
+  if (timed_out) error.message += "; the other replicas did not answer in time";
+  for (const Entry& entry : verdicts_) {
+    const std::string_view reason = ReasonOf(entry.verdict);
+    if (!reason.empty()) error.message += fmt::format("; node {} {}", entry.node.value(), reason);
+  }
+  return error;
+}
+
+bool Timer::TakeResend(int64_t now) {
+  if (now < resend_at_) return false;
+  interval_ *= 2;
+  resend_at_ = now + interval_;
+  return true;
+}
+
+void Timer::Hurry(int64_t now) {
+  resend_at_ = std::min(resend_at_, now + kPollIntervalMillis);
+  interval_ = std::max(interval_ / 2, kPollIntervalMillis);
+}
+
+}  // namespace metaring::eventual

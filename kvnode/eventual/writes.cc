@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/eventual/writes.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/plant.h"
+
+namespace metaring::eventual {
+namespace {
+
+Status CheckContext(Context& context, const Replica& replica, const quorum::Record& record,
+                    const quorum::VersionVector& seen) {
+  if (context.stamps.IsTooFarAhead(seen.Highest(), context.Wall())) {
+    ++context.counters.stamps_refused;
+    return Fail(ErrorCode::kInvalidArgument,
+                "the context has a stamp that is too far ahead of this node's clock; synchronize "
+                "the clocks and read the key again");
+  }
+  if (seen.Of(replica.actor) > std::max(record.seen.Of(replica.actor), replica.purged)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "the context names a write that was never made; read the key again and pass the "
+                "context unchanged");
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::WriteOrder& order,
+                                       quorum::Stamp above, bool has_siblings) {
+  const quorum::Stamp wall = context_.Wall();
+  const Options& options = context_.options;
+  if (context_.stamps.IsTooFarAhead(order.stamp_min, wall)) {
+    ++context_.counters.stamps_refused;
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("the write's stamp is {} ms ahead of this node's clock, and the limit "
+                            "is {} ms; synchronize the clocks",
+                            (order.stamp_min - wall) / 1'000, options.skew_max_ms));
+  }
+  if (order.replay &&
+      (order.stamp_min <= replica.purged ||
+       order.stamp_min + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 < wall)) {
+    return Fail(ErrorCode::kUnknownOutcome,
+                "the first attempt of this write is too old to repeat safely, and may have been "
+                "applied; read the key to find out");
+  }
+  const bool keeps_stamp = order.replay && !has_siblings && !IsPlanted(Plant::kRetryRestamped);
+  const quorum::Stamp stamp =
+      keeps_stamp
+          ? order.stamp_min
+          : std::max({context_.stamps.Next(wall), order.stamp_min, above + 1, replica.purged + 1});
+  if (!order.replay && order.stamp_max && stamp > *order.stamp_max) {
+    return Fail(ErrorCode::kConflict,
+                "the write was delayed past its stamp_max and was not applied; send it again");
+  }
+  context_.stamps.Observe(stamp, wall);
+  return stamp;
+}
+
+Result<state::Written> Writes::Apply(const Replica& replica, WriteRequest& write,
+                                     quorum::Record& record) {
+  const KeyspaceId keyspace = replica.scope.keyspace;
+  const bool has_siblings = context_.layout->Find(keyspace)->HasSiblings();
+  ASSIGN_OR_RETURN(const quorum::VersionVector seen,
+                   quorum::DecodeContext(keyspace, write.key, write.order.context));
+  RETURN_IF_ERROR(CheckContext(context_, replica, record, seen));
+  state::Written written{.existed = record.HasValue()};
+  ASSIGN_OR_RETURN(written.stamp, StampFor(replica, write.order,
+                                           std::max(record.stamp(), seen.Highest()), has_siblings));
+  quorum::Version version{.stamp = written.stamp,
+                          .actor = has_siblings ? replica.actor : context_.self.value(),
+                          .deleted = !write.value};
+  if (write.value) {
+    version.codec = static_cast<uint8_t>(write.codec);
+    version.value = *std::move(write.value);
+  }
+  if (!has_siblings) {
+    quorum::Record update;
+    update.versions.push_back(std::move(version));
+    quorum::Merge(record, std::move(update));
+    return written;
+  }
+  const size_t others = version.deleted ? 0 : 1;  // the new version is the first
+  RETURN_IF_ERROR(quorum::ApplyWithContext(record, seen, std::move(version)));
+  written.dot = state::Dot{replica.actor, written.stamp};
+  written.context = quorum::EncodeContext(
+      keyspace, write.key, quorum::ContextWithout(record, others, record.versions.size()));
+  return written;
+}
+
+void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
+  const SlotReplicas& sets = *context_.layout->Find(scope);
+  Request request{.scope = scope, .level = *write.target.level};
+  const quorum::Tally tally =
+      request.votes.Count(context_, request.level, quorum::Access::kWrite, sets);
+  if (tally.outcome == quorum::Tally::Outcome::kUnmet) {
+    return done(Fail(request.votes.Explain(context_, request.level, tally, false)));
+  }
+  if (write.value ? context_.journal.IsFull() : context_.journal.IsStalled()) {
+    return done(Fail(ErrorCode::kNoSpace,
+                     fmt::format("node {} is out of disk space; delete keys or add space",
+                                 context_.self.value())));
+  }
+  Replica& replica = context_.replicas.Of(scope);
+  const StoredRecord old = context_.replicas.LoadOrDiscard(replica, write.key);
+  quorum::Record record = old.record;
+  Result<state::Written> written = Apply(replica, write, record);
+  if (!written) return done(std::move(written));
+  context_.replicas.Replace(replica, write.key, old, record);
+
+  request.written = std::move(*written);
+  request.done = std::move(done);
+  request.timer = Timer(context_, write.key.size() + record.ValueBytes());
+  request.key = std::move(write.key);
+  ++unanswered_;
+  const uint64_t id = ++next_id_;
+  Request& started = requests_.emplace_hint(requests_.end(), id, std::move(request))->second;
+  // A dot must be on disk here before it spreads: after a crash, this actor's next dot would cover
+  // it without containing it. An lww record can travel while the local disk syncs.
+  const bool wait_for_disk = started.written.dot.has_value();
+  for (const NodeId node : sets.all) {
+    if (node == context_.self) {
+      Send(id, started, node, {}, false);
+    } else if (context_.IsReachable(node)) {
+      Send(id, started, node, {{started.key, record}}, wait_for_disk);
+    } else {
+      hints_.Add(node, scope, started.key);
+    }
+  }
+}
+
+void Writes::Send(uint64_t id, Request& request, NodeId node, std::vector<KeyedRecord> records,
+                  bool wait_for_disk) {
+  const auto on_reply = [this, id, node](const SlotReply* reply) {
+    if (reply == nullptr) return;
+    Request& answered = requests_.at(id);
+    answered.votes.Note(node, reply->verdict);
+    if (!answered.votes.HasVoted(node)) answered.timer.Hurry(context_.NowMillis());
+    Decide(id);
+  };
+  request.calls.push_back(
+      context_.Push(node, request.scope, std::move(records), on_reply, wait_for_disk));
+}
+
+// The record is read again, because what was sent before may predate a purge.
+void Writes::Resend(uint64_t id, Request& request) {
+  const SlotReplicas& sets = *context_.layout->Find(request.scope);
+  if (!sets.Contains(context_.self)) return;
+  const auto stored = context_.replicas.Load(context_.replicas.Of(request.scope), request.key);
+  if (!stored || stored->record.stamp() < request.written.stamp) return;
+  for (const NodeId node : sets.all) {
+    if (!request.votes.Awaits(context_, node)) continue;
+    std::vector<KeyedRecord> records;
+    if (node != context_.self) records.push_back({request.key, stored->record});
+    Send(id, request, node, std::move(records), true);
+  }
+}
+
+void Writes::Decide(uint64_t id) {
+  Request& request = requests_.at(id);
+  const SlotReplicas& sets = *context_.layout->Find(request.scope);
+  const bool expired = request.timer.HasExpired(context_.NowMillis());
+  if (request.done) {
+    const quorum::Tally tally =
+        request.votes.Count(context_, request.level, quorum::Access::kWrite, sets);
+    if (tally.outcome == quorum::Tally::Outcome::kMet) {
+      Answer(request, request.written);
+    } else if (tally.outcome == quorum::Tally::Outcome::kUnmet || expired) {
+      Answer(request, Fail(request.votes.Explain(context_, request.level, tally, true)));
+    } else {
+      return;
+    }
+  }
+  const auto is_awaited = [&](NodeId node) { return request.votes.Awaits(context_, node); };
+  if (expired || std::ranges::none_of(sets.all, is_awaited)) Finish(id);
+}
+
+void Writes::Answer(Request& request, Result<state::Written> result) {
+  --unanswered_;
+  request.timer.ExpireAt(context_.NowMillis() + 2 * context_.options.resend_ms);
+  std::exchange(request.done, nullptr)(std::move(result));
+}
+
+void Writes::Finish(uint64_t id) {
+  const auto entry = requests_.extract(id);
+  const Request& request = entry.mapped();
+  context_.exchange.Cancel(request.calls);
+  if (!context_.layout->IsReplica(request.scope, context_.self)) return;
+  for (const NodeId node : context_.layout->Find(request.scope)->all) {
+    if (node != context_.self && !request.votes.HasAccepted(node)) {
+      hints_.Add(node, request.scope, request.key);
+    }
+  }
+}
+
+void Writes::Tick() {
+  const int64_t now = context_.NowMillis();
+  for (auto entry = requests_.begin(); entry != requests_.end();) {
+    auto& [id, request] = *entry++;
+    if (request.done && request.timer.TakeResend(now)) Resend(id, request);
+    Decide(id);
+  }
+}
+
+void Writes::OnLayout(bool epoch_changed) {
+  for (auto entry = requests_.begin(); entry != requests_.end();) {
+    auto& [id, request] = *entry++;
+    const auto keyspace = context_.FindKeyspace(request.scope.keyspace);
+    if (keyspace && !epoch_changed) continue;
+    if (!keyspace && request.done) Answer(request, Fail(keyspace.error()));
+    if (request.done && !context_.layout->IsReplica(request.scope, context_.self)) {
+      Error error{ErrorCode::kUnknownOutcome,
+                  "the key moved to other nodes during the write, which may have been applied"};
+      error.retry_settles = true;
+      Answer(request, Fail(std::move(error)));
+    }
+    if (!request.done) {
+      Finish(id);
+      continue;
+    }
+    context_.exchange.Cancel(std::exchange(request.calls, {}));
+    request.votes.Clear();
+    Resend(id, request);
+  }
+}
+
+}  // namespace metaring::eventual

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Coordinates puts and deletes on a replica of their slot. The coordinator stamps the write,
+// applies it to its own record and sends that record to all other replicas. It answers when enough
+// of them have it on disk, and stores a hint for each replica that has not confirmed it soon
+// afterwards.
+#ifndef METARING_KVNODE_EVENTUAL_WRITES_H_
+#define METARING_KVNODE_EVENTUAL_WRITES_H_
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "kvnode/eventual/hints.h"
+#include "kvnode/eventual/votes.h"
+
+namespace metaring::eventual {
+
+// One caller.
+class Writes {
+ public:
+  Writes(Context& context, Hints& hints) : context_(context), hints_(hints) {}
+
+  // The request is valid and names its level, and this node is a replica of `scope`.
+  void Start(Scope scope, WriteRequest write, Done<state::Written> done);
+  void Tick();
+  // Acknowledgements that were given under another epoch no longer count.
+  void OnLayout(bool epoch_changed);
+  // The requests that are not answered yet.
+  size_t size() const { return unanswered_; }
+
+ private:
+  struct Request {
+    Scope scope{};
+    Bytes key{};
+    placement::Consistency level = placement::Consistency::kOne;
+    state::Written written{};
+    Done<state::Written> done{};  // null once it is answered
+    Votes votes{};
+    Timer timer{};
+    std::vector<CallId> calls{};
+  };
+
+  Result<quorum::Stamp> StampFor(const Replica& replica, const state::WriteOrder& order,
+                                 quorum::Stamp above, bool has_siblings);
+  // Changes `record`.
+  Result<state::Written> Apply(const Replica& replica, WriteRequest& write, quorum::Record& record);
+  void Send(uint64_t id, Request& request, NodeId node, std::vector<KeyedRecord> records,
+            bool wait_for_disk);
+  void Resend(uint64_t id, Request& request);
+  void Decide(uint64_t id);
+  void Answer(Request& request, Result<state::Written> result);
+  void Finish(uint64_t id);
+
+  Context& context_;
+  Hints& hints_;
+  uint64_t next_id_ = 0;
+  size_t unanswered_ = 0;
+  std::map<uint64_t, Request> requests_;
+};
+
+}  // namespace metaring::eventual
+
+#endif  // METARING_KVNODE_EVENTUAL_WRITES_H_
