@@ -61,6 +61,8 @@ struct Driver::Impl {
 
   void Handle(Caller caller, Message& message);
   Result<const KeyspaceLayout*> Admit(KeyspaceId keyspace) const;
+  void ScanPage(Target target, const std::vector<SlotId>& slots, const ReadRequest& range,
+                Done<state::ScanPage> done);
   void Tick();
   void Publish();
   Status Commit();
@@ -104,6 +106,21 @@ Result<const KeyspaceLayout*> Driver::Impl::Admit(KeyspaceId keyspace) const {
                 "node; try again");
   }
   return context.FindKeyspace(keyspace);
+}
+
+// Goes on past stretches of tombstones, because clients take an empty page for the last one.
+void Driver::Impl::ScanPage(Target target, const std::vector<SlotId>& slots,
+                            const ReadRequest& range, Done<state::ScanPage> done) {
+  auto on_scanned = [this, target, slots, range,
+                     callback = std::move(done)](Result<ScanResult> result) {
+    if (!result) return callback(Fail(result.error()));
+    state::ScanPage page = ToClientPage(target.keyspace, range.limit, std::move(*result));
+    if (!page.items.empty() || page.cursor.empty()) return callback(std::move(page));
+    ReadRequest rest = range;
+    rest.begin = std::move(page.cursor);
+    ScanPage(target, slots, rest, callback);
+  };
+  reads.Scan(target.keyspace, *target.level, slots, range, std::move(on_scanned));
 }
 
 void Driver::Impl::Tick() {
@@ -159,7 +176,7 @@ Result<std::unique_ptr<Driver>> Driver::Open(const Parts& parts, const Options& 
   Context& context = impl->context;
   RETURN_IF_ERROR(context.journal.Open(kLossRow));
   impl->hints.Open();
-  RETURN_IF_ERROR(context.replicas.Open());
+  RETURN_IF_ERROR(context.replicas.Open(parts.lost_data));
   context.exchange.SetHandler(
       [self = impl.get()](Caller caller, Message& message) { self->Handle(caller, message); });
   return std::unique_ptr<Driver>(new Driver(std::move(impl)));
@@ -220,13 +237,8 @@ void Driver::Scan(Target target, std::vector<SlotId> slots, state::ScanRequest r
   ReadRequest range{.limit = request.limit, .keys_only = request.keys_only};
   range.end = request.end.empty() ? PrefixEnd(request.begin) : std::move(request.end);
   range.begin = std::move(request.cursor > request.begin ? request.cursor : request.begin);
-  impl_->reads.Scan(target.keyspace, target.level.value_or((*keyspace)->info.options.consistency),
-                    *scanned, std::move(range),
-                    [id = target.keyspace, limit = request.limit,
-                     callback = std::move(done)](Result<ScanResult> result) {
-                      if (!result) return callback(Fail(result.error()));
-                      callback(ToClientPage(id, limit, std::move(*result)));
-                    });
+  target.level = target.level.value_or((*keyspace)->info.options.consistency);
+  impl_->ScanPage(target, *scanned, range, std::move(done));
 }
 
 void Driver::Write(WriteRequest request, Done<state::Written> done) {

@@ -44,7 +44,7 @@ class Driver {
   // has Versions::deleted.
   void Read(Target target, std::vector<Bytes> keys, Done<std::vector<state::Record>> done);
   // One page over these slots; none means all, or the one slot of ScanRequest::one_place. Deleted
-  // keys are left out, so a page may be empty although its cursor is not.
+  // keys are left out. Only the last page can be empty.
   void Scan(Target target, std::vector<SlotId> slots, state::ScanRequest request,
             Done<state::ScanPage> done);
   void Write(WriteRequest request, Done<state::Written> done);

@@ -72,6 +72,9 @@ struct Parts {
   log::Log& log;  // just opened, with the default LogOptions::payload_bytes_max or more
   store::Store& store;
   uint64_t seed = 0;  // random, and different at each start
+  // The log and the store are empty because earlier ones were lost. The first Poll after SetMap
+  // commits that fact to the store.
+  bool lost_data = false;
 };
 
 }  // namespace metaring::eventual

@@ -123,7 +123,7 @@ void Journal::Delete(ByteView key) {
 }
 
 void Journal::Check(const Status& status) {
-  if (status_ && !status) status_ = status;
+  if (health_ && !status) health_ = status;
 }
 
 bool Journal::IsFull() {
@@ -136,7 +136,7 @@ bool Journal::IsFull() {
 Status Journal::Commit() {
   view_.reset();
   full_.reset();
-  RETURN_IF_ERROR(status_);
+  RETURN_IF_ERROR(health_);
   if (txn_) {
     txn_->Commit(++committed_);
     txn_.reset();
@@ -144,7 +144,7 @@ Status Journal::Commit() {
   }
   Check(AppendPieces());
   Check(Advance());
-  return status_;
+  return health_;
 }
 
 void Journal::Split() {

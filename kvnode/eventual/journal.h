@@ -73,7 +73,7 @@ class Journal {
   log::Log& log_;
   store::Store& store_;
   Host& host_;
-  Status status_;
+  Status health_;
   std::unique_ptr<store::Store> fallback_;  // stands in for the store after a failure
   std::unique_ptr<store::View> view_;
   std::unique_ptr<store::Txn> txn_;

@@ -26,7 +26,7 @@ size_t LeafOf(ByteView key) {
   return Xxh3(key, kLeafSeed) % kLeaves;
 }
 
-Status Replicas::Open() {
+Status Replicas::Open(bool lost_data) {
   if (const auto row = journal_.Get(kMetaRow)) {
     Reader reader(*row);
     const uint64_t format = reader.Varint();
@@ -38,16 +38,17 @@ Status Replicas::Open() {
                   "kvnode that wrote it");
     }
   }
+  if (lost_data) journal_.Put(kLossRow, "");
   return journal_.Commit();
 }
 
 void Replicas::NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next) {
-  const bool log_was_damaged = journal_.Get(kLossRow).has_value();
-  if (refill_below_ && !log_was_damaged) return;
-  refill_below_ = disk_was_replaced || log_was_damaged ? keyspace_id_next : KeyspaceId();
+  const bool was_damaged = journal_.Get(kLossRow).has_value();
+  if (refill_below_ && !was_damaged) return;
+  refill_below_ = disk_was_replaced || was_damaged ? keyspace_id_next : KeyspaceId();
   ++era_;
   journal_.Put(kMetaRow, Varints({kStoreFormat, era_, refill_below_->value()}));
-  if (log_was_damaged) journal_.Delete(kLossRow);
+  if (was_damaged) journal_.Delete(kLossRow);
 }
 
 Replica& Replicas::Of(Scope scope) {

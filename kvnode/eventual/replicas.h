@@ -61,7 +61,7 @@ class Replicas {
       : journal_(journal), counters_(counters), random_(seed) {}
 
   // Before anything else. kFormatMismatch for a store of another format.
-  Status Open();
+  Status Open(bool lost_data);
   // With the first map. If this node has lost data, the keyspaces that exist now must be refilled.
   void NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next);
 

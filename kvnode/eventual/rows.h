@@ -3,7 +3,7 @@
 // The rows of the store that holds a node's eventual keyspaces. Ids in keys are big-endian.
 //
 //   'm'                                    format(varint) era(varint) refill_below(varint)
-//   'x'                                    empty; the log was damaged, and 'm' does not say so yet
+//   'x'                                    empty; data was lost, and 'm' does not say so yet
 //   'h' node(8) keyspace(4) slot(2) key    empty; a hint
 //   'n' node(8) keyspace(4)                hints(varint) bytes(varint)
 //   'k' keyspace(4) kind slot(2) rest

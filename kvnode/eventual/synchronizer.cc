@@ -147,7 +147,10 @@ void Synchronizer::StartTransfers() {
       Pass& pass = keyspace.passes[kind];
       for (; !pass.queued.empty(); pass.queued.pop_front()) {
         const Pair pair = pass.queued.front();
-        if (!context_.IsReachable(pair.peer)) {
+        // A source that is being refilled has yet to receive what the next replicas need from it.
+        const bool is_refilling = kind == kMove && keyspace.to_stream.contains(pair.slot) &&
+                                  !context_.replicas.Of({id, pair.slot}).filled;
+        if (is_refilling || !context_.IsReachable(pair.peer)) {
           Conclude(keyspace, kind, pair, false);
           continue;
         }
