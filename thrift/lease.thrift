@@ -30,7 +30,7 @@ enum LeaseOutcome {
   GONE = 3,       // the session is not registered, and all its leases in the slot have ended
   ELSEWHERE = 4,  // this node does not lead the slot
   RETRY = 5,      // a change of the registration is not committed yet
-  REFUSED = 6,    // JOIN: over a limit of the node, or the session belongs to another client
+  REJECTED = 6,   // JOIN: over a limit of the node, or the session belongs to another client
 }
 struct LeaseAnswer {
   1: optional LeaseOutcome outcome

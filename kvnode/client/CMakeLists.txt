@@ -6,13 +6,14 @@ metaring_library(metaring_client
           embedded/commit_queue.cc embedded/embedded.cc embedded/embedded_kv.cc
           remote/frozen_kv.cc remote/map_fetcher.cc remote/node_set.cc remote/read_cache.cc
           remote/remote_admin.cc remote/remote_call.cc remote/remote_cluster.cc
+          remote/claimed_kv.cc remote/lease_link.cc remote/lease_session.cc wire/wire_lease.cc
           remote/remote_repair.cc
           remote/remote_kv.cc remote/request_ids.cc remote/retry.cc remote/router.cc
           remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
           wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc
           wire/wire_eventual.cc wire/wire_recovery.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
-       metaring_placement metaring_wire toml11::toml11)
+       metaring_placement metaring_wire toml11::toml11 metaring_lease metaring_wire_lease)
 
 add_subdirectory(metaring)
 add_subdirectory(examples)

@@ -32,7 +32,8 @@ struct LeaseOptions {
   // below 20 s for a session that may not write.
   std::chrono::milliseconds term{20'000};
   bool may_write = true;  // false: read leases only, which a read grant allows
-  // Memory for leases, at about 200 bytes each. Beyond it, unused read leases are recalled.
+  // Memory for leases, at about 300 bytes each; at most 16 MiB. Near it, unused read leases are
+  // recalled.
   size_t bytes_max = size_t{16} << 20;
   // Called once for each lease that stops being held, unless Release or Close ended it. The lease
   // is already invalid, and its state is kRecalled or kLost. Runs on an IO thread with no lock held

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/client/wire/wire.h"
+#include "kvnode/client/wire/wire_lease.h"
 #include "kvnode/cluster/wire_checks.h"
 #include "kvnode/state/locks.h"
 #include "kvnode/state/machine.h"
@@ -57,7 +58,7 @@ bool UsesReserve(const state::Command& command) {
   return prepare == nullptr || state::MayUseReserve(prepare->part);
 }
 
-Status TakeCommand(SlotStep& step, Bytes&& raw) {
+Status TakeCommand(SlotStep& step, Bytes&& raw, const std::optional<lease::Claim>& claim) {
   const auto command = state::DecodeCommand(raw);
   if (!command) return Fail(ErrorCode::kInvalidArgument, "command: cannot be decoded");
   if (command->scope.slot != strong::SlotOf(step.group) ||
@@ -66,6 +67,8 @@ Status TakeCommand(SlotStep& step, Bytes&& raw) {
   }
   RETURN_IF_ERROR(std::visit(CheckBody(), command->body));
   step.uses_reserve = UsesReserve(*command);
+  const auto* const prepare = std::get_if<state::Prepare>(&command->body);
+  if (claim && prepare != nullptr) step.leases = lease::AccessOf(prepare->part, *claim);
   step.command = std::move(raw);
   return {};
 }
@@ -88,6 +91,12 @@ CheckpointStep FromWire(const wire::CheckpointStep& from, Checks& checks) {
 
 }  // namespace
 
+lease::Access ReadsOf(const std::vector<Bytes>& keys, lease::Claim claim) {
+  lease::Access access{std::move(claim), {}, {}};
+  for (const Bytes& key : keys) access.reads.push_back(lease::Span::Key(key));
+  return access;
+}
+
 wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step) {
   wire::SlotStepRequest to;
   to.__set_cluster_id(envelope.cluster_id);
@@ -99,6 +108,10 @@ wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step) {
   to.__set_replaced_epoch(envelope.replaced_epoch);
   to.__set_cluster_version_max(static_cast<int32_t>(envelope.version_max));
   if (step.relay_to) to.__set_relay_to(static_cast<int64_t>(step.relay_to->value()));
+  if (step.leases) {
+    to.__set_lease(client::ToWire(step.leases->claim));
+    to.__set_lease_owner(static_cast<int64_t>(step.leases->claim.caller.owner));
+  }
   if (!step.command.empty()) {
     to.__set_command(step.command);
   } else if (step.inquired) {
@@ -131,7 +144,12 @@ Result<SlotStep> FromWire(wire::SlotStepRequest&& request) {
     return Fail(ErrorCode::kInvalidArgument,
                 "exactly one of command, inquired, keys and checkpoint is required");
   }
-  if (has.command) RETURN_IF_ERROR(TakeCommand(step, std::move(request.command)));
+  std::optional<lease::Claim> claim;
+  if (has.lease) {
+    ASSIGN_OR_RETURN(claim,
+                     client::FromWire(request.lease, static_cast<uint64_t>(request.lease_owner)));
+  }
+  if (has.command) RETURN_IF_ERROR(TakeCommand(step, std::move(request.command), claim));
   if (has.inquired) step.inquired = FromWire(request.inquired);
   Checks checks;
   if (has.checkpoint) step.checkpoint = FromWire(request.checkpoint, checks);
@@ -147,6 +165,7 @@ Result<SlotStep> FromWire(wire::SlotStepRequest&& request) {
   }
   for (const Bytes& key : request.keys) RETURN_IF_ERROR(state::ValidateKey(key));
   step.keys = std::move(request.keys);
+  if (claim && has.keys) step.leases = ReadsOf(step.keys, *claim);
   return step;
 }
 

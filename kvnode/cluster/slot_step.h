@@ -15,6 +15,7 @@
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
 #include "kvnode/cluster/peer_wire.h"
+#include "kvnode/lease/access.h"
 #include "kvnode/state/checkpoint.h"
 #include "kvnode/state/txn.h"
 
@@ -41,7 +42,11 @@ struct SlotStep {
   // Asks the receiver to pass the step on: to the group's leader if this is NodeId(), or to this
   // node if the step holds a checkpoint. Used from cluster version 2 on.
   std::optional<NodeId> relay_to;
+  // Of a Prepare or of `keys`, in a keyspace that can have leases: what it has to wait for.
+  std::optional<lease::Access> leases;
 };
+
+lease::Access ReadsOf(const std::vector<Bytes>& keys, lease::Claim claim);
 
 wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step);
 Envelope EnvelopeOf(const wire::SlotStepRequest& request);

@@ -79,6 +79,7 @@ class Table {
   // Begins to end the session, whatever its deadline. False: it is not registered.
   bool Evict(uint64_t session);
   bool IsChanging(uint64_t session) const;
+  bool IsEnding(uint64_t session) const;
   // The result of a command: its version, or nothing if it was refused.
   void Logged(uint64_t session, std::optional<uint64_t> version);
   // Begins to end the sessions that have expired.

@@ -151,6 +151,11 @@ bool Table::IsChanging(uint64_t session) const {
   return at != sessions_.end() && at->second.logging;
 }
 
+bool Table::IsEnding(uint64_t session) const {
+  const auto at = sessions_.find(session);
+  return at != sessions_.end() && at->second.phase == Phase::kEnding;
+}
+
 void Table::Logged(uint64_t session, std::optional<uint64_t> version) {
   Session& changed = sessions_.at(session);
   changed.logging = false;

@@ -2,6 +2,8 @@
 # What serves replicated keyspaces, without a node's threads and listeners: also the simulator's.
 metaring_library(metaring_replicated
   SOURCES replicated/batch_view.cc replicated/checkpoints.cc replicated/group_reads.cc
+          replicated/lease_gate.cc replicated/lease_mailboxes.cc replicated/lease_sessions.cc
+          replicated/lease_tables.cc replicated/replicated_kv_leases.cc
           replicated/leftovers.cc replicated/replicated_kv.cc replicated/replicated_parts.cc
           replicated/settled_reads.cc replicated/slot_steps.cc replicated/transactions.cc
           replicated/transaction_budget.cc replicated/write_gate.cc
@@ -24,7 +26,7 @@ metaring_library(metaring_server
           api/admin_service.cc api/counters.cc api/expiry.cc api/front.cc api/kv_service.cc
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
-          api/lifecycle_service.cc
+          api/lifecycle_service.cc api/lease_service.cc
           api/cluster_client.cc api/data_check.cc api/forwarded_scan.cc api/forwarder.cc
           config/config.cc config/config_table.cc
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc

@@ -9,6 +9,7 @@
 #include "kvnode/base/check.h"
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/lease_service.h"
 #include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/recovery_service.h"
 #include "kvnode/server/api/repair_service.h"
@@ -162,6 +163,7 @@ void Node::AddMethods() {
                                                 nullptr, &forwarder_});
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
+  AddLeaseMethods(*front_, client_methods_, membership_, grants_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
   AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
@@ -193,6 +195,10 @@ Status Node::Listen() {
 void Node::Stop(std::chrono::milliseconds drain) {
   facts_.draining = true;
   membership_.HandOver();
+  // Long polls would keep the drain from ending.
+  if (Member* const member = membership_.Get()) {
+    member->replicated().lease_tables.mailboxes().Close();
+  }
   if (clients_) clients_->Stop(drain);
   cluster_client_.Close();
   reads_.Stop();

@@ -19,6 +19,7 @@
 #include "kvnode/base/check.h"
 #include "kvnode/server/api/admin_service.h"
 #include "kvnode/server/api/kv_service.h"
+#include "kvnode/server/api/lease_service.h"
 #include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/node_service.h"
 #include "kvnode/server/api/recovery_service.h"
@@ -80,6 +81,7 @@ class Node {
     facts_.directory = [] { return uint64_t{1}; };
     facts_.counters = [] { return std::map<std::string, int64_t>(); };
     AddKvMethods(front_, clients_);
+    AddLeaseMethods(front_, clients_, membership_, grants_);
     AddAdminMethods(front_, clients_, keyspaces_, grants_, membership_);
     AddStatusMethods(front_, clients_, membership_, facts_, clock_);
     AddLifecycleMethods(front_, clients_, membership_, clock_);

@@ -108,6 +108,10 @@ class Front {
   // runs here; with nothing, the request is as it was, and `body` runs on a fiber.
   template <Rpc kRpc, typename Tried, typename Body>
   void AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body);
+  // A long poll: `body(const Exchange&, Request&, done)` runs here, and `done(Result<Reply>)` is
+  // called once, on any thread. It is counted on arrival, because its duration is not latency.
+  template <Rpc kRpc, typename Body>
+  void AddLongPoll(rpc::Dispatcher& dispatcher, Body body);
   // A method of the other listener: denied here, whoever asks.
   template <Rpc kRpc>
   void AddElsewhere(rpc::Dispatcher& dispatcher);
@@ -293,6 +297,26 @@ void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Reques
   std::unique_ptr<Job> job = std::move(pending);
   if (RunElsewhere(runs, job)) return;
   Refuse(waiting, Error{ErrorCode::kBusy, "the node's request queue is full; retry later"});
+}
+
+template <Rpc kRpc, typename Body>
+void Front::AddLongPoll(rpc::Dispatcher& dispatcher, Body body) {
+  using Arguments = typename MethodOf<kRpc>::Arguments;
+  dispatcher.Add<Arguments>(std::string(RowOf(kRpc).method),
+                            [this, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
+                              const auto exchange =
+                                  std::make_shared<Exchange>(kRpc, std::move(call));
+                              const Status admitted = Receive<kRpc>(*exchange, arguments.request);
+                              if (!admitted) return Refuse(*exchange, admitted.error());
+                              NoteEnd(*exchange, nullptr);
+                              body(std::as_const(*exchange), arguments.request,
+                                   [exchange](const Result<typename MethodOf<kRpc>::Reply>& reply) {
+                                     if (!reply) return exchange->call.Refuse(reply.error());
+                                     Result<Bytes> frame = exchange->call.EncodeSuccess(*reply);
+                                     if (!frame) return exchange->call.Refuse(frame.error());
+                                     exchange->call.ReplyEncoded(*std::move(frame));
+                                   });
+                            });
 }
 
 template <Rpc kRpc>

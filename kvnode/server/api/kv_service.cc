@@ -7,6 +7,8 @@
 #include <chrono>
 #include <kv_types.tcc>
 
+#include "kvnode/server/api/lease_service.h"
+
 namespace metaring::server {
 namespace {
 
@@ -17,42 +19,49 @@ const ReplicatedKv& KvOf(const Exchange& exchange) {
   return *exchange.keyspace;
 }
 
-ReadWay WayOf(const Exchange& exchange) {
-  return {exchange.read_mode, exchange.checkpoint};
+ReadWay WayOf(const Exchange& exchange, lease::Claim& claim) {
+  ReadWay way(exchange.read_mode, exchange.checkpoint);
+  way.claim = &claim;
+  return way;
 }
 
 std::optional<Result<wire::GetReply>> TryGet(const Exchange& exchange, wire::GetRequest& request) {
-  auto record = KvOf(exchange).TryGet(request.key, WayOf(exchange));
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
+  auto record = KvOf(exchange).TryGet(request.key, WayOf(exchange, claim));
   if (!record) return std::nullopt;
   if (!*record) return Fail(std::move(*record).error());
-  return ToWire(**std::move(record));
+  return WithLeaseGrant(ToWire(**std::move(record)), claim);
 }
 
 Result<wire::GetReply> Get(const Exchange& exchange, wire::GetRequest& request) {
-  ASSIGN_OR_RETURN(auto record, KvOf(exchange).Get(request.key, WayOf(exchange)));
-  return ToWire(std::move(record));
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
+  ASSIGN_OR_RETURN(auto record, KvOf(exchange).Get(request.key, WayOf(exchange, claim)));
+  return WithLeaseGrant(ToWire(std::move(record)), claim);
 }
 
 Result<wire::MultiGetReply> MultiGet(const Exchange& exchange, wire::MultiGetRequest& request) {
-  ASSIGN_OR_RETURN(auto records, KvOf(exchange).MultiGet(request.keys, WayOf(exchange)));
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
+  ASSIGN_OR_RETURN(auto records, KvOf(exchange).MultiGet(request.keys, WayOf(exchange, claim)));
   wire::MultiGetReply reply;
   reply.records = ToWire(std::move(records));
   reply.__isset.records = true;
-  return reply;
+  return WithLeaseGrant(std::move(reply), claim);
 }
 
 Result<wire::ScanReply> Scan(const Exchange& exchange, wire::ScanRequest& request) {
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(const auto slots, client::SlotsOf(request, placement::kRingSizeMax));
   ASSIGN_OR_RETURN(const state::ScanRequest scan, FromWire(std::move(request)));
-  ASSIGN_OR_RETURN(auto page, KvOf(exchange).Scan(scan, slots, WayOf(exchange)));
-  return ToWire(std::move(page));
+  ASSIGN_OR_RETURN(auto page, KvOf(exchange).Scan(scan, slots, WayOf(exchange, claim)));
+  return WithLeaseGrant(ToWire(std::move(page)), claim);
 }
 
 Result<wire::PutReply> Put(const Exchange& exchange, wire::PutRequest& request) {
   ASSIGN_OR_RETURN(const auto request_id, client::RequestIdOf(request));
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(state::Encoded value, client::TakeValue(request));
   ASSIGN_OR_RETURN(const uint64_t version,
-                   KvOf(exchange).Put(request.key, std::move(value), request_id));
+                   KvOf(exchange).Put(request.key, std::move(value), request_id, &claim));
   wire::PutReply reply;
   reply.__set_version(static_cast<int64_t>(version));
   return reply;
@@ -60,16 +69,18 @@ Result<wire::PutReply> Put(const Exchange& exchange, wire::PutRequest& request) 
 
 Result<wire::DeleteReply> Delete(const Exchange& exchange, wire::DeleteRequest& request) {
   ASSIGN_OR_RETURN(const auto request_id, client::RequestIdOf(request));
-  ASSIGN_OR_RETURN(const bool existed, KvOf(exchange).Delete(request.key, request_id));
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
+  ASSIGN_OR_RETURN(const bool existed, KvOf(exchange).Delete(request.key, request_id, &claim));
   wire::DeleteReply reply;
   reply.__set_existed(existed);
   return reply;
 }
 
 Result<wire::TransactReply> Transact(const Exchange& exchange, wire::TransactRequest& request) {
+  ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(const state::Transaction transaction, FromWire(std::move(request)));
-  ASSIGN_OR_RETURN(auto outcome, KvOf(exchange).Transact(transaction));
-  return ToWire(std::move(outcome));
+  ASSIGN_OR_RETURN(auto outcome, KvOf(exchange).Transact(transaction, &claim));
+  return WithLeaseGrant(ToWire(std::move(outcome)), claim);
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------

@@ -8,6 +8,7 @@
 
 #include <Files.h>
 #include <Kv.h>
+#include <Leases.h>
 #include <Node.h>
 
 #include <type_traits>
@@ -70,6 +71,10 @@ namespace metaring::server {
   X(Kv, kStoreCompact, store_compact)         \
   X(Kv, kSlotStatus, slot_status)             \
   X(Kv, kTransferLeader, transfer_leader)
+#define METARING_LEASE_METHODS(X)     \
+  X(Leases, kLeaseRenew, lease_renew) \
+  X(Leases, kLeaseWait, lease_wait)   \
+  X(Leases, kLeaseEvict, lease_evict)
 #define METARING_NODE_METHODS(X)              \
   X(Node, kIdentify, identify)                \
   X(Node, kHeartbeat, heartbeat)              \
@@ -93,6 +98,7 @@ struct MethodOf;
   static_assert(RowOf(Rpc::rpc).method == #name);
 METARING_FILE_METHODS(METARING_METHOD_OF)
 METARING_KV_METHODS(METARING_METHOD_OF)
+METARING_LEASE_METHODS(METARING_METHOD_OF)
 METARING_NODE_METHODS(METARING_METHOD_OF)
 
 // Nobody makes one: that these are not abstract says that no method was forgotten.
@@ -102,16 +108,21 @@ struct EveryKvMethod : wire::FilesIf {
   METARING_FILE_METHODS(METARING_OVERRIDES)
   METARING_KV_METHODS(METARING_OVERRIDES)
 };
+struct EveryLeaseMethod : wire::LeasesIf {
+  METARING_LEASE_METHODS(METARING_OVERRIDES)
+};
 struct EveryNodeMethod : wire::NodeIf {
   METARING_NODE_METHODS(METARING_OVERRIDES)
 };
-static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryNodeMethod>,
+static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryLeaseMethod> &&
+                  !std::is_abstract_v<EveryNodeMethod>,
               "a method of the IDL has no Rpc, and so no row in kAccessTable");
 
 #undef METARING_OVERRIDES
 #undef METARING_METHOD_OF
 #undef METARING_FILE_METHODS
 #undef METARING_KV_METHODS
+#undef METARING_LEASE_METHODS
 #undef METARING_NODE_METHODS
 
 }  // namespace metaring::server

@@ -67,6 +67,7 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& members
   reply.__set_frame_bytes_max(facts.frame_bytes_max);
   if (const Member* const member = membership.Get()) {
     reply.__set_cluster_version(static_cast<int32_t>(member->map().Get()->map().version));
+    reply.__set_leases(reply.cluster_version >= int32_t{placement::kClusterVersion2});
   }
   reply.__set_cluster_version_max(placement::kClusterVersionMax);
   reply.__set_peer_name(peer.name);

@@ -80,6 +80,7 @@ class Member : private cluster::PeerEvents {
   const GroupReads& reads() const { return replicated_->reads; }
   SlotSteps& steps() { return replicated_->steps; }
   ReplicatedParts& replicated() { return *replicated_; }
+  const lease::Usage& lease_usage() const { return replicated_->lease_tables.usage(); }
   void CloseTransactions() { replicated_->CloseTransactions(); }
   const store::Store& store() const { return store_->store(); }
   store::Usage usage() const { return store().usage(); }

@@ -155,24 +155,33 @@ std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGet(ByteView k
   if (const Status valid = state::ValidateKey(key); !valid) return Fail(valid.error());
   const Result<SlotId> slot = SlotOf(key);
   if (!slot) return Fail(slot.error());
+  SharedLeaseSlot leases;
+  if (MeetsLeases(way)) {
+    leases = parts_.leases.TryRead(GroupOf(*slot), info_.id, key, way.claim);
+    if (leases == nullptr) return std::nullopt;
+  }
   auto record = settled().TryGet(class_, ScopeOf(*slot), key, way);
+  if (leases != nullptr && !parts_.lease_tables.IsCurrent(*leases)) return std::nullopt;
   // Who leads instead may yet have to be elected.
   if (record && !*record && record->error().code == ErrorCode::kUnavailable) return std::nullopt;
   return record;
 }
 
 Result<ReplicatedKv::MaybeRecord> ReplicatedKv::Get(ByteView key, const ReadWay& way) const {
+  const Bytes one(key);
   if (way.mode != ReadMode::kStale && !way.at) {
     RETURN_IF_ERROR(state::ValidateKey(key));
     ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
     RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+    ASSIGN_OR_RETURN(const LeaseSlots leases,
+                     AwaitLeases(std::span(&slot, 1), std::span(&one, 1), way));
     ASSIGN_OR_RETURN(const auto ticket, parts_.reads.AwaitTicket(GroupOf(slot), way.mode));
     // Most often that was all that it lacked.
     if (auto record = settled().TryGet(class_, ScopeOf(slot), key, way, ticket)) {
+      RETURN_IF_ERROR(ConfirmLeases(leases));
       return *std::move(record);
     }
   }
-  const Bytes one(key);
   ASSIGN_OR_RETURN(std::vector<MaybeRecord> records, MultiGet(std::span(&one, 1), way));
   return std::move(records.front());
 }
@@ -189,7 +198,10 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::MultiGet(std::span<
     RETURN_IF_ERROR(state::ValidateKey(key));
     ASSIGN_OR_RETURN(slots.emplace_back(), SlotOf(key));
   }
-  return settled().MultiGet(class_, info_.id, slots, keys, way);
+  ASSIGN_OR_RETURN(const LeaseSlots leases, AwaitLeases(slots, keys, way));
+  auto records = settled().MultiGet(class_, info_.id, slots, keys, way);
+  if (records) RETURN_IF_ERROR(ConfirmLeases(leases));
+  return records;
 }
 
 Result<ScanPage> ReplicatedKv::Scan(const ScanRequest& request,
@@ -202,7 +214,10 @@ Result<ScanPage> ReplicatedKv::Scan(const ScanRequest& request,
   } else {
     ASSIGN_OR_RETURN(in, AllSlots());
   }
-  return settled().Scan(class_, info_.id, in, request, way);
+  ASSIGN_OR_RETURN(const LeaseSlots leases, AwaitLeases(in, request, way));
+  auto page = settled().Scan(class_, info_.id, in, request, way);
+  if (page) RETURN_IF_ERROR(ConfirmLeases(leases));
+  return page;
 }
 
 // --- writes --------------------------------------------------------------------------------------
@@ -213,23 +228,26 @@ Bytes ReplicatedKv::Encode(SlotId slot, const Body& body) const {
 }
 
 template <typename Body>
-Result<TransactReply> ReplicatedKv::Write(SlotId slot, const Body& body, log::SpaceUse use) const {
-  const auto propose = [&] { return Propose(slot, {Encode(slot, body)}, use); };
+Result<TransactReply> ReplicatedKv::Write(SlotId slot, const Body& body, log::SpaceUse use,
+                                          const LeaseProof& proof) const {
+  const auto propose = [&] { return Propose(slot, {Encode(slot, body)}, use, proof); };
   Result<state::Applied> first = propose();
   if (!first || first->held_by.empty()) return first;
   return parts_.transactions.Clear(ground(), slot, std::move(first), propose);
 }
 
 Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
-                                   const std::optional<RequestId>& request_id) const {
+                                   const std::optional<RequestId>& request_id,
+                                   lease::Claim* claim) const {
   RETURN_IF_ERROR(state::ValidateKey(key));
   RETURN_IF_ERROR(state::ValidateEncoded(value.codec, value.value));
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
   ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(slot, key, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   if (value.value.size() > state::kStagedValueBytesMin) {
-    return PutLarge(slot, key, value, request_id);
+    return PutLarge(slot, key, value, request_id, leases.proof());
   }
   Transaction transaction;
   transaction.request_id = request_id;
@@ -237,12 +255,14 @@ Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
   op.key = Bytes(key);
   op.value = std::move(value.value);
   op.codec = value.codec;
-  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, transaction, log::SpaceUse::kNormal));
+  ASSIGN_OR_RETURN(const TransactReply reply,
+                   Write(slot, transaction, log::SpaceUse::kNormal, leases.proof()));
   return reply.version;
 }
 
 Result<uint64_t> ReplicatedKv::PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
-                                        const std::optional<RequestId>& request_id) const {
+                                        const std::optional<RequestId>& request_id,
+                                        const LeaseProof& proof) const {
   state::Publish publish;
   publish.key = Bytes(key);
   publish.codec = value.codec;
@@ -271,7 +291,7 @@ Result<uint64_t> ReplicatedKv::PutLarge(SlotId slot, ByteView key, const state::
     }
     if (!staged) return Fail(staged.error());
   }
-  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, publish, log::SpaceUse::kReserve));
+  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, publish, log::SpaceUse::kReserve, proof));
   return reply.version;
 }
 
@@ -286,7 +306,8 @@ Result<TransactReply> ReplicatedKv::Stage(SlotId slot, const EncodeChunks& encod
   return staged;
 }
 
-Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& request_id) const {
+Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& request_id,
+                                  lease::Claim* claim) const {
   RETURN_IF_ERROR(state::ValidateKey(key));
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
   ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
@@ -297,22 +318,26 @@ Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& 
   op.kind = Op::Kind::kDelete;
   op.key = Bytes(key);
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(slot, key, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   // Not bound as a transaction of users is: it has the key twice, and any key can be deleted.
-  ASSIGN_OR_RETURN(const TransactReply reply, TransactIn(slot, transaction));
+  ASSIGN_OR_RETURN(const TransactReply reply, TransactIn(slot, transaction, leases.proof()));
   return reply.succeeded;
 }
 
-Result<TransactReply> ReplicatedKv::Transact(const Transaction& transaction) const {
+Result<TransactReply> ReplicatedKv::Transact(const Transaction& transaction,
+                                             lease::Claim* claim) const {
   RETURN_IF_ERROR(state::Validate(transaction));
   ASSIGN_OR_RETURN(const std::optional<SlotId> slot, OnlySlotOf(transaction));
   std::vector<TransactionPart> parts;
   if (!slot) {
     ASSIGN_OR_RETURN(parts, Split(transaction));
   }
-  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot ? *slot : parts.front().slot)));
+  const SlotId home = slot ? *slot : parts.front().slot;
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(home)));
+  ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(home, transaction, parts, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
-  if (slot) return TransactIn(*slot, transaction);
+  if (slot) return TransactIn(*slot, transaction, leases.proof());
   return TransactAcross(std::move(parts), transaction.else_reads);
 }
 
@@ -322,16 +347,19 @@ Result<TransactReply> ReplicatedKv::TransactAcross(std::vector<TransactionPart> 
   const GroupId group = GroupOf(home);
   // Nobody is asked for anything before that is so.
   if (!parts_.reads.Leads(group)) return Fail(parts_.reads.Elsewhere(group));
+  const std::optional<lease::Claim> claim = parts.front().claim;
   Result<TransactReply> reply = parts.size() == 1
-                                    ? TransactIn(home, parts.front().part)
+                                    ? TransactIn(home, parts.front().part, parts.front().proof)
                                     : parts_.transactions.Run(ground(), std::move(parts));
+  // See SlotSteps::PassLeases.
+  if (!reply && reply.error().message == kLeaseNotReturned) reply.error().code = ErrorCode::kBusy;
   if (!reply || reply->succeeded) return reply;
-  ASSIGN_OR_RETURN(reply->reads, ReadAnywhere(else_reads));
+  ASSIGN_OR_RETURN(reply->reads, ReadAnywhere(else_reads, claim));
   return reply;
 }
 
 Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
-    const std::vector<Bytes>& keys) const {
+    const std::vector<Bytes>& keys, const std::optional<lease::Claim>& claim) const {
   std::vector<cluster::SlotStep> steps;
   std::vector<std::pair<size_t, size_t>> places;  // of each key: which step, and where in it
   for (const Bytes& key : keys) {
@@ -344,6 +372,9 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
     step.keyspace = info_.id;
     places.emplace_back(&step - steps.data(), step.keys.size());
     step.keys.push_back(key);
+  }
+  for (cluster::SlotStep& step : steps) {
+    if (claim) step.leases = cluster::ReadsOf(step.keys, {.caller = claim->caller});
   }
   std::vector<Result<state::Applied>> answers = parts_.steps.DoAll(std::move(steps));
   std::vector<MaybeRecord> records;
@@ -361,9 +392,10 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::ReadAnywhere(
                           state::kReadBytesMax));
 }
 
-Result<TransactReply> ReplicatedKv::TransactIn(SlotId slot, const Transaction& transaction) const {
+Result<TransactReply> ReplicatedKv::TransactIn(SlotId slot, const Transaction& transaction,
+                                               const LeaseProof& proof) const {
   if (auto answer = AnswerIfFailed(slot, transaction)) return *std::move(answer);
-  return Write(slot, transaction, UseOf(transaction));
+  return Write(slot, transaction, UseOf(transaction), proof);
 }
 
 std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
@@ -392,13 +424,17 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
 }
 
 Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> commands,
-                                             log::SpaceUse use) const {
+                                             log::SpaceUse use, const LeaseProof& proof) const {
   const GroupId group = GroupOf(slot);
   fiber::Baton ended;
   std::optional<Error> failed;
   state::Applied last;
   size_t left = commands.size();
   const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
+    if (const Status holds = proof.Check(engine, group); !holds) {
+      failed = holds.error();
+      return ended.Post();
+    }
     for (Bytes& command : commands) {
       engine.Propose(group, std::move(command), use, [&](Result<state::Applied> reply) {
         if (!reply && !failed) failed = reply.error();

@@ -52,10 +52,14 @@ class ReplicatedKv {
                                const std::optional<std::vector<SlotId>>& slots,
                                const ReadWay& way) const;
 
+  // `claim`: of the client's lease session, or null. Its `granted` is set.
   Result<uint64_t> Put(ByteView key, state::Encoded value,
-                       const std::optional<state::RequestId>& request_id) const;
-  Result<bool> Delete(ByteView key, const std::optional<state::RequestId>& request_id) const;
-  Result<state::TransactReply> Transact(const state::Transaction& transaction) const;
+                       const std::optional<state::RequestId>& request_id,
+                       lease::Claim* claim = nullptr) const;
+  Result<bool> Delete(ByteView key, const std::optional<state::RequestId>& request_id,
+                      lease::Claim* claim = nullptr) const;
+  Result<state::TransactReply> Transact(const state::Transaction& transaction,
+                                        lease::Claim* claim = nullptr) const;
 
   // As Checkpoints has them.
   Result<state::CheckpointId> BeginCheckpoint(std::chrono::seconds idle) const;
@@ -77,25 +81,44 @@ class ReplicatedKv {
   TransactionGround ground() const { return {class_, info_.id}; }
   SettledReads settled() const { return {parts_.reads, parts_.steps}; }
 
-  Result<state::TransactReply> TransactIn(SlotId slot, const state::Transaction& transaction) const;
+  // In replicated_kv_leases.cc. They do nothing in a keyspace that cannot have leases.
+  using LeaseSlots = std::vector<SharedLeaseSlot>;
+  bool MeetsLeases(const ReadWay& way) const { return can_have_leases_ && way.SeesDecided(); }
+  Result<LeaseSlots> AwaitLeases(std::span<const SlotId> slots, std::span<const Bytes> keys,
+                                 const ReadWay& way) const;
+  Result<LeaseSlots> AwaitLeases(std::span<const SlotId> slots, const state::ScanRequest& request,
+                                 const ReadWay& way) const;
+  Status ConfirmLeases(const LeaseSlots& slots) const;
+  Result<LeasePass> PassLeases(SlotId slot, ByteView key, lease::Claim* claim) const;
+  // `parts`: empty if the transaction is in `slot` alone. Otherwise `slot` is the first one's, and
+  // they get what their leaders need.
+  Result<LeasePass> PassLeases(SlotId slot, const state::Transaction& transaction,
+                               std::vector<TransactionPart>& parts, lease::Claim* claim) const;
+
+  Result<state::TransactReply> TransactIn(SlotId slot, const state::Transaction& transaction,
+                                          const LeaseProof& proof) const;
   Result<state::TransactReply> TransactAcross(std::vector<TransactionPart> parts,
                                               const std::vector<Bytes>& else_reads) const;
   // Records of keys in any slots, led here or not.
-  Result<std::vector<MaybeRecord>> ReadAnywhere(const std::vector<Bytes>& keys) const;
+  Result<std::vector<MaybeRecord>> ReadAnywhere(const std::vector<Bytes>& keys,
+                                                const std::optional<lease::Claim>& claim) const;
   // The answer to a transaction whose compare fails now: a read, with no need for the log.
   std::optional<Result<state::TransactReply>> AnswerIfFailed(
       SlotId slot, const state::Transaction& transaction) const;
   Result<uint64_t> PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
-                            const std::optional<state::RequestId>& request_id) const;
+                            const std::optional<state::RequestId>& request_id,
+                            const LeaseProof& proof) const;
   // Waits a while for room, since nothing of a value is there before its end. `encode` makes the
   // commands, for each attempt anew, which few need: so no copy of them is kept.
   using EncodeChunks = std::function<std::vector<Bytes>()>;
   Result<state::TransactReply> Stage(SlotId slot, const EncodeChunks& encode) const;
   // One command, whoever has locks in its way.
   template <typename Body>
-  Result<state::TransactReply> Write(SlotId slot, const Body& body, log::SpaceUse use) const;
+  Result<state::TransactReply> Write(SlotId slot, const Body& body, log::SpaceUse use,
+                                     const LeaseProof& proof) const;
   // All of them at once; the last reply, or the first error.
-  Result<state::Applied> Propose(SlotId slot, std::vector<Bytes> commands, log::SpaceUse use) const;
+  Result<state::Applied> Propose(SlotId slot, std::vector<Bytes> commands, log::SpaceUse use,
+                                 const LeaseProof& proof = {}) const;
   template <typename Body>
   Bytes Encode(SlotId slot, const Body& body) const;
 
@@ -103,6 +126,7 @@ class ReplicatedKv {
   const client::KeyspaceInfo info_;
   const strong::ClassId class_;
   const std::optional<SlotId> only_slot_;
+  const bool can_have_leases_ = !only_slot_ && CanHaveLeases(info_.options);
   // Of the cluster, for good; zero before its first map.
   mutable std::atomic<uint32_t> ring_size_{0};
 };

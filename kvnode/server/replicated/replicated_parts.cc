@@ -16,8 +16,10 @@ ReplicatedParts::ReplicatedParts(const World& world)
       reads({world.self, world.loop, world.store, world.map}),
       gate(world.clock),
       checkpoint_uses(world.clock),
+      lease_tables({world.loop, world.store, world.map, reads, world.clock}),
+      leases(lease_tables),
       steps({world.self, world.loop, world.map, reads, world.fibers, world.clock, world.send, gate,
-             checkpoint_uses}),
+             checkpoint_uses, leases}),
       transactions({steps, world.fibers, world.clock, world.seed}),
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
@@ -32,6 +34,7 @@ void ReplicatedParts::CloseTransactions() {
 void ReplicatedParts::Tend() {
   const MutexLock lock(tend_mutex_);
   const int64_t now_ns = clock_.MonotonicNanos();
+  if (!steps.closed()) lease_tables.Tend();
   if (now_ns < tend_at_ns_ || steps.closed()) return;
   tend_at_ns_ = now_ns + kTendEveryNs;
   transactions.FlushForgotten();

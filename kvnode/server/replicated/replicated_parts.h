@@ -44,6 +44,8 @@ class ReplicatedParts {
   const GroupReads reads;
   WriteGate gate;  // through which clients' writes come
   CheckpointUses checkpoint_uses;
+  LeaseTables lease_tables;
+  LeaseGate leases;
   SlotSteps steps;
   Transactions transactions;
   Checkpoints checkpoints;

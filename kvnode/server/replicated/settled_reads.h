@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "kvnode/lease/protocol.h"
 #include "kvnode/server/replicated/group_reads.h"
 #include "kvnode/state/locks.h"
 #include "kvnode/state/read.h"
@@ -27,6 +28,7 @@ struct ReadWay {
       : mode(mode_in), at(at_in) {}
   ReadMode mode;
   std::optional<state::CheckpointId> at;  // as it was there; nothing: as it is
+  lease::Claim* claim = nullptr;          // of the client's lease session, for ReplicatedKv
   // What is decided and not settled here yet has to be seen. A checkpoint has nothing of that.
   bool SeesDecided() const { return mode != ReadMode::kStale && !at; }
 };

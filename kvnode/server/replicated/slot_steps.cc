@@ -18,6 +18,9 @@ using state::Applied;
 
 namespace {
 
+// The transaction holds locks in its other slots meanwhile, which delays unrelated clients.
+constexpr std::chrono::milliseconds kStepLeasePatience{250};
+
 bool IsSilence(ErrorCode code) {
   return code == ErrorCode::kUnknownOutcome || code == ErrorCode::kDeadlineExceeded;
 }
@@ -133,8 +136,9 @@ void SlotSteps::Route(const std::shared_ptr<Search>& search, NodeId to) const {
   if (to != parts_.self) {
     return parts_.send(to, search->failed.empty() ? step : Relayed(*step, NodeId()), ended);
   }
-  if (!step->command.empty()) return Propose(step, ended);
-  parts_.fibers.Spawn([this, step, ended] { ended(DoHere(*step)); });
+  if (!step->command.empty() && !step->leases) return Propose(step, ended);
+  parts_.fibers.Spawn(
+      [this, step, ended] { ended(step->command.empty() ? DoHere(*step) : ProposeHere(step)); });
 }
 
 NodeId SlotSteps::NextHop(Search& search, NodeId asked, const Error& error) const {
@@ -177,17 +181,45 @@ Result<Applied> SlotSteps::Relay(SlotStep step) const {
   return answer;
 }
 
-void SlotSteps::Propose(const SharedStep& step, Done done) const {
+Result<LeasePass> SlotSteps::PassLeases(const SlotStep& step) const {
+  if (!step.leases) return LeasePass();
+  Result<LeasePass> pass =
+      parts_.leases.Enter(OwnerOf(step), step.keyspace, *step.leases, kStepLeasePatience);
+  // After kBusy the coordinator would repeat a Prepare for seconds, with its other locks held.
+  if (!pass && pass.error().code == ErrorCode::kBusy && !step.command.empty()) {
+    pass.error().code = ErrorCode::kConflict;
+  }
+  return pass;
+}
+
+Result<Applied> SlotSteps::ProposeHere(const SharedStep& step) const {
+  ASSIGN_OR_RETURN(const LeasePass pass, PassLeases(*step));
+  fiber::Baton ended;
+  Result<Applied> answer;
+  const Done done = [&](Result<Applied> given) {
+    answer = std::move(given);
+    ended.Post();
+  };
+  Propose(step, done, pass.proof());
+  ended.Wait();
+  return answer;
+}
+
+void SlotSteps::Propose(const SharedStep& step, Done done, LeaseProof proof) const {
   const auto use = step->uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
   const auto shared = std::make_shared<const Done>(std::move(done));
-  const bool posted = parts_.loop.Post([this, step, use, shared](strong::Engine& engine) {
-    engine.Propose(OwnerOf(*step), Bytes(step->command), use,
-                   [this, step, shared](Result<Applied> answer) {
-                     if (!answer && answer.error().code == ErrorCode::kUnavailable) {
-                       return (*shared)(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));
-                     }
-                     (*shared)(std::move(answer));
-                   });
+  const bool posted = parts_.loop.Post([this, step, use, shared,
+                                        proof = std::move(proof)](strong::Engine& engine) {
+    const GroupId group = OwnerOf(*step);
+    if (const Status holds = proof.Check(engine, group); !holds) {
+      return (*shared)(Fail(holds.error()));
+    }
+    engine.Propose(group, Bytes(step->command), use, [this, step, shared](Result<Applied> answer) {
+      if (!answer && answer.error().code == ErrorCode::kUnavailable) {
+        return (*shared)(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));
+      }
+      (*shared)(std::move(answer));
+    });
   });
   if (!posted) (*shared)(Fail(ErrorCode::kCancelled, "the node is shutting down"));
 }
@@ -215,16 +247,7 @@ Result<Applied> SlotSteps::DoOne(SlotStep step) const {
 
 Result<Applied> SlotSteps::DoHere(const SlotStep& step) const {
   if (step.relay_to) return Relay(step);
-  if (!step.command.empty()) {
-    fiber::Baton ended;
-    Result<Applied> answer;
-    Propose(std::make_shared<const SlotStep>(step), [&](Result<Applied> given) {
-      answer = std::move(given);
-      ended.Post();
-    });
-    ended.Wait();
-    return answer;
-  }
+  if (!step.command.empty()) return ProposeHere(std::make_shared<const SlotStep>(step));
   if (step.checkpoint) return AboutCheckpoint(step);
   const state::Scope scope{strong::SlotOf(step.group), step.keyspace};
   Applied answer;
@@ -238,10 +261,12 @@ Result<Applied> SlotSteps::DoHere(const SlotStep& step) const {
     RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), step.keyspace));
     return answer;
   }
+  ASSIGN_OR_RETURN(const LeasePass pass, PassLeases(step));
   const std::vector<SlotId> slots(step.keys.size(), scope.slot);
   ASSIGN_OR_RETURN(answer.reads, SettledReads(parts_.reads, *this)
                                      .MultiGet(strong::ClassOf(step.group), step.keyspace, slots,
                                                step.keys, ReadMode::kReadIndex));
+  if (step.leases) RETURN_IF_ERROR(parts_.leases.Confirm(*pass.proof().slot));
   return answer;
 }
 

@@ -18,6 +18,7 @@
 #include "kvnode/cluster/slot_step.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/server/replicated/group_reads.h"
+#include "kvnode/server/replicated/lease_gate.h"
 #include "kvnode/server/replicated/quiet_slots.h"
 #include "kvnode/server/replicated/write_gate.h"
 
@@ -43,6 +44,7 @@ class SlotSteps {
     Send send;
     WriteGate& gate;
     CheckpointUses& uses;
+    LeaseGate& leases;
   };
   explicit SlotSteps(Parts parts) : parts_(std::move(parts)) {}
 
@@ -61,7 +63,7 @@ class SlotSteps {
   Result<state::Applied> DoHere(const cluster::SlotStep& step) const;
   // A command, here or not at all. kUnavailable: another node leads the group (Error::ask).
   using SharedStep = std::shared_ptr<const cluster::SlotStep>;
-  void Propose(const SharedStep& step, Done done) const;
+  void Propose(const SharedStep& step, Done done, LeaseProof proof = {}) const;
 
   // The group to address for another slot of a keyspace that `group` serves in its own slot.
   GroupId GroupBeside(GroupId group, KeyspaceId keyspace, SlotId slot) const;
@@ -90,6 +92,9 @@ class SlotSteps {
     std::vector<NodeId> failed;  // not asked again, if may_relay
   };
 
+  Result<LeasePass> PassLeases(const cluster::SlotStep& step) const;
+  // For a step with a command; waits.
+  Result<state::Applied> ProposeHere(const SharedStep& step) const;
   Result<state::Applied> AboutCheckpoint(const cluster::SlotStep& step) const;
   void Begin(cluster::SlotStep step, int hops, bool may_relay, Done done) const;
   void Route(const std::shared_ptr<Search>& search, NodeId to) const;

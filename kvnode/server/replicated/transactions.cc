@@ -141,12 +141,15 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
       case txn::Command::Kind::kPrepare: {
         SlotStep step = step_of(state::Prepare{id_, parts_.front().slot, part.part});
         step.uses_reserve = state::MayUseReserve(part.part);
+        if (part.claim) step.leases = lease::AccessOf(part.part, *part.claim);
         return steps.Do(std::move(step), done);
       }
       case txn::Command::Kind::kDecide: {
         SlotStep step = step_of(DecideOf(task.command));
         step.uses_reserve = state::MayUseReserve(part.part);
-        return steps.Propose(std::make_shared<const SlotStep>(std::move(step)), done);
+        const bool commits = task.command.verdict == state::Decide::Verdict::kCommit;
+        return steps.Propose(std::make_shared<const SlotStep>(std::move(step)), done,
+                             commits ? part.proof : LeaseProof());
       }
       case txn::Command::Kind::kSettle:
         return steps.Do(step_of(state::Settle{id_, task.command.commit}), done);

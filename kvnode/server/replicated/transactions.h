@@ -36,6 +36,8 @@ struct TransactionPart {
   SlotId slot;
   state::Transaction part;       // without else_reads; the home's with the request id
   std::vector<uint32_t> places;  // of its compares, among all of the transaction
+  std::optional<lease::Claim> claim = std::nullopt;  // if the keyspace can have leases
+  LeaseProof proof = {};  // of the home, whose caller has passed the lease gate
 };
 
 // A command for the leader of the slot.

@@ -110,6 +110,24 @@ void AddEngine(Families& families, const strong::EngineCounters& counters) {
       .Add(Number(counters.disk_stall_millis) / 1000);
 }
 
+void AddLeases(Families& families, const lease::Usage& usage) {
+  families.Gauge("metaring_leases", "Leases granted by this node as leader.")
+      .Add(static_cast<double>(usage.leases.load()));
+  families
+      .Gauge("metaring_lease_sessions", "Lease sessions, counted once per slot led by this node.")
+      .Add(static_cast<double>(usage.sessions.load()));
+  families.Gauge("metaring_lease_bytes", "Memory used for leases. At 256 MiB no more are granted.")
+      .Add(static_cast<double>(usage.bytes.load()));
+  families.Counter("metaring_lease_recalls_total", "Leases recalled by this node.")
+      .Add(Number(usage.recalls));
+  families.Counter("metaring_lease_waits_total", "Requests that had to wait for a lease holder.")
+      .Add(Number(usage.waits));
+  families
+      .Counter("metaring_lease_expiries_total",
+               "Lease sessions that expired, counted once per slot.")
+      .Add(Number(usage.expiries));
+}
+
 void AddReplicas(Families& families, const MemberReport& report) {
   const cluster::ReplicaCounts& counts = report.replicas;
   families.Gauge("metaring_raft_replicas", "Replicas on this node.").Add(Number(counts.replicas));
@@ -283,6 +301,7 @@ void AddMember(Families& families, const Member& member) {
   AddEngine(families, member.loop().counters());
   AddLog(families, member.log_stats(), member.loop().syncs());
   AddStore(families, member.store());
+  AddLeases(families, member.lease_usage());
 }
 
 void AddDisk(Families& families, const std::string& directory) {

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// LeaseGate: makes reads and writes wait for other sessions' leases, and grants the leases that
+// they ask for. Every linearizable read and every write of a keyspace that can have leases passes
+// it, on the leader of each slot that it touches.
+//
+// A request waits here only briefly. It then fails with kBusy and its client retries, so that a
+// dead holder cannot use up the node's fibers and threads.
+#ifndef METARING_KVNODE_SERVER_REPLICATED_LEASE_GATE_H_
+#define METARING_KVNODE_SERVER_REPLICATED_LEASE_GATE_H_
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "kvnode/server/replicated/lease_tables.h"
+
+namespace metaring::server {
+
+inline constexpr std::string_view kLeaseNotReturned =
+    "another client holds a lease on these keys and has not returned it yet; retry later";
+
+// What a write has to check again when it is proposed. A default one always holds.
+struct LeaseProof {
+  SharedLeaseSlot slot = nullptr;
+  lease::Claim claim = {};  // its caller and fences
+
+  // On the engine's loop, right before the proposal to `group`. kUnavailable: the leadership under
+  // which the write passed the gate has ended. kStale: a fence has.
+  Status Check(const strong::Engine& engine, GroupId group) const;
+};
+
+// One caller. While it lives, no lease is granted that its write would have to recall.
+class LeasePass {
+ public:
+  LeasePass() = default;
+  ~LeasePass();
+  LeasePass(LeasePass&&) = default;
+  LeasePass& operator=(LeasePass&&) = delete;
+  LeasePass(const LeasePass&) = delete;
+  LeasePass& operator=(const LeasePass&) = delete;
+
+  const LeaseProof& proof() const { return proof_; }
+  uint64_t granted() const { return access_ == nullptr ? 0 : access_->claim.granted; }
+
+ private:
+  friend class LeaseGate;
+
+  LeaseProof proof_;
+  std::unique_ptr<lease::Access> access_;
+};
+
+// Thread-safe. Waits as a fiber or a thread does.
+class LeaseGate {
+ public:
+  static constexpr std::chrono::milliseconds kPatience{1'000};
+
+  explicit LeaseGate(LeaseTables& tables) : tables_(tables) {}
+
+  // Errors: kBusy (kLeaseNotReturned), kUnavailable, and for fenced writes kStale and kConflict.
+  Result<LeasePass> Enter(GroupId group, KeyspaceId keyspace, lease::Access access,
+                          std::chrono::milliseconds patience = kPatience);
+  // The same for a read. `claim` may be null; its `granted` is set.
+  Result<SharedLeaseSlot> AwaitRead(GroupId group, KeyspaceId keyspace,
+                                    std::vector<lease::Span> spans, lease::Claim* claim);
+  // Null: it would have to wait.
+  SharedLeaseSlot TryRead(GroupId group, KeyspaceId keyspace, ByteView key, lease::Claim* claim);
+  // After a read. kUnavailable: another leader may have granted a write lease in between.
+  Status Confirm(const LeaseSlot& slot) const;
+
+ private:
+  static constexpr size_t kWaitingMax = 1024;
+
+  // Checks once, sends the recalls, and grants on kGo. If there is nothing new to send, it waits up
+  // to `wait` for a change before it returns kWait.
+  lease::Table::Verdict Try(const SharedLeaseSlot& slot, lease::Access& access,
+                            std::chrono::nanoseconds wait);
+  Status Await(const SharedLeaseSlot& slot, lease::Access& access,
+               std::chrono::milliseconds patience);
+  bool IsLocked(const LeaseSlot& slot, ByteView prefix) const;
+
+  LeaseTables& tables_;
+  std::atomic<size_t> waiting_{0};
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_REPLICATED_LEASE_GATE_H_

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/lease_sessions.h"
+
+#include <chrono>
+#include <utility>
+
+namespace metaring::server {
+namespace {
+
+using LeaseOutcome = lease::Answer::Outcome;
+
+// For joins and leaves to commit. The other slots of the request wait as long for their answers.
+constexpr int64_t kSessionCommitWaitNs = 500'000'000;
+
+// A later leader starts its wait after this read, so it outlasts any renewal that is counted from
+// before it.
+Result<SharedLeaseSlot> ProvenTable(LeaseTables& tables, const ReplicatedKv& keyspace,
+                                    SlotId slot) {
+  const GroupId group = keyspace.GroupOf(slot);
+  const GroupReads& reads = tables.parts().reads;
+  ASSIGN_OR_RETURN(SharedLeaseSlot table, tables.Await(group, keyspace.info().id));
+  RETURN_IF_ERROR(reads.Read<bool>(std::span(&group, 1), ReadMode::kLease,
+                                   [](const store::View& /*view*/) { return true; }));
+  if (!tables.IsCurrent(*table)) return Fail(reads.Elsewhere(keyspace.GroupOf(slot)));
+  return table;
+}
+
+// False: the time is over.
+bool AwaitSessionCommit(const Clock& clock, LeaseSlot& slot, uint64_t session, int64_t end_ns) {
+  const MutexLock lock(slot.mutex);
+  while (slot.table.IsChanging(session)) {
+    const std::chrono::nanoseconds left(end_ns - clock.MonotonicNanos());
+    if (left.count() <= 0 || fiber::Cancelled()) return false;
+    slot.changed.WaitFor(slot.mutex, left);
+  }
+  return true;
+}
+
+}  // namespace
+
+std::vector<lease::Answer> RenewLeases(LeaseTables& tables, const ReplicatedKv& keyspace,
+                                       const lease::Applicant& applicant,
+                                       std::span<const lease::Report> reports) {
+  const Clock& clock = tables.parts().clock;
+  std::vector<lease::Answer> answers(reports.size());
+  const auto renew = [&](const SharedLeaseSlot& slot, size_t i) {
+    tables.Update(slot, [&](lease::Table& table) {
+      answers[i] = table.Renew(applicant, reports[i], clock.MonotonicNanos());
+    });
+  };
+  std::vector<std::pair<SharedLeaseSlot, size_t>> changing;
+  for (size_t i = 0; i < reports.size(); ++i) {
+    const Result<SharedLeaseSlot> slot = ProvenTable(tables, keyspace, reports[i].slot);
+    if (!slot) {
+      answers[i].outcome = LeaseOutcome::kElsewhere;
+      if (slot.error().code == ErrorCode::kUnavailable) answers[i].ask = slot.error().ask;
+      continue;
+    }
+    renew(*slot, i);
+    if (answers[i].outcome == LeaseOutcome::kRetry) changing.emplace_back(*slot, i);
+  }
+  const int64_t end_ns = clock.MonotonicNanos() + kSessionCommitWaitNs;
+  for (const auto& [slot, i] : changing) {
+    if (AwaitSessionCommit(clock, *slot, applicant.caller.session, end_ns)) renew(slot, i);
+  }
+  return answers;
+}
+
+Result<bool> EvictLeases(LeaseTables& tables, const ReplicatedKv& keyspace, SlotId slot,
+                         uint64_t session) {
+  RETURN_IF_ERROR(tables.parts().reads.AwaitLeads(keyspace.GroupOf(slot)));
+  ASSIGN_OR_RETURN(const SharedLeaseSlot led, ProvenTable(tables, keyspace, slot));
+  bool existed = false;
+  tables.Update(led, [&](lease::Table& table) { existed = table.Evict(session); });
+  const Clock& clock = tables.parts().clock;
+  AwaitSessionCommit(clock, *led, session, clock.MonotonicNanos() + kSessionCommitWaitNs);
+  const MutexLock lock(led->mutex);
+  if (!led->table.IsEnding(session)) return existed;
+  return Fail(ErrorCode::kBusy, "the eviction is not committed yet; retry later");
+}
+
+}  // namespace metaring::server

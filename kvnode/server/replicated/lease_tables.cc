@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/lease_tables.h"
+
+#include <algorithm>
+#include <span>
+
+#include "kvnode/cluster/groups.h"
+#include "kvnode/placement/cluster_version.h"
+#include "kvnode/state/machine.h"
+
+namespace metaring::server {
+namespace {
+
+constexpr int kTableLoadAttemptsMax = 4;
+constexpr int64_t kSessionSearchEveryNs = 1'000'000'000;
+constexpr uint64_t kSlotsSearchedAtATime = 2048;
+constexpr int64_t kEmptyTablesKeptNs = 60'000'000'000;
+// While no leader is known, the same term might still resume, and it must keep its table.
+constexpr int64_t kLeaderlessTablesKeptNs = 60'000'000'000;
+
+}  // namespace
+
+SharedLeaseSlot LeaseTables::Known(GroupId group, KeyspaceId keyspace) {
+  Shard& shard = ShardOf(group);
+  const MutexLock lock(shard.mutex);
+  const auto at = shard.slots.find(KeyOf(group, keyspace));
+  return at == shard.slots.end() ? nullptr : at->second;
+}
+
+SharedLeaseSlot LeaseTables::Find(GroupId group, KeyspaceId keyspace) {
+  const strong::Standing standing = parts_.reads.StandingOf(group);
+  if (standing.led_term == raft::Term()) return nullptr;
+  SharedLeaseSlot slot = Known(group, keyspace);
+  if (slot != nullptr && slot->term == standing.led_term) return slot;
+  if (!standing.caught_up) return nullptr;
+  return Load(group, keyspace, standing.led_term).value_or(nullptr);
+}
+
+Result<SharedLeaseSlot> LeaseTables::Await(GroupId group, KeyspaceId keyspace) {
+  for (int attempt = 0; attempt < kTableLoadAttemptsMax; ++attempt) {
+    if (SharedLeaseSlot slot = Find(group, keyspace)) return slot;
+    const raft::Term term = parts_.reads.StandingOf(group).led_term;
+    RETURN_IF_ERROR(parts_.reads.Read<bool>(std::span(&group, 1), ReadMode::kLease,
+                                            [](const store::View& /*view*/) { return true; }));
+    if (term != raft::Term() && parts_.reads.StandingOf(group).led_term == term) {
+      return Load(group, keyspace, term);
+    }
+  }
+  return Fail(parts_.reads.Elsewhere(group));
+}
+
+Result<SharedLeaseSlot> LeaseTables::Load(GroupId group, KeyspaceId keyspace, raft::Term term) {
+  RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), keyspace));
+  const state::Scope scope{strong::SlotOf(group), keyspace};
+  std::vector<state::LeaseSession> logged;
+  {
+    ASSIGN_OR_RETURN(const auto view, parts_.store.NewView());
+    ASSIGN_OR_RETURN(logged, state::ReadLeaseSessions(*view, scope));
+  }
+  auto slot = std::make_shared<LeaseSlot>(group, scope, term, logged, parts_.clock.MonotonicNanos(),
+                                          usage_);
+  SharedLeaseSlot replaced;
+  {
+    Shard& shard = ShardOf(group);
+    const MutexLock lock(shard.mutex);
+    SharedLeaseSlot& known = shard.slots[KeyOf(group, keyspace)];
+    if (known != nullptr && known->term == term) return known;
+    if (known != nullptr && known->term > term) return Fail(parts_.reads.Elsewhere(group));
+    replaced = std::exchange(known, slot);
+  }
+  const auto nothing = [](lease::Table& /*table*/) {};
+  if (replaced != nullptr) Update(replaced, nothing);
+  if (!logged.empty()) Update(slot, nothing);
+  return slot;
+}
+
+bool LeaseTables::IsCurrent(const LeaseSlot& slot) const {
+  return parts_.reads.StandingOf(slot.group).led_term == slot.term &&
+         parts_.reads.Owner(slot.group, slot.scope.keyspace) == slot.group;
+}
+
+void LeaseTables::Publish(const SharedLeaseSlot& slot, lease::Table::Output output) {
+  for (const state::LeaseSession& command : output.commands) Propose(slot, command);
+  for (auto& [to, notice] : output.notices) {
+    mailboxes_.Post(slot->scope.keyspace, to, std::move(notice));
+  }
+}
+
+void LeaseTables::Propose(const SharedLeaseSlot& slot, const state::LeaseSession& command) {
+  const auto logged = [this, slot, session = command.id](std::optional<uint64_t> version) {
+    Update(slot, [&](lease::Table& table) { table.Logged(session, version); });
+  };
+  const bool posted = parts_.loop.Post([slot, command, logged](strong::Engine& engine) {
+    if (!slot->IsLedBy(engine)) return logged(std::nullopt);
+    // A full disk must not keep a dead session in everybody's way.
+    const auto use = command.term_ms == 0 ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
+    engine.Propose(slot->group, state::EncodeCommand(slot->scope, 0, command), use,
+                   [logged](const Result<state::Applied>& applied) {
+                     logged(applied ? std::optional(applied->version) : std::nullopt);
+                   });
+  });
+  if (!posted) logged(std::nullopt);
+}
+
+void LeaseTables::Tend() {
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  const bool shrinks = now_ns >= shrink_at_ns_;
+  if (shrinks) shrink_at_ns_ = now_ns + kEmptyTablesKeptNs;
+  std::vector<SharedLeaseSlot> in_use;
+  if (shrinks || usage_.sessions > 0) {
+    for (Shard& shard : shards_) {
+      const MutexLock lock(shard.mutex);
+      std::erase_if(shard.slots, [&](const auto& each) {
+        return shrinks && each.second.use_count() == 1 && !each.second->has_sessions;
+      });
+      for (const auto& [key, slot] : shard.slots) {
+        if (slot->has_sessions) in_use.push_back(slot);
+      }
+    }
+  }
+  std::ranges::sort(in_use, {}, [](const auto& slot) {
+    return KeyOf(slot->group, slot->scope.keyspace);  // the same order in every simulation
+  });
+  for (const SharedLeaseSlot& slot : in_use) TendSlot(slot, now_ns);
+  mailboxes_.Tend();
+  if (now_ns < search_at_ns_) return;
+  search_at_ns_ = now_ns + kSessionSearchEveryNs;
+  LoadSlotsWithSessions();
+}
+
+void LeaseTables::TendSlot(const SharedLeaseSlot& slot, int64_t now_ns) {
+  if (IsCurrent(*slot)) {
+    slot->resigned_at_ns.reset();
+    return Update(slot, [&](lease::Table& table) { table.Tick(now_ns); });
+  }
+  if (!slot->resigned_at_ns) {
+    slot->resigned_at_ns = now_ns;
+    Update(slot, [](lease::Table& table) { table.Resign(); });
+  }
+  const GroupId group = slot->group;
+  const bool is_over =
+      parts_.reads.Owner(group, slot->scope.keyspace) != group ||
+      (!parts_.reads.Leads(group) && (parts_.reads.StandingOf(group).leader != NodeId() ||
+                                      now_ns - *slot->resigned_at_ns >= kLeaderlessTablesKeptNs));
+  if (!is_over) return;
+  Shard& shard = ShardOf(group);
+  const MutexLock lock(shard.mutex);
+  const auto at = shard.slots.find(KeyOf(group, slot->scope.keyspace));
+  if (at != shard.slots.end() && at->second == slot) shard.slots.erase(at);
+}
+
+// A session that died under an earlier leader must expire before somebody has to wait for it.
+void LeaseTables::LoadSlotsWithSessions() {
+  const auto map = parts_.map.Get();
+  if (map == nullptr || map->map().version < placement::kClusterVersion2) return;
+  std::vector<const placement::KeyspaceInfo*> keyspaces;
+  for (const placement::KeyspaceInfo& each : map->map().keyspaces) {
+    if (CanHaveLeases(each.options)) keyspaces.push_back(&each);
+  }
+  const uint64_t ring_size = map->ring().ring_size();
+  const uint64_t count = std::min(keyspaces.size() * ring_size, kSlotsSearchedAtATime);
+  for (uint64_t i = 0; i < count; ++i, ++next_searched_) {
+    const placement::KeyspaceInfo& keyspace =
+        *keyspaces[next_searched_ / ring_size % keyspaces.size()];
+    const SlotId slot(static_cast<uint16_t>(next_searched_ % ring_size));
+    const GroupId group = parts_.reads.Owner(
+        strong::GroupOf(cluster::ClassIdOf(map->map(), keyspace), slot), keyspace.id);
+    const raft::Term term = parts_.reads.StandingOf(group).led_term;
+    if (term == raft::Term()) continue;
+    const SharedLeaseSlot known = Known(group, keyspace.id);
+    if (known != nullptr && known->term == term) continue;
+    const auto view = parts_.store.NewView();
+    if (!view) return;
+    const auto logged = state::ReadLeaseSessions(**view, {slot, keyspace.id});
+    if (logged && !logged->empty()) Find(group, keyspace.id);
+  }
+}
+
+}  // namespace metaring::server
