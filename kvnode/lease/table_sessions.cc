@@ -69,6 +69,7 @@ Answer Table::Renew(const Applicant& applicant, const Report& report, int64_t no
   if (session.logging) return Only(kRetry);
   if (joins && report.serial > session.record.serial) return Join(applicant, report.serial, now_ns);
   if (report.serial != session.record.serial) return Only(joins ? kRefused : kGone);
+  if (joins && session.phase == Phase::kEnding) return Only(kRefused);  // the disk is full, say
   const bool lost_grant = session.record.may_write && !applicant.may_write;
   if (report.action == Report::Action::kLeave || lost_grant || session.phase == Phase::kEnding) {
     End(session);

@@ -51,8 +51,6 @@ LeasePass::~LeasePass() {
 bool LeaseGate::IsLocked(const LeaseSlot& slot, ByteView prefix) const {
   const auto view = tables_.parts().store.NewView();
   if (!view) return true;
-  const Result<bool> any = state::HasLocks(**view, slot.scope);
-  if (any && !*any) return false;
   const auto writers = state::WritersIn(**view, slot.scope, prefix, {});
   return !writers || !writers->empty();
 }

@@ -61,7 +61,9 @@ std::vector<lease::Answer> RenewLeases(LeaseTables& tables, const ReplicatedKv& 
   }
   const int64_t end_ns = clock.MonotonicNanos() + kSessionCommitWaitNs;
   for (const auto& [slot, i] : changing) {
-    if (AwaitSessionCommit(clock, *slot, applicant.caller.session, end_ns)) renew(slot, i);
+    const bool ended = AwaitSessionCommit(clock, *slot, applicant.caller.session, end_ns);
+    // A join that failed with the leadership may be committed, so it must not look refused.
+    if (ended && tables.IsCurrent(*slot)) renew(slot, i);
   }
   return answers;
 }

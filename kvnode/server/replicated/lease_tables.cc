@@ -2,6 +2,7 @@
 #include "kvnode/server/replicated/lease_tables.h"
 
 #include <algorithm>
+#include <optional>
 #include <span>
 
 #include "kvnode/cluster/groups.h"
@@ -15,8 +16,6 @@ constexpr int kTableLoadAttemptsMax = 4;
 constexpr int64_t kSessionSearchEveryNs = 1'000'000'000;
 constexpr uint64_t kSlotsSearchedAtATime = 2048;
 constexpr int64_t kEmptyTablesKeptNs = 60'000'000'000;
-// While no leader is known, the same term might still resume, and it must keep its table.
-constexpr int64_t kLeaderlessTablesKeptNs = 60'000'000'000;
 
 }  // namespace
 
@@ -129,20 +128,14 @@ void LeaseTables::Tend() {
 }
 
 void LeaseTables::TendSlot(const SharedLeaseSlot& slot, int64_t now_ns) {
-  if (IsCurrent(*slot)) {
-    slot->resigned_at_ns.reset();
-    return Update(slot, [&](lease::Table& table) { table.Tick(now_ns); });
-  }
-  if (!slot->resigned_at_ns) {
-    slot->resigned_at_ns = now_ns;
-    Update(slot, [](lease::Table& table) { table.Resign(); });
-  }
+  if (IsCurrent(*slot)) return Update(slot, [&](lease::Table& table) { table.Tick(now_ns); });
   const GroupId group = slot->group;
-  const bool is_over =
-      parts_.reads.Owner(group, slot->scope.keyspace) != group ||
-      (!parts_.reads.Leads(group) && (parts_.reads.StandingOf(group).leader != NodeId() ||
-                                      now_ns - *slot->resigned_at_ns >= kLeaderlessTablesKeptNs));
-  if (!is_over) return;
+  // A leader that stops serving reads for a moment may resume in the same term, with this table.
+  if (parts_.reads.Leads(group) && parts_.reads.Owner(group, slot->scope.keyspace) == group) {
+    Find(group, slot->scope.keyspace);  // replaces it if the term is a new one
+    return;
+  }
+  Update(slot, [](lease::Table& table) { table.Resign(); });
   Shard& shard = ShardOf(group);
   const MutexLock lock(shard.mutex);
   const auto at = shard.slots.find(KeyOf(group, slot->scope.keyspace));

@@ -10,7 +10,6 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -46,8 +45,7 @@ struct LeaseSlot {
   const GroupId group;
   const state::Scope scope;
   const raft::Term term;
-  std::atomic<bool> has_sessions;         // of `table`; set long before a session's first lease
-  std::optional<int64_t> resigned_at_ns;  // only LeaseTables::Tend uses it
+  std::atomic<bool> has_sessions;  // of `table`; set long before a session's first lease
 
   Mutex mutex;
   fiber::CondVar changed;
