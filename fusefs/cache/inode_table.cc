@@ -60,7 +60,8 @@ void InodeTable::Move(Ino ino, const Place& place) {
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
-  if (it != s.entries.end() && IsName(it->second.place)) it->second.place = place;
+  // A file of O_TMPFILE gets a place of its own with its first name.
+  if (it != s.entries.end() && (IsName(it->second.place) || place.own())) it->second.place = place;
 }
 
 void InodeTable::MoveFrom(Ino ino, const Place& from, const Place& to) {

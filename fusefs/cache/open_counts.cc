@@ -31,6 +31,26 @@ Status OpenCounts::Open(Ino ino) {
   return {};
 }
 
+void OpenCounts::OpenUnnamed(Ino ino, bool orphan) {
+  Shard& s = shard(ino);
+  MutexLock lock(s.mutex);
+  s.entries[ino] = {.handles = 1, .orphan = orphan, .unnamed = true};
+}
+
+bool OpenCounts::IsUnnamed(Ino ino) const {
+  const Shard& s = shard(ino);
+  MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  return it != s.entries.end() && it->second.unnamed;
+}
+
+void OpenCounts::NoteNamed(Ino ino) {
+  Shard& s = shard(ino);
+  MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  if (it != s.entries.end()) it->second.orphan = it->second.unnamed = false;
+}
+
 bool OpenCounts::Settle(Shard& s, Ino ino) {
   const auto it = s.entries.find(ino);
   if (it == s.entries.end() || !it->second.Unused() || it->second.reclaiming) return false;

@@ -34,6 +34,11 @@ class OpenCounts {
   // Counts one more open handle, once no removal of the inode is under way. kNotFound for an orphan
   // that is being reclaimed.
   Status Open(Ino ino);
+  // Counts the first handle of a file of O_TMPFILE. `orphan`: its last close reclaims it.
+  void OpenUnnamed(Ino ino, bool orphan);
+  // From OpenUnnamed until NoteNamed, when link(2) has given the file a name.
+  bool IsUnnamed(Ino ino) const;
+  void NoteNamed(Ino ino);
   // True when this was the last handle of an orphan, which must be reclaimed now: nobody can open
   // it any more. More closes than opens are ignored.
   bool Close(Ino ino);
@@ -60,6 +65,7 @@ class OpenCounts {
     uint32_t handles = 0;
     bool removing = false;
     bool orphan = false;
+    bool unnamed = false;
     bool reclaiming = false;  // from the last close of an orphan until it is reclaimed
     bool Unused() const { return handles == 0 && !removing; }
   };

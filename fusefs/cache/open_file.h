@@ -95,6 +95,8 @@ class OpenFile {
                      const std::function<Result<Node>()>& change);
   // Nothing of it is wanted any more (the file was erased, or its last close failed).
   void Discard();
+  // Drops what is pending because it must not be stored. The next fsync or close reports `why`.
+  Status Abandon(const Error& why);
 
   // Runs `action` while no change of this file is on its way to the store.
   Status InTurn(const std::function<Status()>& action);

@@ -171,6 +171,20 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
   return changed;
 }
 
+Status OpenFile::Abandon(const Error& why) {
+  return InTurn([&] {
+    MutexLock lock(mutex_);
+    if (HasWaitingChanges()) error_ = why;
+    dirty_.Clear();
+    append_ = {};
+    pending_ = {};
+    pending_since_.reset();
+    ++epoch_;
+    AccountDirty();
+    return Status{};
+  });
+}
+
 void OpenFile::Discard() {
   if (!TakeTurn()) return;
   {

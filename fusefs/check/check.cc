@@ -2,6 +2,7 @@
 #include "fusefs/check/check.h"
 
 #include "fusefs/check/survey.h"
+#include "fusefs/locks/lock_admin.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -56,6 +57,7 @@ Result<CheckReport> Look(const Context& ctx, const CheckOptions& options,
 Result<CheckReport> CheckVolume(const Context& ctx, const CheckOptions& options) {
   const bool orphans_too = !ctx.shared;
   if (options.repair) RETURN_IF_ERROR(SweepVolume(ctx, orphans_too));
+  if (options.repair) RETURN_IF_ERROR(SweepLocks(ctx.kv));
   std::vector<Problem> problems;
   ASSIGN_OR_RETURN(CheckReport report, Look(ctx, options, problems));
   ListFindings(problems, report);

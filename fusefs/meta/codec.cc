@@ -405,6 +405,9 @@ Bytes EncodeSession(const SessionRecord& session) {
   SET_TIME(record, since, session.since);
   record.__set_lease_ms(session.lease_ms);
   record.__set_renewals(static_cast<int64_t>(session.renewals));
+  if (session.lease_session != 0) {
+    record.__set_lease_session(static_cast<int64_t>(session.lease_session));
+  }
   return Write(record);
 }
 
@@ -417,6 +420,7 @@ Result<SessionRecord> DecodeSession(ByteView raw) {
   session.since = TimeOr(GET_TIME(record, since), Time{});
   session.lease_ms = record.lease_ms;
   session.renewals = static_cast<uint64_t>(record.renewals);
+  session.lease_session = static_cast<uint64_t>(record.lease_session);
   if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax) {
     return Corrupt("a session field is out of range");
   }
@@ -457,6 +461,54 @@ Result<WritersRecord> DecodeWriters(ByteView raw) {
 bool IsEntryName(std::string_view name) {
   return !name.empty() && name.size() <= kNameBytesMax && name != "." && name != ".." &&
          name.find('/') == name.npos && name.find('\0') == name.npos;
+}
+
+Bytes EncodeLocks(const LocksRecord& locks) {
+  records::LocksRecord record;
+  record.__set_keyspace(locks.keyspace.value());
+  if (!locks.place.own()) record.__set_parent(static_cast<int64_t>(locks.place.parent.value()));
+  if (!locks.place.name.empty()) record.__set_name(locks.place.name);
+  record.__isset.locks = true;
+  record.locks.reserve(locks.size());
+  for (const std::vector<FileLock>* const list : {&locks.held, &locks.waiting}) {
+    for (const FileLock& lock : *list) {
+      records::LockRecord& one = record.locks.emplace_back();
+      one.__set_session(static_cast<int64_t>(lock.owner.session.value()));
+      one.__set_owner(static_cast<int64_t>(lock.owner.id));
+      if (lock.owner.family == LockFamily::kFlock) one.__set_is_flock(true);
+      if (lock.mode == LockMode::kExclusive) one.__set_exclusive(true);
+      if (lock.first != 0) one.__set_first_byte(lock.first);
+      if (lock.last != kLockOffsetMax) one.__set_last_byte(lock.last);
+      if (lock.pid != 0) one.__set_pid(lock.pid);
+      if (lock.ticket != 0) one.__set_ticket(static_cast<int64_t>(lock.ticket));
+    }
+  }
+  return Write(record);
+}
+
+Result<LocksRecord> DecodeLocks(ByteView raw) {
+  records::LocksRecord record;
+  RETURN_IF_ERROR(Read(raw, record));
+  if (!record.name.empty() && !IsEntryName(record.name)) return Corrupt("invalid name");
+  LocksRecord locks;
+  locks.keyspace = KeyspaceId{static_cast<uint32_t>(record.keyspace)};
+  locks.place = {Ino{static_cast<uint64_t>(record.parent)}, std::move(record.name)};
+  for (const records::LockRecord& one : record.locks) {
+    FileLock lock;
+    lock.owner.session = SessionId{static_cast<uint64_t>(one.session)};
+    lock.owner.id = static_cast<uint64_t>(one.owner);
+    lock.owner.family = one.is_flock ? LockFamily::kFlock : LockFamily::kFcntl;
+    lock.mode = one.exclusive ? LockMode::kExclusive : LockMode::kShared;
+    lock.first = one.first_byte;
+    if (one.__isset.last_byte) lock.last = one.last_byte;
+    lock.pid = one.pid;
+    lock.ticket = static_cast<uint64_t>(one.ticket);
+    if (one.session == 0 || lock.first < 0 || lock.last < lock.first) {
+      return Corrupt("a lock field is out of range");
+    }
+    (lock.ticket == 0 ? locks.held : locks.waiting).push_back(lock);
+  }
+  return locks;
 }
 
 }  // namespace metaring::fusefs

@@ -8,6 +8,7 @@
 #define METARING_FUSEFS_META_CODEC_H_
 
 #include "fusefs/meta/inode.h"
+#include "fusefs/meta/lock_record.h"
 #include "fusefs/meta/records.h"
 #include "fusefs/meta/volume.h"
 #include "kvnode/base/bytes.h"
@@ -40,6 +41,9 @@ Result<SessionRecord> DecodeSession(ByteView raw);
 
 Bytes EncodeWriters(const WritersRecord& writers);
 Result<WritersRecord> DecodeWriters(ByteView raw);
+
+Bytes EncodeLocks(const LocksRecord& locks);
+Result<LocksRecord> DecodeLocks(ByteView raw);
 
 // "" , "." and "..", a slash, a NUL and more than kNameBytesMax are not names of entries.
 bool IsEntryName(std::string_view name);

@@ -318,6 +318,26 @@ std::optional<Content> ParseReclaim(ByteView key) {
   return Content{Ino{(*numbers)[0]}, (*numbers)[1]};
 }
 
+Bytes Locks(Ino file) {
+  Bytes key = LocksPrefix();
+  AppendBase32Fixed(key, file.value());
+  return key + "/l";
+}
+Bytes LockFence(Ino file, SessionId session) {
+  Bytes key = Locks(file);
+  key.back() = 's';
+  AppendBase32Fixed(key, session.value());
+  return key;
+}
+Bytes LocksPrefix() {
+  return "/~/k";
+}
+std::optional<Ino> ParseLocks(ByteView key) {
+  const auto number = FixedAt(key, LocksPrefix().size());
+  if (!number || key != Locks(Ino{*number})) return std::nullopt;
+  return Ino{*number};
+}
+
 std::optional<Under> ParseUnder(ByteView key) {
   if (!key.starts_with('/')) return std::nullopt;
   const size_t second = key.find('/', 1);

@@ -31,6 +31,8 @@
 //   /~/0/o<session13><epoch13><P13>  something was left beside P in that epoch of the session;
 //   empty
 //   /~/0/r<ino13><gen13>   content to erase in the background; empty
+//   /~/k<ino13>/l          the flock and fcntl locks of a file, LocksRecord; in a place of its own
+//   /~/k<ino13>/s<session13>  the session holds one of them; empty
 //
 // Worked example: the directory 1 with the name "a" of hash 6: "/1/0/e0000000000006a".
 //
@@ -177,6 +179,12 @@ struct Content {
 Bytes Reclaim(Content content);
 Bytes ReclaimPrefix();
 std::optional<Content> ParseReclaim(ByteView key);
+
+Bytes Locks(Ino file);
+Bytes LockFence(Ino file, SessionId session);
+// Of both, for all files. These keys are in many slots.
+Bytes LocksPrefix();
+std::optional<Ino> ParseLocks(ByteView key);
 
 }  // namespace metaring::fusefs::keys
 

@@ -66,8 +66,9 @@ struct SessionRecord {
   std::string host;
   std::string mountpoint;
   Time since;
-  int64_t lease_ms = 0;   // unchanged for so long, others may remove it
-  uint64_t renewals = 0;  // grows with each
+  int64_t lease_ms = 0;        // unchanged for so long, others may remove it
+  uint64_t renewals = 0;       // grows with each
+  uint64_t lease_session = 0;  // the mount's lease session on the nodes; 0: none
 };
 
 // Who may change a volume now, and whether it is only one who knows that (meta/delegation.h). How

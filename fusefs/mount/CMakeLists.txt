@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
   SOURCES cluster_refusals.cc daemon.cc mount_command.cc mountpoint.cc options.cc session.cc
-          source.cc volume_parts.cc
+          lock_service.cc source.cc subdirectory.cc volume_parts.cc
           filesystem/background.cc filesystem/doubts.cc filesystem/filesystem.cc
           filesystem/mount_metrics.cc filesystem/renewal.cc
           handlers/attribute_handlers.cc handlers/content_handlers.cc
@@ -11,8 +11,9 @@ metaring_library(metaring_fs_mount
           kernel/caller_credentials.cc
           kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/interrupts.cc kernel/invalidator.cc kernel/kernel_io.cc kernel/reply.cc
-          kernel/request_loop.cc
-  DEPS metaring_fs_cache metaring_fs_session metaring_fs_ops metaring_fs_meta metaring_client
+          handlers/lock_filter.cc kernel/request_loop.cc kernel/root_mapping.cc
+  DEPS metaring_fs_locks
+       metaring_fs_cache metaring_fs_session metaring_fs_ops metaring_fs_meta metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3)
 metaring_binary(fusefs INSTALL SOURCES main.cc

@@ -4,13 +4,19 @@
 namespace metaring::fusefs::mount {
 namespace {
 
+constexpr char kDeniedText[] = "the cluster denied this mount access: ";
+
 template <typename T>
 Result<T> Seen(Result<T> outcome) {
   if (outcome || outcome.error().code != ErrorCode::kPermissionDenied) return outcome;
-  return Fail(ErrorCode::kIo, "the cluster denied this mount access: " + outcome.error().message);
+  return Fail(ErrorCode::kIo, kDeniedText + outcome.error().message);
 }
 
 }  // namespace
+
+bool ClusterRefusals::IsRefusal(const Error& error) {
+  return error.code == ErrorCode::kIo && error.message.starts_with(kDeniedText);
+}
 
 Result<std::optional<client::Record>> ClusterRefusals::Get(ByteView key) {
   return Seen(kv_->Get(key));

@@ -19,6 +19,9 @@ class ClusterRefusals : public client::Kv {
  public:
   explicit ClusterRefusals(std::unique_ptr<client::Kv> kv) : kv_(std::move(kv)) {}
 
+  // Whether the error is such a refusal.
+  static bool IsRefusal(const Error& error);
+
   Result<std::optional<client::Record>> Get(ByteView key) override;
   Result<std::vector<std::optional<client::Record>>> MultiGet(std::span<const Bytes> keys) override;
   Result<client::ScanPage> Scan(const client::ScanRequest& request) override;

@@ -21,11 +21,14 @@
 #include "fusefs/mount/daemon.h"
 #include "fusefs/mount/filesystem/mount_metrics.h"
 #include "fusefs/mount/filesystem/renewal.h"
+#include "fusefs/mount/handlers/lock_filter.h"
+#include "fusefs/mount/lock_service.h"
 #include "fusefs/mount/mount_command.h"
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/options.h"
 #include "fusefs/mount/session.h"
 #include "fusefs/mount/source.h"
+#include "fusefs/mount/subdirectory.h"
 #include "fusefs/mount/volume_parts.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/user_input.h"
@@ -101,6 +104,7 @@ Result<CommandLine> Prepare(const Wish& wish) {
   }
   ASSIGN_OR_RETURN(line.source, ParseSource(wish.source));
   RETURN_IF_ERROR(CheckOptions(line.source, line.options));
+  RETURN_IF_ERROR(ChooseSubdirectory(line.source, line.options));
   if (!line.source.embedded() && !HaveIdentity(line.options)) {
     ASSIGN_OR_RETURN(line.options.config_file, IdentityWithoutOptions(wish));
   }
@@ -185,7 +189,11 @@ ServeOptions ForServing(const CommandLine& line, const OpenedVolume& opened,
   options.ending = [&opened, &filesystem] {
     NoMorePatience(opened);
     filesystem.doubts.EndSoon();
+    if (filesystem.locks != nullptr) filesystem.locks->EndWithin(kGoodbyeTime);
   };
+  if (MountLocks* const locks = filesystem.locks) {
+    options.admit = [locks](ByteView request) { return AdmitUnderLocks(*locks, request); };
+  }
   return options;
 }
 
@@ -210,13 +218,16 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
     if (swept > 0)
       LogInfo("mount", "completed {} deletions that an earlier mount left unfinished", swept);
   }
-  Filesystem filesystem(parts.context, ForFilesystem(line));
+  LockService locks(*opened.kv, clock, OperationTime(line.options),
+                    parts.shared && line.options.cluster_locks);
+  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line));
+  RETURN_IF_ERROR(MountSubdirectory(filesystem, line.options.subdirectory));
   MountMetrics metrics({filesystem, parts.recent.get(), parts.writer.get(), opened.cluster.get(),
                         line.source.ToString(), line.mountpoint});
   if (!line.options.metrics.empty()) RETURN_IF_ERROR(metrics.Start(line.options.metrics));
   std::optional<Renewal> renewal;
   if (parts.writer) {
-    renewal.emplace(filesystem, *parts.writer, parts.delegation, ForSession(line));
+    renewal.emplace(filesystem, *parts.writer, parts.delegation, locks.Observe(ForSession(line)));
     RETURN_IF_ERROR(renewal->Start());
   }
   ASSIGN_OR_RETURN(const auto session,
@@ -224,19 +235,15 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   filesystem.invalidator.Start([&session](Ino ino, Stale what) { session->Invalidate(ino, what); });
   filesystem.background.Start();
   filesystem.doubts.Start();
+  locks.Start(filesystem, ForSession(line));
   // From here on; what the mount needed to begin was to be had in time, or not at all.
   if (opened.cluster) opened.cluster->SetDeadline(OpTimeoutOf(line.options));
   if (line.options.hard.value_or(false)) opened.cluster->Persist();
   if (daemon) daemon->Ready();
   LogInfo("mount", "{} is mounted on {}", Escaped(line.source.ToString()),
           Escaped(line.mountpoint));
-  if (!line.source.embedded()) {
-    LogInfo("mount", "locks (flock, fcntl): {}",
-            line.options.local_locks
-                ? "local, among the users of this mount only"
-                : "disabled; use -o locks=local to enable them within this mount");
-  }
   const Status served = session->Serve(ForServing(line, opened, filesystem));
+  locks.Stop();
   filesystem.invalidator.Stop();
   NoMorePatience(opened);
   // Before the background, which may wait for one.
@@ -244,11 +251,10 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   filesystem.background.Stop();
   if (renewal) renewal->Stop();
   const Status finished = filesystem.background.Finish();
-  if (renewal) {
-    // Whoever cannot be told of its end finds out by its lease.
-    opened.cluster->EndBy(std::chrono::steady_clock::now() + kGoodbyeTime);
-    renewal->Finish();
-  }
+  // Whoever cannot be told of its end finds out by its lease.
+  if (opened.cluster) opened.cluster->EndBy(std::chrono::steady_clock::now() + kGoodbyeTime);
+  locks.Finish();
+  if (renewal) renewal->Finish();
   LogDebug("mount", "requests: {}", filesystem.kernel_io.DescribeCounts());
   LogInfo("mount", "unmounted from {}", Escaped(line.mountpoint));
   return served ? finished : served;
@@ -263,6 +269,10 @@ Result<VolumeToCheck> OpenToCheck(const std::string& source_text,
   for (const std::string& text : option_texts) RETURN_IF_ERROR(ParseCheckOptions(text, options));
   ASSIGN_OR_RETURN(const Source source, ParseSource(source_text));
   RETURN_IF_ERROR(CheckOptions(source, options));
+  if (!source.subdirectory.empty()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "a check covers a whole volume; remove the directory from SOURCE");
+  }
   ASSIGN_OR_RETURN(OpenedVolume opened, OpenVolume(source, options, clock));
   auto store = std::make_shared<OpenedVolume>(std::move(opened));
   VolumeToCheck checked;

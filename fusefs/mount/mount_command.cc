@@ -60,7 +60,7 @@ bool IsMountCommand(std::string_view program) {
 
 std::string SourceOfFstab(const std::string& text) {
   const size_t root = text.find(":/");
-  const bool of_fusefs = text.starts_with("embedded:") || text.find("file:") != std::string::npos;
+  const bool of_fusefs = text.starts_with("embedded:") || text.find("file:") < text.find('/');
   if (of_fusefs || root == std::string::npos || root == 0) return text;
   std::string source;
   for (size_t begin = 0; begin < root;) {

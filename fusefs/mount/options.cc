@@ -89,7 +89,8 @@ bool SetDelegation(MountOptions& options, std::string_view value) {
 
 bool SetLocks(MountOptions& options, std::string_view value) {
   options.local_locks = value == "local";
-  return options.local_locks || value == "none";
+  options.cluster_locks = value == "cluster";
+  return options.cluster_locks || options.local_locks || value == "none";
 }
 
 bool SetThreads(MountOptions& options, std::string_view value) {
@@ -183,8 +184,9 @@ std::vector<Option> SourceOptions() {
       {{"delegation", K::kText, "on",
         "cluster: on (the only writer of a volume serves metadata from its cache) or off"},
        SetDelegation},
-      {{"locks", K::kText, "none",
-        "cluster: local (flock and fcntl locks work within this mount) or none (they fail)"},
+      {{"locks", K::kText, "cluster",
+        "cluster: cluster (flock and fcntl locks hold across mounts), local (within this mount) or "
+        "none (they fail)"},
        SetLocks},
   };
 }
@@ -216,6 +218,8 @@ std::vector<Option> KernelOptions() {
   return {
       {{"ro", K::kFlag, "", "mount read-only"}, SetFlag<&M::read_only, true>},
       {{"rw", K::kFlag, "on", "mount read-write"}, SetFlag<&M::read_only, false>},
+      {{"subdir", K::kText, "", "mount this directory of the volume instead of its root"},
+       SetText<&M::subdirectory>},
       {{"allow_other", K::kFlag, "", "let other users access the mount"},
        SetFlag<&M::allow_other, true>},
       {{"attr_timeout", K::kSeconds, "embedded 86400, cluster 1",

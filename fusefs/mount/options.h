@@ -18,7 +18,8 @@
 namespace metaring::fusefs::mount {
 
 struct MountOptions {
-  std::string volume;  // of an embedded store; empty: "default"
+  std::string volume;        // of an embedded store; empty: "default"
+  std::string subdirectory;  // of the volume, that is mounted; empty: its root
   // Of the volume. Fixed at its creation, but for the two limits; unset: what it has, or the
   // default.
   std::optional<uint64_t> block_bytes;
@@ -56,6 +57,7 @@ struct MountOptions {
   double lease_seconds = 20;  // of the session; how long others wait for this mount
   bool delegation = true;     // the only mount of a volume may know that
   bool local_locks = false;   // flock and fcntl locks hold within this mount only
+  bool cluster_locks = true;  // they hold across mounts; with neither they fail
 
   std::string fsname;  // empty: SOURCE
   std::string subtype = "fusefs";

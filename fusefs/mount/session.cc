@@ -44,7 +44,8 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* /*userdata*/) {
   return ::read(fd, buffer, size);
 }
 
-ssize_t WriteReply(int fd, iovec* parts, int count, void* /*userdata*/) {
+ssize_t WriteReply(int fd, iovec* parts, int count, void* userdata) {
+  static_cast<Filesystem*>(userdata)->kernel_io.root.AmendNotification(parts, count);
   return RequestLoop::Write(fd, parts, count);
 }
 

@@ -32,6 +32,12 @@ constexpr std::chrono::seconds kBeginWithin{30};
 
 // Whether a keyspace that is not there is to be made.
 Status MayMake(const std::string& volume, const MountOptions& options) {
+  if (!options.subdirectory.empty()) {
+    return Fail(
+        ErrorCode::kNotFound,
+        fmt::format("volume '{}' does not exist; mounting a subdirectory does not create it",
+                    volume));
+  }
   if (!options.read_only) return {};
   return Fail(
       ErrorCode::kNotFound,
@@ -165,7 +171,7 @@ std::string VolumeOf(const Source& source, const MountOptions& options) {
 
 std::string Source::ToString() const {
   if (embedded()) return std::string(kEmbedded) + directory;
-  return endpoints.ToString() + '/' + volume;
+  return endpoints.ToString() + '/' + volume + (subdirectory.empty() ? "" : '/' + subdirectory);
 }
 
 namespace {
@@ -191,17 +197,19 @@ Result<Source> ParseEmbedded(const std::string& text) {
 Result<Source> ParseSource(const std::string& text) {
   if (text.starts_with(kEmbedded) && text.size() > kEmbedded.size()) return ParseEmbedded(text);
   // The path of a list has slashes of its own.
-  const size_t slash = text.find("file:") == std::string::npos ? text.find('/') : text.rfind('/');
+  const size_t slash = text.find("file:") < text.find('/') ? text.rfind('/') : text.find('/');
   const bool is_path = slash == 0 && text.find('/', 1) != std::string::npos;
   if (text.starts_with(kEmbedded) || slash == std::string::npos || slash + 1 == text.size() ||
       is_path) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("invalid SOURCE '{}': expected embedded:DIR, "
-                            "HOST:PORT[,HOST:PORT...]/VOLUME, file:LIST/VOLUME or /VOLUME",
+                            "HOST:PORT[,HOST:PORT...]/VOLUME[/DIR], file:LIST/VOLUME or /VOLUME",
                             Escaped(text)));
   }
   Source source;
-  source.volume = text.substr(slash + 1);
+  const size_t end = std::min(text.find('/', slash + 1), text.size());
+  source.volume = text.substr(slash + 1, end - slash - 1);
+  source.subdirectory = text.substr(std::min(end + 1, text.size()));
   if (slash > 0) {
     ASSIGN_OR_RETURN(source.endpoints, client::ParseNodeList(text.substr(0, slash)));
   }
@@ -229,7 +237,8 @@ Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& option
   OpenedVolume opened;
   const std::string volume = VolumeOf(source, options);
   if (source.embedded()) {
-    const auto if_missing = options.read_only ? store::IfMissing::kFail : store::IfMissing::kCreate;
+    const auto if_missing =
+        MayMake(volume, options) ? store::IfMissing::kCreate : store::IfMissing::kFail;
     ASSIGN_OR_RETURN(opened.store, OpenStore(source.directory, if_missing, clock));
     ASSIGN_OR_RETURN(opened.kv, OpenKeyspace(*opened.store, volume, options));
   } else {

@@ -2,7 +2,8 @@
 //
 // Source: the SOURCE argument, opened: embedded:DIR, the whole store in this process on one
 // directory; or HOST:PORT[,HOST:PORT...]/VOLUME, a volume of a cluster, whose nodes may also be in
-// a list: file:LIST/VOLUME; or /VOLUME, with the nodes that the config file has.
+// a list: file:LIST/VOLUME; or /VOLUME, with the nodes that the config file has. The form with
+// hosts may go on with a directory of the volume: HOST:PORT/VOLUME/sub/dir.
 #ifndef METARING_FUSEFS_MOUNT_SOURCE_H_
 #define METARING_FUSEFS_MOUNT_SOURCE_H_
 
@@ -21,6 +22,7 @@ struct Source {
   std::string directory;       // embedded: absolute; empty: a cluster
   client::NodeList endpoints;  // of a cluster; empty: those of the config file
   std::string volume;          // of a cluster
+  std::string subdirectory;    // of that volume; empty: its root
 
   bool embedded() const { return !directory.empty(); }
   std::string ToString() const;

@@ -6,6 +6,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/write_fence.h"
 #include "fusefs/ops/xattr_set.h"
 
 namespace metaring::fusefs {
@@ -60,7 +61,7 @@ Result<std::optional<bool>> TryShrinkStep(const Context& ctx, const InodeRef& re
   inode.size = size;
   inode.preallocated_blocks_end = end > BlocksOf(size, block_bytes) ? end : 0;
   PutRecord(ctx, batch, stored);
-  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, inode.ino));
   if (!reply.succeeded) return kLost;
   return true;
 }

@@ -13,6 +13,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -82,7 +83,7 @@ class Allocator {
     inode.mtime = now;
     SetChangeTime(stored, now);
     PutRecord(ctx_, batch, stored);
-    ASSIGN_OR_RETURN(const auto reply, Commit(ctx_, batch));
+    ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx_, batch, inode.ino));
     if (!reply.succeeded) return kLost;
     next_ = share_end;
     done_ = next_ > LastBlock();

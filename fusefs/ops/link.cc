@@ -16,6 +16,15 @@ Result<Node> MoveToOwnPlace(const Context& ctx, Batch& batch, const Stored& targ
   linked.inode.ctime = now;
   if (target.place.own()) {
     batch.RequireVersion(keys::OwnInode(inode.ino), target.version);
+  } else if (target.place.nameless()) {
+    Bytes old_key = RecordKey(ctx, target);
+    batch.RequireVersion(old_key, target.version);
+    batch.Delete(std::move(old_key));
+    // Without a session the note is this file's alone. A session deletes its own notes.
+    if (ctx.epochs == nullptr) {
+      batch.Delete(keys::LeftoverNote({SessionId{}, target.epoch, target.home()}));
+    }
+    RETURN_IF_ERROR(MoveBeside(ctx, batch, target, inode.ino));
   } else {
     Bytes old_key = EntryKey(ctx, target.place);
     batch.RequireVersion(old_key, target.version);
@@ -30,7 +39,7 @@ Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& reque
   ASSIGN_OR_RETURN(const Stored target, LoadByRef(ctx, request.target));
   if (target.header)
     return Fail(ErrorCode::kNotPermitted, "cannot create a hard link to a directory");
-  if (target.inode.nlink == 0)
+  if (target.inode.nlink == 0 && !(request.unnamed && target.place.nameless()))
     return Fail(ErrorCode::kNotFound, "cannot link a file that has been unlinked");
   if (target.inode.nlink >= kLinksMax)
     return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");

@@ -5,8 +5,8 @@
 
 namespace metaring::fusefs {
 
-Result<std::vector<SessionRecord>> ListSessions(client::Kv& kv) {
-  std::vector<SessionRecord> sessions;
+Result<Sessions> ListSessions(client::Kv& kv) {
+  Sessions sessions;
   client::ScanRequest scan;
   scan.one_place = true;
   scan.begin = keys::SessionPrefix();
@@ -14,7 +14,7 @@ Result<std::vector<SessionRecord>> ListSessions(client::Kv& kv) {
     ASSIGN_OR_RETURN(const client::ScanPage page, kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
       ASSIGN_OR_RETURN(SessionRecord session, DecodeSession(item.record.value));
-      sessions.push_back(std::move(session));
+      if (const auto id = keys::ParseSession(item.key)) sessions.emplace(*id, std::move(session));
     }
     scan.cursor = page.cursor;
   } while (!scan.cursor.empty());

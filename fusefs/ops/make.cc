@@ -2,6 +2,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/content.h"
+#include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/retry.h"
@@ -168,7 +169,36 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   return kLost;
 }
 
+Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequest& request) {
+  ASSIGN_OR_RETURN(const Stored parent, LoadParent(ctx, request.parent, /*for_directory=*/false));
+  RETURN_IF_ERROR(CheckSpace(ctx, 0, 1));
+  Stored file;
+  file.place = {request.parent, ""};
+  Inode& inode = file.inode;
+  XattrSet xattrs;
+  RETURN_IF_ERROR(Inherit(ctx, parent, request, inode, xattrs));
+  ASSIGN_OR_RETURN(inode.ino, ctx.inos.Next());
+  inode.atime = inode.mtime = inode.ctime = TimeFromNanos(ctx.clock.WallNanos());
+
+  Batch batch;
+  batch.RequireVersion(keys::Header(request.parent), parent.version);
+  xattrs.Store(batch, request.parent, inode);
+  batch.Count(ctx.usage.counting(), file.place, {.inodes = 1});
+  const Stored orphan = LeaveOrphan(ctx, batch, std::move(file));
+  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  if (!reply.succeeded) return kLost;
+  return Unnamed{orphan.node(), batch.epoch()};
+}
+
 }  // namespace
+
+Result<Unnamed> MakeUnnamed(const Context& ctx, const MakeRequest& request) {
+  if ((request.mode & ~uint32_t{07777}) != S_IFREG) {
+    return Fail(ErrorCode::kInvalidArgument, "only a regular file can be created without a name");
+  }
+  return Change<Unnamed>(ctx, "tmpfile",
+                         [&](const Context& now) { return TryMakeUnnamed(now, request); });
+}
 
 Result<Node> Make(const Context& ctx, const MakeRequest& request) {
   RETURN_IF_ERROR(CheckRequest(request));

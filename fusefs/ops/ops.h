@@ -14,6 +14,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -33,6 +35,7 @@ namespace metaring::fusefs {
 inline constexpr int kAttemptsMax = 64;
 
 class AppendIds;
+class WriteFence;
 
 // Thread-safe by its parts; outlives every call.
 struct Context {
@@ -50,10 +53,11 @@ struct Context {
   AppendIds* append_ids = nullptr;  // of a mount whose replies can be lost
   // An attempt with what is remembered; `kv` is the same one.
   RecentRecords::Guess* guess = nullptr;
+  WriteFence* fence = nullptr;  // of a mount whose locks hold across mounts
 
   // The same over another Kv, of which nothing is remembered.
   Context Over(client::Kv& other) const {
-    return {other, volume, inos, usage, clock, nullptr, shared, epochs, append_ids};
+    return {other, volume, inos, usage, clock, nullptr, shared, epochs, append_ids, nullptr, fence};
   }
   // The same for such an attempt.
   Context By(RecentRecords::Guess& attempt) const {
@@ -130,10 +134,20 @@ struct MakeRequest {
 // kExists, kNotFound (the parent is gone), kTooManyLinks (subdirectories), kNoSpace.
 Result<Node> Make(const Context& ctx, const MakeRequest& request);
 
+// open(O_TMPFILE): a regular file without a name, kept like a file that was unlinked while open.
+// The request's name is ignored.
+struct Unnamed {
+  Node node;
+  // A session does not sweep the file while this is held. Hold it until the file counts as open.
+  std::shared_ptr<Epoch> epoch;
+};
+Result<Unnamed> MakeUnnamed(const Context& ctx, const MakeRequest& request);
+
 struct LinkRequest {
   InodeRef target;
   Ino new_parent;
   std::string new_name;
+  bool unnamed = false;  // the target is of MakeUnnamed, so this may be its first name
 };
 // A further name. The target's record moves to a place of its own with its second link.
 // kNotPermitted for directories, kExists, kTooManyLinks.
@@ -354,8 +368,9 @@ struct VolumeUsage {
 // Never negative, whatever the counters say.
 Result<VolumeUsage> StatVolume(const Context& ctx);
 
-// Who has a shared volume mounted (not read-only), in no order.
-Result<std::vector<SessionRecord>> ListSessions(client::Kv& kv);
+// The mounts of a shared volume. A read-only mount has a session only once it has used a lock.
+using Sessions = std::map<SessionId, SessionRecord>;
+Result<Sessions> ListSessions(client::Kv& kv);
 
 // Erases orphans and their content, on a volume that is not shared. Nothing for what is none.
 Status ReclaimOrphans(const Context& ctx, const std::vector<Ino>& inos);

@@ -4,6 +4,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -70,7 +71,7 @@ Result<std::optional<Node>> TrySetAttr(const Context& ctx, const SetAttrRequest&
   }
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, ToChange(request, stored.inode, now)));
   PutRecord(ctx, batch, stored);
-  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
   return stored.node();
 }

@@ -15,6 +15,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -167,7 +168,7 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
               {.bytes = stored.inode.bytes_allocated - allocated - freed});
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
   PutRecord(ctx, batch, stored);
-  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
   return stored.node();
 }

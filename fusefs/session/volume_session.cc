@@ -42,11 +42,15 @@ Status VolumeSession::BeginSession() {
   renewals_ = 0;
   claims_.clear();
   follow_all_ = true;
-  const SessionRecord record{options_.host, options_.mountpoint, since_, options_.lease.count(), 0};
+  const SessionRecord record{
+      options_.host,         options_.mountpoint, since_, options_.lease.count(), 0,
+      options_.lease_session};
+  const int64_t sent_at = ctx_.clock.MonotonicNanos();
   if (Status put = PutFreeing(ctx_.kv, keys::Session(id_), EncodeSession(record)); !put) {
     id_ = {};
     return put;
   }
+  options_.renewed(id_, sent_at);
   // Notes of the former session can be taken for those of a dead one: they are written anew.
   for (Waiting& waiting : waiting_) {
     if (waiting.epoch) waiting.settled = false;
@@ -107,14 +111,16 @@ Result<uint64_t> VolumeSession::Renew() {
 }
 
 Result<bool> VolumeSession::RenewRecord() {
-  const SessionRecord record{options_.host, options_.mountpoint, since_, options_.lease.count(),
-                             renewals_ + 1};
+  const SessionRecord record{options_.host,          options_.mountpoint, since_,
+                             options_.lease.count(), renewals_ + 1,       options_.lease_session};
   Batch batch;
   batch.FreesSpace();
   batch.RequireExists(keys::Session(id_));
   batch.Put(keys::Session(id_), EncodeSession(record));
+  const int64_t sent_at = ctx_.clock.MonotonicNanos();
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   ++renewals_;
+  if (reply.succeeded) options_.renewed(id_, sent_at);
   return reply.succeeded;
 }
 
@@ -124,8 +130,13 @@ Status VolumeSession::FollowOpen(const std::vector<keys::Note>& notes) {
   const std::vector<InodeRef> open = open_.List();
   std::unordered_set<Ino> inos;
   for (const InodeRef& ref : open) inos.insert(ref.ino);
-  RETURN_IF_ERROR(DropClaims(inos));
   std::erase_if(lost_, [&](Ino ino) { return !inos.contains(ino); });
+  for (const InodeRef& ref : open) {
+    // A temporary file that was linked has left the place of its claim.
+    const auto claim = claims_.find(ref.ino);
+    if (claim != claims_.end() && ref.place.own() && claim->second != ref.ino) inos.erase(ref.ino);
+  }
+  RETURN_IF_ERROR(DropClaims(inos));
   ASSIGN_OR_RETURN(const auto concerned, Concerned(open, notes));
   for (const InodeRef& ref : concerned) RETURN_IF_ERROR(Follow(ref));
   follow_all_ = false;

@@ -7,6 +7,7 @@
 #define METARING_FUSEFS_SESSION_VOLUME_SESSION_H_
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,6 +39,10 @@ struct SessionOptions {
   std::string host;
   std::string mountpoint;
   std::chrono::milliseconds lease{20'000};  // 1 to kLeaseMsMax ms
+  // Called after each write of the session's record, with the monotonic time at which it was sent.
+  // A new id means that the previous session has ended.
+  std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
+  uint64_t lease_session = 0;  // as in SessionRecord
   // How often the session is renewed.
   std::chrono::nanoseconds period() const { return std::chrono::nanoseconds(lease) / 4; }
 };

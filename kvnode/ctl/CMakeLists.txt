@@ -20,13 +20,14 @@ metaring_library(metaring_ctl_store
           copy/part_reader.cc copy/record_sink.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           data/keyspace_alter.cc
-          files/fs.cc files/fs_show.cc files/volume.cc
+          files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc
           observe/status.cc
           cluster/cluster_nodes.cc cluster/compact.cc
           cluster/eventual_key.cc cluster/eventual_repair.cc cluster/eventual_status.cc
           cluster/resolve.cc cluster/verify.cc
           security/grant.cc
-  DEPS metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
+  DEPS metaring_fs_locks
+       metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
        metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)
 target_compile_definitions(metaring_ctl_store PRIVATE METARING_VERSION="${PROJECT_VERSION}")
 # Backups and copies run these for every record.

@@ -48,7 +48,7 @@ ALLOWED = {
     # ctl -> path: kvctl fs is files by path; how a path is walked is written once.
     # ctl -> placement: kvctl ring shows the ring that is made of the map.
     'kvnode/ctl': ['kvnode/client', 'kvnode/findings', 'kvnode/rpc', 'kvnode/placement',
-                   'fusefs/path', 'fusefs/ops', 'fusefs/meta'],
+                   'fusefs/path', 'fusefs/locks', 'fusefs/ops', 'fusefs/meta'],
     # client -> state: kv.h takes its vocabulary from the state machine.
     # meta, ops, cache -> fiber: what they wait for must not hold the thread of a request.
     # meta -> contradiction.h: to a batch that is a lost race, not a mistake.
@@ -57,12 +57,15 @@ ALLOWED = {
     # session -> fiber: who wants to change something may have to wait until others know.
     'fusefs/session': ['fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h',
                        'kvnode/client/passing_kv.h', 'kvnode/fiber'],
+    'fusefs/locks': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h',
+                     'kvnode/fiber'],
     # path -> client: libmetaring's files by path are of a cluster's keyspace.
     # path, check -> session: who changes a volume without a mount tells its mounts first.
     'fusefs/path': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
     # cache -> ops: what a cache of content writes back is a request of ops.
     'fusefs/cache': ['fusefs/ops', 'fusefs/meta', 'kvnode/fiber'],
-    'fusefs/check': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
+    'fusefs/check': ['fusefs/locks', 'fusefs/session',
+                     'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
     # mount -> http, metrics: /metrics of a mount is as that of a node.
     'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics'],
 }

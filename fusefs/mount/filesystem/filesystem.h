@@ -23,6 +23,10 @@
 #include "fusefs/mount/kernel/reply.h"
 #include "fusefs/ops/ops.h"
 
+namespace metaring::fusefs {
+class MountLocks;
+}
+
 namespace metaring::fusefs::mount {
 
 struct FilesystemOptions {
@@ -35,7 +39,7 @@ struct FilesystemOptions {
   bool sync = false;            // every write is stored before it is acknowledged
   bool read_only = false;
   // Other mounts may use the volume at the same time: nothing is kept longer than the timeouts, an
-  // open looks again, and locks are refused unless they are `local_locks`.
+  // open looks again, and the kernel keeps locks only if they are `local_locks`.
   bool shared = false;
   bool local_locks = false;
   // How long a handler waits for another one (a move, a removal, a file's turn) before ETIMEDOUT.
@@ -63,6 +67,7 @@ class Filesystem : public FileStore {
   Background background;
   Doubts doubts;
   Invalidator invalidator;
+  MountLocks* locks = nullptr;  // set before the first request; null: no locks across mounts
 
   Time Now() const { return TimeFromNanos(context.clock.WallNanos()); }
 

@@ -19,7 +19,7 @@ void AddDirectoryHandlers(fuse_lowlevel_ops& handlers);  // opendir, readdir, re
 void AddXattrHandlers(fuse_lowlevel_ops& handlers);
 void AddOpenHandlers(fuse_lowlevel_ops& handlers);     // create, open, flush, fsync, release
 void AddContentHandlers(fuse_lowlevel_ops& handlers);  // read, write, lseek, fallocate, copy
-void AddLockHandlers(fuse_lowlevel_ops& handlers);     // getlk, setlk, flock: refused
+void AddLockHandlers(fuse_lowlevel_ops& handlers);     // getlk, setlk, flock
 void AddInit(fuse_lowlevel_ops& handlers);             // init: what is asked of the kernel
 
 // Bits of a file handle (fuse_file_info::fh).
@@ -27,6 +27,18 @@ inline constexpr uint64_t kHandleWrites = 1;
 inline constexpr uint64_t kHandleReads = 2;
 inline constexpr uint64_t kHandleDirect = 4;  // its reads and writes bypass the page cache
 inline constexpr uint64_t kHandleSync = 8;    // opened with O_SYNC or O_DSYNC
+
+// Above the flags: a number that tells the handles of a mount apart, for their locks.
+inline constexpr int kHandleIdShift = 8;
+inline constexpr uint64_t kHandleIdMax = (uint64_t{1} << 40) - 1;
+inline uint64_t HandleId(uint64_t fh) {
+  return (fh >> kHandleIdShift) & kHandleIdMax;
+}
+
+// What open, flush and release do for locks. A close reports `flushed`, or else a lost lock.
+void PrepareHandleForLocks(const Filesystem& filesystem, fuse_file_info& file);
+Status UnlockAtClose(Filesystem& filesystem, Ino ino, const fuse_file_info* file, Status flushed);
+void UnlockAtRelease(Filesystem& filesystem, Ino ino, const fuse_file_info* file);
 
 // Who made the request.
 Caller CallerOf(const Reply& reply);

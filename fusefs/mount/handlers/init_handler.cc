@@ -20,7 +20,7 @@
 //    shared volume they are dropped at each open.
 //  - No POSIX_LOCKS, FLOCK_LOCKS: the kernel's own locks are right for a single mounter. Of a
 //  shared
-//    volume they are asked for, and refused, unless the user wants local locks.
+//    volume they are asked for, unless the user wants local locks.
 //  - No SPLICE: content is checksummed and merged in memory, so it is copied anyway.
 // FUSE_HANDLE_KILLPRIV_V2 and FUSE_SETXATTR_EXT, and PARALLEL_DIROPS, which libfuse loses, are
 // added by KernelIo.

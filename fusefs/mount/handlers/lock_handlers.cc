@@ -1,35 +1,127 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// flock and fcntl locks of a shared volume without local locks: refused. For all other mounts the
-// kernel is told at INIT that it has to keep locks by itself, and never asks.
+// getlk, setlk, flock of a cluster volume: passed to MountLocks, or refused with locks=none. For
+// an embedded volume and with locks=local the kernel keeps the locks itself and never asks.
+#include <fcntl.h>
+#include <sys/file.h>
+
 #include <cerrno>
 
+#include "fusefs/locks/mount_locks.h"
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/kernel/request_loop.h"
+#include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
 namespace {
 
-void Refuse(fuse_req_t request) {
+// The kernel has checked the range, and libfuse has made it absolute.
+FileLock ToFileLock(const struct flock& range, const fuse_file_info& file) {
+  FileLock lock;
+  lock.owner.id = file.lock_owner;
+  lock.mode = range.l_type == F_WRLCK ? LockMode::kExclusive : LockMode::kShared;
+  lock.first = range.l_start;
+  if (range.l_len > 0) lock.last = range.l_start + (range.l_len - 1);
+  lock.pid = range.l_pid;
+  return lock;
+}
+
+int ErrnoOfLock(LockOutcome outcome) {
+  switch (outcome) {
+    case LockOutcome::kDone:
+      return 0;
+    case LockOutcome::kBusy:
+      return EAGAIN;
+    case LockOutcome::kDeadlock:
+      return EDEADLK;
+    case LockOutcome::kInterrupted:
+      return EINTR;  // the kernel restarts the call if the signal allows that
+    case LockOutcome::kTooMany:
+    case LockOutcome::kNotAllowed:
+      break;
+  }
+  return ENOLCK;
+}
+
+void ChangeLock(fuse_req_t request, Ino ino, const LockRequest& wanted, bool unlock) {
+  MountLocks* const locks = FilesystemOf(request).locks;
   Reply reply(request);
-  reply.Errno(ENOLCK);
+  if (locks == nullptr) {
+    reply.Errno(ENOLCK);
+    return;
+  }
+  const auto keep_waiting = [&] { return !wanted.wait || ProlongCurrentRequest(); };
+  const Result<LockOutcome> outcome =
+      unlock ? locks->Unlock(ino, wanted.lock) : locks->Lock(ino, wanted, keep_waiting);
+  if (!outcome) {
+    reply.Fail(outcome.error());
+    return;
+  }
+  if (*outcome == LockOutcome::kTooMany) {
+    LogWarn("locks",
+            "refusing a lock on inode {} with ENOLCK: a file can have {} locks, and {} requests "
+            "can wait on a mount; lock fewer or larger ranges",
+            ino.value(), kLocksPerFileMax, kLockWaitersMax);
+  }
+  reply.Errno(ErrnoOfLock(*outcome));
 }
 
-void HandleGetlk(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* /*file*/,
-                 struct flock* /*lock*/) {
-  Refuse(request);
+void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range) {
+  MountLocks* const locks = FilesystemOf(request).locks;
+  Reply reply(request);
+  if (locks == nullptr) {
+    reply.Errno(ENOLCK);
+    return;
+  }
+  const auto conflict = locks->Test(ToIno(ino), ToFileLock(*range, *file));
+  if (!conflict) {
+    reply.Fail(conflict.error());
+    return;
+  }
+  struct flock found {};
+  found.l_type = F_UNLCK;
+  if (const std::optional<FileLock>& holder = *conflict) {
+    found.l_type = holder->mode == LockMode::kExclusive ? F_WRLCK : F_RDLCK;
+    found.l_start = holder->first;
+    found.l_len = holder->last == kLockOffsetMax ? 0 : holder->last - holder->first + 1;
+    found.l_pid = holder->pid;
+  }
+  reply.Lock(found);
 }
 
-void HandleSetlk(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* /*file*/,
-                 struct flock* /*lock*/, int /*sleep*/) {
-  Refuse(request);
+void HandleSetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range,
+                 int sleep) {
+  const LockRequest wanted{ToFileLock(*range, *file), HandleId(file->fh), sleep != 0};
+  ChangeLock(request, ToIno(ino), wanted, range->l_type == F_UNLCK);
 }
 
-void HandleFlock(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* /*file*/,
-                 int /*operation*/) {
-  Refuse(request);
+void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int operation) {
+  LockRequest wanted{{}, HandleId(file->fh), (operation & LOCK_NB) == 0};
+  wanted.lock.owner = {.id = file->lock_owner, .family = LockFamily::kFlock};
+  wanted.lock.mode = (operation & LOCK_EX) != 0 ? LockMode::kExclusive : LockMode::kShared;
+  wanted.lock.pid = CurrentRequestExtras().lock_pid;
+  ChangeLock(request, ToIno(ino), wanted, (operation & LOCK_UN) != 0);
 }
 
 }  // namespace
+
+void PrepareHandleForLocks(const Filesystem& filesystem, fuse_file_info& file) {
+  if (filesystem.locks == nullptr) return;
+  file.fh |= (filesystem.locks->NextHandle() & kHandleIdMax) << kHandleIdShift;
+  // Any close ends the fcntl locks of its process, and only FLUSH tells of it.
+  file.noflush = 0;
+}
+
+Status UnlockAtClose(Filesystem& filesystem, Ino ino, const fuse_file_info* file, Status flushed) {
+  if (filesystem.locks == nullptr || file == nullptr) return flushed;
+  Status unlocked = filesystem.locks->Close(ino, HandleId(file->fh), file->lock_owner);
+  return flushed ? unlocked : flushed;
+}
+
+void UnlockAtRelease(Filesystem& filesystem, Ino ino, const fuse_file_info* file) {
+  if (filesystem.locks == nullptr || file == nullptr) return;
+  filesystem.locks->Release(ino, HandleId(file->fh));
+}
 
 void AddLockHandlers(fuse_lowlevel_ops& handlers) {
   handlers.getlk = HandleGetlk;

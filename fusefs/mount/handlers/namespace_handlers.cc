@@ -46,6 +46,13 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
   LinkRequest link;
   link.new_parent = ToIno(new_parent);
   link.new_name = new_name;
+  link.unnamed = filesystem.opens.IsUnnamed(ToIno(ino));
+  // An fsync of an orphan stores nothing, and the name must not appear before the content.
+  const auto unnamed = link.unnamed ? filesystem.files.Find(ToIno(ino)) : nullptr;
+  if (const Status stored = unnamed ? unnamed->WriteBack() : Status{}; !stored) {
+    reply.Fail(stored.error());
+    return;
+  }
   const FlushMark mark = filesystem.Mark();
   const Result<Node> node = filesystem.WithRef(ToIno(ino), [&](const InodeRef& ref) {
     // Inside: WithRef may wait for moves under way, which must not be this one.
@@ -53,6 +60,7 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     link.target = ref;
     Result<Node> linked = Link(filesystem.context, link);
     if (linked) filesystem.inodes.Move(linked->inode.ino, linked->place);
+    if (linked && link.unnamed) filesystem.opens.NoteNamed(linked->inode.ino);
     return linked;
   });
   AnswerEntry(filesystem, reply, node, mark);

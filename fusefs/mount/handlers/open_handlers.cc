@@ -33,6 +33,7 @@ void FillHandle(const Filesystem& filesystem, fuse_file_info& file) {
   file.direct_io = direct ? 1 : 0;
   // Closing what was only read has nothing to store and need not ask.
   file.noflush = IsWriter(file) ? 0 : 1;
+  PrepareHandleForLocks(filesystem, file);
 }
 
 // Counts the handle. `node` as the store has it.
@@ -177,6 +178,22 @@ void AnswerCreateOfExisting(Filesystem& filesystem, const Node& found, Reply& re
   filesystem.inodes.Forget(ino, 1);
 }
 
+// O_TMPFILE. KernelIo passes the request on as a CREATE, whose arguments and reply it has.
+void CreateUnnamed(Filesystem& filesystem, const MakeRequest& make, Reply& reply,
+                   fuse_file_info& file) {
+  const Result<Unnamed> made = MakeUnnamed(filesystem.context, make);
+  if (!made) {
+    reply.Fail(made.error());
+    return;
+  }
+  FillHandle(filesystem, file);
+  // On a shared volume the session reclaims orphans.
+  filesystem.opens.OpenUnnamed(made->node.inode.ino, /*orphan=*/!filesystem.options.shared);
+  Register(filesystem, made->node, file);
+  file.keep_cache = 1;
+  AnswerCreate(filesystem, made->node, filesystem.Mark(), reply, file);
+}
+
 void HandleCreate(fuse_req_t request, fuse_ino_t parent, const char* name, mode_t mode,
                   fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
@@ -186,6 +203,7 @@ void HandleCreate(fuse_req_t request, fuse_ino_t parent, const char* name, mode_
   make.name = name;
   make.mode = S_IFREG | (mode & 07777);
   make.caller = CallerOf(reply);
+  if (CurrentRequestExtras().tmpfile) return CreateUnnamed(filesystem, make, reply, *file);
   Result<Node> node = Make(filesystem.context, make);
   for (int attempt = 1; !node && node.error().code == ErrorCode::kExists &&
                         (file->flags & O_EXCL) == 0 && attempt < kAttemptsMax;
@@ -227,7 +245,8 @@ void HandleFlush(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   const bool writer = file == nullptr || IsWriter(*file);
-  AnswerStatus(reply, writer ? filesystem.Flush(ToIno(ino)) : Status{});
+  const Status flushed = writer ? filesystem.Flush(ToIno(ino)) : Status{};
+  AnswerStatus(reply, UnlockAtClose(filesystem, ToIno(ino), file, flushed));
 }
 
 void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file_info* /*file*/) {
@@ -239,6 +258,7 @@ void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file
 void HandleRelease(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
+  UnlockAtRelease(filesystem, ToIno(ino), file);
   Unregister(filesystem, ToIno(ino), file != nullptr && IsWriter(*file));
   reply.Ok();
 }

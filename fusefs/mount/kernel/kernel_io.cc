@@ -71,6 +71,9 @@ constexpr OpcodeName kOpcodeNames[] = {
     {FUSE_READDIR, "READDIR"},
     {FUSE_RELEASEDIR, "RELEASEDIR"},
     {FUSE_FSYNCDIR, "FSYNCDIR"},
+    {FUSE_GETLK, "GETLK"},
+    {FUSE_SETLK, "SETLK"},
+    {FUSE_SETLKW, "SETLKW"},
     {FUSE_ACCESS, "ACCESS"},
     {FUSE_CREATE, "CREATE"},
     {FUSE_INTERRUPT, "INTERRUPT"},
@@ -112,6 +115,13 @@ size_t KernelIo::Inspect(char* buffer, size_t length, RequestExtras& extras) {
   fuse_in_header header{};
   if (length < sizeof(header)) return length;
   std::memcpy(&header, buffer, sizeof(header));
+  root.AmendRequest(buffer, length);
+  if (header.opcode == FUSE_TMPFILE) {
+    extras.tmpfile = true;
+    header.opcode = FUSE_CREATE;
+    std::memcpy(buffer + offsetof(fuse_in_header, opcode), &header.opcode, sizeof(header.opcode));
+  }
+  extras.lookup = header.opcode == FUSE_LOOKUP;
   counts_[std::min<size_t>(header.opcode, kOpcodesMax - 1)].fetch_add(1, std::memory_order_relaxed);
   bool& kill = extras.kill_suidgid;
   switch (header.opcode) {
@@ -140,12 +150,19 @@ size_t KernelIo::Inspect(char* buffer, size_t length, RequestExtras& extras) {
         kill = (in.open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
       }
       return length;
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+      if (fuse_lk_in in{}; LoadArgument(buffer, length, in)) {
+        extras.lock_pid = static_cast<int32_t>(in.lk.pid);
+      }
+      return length;
     default:
       return length;
   }
 }
 
 void KernelIo::Amend(const iovec* parts, int count, const RequestExtras& extras) {
+  if (extras.lookup) root.AmendLookupReply(parts, count);
   if (extras.init_unique == 0 || count < 2) return;
   fuse_out_header header{};
   if (parts[0].iov_len < sizeof(header)) return;

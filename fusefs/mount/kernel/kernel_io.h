@@ -4,7 +4,7 @@
 // on.
 //
 // libfuse lets a program read requests and write replies itself (fuse_session_custom_io). Here this
-// is used for three things, all in the protocol of linux/fuse.h:
+// is used for several things, all in the protocol of linux/fuse.h:
 //  - The INIT reply gets the flags FUSE_HANDLE_KILLPRIV_V2, FUSE_SETXATTR_EXT and
 //    FUSE_PARALLEL_DIROPS when the kernel offers them. With the first the kernel leaves the
 //    clearing of set-user-ID bits to us and says when; without it, it asks for the file's mode and
@@ -13,6 +13,8 @@
 //    It also gets FUSE_DIRECT_IO_ALLOW_MMAP, which Linux offers from 6.6 on.
 //  - Fields of a request that libfuse drops (write_flags, FATTR_KILL_SUIDGID, open_flags,
 //    setxattr_flags) are kept for its handler.
+//  - TMPFILE, which libfuse does not know, becomes a CREATE with a mark.
+//  - The root of a mount of a subdirectory is translated (root_mapping.h).
 //  - Requests and their replies are counted by opcode.
 #ifndef METARING_FUSEFS_MOUNT_KERNEL_KERNEL_IO_H_
 #define METARING_FUSEFS_MOUNT_KERNEL_KERNEL_IO_H_
@@ -27,6 +29,7 @@
 #include <cstdint>
 #include <string>
 
+#include "fusefs/mount/kernel/root_mapping.h"
 #include "kvnode/metrics/families.h"
 
 namespace metaring::fusefs::mount {
@@ -38,6 +41,9 @@ struct RequestExtras {
   uint64_t init_unique = 0;    // INIT: its number
   uint32_t init_offered = 0;   // INIT: the flags in it
   uint32_t init_offered2 = 0;  // INIT: the upper 32 flags
+  bool tmpfile = false;        // CREATE: it was a TMPFILE
+  bool lookup = false;         // LOOKUP
+  int32_t lock_pid = 0;        // SETLK, SETLKW: the process, where the header names a thread
 };
 // Of the request that the calling code answers (request_loop.cc).
 const RequestExtras& CurrentRequestExtras();
@@ -45,6 +51,8 @@ const RequestExtras& CurrentRequestExtras();
 // Thread-safe. One for a session.
 class KernelIo {
  public:
+  RootMapping root;  // set before the first request
+
   // Looks at the request in `buffer`, fills in its extras, and returns its length, which differs
   // when a field that libfuse does not know was taken out. Anything too short to be its opcode's
   // request is left alone.

@@ -100,6 +100,10 @@ bool Reply::Statistics(const struct statvfs& statistics) {
   return fuse_reply_statfs(Consume(), &statistics) == 0;
 }
 
+bool Reply::Lock(const struct flock& lock) {
+  return fuse_reply_lock(Consume(), &lock) == 0;
+}
+
 void Reply::None() {
   fuse_reply_none(Consume());
 }

@@ -45,6 +45,7 @@ class Reply {
   bool Offset(off_t offset);
   bool Target(const std::string& symlink_target);
   bool Statistics(const struct statvfs& statistics);
+  bool Lock(const struct flock& lock);
   void None();
 
  private:

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/errno_table.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
@@ -60,8 +61,7 @@ class Request : public fiber::Task {
     const Clock::time_point now = Clock::now();
     opcode_ = header.opcode;
     began_ = now;
-    const auto longest = loop_.options_.operation_max;
-    deadline_ = longest < Clock::time_point::max() - now ? now + longest : Clock::time_point::max();
+    StartDeadline(now);
     ResetCancel();
     {
       const MutexLock lock(mutex_);
@@ -72,13 +72,18 @@ class Request : public fiber::Task {
     if (header.opcode == FUSE_FLUSH) loop_.watch_.Wake();
   }
 
+  void StartDeadline(std::chrono::steady_clock::time_point now) {
+    const auto longest = loop_.options_.operation_max;
+    deadline_ = longest < Clock::time_point::max() - now ? now + longest : Clock::time_point::max();
+  }
+
   void Run() override {
     KernelIo& kernel_io = loop_.kernel_io_;
     kernel_io.NoteBegin();
     fuse_buf buffer{};
     buffer.mem = memory_.get();
     buffer.size = length_;
-    fuse_session_process_buf(loop_.session_, &buffer);
+    if (Admit()) fuse_session_process_buf(loop_.session_, &buffer);
     kernel_io.NoteEnd();
     {
       const MutexLock lock(mutex_);
@@ -129,6 +134,18 @@ class Request : public fiber::Task {
     return header;
   }
 
+  // False: it has been answered with an error.
+  bool Admit() {
+    const auto& admit = loop_.options_.admit;
+    const Status admitted = admit ? admit({memory_.get(), length_}) : Status{};
+    if (admitted) return true;
+    LogDebug("mount", "refusing a request: {}", admitted.error().message);
+    fuse_out_header out{sizeof(out), -ToErrno(admitted.error().code), Header().unique};
+    iovec part{&out, sizeof(out)};
+    Write(&part, 1);
+    return false;
+  }
+
   RequestLoop& loop_;
   const std::unique_ptr<char[]> memory_;
   size_t length_ = 0;
@@ -156,6 +173,13 @@ const RequestExtras& CurrentRequestExtras() {
   Request* const request = CurrentRequest();
   CHECK(request != nullptr);
   return request->extras();
+}
+
+bool ProlongCurrentRequest() {
+  Request* const request = CurrentRequest();
+  CHECK(request != nullptr);
+  request->StartDeadline(std::chrono::steady_clock::now());
+  return !request->Waits()->interrupted;
 }
 
 // --- Worker

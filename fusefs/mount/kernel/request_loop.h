@@ -29,6 +29,7 @@
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/interrupts.h"
 #include "fusefs/mount/kernel/kernel_io.h"
+#include "kvnode/base/bytes.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
 #include "kvnode/fiber/fiber.h"
@@ -51,7 +52,13 @@ struct ServeOptions {
   // Called once, by a worker, as soon as one has seen that the session ends: what was read is
   // waited for.
   std::function<void()> ending = [] {};
+  // Called on a request's fiber before its handler. An error answers the request instead.
+  std::function<Status(ByteView request)> admit = {};
 };
+
+// For a request that may wait without limit: its operation_max begins anew. False once its caller
+// has got a signal.
+bool ProlongCurrentRequest();
 
 // One caller, but for Interrupt.
 class RequestLoop : private InterruptWatch::Requests {

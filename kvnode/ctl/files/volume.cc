@@ -16,6 +16,7 @@
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/files/fs_show.h"
+#include "kvnode/ctl/files/volume_locks.h"
 #include "kvnode/ctl/store_access.h"
 
 namespace metaring::ctl {
@@ -100,13 +101,14 @@ Result<int> List(Store& store, const VolumeArguments& args) {
   return kExitOk;
 }
 
-// Of a volume of a cluster; read-only mounts are not known.
+// Of a volume of a cluster; a read-only mount is known once it has used a lock.
 Result<json> Mounts(Store& store, const std::string& name) {
   ASSIGN_OR_RETURN(const auto kv, store.Open(name));
   ASSIGN_OR_RETURN(const auto sessions, fusefs::ListSessions(*kv));
   json all = json::array();
-  for (const fusefs::SessionRecord& session : sessions) {
-    all.push_back({{"host", EscapedAscii(session.host)},
+  for (const auto& [id, session] : sessions) {
+    all.push_back({{"session", std::to_string(id.value())},
+                   {"host", EscapedAscii(session.host)},
                    {"mountpoint", EscapedAscii(session.mountpoint)},
                    {"since", TimeText(session.since)}});
   }
@@ -138,9 +140,9 @@ Result<int> Show(Store& store, const VolumeArguments& args) {
     Print(fmt::format("{:<12} {}\n", name, unbounded ? "none" : text));
   }
   for (const json& mount : mounts) {
-    Print(fmt::format("{:<12} {} on {} since {}\n", "mounted",
+    Print(fmt::format("{:<12} {} on {} since {}, session {}\n", "mounted",
                       mount["mountpoint"].get<std::string>(), mount["host"].get<std::string>(),
-                      mount["since"].get<std::string>()));
+                      mount["since"].get<std::string>(), mount["session"].get<std::string>()));
   }
   return kExitOk;
 }
@@ -259,8 +261,13 @@ std::vector<Command> AddVolumeCommands(CLI::App& root) {
   AddOption(*copy.app, "--to", copy.args->copy_endpoints,
             "Destination cluster or store, written as for -e; a missing embedded store is created "
             "(default: same as the source)");
-  return {create.Runs(Create, store::IfMissing::kCreate), list.Runs(List), show.Runs(Show),
-          remove.Runs(Delete), copy.Runs(Copy)};
+  return {create.Runs(Create, store::IfMissing::kCreate),
+          list.Runs(List),
+          show.Runs(Show),
+          remove.Runs(Delete),
+          copy.Runs(Copy),
+          AddVolumeLocks(group),
+          AddVolumeEvict(group)};
 }
 
 }  // namespace metaring::ctl

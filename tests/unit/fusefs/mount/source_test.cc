@@ -52,7 +52,7 @@ TEST(ParseSource, TheConfigFileMayHaveTheEndpoints) {
 
 TEST(ParseSource, AnythingElseIsRefused) {
   for (const char* source : {"", "embedded:", "/var/lib/x", "node1:7000", "Embedded:/x", "./x",
-                             "node1:0/x", "node1:7000/", "node1:7000/a/b", "node1:7000,/x"}) {
+                             "node1:0/x", "node1:7000/", "node1:7000//b", "node1:7000,/x"}) {
     EXPECT_EQ(ParseSource(source).error().code, ErrorCode::kInvalidArgument) << source;
   }
 }

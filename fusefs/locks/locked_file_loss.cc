@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// LockedFile: from the loss of the session until the owners have released their lost locks.
+#include <algorithm>
+
+#include "fusefs/locks/locked_file.h"
+#include "fusefs/meta/keys.h"
+
+namespace metaring::fusefs {
+
+std::optional<LockMode> LockedFile::Lose(SessionId session) {
+  const MutexLock lock(mutex_);
+  if (!fenced_ || session_ != session) return std::nullopt;
+  fenced_ = false;
+  lost_ = true;
+  abandoned_ = false;
+  ++edits_;
+  const bool exclusive = std::any_of(held_.begin(), held_.end(), [](const FileLock& own) {
+    return own.mode == LockMode::kExclusive;
+  });
+  return exclusive ? LockMode::kExclusive : LockMode::kShared;
+}
+
+// Changes are dropped after the loss, and again before the file can be written: a write that was
+// already running may have added some.
+Status LockedFile::Recover() {
+  bool released = false;
+  {
+    const MutexLock lock(mutex_);
+    released = held_.empty();
+    if (!lost_ || (abandoned_ && !released)) return {};
+  }
+  RETURN_IF_ERROR(ctx_.host.AbandonFile(ino_, LostLockError()));
+  const MutexLock lock(mutex_);
+  abandoned_ = true;
+  if (released) {
+    lost_ = false;
+    NoteChange();
+  }
+  return {};
+}
+
+bool LockedFile::lost() const {
+  const MutexLock lock(mutex_);
+  return lost_;
+}
+
+bool LockedFile::IsLostHandle(uint64_t handle) const {
+  const MutexLock lock(mutex_);
+  return lost_ && std::any_of(uses_.begin(), uses_.end(),
+                              [&](const auto& item) { return item.second.handle == handle; });
+}
+
+void LockedFile::AddLostWriters(std::vector<int32_t>& pids) const {
+  const MutexLock lock(mutex_);
+  if (!lost_) return;
+  for (const FileLock& own : held_) {
+    if (own.mode == LockMode::kExclusive && own.pid != 0) pids.push_back(own.pid);
+  }
+}
+
+Result<Bytes> LockedFile::FenceKey() const {
+  const MutexLock lock(mutex_);
+  if (lost_) return Fail(LostLockError());
+  return fenced_ ? keys::LockFence(ino_, session_) : Bytes();
+}
+
+}  // namespace metaring::fusefs

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/ctl/files/volume_locks.h"
+
+#include <fmt/format.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "fusefs/locks/lock_admin.h"
+#include "fusefs/meta/volume.h"
+#include "fusefs/ops/ops.h"
+#include "kvnode/base/utf8.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/declare.h"
+#include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/store_access.h"
+
+namespace metaring::ctl {
+namespace {
+
+struct VolumeLockArguments {
+  StoreOptions store;
+  std::string volume;
+  std::string mount;
+};
+
+std::string MountName(const fusefs::SessionRecord& session) {
+  return session.host + ':' + session.mountpoint;
+}
+
+const char* LockTypeText(const fusefs::FileLock& lock) {
+  return lock.owner.family == fusefs::LockFamily::kFlock ? "flock" : "fcntl";
+}
+
+const char* LockModeText(const fusefs::FileLock& lock) {
+  return lock.mode == fusefs::LockMode::kExclusive ? "exclusive" : "shared";
+}
+
+const char* LockStateText(const fusefs::FileLock& lock) {
+  return lock.ticket == 0 ? "held" : "waiting";
+}
+
+nlohmann::json LockJson(const fusefs::ListedLock& listed) {
+  using nlohmann::json;
+  const fusefs::FileLock& lock = listed.lock;
+  // A session id is a string, because it may be too large for a JSON number.
+  return {{"inode", listed.file.value()},
+          {"path", listed.path.empty() ? json() : json(EscapedAscii(listed.path))},
+          {"type", LockTypeText(lock)},
+          {"mode", LockModeText(lock)},
+          {"state", LockStateText(lock)},
+          {"start", lock.first},
+          {"end", lock.last == fusefs::kLockOffsetMax ? json() : json(lock.last)},
+          {"session", std::to_string(lock.owner.session.value())},
+          {"host", EscapedAscii(listed.mount.host)},
+          {"mountpoint", EscapedAscii(listed.mount.mountpoint)},
+          {"pid", lock.pid}};
+}
+
+void PrintLockTable(const std::vector<fusefs::ListedLock>& locks) {
+  constexpr char kRow[] = "{:<7} {:<5} {:<9} {:<21} {:>8} {:>7} {:<24} {}\n";
+  Print(fmt::format(kRow, "STATE", "TYPE", "MODE", "BYTES", "SESSION", "PID", "MOUNT", "FILE"));
+  for (const fusefs::ListedLock& listed : locks) {
+    const fusefs::FileLock& lock = listed.lock;
+    const std::string last =
+        lock.last == fusefs::kLockOffsetMax ? "EOF" : std::to_string(lock.last);
+    const std::string file =
+        listed.path.empty() ? fmt::format("inode {}", listed.file.value()) : Shown(listed.path);
+    Print(fmt::format(kRow, LockStateText(lock), LockTypeText(lock), LockModeText(lock),
+                      fmt::format("{}-{}", lock.first, last), lock.owner.session.value(), lock.pid,
+                      Shown(MountName(listed.mount)), file));
+  }
+}
+
+Result<int> ShowVolumeLocks(client::Kv& kv, const VolumeLockArguments& args) {
+  RETURN_IF_ERROR(fusefs::LoadVolume(kv));
+  ASSIGN_OR_RETURN(const auto locks, fusefs::ListLocks(kv));
+  if (!args.store.json()) {
+    PrintLockTable(locks);
+    return kExitOk;
+  }
+  nlohmann::json all = nlohmann::json::array();
+  for (const fusefs::ListedLock& listed : locks) all.push_back(LockJson(listed));
+  RETURN_IF_ERROR(PrintJson(all));
+  return kExitOk;
+}
+
+Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
+                                        const VolumeLockArguments& args) {
+  std::vector<uint64_t> matches;
+  for (const auto& [id, session] : sessions) {
+    if (args.mount == std::to_string(id.value()) || args.mount == MountName(session)) {
+      matches.push_back(id.value());
+    }
+  }
+  if (matches.size() == 1) return fusefs::SessionId{matches[0]};
+  if (matches.empty()) {
+    return Fail(ErrorCode::kNotFound,
+                fmt::format("volume \"{0}\" has no mount \"{1}\"; it may have expired already. "
+                            "`kvctl volume show {0}` lists the mounts",
+                            args.volume, Shown(args.mount)));
+  }
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("\"{}\" matches the sessions {}; give one of these numbers instead",
+                          Shown(args.mount), fmt::join(matches, ", ")));
+}
+
+Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments& args) {
+  ASSIGN_OR_RETURN(const auto kv, client::OpenRemoteKv(cluster, args.volume));
+  RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
+  ASSIGN_OR_RETURN(const fusefs::Sessions sessions, fusefs::ListSessions(*kv));
+  ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
+  const fusefs::SessionRecord& session = sessions.at(id);
+  ASSIGN_OR_RETURN(const uint64_t locks, fusefs::EvictSession(*kv, id));
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson({{"session", std::to_string(id.value())},
+                               {"host", EscapedAscii(session.host)},
+                               {"mountpoint", EscapedAscii(session.mountpoint)},
+                               {"locks_released", locks}}));
+  } else {
+    Print(fmt::format("evicted {} (session {}); locks released: {}\n", Shown(MountName(session)),
+                      id.value(), locks));
+  }
+  return kExitOk;
+}
+
+}  // namespace
+
+Command AddVolumeLocks(CLI::App& group) {
+  CLI::App* const app = AddCommand(group, "locks", "List the flock and fcntl locks of a volume");
+  const auto args = std::make_shared<VolumeLockArguments>();
+  DeclareStoreOptions(*app, args->store);
+  AddOption(*app, "NAME", args->volume, "Volume name")->required();
+  return {app, [args] {
+            return RunOnKeyspace(args->store, args->volume,
+                                 [&](client::Kv& kv) { return ShowVolumeLocks(kv, *args); });
+          }};
+}
+
+Command AddVolumeEvict(CLI::App& group) {
+  CLI::App* const app =
+      AddCommand(group, "evict", "End a stuck mount's session and release its locks and leases");
+  const auto args = std::make_shared<VolumeLockArguments>();
+  DeclareClusterOptions(*app, args->store);
+  AddOption(*app, "NAME", args->volume, "Volume name")->required();
+  AddOption(*app, "MOUNT", args->mount,
+            "Session number or HOST:MOUNTPOINT, as `volume locks` and `volume show` print them; "
+            "the mount's unflushed writes are lost")
+      ->required();
+  return {app, [args] {
+            return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
+              return EvictMount(cluster, *args);
+            });
+          }};
+}
+
+}  // namespace metaring::ctl
