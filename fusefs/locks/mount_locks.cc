@@ -2,6 +2,7 @@
 #include "fusefs/locks/mount_locks.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "fusefs/meta/keys.h"
@@ -215,7 +216,9 @@ bool MountLocks::Settle() {
     settled = settled && file->settled();
   }
   const MutexLock lock(mutex_);
-  std::erase_if(lost_files_, [&files = files_](Ino ino) { return !files.contains(ino); });
+  for (auto lost = lost_files_.begin(); lost != lost_files_.end();) {
+    lost = files_.contains(*lost) ? std::next(lost) : lost_files_.erase(lost);
+  }
   return settled;
 }
 
@@ -256,7 +259,7 @@ void MountLocks::Lose(SessionId session) {
             "the locks on inode {} are lost, because this mount's session expired or was evicted; "
             "the file fails with EIO until they are released",
             ino.value());
-    lost_files_.push_back(ino);
+    lost_files_.insert(ino);
     exclusive = exclusive || *mode == LockMode::kExclusive;
   }
   // A lock file protects other files, and nothing says which.

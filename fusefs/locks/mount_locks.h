@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "fusefs/locks/locked_file.h"
@@ -101,8 +102,8 @@ class MountLocks : public WriteFence {
 
   mutable Mutex mutex_;
   std::map<Ino, Entry> files_ GUARDED_BY(mutex_);
-  std::vector<Ino> lost_files_ GUARDED_BY(mutex_);  // may include files that have recovered
-  SessionId ended_ GUARDED_BY(mutex_);              // the last session that was lost
+  std::set<Ino> lost_files_ GUARDED_BY(mutex_);  // may include files that have recovered
+  SessionId ended_ GUARDED_BY(mutex_);           // the last session that was lost
 };
 
 }  // namespace metaring::fusefs

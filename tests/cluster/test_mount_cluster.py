@@ -83,8 +83,8 @@ class OneMount(MountTest):
 
 
 class Locks(MountTest):
-    def test_locks_are_refused_unless_they_are_local(self):
-        mount = self.mounted()
+    def test_locks_can_be_refused_or_local(self):
+        mount = self.mounted(options='locks=none')
         self.assertIn('locks', mount.said())
         with open(mount.path / 'f', 'w', encoding='utf-8') as file:
             for lock in (lambda: fcntl.flock(file, fcntl.LOCK_EX),

@@ -129,9 +129,15 @@ void TrySession(ByteView raw) {
   if (session) CHECK(fusefs::DecodeSession(fusefs::EncodeSession(*session)));
 }
 
-constexpr std::array kDecoders = {TryStored, TryPayload, TryCommand,  TryOutcomes,
-                                  TryZstd,   TryInode,   TryEntry,    TryDirectory,
-                                  TryVolume, TryKeys,    TryLeftover, TrySession};
+void TryLocks(ByteView raw) {
+  fusefs::keys::ParseLocks(raw);
+  const auto locks = fusefs::DecodeLocks(raw);
+  if (locks) CHECK(fusefs::DecodeLocks(fusefs::EncodeLocks(*locks)) == *locks);
+}
+
+constexpr std::array kDecoders = {TryStored,   TryPayload, TryCommand,   TryOutcomes, TryZstd,
+                                  TryInode,    TryEntry,   TryDirectory, TryVolume,   TryKeys,
+                                  TryLeftover, TrySession, TryLocks};
 
 Bytes For(char decoder, ByteView raw) {
   return Bytes(1, decoder) + Bytes(raw);
@@ -158,17 +164,21 @@ std::vector<Bytes> FilesystemSeeds() {
   header.xattrs["user.x"] = "y";
   fusefs::Volume volume;
   volume.id = "0123456789abcdef";
-  return {For(5, fusefs::EncodeInode(SomeInode())),
-          For(5, fusefs::EncodeInode(link)),
-          For(6, fusefs::EncodeEntry(SomeInode())),
-          For(6, fusefs::EncodeReference(fusefs::Ino(7), S_IFDIR)),
-          For(7, fusefs::EncodeDirectory(header)),
-          For(8, fusefs::EncodeVolume(volume)),
-          For(9, fusefs::keys::Block(fusefs::Ino(7), 1, 3)),
-          For(9, fusefs::keys::LeftoverNote({fusefs::SessionId(5), 6, fusefs::Ino(7)})),
-          For(10, fusefs::EncodeLeftover({fusefs::Ino(7), {}, {fusefs::kRootIno, "there"}, 6})),
-          For(10, fusefs::EncodeLeftover({fusefs::Ino(7), SomeInode(), {}, 6})),
-          For(11, fusefs::EncodeSession({"host", "/mnt", {5, 6}, 20'000, 9}))};
+  const fusefs::FileLock held{{fusefs::SessionId(5), 6}, fusefs::LockMode::kExclusive, 1, 9, 77};
+  const fusefs::FileLock waiting{.owner = {fusefs::SessionId(8), 6}, .ticket = 1};
+  return {
+      For(5, fusefs::EncodeInode(SomeInode())),
+      For(5, fusefs::EncodeInode(link)),
+      For(6, fusefs::EncodeEntry(SomeInode())),
+      For(6, fusefs::EncodeReference(fusefs::Ino(7), S_IFDIR)),
+      For(7, fusefs::EncodeDirectory(header)),
+      For(8, fusefs::EncodeVolume(volume)),
+      For(9, fusefs::keys::Block(fusefs::Ino(7), 1, 3)),
+      For(9, fusefs::keys::LeftoverNote({fusefs::SessionId(5), 6, fusefs::Ino(7)})),
+      For(10, fusefs::EncodeLeftover({fusefs::Ino(7), {}, {fusefs::kRootIno, "there"}, 6})),
+      For(10, fusefs::EncodeLeftover({fusefs::Ino(7), SomeInode(), {}, 6})),
+      For(11, fusefs::EncodeSession({"host", "/mnt", {5, 6}, 20'000, 9})),
+      For(12, fusefs::EncodeLocks({KeyspaceId(1), {fusefs::kRootIno, "db"}, {held}, {waiting}}))};
 }
 
 }  // namespace

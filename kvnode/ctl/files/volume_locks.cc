@@ -60,7 +60,7 @@ nlohmann::json LockJson(const fusefs::ListedLock& listed) {
 }
 
 void PrintLockTable(const std::vector<fusefs::ListedLock>& locks) {
-  constexpr char kRow[] = "{:<7} {:<5} {:<9} {:<21} {:>8} {:>7} {:<24} {}\n";
+  static constexpr char kRow[] = "{:<7} {:<5} {:<9} {:<21} {:>8} {:>7} {:<24} {}\n";
   Print(fmt::format(kRow, "STATE", "TYPE", "MODE", "BYTES", "SESSION", "PID", "MOUNT", "FILE"));
   for (const fusefs::ListedLock& listed : locks) {
     const fusefs::FileLock& lock = listed.lock;

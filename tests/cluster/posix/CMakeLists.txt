@@ -12,7 +12,7 @@ if(NOT METARING_ANALYSIS_ONLY)
   if(TARGET fusefs)
     add_test(NAME posix_on_fusefs COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>)
     add_test(NAME posix_on_three_nodes COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>
-             --kvctl $<TARGET_FILE:kvctl> --mount-options locks=local)
+             --kvctl $<TARGET_FILE:kvctl>)
     list(APPEND tests posix_on_fusefs posix_on_three_nodes)
   endif()
   # 77: this machine cannot (not root, no /dev/fuse, or a host filesystem that is no reference).

@@ -41,6 +41,15 @@ TEST(ParseSource, AClusterHasEndpointsAndAVolume) {
   EXPECT_EQ(ParseSource("node-a, [::1]:7401/home")->ToString(), source->ToString());
 }
 
+TEST(ParseSource, ADirectoryMayFollowTheVolume) {
+  const auto source = ParseSource("node-a:7400/home/ann/profile:old");
+  ASSERT_TRUE(source) << source.error().message;
+  EXPECT_EQ(source->volume, "home");
+  EXPECT_EQ(source->subdirectory, "ann/profile:old");
+  EXPECT_EQ(source->ToString(), "node-a:7400/home/ann/profile:old");
+  EXPECT_EQ(ParseSource("node-a:7400/home/")->subdirectory, "");
+}
+
 TEST(ParseSource, TheConfigFileMayHaveTheEndpoints) {
   const auto source = ParseSource("/home");
   ASSERT_TRUE(source) << source.error().message;
