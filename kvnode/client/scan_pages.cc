@@ -6,6 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "kvnode/state/versions.h"
+
 namespace metaring::client {
 namespace {
 
@@ -145,7 +147,7 @@ Result<ScanPage> Merged(const ScanStep& step, std::vector<ScanPage> pages) {
     if (count > 0 && item.key == all.items[count - 1].key) return Nonsense("a duplicate key");
     if (count == step.request.limit || bytes >= state::kScanBytesMax) break;
     if (known_to && item.key > *known_to) break;
-    bytes += item.key.size() + item.record.value.size();
+    bytes += item.key.size() + state::BytesOf(item.record);
     if (count > 0 && bytes > state::kScanBytesMax) break;
     ++count;
   }

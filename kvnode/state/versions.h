@@ -37,6 +37,14 @@ struct Versions {
   uint64_t settled = 0;
 };
 
+// Of all values of a record, and its context.
+inline size_t BytesOf(const Record& record) {
+  size_t bytes = record.value.size();
+  if (!record.versions) return bytes;
+  for (const Record& other : record.versions->others) bytes += other.value.size();
+  return bytes + record.versions->context.size();
+}
+
 // The coordinator stamps a write with max(its clock, stamp_min).
 struct WriteOrder {
   uint64_t stamp_min = 0;

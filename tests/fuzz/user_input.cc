@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// user_input: sizes, endpoint lists and transactions as users type them. What parses also parses
-// to the same value when it is printed, and every error is one printable line.
+// user_input: sizes, endpoint lists, session tokens and transactions as users type them. What
+// parses also parses to the same value when it is printed, and every error is one printable line.
 #include "kvnode/base/user_input.h"
 
 #include <string>
@@ -10,6 +10,7 @@
 #include "kvnode/base/check.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/client/eventual/read_session.h"
 #include "kvnode/ctl/data/txn.h"
 #include "tests/fuzz/fuzz_target.h"
 
@@ -36,13 +37,18 @@ void RunInput(ByteView input) {
       CHECK(client::ParseEndpoint(each.ToString()) == each);
     }
   }
+  if (client::ReadSession session; session.Merge(input)) {
+    client::ReadSession copy;
+    CHECK(copy.Merge(session.Token()));
+    CHECK(copy.Token() == session.Token());
+  }
   if (const auto transaction = ctl::ParseTransaction(input, /*hex=*/false); !transaction) {
     CheckPrintable(transaction.error().message);
   }
 }
 
 std::vector<Bytes> Seeds() {
-  return {"1.5 TiB", "a, [::1]:2,10.0.0.1:7400",
+  return {"1.5 TiB", "1.5.1.ab-10-7-10.cd-6", "a, [::1]:2,10.0.0.1:7400",
           R"({"compares": [{"version": ["k", 7]}], "then": [{"put": ["ü", "v"]}], "else": ["k"]})"};
 }
 

@@ -116,6 +116,18 @@ Status Client::CreateKeyspace(const std::string& name, const KeyspaceProperties&
   return {};
 }
 
+Status Client::CreateEventualKeyspace(const std::string& name, const EventualProperties& eventual,
+                                      const KeyspaceProperties& properties) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  client::RemoteCluster& cluster = core_->cluster();
+  ASSIGN_OR_RETURN(client::KeyspaceOptions options, OptionsOf(properties));
+  options.mode = client::Mode::kEventual;
+  if (eventual.siblings) options.conflict = placement::Conflict::kSiblings;
+  options.consistency = static_cast<client::Consistency>(eventual.consistency);
+  RETURN_IF_ERROR(RemoteAdmin(cluster).CreateKeyspace(name, options, cluster.DefaultDeadline()));
+  return {};
+}
+
 Status Client::DropKeyspace(const std::string& name) {
   RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();

@@ -107,6 +107,9 @@ class Client {
   // For admins, and clients with the right to. kExists, kNotFound, kPermissionDenied. When the
   // reply is lost they are kUnknownOutcome: look what is there.
   Status CreateKeyspace(const std::string& name, const KeyspaceProperties& properties = {});
+  // Up to 100 replicas. kUnsupported unless the cluster version is at least 2.
+  Status CreateEventualKeyspace(const std::string& name, const EventualProperties& eventual = {},
+                                const KeyspaceProperties& properties = {});
   Status DropKeyspace(const std::string& name);
   Result<std::vector<std::string>> ListKeyspaces();
 

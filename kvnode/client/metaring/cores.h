@@ -7,9 +7,11 @@
 #include <unistd.h>
 
 #include <memory>
+#include <string_view>
 #include <utility>
 
 #include "kvnode/client/config/client_config.h"
+#include "kvnode/client/eventual/eventual_kv.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/metaring/client.h"
 #include "kvnode/client/metaring/keyspace.h"
@@ -47,24 +49,41 @@ class ClientCore {
   const std::unique_ptr<client::RemoteCluster> cluster_;
 };
 
+class Session::Core : public client::ReadSession {};
+
+// Constant once a handle has it. Copies share the connection and the cache.
 class KeyspaceCore {
  public:
   KeyspaceCore(std::shared_ptr<ClientCore> owner, const client::KeyspaceInfo& info)
-      : owner_(std::move(owner)), options_(info.options), kv_(owner_->cluster(), info) {}
+      : owner_(std::move(owner)),
+        info_(info),
+        kv_(std::make_shared<client::RemoteKv>(owner_->cluster(), info)) {}
 
-  Status CheckProcess() const { return owner_->CheckProcess(); }
-  client::RemoteKv& kv() { return kv_; }
-  const client::KeyspaceOptions& options() const { return options_; }
+  Status CheckProcess() const { return usable ? owner_->CheckProcess() : usable; }
+  // The same, and that the keyspace is eventual, as `what` requires.
+  Status CheckEventual(std::string_view what) const;
+  // A copy to set the option `what` in.
+  std::shared_ptr<KeyspaceCore> CopyFor(std::string_view what) const;
+  client::RemoteKv& kv() { return *kv_; }
+  client::EventualKv* eventual() const { return kv_->eventual().get(); }
+  const client::KeyspaceOptions& options() const { return info_.options; }
   client::RemoteKv::TimePoint DeadlineOf(const CallOptions& options) const {
     if (options.deadline.count() <= 0) return owner_->cluster().DefaultDeadline();
     return std::chrono::steady_clock::now() + options.deadline;
   }
 
+  client::EventualOptions eventual_options;
+  std::shared_ptr<const MergeFunction> merge;
+  Status usable;  // an error if an option does not apply to the keyspace
+
  private:
   const std::shared_ptr<ClientCore> owner_;
-  const client::KeyspaceOptions options_;
-  client::RemoteKv kv_;
+  const client::KeyspaceInfo info_;
+  const std::shared_ptr<client::RemoteKv> kv_;
 };
+
+// The one value of a record with siblings. kConflict if they differ and `merge` is null.
+Result<Record> MergedRecord(const client::Record& record, const MergeFunction* merge);
 
 class Operation::Core {
  public:

@@ -15,39 +15,41 @@ namespace {
 using MaybeRecord = Keyspace::MaybeRecord;
 using state::Codec;
 
-Result<Record> DecodedOf(client::Record&& record) {
+Result<Record> DecodedOf(client::Record&& record, const MergeFunction* merge) {
+  if (record.versions && !record.versions->others.empty()) return MergedRecord(record, merge);
   if (record.codec == Codec::kNone) return Record{std::move(record.value), record.version};
   ASSIGN_OR_RETURN(std::string value, state::Decode(record.codec, record.value));
   return Record{std::move(value), record.version};
 }
 
-Result<MaybeRecord> DecodedOf(std::optional<client::Record>&& record) {
+Result<MaybeRecord> DecodedOf(std::optional<client::Record>&& record, const MergeFunction* merge) {
   if (!record) return std::nullopt;
-  ASSIGN_OR_RETURN(Record decoded, DecodedOf(std::move(*record)));
+  ASSIGN_OR_RETURN(Record decoded, DecodedOf(std::move(*record), merge));
   return decoded;
 }
 
-Result<std::vector<MaybeRecord>> DecodedOf(std::vector<std::optional<client::Record>>&& records) {
+Result<std::vector<MaybeRecord>> DecodedOf(std::vector<std::optional<client::Record>>&& records,
+                                           const MergeFunction* merge) {
   std::vector<MaybeRecord> all;
   all.reserve(records.size());
   for (auto& record : records) {
-    ASSIGN_OR_RETURN(MaybeRecord decoded, DecodedOf(std::move(record)));
+    ASSIGN_OR_RETURN(MaybeRecord decoded, DecodedOf(std::move(record), merge));
     all.push_back(std::move(decoded));
   }
   return all;
 }
 
-Result<CommitReply> DecodedOf(client::TransactReply&& reply) {
-  ASSIGN_OR_RETURN(auto reads, DecodedOf(std::move(reply.reads)));
+Result<CommitReply> DecodedOf(client::TransactReply&& reply, const MergeFunction* merge) {
+  ASSIGN_OR_RETURN(auto reads, DecodedOf(std::move(reply.reads), merge));
   return CommitReply{reply.succeeded, reply.version, reply.failed_compare, std::move(reads)};
 }
 
 // A callback of the client's that decodes for one of the program's.
 template <typename To, typename From>
-auto Decoding(Keyspace::Callback<To> done) {
-  return [done = std::move(done)](Result<From> outcome) {
+auto Decoding(const KeyspaceCore& keyspace, Keyspace::Callback<To> done) {
+  return [merge = keyspace.merge, done = std::move(done)](Result<From> outcome) {
     if (!outcome) return done(Fail(std::move(outcome).error()));
-    done(DecodedOf(std::move(*outcome)));
+    done(DecodedOf(std::move(*outcome), merge.get()));
   };
 }
 
@@ -73,21 +75,36 @@ void Operation::Cancel() {
 
 Operation Keyspace::Get(std::string key, Callback<MaybeRecord> done, const CallOptions& options) {
   if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
-  return OperationOf(
-      core_->kv().Get(std::move(key), core_->DeadlineOf(options),
-                      Decoding<MaybeRecord, std::optional<client::Record>>(std::move(done))));
+  const auto deadline = core_->DeadlineOf(options);
+  auto decode = Decoding<MaybeRecord, std::optional<client::Record>>(*core_, std::move(done));
+  if (client::EventualKv* const eventual = core_->eventual()) {
+    return OperationOf(
+        eventual->Get(std::move(key), core_->eventual_options, deadline, std::move(decode)));
+  }
+  return OperationOf(core_->kv().Get(std::move(key), deadline, std::move(decode)));
 }
 
 Operation Keyspace::Put(std::string key, std::string value, Callback<uint64_t> done,
                         const CallOptions& options) {
   if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
-  return OperationOf(core_->kv().Put(std::move(key),
-                                     client::EncodedFor(core_->options(), std::move(value)),
-                                     std::nullopt, core_->DeadlineOf(options), std::move(done)));
+  const auto deadline = core_->DeadlineOf(options);
+  state::Encoded encoded = client::EncodedFor(core_->options(), std::move(value));
+  if (client::EventualKv* const eventual = core_->eventual()) {
+    return OperationOf(eventual->Put(std::move(key), std::move(encoded), {},
+                                     core_->eventual_options, deadline,
+                                     client::StampTo(std::move(done))));
+  }
+  return OperationOf(
+      core_->kv().Put(std::move(key), std::move(encoded), std::nullopt, deadline, std::move(done)));
 }
 
 Operation Keyspace::Delete(std::string key, Callback<bool> done, const CallOptions& options) {
   if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
+  if (client::EventualKv* const eventual = core_->eventual()) {
+    return OperationOf(eventual->Delete(std::move(key), {}, core_->eventual_options,
+                                        core_->DeadlineOf(options),
+                                        client::ExistedTo(std::move(done))));
+  }
   return OperationOf(core_->kv().Delete(std::move(key), std::nullopt, core_->DeadlineOf(options),
                                         std::move(done)));
 }
@@ -96,9 +113,13 @@ Operation Keyspace::MultiGet(std::vector<std::string> keys, Callback<std::vector
                              const CallOptions& options) {
   if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
   using Records = std::vector<std::optional<client::Record>>;
-  return OperationOf(
-      core_->kv().MultiGet(std::move(keys), core_->DeadlineOf(options),
-                           Decoding<std::vector<MaybeRecord>, Records>(std::move(done))));
+  const auto deadline = core_->DeadlineOf(options);
+  auto decode = Decoding<std::vector<MaybeRecord>, Records>(*core_, std::move(done));
+  if (client::EventualKv* const eventual = core_->eventual()) {
+    return OperationOf(
+        eventual->MultiGet(std::move(keys), core_->eventual_options, deadline, std::move(decode)));
+  }
+  return OperationOf(core_->kv().MultiGet(std::move(keys), deadline, std::move(decode)));
 }
 
 Operation Keyspace::Commit(Transaction transaction, Callback<CommitReply> done,
@@ -108,7 +129,7 @@ Operation Keyspace::Commit(Transaction transaction, Callback<CommitReply> done,
   client::EncodeFor(core_->options(), asked);
   return OperationOf(
       core_->kv().Transact(std::move(asked), core_->DeadlineOf(options),
-                           Decoding<CommitReply, client::TransactReply>(std::move(done))));
+                           Decoding<CommitReply, client::TransactReply>(*core_, std::move(done))));
 }
 
 // --- waiting -------------------------------------------------------------------------------------
@@ -185,15 +206,25 @@ class ScanRange::Core {
       RETURN_IF_ERROR(ReadPage());
     }
     client::ScanItem& item = page_.items[at_++];
-    ASSIGN_OR_RETURN(Record record, DecodedOf(std::move(item.record)));
+    if (requests_.front().keys_only) return ScanItem{std::move(item.key), {}, item.record.version};
+    ASSIGN_OR_RETURN(Record record, DecodedOf(std::move(item.record), keyspace_->merge.get()));
     return ScanItem{std::move(item.key), std::move(record.value), record.version};
   }
 
  private:
+  Result<client::ScanPage> Fetch(const client::ScanRequest& request) {
+    client::EventualKv* const eventual = keyspace_->eventual();
+    if (eventual == nullptr) return keyspace_->kv().Scan(request);
+    return client::Await<client::ScanPage>(keyspace_->kv().cluster().nodes(), [&](auto done) {
+      return eventual->Scan(request, keyspace_->eventual_options, keyspace_->DeadlineOf({}),
+                            std::move(done));
+    });
+  }
+
   Status ReadPage() {
     RETURN_IF_ERROR(keyspace_->CheckProcess());
     client::ScanRequest& request = requests_[request_];
-    ASSIGN_OR_RETURN(page_, keyspace_->kv().Scan(request));
+    ASSIGN_OR_RETURN(page_, Fetch(request));
     at_ = 0;
     request.cursor = page_.cursor;
     if (page_.cursor.empty()) ++request_;

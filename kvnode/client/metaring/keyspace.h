@@ -5,6 +5,7 @@
 #ifndef METARING_KVNODE_CLIENT_METARING_KEYSPACE_H_
 #define METARING_KVNODE_CLIENT_METARING_KEYSPACE_H_
 
+#include <metaring/eventual.h>
 #include <metaring/result.h>
 #include <metaring/transaction.h>
 
@@ -150,6 +151,22 @@ class Keyspace {
     begin([promise](Result<T> outcome) { promise->set_value(std::move(outcome)); });
     return future;
   }
+
+  // Eventual keyspaces. These three return a handle to the same keyspace whose calls have one more
+  // option, and are cheap enough to use for one call: ks.At(ConsistencyLevel::kOne).Get("k"). On a
+  // strong keyspace, the calls of that handle fail with kInvalidArgument.
+  Keyspace At(ConsistencyLevel level) const;
+  Keyspace In(const Session& session) const;
+  // Get, MultiGet and Scan return merge(values) for a key with siblings, instead of kConflict.
+  Keyspace MergingWith(MergeFunction merge) const;
+
+  // In a keyspace with siblings, Put adds a value and Delete removes all that it finds. These two
+  // writes replace exactly the values that GetSiblings returned with the context.
+  Result<Siblings> GetSiblings(std::string_view key, const CallOptions& options = {});
+  Result<uint64_t> PutWithContext(std::string_view key, std::string_view value,
+                                  std::string_view context, const CallOptions& options = {});
+  Result<bool> DeleteWithContext(std::string_view key, std::string_view context,
+                                 const CallOptions& options = {});
 
   explicit Keyspace(std::shared_ptr<KeyspaceCore> core) : core_(std::move(core)) {}
 

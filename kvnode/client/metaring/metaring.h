@@ -23,6 +23,7 @@
 #define METARING_KVNODE_CLIENT_METARING_METARING_H_
 
 #include <metaring/client.h>
+#include <metaring/eventual.h>
 #include <metaring/keyspace.h>
 #include <metaring/result.h>
 #include <metaring/transaction.h>

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/client/remote/read_cache.h"
 
+#include "kvnode/state/versions.h"
+
 namespace metaring::client {
+
+size_t ReadCache::Entry::cost() const {
+  return kEntryCost + name.size() + (record ? state::BytesOf(*record) : 0);
+}
 
 std::optional<ReadCache::MaybeRecord> ReadCache::Find(ByteView key) {
   if (!enabled()) return std::nullopt;

@@ -60,7 +60,7 @@ class ReadCache {
     MaybeRecord record;
     int64_t until_nanos = 0;
     ByteView key() const { return name; }
-    size_t cost() const { return kEntryCost + name.size() + (record ? record->value.size() : 0); }
+    size_t cost() const;
   };
 
   // What an entry takes besides its bytes: list node, map node, string heads.

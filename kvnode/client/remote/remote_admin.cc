@@ -8,9 +8,11 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/decoding_kv.h"
+#include "kvnode/client/eventual/hedged_reads.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/typed_call.h"
 #include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/client/wire/wire_recovery.h"
 #include "kvnode/client/wire/wire_status.h"
 
@@ -91,11 +93,19 @@ Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
 }
 
 Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline) {
-  return Ask<std::vector<KeyspaceInfo>>(
-      cluster_, kKeyspaceList, {}, Repeatable::kAlways, deadline,
-      [](wire::KeyspaceListReply&& reply) {
-        return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
-      });
+  using List = std::vector<KeyspaceInfo>;
+  const auto ask = [&nodes = cluster_.nodes(), deadline](HedgedReads::Done<List> ended) {
+    return BeginCall(
+        nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways, deadline,
+        [](wire::KeyspaceListReply&& reply) {
+          return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
+        },
+        std::move(ended));
+  };
+  return Await<List>(cluster_.nodes(), [&](auto done) {
+    return std::make_shared<HedgedReads>(cluster_.nodes(), kSeedHedgeDelay)
+        ->Start<List>(ask, std::move(done));
+  });
 }
 
 Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
@@ -335,6 +345,7 @@ Result<OpenedRemote> OpenRemote(RemoteCluster& cluster, const std::string& name,
 
 Result<std::unique_ptr<Kv>> OpenRemoteKv(RemoteCluster& cluster, const std::string& name) {
   ASSIGN_OR_RETURN(OpenedRemote opened, OpenRemote(cluster, name, cluster.DefaultDeadline()));
+  if (opened.info.options.IsEventual()) return Fail(NeedsStrong(name, "volumes"));
   return std::make_unique<DecodingKv>(std::move(opened.kv), opened.info.options);
 }
 

@@ -109,7 +109,8 @@ struct OpenedRemote {
 };
 Result<OpenedRemote> OpenRemote(RemoteCluster& cluster, const std::string& name,
                                 RemoteCluster::TimePoint deadline);
-// The same with decoded values, within the deadline that the cluster's options have.
+// The keyspace of a volume, with decoded values, within the deadline that the cluster's options
+// have. kUnsupported if it is eventual.
 Result<std::unique_ptr<Kv>> OpenRemoteKv(RemoteCluster& cluster, const std::string& name);
 
 }  // namespace metaring::client

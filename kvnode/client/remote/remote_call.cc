@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/client/wire/wire_eventual.h"
+
 namespace metaring::client {
 namespace {
 
@@ -47,6 +49,17 @@ bool MayBeElsewhere(const Failure& failure) {
 }
 
 }  // namespace
+
+std::vector<size_t> RemoteCall::AwaitedNodes() {
+  const MutexLock lock(mutex_);
+  if (in_flight_.channel == nullptr) return {};
+  return {in_flight_.node};
+}
+
+bool RemoteCall::may_be_done() {
+  const MutexLock lock(mutex_);
+  return retry_.may_be_done();
+}
 
 Error RemoteCall::Final(Error error) {
   const MutexLock lock(mutex_);
@@ -104,7 +117,7 @@ NodeSet::Pick RemoteCall::PickChannel() {
 
 // The node that is to be asked instead, if it is worth asking.
 std::optional<size_t> RemoteCall::AskedBy(const Failure& failure) {
-  if (failure.error.ask.empty()) return std::nullopt;
+  if (failure.error.ask.empty() || IsLevelUnmet(failure.error)) return std::nullopt;
   const std::optional<size_t> asked = nodes_.Ask(failure.error.ask);
   if (!asked || *asked == failure.node || nodes_.IsDown(*asked)) return std::nullopt;
   return asked;

@@ -33,8 +33,15 @@ struct Route {
   std::optional<size_t> node = std::nullopt;  // without a place: the one to begin with
 };
 
+// An operation in flight. Thread-safe.
+class PendingCall : public fiber::Cancellable {
+ public:
+  // The nodes whose answers it is waiting for.
+  virtual std::vector<size_t> AwaitedNodes() = 0;
+};
+
 // Thread-safe. Its node set, and the router of its route, outlive it.
-class RemoteCall : public fiber::Cancellable, public std::enable_shared_from_this<RemoteCall> {
+class RemoteCall : public PendingCall, public std::enable_shared_from_this<RemoteCall> {
  public:
   using TimePoint = Retry::TimePoint;
 
@@ -51,10 +58,15 @@ class RemoteCall : public fiber::Cancellable, public std::enable_shared_from_thi
 
   // Once.
   void Start() { Attempt(began_); }
+  // In place of Start, for a call that was created some time ago.
+  void StartNow() { Attempt(std::chrono::steady_clock::now()); }
   // Ends it soon, if it has not ended: kCancelled, or kUnknownOutcome for a write that may be done.
   void Cancel() override;
+  std::vector<size_t> AwaitedNodes() override;
 
  protected:
+  // Whether an earlier attempt of this write may have been applied.
+  bool may_be_done();
   virtual const char* method() const = 0;
   // The frame of an attempt (rpc::Channel::CallEncoded) for which so much time is left.
   virtual Bytes Encode(std::chrono::milliseconds left) = 0;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/client/eventual/hedged_reads.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/typed_call.h"
 
@@ -31,11 +32,15 @@ RemoteCluster::TimePoint RemoteCluster::DefaultDeadline() const {
 }
 
 Result<NodeHello> RemoteCluster::Connect(std::chrono::milliseconds deadline) {
-  RETURN_IF_ERROR(Await<bool>(*nodes_, [&](auto done) {
+  const auto ask = [&nodes = *nodes_, end = std::chrono::steady_clock::now() +
+                                            deadline](HedgedReads::Done<bool> ended) {
     return BeginCall(
-        *nodes_, kHealthCheck, wire::HealthCheckRequest(), Repeatable::kAlways,
-        std::chrono::steady_clock::now() + deadline,
-        [](const wire::HealthCheckReply&) -> Result<bool> { return true; }, std::move(done));
+        nodes, kHealthCheck, wire::HealthCheckRequest(), Repeatable::kAlways, end,
+        [](const wire::HealthCheckReply&) -> Result<bool> { return true; }, std::move(ended));
+  };
+  RETURN_IF_ERROR(Await<bool>(*nodes_, [&](auto done) {
+    return std::make_shared<HedgedReads>(*nodes_, kSeedHedgeDelay)
+        ->Start<bool>(ask, std::move(done));
   }));
   const std::optional<NodeHello> hello = nodes_->hello();
   CHECK(hello);

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "kvnode/base/result.h"
+#include "kvnode/client/eventual/write_clock.h"
 #include "kvnode/client/remote/map_fetcher.h"
 #include "kvnode/client/remote/node_set.h"
 #include "kvnode/client/remote/read_cache.h"
@@ -30,6 +31,13 @@ struct RemoteOptions {
   ReadCacheOptions read_cache;                 // of each keyspace; off unless told otherwise
   // Of all reads; nothing: as the nodes are set. Stale reads are spread over the replicas.
   std::optional<ReadMode> read_mode = std::nullopt;
+  // Stale reads of a slot stay with one replica while it answers, so that they do not go back in
+  // time.
+  bool sticky_stale_reads = false;
+  // Of requests to eventual keyspaces that name no level; nothing: the keyspace's default.
+  std::optional<placement::Consistency> consistency = std::nullopt;
+
+  bool SpreadsReads() const { return read_mode == ReadMode::kStale && !sticky_stale_reads; }
 };
 
 // Thread-safe. Outlives what was opened of it.
@@ -48,6 +56,7 @@ class RemoteCluster {
   Router& router() { return router_; }
   MapFetcher& maps() { return maps_; }
   RequestIds& request_ids() { return request_ids_; }
+  WriteClock& write_clock() { return write_clock_; }
   const RemoteOptions& options() const { return options_; }
   // For a call that names none; not after the deadline of the task that it is made in.
   TimePoint DefaultDeadline() const;
@@ -74,6 +83,7 @@ class RemoteCluster {
   const RemoteOptions options_;
   std::atomic<int64_t> deadline_ms_;
   RequestIds request_ids_;
+  WriteClock write_clock_;
   MapFetcher maps_;
   Router router_;
   const std::unique_ptr<NodeSet> nodes_;  // the last: its end calls back

@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/client/eventual/eventual_kv.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/slot_multi_get.h"
 #include "kvnode/client/remote/slot_scan.h"
 #include "kvnode/client/remote/typed_call.h"
+#include "kvnode/client/wire/wire_eventual.h"
 
 namespace metaring::client {
 namespace {
@@ -42,7 +44,9 @@ RemoteKv::RemoteKv(RemoteCluster& cluster, KeyspaceInfo keyspace, std::optional<
       at_(at),
       target_of_reads_(ToWire(RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault,
                                             cluster_.options().read_mode, at_})),
-      cache_(std::make_shared<ReadCache>(cluster.options().read_cache, clock_)) {}
+      cache_(std::make_shared<ReadCache>(cluster.options().read_cache, clock_)),
+      eventual_(keyspace_.options.IsEventual() ? std::make_shared<EventualKv>(cluster, keyspace_)
+                                               : nullptr) {}
 
 wire::Target RemoteKv::Target() const {
   return ToWire(RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault});
@@ -50,7 +54,7 @@ wire::Target RemoteKv::Target() const {
 
 Route RemoteKv::RouteOf(ByteView key, bool reads) const {
   Router& router = cluster_.router();
-  const bool stale = reads && cluster_.options().read_mode == ReadMode::kStale;
+  const bool stale = reads && cluster_.options().SpreadsReads();
   return {.router = &router, .place = router.PlaceOf(keyspace_, key), .any_replica = stale};
 }
 
@@ -67,6 +71,7 @@ bool RemoteKv::AreInOneSlot(const std::vector<Bytes>& keys) const {
 // --- reads ---------------------------------------------------------------------------------------
 
 RemoteKv::Handle RemoteKv::Get(Bytes key, TimePoint deadline, Callback<MaybeRecord> done) {
+  if (eventual_) return eventual_->Get(std::move(key), {}, deadline, std::move(done));
   if (std::optional<MaybeRecord> known = cache_->Find(key)) {
     done(*std::move(known));
     return nullptr;
@@ -91,6 +96,7 @@ RemoteKv::Handle RemoteKv::Get(Bytes key, TimePoint deadline, Callback<MaybeReco
 
 RemoteKv::Handle RemoteKv::MultiGet(std::vector<Bytes> keys, TimePoint deadline,
                                     Callback<std::vector<MaybeRecord>> done) {
+  if (eventual_) return eventual_->MultiGet(std::move(keys), {}, deadline, std::move(done));
   if (!AreInOneSlot(keys)) {
     // No node would see that there are so many.
     if (keys.size() > state::kMultiGetKeysMax) {
@@ -116,6 +122,7 @@ RemoteKv::Handle RemoteKv::MultiGet(std::vector<Bytes> keys, TimePoint deadline,
 }
 
 RemoteKv::Handle RemoteKv::Scan(ScanRequest request, TimePoint deadline, Callback<ScanPage> done) {
+  if (eventual_) return eventual_->Scan(std::move(request), {}, deadline, std::move(done));
   Route route = RouteOf(request.begin, true);
   Result<ScanStep> step = NextStep(request, route.place.has_value());
   if (!step) {
@@ -184,6 +191,10 @@ RemoteKv::Handle RemoteKv::Write(const MethodOf& method, typename MethodOf::Requ
 RemoteKv::Handle RemoteKv::Put(Bytes key, state::Encoded value,
                                const std::optional<RequestId>& request_id, TimePoint deadline,
                                Callback<uint64_t> done) {
+  if (eventual_) {
+    return eventual_->Put(std::move(key), std::move(value), {}, {}, deadline,
+                          StampTo(std::move(done)));
+  }
   std::vector<Bytes> changed;
   if (cache_->enabled()) changed.push_back(key);
   Route route = RouteOf(key, false);
@@ -202,6 +213,8 @@ RemoteKv::Handle RemoteKv::Put(Bytes key, state::Encoded value,
 
 RemoteKv::Handle RemoteKv::Delete(Bytes key, const std::optional<RequestId>& request_id,
                                   TimePoint deadline, Callback<bool> done) {
+  if (eventual_)
+    return eventual_->Delete(std::move(key), {}, {}, deadline, ExistedTo(std::move(done)));
   std::vector<Bytes> changed;
   if (cache_->enabled()) changed.push_back(key);
   Route route = RouteOf(key, false);
@@ -216,6 +229,10 @@ RemoteKv::Handle RemoteKv::Delete(Bytes key, const std::optional<RequestId>& req
 
 RemoteKv::Handle RemoteKv::Transact(Transaction transaction, TimePoint deadline,
                                     Callback<TransactReply> done) {
+  if (eventual_) {
+    done(Fail(NeedsStrong(keyspace_.name, "transactions")));
+    return nullptr;
+  }
   std::vector<Bytes> changed;
   if (cache_->enabled()) {
     for (const Op& op : transaction.then_ops) changed.push_back(op.key);
@@ -254,14 +271,16 @@ Result<ScanPage> RemoteKv::Scan(const ScanRequest& request) {
   });
 }
 
-Result<ScanPage> RemoteKv::ScanSlot(SlotId slot, const ScanRequest& request) {
+Result<ScanPage> RemoteKv::ScanSlot(SlotId slot, const ScanRequest& request,
+                                    std::optional<Consistency> level) {
   Route route;
   route.router = &cluster_.router();
   if (cluster_.router().routes() != nullptr) {
-    route.place = Place{keyspace_.options.replicas, keyspace_.options.write_ack, slot};
+    route.place = PlaceIn(keyspace_, slot);
   }
   wire::ScanRequest asked = ToWire(request);
   asked.__set_target(target_of_reads_);
+  if (level) asked.target.__set_consistency(static_cast<wire::Consistency::type>(*level));
   asked.__set_slots({slot.value()});
   return Await<ScanPage>(cluster_.nodes(), [&](auto done) {
     return BeginCall(

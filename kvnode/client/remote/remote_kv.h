@@ -27,6 +27,8 @@ namespace metaring::client {
 
 using state::CheckpointId;
 
+class EventualKv;
+
 // Thread-safe. Its cluster outlives it.
 class RemoteKv : public EncodedKv {
  public:
@@ -67,9 +69,12 @@ class RemoteKv : public EncodedKv {
 
   // The same as Scan, of what lies in one slot alone: for who reads everything and need not have it
   // in the order of keys. A cursor is good for the same slot, and behind any key K it is K '\0'.
-  Result<ScanPage> ScanSlot(SlotId slot, const ScanRequest& request);
+  Result<ScanPage> ScanSlot(SlotId slot, const ScanRequest& request,
+                            std::optional<Consistency> level = std::nullopt);
 
   RemoteCluster& cluster() { return cluster_; }
+  // What serves the calls above if the keyspace is eventual; else null.
+  const std::shared_ptr<EventualKv>& eventual() const { return eventual_; }
 
  private:
   wire::Target Target() const;
@@ -87,6 +92,7 @@ class RemoteKv : public EncodedKv {
   const SystemClock clock_;
   // Shared with the calls in flight.
   const std::shared_ptr<ReadCache> cache_;
+  const std::shared_ptr<EventualKv> eventual_;
 };
 
 }  // namespace metaring::client

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/client/wire/wire_eventual.h"
+
 namespace metaring::client {
 
 void Retry::NoteNode(const Failure& failure) {
@@ -60,8 +62,10 @@ Retry::Verdict Retry::After(const Failure& failure, TimePoint now, size_t nodes,
       failure.error.code == ErrorCode::kDeadlineExceeded && !failure.maybe_done && !failure.said;
   if (not_sent_in_time) return {false, {}, OutOfTime(failure.error, now)};
   silent_ = failure.silent;
+  if (IsLevelUnmet(failure.error)) unmet_ = failure.error;
   if (MayRepeat(failure, nodes)) {
     const std::chrono::nanoseconds wait = WaitAfter(failure, round.value_or(nodes), random);
+    if (unmet_ && failure.elsewhere && wait.count() > 0) return {false, {}, Final(*unmet_)};
     const TimePoint end =
         maybe_done_since_ ? std::min(deadline_, *maybe_done_since_ + kRetryWritesMax) : deadline_;
     if (now + wait < end) return {true, wait, {}};
@@ -83,6 +87,10 @@ Error Retry::GivenUp(Error error, TimePoint now) const {
 }
 
 Error Retry::Final(Error error) const {
+  if (IsLevelUnmet(error)) {
+    if (repeatable_ == Repeatable::kAlways) return UnmetByRead(std::move(error));
+    return maybe_done_since_ ? UnmetAfterAttempt(std::move(error)) : std::move(error);
+  }
   // A read that got no answer has failed: there is no outcome to be unknown.
   if (repeatable_ == Repeatable::kAlways && error.code == ErrorCode::kUnknownOutcome) {
     error.code = ErrorCode::kUnavailable;

@@ -17,6 +17,9 @@
 // is of another cluster or a certificate is not accepted (any other code, with `elsewhere`), ends
 // the request only when all nodes are such: a wrong seed in the list does not stand in the way of a
 // good one.
+//
+// If a coordinator cannot meet a consistency level, the other replicas are asked once, because they
+// may be on the other side of a partition. The request then fails without waiting.
 #ifndef METARING_KVNODE_CLIENT_REMOTE_RETRY_H_
 #define METARING_KVNODE_CLIENT_REMOTE_RETRY_H_
 
@@ -97,6 +100,7 @@ class Retry {
   Error OutOfTime(Error error, TimePoint now) const;
 
   TimePoint began() const { return began_; }
+  bool may_be_done() const { return maybe_done_since_.has_value(); }
   int attempts() const { return attempts_; }
 
  private:
@@ -114,6 +118,7 @@ class Retry {
   int redirects_ = 0;             // since the last wait
   std::set<size_t> wrong_nodes_;  // that will not do, as far as is known
   std::optional<Error> down_;     // what the last node said that may come back
+  std::optional<Error> unmet_;    // a coordinator found too few replicas for the level
   bool silent_ = false;           // the last attempt was
   std::chrono::nanoseconds backoff_{0};
   TimePoint attempt_began_ = began_;           // the last

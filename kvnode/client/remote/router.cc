@@ -9,6 +9,13 @@
 
 namespace metaring::client {
 
+Place PlaceIn(const placement::KeyspaceInfo& keyspace, SlotId slot) {
+  const placement::KeyspaceOptions& options = keyspace.options;
+  if (!options.IsEventual()) return {options.replicas, options.write_ack, slot};
+  return {std::min(options.replicas, placement::kReplicasMax), options.write_ack, slot,
+          keyspace.id};
+}
+
 std::shared_ptr<const Routes> Router::current() const {
   const MutexLock lock(mutex_);
   return routes_;
@@ -56,8 +63,7 @@ Status Router::Take(placement::ClusterMap map) {
 std::optional<Place> Router::PlaceOf(const placement::KeyspaceInfo& keyspace, ByteView key) {
   const auto routes = this->routes();
   if (routes == nullptr || routes->IsOfOneNode()) return std::nullopt;
-  return Place{keyspace.options.replicas, keyspace.options.write_ack,
-               routes->ring.SlotOf(keyspace, key)};
+  return PlaceIn(keyspace, routes->ring.SlotOf(keyspace, key));
 }
 
 Router::Order Router::OrderOf(const Place& place, bool any_replica) {
@@ -65,14 +71,18 @@ Router::Order Router::OrderOf(const Place& place, bool any_replica) {
   {
     const MutexLock lock(mutex_);
     order.routes = routes_;
-    if (!any_replica) {
+    if (!any_replica && !place.eventual) {
       const auto known = leaders_.find(KeyOf(place));
       if (known != leaders_.end()) order.leader = known->second;
     }
   }
   // A map never goes, and its ring never changes its size.
   order.then = order.routes->ReplicasOf(place);
-  if (any_replica && !order.then.empty()) {
+  if (place.eventual) {
+    // The order is fixed, so that the writes of a key normally have one coordinator.
+    order.shuffled = order.routes->eventual.Of(*place.eventual, place.slot).current;
+    if (!order.shuffled.empty()) order.then = order.shuffled;
+  } else if (any_replica && !order.then.empty()) {
     order.shuffled.assign(order.then.begin(), order.then.end());
     const size_t turn = turn_.fetch_add(1, std::memory_order_relaxed) % order.shuffled.size();
     std::rotate(order.shuffled.begin(), order.shuffled.begin() + static_cast<ptrdiff_t>(turn),
@@ -89,7 +99,7 @@ std::optional<size_t> Router::Choose(const Place& place, bool any_replica) {
 
 void Router::NoteLeads(const Place& place, size_t node) {
   const auto routes = current();
-  if (routes == nullptr) return;
+  if (routes == nullptr || place.eventual) return;
   const auto list = routes->ReplicasOf(place);
   const bool as_normal = !list.empty() && nodes_.Find(list.front()) == node;
   const MutexLock lock(mutex_);
@@ -102,6 +112,7 @@ void Router::NoteLeads(const Place& place, size_t node) {
 
 void Router::NoteElsewhere(const std::optional<Place>& place, size_t node,
                            std::optional<size_t> asked) {
+  if (place && place->eventual) return want_map_();
   const auto routes = current();
   bool fits = false;  // what was said to the map
   if (place && routes != nullptr) {

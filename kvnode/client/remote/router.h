@@ -24,6 +24,7 @@
 #include "kvnode/base/result.h"
 #include "kvnode/client/remote/node_set.h"
 #include "kvnode/placement/cluster_map.h"
+#include "kvnode/placement/eventual_ring.h"
 #include "kvnode/placement/ring.h"
 
 namespace metaring::client {
@@ -33,11 +34,14 @@ struct Place {
   uint32_t replicas = 0;
   placement::WriteAck write_ack = placement::WriteAck::kMajority;
   SlotId slot;
+  // Of an eventual keyspace, whose slots have no leader: its id.
+  std::optional<KeyspaceId> eventual = std::nullopt;
 };
+Place PlaceIn(const placement::KeyspaceInfo& keyspace, SlotId slot);
 
 // Immutable.
 struct Routes {
-  explicit Routes(placement::ClusterMap of) : map(std::move(of)), ring(map) {}
+  explicit Routes(placement::ClusterMap of) : map(std::move(of)), ring(map), eventual(map) {}
 
   // Nobody has to be chosen.
   bool IsOfOneNode() const { return ring.node_count() <= 1; }
@@ -48,6 +52,7 @@ struct Routes {
 
   const placement::ClusterMap map;
   const placement::Ring ring;
+  const placement::EventualRing eventual;
 };
 
 // Thread-safe. Its node set outlives it.

@@ -5,6 +5,8 @@
 #include <map>
 #include <utility>
 
+#include "kvnode/client/wire/wire_eventual.h"
+
 namespace metaring::client {
 namespace {
 
@@ -21,7 +23,7 @@ SlotReads::SlotReads(RemoteCluster& cluster, const KeyspaceInfo& keyspace, TimeP
     : cluster_(cluster), keyspace_(keyspace), deadline_(deadline) {}
 
 Place SlotReads::PlaceOf(SlotId slot) const {
-  return {keyspace_.options.replicas, keyspace_.options.write_ack, slot};
+  return PlaceIn(keyspace_, slot);
 }
 
 void SlotReads::Start() {
@@ -146,12 +148,12 @@ void SlotReads::Replan(const Part& part, const Error& error) {
   failure.elsewhere = true;
   failure.node = part.node.value_or(0);
   std::optional<size_t> asked;
-  if (!error.ask.empty() && !part.redirected) asked = nodes.Ask(error.ask);
+  if (!error.ask.empty() && !part.redirected && !IsLevelUnmet(error)) asked = nodes.Ask(error.ask);
   if (asked && (asked == part.node || nodes.IsDown(*asked))) asked.reset();
   failure.redirected = asked.has_value();
   Part again = part;
   std::optional<size_t> round;
-  if (part.slots) round = size_t{keyspace_.options.replicas} + 1;
+  if (part.slots) round = size_t{PlaceOf(SlotId()).replicas} + 1;
   const Retry::Verdict verdict = nodes.Judge(again.retry, failure, round);
   if (!verdict.again) return EndOne(Fail(verdict.error));
   // Who knew no map looks for one again.
@@ -185,6 +187,21 @@ void SlotReads::EndOne(Status status) {
   }
   if (is_last) return Deliver(std::move(outcome));
   if (is_first_error) Cancel();  // nobody needs the rest
+}
+
+std::vector<size_t> SlotReads::AwaitedNodes() {
+  std::vector<std::weak_ptr<RemoteCall>> calls;
+  {
+    const MutexLock lock(mutex_);
+    calls = calls_;
+  }
+  std::vector<size_t> nodes;
+  for (const auto& each : calls) {
+    const auto call = each.lock();
+    if (call == nullptr) continue;
+    for (const size_t node : call->AwaitedNodes()) nodes.push_back(node);
+  }
+  return nodes;
 }
 
 void SlotReads::Cancel() {

@@ -31,7 +31,7 @@
 namespace metaring::client {
 
 // Thread-safe. Its cluster outlives it. It lives until it has ended.
-class SlotReads : public fiber::Cancellable, public std::enable_shared_from_this<SlotReads> {
+class SlotReads : public PendingCall, public std::enable_shared_from_this<SlotReads> {
  public:
   using TimePoint = RemoteCall::TimePoint;
   using Slots = std::vector<SlotId>;
@@ -44,6 +44,7 @@ class SlotReads : public fiber::Cancellable, public std::enable_shared_from_this
   // Once.
   void Start();
   void Cancel() override;
+  std::vector<size_t> AwaitedNodes() override;
 
  protected:
   using Ended = std::function<void(Status)>;
@@ -73,7 +74,7 @@ class SlotReads : public fiber::Cancellable, public std::enable_shared_from_this
   using Parts = std::vector<Part>;
 
   Place PlaceOf(SlotId slot) const;
-  bool AnyReplica() const { return cluster_.options().read_mode == ReadMode::kStale; }
+  bool AnyReplica() const { return cluster_.options().SpreadsReads(); }
   Parts Grouped(Slots slots, const Retry& retry, bool replanned);
   Parts PlanOf(const Part& part, std::optional<size_t> asked);
   void Plan(const Part& part);

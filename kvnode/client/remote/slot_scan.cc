@@ -36,7 +36,8 @@ SlotScan::SlotScan(RemoteCluster& cluster, const KeyspaceInfo& keyspace, wire::T
 SlotReads::Slots SlotScan::SlotsIn(const Routes& routes) {
   const uint32_t ring_size = routes.ring.ring_size();
   Slots slots;
-  if (request_.one_place && keyspace().options.placement == Placement::kParent) {
+  if (IsInOneSlot(keyspace()) ||
+      (request_.one_place && keyspace().options.placement == Placement::kParent)) {
     slots.push_back(routes.ring.SlotOf(keyspace(), request_.begin));
   } else {
     slots.reserve(ring_size);
@@ -50,7 +51,7 @@ SlotReads::Slots SlotScan::SlotsIn(const Routes& routes) {
 
 std::shared_ptr<RemoteCall> SlotScan::Ask(const std::optional<Slots>& slots, Route route,
                                           Ended ended) {
-  Result<ScanStep> next = NextStep(request_, slots.has_value());
+  Result<ScanStep> next = NextStep(request_, slots.has_value() || keyspace().options.IsEventual());
   CHECK(next);
   auto step = std::make_shared<ScanStep>(std::move(*next));
   {

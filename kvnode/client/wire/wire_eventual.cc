@@ -15,6 +15,16 @@ namespace {
 
 // Error::ask of a level that was not met is "#NEEDED/ALIVE", which no address can be.
 constexpr char kCountsMark = '#';
+constexpr std::string_view kNothingWritten = "; nothing was written";
+constexpr std::string_view kPerhapsWritten = "; the write may have been applied";
+
+Error Restated(Error unmet, ErrorCode code, std::string_view outcome) {
+  if (const size_t at = unmet.message.find(kNothingWritten); at != std::string::npos) {
+    unmet.message.replace(at, kNothingWritten.size(), outcome);
+  }
+  unmet.code = code;
+  return unmet;
+}
 
 std::string ReplicaCounts(int64_t needed, int64_t alive) {
   return fmt::format("{}{}/{}", kCountsMark, needed, alive);
@@ -145,10 +155,9 @@ Status TakeVersions(wire::Record& from, state::Record& to) {
 Error LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive,
                  bool maybe_applied) {
   std::string message = fmt::format(
-      "consistency level {} needs {} replica{}, but {} {} alive; {}; restore the missing nodes{}",
+      "consistency level {} needs {} replica{}, but {} {} alive{}; restore the missing nodes{}",
       placement::ConsistencyName(level), needed, needed == 1 ? "" : "s", alive,
-      alive == 1 ? "is" : "are",
-      maybe_applied ? "the write may have been applied" : "nothing was written",
+      alive == 1 ? "is" : "are", maybe_applied ? kPerhapsWritten : kNothingWritten,
       alive > 0 && level != placement::Consistency::kOne ? " or use a lower level" : "");
   return {maybe_applied ? ErrorCode::kUnknownOutcome : ErrorCode::kUnavailable, std::move(message),
           ReplicaCounts(needed, alive)};
@@ -156,6 +165,14 @@ Error LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive,
 
 bool IsLevelUnmet(const Error& error) {
   return error.code != ErrorCode::kCorrupt && error.ask.starts_with(kCountsMark);
+}
+
+Error UnmetByRead(Error unmet) {
+  return Restated(std::move(unmet), ErrorCode::kUnavailable, "");
+}
+
+Error UnmetAfterAttempt(Error unmet) {
+  return Restated(std::move(unmet), ErrorCode::kUnknownOutcome, kPerhapsWritten);
 }
 
 void SetReplicaCounts(wire::KvError& to, const Error& error) {

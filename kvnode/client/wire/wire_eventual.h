@@ -35,6 +35,9 @@ Status TakeVersions(wire::Record& from, state::Record& to);
 // Too few replicas answered. kUnknownOutcome if a write may have been applied, else kUnavailable.
 Error LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive, bool maybe_applied);
 bool IsLevelUnmet(const Error& error);
+// The same error, restated for a read, and for a write whose earlier attempt may have been applied.
+Error UnmetByRead(Error unmet);
+Error UnmetAfterAttempt(Error unmet);
 // For wire.cc: carry the two counts between Error::ask and KvError.
 void SetReplicaCounts(wire::KvError& to, const Error& error);
 void TakeReplicaCounts(const wire::KvError& from, Error& to);

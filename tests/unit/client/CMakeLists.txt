@@ -19,3 +19,6 @@ metaring_test(remote_client_test
 metaring_test(library_test
   SOURCES metaring/metaring_test.cc metaring/volume_test.cc
   DEPS metaring_test_node metaring_fs_path metaring_api)
+metaring_test(eventual_client_test
+  SOURCES eventual_test.cc
+  DEPS metaring_client)

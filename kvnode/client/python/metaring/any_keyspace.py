@@ -16,7 +16,7 @@ from . import keyspace
 from .admin import Consistency, KeyspaceInfo, Mode, parse_choice
 from .bulk import BulkWriter, Write
 from .errors import InvalidArgument, Stale
-from .eventual import EventualCall, EventualCaller
+from .eventual import EventualCall, EventualCaller, to_record
 from .keyspace import Item
 from .parallel import run_parts
 from .scan_pages import Scan
@@ -75,7 +75,8 @@ class Keyspace(keyspace.Keyspace):
                    ) -> Record | None:
         """The value with its version, which Transaction.require_version compares."""
         return self._run(functools.partial(super().get_record, key, timeout=timeout),
-                         lambda call: self._records(call, [key])[0], consistency, timeout)
+                         lambda call: call.get(to_bytes(key, 'key'), self._options.merge),
+                         consistency, timeout)
 
     def multi_get(self, keys: Sequence[Text], *, timeout: float | None = None,
                   consistency: Level = None) -> list[bytes | None]:
@@ -158,9 +159,7 @@ class Keyspace(keyspace.Keyspace):
 
     def _records(self, call: EventualCall, keys: Sequence[Text]) -> list[Record | None]:
         wanted = [to_bytes(key, 'key') for key in keys]
-        return [None if record is None else
-                Record(merged_value(key, siblings_of(record), self._options.merge),
-                       record.version or 0)
+        return [to_record(key, record, self._options.merge)
                 for key, record in zip(wanted, call.read(wanted))]
 
     def _run(self, strong: Callable[[], Value] | None, eventual: Callable[[EventualCall], Value],

@@ -65,7 +65,7 @@ class Client:
         is for the nodes' logs. `certificate` is another name for `cert`. `consistency`, `session`
         and `merge` are defaults for eventual keyspaces.
 
-        With `read_cache_bytes`, results of `get` in strong keyspaces are cached for
+        With `read_cache_bytes`, results of `get` are cached for
         `read_cache_ttl` seconds. They may then be that much behind the writes of other clients, but
         not behind this client's. InvalidArgument, NotFound."""
         if certificate is not None:

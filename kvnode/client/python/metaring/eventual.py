@@ -17,6 +17,8 @@ from .node_set import NodeSet, Route
 from .retry import Repeatable
 from .scan_pages import Scan
 from .session import Session, Verdict, key_hash
+from .siblings import Merge, SiblingsConflict, merged_value, siblings_of
+from .transaction import Record
 from .wire.kv import ttypes
 
 _LIST_PATIENCE_SECONDS = 1.0
@@ -70,6 +72,23 @@ class EventualCall:
         self._session = session
         self._deadline = time.monotonic() + caller.seconds(timeout)
 
+    def get(self, key: bytes, merge: Merge | None) -> Record | None:
+        """Through the cache, which keeps neither siblings nor the reads of a session."""
+        found: list[Any] = []
+
+        def read_single() -> Record | None:
+            found.extend(self.read([key]))
+            return to_record(key, found[0], None)
+
+        if self._session is not None:
+            return to_record(key, self.read([key])[0], merge)
+        try:
+            return self._caller.read_cache.get(self._cache_name(self._level), key, read_single)
+        except SiblingsConflict:
+            if merge is None:
+                raise
+        return to_record(key, found[0], merge)
+
     def read(self, keys: list[bytes]) -> list[Any]:
         """One record or None for each key."""
         if self._session is None:
@@ -109,6 +128,10 @@ class EventualCall:
 
     def _left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
+
+    def _cache_name(self, level: Consistency) -> str:
+        """A read at one must not answer a later read at quorum."""
+        return f'{self._info.name}/{self._info.id}/{level.name}'
 
     def _target(self, level: Consistency) -> Any:
         return ttypes.Target(keyspace=self._info.name, keyspace_id=self._info.id, consistency=level)
@@ -171,12 +194,23 @@ class EventualCall:
         state, session = self._caller.eventual, self._session
         state.nodes.refresh_map(self._left())
         place = state.nodes.router.place_of(self._info.name, request.key)
-        if session is None:
-            return state.writes.write(method, request, place, 0, self._deadline)
-        hashed = key_hash(self._info.id, request.key)
-        reply = state.writes.write(method, request, place, session.stamp_of(hashed), self._deadline)
-        session.note_write(hashed, reply, self._level is Consistency.ONE)
+        hashed = 0 if session is None else key_hash(self._info.id, request.key)
+        after = 0 if session is None else session.stamp_of(hashed)
+        try:
+            reply = state.writes.write(method, request, place, after, self._deadline)
+        finally:
+            for level in Consistency:
+                self._caller.read_cache.drop(self._cache_name(level), (request.key,))
+        if session is not None:
+            session.note_write(hashed, reply, self._level is Consistency.ONE)
         return reply
+
+
+def to_record(key: bytes, record: Any, merge: Merge | None) -> Record | None:
+    """SiblingsConflict."""
+    if record is None:
+        return None
+    return Record(merged_value(key, siblings_of(record), merge), record.version or 0)
 
 
 def _state_of(answer: Any) -> Any:

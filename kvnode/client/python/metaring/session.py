@@ -119,8 +119,8 @@ class Session:
                 known = max(settled, 0 if dots else version) >= self._floor
                 return Verdict.CURRENT if known else Verdict.UNKNOWN
             if dots:
-                # A key that was purged and written again has lost its old actors.
-                current = all(dots[actor] >= counter if actor in dots else settled >= seen.stamp
+                # With `settled`, a replica that has purged a tombstone is not behind.
+                current = all(max(dots.get(actor, 0), settled) >= counter
                               for actor, counter in seen.dots.items())
             else:
                 current = max(settled, version) >= seen.stamp
@@ -142,7 +142,7 @@ class Session:
 
     def _note(self, hashed: int, stamp: int, dots: Dots) -> None:
         seen = self._keys.setdefault(hashed, _Seen())
-        seen.stamp = max(seen.stamp, stamp)
+        seen.stamp = max(seen.stamp, stamp, *dots.values())  # counters are stamps
         for actor, counter in dots.items():
             seen.dots[actor] = max(seen.dots.get(actor, 0), counter)
         if len(self._keys) > KEYS_MAX:
@@ -161,6 +161,7 @@ def _parse(token: object) -> tuple[int, bool, dict[int, _Seen]]:
     for field in fields:
         hashed, stamp, *dots = (int(number, 16) for number in field.split('-'))
         keys[hashed] = _Seen(stamp, dict(zip(dots[::2], dots[1::2])))
-    if max([int(floor, 16), *(seen.stamp for seen in keys.values())]) > _STAMP_MAX:
+    stamps = [stamp for seen in keys.values() for stamp in (seen.stamp, *seen.dots.values())]
+    if max([int(floor, 16), *stamps]) > _STAMP_MAX:
         raise wrong
     return int(floor, 16), weak == '1', keys

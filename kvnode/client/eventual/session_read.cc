@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/client/eventual/session_read.h"
+
+#include <numeric>
+#include <utility>
+
+#include "kvnode/client/eventual/call_chain.h"
+#include "kvnode/client/wire/wire_eventual.h"
+
+namespace metaring::client {
+namespace {
+
+// Its steps follow each other, so its members need no lock.
+class SessionRead final : public CallChain, public std::enable_shared_from_this<SessionRead> {
+ public:
+  using Answers = std::vector<std::optional<state::Record>>;
+
+  SessionRead(std::shared_ptr<ReadSession> session, KeyspaceId keyspace, std::vector<Bytes> keys,
+              ReadAtLevel read, RecordsDone done)
+      : session_(std::move(session)),
+        keyspace_(keyspace),
+        keys_(std::move(keys)),
+        read_(std::move(read)),
+        done_(std::move(done)),
+        answers_(keys_.size()),
+        pending_(keys_.size()) {
+    std::iota(pending_.begin(), pending_.end(), size_t{0});
+  }
+
+  void ReadAt(Consistency level) {
+    std::vector<Bytes> keys;
+    keys.reserve(pending_.size());
+    for (const size_t i : pending_) keys.push_back(keys_[i]);
+    Add(read_(std::move(keys), level, [self = shared_from_this(), level](Result<Answers> answers) {
+      if (answers) return self->Answered(level, *std::move(answers));
+      self->Failed(std::move(answers).error());
+    }));
+  }
+
+ private:
+  void Answered(Consistency level, Answers answers) {
+    const std::vector<size_t> asked = std::exchange(pending_, {});
+    quorum_suffices_ = level == Consistency::kQuorum && !session_->is_weak();
+    for (size_t n = 0; n < asked.size(); ++n) {
+      const size_t i = asked[n];
+      answers_[i] = std::move(answers[n]);
+      if (level == Consistency::kAll) continue;
+      const uint64_t hash = KeyHash(keyspace_, keys_[i]);
+      const ReadSession::Verdict verdict =
+          answers_[i] ? session_->Check(hash, *answers_[i]) : session_->Check(hash, {});
+      if (verdict != ReadSession::Verdict::kCurrent) pending_.push_back(i);
+      if (verdict == ReadSession::Verdict::kBehind) quorum_suffices_ = false;
+    }
+    if (pending_.empty()) return Finish();
+    raised_ = true;
+    ReadAt(level == Consistency::kOne ? Consistency::kQuorum : Consistency::kAll);
+  }
+
+  void Failed(Error error) {
+    if (!raised_ || !IsLevelUnmet(error)) return done_(Fail(std::move(error)));
+    if (quorum_suffices_) return Finish();
+    done_(Fail(BehindSession(std::move(error))));
+  }
+
+  void Finish() {
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      if (answers_[i]) session_->NoteRead(KeyHash(keyspace_, keys_[i]), *answers_[i]);
+    }
+    done_(std::move(answers_));
+  }
+
+  const std::shared_ptr<ReadSession> session_;
+  const KeyspaceId keyspace_;
+  const std::vector<Bytes> keys_;
+  const ReadAtLevel read_;
+  const RecordsDone done_;
+
+  Answers answers_;
+  std::vector<size_t> pending_;  // indexes of the keys without an accepted answer
+  bool raised_ = false;
+  // The session has dropped all pending keys, and a quorum, which has all its writes, has answered.
+  bool quorum_suffices_ = false;
+};
+
+}  // namespace
+
+std::shared_ptr<fiber::Cancellable> ReadInSession(std::shared_ptr<ReadSession> session,
+                                                  KeyspaceId keyspace, std::vector<Bytes> keys,
+                                                  Consistency level, ReadAtLevel read,
+                                                  RecordsDone done) {
+  auto steps = std::make_shared<SessionRead>(std::move(session), keyspace, std::move(keys),
+                                             std::move(read), std::move(done));
+  steps->ReadAt(level);
+  return steps;
+}
+
+Error BehindSession(Error unmet) {
+  unmet.message =
+      "the reachable replicas may lack a version that this session has seen; wait for the missing "
+      "nodes, or read without the session (" +
+      unmet.message.substr(0, unmet.message.find(';')) + ")";
+  return unmet;
+}
+
+}  // namespace metaring::client
