@@ -17,7 +17,8 @@ metaring_library(metaring_ctl_store
           cluster/movement_plan.cc cluster/movement_wait.cc cluster/node_commands.cc
           cluster/policy.cc cluster/policy_text.cc
           cluster/recover.cc cluster/recovery_plan.cc cluster/recovery_run.cc
-          copy/part_reader.cc copy/record_sink.cc
+          copy/eventual_sink.cc copy/part_reader.cc copy/record_sink.cc
+          data/eventual_access.cc data/session_file.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           data/keyspace_alter.cc
           files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/ctl/instant.h"
 
+#include <random>
 #include <utility>
 #include <vector>
 
+#include "kvnode/client/scan_pages.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -57,6 +59,48 @@ class ClusterInstant : public Instant {
   client::RemoteKv kv_;
 };
 
+// Its id only tells backups apart. It never ends.
+class EventualInstant : public Instant {
+ public:
+  EventualInstant(client::RemoteCluster& cluster, const client::KeyspaceInfo& keyspace,
+                  std::vector<SlotId> slots, CheckpointId id)
+      : Instant(keyspace),
+        slots_(std::move(slots)),
+        id_(id),
+        level_(cluster.options().consistency.value_or(client::Consistency::kAll)),
+        kv_(cluster, keyspace) {}
+
+  size_t parts() const override { return slots_.size(); }
+  // The next page may have another coordinator, so the scan continues by key.
+  Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) override {
+    using Kind = client::ScanCursor::Kind;
+    client::ScanRequest next = request;
+    if (!next.cursor.empty()) {
+      next.cursor.pop_back();
+      next.cursor = client::EncodeScanCursor({Kind::kAfter, next.cursor, {}});
+    }
+    for (;;) {
+      ASSIGN_OR_RETURN(const client::ScanStep step, client::NextStep(next, true));
+      ASSIGN_OR_RETURN(client::ScanPage page, kv_.ScanSlot(slots_.at(part), step.request, level_));
+      if (page.cursor.empty() && !step.rest) return page;
+      if (!page.items.empty()) {
+        page.cursor = page.items.back().key + '\0';
+        return page;
+      }
+      next.cursor = client::EncodeScanCursor({Kind::kFrom, *step.rest, {}});
+    }
+  }
+  std::optional<CheckpointId> id() const override { return id_; }
+  Status Renew() override { return {}; }
+  Status End() override { return {}; }
+
+ private:
+  const std::vector<SlotId> slots_;
+  const CheckpointId id_;
+  const client::Consistency level_;
+  client::RemoteKv kv_;
+};
+
 std::vector<SlotId> SlotsWithKeys(const client::KeyspaceInfo& keyspace, uint32_t ring_size) {
   if (keyspace.options.placement == client::Placement::kWhole) {
     return {placement::SlotOf(keyspace, ByteView(), ring_size)};
@@ -85,6 +129,11 @@ Result<std::unique_ptr<Instant>> InstantOfCluster(client::RemoteCluster& cluster
                                                   const client::KeyspaceInfo& keyspace,
                                                   uint32_t ring_size,
                                                   const InstantOptions& options) {
+  if (keyspace.options.IsEventual()) {
+    return std::make_unique<EventualInstant>(
+        cluster, keyspace, SlotsWithKeys(keyspace, ring_size),
+        options.id.value_or(CheckpointId(uint64_t{std::random_device()()} + 1)));
+  }
   client::RemoteAdmin admin(cluster);
   CheckpointId id;
   if (options.id) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Instant: a keyspace as it was at one moment, for who reads all of it while others write: a
-// checkpoint of a cluster, or a directory, which nobody else has open.
+// checkpoint of a cluster, or a directory, which nobody else has open. An eventual keyspace has no
+// checkpoints, so its Instant reads each key as it is when its turn comes.
 #ifndef METARING_KVNODE_CTL_INSTANT_H_
 #define METARING_KVNODE_CTL_INSTANT_H_
 

@@ -96,6 +96,7 @@ class RemoteStore : public Store {
   Status Drop(const std::string& keyspace) override {
     return admin_.DropKeyspace(keyspace, cluster_->DefaultDeadline());
   }
+  client::RemoteCluster* cluster() override { return cluster_.get(); }
 
  private:
   const std::unique_ptr<client::RemoteCluster> cluster_;

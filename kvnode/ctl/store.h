@@ -35,6 +35,8 @@ class Store {
   virtual Result<std::vector<client::KeyspaceInfo>> List() = 0;
   virtual Status Finish(const std::string& keyspace) = 0;
   virtual Status Drop(const std::string& keyspace) = 0;
+  // Null for a directory, which has no eventual keyspaces.
+  virtual client::RemoteCluster* cluster() { return nullptr; }
 };
 
 // kBusy: another process has it open.

@@ -13,6 +13,9 @@
 #include "kvnode/base/user_input.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/config/client_config.h"
+#include "kvnode/client/decoding_kv.h"
+#include "kvnode/client/eventual/eventual_kv.h"
+#include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 
@@ -100,6 +103,17 @@ void DeclareReadMode(CLI::App& command, StoreOptions& options) {
       ->check(OneOf({"lease", "read_index", "stale"}));
 }
 
+void DeclareConsistency(CLI::App& command, StoreOptions& options, const std::string& fallback) {
+  AddOption(command, "--consistency", options.consistency,
+            "Eventual keyspaces: how many replicas must answer [" + fallback + "]")
+      ->check(OneOf({"one", "quorum", "all"}));
+}
+
+Status CheckConsistency(const StoreOptions& options, const client::KeyspaceInfo& keyspace) {
+  if (options.consistency.empty() || keyspace.options.IsEventual()) return {};
+  return Fail(client::NeedsEventual(keyspace.name, "--consistency"));
+}
+
 Result<client::RemoteOptions> ClusterOptionsOf(const StoreOptions& options) {
   ASSIGN_OR_RETURN(client::ClientConfig config, LoadConfig(options));
   if (const std::string endpoints = EndpointsOf(options); endpoints.starts_with(kEmbedded)) {
@@ -130,6 +144,9 @@ Result<client::RemoteOptions> ClusterOptionsOf(const StoreOptions& options) {
   }
   ASSIGN_OR_RETURN(client::RemoteOptions remote, client::RemoteOptionsOf(config));
   remote.nodes.client_name = "kvctl " METARING_VERSION;
+  if (!options.consistency.empty()) {
+    ASSIGN_OR_RETURN(remote.consistency, client::ParseConsistency(options.consistency));
+  }
   return remote;
 }
 
@@ -165,8 +182,12 @@ int RunOnStore(const StoreOptions& options, store::IfMissing if_missing,
 int RunOnKeyspace(const StoreOptions& options, const std::string& keyspace,
                   const std::function<Result<int>(client::Kv& kv)>& body) {
   return RunOnStore(options, store::IfMissing::kFail, [&](Store& store) -> Result<int> {
-    ASSIGN_OR_RETURN(const auto kv, store.Open(keyspace));
-    return body(*kv);
+    ASSIGN_OR_RETURN(client::OpenedKeyspace opened, store.OpenEncoded(keyspace));
+    if (opened.info.options.IsEventual()) {
+      return Fail(client::NeedsStrong(keyspace, "transactions and volumes"));
+    }
+    client::DecodingKv kv(std::move(opened.kv), opened.info.options);
+    return body(kv);
   });
 }
 

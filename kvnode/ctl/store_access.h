@@ -26,6 +26,7 @@ struct StoreOptions {
   std::string certificate_file;
   std::string key_file;
   std::string read_mode;                // empty: as the configuration says
+  std::string consistency;              // empty: the keyspace's default
   const CLI::Option* config = nullptr;  // kvctl's own; owned by the parser's root
   std::string output = "table";
   bool json() const { return output == "json"; }
@@ -38,6 +39,11 @@ void DeclareStoreOptions(CLI::App& command, StoreOptions& options);
 // The same without embedded:DIR and --read-mode, for what only a cluster has.
 void DeclareClusterOptions(CLI::App& command, StoreOptions& options);
 void DeclareReadMode(CLI::App& command, StoreOptions& options);
+// `fallback` is the default that the help shows.
+void DeclareConsistency(CLI::App& command, StoreOptions& options,
+                        const std::string& fallback = "the keyspace's default");
+// kInvalidArgument if --consistency was given and the keyspace is strong.
+Status CheckConsistency(const StoreOptions& options, const client::KeyspaceInfo& keyspace);
 
 // How to reach the cluster that the options name. kInvalidArgument for what is missing.
 Result<client::RemoteOptions> ClusterOptionsOf(const StoreOptions& options);
@@ -49,6 +55,7 @@ Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, store::IfM
 // on stderr. Every command on a store ends in one of these.
 int RunOnStore(const StoreOptions& options, store::IfMissing if_missing,
                const std::function<Result<int>(Store& store)>& body);
+// For transactions and volumes: it refuses an eventual keyspace.
 int RunOnKeyspace(const StoreOptions& options, const std::string& keyspace,
                   const std::function<Result<int>(client::Kv& kv)>& body);
 int RunOnCluster(const StoreOptions& options,

@@ -14,6 +14,7 @@
 #include "fusefs/ops/ops.h"
 #include "kvnode/ctl/backup/backup_file.h"
 #include "kvnode/ctl/backup/backup_source.h"
+#include "kvnode/ctl/copy/eventual_sink.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
 #include "kvnode/ctl/declare.h"
@@ -136,6 +137,8 @@ Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
   const bool resumable = args.file != "-" && instant.id();
   if (is_done || !resumable) {
     (void)instant.End();  // else it ends by itself
+  } else if (instant.info().options.IsEventual()) {
+    PrintNote(fmt::format("to complete {}, repeat the command with --resume", args.file));
   } else {
     PrintNote(fmt::format("to complete {}, repeat the command with --resume within {} s", args.file,
                           args.resumable_seconds));
@@ -151,6 +154,7 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
                 args.file + " already exists; use --resume to complete an interrupted backup");
   }
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name()));
+  RETURN_IF_ERROR(CheckConsistency(args.store, info));
   if (info.options.filled_from != 0) {
     return Fail(
         ErrorCode::kUnavailable,
@@ -162,6 +166,12 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
   if (!writer) {
     (void)instant->End();
     return Fail(std::move(writer).error());
+  }
+  if (info.options.IsEventual()) {
+    PrintNote(
+        fmt::format("keyspace \"{}\" is eventual: the backup merges the replicas of each key "
+                    "and is not one instant",
+                    info.name));
   }
   return Finish(store, args, *instant, *writer,
                 SaveParts(args, *instant, FromTheBeginning(*instant), 0, *writer));
@@ -192,6 +202,13 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
   }
   if ((*instant)->parts() != progress.parts.size()) {
     return Fail(ErrorCode::kFormatMismatch, args.file + " is a backup of another cluster");
+  }
+  const client::KeyspaceInfo& now = (*instant)->info();
+  RETURN_IF_ERROR(CheckConsistency(args.store, now));
+  if (now.id != head.keyspace.id || now.options.mode != head.keyspace.options.mode) {
+    return Fail(
+        ErrorCode::kStale,
+        args.file + " is a backup of another keyspace of this name; remove it and start again");
   }
   std::vector<PartStart> starts;
   for (const BackupProgress::Part& part : progress.parts) {
@@ -239,6 +256,7 @@ Result<int> Verify(const BackupArguments& args) {
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"name", head.keyspace.name},
                                {"volume", head.is_volume},
+                               {"one_instant", !head.keyspace.options.IsEventual()},
                                {"created", created},
                                {"records", source.records()},
                                {"bytes", source.bytes()}}));
@@ -246,16 +264,29 @@ Result<int> Verify(const BackupArguments& args) {
     Print(fmt::format("{} \"{}\" of {}: {} records, {} bytes, intact\n",
                       head.is_volume ? "volume" : "keyspace", Shown(head.keyspace.name), created,
                       source.records(), source.bytes()));
+    if (head.keyspace.options.IsEventual()) Print("eventual keyspace: not one instant\n");
   }
   return kExitOk;
 }
 
 // --- restore -------------------------------------------------------------------------------------
 
+Result<int> FillEventual(BackupSource& source, Store& store, const client::KeyspaceInfo& target,
+                         const BackupArguments& args) {
+  EventualSink sink(*store.cluster(), target, args.resumes ? Sink::kResumed : Sink::kEmpty);
+  const auto take = [&](std::vector<client::ScanItem> items) { return sink.Add(std::move(items)); };
+  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
+  if (exit_status != kExitOk) return exit_status;
+  RETURN_IF_ERROR(store.Finish(args.name()));
+  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
+  return kExitOk;
+}
+
 // Into a keyspace that is there and not whole.
 Result<int> FillFrom(BackupSource& source, Store& store, const BackupArguments& args) {
   ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
   ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
+  if (target.info.options.IsEventual()) return FillEventual(source, store, target.info, args);
   RecordSink sink(target, ring_size, args.resumes ? Sink::kResumed : Sink::kEmpty);
   ASSIGN_OR_RETURN(const int exit_status,
                    ReadBackup(source, [&](std::vector<client::ScanItem> items) {
@@ -299,6 +330,7 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
     return Fail(ErrorCode::kInvalidArgument,
                 args.file + " is not a backup of a volume; restore it with --keyspace");
   }
+  RETURN_IF_ERROR(CheckConsistency(args.store, reader.head().keyspace));
   RETURN_IF_ERROR(PrepareTarget(store, args, reader.head()));
   BackupSource source(std::move(reader));
   Result<int> filled = FillFrom(source, store, args);
@@ -331,6 +363,7 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
   const auto backup = std::make_shared<BackupArguments>();
   CLI::App& save = *AddCommand(root, "backup", "Back up a keyspace or volume while it is in use");
   DeclareStoreOptions(save, backup->store);
+  DeclareConsistency(save, backup->store, "all");
   NameWhat(save, *backup, "Keyspace to back up", "Volume to back up");
   AddOption(save, "OUT", backup->file, "Backup file to create, or - for stdout");
   AddFlag(save, "--resume", backup->resumes, "Complete a backup that was interrupted");
@@ -340,7 +373,8 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
       ->capture_default_str();
   save.footer(
       "Give OUT and either --keyspace or --volume. Nodes keep overwritten and deleted records "
-      "until the backup ends, which takes disk space.");
+      "until the backup ends, which takes disk space. The backup of an eventual keyspace merges "
+      "the replicas of each key and is not one instant.");
 
   const auto verified = std::make_shared<BackupArguments>();
   CLI::App& verify = *AddCommand(save, "verify", "Check that a backup is complete and undamaged");
@@ -352,6 +386,7 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
   const auto restored = std::make_shared<BackupArguments>();
   CLI::App& restore = *AddCommand(root, "restore", "Restore a backup as a new keyspace or volume");
   DeclareStoreOptions(restore, restored->store);
+  DeclareConsistency(restore, restored->store, "quorum");
   AddOption(restore, "FILE", restored->file, "Backup file, or - for stdin")->required();
   NameWhat(restore, *restored, "Name of the keyspace to create", "Name of the volume to create")
       .require_option(1);

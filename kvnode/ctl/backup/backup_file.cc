@@ -12,14 +12,18 @@
 
 #include "kvnode/base/input_file.h"
 #include "kvnode/client/keyspaces.h"
+#include "kvnode/state/versions.h"
 
 namespace metaring::ctl {
 namespace {
 
 constexpr ByteView kMagic = "METARING BACKUP 1\n";
+constexpr ByteView kMagicOfEventual = "METARING BACKUP 2\n";
 constexpr size_t kFrameBytes = 13;  // of a block, before its payload
 constexpr int kPackLevel = 1;
 constexpr uint8_t kVolumeFlag = 1;
+constexpr uint8_t kEventualFlag = 2;
+constexpr uint8_t kSiblingFlag = 128;
 constexpr uint8_t kEndsPartFlag = 1;
 constexpr size_t kUnpackedBytesMax = 64 << 20;
 
@@ -40,18 +44,47 @@ Error BadBackup(const char* what) {
   return {ErrorCode::kCorrupt, std::string("the backup is damaged: ") + what};
 }
 
+ByteView MagicOf(const BackupHead& head) {
+  return head.keyspace.options.IsEventual() ? kMagicOfEventual : kMagic;
+}
+
+// The record of an embedded store's catalog, which has only strong keyspaces.
+Bytes EncodeStrongPart(client::KeyspaceInfo keyspace) {
+  if (keyspace.options.IsEventual()) {
+    keyspace.options.mode = client::Mode::kStrong;
+    keyspace.options.replicas = 1;
+  }
+  return client::EncodeKeyspace(keyspace);
+}
+
+Status DecodeEventualPart(ByteView raw, client::KeyspaceOptions& options) {
+  Reader reader(raw);
+  options.mode = client::Mode::kEventual;
+  options.replicas = reader.U8();
+  options.conflict = static_cast<placement::Conflict>(reader.U8());
+  options.consistency = static_cast<client::Consistency>(reader.U8());
+  if (client::ValidateClusterKeyspace(options)) return {};
+  return Fail(BadBackup("its header is invalid"));
+}
+
 }  // namespace
 
 // --- payloads ------------------------------------------------------------------------------------
 
 Bytes EncodeHead(const BackupHead& head) {
   Bytes raw;
-  AppendU8(raw, head.is_volume ? kVolumeFlag : 0);
+  const client::KeyspaceOptions& options = head.keyspace.options;
+  AppendU8(raw, (head.is_volume ? kVolumeFlag : 0) | (options.IsEventual() ? kEventualFlag : 0));
   AppendVarint(raw, static_cast<uint64_t>(head.created_seconds));
   AppendLittleU64(raw, head.checkpoint);
   AppendVarint(raw, head.parts);
   AppendLengthPrefixed(raw, head.keyspace.name);
-  AppendLengthPrefixed(raw, client::EncodeKeyspace(head.keyspace));
+  AppendLengthPrefixed(raw, EncodeStrongPart(head.keyspace));
+  if (options.IsEventual()) {
+    AppendU8(raw, static_cast<uint8_t>(options.replicas));
+    AppendU8(raw, static_cast<uint8_t>(options.conflict));
+    AppendU8(raw, static_cast<uint8_t>(options.consistency));
+  }
   return raw;
 }
 
@@ -62,16 +95,19 @@ uint64_t MarkOf(const BackupHead& head) {
 Result<BackupHead> DecodeHead(ByteView payload) {
   Reader reader(payload);
   BackupHead head;
-  head.is_volume = (reader.U8() & kVolumeFlag) != 0;
+  const uint8_t flags = reader.U8();
+  head.is_volume = (flags & kVolumeFlag) != 0;
   head.created_seconds = static_cast<int64_t>(reader.Varint());
   head.checkpoint = reader.LittleU64();
   const uint64_t parts = reader.Varint();
   const std::string name(reader.LengthPrefixed());
   const ByteView keyspace = reader.LengthPrefixed();
+  const ByteView eventual = reader.Take((flags & kEventualFlag) != 0 ? 3 : 0);
   if (!reader.Done() || parts == 0 || parts > UINT16_MAX + 1)
     return Fail(BadBackup("its header is invalid"));
   head.parts = static_cast<uint32_t>(parts);
   ASSIGN_OR_RETURN(head.keyspace, client::DecodeKeyspace(name, keyspace));
+  if (!eventual.empty()) RETURN_IF_ERROR(DecodeEventualPart(eventual, head.keyspace.options));
   return head;
 }
 
@@ -81,6 +117,12 @@ Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::Sca
     AppendLengthPrefixed(plain, item.key);
     AppendU8(plain, static_cast<uint8_t>(item.record.codec));
     AppendLengthPrefixed(plain, item.record.value);
+    if (!item.record.versions) continue;
+    for (const client::Record& sibling : item.record.versions->others) {
+      AppendLengthPrefixed(plain, {});
+      AppendU8(plain, static_cast<uint8_t>(sibling.codec) | kSiblingFlag);
+      AppendLengthPrefixed(plain, sibling.value);
+    }
   }
   Bytes raw;
   AppendVarint(raw, part);
@@ -118,11 +160,21 @@ Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records) {
     return Fail(BadBackup("a block cannot be decompressed"));
   std::vector<client::ScanItem> items;
   Reader reader(plain);
+  std::shared_ptr<state::Versions> siblings;  // of the last item
   while (reader.ok() && !reader.Done()) {
-    client::ScanItem& item = items.emplace_back();
-    item.key = Bytes(reader.LengthPrefixed());
-    item.record.codec = static_cast<state::Codec>(reader.U8());
-    item.record.value = Bytes(reader.LengthPrefixed());
+    const ByteView key = reader.LengthPrefixed();
+    const uint8_t codec = reader.U8();
+    client::Record record;
+    record.codec = static_cast<state::Codec>(codec & ~kSiblingFlag);
+    record.value = Bytes(reader.LengthPrefixed());
+    if ((codec & kSiblingFlag) == 0) {
+      items.push_back({Bytes(key), std::move(record)});
+      siblings = nullptr;
+      continue;
+    }
+    if (items.empty() || !key.empty()) return Fail(BadBackup("a sibling belongs to no record"));
+    if (!siblings) items.back().record.versions = siblings = std::make_shared<state::Versions>();
+    siblings->others.push_back(std::move(record));
   }
   if (!reader.ok() || items.size() != records.count) return Fail(BadBackup("records are missing"));
   return items;
@@ -143,7 +195,8 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
   }
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
-  if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() || magic != kMagic) {
+  if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() ||
+      (magic != kMagic && magic != kMagicOfEventual)) {
     return Fail(ErrorCode::kFormatMismatch,
                 path + ": not a backup, or a backup format that this kvctl cannot read");
   }
@@ -153,6 +206,7 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
     return Fail(ErrorCode::kCorrupt, path + ": the backup has no header");
   }
   ASSIGN_OR_RETURN(reader.head_, DecodeHead(first->payload));
+  if (magic != MagicOf(reader.head_)) return Fail(BadBackup("its header is of another format"));
   return reader;
 }
 
@@ -207,7 +261,7 @@ Result<BackupWriter> BackupWriter::Create(const std::string& path, const BackupH
                              : ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (fd < 0) return Fail(SystemError(path));
   BackupWriter writer(fd);
-  RETURN_IF_ERROR(writer.Write(kMagic));
+  RETURN_IF_ERROR(writer.Write(MagicOf(head)));
   RETURN_IF_ERROR(writer.Append(BackupKind::kHead, EncodeHead(head)));
   return writer;
 }

@@ -17,6 +17,14 @@
 // Parts come in any order, mixed; each has one block that ends it. Lengths are varints. Example:
 // the end of a backup whose fourth block (number 3) it is, with 2 records:
 //   45 | 01 00 00 00 | <8 bytes of checksum> | 02
+//
+// Format 2 holds an eventual keyspace, and is not one instant. Strong keyspaces still use format 1.
+// It begins with "METARING BACKUP 2\n" and differs in two places:
+//
+//   head     has flag 2. Its keyspace is a strong one with one replica, and is followed by the real
+//            replicas(u8) conflict(u8) consistency(u8), numbered as in kv.thrift
+//   record   may be followed by its siblings, newest first, which `count` leaves out:
+//            key(empty) codec(u8, plus 128) value(length-prefixed)
 #ifndef METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 #define METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 

@@ -107,6 +107,7 @@ ordered_json ReportOf(const KvBenchArguments& args) {
                            {"seconds", args.load.seconds},
                            {"seed", args.load.seed}}},
                          {"results", ordered_json::array()}};
+  if (!args.store.consistency.empty()) report["options"]["consistency"] = args.store.consistency;
   if (args.mix->count() > 0) report["options"]["read_percent"] = args.load.read_percent;
   return report;
 }
@@ -168,6 +169,12 @@ Result<int> Run(const KvBenchArguments& args) {
   ASSIGN_OR_RETURN(const auto cluster, ConnectCluster(options));
   ASSIGN_OR_RETURN(const client::OpenedRemote opened,
                    client::OpenRemote(*cluster, args.keyspace, cluster->DefaultDeadline()));
+  RETURN_IF_ERROR(CheckConsistency(args.store, opened.info));
+  if (opened.info.options.conflict == placement::Conflict::kSiblings) {
+    return Fail(ErrorCode::kUnsupported,
+                "every repeated put of this benchmark would add a sibling; use a keyspace with "
+                "--conflict lww");
+  }
   const Status measured = Measure(*opened.kv, args);
   if (!args.keep) {
     const Status deleted = DeleteKeys(*opened.kv, args.load, args.load.keys);
@@ -185,6 +192,7 @@ std::vector<Command> AddBenchKvCommand(CLI::App& root) {
   auto args = std::make_shared<KvBenchArguments>();
   DeclareClusterOptions(*app, args->store);
   DeclareReadMode(*app, args->store);
+  DeclareConsistency(*app, args->store);
   AddOption(*app, "KEYSPACE", args->keyspace, "Keyspace name")->required();
   const auto number = [&](const char* name, auto& value, const char* what, auto min, auto max) {
     return AddOption(*app, name, value, what)->check(InRange(min, max))->capture_default_str();

@@ -5,18 +5,22 @@
 
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <vector>
 
 #include "kvnode/client/kv.h"
 #include "kvnode/ctl/bytes_argument.h"
+#include "kvnode/ctl/data/eventual_access.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
+#include "kvnode/state/versions.h"
 
 namespace metaring::ctl {
 namespace {
 
 struct KvArguments {
   StoreOptions store;
+  EventualArguments eventual;
   std::string keyspace;
   std::string key;
   std::string value;
@@ -33,10 +37,31 @@ std::string Spelled(ByteView bytes, bool hex) {
   return hex ? ToHex(bytes) : std::string(bytes);
 }
 
+// More than one if the key has siblings.
+std::vector<ByteView> ValuesOf(const client::Record& record) {
+  std::vector<ByteView> values{record.value};
+  if (!record.versions) return values;
+  for (const client::Record& other : record.versions->others) values.emplace_back(other.value);
+  return values;
+}
+
 nlohmann::json ToJson(ByteView key, const client::Record& record, const KvArguments& args) {
   nlohmann::json item = {{"key", Spelled(key, args.hex)}, {"version", record.version}};
   if (!args.keys_only) item["value"] = Spelled(record.value, args.hex);
+  if (args.keys_only || !record.versions || record.versions->context.empty()) return item;
+  for (const ByteView value : ValuesOf(record)) item["values"].push_back(Spelled(value, args.hex));
+  item["context"] = ToHex(record.versions->context);
   return item;
+}
+
+// The raw output has no way to separate values, so a script must not take this one for a value.
+Result<int> ShowSiblings(const client::Record& record, const KvArguments& args) {
+  const std::vector<ByteView> values = ValuesOf(record);
+  for (const ByteView value : values) Print((args.hex ? ToHex(value) : Shown(value)) + "\n");
+  return Fail(ErrorCode::kConflict,
+              fmt::format("the key has {} concurrent values, printed one on each line; to replace "
+                          "them, put a value with --context {}",
+                          values.size(), ToHex(record.versions->context)));
 }
 
 Result<int> Get(client::Kv& kv, const KvArguments& args) {
@@ -48,6 +73,8 @@ Result<int> Get(client::Kv& kv, const KvArguments& args) {
   }
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(ToJson(key, *record, args)));
+  } else if (ValuesOf(*record).size() > 1) {
+    return ShowSiblings(*record, args);
   } else if (args.hex) {
     Print(ToHex(record->value) + "\n");
   } else {
@@ -89,7 +116,7 @@ Status PrintItem(const client::ScanItem& item, const KvArguments& args) {
   if (item.damaged) {
     line += "\t(damaged)";
   } else if (!args.keys_only) {
-    line += "\t" + shown(item.record.value);
+    for (const ByteView value : ValuesOf(item.record)) line += "\t" + shown(value);
   }
   Print(line + "\n");
   return {};
@@ -128,8 +155,8 @@ struct Declared {
   std::shared_ptr<KvArguments> args;
   Command Runs(Body body) const {
     return {app, [args = args, body] {
-              return RunOnKeyspace(args->store, args->keyspace,
-                                   [&](client::Kv& kv) { return body(kv, *args); });
+              return RunOnAnyKeyspace(args->store, args->eventual, args->keyspace,
+                                      [&](client::Kv& kv) { return body(kv, *args); });
             }};
   }
 };
@@ -138,6 +165,7 @@ Declared Declare(CLI::App& root, const char* name, const char* what) {
   Declared declared{AddCommand(root, name, what), std::make_shared<KvArguments>()};
   KvArguments& args = *declared.args;
   DeclareStoreOptions(*declared.app, args.store);
+  DeclareEventualOptions(*declared.app, args.store, args.eventual);
   AddOption(*declared.app, "KEYSPACE", args.keyspace, "Keyspace name")->required();
   AddFlag(*declared.app, "--hex", args.hex,
           "Use hexadecimal for keys and values, in arguments and output");
@@ -149,10 +177,14 @@ Declared Declare(CLI::App& root, const char* name, const char* what) {
 std::vector<Command> AddKvCommands(CLI::App& root) {
   const Declared get = Declare(root, "get", "Print the raw value of a key");
   AddOption(*get.app, "KEY", get.args->key, "Key")->required();
-  get.app->footer("Exit status: 0 success, 1 failure or no such key, 2 usage error.");
+  get.app->footer(
+      "A key with siblings prints one value on each line and fails. With -o json, it\n"
+      "succeeds and prints the values and their context.\n"
+      "Exit status: 0 success, 1 failure or no such key, 2 usage error.");
 
   const Declared put = Declare(root, "put", "Set the value of a key");
   AddOption(*put.app, "KEY", put.args->key, "Key, up to 1 MiB")->required();
+  DeclareContext(*put.app, put.args->eventual);
   auto* value = AddGroup(*put.app, "value")->require_option(1);
   AddOption(*value, "VALUE", put.args->value, "Value");
   AddOption(*value, "--value-file", put.args->value_file,
@@ -160,6 +192,7 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
 
   const Declared remove = Declare(root, "delete", "Delete a key");
   AddOption(*remove.app, "KEY", remove.args->key, "Key")->required();
+  DeclareContext(*remove.app, remove.args->eventual);
   remove.app->footer("Exit status: 0 success, 1 failure or no such key, 2 usage error.");
 
   const Declared scan = Declare(root, "scan", "Print keys and values in key order");
@@ -173,7 +206,7 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   AddFlag(*scan.app, "--keys-only", scan.args->keys_only, "Omit the values");
   scan.app->footer(
       "Each line has the key, a tab and the value. Unprintable bytes appear as \\xHH.\n"
-      "With -o json, each line is a JSON object.");
+      "Siblings follow, each after another tab. With -o json, each line is a JSON object.");
   return {get.Runs(Get), put.Runs(Put), remove.Runs(Delete), scan.Runs(Scan)};
 }
 

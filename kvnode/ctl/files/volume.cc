@@ -87,6 +87,7 @@ Result<int> List(Store& store, const VolumeArguments& args) {
     Print(fmt::format("{:<32} {:>15} {:>12}  {}\n", "NAME", "BYTES USED", "INODES", "CREATED"));
   }
   for (const client::KeyspaceInfo& info : keyspaces) {
+    if (info.options.IsEventual()) continue;
     const auto described = Describe(store, info.name);
     if (!described && described.error().code == ErrorCode::kNotFound) continue;  // no volume
     if (!described) return Fail(described.error());
