@@ -274,6 +274,10 @@ Result<VolumeToCheck> OpenToCheck(const std::string& source_text,
                 "a check covers a whole volume; remove the directory from SOURCE");
   }
   ASSIGN_OR_RETURN(OpenedVolume opened, OpenVolume(source, options, clock));
+  if (opened.cluster && opened.cluster->options().read_mode == client::ReadMode::kStale) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "a check cannot use read_mode stale; use -o read_mode=lease or read_index");
+  }
   auto store = std::make_shared<OpenedVolume>(std::move(opened));
   VolumeToCheck checked;
   checked.kv = store->kv.get();

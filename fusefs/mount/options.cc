@@ -76,10 +76,9 @@ bool SetLease(MountOptions& options, std::string_view value) {
   return true;
 }
 
-// What a mount has written it must see, so none of its reads may be behind.
 bool SetReadMode(MountOptions& options, std::string_view value) {
   options.read_mode = std::string(value);
-  return value == "lease" || value == "read_index";
+  return value == "lease" || value == "read_index" || value == "stale";
 }
 
 bool SetDelegation(MountOptions& options, std::string_view value) {
@@ -165,7 +164,8 @@ std::vector<Option> SourceOptions() {
       {{"key", K::kText, "", "cluster: private key of the client certificate (PEM)"},
        SetText<&M::key_file>},
       {{"read_mode", K::kText, "the node's setting",
-        "cluster: lease (the leader answers alone) or read_index (a majority confirms each read)"},
+        "cluster: lease (the leader answers alone), read_index (a majority confirms each read) or, "
+        "with ro, stale (any one replica answers)"},
        SetReadMode},
       {{"op_timeout", K::kSeconds, "30",
         "cluster: time limit for an operation, 0.1 to 3600 seconds"},

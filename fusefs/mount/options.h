@@ -46,7 +46,7 @@ struct MountOptions {
 
   // Of a cluster: who this client is, and how long an operation may take.
   std::string config_file;  // kvctl.toml
-  std::string read_mode;    // lease or read_index; empty: as the file or the nodes say
+  std::string read_mode;    // lease, read_index or stale; empty: as the file or the nodes say
   std::string ca_file;
   std::string certificate_file;
   std::string key_file;

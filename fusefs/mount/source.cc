@@ -94,13 +94,13 @@ Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOp
   if (!options.read_mode.empty()) {
     ASSIGN_OR_RETURN(config.read_mode, client::ParseReadMode(options.read_mode));
   }
-  if (config.read_mode == client::ReadMode::kStale) {
+  if (config.read_mode == client::ReadMode::kStale && !options.read_only) {
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}: a mount cannot use read_mode stale, because it must read its own "
-                            "writes; use -o read_mode=lease or read_index",
-                            options.config_file));
+                "a writable mount cannot use read_mode stale, because it must read its own writes; "
+                "add -o ro, or use -o read_mode=lease or read_index");
   }
   ASSIGN_OR_RETURN(client::RemoteOptions remote, client::RemoteOptionsOf(config));
+  remote.sticky_stale_reads = true;
   remote.nodes.client_name = "fusefs " METARING_VERSION;
   remote.deadline = std::max<std::chrono::milliseconds>(OpTimeoutOf(options), kBeginWithin);
   return remote;
