@@ -2,6 +2,9 @@
 # Tests on real mounts and real nodes. Every file test_NAME.py in this folder is the ctest test
 # cluster_NAME with the label `cluster`, so a new test needs no line here.
 add_subdirectory(posix)
+metaring_binary(library_driver
+  SOURCES library_driver.cc ../../kvnode/ctl/bytes_argument.cc
+  DEPS metaring_api nlohmann_json::nlohmann_json)
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
