@@ -4,7 +4,7 @@ metaring_library(metaring_client
           config/client_config.cc config/toml_file.cc
           discovery/endpoint.cc discovery/node_finder.cc discovery/node_list.cc
           embedded/commit_queue.cc embedded/embedded.cc embedded/embedded_kv.cc
-          eventual/eventual_kv.cc eventual/hedged_reads.cc eventual/read_session.cc
+          remote/eventual_kv.cc remote/hedged_reads.cc eventual/read_session.cc
           eventual/session_read.cc eventual/write_clock.cc
           remote/frozen_kv.cc remote/map_fetcher.cc remote/node_set.cc remote/read_cache.cc
           remote/remote_admin.cc remote/remote_call.cc remote/remote_cluster.cc

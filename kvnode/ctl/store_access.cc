@@ -14,7 +14,7 @@
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/decoding_kv.h"
-#include "kvnode/client/eventual/eventual_kv.h"
+#include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"

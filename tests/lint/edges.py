@@ -47,7 +47,9 @@ ALLOWED = {
     # ctl -> rpc: kvctl cert makes the certificates that rpc's TLS checks.
     # ctl -> path: kvctl fs is files by path; how a path is walked is written once.
     # ctl -> placement: kvctl ring shows the ring that is made of the map.
-    'kvnode/ctl': ['kvnode/client', 'kvnode/findings', 'kvnode/rpc', 'kvnode/placement',
+    # ctl -> versions.h: kvctl prints and backs up the siblings of a record.
+    'kvnode/ctl': ['kvnode/state/versions.h',
+                   'kvnode/client', 'kvnode/findings', 'kvnode/rpc', 'kvnode/placement',
                    'fusefs/path', 'fusefs/locks', 'fusefs/ops', 'fusefs/meta'],
     # client -> state: kv.h takes its vocabulary from the state machine.
     # meta, ops, cache -> fiber: what they wait for must not hold the thread of a request.

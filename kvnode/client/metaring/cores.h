@@ -11,11 +11,11 @@
 #include <utility>
 
 #include "kvnode/client/config/client_config.h"
-#include "kvnode/client/eventual/eventual_kv.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/metaring/client.h"
 #include "kvnode/client/metaring/keyspace.h"
 #include "kvnode/client/metaring/transaction.h"
+#include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_kv.h"
 

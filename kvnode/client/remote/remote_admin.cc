@@ -8,8 +8,8 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/decoding_kv.h"
-#include "kvnode/client/eventual/hedged_reads.h"
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/remote/hedged_reads.h"
 #include "kvnode/client/remote/typed_call.h"
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_eventual.h"

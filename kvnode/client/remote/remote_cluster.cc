@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
-#include "kvnode/client/eventual/hedged_reads.h"
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/remote/hedged_reads.h"
 #include "kvnode/client/remote/typed_call.h"
 
 namespace metaring::client {

@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvnode/client/eventual/eventual_kv.h"
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/remote/slot_multi_get.h"
 #include "kvnode/client/remote/slot_scan.h"
 #include "kvnode/client/remote/typed_call.h"

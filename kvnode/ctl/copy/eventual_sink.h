@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-#include "kvnode/client/eventual/eventual_kv.h"
+#include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/ctl/copy/record_sink.h"
 
 namespace metaring::ctl {

@@ -7,8 +7,8 @@
 
 #include "kvnode/client/compression.h"
 #include "kvnode/client/decoding_kv.h"
-#include "kvnode/client/eventual/eventual_kv.h"
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/data/session_file.h"

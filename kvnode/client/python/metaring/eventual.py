@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The requests to one eventual keyspace, at one level and in one session.
 
-It follows kvnode/client/eventual/eventual_kv.h. Records are those of thrift/kv.thrift.
+It follows kvnode/client/remote/eventual_kv.h. Records are those of thrift/kv.thrift.
 """
 
 import threading

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "kvnode/client/eventual/hedged_reads.h"
+#include "kvnode/client/remote/hedged_reads.h"
 
 #include <algorithm>
 

@@ -2,8 +2,8 @@
 //
 // OrderedWrite is a put or a delete in an eventual keyspace. Each attempt gets fresh bounds for its
 // stamp (write_clock.h) until one may have been applied. Later attempts replay that one.
-#ifndef METARING_KVNODE_CLIENT_EVENTUAL_ORDERED_WRITE_H_
-#define METARING_KVNODE_CLIENT_EVENTUAL_ORDERED_WRITE_H_
+#ifndef METARING_KVNODE_CLIENT_REMOTE_ORDERED_WRITE_H_
+#define METARING_KVNODE_CLIENT_REMOTE_ORDERED_WRITE_H_
 
 #include <algorithm>
 #include <chrono>
@@ -120,4 +120,4 @@ class OrderedWrite final : public RemoteCall {
 
 }  // namespace metaring::client
 
-#endif  // METARING_KVNODE_CLIENT_EVENTUAL_ORDERED_WRITE_H_
+#endif  // METARING_KVNODE_CLIENT_REMOTE_ORDERED_WRITE_H_

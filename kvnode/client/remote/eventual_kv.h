@@ -5,8 +5,8 @@
 // that need a level, a session or a context use this class directly.
 //
 // Callbacks and handles work as in RemoteKv.
-#ifndef METARING_KVNODE_CLIENT_EVENTUAL_EVENTUAL_KV_H_
-#define METARING_KVNODE_CLIENT_EVENTUAL_EVENTUAL_KV_H_
+#ifndef METARING_KVNODE_CLIENT_REMOTE_EVENTUAL_KV_H_
+#define METARING_KVNODE_CLIENT_REMOTE_EVENTUAL_KV_H_
 
 #include <functional>
 #include <memory>
@@ -109,4 +109,4 @@ Result<std::vector<Bytes>> DistinctValues(const Record& record);
 
 }  // namespace metaring::client
 
-#endif  // METARING_KVNODE_CLIENT_EVENTUAL_EVENTUAL_KV_H_
+#endif  // METARING_KVNODE_CLIENT_REMOTE_EVENTUAL_KV_H_

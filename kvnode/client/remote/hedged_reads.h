@@ -6,8 +6,8 @@
 //
 // The delay before a repeat is four times the recent average, so an overloaded cluster does not get
 // every read twice. One timer serves all reads, and runs only while some are in flight.
-#ifndef METARING_KVNODE_CLIENT_EVENTUAL_HEDGED_READS_H_
-#define METARING_KVNODE_CLIENT_EVENTUAL_HEDGED_READS_H_
+#ifndef METARING_KVNODE_CLIENT_REMOTE_HEDGED_READS_H_
+#define METARING_KVNODE_CLIENT_REMOTE_HEDGED_READS_H_
 
 #include <atomic>
 #include <chrono>
@@ -110,4 +110,4 @@ class HedgedReads : public std::enable_shared_from_this<HedgedReads> {
 
 }  // namespace metaring::client
 
-#endif  // METARING_KVNODE_CLIENT_EVENTUAL_HEDGED_READS_H_
+#endif  // METARING_KVNODE_CLIENT_REMOTE_HEDGED_READS_H_

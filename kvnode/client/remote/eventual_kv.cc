@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "kvnode/client/eventual/eventual_kv.h"
+#include "kvnode/client/remote/eventual_kv.h"
 
 #include <fmt/format.h>
 
@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "kvnode/client/eventual/call_chain.h"
-#include "kvnode/client/eventual/hedged_reads.h"
-#include "kvnode/client/eventual/ordered_write.h"
 #include "kvnode/client/eventual/session_read.h"
+#include "kvnode/client/remote/hedged_reads.h"
+#include "kvnode/client/remote/ordered_write.h"
 #include "kvnode/client/remote/slot_multi_get.h"
 #include "kvnode/client/remote/slot_scan.h"
 
