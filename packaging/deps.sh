@@ -38,6 +38,9 @@ readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlit
   lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs)
 # The tests of discovery run a ZooKeeper, which brings a Java runtime but starts no service.
 readonly DISCOVERY=(zookeeper python3-kazoo)
+# The clients' tests: pip, fsspec, and the example in Perl.
+readonly CLIENTS=(python3-pip python3-setuptools python3-wheel python3-fsspec libthrift-perl
+  libio-socket-ssl-perl libclass-accessor-perl libbit-vector-perl)
 # What the status page is tested in: 64 MB to load, 230 MB on the disk.
 readonly BROWSER=(chromium-headless-shell)
 
@@ -47,7 +50,7 @@ for group in "$@"; do
   case $group in
     -h | --help) usage; exit 0 ;;
     build) ;;
-    test) wanted+=("${RUN[@]}" "${DISCOVERY[@]}" "${BROWSER[@]}") ;;
+    test) wanted+=("${RUN[@]}" "${DISCOVERY[@]}" "${CLIENTS[@]}" "${BROWSER[@]}") ;;
     lint) wanted+=("${LINT[@]}") ;;
     sanitize) wanted+=("${SANITIZE[@]}") ;;
     package) wanted+=("${PACKAGING[@]}") ;;

@@ -74,7 +74,7 @@ struct FileStatManyReply {
 }
 
 // One page of a directory, without "." and "..", in no particular order. An entry that exists
-// during the whole listing is returned exactly once. STALE: the path now names another directory.
+// during the whole listing is returned exactly once. A cursor survives a rename of the directory.
 struct FileListRequest {
   1: optional kv.Target target
   2: optional binary path
@@ -101,7 +101,8 @@ struct FileReadRequest {
 }
 struct FileReadReply {
   1: optional binary data          // shorter than `length` only at the end of the file
-  2: optional FileStat stat        // the version that `data` was read from
+  // The version that `data` was read from. Absent if the file kept changing during the read.
+  2: optional FileStat stat
 }
 
 struct FileReadlinkRequest {

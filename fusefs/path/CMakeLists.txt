@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_path
-  SOURCES files.cc remote_volume.cc
+  SOURCES files.cc files_update.cc path_resolver.cc remote_volume.cc update_kv.cc
   DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base)
 if(METARING_ANALYSIS_ONLY)
   return()

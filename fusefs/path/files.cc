@@ -1,25 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Opening, closing and reading. The updates are in files_update.cc.
 #include "fusefs/path/files.h"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/ops/retry.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
 namespace {
 
-constexpr uint64_t kBlocksAtOnce = 64;
+constexpr size_t kBlocksAtOnce = 64;
 constexpr int64_t kUsageAgeMaxNanos = 1'000'000'000;
+// After so many attempts a read returns data that may mix two versions of the file.
+constexpr int kExactReadsMax = 4;
+
+Status CheckLimit(std::string_view what, size_t value, size_t limit) {
+  if (value <= limit) return {};
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("{} is {}; the limit is {}", what, value, limit));
+}
 
 }  // namespace
 
-Result<std::unique_ptr<Files>> Files::Open(client::Kv& kv, const Clock& clock) {
+Result<std::unique_ptr<Files>> Files::Open(client::Kv& kv, const Clock& clock, Cleanup cleanup) {
   ASSIGN_OR_RETURN(Volume volume, LoadVolume(kv));
-  return std::unique_ptr<Files>(new Files(kv, std::move(volume), clock));
+  return std::unique_ptr<Files>(new Files(kv, std::move(volume), clock, cleanup));
 }
 
 Files::~Files() {
+  CleanUp();
   SettleUsage();
   const Status left = writer_.Leave();
   if (!left)
@@ -28,13 +42,14 @@ Files::~Files() {
              left.error().message);
 }
 
-Status Files::CheckWritable() const {
-  if (!volume_.read_only) return {};
-  return Fail(ErrorCode::kReadOnly,
-              "the volume uses features of a newer version and is read-only for this one");
-}
-
-void Files::NoteUsage() {
+void Files::CleanUp() {
+  if (needs_sweep_.exchange(false)) {
+    const Result<uint64_t> swept = SweepSharedVolume(context());
+    if (!swept) {
+      needs_sweep_ = true;
+      LogDebug("files", "cannot delete the content of removed files: {}", swept.error().message);
+    }
+  }
   const int64_t now = clock_.MonotonicNanos();
   int64_t settled_at = usage_settled_at_;
   if (now - settled_at < kUsageAgeMaxNanos) return;
@@ -46,9 +61,51 @@ void Files::SettleUsage() {
   if (!settled) LogDebug("files", "cannot update the usage counters: {}", settled.error().message);
 }
 
-Result<Node> Files::Stat(std::string_view path, Follow follow) {
-  return Walk(context(), path, follow);
+template <typename Reply, typename Body>
+Result<Reply> Files::ReadObject(std::string_view path, Follow follow, const Body& body) {
+  return Retry<Reply>("read", [&]() -> Result<std::optional<Reply>> {
+    ASSIGN_OR_RETURN(const Node node, Stat(path, follow));
+    Result<Reply> reply = body(node);
+    if (reply) return std::optional<Reply>(*std::move(reply));
+    if (reply.error().code == ErrorCode::kStale) return kLost;
+    return Fail(std::move(reply).error());
+  });
 }
+
+// --- attributes ----------------------------------------------------------------------------------
+
+Result<Node> Files::Stat(std::string_view path, Follow follow) {
+  return resolver_.Resolve(context(), path, follow);
+}
+
+Result<std::vector<Result<Node>>> Files::StatMany(std::span<const std::string> paths,
+                                                  Follow follow) {
+  RETURN_IF_ERROR(CheckLimit("the number of paths", paths.size(), kStatPathsMax));
+  size_t bytes = 0;
+  for (const std::string& path : paths) bytes += path.size();
+  RETURN_IF_ERROR(CheckLimit("the total length of the paths", bytes, kStatPathBytesMax));
+  const std::vector<std::string_view> views(paths.begin(), paths.end());
+  return resolver_.ResolveAll(context(), views, follow);
+}
+
+Result<std::string> Files::ReadLink(std::string_view path) {
+  ASSIGN_OR_RETURN(Node node, Stat(path, Follow::kNotLast));
+  if (!node.inode.IsSymlink()) return Fail(ErrorCode::kInvalidArgument, "not a symbolic link");
+  return std::move(node.inode.symlink_target);
+}
+
+Result<Bytes> Files::GetXattr(std::string_view path, std::string_view name, Follow follow) {
+  return ReadObject<Bytes>(path, follow, [&](const Node& node) {
+    return fusefs::GetXattr(context(), node.ref(), name);
+  });
+}
+
+Result<std::vector<std::string>> Files::ListXattr(std::string_view path, Follow follow) {
+  return ReadObject<std::vector<std::string>>(
+      path, follow, [&](const Node& node) { return fusefs::ListXattr(context(), node.ref()); });
+}
+
+// --- directories ---------------------------------------------------------------------------------
 
 Result<std::vector<DirectoryEntry>> Files::List(std::string_view path) {
   std::vector<DirectoryEntry> all;
@@ -60,126 +117,98 @@ Result<std::vector<DirectoryEntry>> Files::List(std::string_view path) {
 }
 
 Status Files::List(std::string_view path, const std::function<Status(DirectoryEntry entry)>& take) {
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, Follow::kAll));
-  if (!node.inode.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
-  ReadDirRequest request;
-  request.directory = node.inode.ino;
-  request.attributes = true;
-  for (bool end = false; !end;) {
-    ASSIGN_OR_RETURN(ReadDirReply page, ReadDir(ctx, request));
-    if (!page.entries.empty()) request.after = page.entries.back().cookie;
-    end = page.end;
+  Bytes cursor;
+  do {
+    ASSIGN_OR_RETURN(DirectoryPage page, ListPage(path, cursor, kListEntriesMax, true));
     for (DirectoryEntry& entry : page.entries) {
       // Without attributes it has gone meanwhile.
       if (entry.node) RETURN_IF_ERROR(take(std::move(entry)));
     }
-  }
+    cursor = std::move(page.cursor);
+  } while (!cursor.empty());
   return {};
+}
+
+// cursor = directory(u64 BE) cookie(u64 BE)
+Result<DirectoryPage> Files::ListPage(std::string_view path, ByteView cursor, size_t limit,
+                                      bool attributes) {
+  if (limit == 0) return Fail(ErrorCode::kInvalidArgument, "limit must be at least 1");
+  RETURN_IF_ERROR(CheckLimit("limit", limit, kListEntriesMax));
+  ReadDirRequest request;
+  request.limit = limit;
+  request.attributes = attributes;
+  if (cursor.empty()) {
+    ASSIGN_OR_RETURN(const Node node, Stat(path, Follow::kAll));
+    if (!node.inode.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
+    request.directory = node.inode.ino;
+  } else {
+    Reader reader(cursor);
+    request.directory = Ino(reader.BigU64());
+    request.after = reader.BigU64();
+    if (!reader.Done() || request.directory == Ino{}) {
+      return Fail(ErrorCode::kInvalidArgument, "the cursor is not from a directory listing");
+    }
+  }
+  ASSIGN_OR_RETURN(ReadDirReply reply, ReadDir(context(), request));
+  DirectoryPage page;
+  page.entries = std::move(reply.entries);
+  if (!reply.end && !page.entries.empty()) {
+    AppendBigU64(page.cursor, request.directory.value());
+    AppendBigU64(page.cursor, page.entries.back().cookie);
+  }
+  return page;
+}
+
+// --- content -------------------------------------------------------------------------------------
+
+Result<Bytes> Files::ReadRange(const Node& node, int64_t offset, size_t length) {
+  if (offset >= node.inode.size || length == 0) return Bytes();
+  const uint64_t block_bytes = volume_.options.block_bytes;
+  const auto begin = static_cast<uint64_t>(offset);
+  const uint64_t end = std::min(begin + length, static_cast<uint64_t>(node.inode.size));
+  const uint64_t first = begin / block_bytes;
+  ASSIGN_OR_RETURN(const auto blocks,
+                   ReadBlocks(context(), node, first, (end - 1) / block_bytes - first + 1));
+  Bytes data(end - begin, '\0');
+  for (const Block& block : blocks) {
+    const uint64_t start = block.index * block_bytes;
+    const uint64_t from = std::max(start, begin);
+    const uint64_t to = std::min(start + block.data.size(), end);
+    if (from < to) data.replace(from - begin, to - from, block.data, from - start, to - from);
+  }
+  return data;
 }
 
 Status Files::Read(std::string_view path, const std::function<Status(ByteView piece)>& take) {
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, Follow::kAll));
+  ASSIGN_OR_RETURN(const Node node, Stat(path, Follow::kAll));
   if (!node.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
-  const uint64_t block_bytes = volume_.options.block_bytes;
-  const auto size = static_cast<uint64_t>(node.inode.size);
-  for (uint64_t first = 0; first * block_bytes < size; first += kBlocksAtOnce) {
-    ASSIGN_OR_RETURN(const auto blocks, ReadBlocks(ctx, node, first, kBlocksAtOnce));
-    Bytes piece(std::min(size - first * block_bytes, kBlocksAtOnce * block_bytes), '\0');
-    for (const Block& block : blocks) {
-      const uint64_t at = (block.index - first) * block_bytes;
-      if (at >= piece.size()) continue;
-      const size_t length = std::min<size_t>(block.data.size(), piece.size() - at);
-      piece.replace(at, length, block.data, 0, length);
-    }
+  for (int64_t offset = 0; offset < node.inode.size;) {
+    ASSIGN_OR_RETURN(const Bytes piece,
+                     ReadRange(node, offset, kBlocksAtOnce * volume_.options.block_bytes));
     RETURN_IF_ERROR(take(piece));
+    offset += static_cast<int64_t>(piece.size());
   }
   return {};
 }
 
-// --- extended attributes -------------------------------------------------------------------------
-
-Result<Bytes> Files::GetXattr(std::string_view path, std::string_view name, Follow follow) {
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, follow));
-  return fusefs::GetXattr(ctx, node.ref(), name);
-}
-
-Result<std::vector<std::string>> Files::ListXattr(std::string_view path, Follow follow) {
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, follow));
-  return fusefs::ListXattr(ctx, node.ref());
-}
-
-Status Files::SetXattr(std::string_view path, SetXattrRequest request, Follow follow) {
-  RETURN_IF_ERROR(CheckWritable());
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, follow));
-  request.ref = node.ref();
-  RETURN_IF_ERROR(fusefs::SetXattr(ctx, request));
-  return {};
-}
-
-Status Files::RemoveXattr(std::string_view path, std::string_view name, Follow follow) {
-  RETURN_IF_ERROR(CheckWritable());
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const Node node, Walk(ctx, path, follow));
-  RETURN_IF_ERROR(fusefs::RemoveXattr(ctx, node.ref(), name));
-  return {};
-}
-
-// --- names ---------------------------------------------------------------------------------------
-
-Result<Node> Files::Make(std::string_view path, uint32_t mode, const Caller& caller) {
-  RETURN_IF_ERROR(CheckWritable());
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(ParentAndName at, WalkToParent(ctx, path));
-  MakeRequest request;
-  request.parent = at.parent;
-  request.name = std::move(at.name);
-  request.mode = mode;
-  request.caller = caller;
-  Result<Node> made = fusefs::Make(ctx, request);
-  NoteUsage();
-  return made;
-}
-
-Status Files::Remove(std::string_view path) {
-  RETURN_IF_ERROR(CheckWritable());
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(const ParentAndName at, WalkToParent(ctx, path));
-  ASSIGN_OR_RETURN(const Node node, Lookup(ctx, at.parent, at.name));
-  if (node.inode.IsDirectory()) {
-    RETURN_IF_ERROR(Rmdir(ctx, at.parent, at.name));
-    NoteUsage();
-    return {};
-  }
-  UnlinkRequest request;
-  request.parent = at.parent;
-  request.name = at.name;
-  RETURN_IF_ERROR(Unlink(ctx, request));
-  NoteUsage();
-  RETURN_IF_ERROR(SweepSharedVolume(ctx));
-  return {};
-}
-
-Status Files::Rename(std::string_view from, std::string_view to, bool no_replace) {
-  RETURN_IF_ERROR(CheckWritable());
-  const Context ctx = context();
-  ASSIGN_OR_RETURN(ParentAndName old_at, WalkToParent(ctx, from));
-  ASSIGN_OR_RETURN(ParentAndName new_at, WalkToParent(ctx, to));
-  RenameRequest request;
-  request.old_parent = old_at.parent;
-  request.old_name = std::move(old_at.name);
-  request.new_parent = new_at.parent;
-  request.new_name = std::move(new_at.name);
-  request.no_replace = no_replace;
-  RETURN_IF_ERROR(fusefs::Rename(ctx, request));
-  RETURN_IF_ERROR(SweepSharedVolume(ctx));
-  return {};
+Result<FileContent> Files::Read(std::string_view path, int64_t offset, size_t length) {
+  if (offset < 0) return Fail(ErrorCode::kInvalidArgument, "offset must not be negative");
+  RETURN_IF_ERROR(CheckLimit("length", length, kReadBytesMax));
+  int attempts = 0;
+  return ReadObject<FileContent>(path, Follow::kAll, [&](const Node& node) -> Result<FileContent> {
+    if (node.inode.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "is a directory");
+    if (!node.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+    FileContent content{{}, node};
+    ASSIGN_OR_RETURN(content.data, ReadRange(node, offset, length));
+    if (content.data.empty()) return content;
+    ASSIGN_OR_RETURN(const Node after, GetAttr(context(), node.ref()));
+    if (FileVersion(after) == FileVersion(node)) return content;
+    if (++attempts < kExactReadsMax) return Fail(ErrorCode::kStale, "changed during the read");
+    content.node.version = 0;
+    return content;
+  });
 }
 
 }  // namespace metaring::fusefs

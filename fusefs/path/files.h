@@ -6,72 +6,146 @@
 #define METARING_FUSEFS_PATH_FILES_H_
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "fusefs/ops/ops.h"
+#include "fusefs/path/path_resolver.h"
+#include "fusefs/path/update_kv.h"
 #include "fusefs/session/writer_kv.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/client/kv.h"
 
 namespace metaring::fusefs {
 
+// One write is one transaction, whatever its offset and the volume's block size.
+inline constexpr size_t kWriteBytesMax = 512 << 10;
+inline constexpr size_t kReadBytesMax = 1 << 20;
+inline constexpr size_t kListEntriesMax = 1000;  // of one page
+inline constexpr size_t kStatPathsMax = 1000;
+inline constexpr size_t kStatPathBytesMax = 256 << 10;  // of all paths of one call
+
+struct DirectoryPage {
+  std::vector<DirectoryEntry> entries;
+  Bytes cursor;  // of the next page; empty: this is the last one
+};
+
+struct FileContent {
+  Bytes data;
+  Node node;  // that `data` is from; its version is 0 if the file kept changing during the read
+};
+
+enum class WriteMode { kAtOffset, kAppend, kReplace };
+enum class Removable { kAny, kFile, kDirectory };
+
+// When the content of removed files is deleted.
+enum class Cleanup { kAfterEachUpdate, kByCaller };
+
 // Thread-safe.
+//
+// An update returns the object as it left it. That Node's version is 0 if the object has already
+// changed again. With a request id it may also mean that this was a repeat, and then the other
+// fields are meaningless too.
 class Files {
  public:
   // kNotFound when the keyspace is no volume; kFormatMismatch. Both outlive it.
-  static Result<std::unique_ptr<Files>> Open(client::Kv& kv, const Clock& clock);
+  static Result<std::unique_ptr<Files>> Open(client::Kv& kv, const Clock& clock,
+                                             Cleanup cleanup = Cleanup::kAfterEachUpdate);
   // Mounts of the volume may then answer from memory again.
   ~Files();
   Files(const Files&) = delete;
   Files& operator=(const Files&) = delete;
 
   Result<Node> Stat(std::string_view path, Follow follow);
+  // One result for each path; not one snapshot.
+  Result<std::vector<Result<Node>>> StatMany(std::span<const std::string> paths, Follow follow);
   // All entries with attributes, unsorted; kNotDirectory.
   Result<std::vector<DirectoryEntry>> List(std::string_view path);
   // The same one by one, however many there are; an error of `take` ends it.
   Status List(std::string_view path, const std::function<Status(DirectoryEntry entry)>& take);
+  // The first page, or with a cursor a later one. A cursor follows its directory through renames.
+  Result<DirectoryPage> ListPage(std::string_view path, ByteView cursor, size_t limit,
+                                 bool attributes);
   // The stored content of a file, from its beginning, in pieces of a few MiB; zeros where it has
   // holes. kInvalidArgument for anything else than a file; an error of `take` ends it.
   Status Read(std::string_view path, const std::function<Status(ByteView piece)>& take);
+  // Fewer than `length` bytes only at the end of the file.
+  Result<FileContent> Read(std::string_view path, int64_t offset, size_t length);
+  Result<std::string> ReadLink(std::string_view path);
 
   Result<Bytes> GetXattr(std::string_view path, std::string_view name, Follow follow);
   Result<std::vector<std::string>> ListXattr(std::string_view path, Follow follow);
   // `request` without its ref.
-  Status SetXattr(std::string_view path, SetXattrRequest request, Follow follow);
-  Status RemoveXattr(std::string_view path, std::string_view name, Follow follow);
+  Result<Node> SetXattr(std::string_view path, SetXattrRequest request, Follow follow,
+                        const UpdateOptions& options = {});
+  Result<Node> RemoveXattr(std::string_view path, std::string_view name, Follow follow,
+                           const UpdateOptions& options = {});
+  // `request` without its ref.
+  Result<Node> SetAttr(std::string_view path, SetAttrRequest request, Follow follow,
+                       const UpdateOptions& options = {});
+  // At most kWriteBytesMax, atomically. `offset` counts only with kAtOffset.
+  Result<Node> Write(std::string_view path, WriteMode mode, int64_t offset, ByteView data,
+                     const UpdateOptions& options = {});
 
   // A file or a directory, by the type in `mode`; empty.
-  Result<Node> Make(std::string_view path, uint32_t mode, const Caller& caller);
-  // A file or an empty directory, and then the content that is nobody's any more.
-  Status Remove(std::string_view path);
-  Status Rename(std::string_view from, std::string_view to, bool no_replace);
+  Result<Node> Make(std::string_view path, uint32_t mode, const Caller& caller,
+                    const UpdateOptions& options = {});
+  Result<Node> Symlink(std::string_view path, std::string_view target, const Caller& caller,
+                       const UpdateOptions& options = {});
+  Result<Node> Link(std::string_view path, std::string_view new_path,
+                    const UpdateOptions& options = {});
+  // A file or an empty directory.
+  Status Remove(std::string_view path, Removable what = Removable::kAny,
+                const UpdateOptions& options = {});
+  Result<Node> Rename(std::string_view from, std::string_view to, bool no_replace,
+                      const UpdateOptions& options = {});
+
+  // Deletes the content that updates have released, and updates the usage counters. A failure is
+  // logged, and a later call or a mount finishes the work.
+  void CleanUp();
 
  private:
-  Files(client::Kv& kv, Volume volume, const Clock& clock)
+  using Step = std::function<Result<Node>(const Context& ctx, UpdateKv& kv)>;
+  using ObjectStep = std::function<Result<Node>(const Context& ctx, const InodeRef& ref)>;
+
+  Files(client::Kv& kv, Volume volume, const Clock& clock, Cleanup cleanup)
       : volume_(std::move(volume)),
+        cleanup_(cleanup),
         writer_(kv, volume_, clock, NewWriterId(), nullptr),
         kv_(kv, writer_),
         inos_(kv_),
         clock_(clock),
         usage_settled_at_(clock.MonotonicNanos()) {}
   Context context() { return {kv_, volume_, inos_, usage_, clock_, nullptr, /*shared=*/true}; }
-  // Ends an operation that changed what is in use: that is settled from time to time, and at last.
-  void NoteUsage();
+  Result<Bytes> ReadRange(const Node& node, int64_t offset, size_t length);
+  // Runs a read of the object at `path`, again if the object moves in between.
+  template <typename Reply, typename Body>
+  Result<Reply> ReadObject(std::string_view path, Follow follow, const Body& body);
+  // Runs an update, again if its object moves in between. `frees`: it may release content.
+  Result<Node> Update(const UpdateOptions& options, bool frees, const Step& step);
+  Result<Node> UpdateObject(std::string_view path, Follow follow, const UpdateOptions& options,
+                            bool frees, const ObjectStep& step);
+  Result<Node> MakeAt(std::string_view path, MakeRequest request, const UpdateOptions& options);
   void SettleUsage();
   // kReadOnly for a volume with features that this version must not write.
   Status CheckWritable() const;
 
   const Volume volume_;
+  const Cleanup cleanup_;
   Writer writer_;
   WriterKv kv_;
   InoAllocator inos_;
   UsageLedger usage_;
+  PathResolver resolver_;
   const Clock& clock_;
   std::atomic<int64_t> usage_settled_at_;  // monotonic
+  std::atomic<bool> needs_sweep_{false};
 };
 
 }  // namespace metaring::fusefs

@@ -62,15 +62,32 @@ FileStat StatOf(const fusefs::Inode& inode) {
   return stat;
 }
 
+VersionedStat VersionedOf(const fusefs::Node& node) {
+  return {StatOf(node.inode), fusefs::FileVersion(node)};
+}
+
+Result<VersionedStat> VersionedResult(const Result<fusefs::Node>& node) {
+  if (!node) return Fail(node.error());
+  return VersionedOf(*node);
+}
+
+fusefs::UpdateOptions UpdateOptionsOf(IfVersion condition) {
+  return {.if_version = condition.version};
+}
+
+fusefs::Caller ThisProcess() {
+  fusefs::Caller caller;
+  caller.uid = ::getuid();
+  caller.gid = ::getgid();
+  return caller;
+}
+
 Result<FileStat> MakeOne(fusefs::Files& files, std::string_view path, uint32_t type,
                          uint32_t mode) {
   if (mode > 07777)
     return Fail(ErrorCode::kInvalidArgument,
                 "mode must contain only permission bits (at most 07777)");
-  fusefs::Caller caller;
-  caller.uid = ::getuid();
-  caller.gid = ::getgid();
-  ASSIGN_OR_RETURN(const fusefs::Node made, files.Make(path, type | mode, caller));
+  ASSIGN_OR_RETURN(const fusefs::Node made, files.Make(path, type | mode, ThisProcess()));
   return StatOf(made.inode);
 }
 
@@ -110,18 +127,33 @@ Result<std::vector<std::string>> Volume::ListXattr(std::string_view path, LastLi
 
 Status Volume::SetXattr(std::string_view path, std::string_view name, std::string_view value,
                         SetXattrMode mode, LastLink last) {
+  RETURN_IF_ERROR(SetXattr(path, name, value, mode, last, IfVersion{}));
+  return {};
+}
+
+Result<VersionedStat> Volume::SetXattr(std::string_view path, std::string_view name,
+                                       std::string_view value, SetXattrMode mode, LastLink last,
+                                       IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
   fusefs::SetXattrRequest request;
   request.name = name;
   request.value = value;
   request.create = mode == SetXattrMode::kCreate;
   request.replace = mode == SetXattrMode::kReplace;
-  return core_->files().SetXattr(path, std::move(request), FollowOf(last));
+  return VersionedResult(core_->files().SetXattr(path, std::move(request), FollowOf(last),
+                                                 UpdateOptionsOf(condition)));
 }
 
 Status Volume::RemoveXattr(std::string_view path, std::string_view name, LastLink last) {
+  RETURN_IF_ERROR(RemoveXattr(path, name, last, IfVersion{}));
+  return {};
+}
+
+Result<VersionedStat> Volume::RemoveXattr(std::string_view path, std::string_view name,
+                                          LastLink last, IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return core_->files().RemoveXattr(path, name, FollowOf(last));
+  return VersionedResult(
+      core_->files().RemoveXattr(path, name, FollowOf(last), UpdateOptionsOf(condition)));
 }
 
 Result<FileStat> Volume::Create(std::string_view path, uint32_t mode) {
@@ -135,13 +167,107 @@ Result<FileStat> Volume::Mkdir(std::string_view path, uint32_t mode) {
 }
 
 Status Volume::Remove(std::string_view path) {
+  return Remove(path, IfVersion{});
+}
+
+Status Volume::Remove(std::string_view path, IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return core_->files().Remove(path);
+  return core_->files().Remove(path, fusefs::Removable::kAny, UpdateOptionsOf(condition));
 }
 
 Status Volume::Rename(std::string_view from, std::string_view to, Replace replace) {
+  RETURN_IF_ERROR(Rename(from, to, replace, IfVersion{}));
+  return {};
+}
+
+Result<VersionedStat> Volume::Rename(std::string_view from, std::string_view to, Replace replace,
+                                     IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return core_->files().Rename(from, to, replace == Replace::kRefuse);
+  return VersionedResult(
+      core_->files().Rename(from, to, replace == Replace::kRefuse, UpdateOptionsOf(condition)));
+}
+
+Result<VersionedStat> Volume::Symlink(std::string_view path, std::string_view target) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(core_->files().Symlink(path, target, ThisProcess()));
+}
+
+Result<VersionedStat> Volume::Link(std::string_view path, std::string_view new_path,
+                                   IfVersion condition) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(core_->files().Link(path, new_path, UpdateOptionsOf(condition)));
+}
+
+Result<VersionedStat> Volume::StatVersion(std::string_view path, LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(core_->files().Stat(path, FollowOf(last)));
+}
+
+Result<std::vector<Result<VersionedStat>>> Volume::StatMany(const std::vector<std::string>& paths,
+                                                            LastLink last) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  ASSIGN_OR_RETURN(const auto nodes, core_->files().StatMany(paths, FollowOf(last)));
+  std::vector<Result<VersionedStat>> all;
+  all.reserve(nodes.size());
+  for (const Result<fusefs::Node>& node : nodes) all.push_back(VersionedResult(node));
+  return all;
+}
+
+Result<ListPage> Volume::List(std::string_view path, std::string_view cursor, size_t limit) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  ASSIGN_OR_RETURN(auto found, core_->files().ListPage(path, cursor, limit, /*attributes=*/true));
+  ListPage page;
+  page.cursor = std::move(found.cursor);
+  for (fusefs::DirectoryEntry& entry : found.entries) {
+    if (entry.node) page.entries.push_back({std::move(entry.name), VersionedOf(*entry.node)});
+  }
+  return page;
+}
+
+Result<std::string> Volume::ReadLink(std::string_view path) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return core_->files().ReadLink(path);
+}
+
+Result<FileData> Volume::Read(std::string_view path, int64_t offset, size_t length) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  ASSIGN_OR_RETURN(fusefs::FileContent content, core_->files().Read(path, offset, length));
+  return FileData{std::move(content.data), VersionedOf(content.node)};
+}
+
+Result<VersionedStat> Volume::Write(std::string_view path, int64_t offset, std::string_view data,
+                                    IfVersion condition) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(core_->files().Write(path, fusefs::WriteMode::kAtOffset, offset, data,
+                                              UpdateOptionsOf(condition)));
+}
+
+Result<VersionedStat> Volume::Append(std::string_view path, std::string_view data,
+                                     IfVersion condition) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(
+      core_->files().Write(path, fusefs::WriteMode::kAppend, 0, data, UpdateOptionsOf(condition)));
+}
+
+Result<VersionedStat> Volume::ReplaceContent(std::string_view path, std::string_view data,
+                                             IfVersion condition) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return VersionedResult(
+      core_->files().Write(path, fusefs::WriteMode::kReplace, 0, data, UpdateOptionsOf(condition)));
+}
+
+Result<VersionedStat> Volume::SetAttr(std::string_view path, const NewAttributes& attributes,
+                                      LastLink last, IfVersion condition) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  fusefs::SetAttrRequest request;
+  request.mode = attributes.mode;
+  request.uid = attributes.uid;
+  request.gid = attributes.gid;
+  request.size = attributes.size;
+  if (const auto& time = attributes.atime) request.atime = fusefs::Time{time->seconds, time->nanos};
+  if (const auto& time = attributes.mtime) request.mtime = fusefs::Time{time->seconds, time->nanos};
+  return VersionedResult(
+      core_->files().SetAttr(path, std::move(request), FollowOf(last), UpdateOptionsOf(condition)));
 }
 
 }  // namespace metaring

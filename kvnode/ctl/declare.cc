@@ -30,8 +30,9 @@ const CLI::Validator& NotNegative() {
 // Options with these names are local paths in every command. The shell leaves "--dir=~/pki" as it
 // is.
 CLI::Option* WithHomeExpanded(CLI::Option* option, const std::string& name) {
-  constexpr std::array<std::string_view, 8> kPaths = {
-      "FILE", "OUT", "DIR", "CERTIFICATE", "--dir", "--log", "--node-config", "--value-file"};
+  constexpr std::array<std::string_view, 9> kPaths = {"FILE",          "OUT",          "DIR",
+                                                      "CERTIFICATE",   "--dir",        "--log",
+                                                      "--node-config", "--value-file", "--file"};
   if (std::find(kPaths.begin(), kPaths.end(), name) == kPaths.end()) return option;
   return option->transform([](const std::string& path) { return ResolvePath(path); });
 }

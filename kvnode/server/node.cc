@@ -95,6 +95,7 @@ Status Node::Start() {
   node_fibers_.Start("node-fibers");
   reads_.Start(static_cast<unsigned>(config_.read_threads), "read");
   admins_.Start(kAdminThreads, "admin");
+  files_.Start();
   started_ = true;
   AddMethods();
   Status begun = Listen();
@@ -160,10 +161,11 @@ void Node::AddMethods() {
   facts_.check_data = [this](DataCheck::TimePoint deadline) { return data_check_.Run(deadline); };
   front_ = std::make_unique<Front>(Front::Parts{grants_, keyspaces_, counters_, fibers_,
                                                 node_fibers_, reads_, admins_, clock_, readiness_,
-                                                nullptr, &forwarder_});
+                                                &files_.fibers(), &forwarder_});
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);
+  files_.AddMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
   AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
@@ -194,6 +196,7 @@ Status Node::Listen() {
 // Requests that wait need the other nodes until they have ended.
 void Node::Stop(std::chrono::milliseconds drain) {
   facts_.draining = true;
+  files_.CloseVolumes();
   membership_.HandOver();
   // Long polls would keep the drain from ending.
   if (Member* const member = membership_.Get()) {
@@ -201,6 +204,7 @@ void Node::Stop(std::chrono::milliseconds drain) {
   }
   if (clients_) clients_->Stop(drain);
   cluster_client_.Close();
+  files_.Stop();
   reads_.Stop();
   admins_.Stop();
   fibers_.Stop();

@@ -23,6 +23,7 @@
 #include "kvnode/server/api/front.h"
 #include "kvnode/server/api/node_service.h"
 #include "kvnode/server/config/config.h"
+#include "kvnode/server/node_files.h"
 #include "kvnode/server/status/operators.h"
 
 namespace metaring::server {
@@ -100,6 +101,8 @@ class Node {
   ClusterClient cluster_client_{config_, membership_};
   Forwarder forwarder_{cluster_client_, membership_};
   DataCheck data_check_{cluster_client_, membership_, clock_};
+  NodeFiles files_{clock_,
+                   [this](const auto& keyspace) { return cluster_client_.OpenKv(keyspace); }};
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -72,7 +72,7 @@ class Installed(ClusterTest):
     def test_the_idl_compiles_where_it_lies(self):
         idl = self.prefix / 'share/metaring/thrift'
         self.assertEqual(sorted(path.name for path in idl.iterdir()),
-                         ['kv.thrift', 'node.thrift', 'records.thrift'])
+                         ['files.thrift', 'kv.thrift', 'node.thrift', 'records.thrift'])
         for file in idl.iterdir():
             run('thrift', '--gen', 'py', '-out', self.directory, file)
 

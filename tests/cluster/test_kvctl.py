@@ -253,6 +253,29 @@ class Files(KvctlTest):
         mount = self.mounts[0].start()
         self.assertEqual(sorted(os.listdir(mount.path / 'a')), ['b', 'file'])
 
+    def test_write_setattr_and_links(self):
+        large = bytes(range(256)) * 5000
+        self.fs('write', 'new', given=large)
+        self.assertEqual(self.fs('cat', 'new', '--offset', 3), large[3:])
+        old = self.stat('new')['version']
+        self.fs('write', 'new', '--if-version', old, given=b'hello')
+        for command in (['write'], ['rm'], ['mv', 'x'], ['link', 'x'], ['setattr', '--uid', 1],
+                        ['xattr set', 'user.a', 'b']):
+            self.fs(command[0], 'new', *command[1:], '--if-version', old, status=1)
+            self.assertIn('stale', self.said)
+        self.fs('write', 'new', '--offset', 1, given=b'a')
+        self.fs('write', 'new', '--append', given=b'!?')
+        self.fs('setattr', 'new', '--size', 6, '--mode', '600', '--gid', 9, '--mtime', '1.5')
+        self.fs('setattr', 'new', '--mtime', 'soon', status=2)
+        self.fs('link', 'new', 'hard')
+        self.fs('symlink', 'soft', 'hard')
+        self.assertEqual(self.fs('readlink', 'soft'), b'hard\n')
+        self.assertEqual(self.fs('cat', 'soft', '--length', 100), b'hallo!')
+        found = json.loads(self.fs('stat', 'missing', 'hard', '-o', 'json', status=1))
+        self.assertIn('missing: no such file', self.said)
+        self.assertEqual([found[field] for field in ('path', 'mode', 'gid', 'nlink', 'mtime')],
+                         ['hard', '0600', 9, 2, '1970-01-01T00:00:01.500000000Z'])
+
     def test_xattrs(self):
         self.fs('xattr set', 'a/file', 'user.colour', 'blue')
         self.fs('xattr set', 'a/file', 'user.bytes', '--hex', '00ff')

@@ -76,9 +76,9 @@ class Delegation(MountTest):
             for value in (b'red', b'blue'):
                 volume.set_xattr('f', 'user.colour', value)
                 self.assertEqual(os.getxattr(mount.path / 'f', 'user.colour'), value)
-            self.assertFalse(self.is_delegated())
         mount.end()
-        self.assertEqual(self.kvctl('scan', 'vol', '/~/0/w'), '')  # both have left
+        # The node is the writer, and deregisters when it is idle.
+        wait_until(lambda: self.kvctl('scan', 'vol', '/~/0/w') == '', 'both have left')
 
     def test_a_mount_can_do_without(self):
         mount = self.mounted(options='delegation=off')

@@ -58,17 +58,15 @@ class Fork(InputTest):
             self.join(child)
         self.assertEqual(len(list(self.shared.scan('ks'))), 1 + 8 * 20)
 
-    def test_a_child_is_a_volume_writer_of_its_own(self):
+    def test_a_child_changes_files_under_request_ids_of_its_own(self):
         self.kvctl('volume', 'create', 'files')
         self.kvctl('fs', 'mkdir', 'files', '/d')
         volume = self.shared.volume('files')
         volume.set_xattr('/d', 'user.parent', b'1')
-        from metaring.volume_keys import WRITERS
-        writers = self.shared.get('files', WRITERS)
-        self.assertIsNotNone(writers)
         self.join(self.start_child(lambda: volume.set_xattr('/d', 'user.child', b'2')))
         self.assertEqual(volume.get_xattr('/d', 'user.child'), b'2')
-        self.assertEqual(self.shared.get('files', WRITERS), writers)
+        volume.set_xattr('/d', 'user.parent', b'3')
+        self.assertEqual(volume.get_xattr('/d', 'user.parent'), b'3')
 
 
 if __name__ == '__main__':

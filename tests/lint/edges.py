@@ -64,6 +64,8 @@ ALLOWED = {
     # path -> client: libmetaring's files by path are of a cluster's keyspace.
     # path, check -> session: who changes a volume without a mount tells its mounts first.
     'fusefs/path': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
+    # service -> thrift: it turns the requests of files.thrift into calls of path.
+    'fusefs/service': ['fusefs/path', 'kvnode/client/kv.h', 'kvnode/fiber', 'thrift'],
     # cache -> ops: what a cache of content writes back is a request of ops.
     'fusefs/cache': ['fusefs/ops', 'fusefs/meta', 'kvnode/fiber'],
     'fusefs/check': ['fusefs/locks', 'fusefs/session',
@@ -76,13 +78,15 @@ for _user in ('kvnode/client', 'kvnode/cluster', 'kvnode/server'):
 for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fusefs/mount'):
     ALLOWED[_user] += ['kvnode/client/lease_kv.h', 'kvnode/lease/lease.h']
 EVERYBODY = ['kvnode/base']
+# Composition roots, and what they may include besides.
+ROOTS = {'kvnode/server/node_files.cc': ['fusefs/service']}
 
 # Headers of libraries that only some may see: prefix -> folders (with all below them).
 LIBRARIES = {
     'lmdb.h': ['kvnode/store', 'tests/unit/store', 'tests/bench'],
     'fuse': ['fusefs/mount', 'tests/bench/nullfs'],
     'thrift/': ['kvnode/rpc', 'kvnode/client', 'kvnode/cluster', 'kvnode/server', 'fusefs/meta',
-                'thrift', 'tests'],
+                'fusefs/service', 'thrift', 'tests'],
     'asio': ['kvnode/rpc', 'kvnode/http', 'kvnode/server', 'tests'],
     'boost/': ['kvnode/fiber', 'kvnode/http'],
     'openssl/': ['kvnode/rpc', 'tests'],
@@ -130,7 +134,8 @@ def check_edge(file, line, target):
         return None
     if owner not in ALLOWED:
         return file.find('edges', f'{owner} has no row in tests/lint/edges.py', line)
-    if any(_allows(entry, target) for entry in ALLOWED[owner] + EVERYBODY):
+    allowed = ALLOWED[owner] + EVERYBODY + ROOTS.get(file.path, [])
+    if any(_allows(entry, target) for entry in allowed):
         return None
     return file.find('edges', f'{owner} may not include {target}', line)
 

@@ -17,6 +17,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -46,6 +47,39 @@ struct ListEntry {
   FileStat stat;
 };
 
+// Attributes with the version of the object. The version changes with its attributes, xattrs,
+// content and name, but not with the entries of a directory. Versions can only be compared for
+// equality.
+struct VersionedStat {
+  FileStat stat;
+  uint64_t version = 0;  // 0: the object has already changed again; this matches no version
+};
+// Makes an update conditional: kStale unless the object has this version.
+struct IfVersion {
+  std::optional<uint64_t> version = {};  // nothing: unconditional
+};
+struct VersionedEntry {
+  std::string name;
+  VersionedStat attributes;
+};
+struct ListPage {
+  std::vector<VersionedEntry> entries;
+  std::string cursor;  // of the next page; empty: this is the last one
+};
+struct FileData {
+  std::string data;
+  VersionedStat attributes;  // that `data` was read from
+};
+// The attributes to change.
+struct NewAttributes {
+  std::optional<uint32_t> mode = {};  // permission bits
+  std::optional<uint32_t> uid = {};
+  std::optional<uint32_t> gid = {};
+  std::optional<int64_t> size = {};
+  std::optional<FileTime> atime = {};
+  std::optional<FileTime> mtime = {};
+};
+
 enum class LastLink { kFollow, kKeep };  // when the last name is a symbolic link
 enum class Replace { kAllow, kRefuse };  // of what has the new name
 enum class SetXattrMode { kAny, kCreate, kReplace };
@@ -62,6 +96,26 @@ class Volume {
   // All entries of a directory, unsorted, without "." and "..".
   Result<std::vector<ListEntry>> List(std::string_view path);
 
+  Result<VersionedStat> StatVersion(std::string_view path, LastLink last = LastLink::kFollow);
+  // At most 1000 paths, of 256 KiB together. One result for each; not one snapshot.
+  Result<std::vector<Result<VersionedStat>>> StatMany(const std::vector<std::string>& paths,
+                                                      LastLink last = LastLink::kFollow);
+  // A directory of any size, in pages of 1 to 1000 entries. The first page has an empty cursor.
+  Result<ListPage> List(std::string_view path, std::string_view cursor, size_t limit = 1000);
+  Result<std::string> ReadLink(std::string_view path);
+
+  // At most 1 MiB; fewer than `length` bytes only at the end of the file.
+  Result<FileData> Read(std::string_view path, int64_t offset, size_t length);
+  // These change an existing file atomically, with at most 512 KiB.
+  Result<VersionedStat> Write(std::string_view path, int64_t offset, std::string_view data,
+                              IfVersion condition = {});
+  Result<VersionedStat> Append(std::string_view path, std::string_view data,
+                               IfVersion condition = {});
+  Result<VersionedStat> ReplaceContent(std::string_view path, std::string_view data,
+                                       IfVersion condition = {});
+  Result<VersionedStat> SetAttr(std::string_view path, const NewAttributes& attributes,
+                                LastLink last = LastLink::kFollow, IfVersion condition = {});
+
   // Names have their namespace: "user.colour". kNoData.
   Result<std::string> GetXattr(std::string_view path, std::string_view name,
                                LastLink last = LastLink::kFollow);
@@ -71,6 +125,11 @@ class Volume {
                   SetXattrMode mode = SetXattrMode::kAny, LastLink last = LastLink::kFollow);
   Status RemoveXattr(std::string_view path, std::string_view name,
                      LastLink last = LastLink::kFollow);
+  Result<VersionedStat> SetXattr(std::string_view path, std::string_view name,
+                                 std::string_view value, SetXattrMode mode, LastLink last,
+                                 IfVersion condition);
+  Result<VersionedStat> RemoveXattr(std::string_view path, std::string_view name, LastLink last,
+                                    IfVersion condition);
 
   // An empty file, a directory; owned by this process's user and group. kExists.
   Result<FileStat> Create(std::string_view path, uint32_t mode = 0644);
@@ -78,6 +137,14 @@ class Volume {
   // A file or an empty directory.
   Status Remove(std::string_view path);
   Status Rename(std::string_view from, std::string_view to, Replace replace = Replace::kAllow);
+  Status Remove(std::string_view path, IfVersion condition);
+  Result<VersionedStat> Rename(std::string_view from, std::string_view to, Replace replace,
+                               IfVersion condition);
+  // Creates a symbolic link at `path`.
+  Result<VersionedStat> Symlink(std::string_view path, std::string_view target);
+  // Gives the object at `path` a further name.
+  Result<VersionedStat> Link(std::string_view path, std::string_view new_path,
+                             IfVersion condition = {});
 
  private:
   explicit Volume(std::shared_ptr<VolumeCore> core) : core_(std::move(core)) {}

@@ -11,16 +11,25 @@ set(thrift ${CMAKE_SOURCE_DIR}/thrift)
 file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/metaring
      metaring/*.py metaring/py.typed)
 
+# A module that was deleted must not stay in a build directory, from where it would be installed.
+file(GLOB copied RELATIVE ${package} ${package}/*.py)
+foreach(copy ${copied})
+  if(NOT copy IN_LIST sources)
+    file(REMOVE ${package}/${copy})
+  endif()
+endforeach()
+
 set(stamp ${CMAKE_CURRENT_BINARY_DIR}/wire.stamp)
 add_custom_command(
   OUTPUT ${stamp}
   COMMAND ${CMAKE_COMMAND} -E rm -rf ${gen} ${package}/wire
   COMMAND ${CMAKE_COMMAND} -E make_directory ${gen}
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/kv.thrift
+  COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/files.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/records.thrift
   COMMAND ${CMAKE_COMMAND} -E copy_directory ${gen}/metaring/wire ${package}/wire
   COMMAND ${CMAKE_COMMAND} -E touch ${stamp}
-  DEPENDS ${thrift}/kv.thrift ${thrift}/records.thrift
+  DEPENDS ${thrift}/kv.thrift ${thrift}/files.thrift ${thrift}/records.thrift
   VERBATIM)
 set(copies)
 foreach(source ${sources})
@@ -41,6 +50,6 @@ set(METARING_PYTHON_INSTALL_DIR lib/python3/dist-packages CACHE STRING
 configure_file(METADATA.in METADATA @ONLY)
 install(DIRECTORY ${package} COMPONENT python DESTINATION ${METARING_PYTHON_INSTALL_DIR}
   PATTERN __pycache__ EXCLUDE)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/METADATA COMPONENT python
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/METADATA entry_points.txt COMPONENT python
   DESTINATION ${METARING_PYTHON_INSTALL_DIR}/metaring-${PROJECT_VERSION}.dist-info)
 install(PROGRAMS metaring-zookeeper COMPONENT python DESTINATION ${CMAKE_INSTALL_BINDIR})

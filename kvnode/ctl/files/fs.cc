@@ -5,12 +5,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+#include <limits>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "fusefs/path/files.h"
+#include "kvnode/base/input_file.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/declare.h"
@@ -26,6 +33,17 @@ using fusefs::Follow;
 using fusefs::Node;
 using nlohmann::json;
 
+// Of a numeric option that was not given. Each option's range excludes it.
+constexpr uint64_t kNotGiven = std::numeric_limits<uint64_t>::max();
+constexpr uint64_t kOffsetMax = std::numeric_limits<int64_t>::max();
+constexpr uint64_t kIdMax = std::numeric_limits<uint32_t>::max() - 1;
+
+template <typename T>
+std::optional<T> Given(uint64_t option) {
+  if (option == kNotGiven) return std::nullopt;
+  return static_cast<T>(option);
+}
+
 struct FsArguments {
   StoreOptions store;
   std::string volume;
@@ -35,24 +53,60 @@ struct FsArguments {
   std::string value;
   std::string value_file;
   std::string mode;  // octal digits
+  std::vector<std::string> more_paths;
+  std::string target;  // of a symbolic link
+  std::string input = "-";
+  std::string atime;
+  std::string mtime;
+  uint64_t uid = kNotGiven;
+  uint64_t gid = kNotGiven;
+  uint64_t size = kNotGiven;
+  uint64_t offset = kNotGiven;
+  uint64_t length = kNotGiven;
+  uint64_t if_version = kNotGiven;
+  bool append = false;
   bool follow = false;
   bool no_replace = false;
   bool hex = false;
   Follow LastName() const { return follow ? Follow::kAll : Follow::kNotLast; }
+  fusefs::UpdateOptions Condition() const { return {.if_version = Given<uint64_t>(if_version)}; }
 };
 
-Result<int> PrintNode(const Node& node, const FsArguments& args) {
-  if (args.store.json()) {
-    RETURN_IF_ERROR(PrintJson(ToJson(node.inode)));
-  } else {
-    Print(StatText(args.path, node.inode));
-  }
+json NodeJson(const Node& node) {
+  json object = ToJson(node.inode);
+  object["version"] = fusefs::FileVersion(node);
+  return object;
+}
+
+// The end of a command that changes an object.
+Result<int> Updated(const Result<Node>& node, const FsArguments& args) {
+  if (!node) return Fail(node.error());
+  if (args.store.json()) RETURN_IF_ERROR(PrintJson(NodeJson(*node)));
   return kExitOk;
 }
 
 Result<int> Stat(Files& files, const FsArguments& args) {
-  ASSIGN_OR_RETURN(const Node node, files.Stat(args.path, args.LastName()));
-  return PrintNode(node, args);
+  std::vector<std::string> paths{args.path};
+  paths.insert(paths.end(), args.more_paths.begin(), args.more_paths.end());
+  ASSIGN_OR_RETURN(const auto nodes, files.StatMany(paths, args.LastName()));
+  std::optional<Error> failed;
+  for (size_t i = 0; i < paths.size(); ++i) {
+    const Result<Node>& node = nodes[i];
+    if (!node) {
+      if (paths.size() == 1) return Fail(node.error());
+      const std::string message = Shown(paths[i]) + ": " + node.error().message;
+      failed = Error{node.error().code, failed ? failed->message + "; " + message : message};
+    } else if (args.store.json()) {
+      json object = NodeJson(*node);
+      if (paths.size() > 1) object["path"] = EscapedAscii(paths[i]);
+      RETURN_IF_ERROR(PrintJson(object));
+    } else {
+      Print(StatText(paths[i], node->inode));
+      Print(fmt::format("{:<16} {}\n", "version", fusefs::FileVersion(*node)));
+    }
+  }
+  if (failed) return Fail(*std::move(failed));
+  return kExitOk;
 }
 
 Status PrintEntry(const std::string& name, const fusefs::Inode& inode, const FsArguments& args) {
@@ -77,7 +131,20 @@ Result<int> List(Files& files, const FsArguments& args) {
   return kExitOk;
 }
 
+Result<int> CatRange(Files& files, const FsArguments& args) {
+  int64_t offset = Given<int64_t>(args.offset).value_or(0);
+  for (uint64_t left = args.length;;) {
+    const size_t length = std::min<uint64_t>(left, fusefs::kReadBytesMax);
+    ASSIGN_OR_RETURN(const fusefs::FileContent content, files.Read(args.path, offset, length));
+    Print(content.data);
+    left -= content.data.size();
+    if (left == 0 || content.data.size() < length) return kExitOk;
+    offset += static_cast<int64_t>(length);
+  }
+}
+
 Result<int> Cat(Files& files, const FsArguments& args) {
+  if (args.offset != kNotGiven || args.length != kNotGiven) return CatRange(files, args);
   RETURN_IF_ERROR(files.Read(args.path, [](ByteView piece) -> Status {
     Print(std::string(piece));
     return {};
@@ -95,14 +162,35 @@ Result<uint32_t> ParseMode(const std::string& octal, uint32_t fallback) {
   return static_cast<uint32_t>(mode);
 }
 
-Result<int> MakeOne(Files& files, const FsArguments& args, uint32_t type, uint32_t mode) {
-  ASSIGN_OR_RETURN(mode, ParseMode(args.mode, mode));
+// Seconds since 1970 with up to nine decimals, or "now". Nothing for an empty text.
+Result<std::optional<fusefs::Time>> ParseTime(std::string_view option, std::string_view text) {
+  if (text.empty()) return std::nullopt;
+  if (text == "now") return fusefs::TimeFromNanos(SystemClock().WallNanos());
+  const auto parse = [](std::string_view digits, auto& number) {
+    const char* const end = digits.data() + digits.size();
+    const auto parsed = std::from_chars(digits.data(), end, number);
+    return parsed.ec == std::errc() && parsed.ptr == end && !digits.starts_with('-');
+  };
+  const size_t dot = std::min(text.find('.'), text.size());
+  std::string decimals(text.substr(std::min(dot + 1, text.size())));
+  const bool fits = decimals.size() <= 9;
+  decimals.resize(9, '0');
+  fusefs::Time time;
+  if (fits && parse(text.substr(0, dot), time.seconds) && parse(decimals, time.nanos)) return time;
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("{} must be seconds since 1970, such as 1700000000.5, or now", option));
+}
+
+fusefs::Caller ThisProcess() {
   fusefs::Caller caller;
   caller.uid = ::getuid();
   caller.gid = ::getgid();
-  ASSIGN_OR_RETURN(const Node made, files.Make(args.path, type | mode, caller));
-  if (args.store.json()) return PrintNode(made, args);
-  return kExitOk;
+  return caller;
+}
+
+Result<int> MakeOne(Files& files, const FsArguments& args, uint32_t type, uint32_t mode) {
+  ASSIGN_OR_RETURN(mode, ParseMode(args.mode, mode));
+  return Updated(files.Make(args.path, type | mode, ThisProcess()), args);
 }
 
 Result<int> Mkdir(Files& files, const FsArguments& args) {
@@ -114,13 +202,82 @@ Result<int> CreateFile(Files& files, const FsArguments& args) {
 }
 
 Result<int> Remove(Files& files, const FsArguments& args) {
-  RETURN_IF_ERROR(files.Remove(args.path));
+  RETURN_IF_ERROR(files.Remove(args.path, fusefs::Removable::kAny, args.Condition()));
   return kExitOk;
 }
 
 Result<int> Move(Files& files, const FsArguments& args) {
-  RETURN_IF_ERROR(files.Rename(args.path, args.new_path, args.no_replace));
+  RETURN_IF_ERROR(files.Rename(args.path, args.new_path, args.no_replace, args.Condition()));
   return kExitOk;
+}
+
+Result<int> Symlink(Files& files, const FsArguments& args) {
+  return Updated(files.Symlink(args.path, args.target, ThisProcess()), args);
+}
+
+Result<int> ReadLink(Files& files, const FsArguments& args) {
+  ASSIGN_OR_RETURN(const std::string target, files.ReadLink(args.path));
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson({{"target", EscapedAscii(target)}}));
+  } else {
+    Print(Shown(target) + "\n");
+  }
+  return kExitOk;
+}
+
+Result<int> Link(Files& files, const FsArguments& args) {
+  return Updated(files.Link(args.path, args.new_path, args.Condition()), args);
+}
+
+Result<int> SetAttr(Files& files, const FsArguments& args) {
+  fusefs::SetAttrRequest request;
+  if (!args.mode.empty()) {
+    ASSIGN_OR_RETURN(request.mode, ParseMode(args.mode, 0));
+  }
+  request.uid = Given<uint32_t>(args.uid);
+  request.gid = Given<uint32_t>(args.gid);
+  request.size = Given<int64_t>(args.size);
+  ASSIGN_OR_RETURN(request.atime, ParseTime("--atime", args.atime));
+  ASSIGN_OR_RETURN(request.mtime, ParseTime("--mtime", args.mtime));
+  return Updated(files.SetAttr(args.path, std::move(request), args.LastName(), args.Condition()),
+                 args);
+}
+
+Result<Bytes> ReadPiece(std::FILE* from, const std::string& name) {
+  Bytes piece(fusefs::kWriteBytesMax, '\0');
+  piece.resize(std::fread(piece.data(), 1, piece.size(), from));
+  if (std::ferror(from) != 0) return Fail(ErrnoError(errno, "read " + Shown(name)));
+  return piece;
+}
+
+Result<int> Write(Files& files, const FsArguments& args) {
+  using fusefs::WriteMode;
+  InputFile opened;
+  if (args.input != "-") {
+    ASSIGN_OR_RETURN(opened, OpenInputFile(args.input));
+  }
+  std::FILE* const from = opened ? opened.get() : stdin;
+  ASSIGN_OR_RETURN(Bytes piece, ReadPiece(from, args.input));
+  WriteMode mode = args.offset == kNotGiven ? WriteMode::kReplace : WriteMode::kAtOffset;
+  if (args.append) mode = WriteMode::kAppend;
+  int64_t offset = Given<int64_t>(args.offset).value_or(0);
+  fusefs::UpdateOptions options = args.Condition();
+  Result<Node> node = files.Write(args.path, mode, offset, piece, options);
+  if (!node && node.error().code == ErrorCode::kNotFound && !options.if_version) {
+    node = files.Make(args.path, S_IFREG | 0644, ThisProcess());
+    if (node || node.error().code == ErrorCode::kExists) {
+      node = files.Write(args.path, mode, offset, piece);
+    }
+  }
+  if (mode == WriteMode::kReplace) mode = WriteMode::kAtOffset;
+  while (node && piece.size() == fusefs::kWriteBytesMax) {
+    offset += static_cast<int64_t>(piece.size());
+    ASSIGN_OR_RETURN(piece, ReadPiece(from, args.input));
+    if (piece.empty()) break;
+    if (options.if_version) options.if_version = fusefs::FileVersion(*node);
+    node = files.Write(args.path, mode, offset, piece, options);
+  }
+  return Updated(node, args);
 }
 
 // --- xattrs --------------------------------------------------------------------------------------
@@ -157,12 +314,12 @@ Result<int> XattrSet(Files& files, const FsArguments& args) {
   } else {
     ASSIGN_OR_RETURN(request.value, ReadBytes(args.value_file, 1 << 20));
   }
-  RETURN_IF_ERROR(files.SetXattr(args.path, std::move(request), args.LastName()));
+  RETURN_IF_ERROR(files.SetXattr(args.path, std::move(request), args.LastName(), args.Condition()));
   return kExitOk;
 }
 
 Result<int> XattrRemove(Files& files, const FsArguments& args) {
-  RETURN_IF_ERROR(files.RemoveXattr(args.path, args.name, args.LastName()));
+  RETURN_IF_ERROR(files.RemoveXattr(args.path, args.name, args.LastName(), args.Condition()));
   return kExitOk;
 }
 
@@ -201,6 +358,47 @@ void DeclareFollow(const Declared& declared) {
   AddFlag(*declared.app, "-L,--follow", declared.args->follow, "Follow a final symbolic link");
 }
 
+CLI::Option* DeclareNumber(const Declared& declared, const char* name, uint64_t& value,
+                           uint64_t max, const char* what) {
+  return AddOption(*declared.app, name, value, what)->check(InRange(0, max))->default_str("");
+}
+
+void DeclareCondition(const Declared& declared) {
+  DeclareNumber(declared, "--if-version", declared.args->if_version, kOffsetMax,
+                "Fail unless the file has this version, as fs stat shows it");
+}
+
+std::vector<Command> AddContentCommands(CLI::App& fs) {
+  const Declared cat = Declare(fs, "cat", "Print the content of a file");
+  DeclareNumber(cat, "--offset", cat.args->offset, kOffsetMax, "Start at this byte");
+  DeclareNumber(cat, "--length", cat.args->length, kOffsetMax, "Print at most this many bytes");
+  const Declared write = Declare(fs, "write", "Write standard input to a file, creating it");
+  AddOption(*write.app, "--file", write.args->input, "Read this file instead of standard input");
+  CLI::Option* const offset = DeclareNumber(write, "--offset", write.args->offset, kOffsetMax,
+                                            "Write at this byte and keep the other content");
+  AddFlag(*write.app, "--append", write.args->append, "Write at the end")->excludes(offset);
+  const Declared set = Declare(fs, "setattr", "Change mode, owner, size or times");
+  DeclareFollow(set);
+  AddOption(*set.app, "--mode", set.args->mode, "Permission bits, octal");
+  DeclareNumber(set, "--uid", set.args->uid, kIdMax, "Owner");
+  DeclareNumber(set, "--gid", set.args->gid, kIdMax, "Group");
+  DeclareNumber(set, "--size", set.args->size, kOffsetMax, "Truncate or extend to this many bytes");
+  AddOption(*set.app, "--atime", set.args->atime, "Access time: seconds since 1970, or now");
+  AddOption(*set.app, "--mtime", set.args->mtime, "Modification time: seconds since 1970, or now");
+  for (const Declared& each : {write, set}) DeclareCondition(each);
+  return {cat.Runs(Cat), write.Runs(Write), set.Runs(SetAttr)};
+}
+
+std::vector<Command> AddLinkCommands(CLI::App& fs) {
+  const Declared link = Declare(fs, "link", "Create a hard link");
+  AddOption(*link.app, "NEW_PATH", link.args->new_path, "Path of the new link")->required();
+  DeclareCondition(link);
+  const Declared symlink = Declare(fs, "symlink", "Create a symbolic link at PATH");
+  AddOption(*symlink.app, "TARGET", symlink.args->target, "What the link points to")->required();
+  const Declared readlink = Declare(fs, "readlink", "Print the target of a symbolic link");
+  return {link.Runs(Link), symlink.Runs(Symlink), readlink.Runs(ReadLink)};
+}
+
 std::vector<Command> AddXattrCommands(CLI::App& fs) {
   CLI::App& group = *AddCommand(fs, "xattr", "Read and change extended attributes");
   group.require_subcommand(1);
@@ -217,6 +415,7 @@ std::vector<Command> AddXattrCommands(CLI::App& fs) {
   for (const Declared& each : {get, set}) {
     AddFlag(*each.app, "--hex", each.args->hex, "Use hexadecimal for the value");
   }
+  for (const Declared& each : {set, remove}) DeclareCondition(each);
   auto* value = AddGroup(*set.app, "value")->require_option(1);
   AddOption(*value, "VALUE", set.args->value, "Value, up to 64 KiB");
   AddOption(*value, "--value-file", set.args->value_file,
@@ -232,9 +431,9 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
   group.require_subcommand(1);
   group.footer("File permissions are not checked. Paths start at the root of the volume.");
   const Declared stat = Declare(group, "stat", "Attributes");
+  AddOption(*stat.app, "MORE", stat.args->more_paths, "Further paths, up to 999");
   DeclareFollow(stat);
   const Declared list = Declare(group, "ls", "List a directory with attributes, unsorted");
-  const Declared cat = Declare(group, "cat", "Print the content of a file");
   const Declared mkdir = Declare(group, "mkdir", "Create a directory");
   const Declared create = Declare(group, "create", "Create an empty file");
   for (const Declared& each : {mkdir, create}) {
@@ -244,10 +443,12 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
   const Declared move = Declare(group, "mv", "Rename a file or directory, replacing the target");
   AddOption(*move.app, "NEW_PATH", move.args->new_path, "New path")->required();
   AddFlag(*move.app, "--no-replace", move.args->no_replace, "Fail if the target exists");
-  std::vector<Command> all = {stat.Runs(Stat),   list.Runs(List),         cat.Runs(Cat),
-                              mkdir.Runs(Mkdir), create.Runs(CreateFile), remove.Runs(Remove),
-                              move.Runs(Move)};
-  for (Command& command : AddXattrCommands(group)) all.push_back(std::move(command));
+  for (const Declared& each : {remove, move}) DeclareCondition(each);
+  std::vector<Command> all = {stat.Runs(Stat),         list.Runs(List),     mkdir.Runs(Mkdir),
+                              create.Runs(CreateFile), remove.Runs(Remove), move.Runs(Move)};
+  for (const auto add : {AddContentCommands, AddLinkCommands, AddXattrCommands}) {
+    for (Command& command : add(group)) all.push_back(std::move(command));
+  }
   return all;
 }
 

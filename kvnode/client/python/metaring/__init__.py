@@ -21,7 +21,7 @@ from .session import Session
 from .siblings import Siblings, SiblingsConflict
 from .transaction import Record, Transaction, TransactReply, decode_i64, encode_i64
 from .volume import DirectoryEntry, Volume
-from .volume_records import Stat
+from .volume_stat import Stat
 
 __all__ = [
     'Access', 'Busy', 'Cancelled', 'Client', 'ClusterMap', 'Compression', 'Config', 'Conflict',

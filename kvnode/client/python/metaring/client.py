@@ -8,6 +8,7 @@
 
 import dataclasses
 import os
+import random
 import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -21,7 +22,7 @@ from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, 
 from .errors import InvalidArgument
 from .eventual import EventualState
 from .keyspace import Item
-from .node_list import parse_entries
+from .node_list import Endpoint, parse_entries
 from .node_set import Node, NodeSet, NodeSource, Route
 from .read_cache import ReadCache
 from .request_ids import RequestIds
@@ -34,7 +35,6 @@ from .siblings import Merge
 from .slot_reads import SlotReads, multi_get, scan_page, scan_request
 from .transaction import Text, Transaction, TransactReply
 from .volume import Volume
-from .volume_writer import VolumeWriter
 from .wire.kv import ttypes
 
 VERSION = '0.2.0'
@@ -97,8 +97,8 @@ class Client:
         self.eventual = EventualState(self._nodes)
         self._eventual_options = EventualOptions().override(consistency, session, merge)
         self._lock = threading.Lock()
-        self._compression: dict[str, int | None] = {}  # guarded by the lock, as the next
-        self._writers: dict[str, VolumeWriter] = {}  # by volume
+        self._compression: dict[str, int | None] = {}  # guarded by the lock
+        self._file_node: tuple[int, Endpoint | None] = 0, None  # and of how many it was chosen
         fork.register(self)
 
     def reset_after_fork(self) -> None:
@@ -114,10 +114,6 @@ class Client:
 
     def close(self) -> None:
         """Closes the connections; later calls are Cancelled."""
-        with self._lock:
-            writers = list(self._writers.values())
-        for writer in writers:
-            writer.leave()
         self._nodes.close()
 
     def reload_certificates(self) -> None:
@@ -178,10 +174,7 @@ class Client:
 
     def volume(self, name: str) -> Volume:
         """The files of a volume, by path."""
-        keyspace = self.keyspace(name)
-        with self._lock:
-            writer = self._writers.setdefault(name, VolumeWriter(keyspace))
-        return Volume(keyspace, writer)
+        return Volume(self, name)
 
     # --- the node and the cluster ---
 
@@ -261,6 +254,19 @@ class Client:
              timeout: float | None) -> Any:
         """One request of thrift/kv.thrift as it is generated; the reply struct."""
         return self._nodes.call(method, request, repeatable, self.seconds(timeout))
+
+    def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
+        """Any node can answer. Each client keeps to a random one, which spreads the load."""
+        began, seconds = time.monotonic(), self.seconds(None)
+        self._nodes.refresh_map(seconds, at_once=True)
+        nodes = self._nodes.nodes()
+        chosen_from, node = self._file_node
+        if node is None or chosen_from != len(nodes) or self._nodes.is_down(node):
+            node = random.choice([each for each in nodes if not self._nodes.is_down(each)] or nodes)
+            self._file_node = len(nodes), node
+        seconds = max(seconds - (time.monotonic() - began), 0.001)
+        return self._nodes.call(method, request, repeatable, seconds,
+                                Route(keyspace=True, node=node))
 
     def call_by_key(self, method: str, request: Any, repeatable: Repeatable,
                     timeout: float | None, key: bytes) -> Any:

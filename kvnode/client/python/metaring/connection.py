@@ -27,6 +27,7 @@ from .errors import (DeadlineExceeded, Error, ErrorCode, FormatMismatch, Invalid
 from .node_list import Endpoint
 from .protocol import FRAME_BYTES_MAX, DecodeError, decode_reply, encode_call
 from .retry import AttemptFailed
+from .wire.files import Files
 from .wire.kv import Kv, constants, ttypes
 
 CONNECT_SECONDS_MAX = 5.0  # with handshake and greeting
@@ -174,7 +175,7 @@ class Connection:
              ) -> Any:
         """The reply struct; AttemptFailed."""
         self._sequence = self._sequence % 0x7fff_ffff + 1
-        arguments = getattr(Kv, f'{method}_args')(request=request)
+        arguments = getattr(_service_of(method), f'{method}_args')(request=request)
         try:
             message = encode_call(method, self._sequence, arguments)
         except InvalidArgument as error:
@@ -271,7 +272,7 @@ class Connection:
 
     def answer(self, method: str, sequence: int, raw: bytes) -> Any:
         """The reply struct in the message `raw`; AttemptFailed."""
-        result = getattr(Kv, f'{method}_result')()
+        result = getattr(_service_of(method), f'{method}_result')()
         try:
             error = decode_reply(raw, method, sequence, result)
         except DecodeError as wrong:
@@ -282,6 +283,7 @@ class Connection:
             said = result.error
             error = error_of(said.code, said.message, said.retry_after_ms, said.ask)
             error.replicas_needed, error.replicas_alive = said.replicas_needed, said.replicas_alive
+            error.errno = said.error_number
             # Its leadership ended, and the next leader knows; without a hint nobody does.
             can_be_settled = (error.code is ErrorCode.UNKNOWN_OUTCOME
                               and error.retry_after_ms > 0)
@@ -296,6 +298,10 @@ class Connection:
         self.close()
         return AttemptFailed(UnknownOutcome(f'{self.endpoint}: invalid reply: {why}'),
                              maybe_done=True)
+
+
+def _service_of(method: str) -> Any:
+    return Files if method.startswith('file_') else Kv
 
 
 def _failed_by_thrift(error: Error) -> AttemptFailed:

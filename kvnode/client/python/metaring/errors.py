@@ -7,7 +7,7 @@ class but UnknownOutcome: it is surely not applied) and unknown (UnknownOutcome)
 """
 
 import enum
-from typing import ClassVar
+from typing import Any, ClassVar
 
 
 class ErrorCode(enum.IntEnum):
@@ -49,6 +49,7 @@ class Error(Exception):
     # Set if a consistency level could not be met.
     replicas_needed: int | None = None
     replicas_alive: int | None = None
+    errno: Any = None  # an int in errors about files; Any, since OSError declares it too
 
     def __init__(self, message: str, retry_after_ms: int = 0, ask: str = '') -> None:
         super().__init__(message)

@@ -1,332 +1,392 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Volume: the files of a volume by path: stat, list and extended attributes.
+"""Volume: the files of a volume by path, through the file service of the nodes.
 
-The stored records are Thrift (thrift/records.thrift); which key holds which is in volume_keys.py.
-An operation here reads what fusefs/ops reads, in the same order, and so sees what a mount sees that
-caches nothing. Permissions are not looked at: whoever may read the keyspace may read every file's
-attributes. Xattrs are changed as fusefs/ops does, in one transaction that compares the version of
-the record; all else that writes is left to C++ (README.md says why).
+Method names follow pathlib and os. File permissions are not checked: a grant on the volume covers
+all its files. No umask is applied.
 """
 
-import logging
-import os
+import io
+import posixpath
+import stat
 import time
-from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator
+from typing import IO, TYPE_CHECKING, Any
 
-from . import volume_keys as keys
-from . import xattr_set
-from .errors import (Corrupt, Exists, InvalidArgument, NameTooLong, NoData, NotDirectory, NotFound,
-                     NotPermitted, ReadOnly, TooBig, TooManyLinks, Unsupported)
-from .keyspace import Item, Keyspace
-from .transaction import Record, Text, Transaction, decode_i64, to_bytes
-from .volume_records import (NAME_BYTES_MAX, Entry, Node, Stat, VolumeFacts, decode_entry,
-                             decode_inode, directory_node, inode_node, text, volume_facts,
-                             with_xattrs)
-from .volume_writer import VolumeWriter, retried
-from .xattr_set import XattrSet
+from .errors import (Error, Exists, Internal, InvalidArgument, NotDirectory, NotFound, Stale,
+                     TooBig, TooManyLinks, Unsupported, error_of)
+from .transaction import Text, to_bytes
+from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, encoded, owner
+from .volume_errors import about_path
+from .volume_file import VolumeFile, write_or_create
+from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, stat_of, text
+from .wire.files import constants, ttypes
 
-PATH_BYTES_MAX = 4095
-SYMLINKS_MAX = 40
-_ATTEMPTS_MAX = 64
-_PAGE = 500  # entries; with attributes a directory is five keys of a multi_get
+if TYPE_CHECKING:
+    from .client import Client
 
-_log = logging.getLogger('metaring')
+__all__ = ['DirectoryEntry', 'Path', 'Volume']
 
-Path = str | bytes | os.PathLike[str]
+_ACLS = ('system.posix_acl_access', 'system.posix_acl_default')
+_XATTR_BYTES_MAX = 64 << 10
+_REREADS_MAX = 8
+
 # Volume has a method `list`, so its annotations cannot say list[...].
 Names = list[str]
-Inos = list[int]
-Keys = list[bytes]
-XattrChange = Callable[[Node, XattrSet], None]
-Records = list[Record | None]
-Nodes = list[Node | None]
-Page = list[tuple[bytes, Entry, Item]]  # names, what they stand for, where they were
-
-
-class DirectoryEntry(NamedTuple):
-    name: str   # what is not UTF-8 in it comes as surrogates (os.fsencode takes it back)
-    ino: int
-    type: int   # S_IFMT bits, as stat.S_IFMT(mode)
-    stat: Stat | None  # with attributes=True; None when it went meanwhile
+Paths = list[bytes]
+Stats = list[Stat | Error]
+Buffer = bytes | bytearray | memoryview
 
 
 class Volume:
     """Thread-safe. Paths begin at the root of the volume and are resolved as path_resolution(7) has
-    it. NotFound, NotDirectory, NameTooLong, TooManyLinks; FormatMismatch and NotFound for the
-    volume itself."""
+    it. Errors about a file are also the matching OSError: NotFound is a FileNotFoundError.
 
-    def __init__(self, keyspace: Keyspace, writer: VolumeWriter) -> None:
-        self._keyspace = keyspace
-        self._writer = writer
-        self._known: VolumeFacts | None = None  # they never change
+    An update with `if_version` raises Stale unless the object has that Stat.version. Updates that
+    return an int return the new version, or 0, which matches nothing, if that is not known."""
+
+    def __init__(self, client: 'Client', name: str) -> None:
+        self._calls = VolumeCalls(client, name)
 
     @property
     def name(self) -> str:
-        return self._keyspace.name
+        return self._calls.name
+
+    # --- attributes ---
 
     def stat(self, path: Path, *, follow_symlinks: bool = True) -> Stat:
-        return self._walk(path, follow_symlinks).stat
+        return self._calls.stat(encoded(path), follow_symlinks)
+
+    def lstat(self, path: Path) -> Stat:
+        return self.stat(path, follow_symlinks=False)
+
+    def stat_many(self, paths: Iterable[Path], *, follow_symlinks: bool = True) -> Stats:
+        """For each path its Stat, or the error that stat would raise. One request for every 1000
+        paths."""
+        found: Stats = []
+        for batch in _batches(map(encoded, paths)):
+            request = ttypes.FileStatManyRequest(paths=batch, no_follow=not follow_symlinks)
+            results = self._calls.read('file_stat_many', request).results or []
+            if len(results) != len(batch):
+                raise Internal('the node did not return one result for each path')
+            found += map(_stat_or_error, results, batch)
+        return found
+
+    def exists(self, path: Path, *, follow_symlinks: bool = True) -> bool:
+        return self._type(path, follow_symlinks) != 0
+
+    def is_dir(self, path: Path) -> bool:
+        return self._type(path, True) == stat.S_IFDIR
+
+    def is_file(self, path: Path) -> bool:
+        return self._type(path, True) == stat.S_IFREG
+
+    def is_symlink(self, path: Path) -> bool:
+        return self._type(path, False) == stat.S_IFLNK
+
+    def chmod(self, path: Path, mode: int, *, follow_symlinks: bool = True,
+              if_version: int | None = None) -> int:
+        return self._setattr(path, follow_symlinks, if_version, mode=mode)
+
+    def chown(self, path: Path, uid: int, gid: int, *, follow_symlinks: bool = True,
+              if_version: int | None = None) -> int:
+        """-1 leaves an id as it is."""
+        return self._setattr(path, follow_symlinks, if_version, uid=None if uid == -1 else uid,
+                             gid=None if gid == -1 else gid)
+
+    def utime(self, path: Path, times: tuple[float, float] | None = None, *,
+              ns: tuple[int, int] | None = None, follow_symlinks: bool = True,
+              if_version: int | None = None) -> int:
+        """Sets (atime, mtime), in seconds or as `ns`. The default is the current time."""
+        if times is not None and ns is not None:
+            raise InvalidArgument('give either times or ns, not both')
+        if times is not None:
+            ns = _nanos(times[0]), _nanos(times[1])
+        atime, mtime = (ttypes.FileTime(*divmod(each, NANOS))
+                        for each in ns or (time.time_ns(),) * 2)
+        return self._setattr(path, follow_symlinks, if_version, atime=atime, mtime=mtime)
+
+    def truncate(self, path: Path, length: int, *, if_version: int | None = None) -> int:
+        return self._setattr(path, True, if_version, size=length)
+
+    # --- directories ---
 
     def list(self, path: Path = '/', *, attributes: bool = False) -> Iterator[DirectoryEntry]:
         """The entries of a directory but '.' and '..', in no particular order, page by page: what
         is made or removed meanwhile may be in it or not. `attributes`: each with its stat."""
-        directory = self._walk(path, True)
-        if not directory.stat.is_dir():
-            raise NotDirectory(f'{_shown(path)} is not a directory')
-        return self._entries(directory.stat.ino, attributes)
+        request = ttypes.FileListRequest(path=encoded(path), attributes=attributes)
+        return self._entries(request, self._calls.read('file_list', request))
 
-    def get_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True) -> bytes:
-        """NoData when there is none."""
-        xattr_set.check_name(name)
-        return retried(lambda: self._try_get_xattr(path, name, follow_symlinks))
+    def listdir(self, path: Path = '/') -> Names:
+        return [entry.name for entry in self.list(path)]
 
-    def list_xattr(self, path: Path, *, follow_symlinks: bool = True) -> Names:
-        return retried(lambda: self._try_list_xattr(path, follow_symlinks))
-
-    def set_xattr(self, path: Path, name: str, value: Text, *, create: bool = False,
-                  replace: bool = False, follow_symlinks: bool = True) -> None:
-        """Names of user, trusted and security. `create`: Exists when there is one; `replace`:
-        NoData when there is none. TooBig over 64 KiB; NoSpace; NotPermitted for user xattrs of what
-        is neither file nor directory; ReadOnly."""
-        self._check_change(name)
-        raw = to_bytes(value, 'value')
-        if len(raw) > xattr_set.VALUE_BYTES_MAX:
-            raise TooBig(f"the xattr value is longer than {xattr_set.VALUE_BYTES_MAX} bytes")
-        if create and replace:
-            raise InvalidArgument('create cannot be combined with replace')
-
-        def change(node: Node, xattrs: XattrSet) -> None:
-            if name.startswith('user.') and not (node.stat.is_file() or node.stat.is_dir()):
-                raise NotPermitted('only files and directories can have user xattrs')
-            if create and xattrs.has(name):
-                raise Exists(f'{_shown(path)} already has xattr {name}')
-            if replace and not xattrs.has(name):
-                raise NoData(f'{_shown(path)} has no xattr {name}')
-            xattrs.set(name, raw)
-        self._change(lambda: self._try_change_xattrs(path, follow_symlinks, change, False))
-
-    def remove_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True) -> None:
-        """NoData when there is none; ReadOnly."""
-        self._check_change(name)
-
-        def change(_: Node, xattrs: XattrSet) -> None:
-            if not xattrs.remove(name):
-                raise NoData(f'{_shown(path)} has no xattr {name}')
-        self._change(lambda: self._try_change_xattrs(path, follow_symlinks, change, True))
-
-    # --- walking ---
-
-    def _walk(self, path: Path, follow_last: bool) -> Node:
-        names = _names(_path_bytes(path))
-        names.reverse()  # the next one is the last
-        root = self._by_ino(keys.ROOT_INO)
-        at, symlinks = root, 0
-        while names:
-            name = names.pop()
-            if not at.stat.is_dir():
-                raise NotDirectory(f'a component of {_shown(path)} is not a directory')
-            if name == b'.':
+    def walk(self, top: Path = '/', topdown: bool = True,
+             onerror: Callable[[Error], object] | None = None
+             ) -> Iterator[tuple[str, Names, Names]]:
+        """As os.walk, but all symbolic links are listed as files, as in pathlib. Without `onerror`,
+        a subdirectory that was removed meanwhile is skipped and any other error is raised."""
+        root = text(encoded(top))
+        pending: list[str | tuple[str, Names, Names]] = [root]
+        while pending:
+            path = pending.pop()
+            if not isinstance(path, str):
+                yield path
                 continue
-            if name == b'..':
-                at = self._by_ino(at.parent)
+            directories: Names = []
+            files: Names = []
+            try:
+                for entry in self.list(path):
+                    (directories if entry.type == stat.S_IFDIR else files).append(entry.name)
+            except Error as error:
+                if onerror is not None:
+                    onerror(error)
+                elif path == root or not isinstance(error, (NotFound, NotDirectory)):
+                    raise
                 continue
-            found = self._lookup(at.stat.ino, name)
-            if found is None:
-                raise NotFound(f'{_shown(path)} does not exist')
-            if not found.stat.is_symlink() or (not names and not follow_last):
-                at = found
+            if topdown:
+                yield path, directories, files
+            else:
+                pending.append((path, directories, files))
+            pending += (posixpath.join(path, name) for name in reversed(directories))
+
+    def mkdir(self, path: Path, mode: int = 0o755, parents: bool = False,
+              exist_ok: bool = False) -> None:
+        wanted = encoded(path)
+        if exist_ok and self.is_dir(wanted):
+            return
+        missing = []
+        parent = posixpath.dirname(wanted.rstrip(b'/'))
+        while parents and parent.strip(b'/') and not self.exists(parent):
+            missing.append(parent)
+            parent = posixpath.dirname(parent)
+        for each in reversed(missing):
+            if posixpath.basename(each) not in (b'.', b'..'):
+                self._mkdir(each, 0o755, True)
+        self._mkdir(wanted, mode, exist_ok)
+
+    def makedirs(self, path: Path, mode: int = 0o755, exist_ok: bool = False) -> None:
+        self.mkdir(path, mode, parents=True, exist_ok=exist_ok)
+
+    def rmdir(self, path: Path, *, if_version: int | None = None) -> None:
+        self._update('file_remove', ttypes.FileRemoveRequest, path, if_version, directory=True)
+
+    # --- names ---
+
+    def touch(self, path: Path, mode: int = 0o644, exist_ok: bool = True) -> None:
+        """Creates an empty file, or sets the times of an existing one to now."""
+        try:
+            self._calls.create(encoded(path), mode)
+        except Exists:
+            if not exist_ok:
+                raise
+            self.utime(path)
+
+    def unlink(self, path: Path, missing_ok: bool = False, *,
+               if_version: int | None = None) -> None:
+        """Removes anything but a directory."""
+        try:
+            self._update('file_remove', ttypes.FileRemoveRequest, path, if_version, directory=False)
+        except NotFound:
+            if not missing_ok:
+                raise
+
+    remove = unlink
+
+    def rename(self, src: Path, dst: Path, *, no_replace: bool = False,
+               if_version: int | None = None) -> int:
+        """Atomically replaces `dst`; with `no_replace` it raises Exists instead."""
+        return self._update('file_rename', ttypes.FileRenameRequest, src, if_version,
+                            new_path=encoded(dst), no_replace=no_replace)
+
+    replace = rename
+
+    def link(self, src: Path, dst: Path, *, if_version: int | None = None) -> int:
+        """Creates `dst` as a hard link to `src`."""
+        return self._update('file_link', ttypes.FileLinkRequest, src, if_version,
+                            new_path=encoded(dst))
+
+    def symlink(self, src: Path, dst: Path) -> None:
+        """Creates `dst` as a symbolic link that points to `src`."""
+        self._calls.update('file_symlink', ttypes.FileSymlinkRequest(
+            path=encoded(dst), symlink_target=encoded(src), owner=owner()))
+
+    def readlink(self, path: Path) -> str:
+        request = ttypes.FileReadlinkRequest(path=encoded(path))
+        return text(self._calls.read('file_readlink', request).symlink_target)
+
+    # --- content ---
+
+    def read_bytes(self, path: Path, offset: int = 0, length: int | None = None) -> bytes:
+        """Up to `length` bytes; None: to the end. All bytes are from one file, even if another one
+        takes its name meanwhile."""
+        name = encoded(path)
+        wanted = READ_BYTES_MAX if length is None else min(length, READ_BYTES_MAX)
+        for _ in range(_REREADS_MAX):
+            data, status = self._calls.read_range(name, offset, wanted)
+            if len(data) < wanted or len(data) == length:
+                return data
+            if status is None:
+                data, status = b'', self._calls.stat(name)
+            try:
+                with io.BufferedReader(VolumeFile(self._calls, name, 'r', status)) as file:
+                    file.seek(offset + len(data))
+                    return data + file.read(None if length is None else max(
+                        min(length, status.size - offset) - len(data), 0))
+            except Stale:
                 continue
-            symlinks += 1
-            if symlinks > SYMLINKS_MAX:
-                raise TooManyLinks(f'more than {SYMLINKS_MAX} symbolic links in {_shown(path)}')
-            target = found.stat.symlink_target.encode('utf-8', 'surrogateescape')
-            if target.startswith(b'/'):
-                at = root
-            names += reversed(_names(target))
-            if len(names) > PATH_BYTES_MAX:
-                raise NameTooLong('the path has too many components after following links')
-        return at
+        raise about_path(Stale('the file was replaced again and again during the read'), name)
 
-    def _lookup(self, directory: int, name: bytes) -> Node | None:
-        if len(name) > NAME_BYTES_MAX:
-            raise NameTooLong(f'a file name is longer than {NAME_BYTES_MAX} bytes')
-        key = keys.entry(directory, self._facts().hash_seed, name)
-        for _ in range(_ATTEMPTS_MAX):
-            record = self._keyspace.get_record(key)
-            if record is None:
-                return None
-            entry = decode_entry(record.value)
-            found = self._follow(directory, key, entry, record.version)
-            if found is not None:
-                return found
-            # What it refers to went after the entry was read: read that again.
-        raise Corrupt('a directory entry refers to a missing inode')
+    def read_text(self, path: Path, encoding: str = 'utf-8', errors: str = 'strict') -> str:
+        return self.read_bytes(path).decode(encoding, errors)
 
-    def _follow(self, directory: int, key: bytes, entry: Entry, version: int) -> Node | None:
-        if entry.inode is not None:
-            return inode_node(entry.inode, directory, version, key)
-        if entry.refers_to_directory():
-            return self._directories([entry.ino])[0]
-        return self._own_inodes([entry.ino])[0]
+    def write_bytes(self, path: Path, data: Buffer, *, if_version: int | None = None) -> int:
+        """Replaces the content, and creates the file if it is missing. Up to 512 KiB are replaced
+        atomically. Returns the number of bytes, as pathlib does."""
+        name, view = encoded(path), memoryview(data).cast('B')
+        status = write_or_create(self._calls, name, bytes(view[:WRITE_BYTES_MAX]), replace=True,
+                                 if_version=if_version)
+        if len(view) > WRITE_BYTES_MAX:
+            with VolumeFile(self._calls, name, 'r+', status) as file:
+                file.seek(WRITE_BYTES_MAX)
+                file.write(view[WRITE_BYTES_MAX:])
+        return len(view)
 
-    def _by_ino(self, directory: int) -> Node:
-        found = self._directories([directory])[0]
-        if found is None:
-            self._facts()  # says so when this is no volume at all
-            raise NotFound('the directory was removed')
-        return found
+    def write_text(self, path: Path, data: str, encoding: str = 'utf-8', errors: str = 'strict', *,
+                   if_version: int | None = None) -> int:
+        self.write_bytes(path, data.encode(encoding, errors), if_version=if_version)
+        return len(data)
 
-    def _facts(self) -> VolumeFacts:
-        if self._known is None:
-            raw = self._keyspace.get(keys.VOLUME)
-            if raw is None:
-                raise NotFound(f'the keyspace {self.name} is not formatted as a volume')
-            self._known = volume_facts(raw)
-        return self._known
+    def pwrite(self, path: Path, data: Buffer, offset: int, *,
+               if_version: int | None = None) -> int:
+        """Atomically writes at most 512 KiB into an existing file. Returns the new version."""
+        return _version(self._calls.write(encoded(path), bytes(data), offset=offset,
+                                          if_version=if_version))
 
-    # --- by number, each a batch of one read ---
+    def append(self, path: Path, data: Buffer, *, if_version: int | None = None) -> int:
+        """Atomically appends at most 512 KiB, and creates the file if it is missing. Returns the
+        new version."""
+        return _version(write_or_create(self._calls, encoded(path), bytes(data), append=True,
+                                        if_version=if_version))
 
-    def _directories(self, inos: Inos) -> Nodes:
-        wanted = [key for ino in inos for key in
-                  (keys.header(ino), *(keys.counter(ino, letter) for letter in keys.COUNTERS))]
-        records = self._multi_get(wanted)
-        size = 1 + len(keys.COUNTERS)
-        found: Nodes = []
-        for at, ino in enumerate(inos):
-            header, *counters = records[at * size:(at + 1) * size]
-            if header is None:
-                found.append(None)
-                continue
-            numbers = {letter: _counter(record) for letter, record
-                       in zip(keys.COUNTERS, counters) if record is not None}
-            found.append(directory_node(ino, header.value, header.version, numbers))
-        return found
-
-    def _own_inodes(self, inos: Inos) -> Nodes:
-        records = self._multi_get([keys.own_inode(ino) for ino in inos])
-        return [None if record is None else decode_inode(record.value, ino, record.version)
-                for ino, record in zip(inos, records)]
-
-    def _multi_get(self, wanted: Keys) -> Records:
-        if not wanted:
-            return []
-        return self._keyspace.multi_get_records(wanted)
-
-    # --- listing ---
-
-    def _entries(self, directory: int, attributes: bool) -> Iterator[DirectoryEntry]:
-        page: Page = []
-        for item in self._keyspace.scan(keys.entry_prefix(directory), page_size=_PAGE,
-                                        keep_damaged=True, one_place=True):
-            if entry := _entry_of(directory, item):
-                page.append(entry)
-            if len(page) == _PAGE:
-                yield from self._page(directory, page, attributes)
-                page = []
-        yield from self._page(directory, page, attributes)
-
-    def _page(self, directory: int, page: Page, attributes: bool
-              ) -> Iterator[DirectoryEntry]:
-        nodes: dict[int, Node | None] = {}
-        if attributes:
-            refs = [entry for _, entry, _ in page if entry.inode is None]
-            inos = [entry.ino for entry in refs if entry.refers_to_directory()]
-            nodes.update(zip(inos, self._directories(inos)))
-            inos = [entry.ino for entry in refs if not entry.refers_to_directory()]
-            nodes.update(zip(inos, self._own_inodes(inos)))
-        for name, entry, item in page:
-            node = nodes.get(entry.ino)
-            if attributes and entry.inode is not None:
-                node = inode_node(entry.inode, directory, item.version, item.key)
-            yield DirectoryEntry(text(name), entry.ino, entry.type, node.stat if node else None)
+    def open(self, path: Path, mode: str = 'r', buffering: int = -1, encoding: str | None = None,
+             errors: str | None = None, newline: str | None = None) -> IO[Any]:
+        """As the built-in open; text is UTF-8 by default. The file is addressed by its path, so it
+        raises NotFound or Stale once it has been renamed, removed or replaced."""
+        access = ''.join(sorted(mode.replace('b', '', 1).replace('t', '', 1), reverse=True))
+        if access.removesuffix('+') not in ('r', 'w', 'x', 'a') or {'b', 't'} <= set(mode):
+            raise InvalidArgument(f'invalid mode {mode!r}')
+        if buffering == 0 and 'b' not in mode:
+            raise InvalidArgument('a text file cannot be unbuffered')
+        file: Any = VolumeFile(self._calls, encoded(path), access)
+        if buffering != 0:
+            kind: Any = io.BufferedReader if access == 'r' else io.BufferedWriter
+            kind = io.BufferedRandom if '+' in access else kind
+            file = kind(file, buffering if buffering > 1 else WRITE_BYTES_MAX)
+        if 'b' not in mode:
+            file = io.TextIOWrapper(file, encoding or 'utf-8', errors, newline, buffering == 1)
+        opened: IO[Any] = file
+        return opened
 
     # --- xattrs ---
 
-    def _try_get_xattr(self, path: Path, name: str, follow: bool) -> bytes | None:
-        node = self._walk(path, follow)
-        if name in node.xattrs:
-            return node.xattrs[name]
-        if node.has_large_xattrs:
-            value = self._keyspace.get(xattr_set.large_key(node, name))
-            if value is not None:
-                return value
-            # It is beside the record, so it may have moved away, or grown, between the reads.
-            again = self._walk(path, follow)
-            if (again.version, again.home) != (node.version, node.home):
-                return None
-        raise NoData(f'{_shown(path)} has no xattr {name}')
+    def get_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True) -> bytes:
+        """NoData when there is none."""
+        request = ttypes.FileGetXattrRequest(path=encoded(path), name=encoded(name),
+                                             no_follow=not follow_symlinks)
+        return self._calls.read('file_get_xattr', request).value or b''
 
-    def _try_list_xattr(self, path: Path, follow: bool) -> Names | None:
-        node = self._walk(path, follow)
-        names = list(node.xattrs)
-        if not node.has_large_xattrs:
-            return names
-        large = xattr_set.large_names(self._keyspace, node)
-        return names + large if large else None  # none: they moved between the two reads
+    def list_xattr(self, path: Path, *, follow_symlinks: bool = True) -> Names:
+        request = ttypes.FileListXattrRequest(path=encoded(path), no_follow=not follow_symlinks)
+        return [text(name) for name in self._calls.read('file_list_xattr', request).names or []]
 
-    def _change(self, attempt: Callable[[], bool | None]) -> None:
-        if self._facts().names_writers:
-            self._writer.change(attempt)
-        else:
-            retried(attempt)
+    def set_xattr(self, path: Path, name: str, value: Text, *, create: bool = False,
+                  replace: bool = False, follow_symlinks: bool = True,
+                  if_version: int | None = None) -> int:
+        """Names of user, trusted and security. `create`: Exists when there is one; `replace`:
+        NoData when there is none. TooBig over 64 KiB; NoSpace; NotPermitted for user xattrs of what
+        is neither file nor directory; ReadOnly."""
+        _refuse_acl(name)
+        raw = to_bytes(value, 'value')
+        if len(raw) > _XATTR_BYTES_MAX:
+            raise TooBig(f'the xattr value is longer than {_XATTR_BYTES_MAX} bytes')
+        return self._update('file_set_xattr', ttypes.FileSetXattrRequest, path, if_version,
+                            name=encoded(name), value=raw, create=create, replace=replace,
+                            no_follow=not follow_symlinks)
 
-    def _try_change_xattrs(self, path: Path, follow: bool, change: XattrChange,
-                           frees_space: bool) -> bool | None:
-        """One transaction; None when it lost against another writer."""
-        node = self._walk(path, follow)
-        xattrs = XattrSet(self._keyspace, node)
-        change(node, xattrs)
-        transaction = Transaction().require_version(node.key, node.version)
-        if frees_space:
-            transaction.frees_space()
-        xattrs.store(transaction)
-        record = with_xattrs(node, xattrs.small, xattrs.has_large(), time.time_ns())
-        transaction.put(node.key, record)
-        return True if self._keyspace.transact(transaction) else None
+    def remove_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True,
+                     if_version: int | None = None) -> int:
+        """NoData when there is none; ReadOnly."""
+        _refuse_acl(name)
+        return self._update('file_remove_xattr', ttypes.FileRemoveXattrRequest, path, if_version,
+                            name=encoded(name), no_follow=not follow_symlinks)
 
-    def _check_change(self, name: str) -> None:
-        xattr_set.check_name(name)
-        if name in xattr_set.ACLS:
-            raise Unsupported('this client cannot change ACLs; use kvctl fs or a mount')
-        if not self._facts().writable:
-            raise ReadOnly('the volume has features that this version can read but not write')
+    getxattr = get_xattr
+    listxattr = list_xattr
+    setxattr = set_xattr
+    removexattr = remove_xattr
 
+    def _type(self, path: Path, follow_symlinks: bool) -> int:
+        try:
+            return stat.S_IFMT(self.stat(path, follow_symlinks=follow_symlinks).mode)
+        except (NotFound, NotDirectory, TooManyLinks):
+            return 0
 
-def _entry_of(directory: int, item: Item) -> tuple[bytes, Entry, Item] | None:
-    name = keys.entry_name(directory, item.key)
-    if not name or len(name) > NAME_BYTES_MAX or b'/' in name or b'\0' in name:
-        raise Corrupt('a directory entry has an invalid key')
-    try:
-        if item.damaged:
-            raise Corrupt('checksum mismatch')
-        return name, decode_entry(item.value), item
-    except Corrupt as error:
-        # One damaged record must not hide the rest of its directory.
-        _log.warning('directory %d: skipping entry %a: %s', directory, name, error.message)
-        return None
+    def _entries(self, request: Any, reply: Any) -> Iterator[DirectoryEntry]:
+        yield from map(entry_of, reply.entries or [])
+        while reply.cursor:
+            request.cursor = reply.cursor
+            reply = self._calls.read('file_list', request)
+            yield from map(entry_of, reply.entries or [])
 
+    def _mkdir(self, path: bytes, mode: int, exist_ok: bool) -> None:
+        try:
+            self._calls.update('file_mkdir',
+                               ttypes.FileCreateRequest(path=path, mode=mode, owner=owner()))
+        except Exists:
+            if not exist_ok or not self.is_dir(path):
+                raise
 
-def _counter(record: Record) -> int:
-    if len(record.value) != 8:
-        raise Corrupt("a directory's counter is not 8 bytes")
-    return decode_i64(record.value)
+    def _setattr(self, path: Path, follow_symlinks: bool, if_version: int | None,
+                 **attributes: Any) -> int:
+        return self._update('file_setattr', ttypes.FileSetattrRequest, path, if_version,
+                            no_follow=not follow_symlinks, **attributes)
+
+    def _update(self, method: str, kind: Any, path: Path, if_version: int | None,
+                **fields: Any) -> int:
+        request = kind(path=encoded(path), if_version=if_version, **fields)
+        return _version(self._calls.update(method, request))
 
 
-def _path_bytes(path: Path) -> bytes:
-    given = os.fspath(path)
-    raw = given.encode('utf-8', 'surrogateescape') if isinstance(given, str) else given
-    if len(raw) > PATH_BYTES_MAX:
-        raise NameTooLong(f'the path is longer than {PATH_BYTES_MAX} bytes')
-    if b'\0' in raw:
-        raise InvalidArgument('the path contains a NUL byte')
-    return raw
+def _version(status: Stat | None) -> int:
+    return 0 if status is None else status.version
 
 
-def _names(path: bytes) -> list[bytes]:
-    return [name for name in path.split(b'/') if name]
+def _nanos(seconds: float) -> int:
+    whole, fraction = divmod(seconds, 1)
+    return int(whole) * NANOS + int(fraction * NANOS)
 
 
-def _shown(path: Path) -> str:
-    given = os.fspath(path)
-    return ascii(given)
+def _refuse_acl(name: str) -> None:
+    if name in _ACLS:
+        raise Unsupported('this client cannot change ACLs; use kvctl fs or a mount')
+
+
+def _batches(paths: Iterable[bytes]) -> Iterator[Paths]:
+    batch: Paths = []
+    size = 0
+    for path in paths:
+        if batch and (len(batch) == constants.FILE_STAT_PATHS_MAX
+                      or size + len(path) > constants.FILE_STAT_PATH_BYTES_MAX):
+            yield batch
+            batch, size = [], 0
+        batch.append(path)
+        size += len(path)
+    if batch:
+        yield batch
+
+
+def _stat_or_error(result: Any, path: bytes) -> Stat | Error:
+    if result.error is None:
+        return stat_of(result.stat or ttypes.FileStat())
+    error = error_of(result.error.code, result.error.message)
+    error.errno = result.error.error_number
+    return about_path(error, path)

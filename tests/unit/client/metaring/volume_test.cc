@@ -120,6 +120,35 @@ TEST_F(VolumeTest, Renames) {
   EXPECT_EQ(CodeOf(volume_->Rename("d", "d/e")), ErrorCode::kInvalidArgument);
 }
 
+TEST_F(VolumeTest, ContentLinksAndConditions) {
+  ASSERT_TRUE(volume_->Create("f"));
+  const IfVersion created{volume_->StatVersion("f")->version};
+  const auto replaced = volume_->ReplaceContent("f", "hello", created);
+  ASSERT_TRUE(replaced);
+  EXPECT_EQ(CodeOf(volume_->Write("f", 0, "lost", created)), ErrorCode::kStale);
+  EXPECT_EQ(CodeOf(volume_->Remove("f", created)), ErrorCode::kStale);
+  ASSERT_TRUE(volume_->Write("f", 1, "a", {replaced->version}));
+  ASSERT_TRUE(volume_->Append("f", "!?"));
+  const auto cut = volume_->SetAttr("f", {.mode = 0600, .size = 6, .mtime = FileTime{3, 4}});
+  ASSERT_TRUE(cut);
+  ASSERT_TRUE(volume_->Symlink("s", "f"));
+  EXPECT_EQ(*volume_->ReadLink("s"), "f");
+  const auto read = volume_->Read("s", 0, 100);
+  ASSERT_TRUE(read);
+  EXPECT_EQ(read->data, "hallo!");
+  EXPECT_EQ(read->attributes.version, cut->version);
+  EXPECT_EQ(read->attributes.stat.mtime.nanos, 4);
+  ASSERT_TRUE(volume_->Link("f", "g"));
+  const auto many = volume_->StatMany({"g", "missing"});
+  ASSERT_TRUE(many);
+  EXPECT_EQ(many->front()->stat.nlink, 2U);
+  EXPECT_EQ(CodeOf(many->back()), ErrorCode::kNotFound);
+  const auto first = volume_->List("/", "", 2);
+  ASSERT_TRUE(first);
+  EXPECT_EQ(first->entries.size(), 2U);
+  EXPECT_EQ(volume_->List("/", first->cursor)->entries.size(), 1U);
+}
+
 TEST_F(VolumeTest, OpensVolumesOnly) {
   ASSERT_TRUE(node_.store().Create("ks", {}));
   EXPECT_EQ(CodeOf(Volume::Open(*client_, "ks")), ErrorCode::kNotFound);

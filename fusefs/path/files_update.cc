@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The updates of Files. Each resolves its paths and runs one operation of fusefs/ops on an
+// UpdateKv.
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "fusefs/ops/retry.h"
+#include "fusefs/path/files.h"
+
+namespace metaring::fusefs {
+namespace {
+
+// Whether the error says nothing about the request, so that a retry may succeed.
+bool IsTransient(ErrorCode code) {
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kBusy ||
+         code == ErrorCode::kDeadlineExceeded || code == ErrorCode::kCancelled ||
+         code == ErrorCode::kUnknownOutcome;
+}
+
+// The result of an update whose execution has failed with `error`.
+Result<Node> AfterFailure(UpdateKv& kv, Error error) {
+  if (kv.committed()) {
+    return Fail(ErrorCode::kUnknownOutcome, "the update may be incomplete: " + error.message);
+  }
+  if (IsTransient(error.code)) return Fail(std::move(error));
+  ASSIGN_OR_RETURN(const bool applied_before, kv.Close());
+  if (applied_before) return Node{};
+  return Fail(std::move(error));
+}
+
+Status CheckWrite(WriteMode mode, int64_t offset, size_t bytes) {
+  if (bytes > kWriteBytesMax) {
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format("data has {} bytes; one write is limited to {}", bytes, kWriteBytesMax));
+  }
+  if (mode != WriteMode::kAtOffset) return {};
+  if (offset < 0) return Fail(ErrorCode::kInvalidArgument, "offset must not be negative");
+  if (offset > kFileBytesMax - static_cast<int64_t>(bytes)) {
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
+  }
+  return {};
+}
+
+}  // namespace
+
+Status Files::CheckWritable() const {
+  if (!volume_.read_only) return {};
+  return Fail(ErrorCode::kReadOnly,
+              "the volume uses features of a newer version and is read-only for this one");
+}
+
+Result<Node> Files::Update(const UpdateOptions& options, bool frees, const Step& step) {
+  RETURN_IF_ERROR(CheckWritable());
+  UpdateKv kv(kv_, options);
+  const Context ctx = context().Over(kv);
+  Result<Node> node = Retry<Node>("update", [&]() -> Result<std::optional<Node>> {
+    Result<Node> attempt = step(ctx, kv);
+    if (attempt) return std::optional<Node>(*std::move(attempt));
+    const bool has_moved = attempt.error().code == ErrorCode::kStale && !kv.condition_failed();
+    if (has_moved && !kv.committed()) return kLost;
+    return Fail(std::move(attempt).error());
+  });
+  if (!node) {
+    node = AfterFailure(kv, node.error());
+  } else if (kv.committed() && node->inode.ino != Ino{}) {
+    node->version = kv.WrittenVersion(ctx, *node);
+  }
+  const bool is_unknown = !node && node.error().code == ErrorCode::kUnknownOutcome;
+  if (is_unknown) node.error().retry_settles = options.request_id.has_value();
+  if (frees && (node || is_unknown)) needs_sweep_ = true;
+  if (node && cleanup_ == Cleanup::kAfterEachUpdate) CleanUp();
+  return node;
+}
+
+Result<Node> Files::UpdateObject(std::string_view path, Follow follow, const UpdateOptions& options,
+                                 bool frees, const ObjectStep& step) {
+  return Update(options, frees, [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
+    ASSIGN_OR_RETURN(const Node node, resolver_.Resolve(ctx, path, follow));
+    RETURN_IF_ERROR(kv.Require(ctx, node));
+    InodeRef ref = node.ref();
+    ref.closed = true;  // if it loses this name first, the path is resolved again
+    return step(ctx, ref);
+  });
+}
+
+// --- attributes and content ----------------------------------------------------------------------
+
+Result<Node> Files::SetXattr(std::string_view path, SetXattrRequest request, Follow follow,
+                             const UpdateOptions& options) {
+  return UpdateObject(path, follow, options, false, [&](const Context& ctx, const InodeRef& ref) {
+    request.ref = ref;
+    return fusefs::SetXattr(ctx, request);
+  });
+}
+
+Result<Node> Files::RemoveXattr(std::string_view path, std::string_view name, Follow follow,
+                                const UpdateOptions& options) {
+  return UpdateObject(path, follow, options, false, [&](const Context& ctx, const InodeRef& ref) {
+    return fusefs::RemoveXattr(ctx, ref, name);
+  });
+}
+
+Result<Node> Files::SetAttr(std::string_view path, SetAttrRequest request, Follow follow,
+                            const UpdateOptions& options) {
+  if (request.mode && *request.mode > 07777) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "mode must contain only permission bits (at most 07777)");
+  }
+  for (const std::optional<Time>& time : {request.atime, request.mtime}) {
+    if (time && (time->nanos < 0 || time->nanos > 999'999'999)) {
+      return Fail(ErrorCode::kInvalidArgument, "nanoseconds must be 0 to 999999999");
+    }
+  }
+  const bool resizes = request.size.has_value();
+  const auto set = [&](const Context& ctx, const InodeRef& ref) {
+    request.ref = ref;
+    return fusefs::SetAttr(ctx, request);
+  };
+  Result<Node> node = UpdateObject(path, follow, options, resizes, set);
+  if (!node || node->version != 0 || !options.request_id || request.size.value_or(0) == 0) {
+    return node;
+  }
+  // This may be the repeat of a long truncation, of which only the first step is remembered.
+  const Result<Node> now = Stat(path, follow);
+  if (now ? now->inode.size <= *request.size : now.error().code == ErrorCode::kNotFound)
+    return node;
+  return Fail(ErrorCode::kUnknownOutcome,
+              "the file is longer than requested: it has grown again, or the truncation is "
+              "incomplete");
+}
+
+Result<Node> Files::Write(std::string_view path, WriteMode mode, int64_t offset, ByteView data,
+                          const UpdateOptions& options) {
+  RETURN_IF_ERROR(CheckWrite(mode, offset, data.size()));
+  WriteBackRequest request;
+  request.replace = mode == WriteMode::kReplace;
+  if (request.replace || (mode == WriteMode::kAtOffset && !data.empty())) {
+    const int64_t begin = request.replace ? 0 : offset;
+    request.ranges = RangesOf(begin, data, volume_.options.block_bytes);
+    request.size = begin + static_cast<int64_t>(data.size());
+  }
+  const auto write = [&](const Context& ctx, const InodeRef& ref) -> Result<Node> {
+    if (ref.directory) return Fail(ErrorCode::kIsDirectory, "is a directory");
+    request.ref = ref;
+    if (mode != WriteMode::kAppend) return WriteBack(ctx, request);
+    PendingAppend append;
+    append.data = data;
+    return Append(ctx, request, append);
+  };
+  return UpdateObject(path, Follow::kAll, options, request.replace, write);
+}
+
+// --- names ---------------------------------------------------------------------------------------
+
+Result<Node> Files::MakeAt(std::string_view path, MakeRequest request,
+                           const UpdateOptions& options) {
+  return Update(options, false, [&](const Context& ctx, UpdateKv& /*kv*/) -> Result<Node> {
+    ASSIGN_OR_RETURN(ParentAndName at, resolver_.ResolveParent(ctx, path));
+    request.parent = at.parent;
+    request.name = std::move(at.name);
+    return fusefs::Make(ctx, request);
+  });
+}
+
+Result<Node> Files::Make(std::string_view path, uint32_t mode, const Caller& caller,
+                         const UpdateOptions& options) {
+  MakeRequest request;
+  request.mode = mode;
+  request.caller = caller;
+  return MakeAt(path, std::move(request), options);
+}
+
+Result<Node> Files::Symlink(std::string_view path, std::string_view target, const Caller& caller,
+                            const UpdateOptions& options) {
+  MakeRequest request;
+  request.mode = S_IFLNK | 0777;
+  request.symlink_target = target;
+  request.caller = caller;
+  return MakeAt(path, std::move(request), options);
+}
+
+Result<Node> Files::Link(std::string_view path, std::string_view new_path,
+                         const UpdateOptions& options) {
+  const auto link = [&](const Context& ctx, const InodeRef& ref) -> Result<Node> {
+    ASSIGN_OR_RETURN(ParentAndName at, resolver_.ResolveParent(ctx, new_path));
+    LinkRequest request;
+    request.target = ref;
+    request.new_parent = at.parent;
+    request.new_name = std::move(at.name);
+    return fusefs::Link(ctx, request);
+  };
+  return UpdateObject(path, Follow::kNotLast, options, false, link);
+}
+
+Status Files::Remove(std::string_view path, Removable what, const UpdateOptions& options) {
+  const auto remove = [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
+    ASSIGN_OR_RETURN(const ParentAndName at, resolver_.ResolveParent(ctx, path));
+    ASSIGN_OR_RETURN(const Node node, Lookup(ctx, at.parent, at.name));
+    RETURN_IF_ERROR(kv.Require(ctx, node));
+    if (what == Removable::kAny ? node.inode.IsDirectory() : what == Removable::kDirectory) {
+      RETURN_IF_ERROR(Rmdir(ctx, at.parent, at.name));
+      return Node{};
+    }
+    UnlinkRequest request;
+    request.parent = at.parent;
+    request.name = at.name;
+    request.expected = node.inode.ino;
+    RETURN_IF_ERROR(Unlink(ctx, request));
+    return Node{};
+  };
+  RETURN_IF_ERROR(Update(options, what != Removable::kDirectory, remove));
+  return {};
+}
+
+Result<Node> Files::Rename(std::string_view from, std::string_view to, bool no_replace,
+                           const UpdateOptions& options) {
+  return Update(options, true, [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
+    ASSIGN_OR_RETURN(ParentAndName old_at, resolver_.ResolveParent(ctx, from));
+    ASSIGN_OR_RETURN(ParentAndName new_at, resolver_.ResolveParent(ctx, to));
+    if (options.if_version) {
+      ASSIGN_OR_RETURN(const Node node, Lookup(ctx, old_at.parent, old_at.name));
+      RETURN_IF_ERROR(kv.Require(ctx, node));
+    }
+    RenameRequest request;
+    request.old_parent = old_at.parent;
+    request.old_name = std::move(old_at.name);
+    request.new_parent = new_at.parent;
+    request.new_name = std::move(new_at.name);
+    request.no_replace = no_replace;
+    ASSIGN_OR_RETURN(Renamed renamed, fusefs::Rename(ctx, request));
+    return std::move(renamed.moved);
+  });
+}
+
+}  // namespace metaring::fusefs

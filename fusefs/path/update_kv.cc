@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/path/update_kv.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fusefs/meta/keys.h"
+#include "fusefs/ops/stored.h"
+#include "kvnode/base/random.h"
+
+namespace metaring::fusefs {
+namespace {
+
+// Every attempt has this many compares, so that the remembered index of a failed compare is valid
+// for any repeat. A rename has the most, fewer than 16.
+constexpr size_t kAttemptCompares = 24;
+constexpr uint64_t kAttemptsOfRequestMax = uint64_t{4} * kAttemptsMax;
+
+uint64_t MixBits(uint64_t state, uint64_t more) {
+  return Random(Random(state).Next() ^ more).Next();
+}
+
+Bytes RecordKeyOf(const Context& ctx, const Node& node) {
+  if (node.inode.IsDirectory()) return keys::Header(node.inode.ino);
+  return node.place.own() ? keys::OwnInode(node.inode.ino) : EntryKey(ctx, node.place);
+}
+
+// Its place differs between clients, which spreads the outcomes over all slots.
+Bytes AnchorKey(const client::RequestId& id) {
+  Bytes key = "/~/q";
+  AppendBase32Fixed(key, id.client);
+  key += '/';
+  AppendBase32Fixed(key, id.sequence);
+  return key;
+}
+
+}  // namespace
+
+uint64_t FileVersion(const Node& node) {
+  if (node.version == 0) return 0;
+  // Record versions are per slot, and start again in a restored volume.
+  uint64_t mixed = MixBits(node.inode.ino.value(), node.place.parent.value());
+  mixed = MixBits(mixed, node.version);
+  // A directory's change time also moves with its entries.
+  if (!node.inode.IsDirectory()) {
+    mixed = MixBits(mixed, static_cast<uint64_t>(NanosFromTime(node.inode.ctime)));
+  }
+  return std::max<uint64_t>(mixed >> 11, 1);
+}
+
+Error UpdateKv::ConditionFailed() {
+  condition_failed_ = true;
+  return {ErrorCode::kStale, "the file does not have the expected version; read it again"};
+}
+
+Status UpdateKv::Require(const Context& ctx, const Node& node) {
+  if (!options_.if_version) return {};
+  if (FileVersion(node) != *options_.if_version) return Fail(ConditionFailed());
+  expected_ = Expected{RecordKeyOf(ctx, node), node.version};
+  return {};
+}
+
+bool UpdateKv::MeetsCondition(const client::Transaction& transaction) const {
+  if (!expected_) return true;
+  const auto& compares = transaction.compares;
+  return std::any_of(compares.begin(), compares.end(), [this](const client::Compare& compare) {
+    return compare.kind == client::Compare::Kind::kVersion && compare.key == expected_->key &&
+           compare.version == expected_->version;
+  });
+}
+
+Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& transaction) {
+  if (transaction.then_ops.empty()) return PassingKv::Transact(transaction);
+  // Only a long truncation commits more than once. It continues only behind its own first step.
+  if (committed_ && !is_own_commit_) {
+    is_own_commit_ = !written_.empty() && VersionIfAsWritten(written_.back().key) != 0;
+    if (!is_own_commit_) {
+      return Fail(ErrorCode::kUnknownOutcome, "the truncation was begun and may be incomplete");
+    }
+  }
+  if (!committed_ && !MeetsCondition(transaction)) return Fail(ConditionFailed());
+  const bool needs_id = options_.request_id && !committed_;
+  auto reply = needs_id ? TransactOnce(transaction) : PassingKv::Transact(transaction);
+  if (!reply || !reply->succeeded) return reply;
+  committed_ = true;
+  is_own_commit_ = !needs_id;
+  written_.clear();
+  for (const client::Op& op : transaction.then_ops) {
+    if (op.kind == client::Op::Kind::kPut && keys::IsOfObject(op.key)) written_.push_back(op);
+  }
+  return reply;
+}
+
+Result<client::TransactReply> UpdateKv::TransactOnce(const client::Transaction& transaction) {
+  client::Transaction probe;
+  probe.compares = transaction.compares;
+  for (;;) {
+    ASSIGN_OR_RETURN(client::TransactReply reply, SendAttempt(transaction, /*closes=*/false));
+    if (reply.succeeded) return reply;
+    if (reply.failed_compare == 0) {
+      return Fail(ErrorCode::kConflict,
+                  "an earlier request with this request id failed and changed nothing; use a new "
+                  "request id");
+    }
+    ++attempt_;
+    // The failure may be that of an earlier execution, with other compares.
+    ASSIGN_OR_RETURN(reply, PassingKv::Transact(probe));
+    if (!reply.succeeded) return reply;
+  }
+}
+
+Result<client::TransactReply> UpdateKv::SendAttempt(client::Transaction transaction, bool closes) {
+  if (attempt_ >= kAttemptsOfRequestMax) {
+    // Nothing but closing is left, so that every execution ends with a definite outcome.
+    closes = true;
+    transaction = {};
+  }
+  if (transaction.compares.size() >= kAttemptCompares) {
+    return Fail(ErrorCode::kInternal, "the update has too many conditions for a request id");
+  }
+  client::RequestId id = *options_.request_id;
+  client::Compare anchor;
+  anchor.key = AnchorKey(id);
+  anchor.kind = closes ? client::Compare::Kind::kExists : client::Compare::Kind::kAbsent;
+  transaction.compares.insert(transaction.compares.begin(), anchor);
+  transaction.compares.resize(kAttemptCompares, anchor);
+  transaction.frees_space = transaction.frees_space || closes;
+  id.client = MixBits(id.client, attempt_) >> 1 | 1;
+  transaction.request_id = id;
+  return PassingKv::Transact(transaction);
+}
+
+Result<bool> UpdateKv::Close() {
+  if (!options_.request_id) return false;
+  for (;; ++attempt_) {
+    ASSIGN_OR_RETURN(const client::TransactReply reply, SendAttempt({}, /*closes=*/true));
+    if (reply.succeeded || reply.failed_compare == 0) return reply.succeeded;
+  }
+}
+
+uint64_t UpdateKv::VersionIfAsWritten(const Bytes& key) {
+  const auto put = std::find_if(written_.begin(), written_.end(),
+                                [&](const client::Op& op) { return op.key == key; });
+  if (put == written_.end()) return 0;
+  // The record has a change time in nanoseconds, so no other execution wrote the same bytes.
+  const auto record = Get(key);
+  return record && *record && (*record)->value == put->value ? (*record)->version : 0;
+}
+
+uint64_t UpdateKv::WrittenVersion(const Context& ctx, const Node& node) {
+  return VersionIfAsWritten(RecordKeyOf(ctx, node));
+}
+
+}  // namespace metaring::fusefs

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/node_files.h"
+
+#include <chrono>
+#include <utility>
+
+#include "fusefs/service/file_methods.h"
+#include "fusefs/service/open_volumes.h"
+#include "kvnode/server/api/front.h"
+
+namespace metaring::server {
+namespace {
+
+using fusefs::service::OpenVolumes;
+
+constexpr std::chrono::seconds kCloseVolumesMax{1};
+
+void AdaptForClient(Error& error) {
+  if (error.code == ErrorCode::kCancelled) {
+    error = Error{ErrorCode::kUnavailable, "the node is shutting down; use another node"};
+  }
+  // The leader of one key is no better place for the whole request.
+  if (error.code == ErrorCode::kUnavailable) error.ask.clear();
+}
+
+// A function on a fiber, with a deadline for its requests.
+class VolumesTask final : public fiber::Task {
+ public:
+  using TimePoint = std::chrono::steady_clock::time_point;
+
+  VolumesTask(std::function<void()> body, TimePoint end) : body_(std::move(body)), end_(end) {}
+  void Run() override {
+    body_();
+    ended_.Post();
+  }
+  TimePoint deadline() const override { return end_; }
+  void Join() { ended_.Wait(); }
+
+ private:
+  const std::function<void()> body_;
+  const TimePoint end_;
+  fiber::Baton ended_;
+};
+
+}  // namespace
+
+class NodeFiles::Core {
+ public:
+  Core(const Clock& clock, OpenKv open_kv) : open_kv_(std::move(open_kv)), volumes_(clock) {}
+
+  fiber::Pool& fibers() { return fibers_; }
+
+  template <Rpc kRpc, typename Reply, typename Request>
+  void Add(Front& front, rpc::Dispatcher& dispatcher,
+           Result<Reply> (*method)(fusefs::Files&, const Request&)) {
+    const auto serve = [this, method](const Exchange& exchange, Request& request) {
+      const auto files = Open(exchange);
+      Result<Reply> reply = files ? method(**files, request) : Result<Reply>(Fail(files.error()));
+      if (!reply) AdaptForClient(reply.error());
+      return reply;
+    };
+    front.Add<kRpc>(dispatcher, Runs::kOnFileFiber, serve);
+  }
+
+  void Start() {
+    fibers_.Start("files");
+    fibers_.Run(maintenance_);
+  }
+  void CloseVolumes() {
+    maintenance_.Cancel();
+    maintenance_.Join();
+    VolumesTask close([this] { volumes_.CloseAll(); },
+                      std::chrono::steady_clock::now() + kCloseVolumesMax);
+    fibers_.Run(close);
+    close.Join();
+  }
+  void Stop() {
+    fibers_.Stop();
+    volumes_.CloseAll();
+  }
+
+ private:
+  Result<std::shared_ptr<fusefs::Files>> Open(const Exchange& exchange) {
+    if (exchange.checkpoint) {
+      return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
+    }
+    const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
+    const bool updates = RowOf(exchange.rpc).grant == Access::kWrite;
+    return volumes_.Get(keyspace.id,
+                        updates ? OpenVolumes::Use::kUpdates : OpenVolumes::Use::kReads, [&] {
+                          auto kv = open_kv_(keyspace);
+                          if (!kv)
+                            kv.error().message.insert(0, "the file service is not available: ");
+                          return kv;
+                        });
+  }
+
+  const OpenKv open_kv_;
+  fiber::Pool fibers_;
+  OpenVolumes volumes_;
+  VolumesTask maintenance_{[this] { volumes_.MaintainUntilCancelled(); },
+                           VolumesTask::TimePoint::max()};
+};
+
+NodeFiles::NodeFiles(const Clock& clock, OpenKv open_kv)
+    : core_(std::make_unique<Core>(clock, std::move(open_kv))) {}
+
+NodeFiles::~NodeFiles() = default;
+
+fiber::Pool& NodeFiles::fibers() {
+  return core_->fibers();
+}
+
+void NodeFiles::AddMethods(Front& front, rpc::Dispatcher& dispatcher) {
+  namespace service = fusefs::service;
+  core_->Add<Rpc::kFileStat>(front, dispatcher, service::Stat);
+  core_->Add<Rpc::kFileStatMany>(front, dispatcher, service::StatMany);
+  core_->Add<Rpc::kFileList>(front, dispatcher, service::List);
+  core_->Add<Rpc::kFileRead>(front, dispatcher, service::Read);
+  core_->Add<Rpc::kFileReadlink>(front, dispatcher, service::Readlink);
+  core_->Add<Rpc::kFileGetXattr>(front, dispatcher, service::GetXattr);
+  core_->Add<Rpc::kFileListXattr>(front, dispatcher, service::ListXattr);
+  core_->Add<Rpc::kFileMkdir>(front, dispatcher, service::Mkdir);
+  core_->Add<Rpc::kFileCreate>(front, dispatcher, service::Create);
+  core_->Add<Rpc::kFileSymlink>(front, dispatcher, service::Symlink);
+  core_->Add<Rpc::kFileWrite>(front, dispatcher, service::Write);
+  core_->Add<Rpc::kFileSetattr>(front, dispatcher, service::Setattr);
+  core_->Add<Rpc::kFileSetXattr>(front, dispatcher, service::SetXattr);
+  core_->Add<Rpc::kFileRemoveXattr>(front, dispatcher, service::RemoveXattr);
+  core_->Add<Rpc::kFileLink>(front, dispatcher, service::Link);
+  core_->Add<Rpc::kFileRename>(front, dispatcher, service::Rename);
+  core_->Add<Rpc::kFileRemove>(front, dispatcher, service::Remove);
+}
+
+void NodeFiles::Start() {
+  core_->Start();
+}
+
+void NodeFiles::CloseVolumes() {
+  core_->CloseVolumes();
+}
+
+void NodeFiles::Stop() {
+  core_->Stop();
+}
+
+}  // namespace metaring::server

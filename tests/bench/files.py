@@ -1,0 +1,111 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The file service from Python on three nodes: a deep stat, and the memory of a long listing.
+
+A stat of a path eight levels deep alternates with a get; the target is at most twice the get. The
+listing's memory is the growth of the anonymous RSS after its first tenth, which must stay flat.
+"""
+
+import argparse
+import concurrent.futures
+import pathlib
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+import sides
+
+DEPTH = 8
+MEGABYTE = 1_000_000
+
+
+def heap_bytes(pid: str) -> int:
+    status = pathlib.Path(f"/proc/{pid}/status").read_text()
+    return int(status.partition("RssAnon:")[2].split()[0]) << 10
+
+
+def micros(action: Callable[[str], object], argument: str) -> float:
+    began = time.perf_counter()
+    action(argument)
+    return (time.perf_counter() - began) * 1e6
+
+
+def file_requests(clients: list[Any]) -> int:
+    return sum(count for client in clients for name, count in client.stats().items()
+               if name.startswith('metaring_requests_total{method="file_'))
+
+
+def measure_stat(client: Any, nodes: list[Any], rounds: int) -> None:
+    volume, records = client.volume("files"), client.keyspace("records")
+    # Several trees and keys, so that all leaders take part.
+    paths = [f"/tree{number}" + "/d" * (DEPTH - 2) + "/f" for number in range(12)]
+    for path in paths:
+        volume.makedirs(path.rpartition("/")[0])
+        volume.touch(path)
+        records.put(path, b"x" * 64)
+    before = file_requests(nodes)
+    pairs = [(micros(records.get, path), micros(volume.stat, path)) for path in paths * rounds]
+    requests = (file_requests(nodes) - before) / len(pairs)
+    get, stat = (statistics.median(column) for column in zip(*pairs))
+    print(f"get {get:.0f} us; stat {DEPTH} levels deep {stat:.0f} us; ratio {stat / get:.2f} "
+          f"(target 2); {requests:.2f} requests per stat (target 1)", flush=True)
+
+
+def fill(setup: sides.Setup, config: pathlib.Path, entries: int) -> None:
+    """Through a mount, which creates files faster than one Python client."""
+    mountpoint = config.parent / "mount"
+    command = [setup.binary("fusefs"), "-f", "-o", f"config={config}", "/files"]
+    with sides.mounted(command, mountpoint):
+        (mountpoint / "many").mkdir()
+
+        def create(first: int) -> None:
+            for number in range(first, entries, 16):
+                (mountpoint / f"many/file-{number}").touch(exist_ok=False)
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(create, range(16)))
+
+
+def measure_listing(client: Any, pids: list[str], entries: int) -> None:
+    began, count = time.monotonic(), 0
+    first: dict[str, int] = {}
+    growth = dict.fromkeys(["self", *pids], 0)
+    for count, _ in enumerate(client.volume("files").list("/many", attributes=True), 1):
+        if count % 1000 == 0 and count >= entries // 10:
+            for pid in growth:
+                heap = heap_bytes(pid)
+                growth[pid] = max(growth[pid], heap - first.setdefault(pid, heap))
+    if count != entries:
+        raise sides.BenchError(f"listed {count} of {entries} entries")
+    own = growth.pop("self")
+    print(f"listed {count:,} entries with attributes in {time.monotonic() - began:.1f} s; heap "
+          f"growth: client {own / MEGABYTE:.1f} MB, nodes {max(growth.values()) / MEGABYTE:.1f} MB")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--entries", type=int, default=1_000_000, help="(default: %(default)s)")
+    parser.add_argument("--stats", type=int, default=500,
+                        help="stats of each of 12 paths (default: %(default)s)")
+    sides.add_setup_arguments(parser)
+    args = parser.parse_args()
+    setup = sides.setup_from(args)
+    sys.path.insert(0, str(pathlib.Path(setup.binary("kvctl")).parents[1] / "python"))
+    import metaring
+    with sides.dev_cluster(setup, 3) as config, metaring.Client(config=config) as client:
+        for command in (["volume", "create", "files"], ["keyspace", "create", "records"],
+                        ["cluster", "wait"]):
+            subprocess.run([setup.binary("kvctl"), "--config", config, *command], check=True,
+                           capture_output=True)
+        nodes = [metaring.Client(node.address, config=config)
+                 for node in client.cluster_map().nodes]
+        measure_stat(client, nodes, args.stats)
+        fill(setup, config, args.entries)
+        pids = [path.read_text().strip() for path in config.parent.glob("node-*/pid")]
+        measure_listing(client, pids, args.entries)
+
+
+if __name__ == "__main__":
+    sides.run_main(main)
