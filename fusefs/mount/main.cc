@@ -202,6 +202,7 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   BlockEndingSignals();
   const SystemClock clock;
   ASSIGN_OR_RETURN(const OpenedVolume opened, OpenVolume(line.source, line.options, clock));
+  if (opened.cluster) opened.cluster->nodes().NoteMountOn(line.mountpoint);
   if (opened.created) {
     // Not a log line: a mistyped name must be noticed whatever log_file and log_level say.
     fmt::print(stderr, "fusefs: volume '{}' did not exist; created it empty ({})\n",

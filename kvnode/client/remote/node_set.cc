@@ -2,7 +2,6 @@
 #include "kvnode/client/remote/node_set.h"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <limits>
@@ -11,6 +10,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/client/remote/certificate_files.h"
 #include "kvnode/client/wire/methods.h"
 #include "kvnode/client/wire/wire.h"
 #include "kvnode/placement/cluster_version.h"
@@ -29,21 +29,6 @@ constexpr std::chrono::seconds kAttemptMin{2};
 uint64_t RandomSeed() {
   std::random_device device;
   return uint64_t{device()} << 32 | device();
-}
-
-// Changes when one of the files is replaced or rewritten.
-std::string StampOf(const std::optional<rpc::TlsOptions>& tls) {
-  std::string stamp;
-  if (!tls) return stamp;
-  for (const std::string* const path :
-       {&tls->ca_file, &tls->certificate_file, &tls->key_file, &tls->crl_file}) {
-    struct stat file {};
-    // A pipe can be read only once.
-    if (::stat(path->c_str(), &file) != 0 || !S_ISREG(file.st_mode)) continue;
-    stamp += fmt::format("{} {} {}.{};", file.st_ino, file.st_size, file.st_ctim.tv_sec,
-                         file.st_ctim.tv_nsec);
-  }
-  return stamp;
 }
 
 // What a refused greeting means for the calls that wait for it: they were not sent, so it is never
@@ -90,10 +75,12 @@ Result<std::unique_ptr<NodeSet>> NodeSet::Open(NodeSetOptions options) {
   }
   auto nodes = std::unique_ptr<NodeSet>(new NodeSet(std::move(options)));
   nodes->threads_.Start("metaring-io", nodes->options_.io_threads);
-  std::string stamp = StampOf(nodes->options_.tls);
+  std::optional<rpc::TlsOptions> renewable = RenewableFiles(nodes->options_.tls);
+  std::string stamp = renewable ? StampOfFiles(*renewable) : "";
   ASSIGN_OR_RETURN(auto certificates, nodes->LoadCertificates());
   {
     const MutexLock lock(nodes->mutex_);
+    nodes->renewable_ = std::move(renewable);
     nodes->certificates_stamp_ = std::move(stamp);
     nodes->certificates_ = std::move(certificates);
   }
@@ -138,12 +125,18 @@ Status NodeSet::ReloadCertificates() {
   return {};
 }
 
+void NodeSet::NoteMountOn(const std::string& directory) {
+  const MutexLock lock(mutex_);
+  if (renewable_ && AnyFileIsBelow(*renewable_, directory)) renewable_.reset();
+}
+
 // Costs a few stat calls, and only while a node has no connection. Files that do not load, perhaps
 // because only some are renewed yet, are tried again after their next change.
 void NodeSet::RenewCertificates(Node& node) {
-  if (std::string stamp = StampOf(options_.tls); stamp != certificates_stamp_) {
+  if (!renewable_) return;
+  if (std::string stamp = StampOfFiles(*renewable_); stamp != certificates_stamp_) {
     certificates_stamp_ = std::move(stamp);
-    if (auto loaded = LoadCertificates()) {
+    if (auto loaded = rpc::TlsContext::ForClient(*renewable_)) {
       certificates_ = *std::move(loaded);
       LogInfo("client", "loaded the renewed certificates");
     } else {

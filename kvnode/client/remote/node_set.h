@@ -166,6 +166,9 @@ class NodeSet {
   // Loads the certificates anew, for connections to come; the old ones go with their last call. On
   // error nothing changes. Files that were replaced are also loaded before each new connection.
   Status ReloadCertificates();
+  // Call it before mounting a filesystem that needs this client on `directory`, a canonical path.
+  // If that hides the certificate files, they are never looked at again, which would deadlock.
+  void NoteMountOn(const std::string& directory);
 
   // What was last said; absent before the first connection.
   std::optional<NodeHello> hello() const;
@@ -223,6 +226,8 @@ class NodeSet {
   mutable Mutex mutex_;
   bool closed_ GUARDED_BY(mutex_) = false;
   std::shared_ptr<const rpc::TlsContext> certificates_ GUARDED_BY(mutex_);
+  // The files to watch, by absolute paths. Nothing: there are none, or they cannot be read again.
+  std::optional<rpc::TlsOptions> renewable_ GUARDED_BY(mutex_);
   std::string certificates_stamp_ GUARDED_BY(mutex_);  // of the files when they were last loaded
   Nodes nodes_ GUARDED_BY(mutex_);                     // never empty
   size_t next_number_ GUARDED_BY(mutex_) = 0;
