@@ -73,6 +73,7 @@ class Faults(ClusterTest):
             node.kill()
         wait_until(lambda: self.cluster.status(self.nodes[0])[LEADERS] == 0, 'it leads nothing')
         with self.nodes[0].connect() as one:
+            one.call('hello', {})  # so that it does not forward, and retry until the deadline
             for key in keys:
                 for method, more in (('put', {3: 'x'}), ('get', {})):
                     with self.assertRaises(Refused) as raised:

@@ -51,6 +51,7 @@ class Flood(ClusterTest):
         """Every node gets each batch of (method, request) at once, on a connection of its own."""
         def pipeline(node, batch):
             with node.connect() as connection:
+                connection.call('hello', {})  # a forwarding node would retry after BUSY
                 connection.send(batch[1])
                 results = (connection.receive()[2] for _ in range(batch[0]))
                 return [result[1][1] if 1 in result else DONE for result in results]

@@ -109,8 +109,9 @@ Status Front::AcceptCaller(Exchange& exchange, const wire::Caller& caller) {
 }
 
 bool Front::Forward(Exchange& exchange, const Error* local) {
-  if (exchange.forwardable == nullptr || !exchange.forwardable->IsDue(exchange, local))
+  if (exchange.forwardable == nullptr || !exchange.forwardable->IsDue(exchange, local)) {
     return false;
+  }
   const std::unique_ptr<Forwardable> request = std::move(exchange.forwardable);
   parts_.counters.AddForwarded();
   request->Send(*this, std::move(exchange), local);

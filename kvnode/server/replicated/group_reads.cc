@@ -26,6 +26,7 @@ using strong::ReadTicket;
 // Clients try few nodes beyond those, and do not fetch a newer map unless they are sent elsewhere.
 std::string GroupReads::GuessHolder(const cluster::MapView& view, GroupId group) const {
   if (group == cluster::kMapGroup) return "";
+  if (strong::SlotOf(group).value() >= view.ring().ring_size()) return "";  // a request named it
   Random random(guesses_++);
   std::vector<NodeId> nodes = cluster::TargetOf(view, group);
   if (std::ranges::count(nodes, parts_.self) > 0) {

@@ -210,6 +210,11 @@ Result<ScanPage> ReplicatedKv::Scan(const ScanRequest& request,
   RETURN_IF_ERROR(state::Validate(request));
   std::vector<SlotId> in;
   if (slots) {
+    const auto view = parts_.map.Get();
+    if (view != nullptr && !slots->empty() && slots->back().value() >= view->ring().ring_size()) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("slots: must be less than {}", view->ring().ring_size()));
+    }
     in = *slots;
   } else {
     ASSIGN_OR_RETURN(in, AllSlots());

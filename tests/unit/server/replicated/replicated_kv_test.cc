@@ -94,6 +94,13 @@ TEST_F(ReplicatedKvTest, AScanOfSomeSlotsHasTheirKeysAlone) {
   EXPECT_TRUE(kv.Scan({}, std::vector<SlotId>(), ReadMode::kReadIndex)->items.empty());
 }
 
+TEST_F(ReplicatedKvTest, AScanOfASlotOutsideTheRingIsRefused) {
+  const std::vector<SlotId> slots{SlotId(1), SlotId(kRingSize)};
+  const auto page = Of(Placement::kKey).Scan({}, slots, ReadMode::kReadIndex);
+  ASSERT_FALSE(page);
+  EXPECT_EQ(page.error().code, ErrorCode::kInvalidArgument);
+}
+
 TEST_F(ReplicatedKvTest, ATransactionHasItsKeysAnywhere) {
   const ReplicatedKv by_key = Of(Placement::kKey);
   const auto several = by_key.Transact(PutsOf({"a", "b", "c", "d"}));
