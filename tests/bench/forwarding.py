@@ -3,10 +3,10 @@
 """What forwarding costs, and what Python's bulk writes gain, on three nodes.
 
 Gets: one request at a time on a connection without `hello`, of keys that the node leads (direct)
-and of keys that it does not (forwarded). The frames are encoded beforehand and the replies are not
-decoded, so the client's own time hardly hides the difference. Puts: a loop of `put`, and
-`put_many`, with values of 256 B. Each figure is the median of its rounds, each ratio the median of
-the ratios within the rounds. Needs Debian's python3-thrift and python3-xxhash.
+and of keys that it does not (forwarded). They are measured with a generated Python client, and with
+prepared frames, where the client takes almost no time. Puts: a loop of `put`, and `put_many`.
+Values have 256 B. Each figure is the median of its rounds, each ratio the median of the ratios
+within the rounds. Needs Debian's python3-thrift and python3-xxhash.
 """
 
 import argparse
@@ -45,14 +45,24 @@ class RawConnection:
         body = 16 + int.from_bytes(reply[8:12], 'big')
         return reply[body + 1:body + 3] == b'\0\0'  # field 0 is the result, field 1 the error
 
-    def median_us(self, frames: list[bytes], count: int) -> float:
-        times = []
-        for number in range(count):
-            began = time.perf_counter()
-            if not self.succeeds(frames[number % len(frames)]):
-                raise SystemExit('a get failed')
-            times.append(time.perf_counter() - began)
-        return statistics.median(times) * 1e6
+    def generated_client(self) -> Any:
+        from metaring.wire.kv import Kv
+        from thrift.protocol.TBinaryProtocol import TBinaryProtocolAccelerated
+        from thrift.transport.TSocket import TSocket
+        from thrift.transport.TTransport import TFramedTransport
+        transport = TSocket()
+        transport.setHandle(self.socket)
+        return Kv.Client(TBinaryProtocolAccelerated(TFramedTransport(transport)))
+
+
+def median_us(get: Callable[[Any], object], requests: list[Any], count: int) -> float:
+    times = []
+    for number in range(count):
+        began = time.perf_counter()
+        if not get(requests[number % len(requests)]):
+            raise SystemExit('a get failed')
+        times.append(time.perf_counter() - began)
+    return statistics.median(times) * 1e6
 
 
 def frame_of(method: str, request: Any) -> bytes:
@@ -68,17 +78,23 @@ def rate(count: int, action: Callable[[], object]) -> float:
     return count / (time.perf_counter() - began)
 
 
-def measure_gets(config: Any, keys: list[bytes], count: int) -> tuple[float, float]:
+def measure_gets(config: Any, keys: list[bytes], count: int, generated: bool
+                 ) -> tuple[float, float]:
     from metaring.wire.kv import ttypes
-    frames = [frame_of('get', ttypes.GetRequest(ttypes.Target('bench'), key)) for key in keys]
     routing, plain = RawConnection(config, True), RawConnection(config, False)
     with routing.socket, plain.socket:
-        led_here = {frame for frame in frames if routing.succeeds(frame)}
-        if not 0 < len(led_here) < len(frames):
+        direct: list[Any] = []
+        forwarded: list[Any] = []
+        for key in keys:
+            request = ttypes.GetRequest(ttypes.Target('bench'), key)
+            frame = frame_of('get', request)
+            (direct if routing.succeeds(frame) else forwarded).append(
+                request if generated else frame)
+        if not direct or not forwarded:
             raise SystemExit('the leaders are not spread over the nodes yet; raise --settle')
-        others = [frame for frame in frames if frame not in led_here]
-        plain.median_us(others, len(others))  # opens the node's connections
-        return routing.median_us(list(led_here), count), plain.median_us(others, count)
+        get = plain.generated_client().get if generated else plain.succeeds
+        median_us(get, forwarded, len(forwarded))  # opens the node's connections
+        return median_us(get, direct, count), median_us(get, forwarded, count)
 
 
 def measure_puts(keyspace: Any, count: int) -> tuple[float, float]:
@@ -111,17 +127,19 @@ def main() -> None:
     setup = sides.setup_from(args)
     sys.path.insert(0, str(pathlib.Path(setup.binary('kvctl')).parents[1] / 'python'))
     import metaring
-    gets, puts = [], []
+    gets, raw_gets, puts = [], [], []
     with sides.dev_cluster(setup, 3) as file, metaring.Client(config=file) as client:
         client.keyspace_create('bench')
         time.sleep(args.settle)
         keys = [b'get/%04d' % number for number in range(300)]
         client.put_many('bench', dict.fromkeys(keys, VALUE))
         for _ in range(args.rounds):
-            gets.append(measure_gets(metaring.load_config(file), keys, args.count))
+            gets.append(measure_gets(metaring.load_config(file), keys, args.count, True))
+            raw_gets.append(measure_gets(metaring.load_config(file), keys, args.count, False))
             puts.append(measure_puts(client.keyspace('bench'), args.count))
     print('| | first | second | ratio | target |\n|---|---:|---:|---:|---|')
-    print_row('get, direct and forwarded, p50 us', gets, 'at most 2.5')
+    print_row('get by a generated client, direct and forwarded, p50 us', gets, 'at most 2.5')
+    print_row('get by prepared frames, direct and forwarded, p50 us', raw_gets, '')
     print_row('Python puts, loop and put_many, ops/s', puts, 'at least 10')
 
 

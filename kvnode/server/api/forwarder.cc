@@ -64,7 +64,7 @@ class ForwardableRequest final : public Forwardable {
     return local->code == ErrorCode::kUnavailable && (kHasTarget || !local->ask.empty());
   }
 
-  void Send(Front& front, Exchange&& exchange, const Error* local) override {
+  void Send(Front& front, Exchange&& exchange, [[maybe_unused]] const Error* local) override {
     const Result<client::RemoteCluster*> remote = forwarder_.cluster_.Remote();
     if (!remote) return front.Refuse(exchange, remote.error());
     if (const Status entered = forwarder_.Enter(kIsSplit); !entered) {
