@@ -68,6 +68,12 @@ EventualPlan PlanEventual(const MapView& view, const std::vector<PeerState>& nod
   return plan;
 }
 
+bool IsEventualPending(const placement::ClusterMap& map, const EventualReport& report) {
+  if (map.eventual.current.replicas.empty()) return false;
+  return report.map_epoch != map.epoch || report.moving > 0 ||
+         (map.eventual.next && !report.copied);
+}
+
 bool HoldsEventualData(const placement::ClusterMap& map, const PeerState& node) {
   if (map.eventual.current.replicas.empty()) return false;
   if (placement::IsInEventualLayout(map, node.node)) return true;

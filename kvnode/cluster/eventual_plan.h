@@ -22,6 +22,9 @@ struct EventualPlan {
 // unless a quorum write could be on such nodes alone. Any other node that is down delays the move.
 EventualPlan PlanEventual(const MapView& view, const std::vector<PeerState>& nodes);
 
+// Whether the map's leader waits for a node's report to change.
+bool IsEventualPending(const placement::ClusterMap& map, const EventualReport& report);
+
 // Whether removing the node could lose eventual data that it can still deliver. A dead node is not
 // waited for once other nodes have its slots.
 bool HoldsEventualData(const placement::ClusterMap& map, const PeerState& node);

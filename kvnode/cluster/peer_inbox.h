@@ -76,6 +76,13 @@ class PeerInbox {
     return Admit(peer, envelope);
   }
 
+  // The same for the packets of eventual keyspaces. They also count as a sign of life.
+  Status AdmitAndNote(const rpc::Identity& peer, const Envelope& envelope) {
+    RETURN_IF_ERROR(Admit(peer, envelope));
+    parts_.presence.Heard(envelope.from, parts_.clock.MonotonicNanos(), envelope.map_epoch);
+    return {};
+  }
+
   PeerInboxCounters counters() const;
 
  private:

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <chrono>
+#include <nlohmann/json.hpp>
 #include <string>
 
 #include "kvnode/base/bytes.h"
@@ -31,6 +32,17 @@ std::vector<Finding> EventualFindings(const NodeFacts& facts) {
                std::chrono::duration_cast<std::chrono::minutes>(age).count(), status.hints),
            "start or remove the nodes that are down; a repair names the nodes that do not answer",
            "kvctl repair KEYSPACE"}};
+}
+
+nlohmann::json EventualJson(const client::EventualStatus& status) {
+  nlohmann::json to = {{"hints", status.hints},
+                       {"hint_bytes", status.hint_bytes},
+                       {"agreed_at_ms", nullptr},
+                       {"incoming", status.incoming},
+                       {"outgoing", status.outgoing}};
+  if (status.agreed_at) to["agreed_at_ms"] = status.agreed_at->count();
+  if (!status.failure.empty()) to["failure"] = status.failure;
+  return to;
 }
 
 }  // namespace metaring::findings

@@ -13,6 +13,9 @@ namespace metaring::findings {
 
 std::vector<Finding> EventualFindings(const NodeFacts& facts);
 
+// As `kvctl status` and /status.json show it.
+nlohmann::json EventualJson(const client::EventualStatus& status);
+
 }  // namespace metaring::findings
 
 #endif  // METARING_KVNODE_FINDINGS_EVENTUAL_FINDINGS_H_

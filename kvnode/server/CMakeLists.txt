@@ -28,6 +28,9 @@ metaring_library(metaring_server
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
           api/lifecycle_service.cc api/lease_service.cc
           api/cluster_client.cc api/data_check.cc api/forwarded_scan.cc api/forwarder.cc
+          eventual/eventual_files.cc eventual/eventual_links.cc eventual/eventual_metrics.cc
+          eventual/eventual_node.cc api/eventual_service.cc eventual/eventual_summary.cc
+          eventual/log_threads.cc
           config/config.cc config/config_table.cc
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc
           member/member_tend.cc member/membership.cc member/node_identity.cc member/peer_finder.cc
@@ -38,6 +41,7 @@ metaring_library(metaring_server
           status/node_metrics.cc status/operators.cc status/status_findings.cc
           status/keyspace_list.cc status/status_page.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
+       metaring_eventual
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
        metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD
        metaring_wire_files metaring_fs_service)

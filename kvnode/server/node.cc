@@ -162,6 +162,10 @@ void Node::AddMethods() {
   front_ = std::make_unique<Front>(Front::Parts{grants_, keyspaces_, counters_, fibers_,
                                                 node_fibers_, reads_, admins_, clock_, readiness_,
                                                 &files_.fibers(), &forwarder_});
+  front_->SetEventual([this] {
+    const Member* const member = membership_.Get();
+    return member == nullptr ? nullptr : &member->eventual();
+  });
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);

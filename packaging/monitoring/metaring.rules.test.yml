@@ -296,6 +296,26 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'metaring_eventual_agreed_timestamp_seconds{job="metaring", instance="a"}'
+        values: "60x90"
+      - series: 'metaring_eventual_agreed_timestamp_seconds{job="metaring", instance="b"}'
+        values: "0+60x90"
+      - series: 'metaring_eventual_failed{job="metaring", instance="a"}'
+        values: "1x10"
+    alert_rule_test:
+      - alertname: MetaringEventualReplicasDiffer
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: ticket}
+            exp_annotations: {summary: "a has not agreed with all of its eventual replicas for about an hour"}
+      - alertname: MetaringEventualStoreFailed
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, severity: page}
+            exp_annotations: {summary: "a cannot open the files of its eventual keyspaces"}
+
+  - interval: 1m
+    input_series:
       - series: 'metaring_cluster_maintenance{job="metaring", instance="a"}'
         values: "1x800"
     alert_rule_test:

@@ -47,6 +47,20 @@ groups:
         annotations:
           summary: "nodes are down and their replicas cannot be rebuilt automatically"
 
+      - alert: MetaringEventualReplicasDiffer
+        expr: time() - metaring_eventual_agreed_timestamp_seconds > 600
+        for: 50m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has not agreed with all of its eventual replicas for about an hour"
+
+      - alert: MetaringEventualStoreFailed
+        expr: metaring_eventual_failed == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open the files of its eventual keyspaces"
+
       - alert: MetaringMaintenanceLeftOn
         expr: max by (job) (metaring_cluster_maintenance) == 1
         for: 12h

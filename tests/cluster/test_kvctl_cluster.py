@@ -153,7 +153,7 @@ class Data(KvctlNodeTest):
                                  'unfinished': False})
         self.kvctl('keyspace', 'create', 'ks', status=1)
         self.kvctl('keyspace', 'create', 'other', '--mode', 'eventual', '--replicas', '9',
-                   status=1)
+                   status=2)
         self.assertIn('add nodes', self.said)
         self.kvctl('keyspace', 'create', 'other', '--replicas', '10', status=2)
         self.kvctl('keyspace', 'drop', 'ks')

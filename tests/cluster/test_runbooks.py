@@ -22,6 +22,8 @@ DRILLS = {
     'A majority is lost permanently': 'runbooks.a_majority_is_lost_permanently',
     'A data directory was copied or rolled back': 'cluster_rollback.the_node_catches_up',
     'Replicas have diverged': 'cluster_rollback.the_runbook_keeps_the_minority',
+    'Eventual replicas disagree':
+        'eventual.a_lone_restarted_node_serves_and_its_hints_are_delivered',
     'Data on a node is damaged': 'cluster_pages.a_page_of_records_at_the_start',
     'A replica has stopped': 'upgrade.the_replica_stops_and_the_others_go_on',
     'A disk is slow or hangs': 'cluster_compact.status_and_doctor_name_it_although_nobody_writes',

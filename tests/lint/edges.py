@@ -43,7 +43,7 @@ ALLOWED = {
     'kvnode/server': ['kvnode/fiber', 'kvnode/rpc', 'kvnode/http', 'kvnode/metrics', 'kvnode/log',
                       'kvnode/raft', 'kvnode/store', 'kvnode/state', 'kvnode/txn',
                       'kvnode/placement', 'kvnode/strong', 'kvnode/cluster', 'kvnode/client',
-                      'kvnode/findings', 'thrift'],
+                      'kvnode/eventual', 'kvnode/findings', 'thrift'],
     # ctl -> rpc: kvctl cert makes the certificates that rpc's TLS checks.
     # ctl -> path: kvctl fs is files by path; how a path is walked is written once.
     # ctl -> placement: kvctl ring shows the ring that is made of the map.

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <nlohmann/json.hpp>
 
 #include "kvnode/ctl/cluster/policy_text.h"
 #include "kvnode/findings/cluster_findings.h"
@@ -42,17 +41,6 @@ std::string EventualLines(const client::ClusterMap& map,
                         total.incoming, total.outgoing);
   }
   return text;
-}
-
-nlohmann::json EventualJson(const client::EventualStatus& status) {
-  nlohmann::json to = {{"hints", status.hints},
-                       {"hint_bytes", status.hint_bytes},
-                       {"agreed_at_ms", nullptr},
-                       {"incoming", status.incoming},
-                       {"outgoing", status.outgoing}};
-  if (status.agreed_at) to["agreed_at_ms"] = status.agreed_at->count();
-  if (!status.failure.empty()) to["failure"] = status.failure;
-  return to;
 }
 
 }  // namespace metaring::ctl

@@ -4,7 +4,6 @@
 #ifndef METARING_KVNODE_CTL_CLUSTER_EVENTUAL_STATUS_H_
 #define METARING_KVNODE_CTL_CLUSTER_EVENTUAL_STATUS_H_
 
-#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
@@ -17,8 +16,6 @@ namespace metaring::ctl {
 // answered. Empty if none of them reports an eventual keyspace.
 std::string EventualLines(const client::ClusterMap& map,
                           const std::vector<findings::NodeFacts>& nodes);
-
-nlohmann::json EventualJson(const client::EventualStatus& status);
 
 }  // namespace metaring::ctl
 

@@ -16,6 +16,7 @@
 #include "kvnode/ctl/cluster/policy_text.h"
 #include "kvnode/ctl/cluster/versions.h"
 #include "kvnode/findings/damage_findings.h"
+#include "kvnode/findings/eventual_findings.h"
 
 namespace metaring::ctl {
 namespace {
@@ -160,7 +161,7 @@ json StatusReport::NodeJson(const NodeFacts& facts) const {
   to["under_replicated"] = status.under_replicated;
   to["lag_max"] = status.lag_max;
   to["moving"] = status.moving;
-  if (status.eventual) to["eventual"] = EventualJson(*status.eventual);
+  if (status.eventual) to["eventual"] = findings::EventualJson(*status.eventual);
   to["damaged"] = status.damaged;
   to["cluster_version_max"] = status.cluster_version_max;
   to["stopped"] = status.stopped;

@@ -112,6 +112,10 @@ Result<int> Show(Store& store, const KeyspaceArguments& args) {
 
 // Files do not go by the way.
 Status RefuseVolume(Store& store, const std::string& name) {
+  ASSIGN_OR_RETURN(const auto keyspaces, store.List());
+  for (const client::KeyspaceInfo& info : keyspaces) {
+    if (info.name == name && info.options.IsEventual()) return {};
+  }
   ASSIGN_OR_RETURN(const auto kv, store.Open(name));
   ASSIGN_OR_RETURN(const auto volume, kv->Get(fusefs::keys::Volume()));
   if (!volume) return {};

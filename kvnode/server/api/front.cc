@@ -151,15 +151,18 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
     if (!found && !map_is_current) return map_is_current;
     ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
     exchange.consistency = claims->consistency;
-    if (exchange.keyspace->info().options.IsEventual()) return AdmitEventual(exchange);
+    if (exchange.keyspace->info().options.IsEventual()) {
+      return AdmitEventual(exchange, claims->expects_strong);
+    }
   }
   return {};
 }
 
-Status Front::AdmitEventual(Exchange& exchange) const {
+Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
   constexpr std::array kServed{Rpc::kGet, Rpc::kMultiGet,  Rpc::kScan,
                                Rpc::kPut, Rpc::kDeleteKey, Rpc::kSlotStatus};
   const std::string& name = exchange.keyspace->info().name;
+  exchange.forwardable.reset();  // every node coordinates
   if (exchange.checkpoint || exchange.rpc == Rpc::kCheckpointCreate) {
     return Fail(client::NeedsStrong(name, "checkpoints"));
   }
@@ -168,6 +171,10 @@ Status Front::AdmitEventual(Exchange& exchange) const {
     if (exchange.rpc == Rpc::kTransact) return Fail(client::NeedsStrong(name, "transactions"));
     if (method.starts_with("file_")) return Fail(client::NeedsStrong(name, "volumes"));
     return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
+  }
+  if (expects_strong) {
+    return Fail(ErrorCode::kStale,
+                fmt::format("keyspace \"{}\" is eventual; look it up again", name));
   }
   if (find_eventual_) exchange.eventual = find_eventual_();
   if (exchange.eventual != nullptr) return {};

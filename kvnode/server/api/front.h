@@ -132,6 +132,7 @@ class Front {
     std::optional<ReadMode> read_mode;
     std::optional<state::CheckpointId> checkpoint;
     std::optional<placement::Consistency> consistency;
+    bool expects_strong = false;
   };
   template <typename Request>
   static Result<Claims> ClaimsOf(Request& request);
@@ -145,7 +146,7 @@ class Front {
   Status AcceptCaller(Exchange& exchange, const wire::Caller& caller);
   // Allowed, and its keyspace is there.
   Status Admit(Exchange& exchange, Result<Claims>&& claims);
-  Status AdmitEventual(Exchange& exchange) const;
+  Status AdmitEventual(Exchange& exchange, bool expects_strong) const;
   // Audits it too.
   Error Denied(const Exchange& exchange);
   // An error when nobody waits for the answer any more.
@@ -202,6 +203,7 @@ template <typename Request>
 Result<Front::Claims> Front::ClaimsOf(Request& request) {
   Claims claims;
   if constexpr (requires { request.target; }) {
+    claims.expects_strong = request.target.expects_strong;
     ASSIGN_OR_RETURN(client::RequestTarget target, client::FromWire(std::move(request.target)));
     claims.keyspace = std::move(target.keyspace);
     claims.keyspace_id = target.keyspace_id;

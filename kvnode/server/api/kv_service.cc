@@ -7,6 +7,7 @@
 #include <chrono>
 #include <kv_types.tcc>
 
+#include "kvnode/server/api/eventual_service.h"
 #include "kvnode/server/api/lease_service.h"
 
 namespace metaring::server {
@@ -26,6 +27,7 @@ ReadWay WayOf(const Exchange& exchange, lease::Claim& claim) {
 }
 
 std::optional<Result<wire::GetReply>> TryGet(const Exchange& exchange, wire::GetRequest& request) {
+  if (exchange.eventual != nullptr) return TryEventualGet(exchange, request);
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   auto record = KvOf(exchange).TryGet(request.key, WayOf(exchange, claim));
   if (!record) return std::nullopt;
@@ -34,12 +36,14 @@ std::optional<Result<wire::GetReply>> TryGet(const Exchange& exchange, wire::Get
 }
 
 Result<wire::GetReply> Get(const Exchange& exchange, wire::GetRequest& request) {
+  if (exchange.eventual != nullptr) return EventualGet(exchange, request);
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(auto record, KvOf(exchange).Get(request.key, WayOf(exchange, claim)));
   return WithLeaseGrant(ToWire(std::move(record)), claim);
 }
 
 Result<wire::MultiGetReply> MultiGet(const Exchange& exchange, wire::MultiGetRequest& request) {
+  if (exchange.eventual != nullptr) return EventualMultiGet(exchange, request);
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(auto records, KvOf(exchange).MultiGet(request.keys, WayOf(exchange, claim)));
   wire::MultiGetReply reply;
@@ -49,6 +53,7 @@ Result<wire::MultiGetReply> MultiGet(const Exchange& exchange, wire::MultiGetReq
 }
 
 Result<wire::ScanReply> Scan(const Exchange& exchange, wire::ScanRequest& request) {
+  if (exchange.eventual != nullptr) return EventualScan(exchange, request);
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(const auto slots, client::SlotsOf(request, placement::kRingSizeMax));
   ASSIGN_OR_RETURN(const state::ScanRequest scan, FromWire(std::move(request)));
@@ -57,6 +62,7 @@ Result<wire::ScanReply> Scan(const Exchange& exchange, wire::ScanRequest& reques
 }
 
 Result<wire::PutReply> Put(const Exchange& exchange, wire::PutRequest& request) {
+  if (exchange.eventual != nullptr) return EventualPut(exchange, request);
   ASSIGN_OR_RETURN(const auto request_id, client::RequestIdOf(request));
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(state::Encoded value, client::TakeValue(request));
@@ -68,6 +74,7 @@ Result<wire::PutReply> Put(const Exchange& exchange, wire::PutRequest& request) 
 }
 
 Result<wire::DeleteReply> Delete(const Exchange& exchange, wire::DeleteRequest& request) {
+  if (exchange.eventual != nullptr) return EventualDelete(exchange, request);
   ASSIGN_OR_RETURN(const auto request_id, client::RequestIdOf(request));
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
   ASSIGN_OR_RETURN(const bool existed, KvOf(exchange).Delete(request.key, request_id, &claim));

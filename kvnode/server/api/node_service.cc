@@ -11,6 +11,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/server/api/eventual_service.h"
 #include "kvnode/state/command.h"
 
 namespace metaring::server {
@@ -70,6 +71,7 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& members
     reply.__set_leases(reply.cluster_version >= int32_t{placement::kClusterVersion2});
   }
   reply.__set_cluster_version_max(placement::kClusterVersionMax);
+  reply.__set_stamp(facts.clock_ms() * 1000);
   reply.__set_peer_name(peer.name);
   reply.__set_peer_role(std::string(rpc::RoleName(peer.role)));
   return reply;
@@ -203,6 +205,7 @@ void AddNodeMethods(Front& front, rpc::Dispatcher& dispatcher, const NodeFacts& 
         ASSIGN_OR_RETURN(Member* const member, membership.Need());
         return member->inbox().Deliver(exchange.call.peer(), std::move(request));
       });
+  AddEventualDeliver(front, dispatcher, membership);
   front.Add<Rpc::kFetchMap>(
       dispatcher, Runs::kHere,
       [&membership](const Exchange&,

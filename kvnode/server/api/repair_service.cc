@@ -15,6 +15,8 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/placement/cluster_version.h"
+#include "kvnode/server/api/eventual_service.h"
+#include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/damaged_store.h"
 #include "kvnode/strong/integrity/stored_copies.h"
 
@@ -194,7 +196,14 @@ Result<wire::StoreCompactReply> CompactStore(Member& member, const Config& confi
         member, [&](strong::Engine& engine) { trim.target = engine.TrimLog().value(); }));
     store.StartCompaction();
   }
-  const store::Compaction compaction = store.compaction();
+  store::Compaction compaction = store.compaction();
+  if (EventualFiles* const files = member.eventual().files()) {
+    if (request.start) files->log().ReleaseSpares();
+    if (request.start) files->store().StartCompaction();
+    const store::Compaction eventual = files->store().compaction();
+    compaction.running = compaction.running || eventual.running;
+    if (eventual.error) compaction.error = eventual.error;
+  }
   const auto now = std::chrono::steady_clock::now();
   if (compaction.running || request.start) trim.patient_until = now + kLogWithin;
   const bool trims =
@@ -209,6 +218,7 @@ Result<wire::StoreCompactReply> CompactStore(Member& member, const Config& confi
 
 void AddRepairMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& membership,
                       const Config& config) {
+  AddKeyspaceRepair(front, dispatcher, membership);
   front.Add<Rpc::kReplicaVerify>(
       dispatcher, Runs::kOnAdminThread,
       [&membership](const Exchange&,

@@ -6,6 +6,7 @@
 #include <kv_types.tcc>
 
 #include "kvnode/client/wire/wire_status.h"
+#include "kvnode/server/api/eventual_service.h"
 
 namespace metaring::server {
 namespace {
@@ -58,6 +59,7 @@ Result<client::NodeStatus> NodeStatus(Membership& membership, const Clock& clock
   }
   status.moving = report.replicas.moving;
   status.cluster_moving = report.unplaced;
+  status.eventual = report.eventual;
   const int64_t now_ns = clock.MonotonicNanos();
   for (const MemberReport::Peer& peer : report.peers) {
     if (!peer.is_expected) continue;
@@ -81,6 +83,7 @@ std::vector<client::ReplicaView> MembersOf(const strong::GroupStatus& status) {
 
 Result<wire::SlotStatusReply> SlotStatus(const Exchange& exchange, Membership& membership,
                                          const wire::SlotStatusRequest& request) {
+  if (exchange.eventual != nullptr) return EventualSlotStatus(exchange, request);
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   const ReplicatedKv& kv = *exchange.keyspace;
   client::SlotStatus status;

@@ -126,7 +126,8 @@ Status SetEverythingAside(const std::string& directory) {
   for (const std::string& each : {aside, incoming, aside, directory}) {
     RETURN_IF_ERROR(SyncPath(each));
   }
-  for (const char* const name : {"NODE", "MAP", "log", "data.mdb", "lock.mdb", kDamageMark}) {
+  for (const char* const name : {"NODE", "MAP", "log", "data.mdb", "lock.mdb", "eventual",
+                                 "EVENTUAL", "EVENTUAL.lost", kDamageMark}) {
     const std::string from = fmt::format("{}/{}", directory, name);
     if (PathExists(from)) RETURN_IF_ERROR(MovePath(from, fmt::format("{}/{}", incoming, name)));
   }
@@ -221,7 +222,8 @@ uint64_t BytesBelow(const std::string& path) {
 }
 
 uint64_t DataBytes(const std::string& directory) {
-  return BlockBytes(directory + "/data.mdb") + BytesBelow(directory + "/log");
+  return BlockBytes(directory + "/data.mdb") + BytesBelow(directory + "/log") +
+         BytesBelow(directory + "/eventual");
 }
 
 std::string NewSetAsideName(const std::string& directory, const std::string& prefix,

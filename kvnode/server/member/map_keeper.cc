@@ -43,6 +43,9 @@ state::Transaction PutOf(uint64_t version, state::Encoded&& value) {
 }
 
 bool HasSameReplicas(const placement::ClusterMap& one, const placement::ClusterMap& other) {
+  // The first eventual keyspace and the drop of the last one move no data.
+  const int64_t moved_at = one.eventual.epoch;
+  if (moved_at != 0 && other.eventual.epoch != 0 && other.eventual.epoch != moved_at) return false;
   return one.nodes == other.nodes && one.tokens == other.tokens && one.classes == other.classes;
 }
 

@@ -13,6 +13,8 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/eventual/eventual_node.h"
+#include "kvnode/server/member/damaged_store.h"
 
 namespace metaring::server {
 namespace {
@@ -30,6 +32,8 @@ uint64_t RandomSeed() {
 }
 
 }  // namespace
+
+Member::Member(const Parts& parts) : parts_(parts) {}
 
 Result<std::unique_ptr<Member>> Member::Open(const Parts& parts, const NodeIdentity& identity,
                                              const std::optional<ClusterState>& first) {
@@ -54,6 +58,7 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
                                                          parts_.keyspaces, parts_.grants,
                                                          *replicated_, [this] { Wake(); }});
   keeper_->Begin(ClusterState(store_->state()));
+  StartEventual();
   controller_ = std::make_unique<cluster::Controller>(self);
   tend_ = std::thread([this] { Tend(); });
   ::pthread_setname_np(tend_.native_handle(), "tend");
@@ -80,6 +85,7 @@ Status Member::MakeLinks() {
   if (!parts_.config.insecure_plain_text) {
     ASSIGN_OR_RETURN(options.tls, rpc::TlsContext::ForClient(TlsOptionsOf(parts_.config)));
   }
+  first_tls_ = options.tls;
   options.seed = RandomSeed();
   cluster::PeerInboxOptions inbox;
   inbox.cluster_id = options.cluster_id;
@@ -108,6 +114,21 @@ Status Member::MakeLinks() {
                                   });
                                 }});
   return {};
+}
+
+void Member::StartEventual() {
+  Config own = parts_.config;
+  own.data_directory = EventualFiles::PathIn(parts_.config);
+  const auto new_aside_path = [aside = SetAsidePath(parts_.config.data_directory)] {
+    return aside + "/" + NewSetAsideName(aside, "eventual-", "");
+  };
+  eventual_ = std::make_unique<EventualNode>(
+      EventualFiles::Setup{parts_.config, StoreOptionsOf(own), new_aside_path},
+      store_->writable_store(),
+      EventualLinks::Parts{
+          NodeId(identity().node_id), identity().directory, parts_.clock, map_, peer_threads_,
+          [this](const placement::ClusterNode& node) { return finder_->AddressOf(node); },
+          std::move(first_tls_)});
 }
 
 SlotSteps::Send Member::StepsFunction() {
@@ -185,6 +206,7 @@ void Member::Stop() {
   }
   tend_.join();
   parts_.keyspaces.Clear();
+  eventual_->Stop();
   store_->StopEngine();
   links_.reset();
   peer_threads_.Stop();
@@ -193,6 +215,7 @@ void Member::Stop() {
 Status Member::ReloadCertificates() {
   if (parts_.config.insecure_plain_text) return {};
   ASSIGN_OR_RETURN(auto context, rpc::TlsContext::ForClient(TlsOptionsOf(parts_.config)));
+  eventual_->SetTls(context);
   loop().Post([this, context = std::move(context)](strong::Engine&) { links_->SetTls(context); });
   return {};
 }
@@ -272,6 +295,7 @@ MemberReport Member::LastReport() const {
   MemberReport report;
   report.map_epoch = map_.epoch();
   report.stopped = loop().reads().Stopped();
+  report.eventual = eventual_->summary().status;
   report.leads_map = store_->loop().reads().Leader(kMapGroup) == NodeId(identity().node_id);
   const MutexLock lock(mutex_);
   report.replicas = counts_;
@@ -291,6 +315,7 @@ bool Member::LoopTurns(std::chrono::milliseconds within) const {
 MemberReport Member::Report() {
   MemberReport report;
   report.stopped = loop().reads().Stopped();
+  report.eventual = eventual_->summary().status;
   fiber::Baton ended;
   const bool posted = loop().Post([&](strong::Engine& engine) {
     const auto view = map_.Get();

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "kvnode/base/spare_memory.h"
+#include "kvnode/client/node_status.h"
 #include "kvnode/cluster/controller.h"
 #include "kvnode/cluster/newcomer.h"
 #include "kvnode/cluster/peer_inbox.h"
@@ -28,6 +29,8 @@
 #include "kvnode/server/member/replica_store.h"
 
 namespace metaring::server {
+
+class EventualNode;
 
 // How a node is, for who asks.
 struct MemberReport {
@@ -40,6 +43,7 @@ struct MemberReport {
   // Known to the leader of the map only; as in cluster::MapPlan.
   cluster::HealingHold hold = cluster::HealingHold::kNone;
   std::optional<uint64_t> unplaced{};
+  std::optional<client::EventualStatus> eventual{};
 };
 
 // Open, Stop and the end: one caller. The rest is thread-safe.
@@ -78,6 +82,7 @@ class Member : private cluster::PeerEvents {
   const cluster::CurrentMap& map() const { return map_; }
   EngineLoop& loop() const { return store_->loop(); }
   const GroupReads& reads() const { return replicated_->reads; }
+  EventualNode& eventual() const { return *eventual_; }
   SlotSteps& steps() { return replicated_->steps; }
   ReplicatedParts& replicated() { return *replicated_; }
   const lease::Usage& lease_usage() const { return replicated_->lease_tables.usage(); }
@@ -122,9 +127,10 @@ class Member : private cluster::PeerEvents {
   Status TransferLeadership(GroupId group, NodeId to, TimePoint deadline) const;
 
  private:
-  explicit Member(const Parts& parts) : parts_(parts) {}
+  explicit Member(const Parts& parts);
   Status Start(const NodeIdentity& identity, const std::optional<cluster::ClusterState>& first);
   Status MakeLinks();
+  void StartEventual();
   SlotSteps::Send StepsFunction();
   cluster::Post PostFunction();
   void Reachable(NodeId peer, bool reachable) override;
@@ -181,8 +187,10 @@ class Member : private cluster::PeerEvents {
   std::unique_ptr<cluster::PeerLinks> links_;  // the loop's, but for its beginning and end
   std::unique_ptr<cluster::PeerInbox> inbox_;
   std::unique_ptr<PeerFinder> finder_;
+  std::shared_ptr<const rpc::TlsContext> first_tls_;  // until StartEventual takes it
   std::unique_ptr<ReplicatedParts> replicated_;
   std::unique_ptr<MapKeeper> keeper_;
+  std::unique_ptr<EventualNode> eventual_;
 
   // The thread's.
   std::unique_ptr<cluster::Controller> controller_;

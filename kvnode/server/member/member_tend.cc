@@ -9,7 +9,9 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/convergence_driver.h"
+#include "kvnode/cluster/eventual_plan.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/member.h"
 
 namespace metaring::server {
@@ -42,6 +44,11 @@ void LogMapChange(const cluster::MapChange& change) {
   }
   for (const NodeId node : change.up) LogInfo(kTendLog, "node {} has joined", node.value());
   for (const NodeId node : change.removed) LogInfo(kTendLog, "node {} is removed", node.value());
+  if (change.eventual != cluster::EventualStep::kNone) {
+    LogInfo(kTendLog, "eventual keyspaces {} their new replicas",
+            change.eventual == cluster::EventualStep::kBeginMove ? "begin to move to"
+                                                                 : "are now served by");
+  }
   if (change.ends_maintenance) LogInfo(kTendLog, "maintenance has ended; healing resumes");
 }
 
@@ -98,6 +105,7 @@ void Member::SetPeers() {
   if (view->epoch() == tended_epoch_ && !moved) return;
   tended_epoch_ = view->epoch();
   CheckOwnDirectory(*view);
+  eventual_->Wake();
   const NodeId self(store_->identity().node_id);
   std::vector<cluster::PeerAddress> peers;
   for (const NodeId id : OtherNodes(*view, self)) {
@@ -324,6 +332,8 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   input.asks_if_left = how.asks_if_left;
   ConvergenceWork work = PlanConvergence(input);
   work.report.nearly_full = nearly_full;
+  work.report.eventual = eventual_->summary().report;
+  if (IsEventualPending(view->map(), work.report.eventual)) work.settled = false;
   std::erase_if(work.create, [&](const ConvergenceWork::NewReplica& each) {
     return !MayCreateReplica(engine, view->map(), each.group);
   });

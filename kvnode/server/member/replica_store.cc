@@ -34,6 +34,8 @@ log::LogOptions LogOptionsOf(const Config& config, const strong::EngineOptions& 
   return options;
 }
 
+}  // namespace
+
 store::StoreOptions StoreOptionsOf(const Config& config) {
   store::StoreOptions options;
   options.overlay_bytes_max = Bytes64(config.overlay_bytes_max);
@@ -44,8 +46,6 @@ store::StoreOptions StoreOptionsOf(const Config& config) {
   options.on_damage = DamageHandlerOf(config);
   return options;
 }
-
-}  // namespace
 
 int64_t LeaseMs() {
   return strong::EngineOptions().lease.lease_ns / 1'000'000;

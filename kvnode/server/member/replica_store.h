@@ -24,6 +24,8 @@
 
 namespace metaring::server {
 
+store::StoreOptions StoreOptionsOf(const Config& config);
+
 // How long a promise to a leader holds; the same on every node.
 int64_t LeaseMs();
 

@@ -20,7 +20,8 @@ nlohmann::json KeyspaceList::ToJson(Member& member, int64_t now_ns) {
     std::map<KeyspaceId, Probe> probes;
     for (const placement::KeyspaceInfo& keyspace : keyspaces) {
       Probe& probe = probes[keyspace.id] = probes_[keyspace.id];
-      if (keyspace.options.placement != placement::Placement::kParent) {
+      if (keyspace.options.placement != placement::Placement::kParent ||
+          keyspace.options.IsEventual()) {
         probe.is_volume = false;
       } else if (probe.is_volume != true && now_ns >= probe.again_at_ns) {
         probe.again_at_ns = now_ns + kAskEveryNs;
@@ -32,6 +33,11 @@ nlohmann::json KeyspaceList::ToJson(Member& member, int64_t now_ns) {
            {"replicas", keyspace.options.replicas},
            {"write_ack", all ? "all_in_sync" : "majority"},
            {"volume", probe.is_volume ? nlohmann::json(*probe.is_volume) : nlohmann::json()}});
+      if (keyspace.options.IsEventual()) {
+        list.back().update({{"mode", "eventual"},
+                            {"conflict", ConflictName(keyspace.options.conflict)},
+                            {"consistency", ConsistencyName(keyspace.options.consistency)}});
+      }
     }
     probes_ = std::move(probes);
   }

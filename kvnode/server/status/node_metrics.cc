@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <array>
 
+#include "kvnode/server/eventual/eventual_metrics.h"
+#include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/damaged_store.h"
 
 namespace metaring::server {
@@ -302,6 +304,7 @@ void AddMember(Families& families, const Member& member) {
   AddLog(families, member.log_stats(), member.loop().syncs());
   AddStore(families, member.store());
   AddLeases(families, member.lease_usage());
+  AddEventualMetrics(families, member.eventual().summary());
 }
 
 void AddDisk(Families& families, const std::string& directory) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "kvnode/base/clock.h"
 #include "kvnode/findings/cluster_findings.h"
 #include "kvnode/findings/keyspace_findings.h"
 
@@ -51,6 +52,8 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
     facts.health = health;
     client::NodeStatus& status = facts.status.emplace();
     status.under_replicated = report.replicas.under_replicated;
+    status.eventual = report.eventual;
+    status.clock = std::chrono::milliseconds(SystemClock().WallNanos() / 1'000'000);
     status.damaged = report.replicas.damaged;
     status.stopped = report.stopped.size();
     if (const auto first = report.stopped.begin(); first != report.stopped.end()) {

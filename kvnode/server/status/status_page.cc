@@ -10,6 +10,7 @@
 
 #include "kvnode/base/clock.h"
 #include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/eventual_findings.h"
 #include "kvnode/server/status/keyspace_list.h"
 #include "kvnode/server/status/page_files.h"
 
@@ -134,6 +135,7 @@ json StatusJson(const Operators::Parts& parts, const Numbers& numbers, std::stri
   status["nodes"] = sight.NodesJson();
   status["slots"] = sight.SlotsJson();
   status["movement"] = sight.MovementJson();
+  if (report.eventual) status["eventual"] = findings::EventualJson(*report.eventual);
   status["keyspace_count"] = sight.keyspaces().size();
   status["keyspaces"] = keyspaces.ToJson(*member, SystemClock().MonotonicNanos());
   if (known_epoch != std::to_string(sight.epoch())) status["ring"] = sight.RingJson();

@@ -82,6 +82,15 @@ function showCertificates({certificates, time_ms: now}) {
   }
 }
 
+function showEventual({eventual, time_ms: now}) {
+  if (!eventual) return;
+  const {hints, hint_bytes: size, agreed_at_ms: agreedAt, failure} = eventual;
+  const agreed = agreedAt === null ? 'replicas not compared yet' :
+    `replicas last agreed ${duration(Math.max(now - agreedAt, 0) / 1000)} ago`;
+  showFact('Eventual', failure ?? `${plural(hints, 'hint')} pending (${bytes(size)}); ${agreed}`,
+    null, Boolean(failure));
+}
+
 function showOwn() {
   const {self, disk, store, queues} = status;
   say($('own-title'), `This node: ${self.name}`);
@@ -106,6 +115,7 @@ function showOwn() {
     showFact('Replicas', `${count(self.replicas)} including the cluster map; leads ${count(self.leaders)}, ` +
       `${state}${damaged}`, null, self.under_replicated > 0 || self.damaged > 0);
   }
+  showEventual(status);
   showFact('Running', `${self.software}, for ${duration(self.uptime_seconds)}`, null);
 }
 
@@ -119,10 +129,12 @@ function showKeyspaces({keyspaces = [], keyspace_count: total = 0}) {
   const key = JSON.stringify(keyspaces);
   if (body.dataset.key === key) return;
   body.dataset.key = key;
-  body.replaceChildren(...keyspaces.map(({name, volume, write_ack: ack, replicas}) =>
+  body.replaceChildren(...keyspaces.map(({name, volume, write_ack: ack, replicas, conflict, consistency}) =>
     element('tr', {}, element('th', {scope: 'row'}, name),
-      element('td', {}, volume === null ? '…' : volume ? 'volume' : 'keyspace'),
-      element('td', {class: 'wide'}, ack === 'majority' ? 'a majority' : 'all in-sync replicas'),
+      element('td', {}, conflict ? `eventual, ${conflict}` :
+        volume === null ? '…' : volume ? 'volume' : 'keyspace'),
+      element('td', {class: 'wide'}, consistency ? `level ${consistency}` :
+        ack === 'majority' ? 'a majority' : 'all in-sync replicas'),
       element('td', {class: 'number'}, count(replicas)))));
 }
 

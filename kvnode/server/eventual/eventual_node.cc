@@ -1,0 +1,284 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/eventual/eventual_node.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include <algorithm>
+#include <random>
+
+#include "kvnode/base/check.h"
+#include "kvnode/base/logging.h"
+#include "kvnode/base/wake_batch.h"
+#include "kvnode/client/wire/wire_eventual.h"
+#include "kvnode/cluster/groups.h"
+
+namespace metaring::server {
+namespace {
+
+constexpr char kEventualLog[] = "eventual";
+constexpr std::chrono::milliseconds kPollEvery{eventual::kPollIntervalMillis};
+constexpr std::chrono::milliseconds kLookWhileClosedEvery{1'000};
+constexpr int64_t kTickEveryNanos = 5'000'000;
+constexpr int64_t kSummarizeEveryNanos = 250'000'000;
+constexpr int64_t kReopenAfterNanos = 2'000'000'000;
+constexpr uint64_t kWaitingBytesMax = 128 << 20;
+constexpr uint64_t kPacketOverheadBytes = 256;
+
+bool HasEventualKeyspace(const placement::ClusterMap& map) {
+  return !map.eventual.current.replicas.empty();
+}
+
+eventual::Options DriverOptionsOf(const Config& config) {
+  eventual::Options options;
+  options.hint_bytes_max = static_cast<uint64_t>(config.hint_bytes_max);
+  options.anti_entropy_interval_ms = config.anti_entropy_interval_ms;
+  options.tombstone_age_min_ms = config.tombstone_age_ms;
+  return options;
+}
+
+}  // namespace
+
+EventualNode::EventualNode(EventualFiles::Setup setup, store::Store& strong_store,
+                           EventualLinks::Parts parts)
+    : setup_(std::move(setup)),
+      strong_store_(strong_store),
+      self_(parts.self),
+      clock_(parts.clock),
+      map_(parts.map),
+      links_(std::make_unique<EventualLinks>(std::move(parts))),
+      thread_([this] { Run(); }) {
+  ::pthread_setname_np(thread_.native_handle(), "eventual");
+}
+
+EventualNode::~EventualNode() {
+  CHECK(!thread_.joinable());
+}
+
+void EventualNode::Stop() {
+  {
+    const MutexLock lock(mutex_);
+    stopping_ = true;
+    posted_.NotifyOne();
+  }
+  thread_.join();
+  log_threads_.reset();
+  links_.reset();
+}
+
+// --- other threads -------------------------------------------------------------------------------
+
+bool EventualNode::Post(Task task) {
+  {
+    const MutexLock lock(mutex_);
+    if (stopping_) return false;
+    tasks_.push_back(std::move(task));
+    if (!std::exchange(sleeping_, false)) return true;
+  }
+  WakeBatch::Wake([this] { posted_.NotifyOne(); });
+  return true;
+}
+
+void EventualNode::Wake() {
+  Post([] {});
+}
+
+void EventualNode::Wait(Waiter& waiter) {
+  if (Post([this, &waiter] { Begin(waiter); })) return waiter.ended.Wait();
+  waiter.error = Error{ErrorCode::kUnavailable, "the node is shutting down"};
+}
+
+std::optional<state::Record> EventualNode::TryGet(eventual::Target target, ByteView key) const {
+  if (!is_open_) return std::nullopt;
+  return driver_->TryGet(target, key);
+}
+
+Status EventualNode::Receive(NodeId from, std::vector<Bytes> packets) {
+  uint64_t bytes = kPacketOverheadBytes;
+  for (const Bytes& packet : packets) bytes += packet.size() + kPacketOverheadBytes;
+  if (waiting_bytes_.fetch_add(bytes) + bytes > kWaitingBytesMax) {
+    waiting_bytes_ -= bytes;
+    return Fail(ErrorCode::kBusy, "this node's queue for eventual keyspaces is full");
+  }
+  Post([this, from, bytes, taken = std::move(packets)] {
+    waiting_bytes_ -= bytes;
+    links_->HeardFrom(from);
+    if (!is_open_) return;
+    for (const Bytes& packet : taken) driver_->Receive(from, packet);
+  });
+  // Peers then count this node as down, and do not wait for it.
+  const MutexLock lock(mutex_);
+  if (!summary_.status || summary_.status->failure.empty()) return {};
+  return Fail(ErrorCode::kUnavailable, summary_.status->failure);
+}
+
+void EventualNode::SetTls(std::shared_ptr<const rpc::TlsContext> tls) {
+  Post([this, context = std::move(tls)] { links_->SetTls(context); });
+}
+
+EventualSummary EventualNode::summary() const {
+  const MutexLock lock(mutex_);
+  return summary_;
+}
+
+bool EventualNode::CanRefill() const {
+  const auto view = map_.Get();
+  return std::ranges::all_of(view->map().eventual.current.replicas, [&](const auto& keyspace) {
+    return view->eventual().Of(keyspace.first, SlotId(0)).current.size() > 1;
+  });
+}
+
+Error EventualNode::LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive,
+                               bool maybe_applied) const {
+  return client::LevelUnmet(level, needed, alive, maybe_applied);
+}
+
+// --- the thread ----------------------------------------------------------------------------------
+
+void EventualNode::Run() {
+  std::vector<Task> tasks;
+  for (bool has_more = true; TakeTasks(tasks, !has_more);) has_more = Turn(tasks);
+  ExpireWaiters(TimePoint::max());
+  ResumeWaiters();
+}
+
+// False when the thread is to end.
+bool EventualNode::TakeTasks(std::vector<Task>& tasks, bool waits) {
+  tasks.clear();
+  const MutexLock lock(mutex_);
+  if (waits && tasks_.empty() && !stopping_) {
+    sleeping_ = true;
+    posted_.WaitFor(mutex_, is_open_ ? kPollEvery : kLookWhileClosedEvery);
+    sleeping_ = false;
+  }
+  tasks.swap(tasks_);
+  return !tasks.empty() || !stopping_;
+}
+
+// True if the driver has more to do.
+bool EventualNode::Turn(const std::vector<Task>& tasks) {
+  FollowMap();
+  if (!is_open_) OpenIfNeeded();
+  const WakeBatch together;
+  for (const Task& task : tasks) task();
+  if (!is_open_) return false;
+  if (const int64_t now_ns = clock_.MonotonicNanos(); now_ns >= tick_at_ns_) Tick(now_ns);
+  const Result<bool> has_more = driver_->Poll();
+  if (!has_more) FatalExit(kEventualLog, has_more.error().message);
+  ResumeWaiters();
+  return *has_more;
+}
+
+void EventualNode::FollowMap() {
+  auto view = map_.Get();
+  if (view_ != nullptr && view->epoch() == view_->epoch()) return;
+  view_ = std::move(view);
+  summarize_at_ns_ = 0;
+  if (is_open_) driver_->SetMap({view_, &view_->map()});
+}
+
+void EventualNode::OpenIfNeeded() {
+  // Without a keyspace, the files may still hold a dropped one.
+  const bool is_needed = HasEventualKeyspace(view_->map()) || EventualFiles::Exist(setup_.config);
+  if (!is_needed || clock_.MonotonicNanos() < open_at_ns_) return;
+  Status opened = Open();
+  if (!opened && opened.error().code == ErrorCode::kCorrupt && CanRefill() && open_at_ns_ == 0) {
+    LogError(kEventualLog, "the files are damaged: {}", opened.error().message);
+    opened = EventualFiles::SetAside(setup_);
+    if (opened) opened = Open();
+  }
+  if (opened) {
+    failure_.reset();
+    is_open_ = true;
+    for (const NodeId node : cluster::AskedNodes(*view_, self_)) links_->Greet(node);
+    return;
+  }
+  if (!failure_) {
+    LogError(kEventualLog, "cannot open {}/eventual, will retry: {}", setup_.config.data_directory,
+             opened.error().message);
+  }
+  failure_ = opened.error();
+  open_at_ns_ = clock_.MonotonicNanos() + kReopenAfterNanos;
+  Publish(EventualSummary::OfFailure(opened.error().message));
+}
+
+Status EventualNode::Open() {
+  const auto open = [this]() -> Status {
+    ASSIGN_OR_RETURN(files_, EventualFiles::Open(setup_, [this] { return CanRefill(); }));
+    log_threads_ = std::make_unique<LogThreads>(files_->log(), [this] { Wake(); });
+    std::random_device device;
+    eventual::Parts parts{self_, *this, clock_, files_->log(), files_->store()};
+    parts.seed = uint64_t{device()} << 32 | device();
+    parts.lost_data = files_->lost_data();
+    ASSIGN_OR_RETURN(driver_, eventual::Driver::Open(parts, DriverOptionsOf(setup_.config)));
+    driver_->SetMap({view_, &view_->map()});
+    RETURN_IF_ERROR(driver_->Poll());
+    return files_->MarkInUse();
+  };
+  Status opened = open();
+  if (opened) return opened;
+  driver_.reset();
+  log_threads_.reset();
+  files_.reset();
+  return opened;
+}
+
+void EventualNode::Begin(Waiter& waiter) {
+  if (!is_open_) {
+    waiter.error =
+        Error{ErrorCode::kUnavailable,
+              fmt::format("this node cannot serve eventual keyspaces: {}; use another node",
+                          failure_ ? failure_->message : "it has none")};
+  } else if (std::chrono::steady_clock::now() >= waiter.deadline) {
+    waiter.error =
+        Error{ErrorCode::kDeadlineExceeded, "the deadline passed while the request was queued"};
+  } else {
+    waiters_.emplace(++waiter_id_, &waiter);
+    return waiter.start(waiter_id_);
+  }
+  waiter.ended.Post();
+}
+
+void EventualNode::ExpireWaiters(TimePoint due) {
+  for (auto at = waiters_.begin(); at != waiters_.end();) {
+    Waiter& waiter = *at->second;
+    if (waiter.deadline > due) {
+      ++at;
+      continue;
+    }
+    waiter.error = waiter.effect == Effect::kWrites
+                       ? Error{ErrorCode::kUnknownOutcome,
+                               "too few replicas answered in time; the write may have been applied"}
+                       : Error{ErrorCode::kDeadlineExceeded, "too few replicas answered in time"};
+    ended_.push_back(&waiter);
+    at = waiters_.erase(at);
+  }
+}
+
+// Fibers run here, up to their replies.
+void EventualNode::ResumeWaiters() {
+  for (Waiter* const waiter : ended_) waiter->ended.Post();
+  ended_.clear();
+}
+
+void EventualNode::Tick(int64_t now_ns) {
+  tick_at_ns_ = now_ns + kTickEveryNanos;
+  links_->Tick();
+  ExpireWaiters(std::chrono::steady_clock::now());
+  strong_bytes_ = strong_store_.usage().bytes_used - eventual_bytes_;
+  files_->store().SetBytesElsewhere(strong_bytes_);
+  eventual_bytes_ = files_->store().usage().bytes_used - strong_bytes_;
+  strong_store_.SetBytesElsewhere(eventual_bytes_);
+  if (now_ns < summarize_at_ns_) return;
+  Publish(EventualSummary::Of(driver_->status(), view_->map()));
+  // With very many slots and keyspaces, this still takes only a small share of the thread.
+  summarize_at_ns_ =
+      now_ns + std::max(kSummarizeEveryNanos, 50 * (clock_.MonotonicNanos() - now_ns));
+}
+
+void EventualNode::Publish(EventualSummary summary) {
+  const MutexLock lock(mutex_);
+  summary_ = std::move(summary);
+}
+
+}  // namespace metaring::server

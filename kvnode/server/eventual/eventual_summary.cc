@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/eventual/eventual_summary.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+namespace metaring::server {
+
+EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
+                                    const placement::ClusterMap& map) {
+  EventualSummary summary;
+  summary.counters = driver.counters;
+  if (driver.keyspaces.empty()) return summary;
+  client::EventualStatus status;
+  for (const auto& [node, count] : driver.hints) status.hints += count;
+  status.hint_bytes = driver.hint_bytes;
+  int64_t agreed_at_ms = INT64_MAX;
+  for (const eventual::KeyspaceStatus& keyspace : driver.keyspaces) {
+    status.incoming += keyspace.slots_filling;
+    status.outgoing += keyspace.slots_to_send;
+    summary.records += keyspace.records;
+    summary.tombstones += keyspace.tombstones;
+    agreed_at_ms = std::min(agreed_at_ms, keyspace.agreed_at_ms);
+  }
+  if (agreed_at_ms > 0) status.agreed_at = std::chrono::milliseconds(agreed_at_ms);
+  summary.report = {map.epoch, status.incoming + status.outgoing,
+                    driver.streamed_epoch == map.eventual.epoch, driver.holds_stray_data};
+  summary.status = std::move(status);
+  return summary;
+}
+
+EventualSummary EventualSummary::OfFailure(std::string why) {
+  EventualSummary summary;
+  summary.status.emplace().failure = std::move(why);
+  return summary;
+}
+
+}  // namespace metaring::server
