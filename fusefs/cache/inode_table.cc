@@ -3,6 +3,8 @@
 // The sharded hash map behind InodeTable.
 #include "fusefs/cache/inode_table.h"
 
+#include <utility>
+
 namespace metaring::fusefs {
 namespace {
 
@@ -45,6 +47,7 @@ void InodeTable::Forget(Ino ino, uint64_t count) {
   }
   s.entries.erase(it);
   s.erased.erase(ino);
+  s.pages.erase(ino);
   s.seen.erase(ino);
 }
 
@@ -96,6 +99,21 @@ std::optional<Inode> InodeTable::FindErased(Ino ino) const {
   const auto it = s.erased.find(ino);
   if (it == s.erased.end()) return std::nullopt;
   return *it->second;
+}
+
+bool InodeTable::ExchangeDigest(Ino ino, uint32_t digest) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  if (it == s.entries.end()) return false;
+  const uint32_t before = std::exchange(it->second.digest, digest);
+  return before != 0 && before != digest;
+}
+
+void InodeTable::TrackPages(Ino ino, const Observation& first) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  if (s.entries.contains(ino)) s.pages.try_emplace(ino, first);
 }
 
 size_t InodeTable::size() const {

@@ -21,6 +21,7 @@
 #include <optional>
 #include <unordered_map>
 
+#include "fusefs/cache/page_state.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 
@@ -53,6 +54,18 @@ class InodeTable {
   void MarkErased(Ino ino, const Inode& last);
   std::optional<Inode> FindErased(Ino ino) const;
 
+  // Stores a nonzero digest of the attributes that go to the kernel. True if it had another.
+  bool ExchangeDigest(Ino ino, uint32_t digest);
+  // The kernel may cache pages of this file from now on. Does nothing if that is known.
+  void TrackPages(Ino ino, const Observation& first);
+  // Calls `use(PageState&)` under a mutex, if the file's pages are tracked.
+  template <typename Use>
+  void WithPages(Ino ino, const Use& use) {
+    Shard& s = shard(ino);
+    const MutexLock lock(s.mutex);
+    if (const auto found = s.pages.find(ino); found != s.pages.end()) use(found->second);
+  }
+
   size_t size() const;
 
  private:
@@ -61,6 +74,7 @@ class InodeTable {
     Place place;
     uint64_t references = 0;
     bool directory = false;
+    uint32_t digest = 0;
   };
   struct Shard {
     mutable Mutex mutex;
@@ -69,6 +83,8 @@ class InodeTable {
     std::unordered_map<Ino, std::unique_ptr<Inode>> erased GUARDED_BY(mutex);
     // Where the last lookup has found them, if not where `entries` has them; such a subset too.
     std::unordered_map<Ino, Place> seen GUARDED_BY(mutex);
+    // Of files on a cluster volume that were opened; such a subset too.
+    std::unordered_map<Ino, PageState> pages GUARDED_BY(mutex);
   };
   Shard& shard(Ino ino) { return shards_[ShardIndex(ino)]; }
   const Shard& shard(Ino ino) const { return shards_[ShardIndex(ino)]; }

@@ -56,7 +56,7 @@ Status MayRepair(const VolumeToCheck& checked) {
 
 Result<CheckReport> Check(const VolumeToCheck& checked, bool repair, const Clock& clock) {
   if (repair) RETURN_IF_ERROR(MayRepair(checked));
-  Writer writer(*checked.kv, checked.volume, clock, NewWriterId(), nullptr);
+  Writer writer(*checked.kv, checked.volume, clock, NewWriterId());
   WriterKv kv(*checked.kv, writer);
   InoAllocator inos(kv);
   UsageLedger usage;

@@ -24,6 +24,11 @@ const Compare* CompareOf(const client::Transaction& transaction, ByteView key) {
   return it == transaction.compares.end() ? nullptr : &*it;
 }
 
+// Starts the cursor of a page that came from the cache. The page's last key follows.
+constexpr ByteView kCachedCursor =
+    "\xff\xff"
+    "cached:";
+
 bool IsHeader(ByteView key) {
   return !key.empty() && keys::HeaderOf(key).size() == key.size();
 }
@@ -32,11 +37,12 @@ bool IsHeader(ByteView key) {
 
 // --- reads ---------------------------------------------------------------------------------------
 
-// What is remembered is looked at after the delegation: it is how things were at that moment, or
+// What is remembered is looked at after the coverage: it is how things were at that moment, or
 // have become here since.
 std::optional<RecentRecords::MaybeRecord> RecentRecords::Known(ByteView key) {
-  const auto since = CertainSince();
-  if (!since || !keys::IsOfObject(key)) return std::nullopt;
+  if (!keys::IsOfObject(key)) return KnownCounter(key);
+  const auto since = CertainSince(key);
+  if (!since) return std::nullopt;
   return Known(key, *since);
 }
 
@@ -57,7 +63,7 @@ std::optional<RecentRecords::MaybeRecord> RecentRecords::Recall(ByteView key) {
 
 Result<std::optional<Record>> RecentRecords::Get(ByteView key) {
   if (!keys::IsOfObject(key)) return kv_.Get(key);
-  if (const auto since = CertainSince()) {
+  if (const auto since = CertainSince(key)) {
     auto known = Known(key, *since);
     if (!known && LookAhead(key, *since)) known = Known(key, *since);
     if (known) {
@@ -90,9 +96,15 @@ Result<std::vector<std::optional<Record>>> RecentRecords::MultiGet(std::span<con
 }
 
 Result<client::ScanPage> RecentRecords::Scan(const client::ScanRequest& request) {
+  if (request.cursor.starts_with(kCachedCursor)) {
+    client::ScanRequest rest = request;
+    rest.begin = request.cursor.substr(kCachedCursor.size()) + '\0';
+    rest.cursor.clear();
+    return kv_.Scan(rest);
+  }
   if (!request.cursor.empty() || request.keys_only) return kv_.Scan(request);
   if (request.end.empty() && IsHeader(request.begin)) return ScanDirectory(request);
-  const auto since = request.end.empty() ? std::nullopt : CertainSince();
+  const auto since = request.end.empty() ? std::nullopt : CertainSince(request.begin);
   const auto first = since ? keys::ParseEntryHash(request.begin) : std::nullopt;
   const bool is_listing = first &&
                           request.begin == keys::EntriesFrom(first->directory, first->hash) &&
@@ -100,17 +112,44 @@ Result<client::ScanPage> RecentRecords::Scan(const client::ScanRequest& request)
   if (!is_listing) return kv_.Scan(request);
   // The kernel asks on until it gets nothing.
   if (names_.EndsBefore(first->directory, first->hash, *since)) return client::ScanPage{};
-  return ScanNames(request, names_.BeginPage(first->directory, first->hash, *since));
+  if (auto known = KnownListing(first->directory, request, *since)) return *std::move(known);
+  return ScanNames(request, names_.BeginPage(first->directory, first->hash, *since), *since);
+}
+
+std::optional<client::ScanPage> RecentRecords::KnownListing(Ino directory,
+                                                            const client::ScanRequest& request,
+                                                            int64_t since_ns) {
+  auto listed = listings_.Find(directory, request, since_ns);
+  if (!listed) return std::nullopt;
+  client::ScanPage page;
+  page.items.reserve(listed->keys.size());
+  for (Bytes& key : listed->keys) {
+    RecordMemory::Found found = records_.Find(key, since_ns);
+    if (found.changing || !found.record || !*found.record) return std::nullopt;
+    page.items.push_back({std::move(key), **std::move(found.record)});
+  }
+  if (!listed->is_last) page.cursor = Bytes(kCachedCursor) + page.items.back().key;
+  return page;
 }
 
 // --- directories ---------------------------------------------------------------------------------
 
 std::optional<RecentDirectories::Seen> RecentRecords::KnownDirectory(ByteView header) {
-  const auto since = CertainSince();
+  const auto since = CertainSince(header);
   if (!since || records_.IsChanging(header)) return std::nullopt;
   auto seen = directories_.Find(header);
   if (!seen || seen->read_ns < *since) return std::nullopt;
   return seen;
+}
+
+std::optional<RecentRecords::MaybeRecord> RecentRecords::KnownCounter(ByteView key) {
+  const ByteView header = keys::HeaderOf(key);
+  auto seen = header.empty() ? std::nullopt : KnownDirectory(header);
+  if (!seen) return std::nullopt;
+  for (client::ScanItem& item : seen->items) {
+    if (item.key == key) return MaybeRecord(std::move(item.record));
+  }
+  return std::optional<MaybeRecord>(std::in_place);
 }
 
 std::optional<RecentDirectories::Seen> RecentRecords::FindDirectory(ByteView header,
@@ -143,7 +182,8 @@ Result<client::ScanPage> RecentRecords::ScanDirectory(const client::ScanRequest&
 }
 
 Result<client::ScanPage> RecentRecords::ScanNames(const client::ScanRequest& request,
-                                                  const KnownNames::Page& page) {
+                                                  const KnownNames::Page& page, int64_t since_ns) {
+  const EventNumber listing = listings_.BeginPage(page.directory, since_ns);
   const Moment asked = moments_.Now();
   auto reply = kv_.Scan(request);
   std::vector<uint64_t> hashes;
@@ -158,6 +198,7 @@ Result<client::ScanPage> RecentRecords::ScanNames(const client::ScanRequest& req
     // More names may have the last hash.
     if (!hashes.empty()) until = hashes.back();
     if (reply->cursor.empty()) until = KnownNames::kEnd;
+    listings_.Extend(page.directory, listing, request.begin, *reply);
   }
   names_.EndPage(page, hashes, until);
   return reply;
@@ -173,7 +214,7 @@ bool RecentRecords::LookAhead(ByteView key, int64_t since_ns) {
   scan.end = PrefixEnd(keys::EntryPrefix(page->directory));
   scan.limit = page->limit;
   scan.keep_damaged = true;
-  return ScanNames(scan, *page).has_value();
+  return ScanNames(scan, *page, since_ns).has_value();
 }
 
 // --- changes -------------------------------------------------------------------------------------
@@ -218,7 +259,7 @@ void RecentRecords::Learn(const client::Transaction& transaction,
     }
     if (!keys::IsOfObject(op.key)) continue;
     const bool is_alone = records_.Learn(op, version, changing.records);
-    if (delegation_ != nullptr) LearnNames(transaction, op, changing, is_alone);
+    if (coverage_ != nullptr) LearnNames(transaction, op, changing, is_alone);
   }
 }
 
@@ -227,7 +268,7 @@ void RecentRecords::LearnNames(const client::Transaction& transaction, const Op&
   const bool is_put = op.kind == Op::Kind::kPut;
   if (IsHeader(op.key)) {
     const Ino directory = keys::ParseUnder(op.key)->ino;
-    if (&op == changing.made.header && CertainSince()) {
+    if (&op == changing.made.header && CertainSince(op.key)) {
       names_.Make(directory, changing.records.begun);
     } else if (!is_put) {
       names_.Forget(directory);
@@ -238,6 +279,7 @@ void RecentRecords::LearnNames(const client::Transaction& transaction, const Op&
   if (!name) return;
   const Compare* const before = CompareOf(transaction, op.key);
   const bool was_there = before != nullptr && before->kind != Compare::Kind::kAbsent;
+  if (!is_put || !was_there) listings_.Forget(name->directory);
   if (is_put && !was_there) names_.Add(name->directory, name->hash);
   // One that overtakes the name's making would take another name's hash away.
   if (!is_put && was_there && is_alone) {
@@ -260,6 +302,7 @@ void RecentRecords::Unlearn(const client::Transaction& transaction,
 void RecentRecords::Forget(ByteView key) {
   directories_.Forget(key);
   if (keys::IsOfObject(key)) records_.Forget(key);
+  if (const auto name = keys::ParseEntryHash(key)) listings_.Forget(name->directory);
 }
 
 template <typename Change>

@@ -3,10 +3,10 @@
 // RecentRecords: the Kv of a volume behind a network, which remembers the records of names, inodes
 // and directories that went through it.
 //
-// While nobody else changes the volume (delegation.h) it answers for the nodes: what is remembered
-// is how things are, a name that a known directory lacks does not exist, and names that are asked
-// for one by one are read ahead. What is being changed at this moment is asked of a node all the
-// same, since others here may have seen there what memory has not.
+// Where a lease covers a place (coverage.h) it answers for the nodes: cached records and listings
+// are current, a name that a known directory lacks does not exist, and names that are looked up
+// one by one are read ahead. A key that is being changed is read from a node all the same, because
+// another request may already have seen the new value there.
 //
 // Else reads are asked; but a change may be tried with what is remembered (Guess), since its
 // transaction compares the versions of what it has read: it is either right, or not done, and then
@@ -24,8 +24,9 @@
 #include <utility>
 #include <vector>
 
-#include "fusefs/meta/delegation.h"
+#include "fusefs/meta/coverage.h"
 #include "fusefs/meta/known_names.h"
+#include "fusefs/meta/listings.h"
 #include "fusefs/meta/moment.h"
 #include "fusefs/meta/recent_directories.h"
 #include "fusefs/meta/record_memory.h"
@@ -34,16 +35,16 @@
 
 namespace metaring::fusefs {
 
-// Thread-safe. All that it is given outlives it. After a change whose outcome is not known `kv` has
-// said so to the delegation before it returns (Delegation::Doubt).
+// Thread-safe. All that it is given outlives it. When `kv` returns from a change with an unknown
+// outcome, the coverage of its keys has ended.
 class RecentRecords final : public client::Kv {
  public:
   // So long a change may be tried with it.
   static constexpr int64_t kAgeMaxNanos = 10'000'000'000;
 
-  // Without a delegation it never answers for a node.
-  RecentRecords(client::Kv& kv, const Clock& clock, const Delegation* delegation = nullptr)
-      : kv_(kv), clock_(clock), delegation_(delegation) {}
+  // Without coverage it never answers for a node.
+  RecentRecords(client::Kv& kv, const Clock& clock, const Coverage* coverage = nullptr)
+      : kv_(kv), clock_(clock), coverage_(coverage) {}
 
   Result<std::optional<client::Record>> Get(ByteView key) override;
   Result<std::vector<std::optional<client::Record>>> MultiGet(std::span<const Bytes> keys) override;
@@ -56,9 +57,6 @@ class RecentRecords final : public client::Kv {
   // The directory with that header, as it was not longer than `age_max_nanos` ago, with all that
   // was changed through this since.
   std::optional<RecentDirectories::Seen> FindDirectory(ByteView header, int64_t age_max_nanos);
-
-  // Whether the delegation is held: no other client writes to the volume now.
-  bool IsSoleWriter() const { return CertainSince().has_value(); }
 
   // How often a record was known here when it was needed, and how often not.
   std::pair<uint64_t, uint64_t> lookups() const { return {hits_, misses_}; }
@@ -98,22 +96,26 @@ class RecentRecords final : public client::Kv {
  private:
   using MaybeRecord = RecordMemory::MaybeRecord;
 
-  // Since when all is known that was asked; nothing: others may have changed something.
-  std::optional<int64_t> CertainSince() const {
-    return delegation_ != nullptr ? delegation_->Since() : std::nullopt;
+  // Reads of the key's place that began at this time or later are current. Nothing: none is.
+  std::optional<int64_t> CertainSince(ByteView key) const {
+    const auto covered = coverage_ != nullptr ? coverage_->Of(key) : std::nullopt;
+    return covered ? std::optional(covered->since_ns) : std::nullopt;
   }
 
   // What a node would answer now. Nothing: it has to be asked.
   std::optional<MaybeRecord> Known(ByteView key);
   std::optional<MaybeRecord> Known(ByteView key, int64_t since_ns);
   std::optional<RecentDirectories::Seen> KnownDirectory(ByteView header);
+  std::optional<MaybeRecord> KnownCounter(ByteView key);
+  std::optional<client::ScanPage> KnownListing(Ino directory, const client::ScanRequest& request,
+                                               int64_t since_ns);
   // What it would have answered a while ago.
   std::optional<MaybeRecord> Recall(ByteView key);
 
   Result<client::ScanPage> ScanDirectory(const client::ScanRequest& request);
   // Of the names of a directory, in the order of their hashes.
   Result<client::ScanPage> ScanNames(const client::ScanRequest& request,
-                                     const KnownNames::Page& page);
+                                     const KnownNames::Page& page, int64_t since_ns);
   // Names of a directory are looked up one by one: reads many of them, if that is worth it.
   bool LookAhead(ByteView key, int64_t since_ns);
 
@@ -143,12 +145,13 @@ class RecentRecords final : public client::Kv {
 
   client::Kv& kv_;
   const Clock& clock_;
-  const Delegation* const delegation_;
+  const Coverage* const coverage_;
   std::atomic<uint64_t> hits_{0};
   std::atomic<uint64_t> misses_{0};
   Moments moments_{clock_};
   RecordMemory records_{moments_};
   KnownNames names_{moments_};
+  Listings listings_{moments_};
   RecentDirectories directories_;
 };
 

@@ -8,7 +8,7 @@
 // tells which was first. For the same reason two changes of one key at a time leave nothing. Keys
 // are watched in kWatched groups, so now and then one is taken for another; that costs a read.
 //
-// What others change is not seen here: see delegation.h.
+// What others change is not seen here: see coverage.h.
 #ifndef METARING_FUSEFS_META_RECORD_MEMORY_H_
 #define METARING_FUSEFS_META_RECORD_MEMORY_H_
 

@@ -71,7 +71,7 @@ struct SessionRecord {
   uint64_t lease_session = 0;  // the mount's lease session on the nodes; 0: none
 };
 
-// Who may change a volume now, and whether it is only one who knows that (meta/delegation.h). How
+// Who may change a volume now, and whether it is only one who knows that. How
 // it is used: fusefs/session/writer.h.
 struct WritersRecord {
   static constexpr size_t kWritersMax = 1'000;  // that are named

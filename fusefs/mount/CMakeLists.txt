@@ -3,6 +3,7 @@ metaring_library(metaring_fs_mount
   SOURCES cluster_refusals.cc daemon.cc mount_command.cc mountpoint.cc options.cc session.cc
           lock_service.cc source.cc subdirectory.cc volume_parts.cc
           filesystem/background.cc filesystem/doubts.cc filesystem/filesystem.cc
+          filesystem/coherence.cc filesystem/coherence_recall.cc filesystem/write_leases.cc
           filesystem/mount_metrics.cc filesystem/renewal.cc
           handlers/attribute_handlers.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc

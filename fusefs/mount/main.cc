@@ -155,8 +155,9 @@ FilesystemOptions ForFilesystem(const CommandLine& line) {
   return options;
 }
 
-SessionOptions ForSession(const CommandLine& line) {
+SessionOptions ForSession(const CommandLine& line, LeasedKv* leases) {
   SessionOptions options;
+  if (leases != nullptr) options.lease_session = leases->session().session_id();
   char host[256] = "";
   ::gethostname(host, sizeof(host) - 1);
   options.host = host;
@@ -211,7 +212,8 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   if (!line.options.selinux_contexts.empty() && !SelinuxIsEnabled()) {
     LogInfo("mount", "SELinux is disabled, so the context options have no effect");
   }
-  VolumeParts parts(opened, line.options, clock);
+  ASSIGN_OR_RETURN(auto leases, OpenLeases(opened, line.options, clock));
+  VolumeParts parts(opened, std::move(leases), line.options, clock);
   if (!line.options.read_only) {
     // When nobody else has the volume open, whatever is without a name was left by a crash. A file
     // of a cluster's may be open in another mount.
@@ -221,22 +223,24 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   }
   LockService locks(*opened.kv, clock, OperationTime(line.options),
                     parts.shared && line.options.cluster_locks);
-  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line));
+  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line), parts.leases);
   RETURN_IF_ERROR(MountSubdirectory(filesystem, line.options.subdirectory));
-  MountMetrics metrics({filesystem, parts.recent.get(), parts.writer.get(), opened.cluster.get(),
+  MountMetrics metrics({filesystem, parts.recent.get(), parts.leases, opened.cluster.get(),
                         line.source.ToString(), line.mountpoint});
   if (!line.options.metrics.empty()) RETURN_IF_ERROR(metrics.Start(line.options.metrics));
   std::optional<Renewal> renewal;
   if (parts.writer) {
-    renewal.emplace(filesystem, *parts.writer, parts.delegation, locks.Observe(ForSession(line)));
+    renewal.emplace(filesystem, *parts.writer, locks.Observe(ForSession(line, parts.leases)));
     RETURN_IF_ERROR(renewal->Start());
   }
   ASSIGN_OR_RETURN(const auto session,
                    Session::Mount(filesystem, line.options, line.fsname, line.mountpoint));
-  filesystem.invalidator.Start([&session](Ino ino, Stale what) { session->Invalidate(ino, what); });
+  filesystem.invalidator.Start([&session](Ino ino, Stale what) { session->Invalidate(ino, what); },
+                               [&session] { session->DetachThread(); });
+  filesystem.coherence.Start(*session);
   filesystem.background.Start();
   filesystem.doubts.Start();
-  locks.Start(filesystem, ForSession(line));
+  locks.Start(filesystem, ForSession(line, parts.leases));
   // From here on; what the mount needed to begin was to be had in time, or not at all.
   if (opened.cluster) opened.cluster->SetDeadline(OpTimeoutOf(line.options));
   if (line.options.hard.value_or(false)) opened.cluster->Persist();
@@ -245,7 +249,7 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
           Escaped(line.mountpoint));
   const Status served = session->Serve(ForServing(line, opened, filesystem));
   locks.Stop();
-  filesystem.invalidator.Stop();
+  filesystem.invalidator.Stop([&session] { session->RefuseRequest(); });
   NoMorePatience(opened);
   // Before the background, which may wait for one.
   filesystem.doubts.Stop();
@@ -256,6 +260,7 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   if (opened.cluster) opened.cluster->EndBy(std::chrono::steady_clock::now() + kGoodbyeTime);
   locks.Finish();
   if (renewal) renewal->Finish();
+  filesystem.coherence.Stop();
   LogDebug("mount", "requests: {}", filesystem.kernel_io.DescribeCounts());
   LogInfo("mount", "unmounted from {}", Escaped(line.mountpoint));
   return served ? finished : served;

@@ -178,11 +178,11 @@ std::vector<Option> SourceOptions() {
         "unknown outcome is retried for 5 minutes"},
        SetFlag<&M::hard, true>},
       {{"lease", K::kSeconds, "20",
-        "cluster: session lifetime, 1 to 3600 seconds; after it expires, open files that other "
-        "mounts removed may be deleted"},
+        "cluster: session lifetime, 1 to 3600 seconds; other clients wait this long for a mount "
+        "that stopped responding, which then loses its leases"},
        SetLease},
       {{"delegation", K::kText, "on",
-        "cluster: on (the only writer of a volume serves metadata from its cache) or off"},
+        "cluster: on (cache under leases, and see other mounts' changes at once) or off"},
        SetDelegation},
       {{"locks", K::kText, "cluster",
         "cluster: cluster (flock and fcntl locks hold across mounts), local (within this mount) or "

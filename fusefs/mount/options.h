@@ -55,7 +55,7 @@ struct MountOptions {
   // soft.
   std::optional<bool> hard;
   double lease_seconds = 20;  // of the session; how long others wait for this mount
-  bool delegation = true;     // the only mount of a volume may know that
+  bool delegation = true;     // the mount takes leases
   bool local_locks = false;   // flock and fcntl locks hold within this mount only
   bool cluster_locks = true;  // they hold across mounts; with neither they fail
 

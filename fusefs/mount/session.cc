@@ -4,6 +4,8 @@
 #include "fusefs/mount/session.h"
 
 #include <fcntl.h>
+#include <linux/fuse.h>
+#include <poll.h>
 #include <pthread.h>
 #include <unistd.h>
 
@@ -13,6 +15,7 @@
 #include <csignal>
 #include <cstdarg>
 #include <cstdio>
+#include <cstring>
 #include <ctime>
 #include <thread>
 #include <vector>
@@ -159,7 +162,7 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
   if (raw == nullptr)
     return Fail(ErrorCode::kInvalidArgument,
                 "libfuse rejected the mount options; see its message in the log");
-  std::unique_ptr<Session> session(new Session(raw, filesystem.kernel_io));
+  std::unique_ptr<Session> session(new Session(raw, filesystem));
   if (fuse_session_mount(raw, mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) +
                                     " failed; see libfuse's message in the log");
@@ -186,7 +189,7 @@ Session::~Session() {
 
 Status Session::Serve(ServeOptions options) {
   if (options.threads == 0) options.threads = DefaultThreads();
-  RequestLoop loop(session_, kernel_io_, std::move(options));
+  RequestLoop loop(session_, filesystem_.kernel_io, std::move(options));
   const SignalWaiter signals(session_, loop);
   return loop.Serve();
 }
@@ -196,6 +199,48 @@ void Session::Invalidate(Ino ino, Stale what) {
   constexpr off_t kNoPages = -1, kAllPages = 0;
   const off_t pages = what == Stale::kAttributes ? kNoPages : kAllPages;
   fuse_lowlevel_notify_inval_inode(session_, ino.value(), pages, 0);
+}
+
+bool Session::DropAttributes(Ino ino) {
+  return fuse_lowlevel_notify_inval_inode(session_, ino.value(), /*off=*/-1, 0) != -ENOENT;
+}
+
+// Built by hand, because libfuse's function for it differs between versions.
+void Session::ExpireEntry(const Place& name) {
+  struct {
+    uint64_t parent;
+    uint32_t name_bytes;
+    uint32_t flags;
+  } entry{name.parent.value(), static_cast<uint32_t>(name.name.size()), /*FUSE_EXPIRE_ONLY*/ 1};
+  static_assert(sizeof(entry) == sizeof(fuse_notify_inval_entry_out));
+  std::string text = name.name + '\0';
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(entry) + text.size());
+  header.error = FUSE_NOTIFY_INVAL_ENTRY;
+  std::array<iovec, 3> parts{
+      {{&header, sizeof(header)}, {&entry, sizeof(entry)}, {text.data(), text.size()}}};
+  WriteReply(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()), &filesystem_);
+}
+
+void Session::DetachThread() {
+  const auto device = static_cast<unsigned>(fuse_session_fd(session_));
+  // Before Linux 5.9 this fails, and the thread keeps sharing the descriptors.
+  if (::close_range(device + 1, ~0U, CLOSE_RANGE_UNSHARE) != 0) return;
+  if (device > STDERR_FILENO + 1) ::close_range(STDERR_FILENO + 1, device - 1, 0);
+}
+
+void Session::RefuseRequest() {
+  constexpr int kWaitMs = 5;
+  pollfd device{fuse_session_fd(session_), POLLIN, 0};
+  if (::poll(&device, 1, kWaitMs) <= 0 || (device.revents & POLLIN) == 0) return;
+  ::fcntl(device.fd, F_SETFL, ::fcntl(device.fd, F_GETFL) | O_NONBLOCK);
+  std::vector<char> request(2 * size_t{kWriteBytesMax});
+  fuse_in_header in{};
+  if (::read(device.fd, request.data(), request.size()) < static_cast<ssize_t>(sizeof(in))) return;
+  std::memcpy(&in, request.data(), sizeof(in));
+  const fuse_out_header out{sizeof(fuse_out_header), -ENOTCONN, in.unique};
+  // The kernel rejects this for requests that take no reply.
+  if (::write(device.fd, &out, sizeof(out)) < 0) return;
 }
 
 }  // namespace metaring::fusefs::mount

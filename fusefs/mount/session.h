@@ -12,6 +12,7 @@
 
 #include "fusefs/mount/filesystem/filesystem.h"
 #include "fusefs/mount/kernel/fuse_api.h"
+#include "fusefs/mount/kernel/notifier.h"
 #include "fusefs/mount/kernel/request_loop.h"
 #include "fusefs/mount/options.h"
 
@@ -22,14 +23,14 @@ namespace metaring::fusefs::mount {
 void BlockEndingSignals();
 
 // One caller.
-class Session {
+class Session final : public Notifier {
  public:
   // Mounts `filesystem` on the absolute path `mountpoint`. libfuse's own message goes to the log.
   static Result<std::unique_ptr<Session>> Mount(Filesystem& filesystem, const MountOptions& options,
                                                 const std::string& fsname,
                                                 const std::string& mountpoint);
   // Unmounts, if the mountpoint still leads to this mount.
-  ~Session();
+  ~Session() override;
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
@@ -39,12 +40,21 @@ class Session {
 
   // Makes the kernel ask for what is stale of an inode again. Not from a request handler.
   void Invalidate(Ino ino, Stale what);
+  bool DropAttributes(Ino ino) override;
+  void ExpireEntry(const Place& name) override;
+  // For each thread that sends notifications. Such a thread can be blocked by a request, where no
+  // signal ends it. It gives up the workers' descriptors, so that the kernel fails their requests
+  // when this process is killed.
+  void DetachThread();
+  // After Serve: fails the next request, if one arrives within a few milliseconds.
+  void RefuseRequest();
 
  private:
-  Session(fuse_session* session, KernelIo& kernel_io) : session_(session), kernel_io_(kernel_io) {}
+  Session(fuse_session* session, Filesystem& filesystem)
+      : session_(session), filesystem_(filesystem) {}
 
   fuse_session* const session_;
-  KernelIo& kernel_io_;
+  Filesystem& filesystem_;
   std::string mountpoint_;          // empty: not mounted
   std::optional<uint64_t> device_;  // of this mount
 };

@@ -12,26 +12,35 @@
 #include "fusefs/mount/source.h"
 #include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/session/leased_kv.h"
 #include "fusefs/session/writer_kv.h"
 
 namespace metaring::fusefs::mount {
 
+// Opens the mount's lease session. Null for an embedded volume, with delegation=off or
+// read_mode=stale, and on a cluster below version 2.
+Result<std::unique_ptr<LeasedKv>> OpenLeases(const OpenedVolume& opened,
+                                             const MountOptions& options, const Clock& clock);
+
 // Constant, of thread-safe parts.
 class VolumeParts {
  public:
-  // Both outlive it.
-  VolumeParts(const OpenedVolume& opened, const MountOptions& options, const Clock& clock);
+  // `opened` and `clock` outlive it. `leased` may be null.
+  VolumeParts(const OpenedVolume& opened, std::unique_ptr<LeasedKv> leased,
+              const MountOptions& options, const Clock& clock);
   // Tells the others that this mount changes nothing any more.
   ~VolumeParts();
   VolumeParts(const VolumeParts&) = delete;
   VolumeParts& operator=(const VolumeParts&) = delete;
 
   const bool shared;
-  Delegation delegation;
+  LeasedKv* const leases;  // null: the mount takes none
   // Null: this mount changes nothing, or is the only one by the store's lock.
   const std::unique_ptr<Writer> writer;
 
  private:
+  const std::unique_ptr<client::Kv> leased_kv_;  // owns `leases`
+  client::Kv& store_;
   const std::unique_ptr<WriterKv> writer_kv_;
 
  public:

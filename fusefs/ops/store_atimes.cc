@@ -2,6 +2,8 @@
 //
 // Access times leave together: reading a tree marks every file of it, and a log write for each
 // would cost more than the reading did.
+#include <map>
+
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/stored.h"
@@ -53,14 +55,28 @@ Status StoreShare(const Context& ctx, std::vector<Accessed> share) {
   return {};
 }
 
-}  // namespace
-
-Status StoreAtimes(const Context& ctx, std::span<const Accessed> accessed) {
+Status StoreInShares(const Context& ctx, std::span<const Accessed> accessed) {
   while (!accessed.empty()) {
     const auto share = accessed.first(std::min(accessed.size(), kAtimesInOneTransaction));
     RETURN_IF_ERROR(StoreShare(ctx, {share.begin(), share.end()}));
     accessed = accessed.subspan(share.size());
   }
+  return {};
+}
+
+}  // namespace
+
+// A transaction in one slot needs no two-phase commit, and its reply has the version of the new
+// records, so they stay cached.
+Status StoreAtimes(const Context& ctx, std::span<const Accessed> accessed) {
+  const client::KeySlots slots = ctx.kv.slots();
+  std::map<SlotId, std::vector<Accessed>> by_slot;
+  for (const Accessed& each : accessed) {
+    const InodeRef& ref = each.ref;
+    const Ino home = ref.directory || ref.place.own() ? ref.ino : ref.place.parent;
+    by_slot[slots.count > 1 ? slots.Of(keys::Header(home)) : SlotId{}].push_back(each);
+  }
+  for (const auto& [slot, in_slot] : by_slot) RETURN_IF_ERROR(StoreInShares(ctx, in_slot));
   return {};
 }
 

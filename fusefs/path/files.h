@@ -117,7 +117,7 @@ class Files {
   Files(client::Kv& kv, Volume volume, const Clock& clock, Cleanup cleanup)
       : volume_(std::move(volume)),
         cleanup_(cleanup),
-        writer_(kv, volume_, clock, NewWriterId(), nullptr),
+        writer_(kv, volume_, clock, NewWriterId()),
         kv_(kv, writer_),
         inos_(kv_),
         clock_(clock),

@@ -41,7 +41,7 @@ Result<Writer::Seen> Writer::Read() {
   return Seen{Named(*record), record->version};
 }
 
-Result<std::optional<Writer::Written>> Writer::Write(const Seen& seen, const WritersRecord& next) {
+Result<std::optional<int64_t>> Writer::Write(const Seen& seen, const WritersRecord& next) {
   Batch batch;
   batch.FreesSpace();  // it is small, and on a full volume somebody must be able to remove files
   if (seen.version == 0) {
@@ -57,7 +57,7 @@ Result<std::optional<Writer::Written>> Writer::Write(const Seen& seen, const Wri
   const int64_t sent_at = clock_.MonotonicNanos();
   ASSIGN_OR_RETURN(const client::TransactReply reply, batch.Commit(kv_));
   if (!reply.succeeded) return std::nullopt;
-  return Written{reply.version, sent_at};
+  return sent_at;
 }
 
 bool Writer::IsAlone(const WritersRecord& record) const {
@@ -83,26 +83,9 @@ void Writer::Add(WritersRecord& record) const {
   }
 }
 
-void Writer::Know(const WritersRecord& record, uint64_t version, int64_t sent_at) {
+void Writer::NoteLook(int64_t sent_at) {
   looked_at_ = sent_at;
   may_change_until_.store(sent_at + options_.look_age_max.count(), std::memory_order_release);
-  if (delegation_ == nullptr) return;
-  const bool holds = IsAlone(record) && record.delegation == Holder::kOnes;
-  if (holds != holds_.exchange(holds)) {
-    LogInfo("session", "{}",
-            holds ? "delegation acquired: serving metadata from the cache"
-                  : "delegation lost: reading metadata from the cluster");
-  }
-  if (!holds) {
-    held_version_ = 0;
-    return delegation_->End();
-  }
-  if (version != held_version_) {
-    held_version_ = version;
-    // Whoever was there before has ended its last change before it was taken out of the record.
-    held_since_ = clock_.MonotonicNanos();
-  }
-  delegation_->Hold(held_since_, sent_at + options_.term.count());
 }
 
 // --- entering and leaving ------------------------------------------------------------------------
@@ -160,9 +143,7 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
   // Also when the write below is made and its answer lost: then it is in, and has not waited.
   if (!was_in) has_entered_ = false;
   Add(next);
-  if (IsAlone(next)) {
-    next.delegation = delegation_ != nullptr ? Holder::kOnes : Holder::kNobodys;
-  } else if (was_in && has_waited) {
+  if (IsAlone(next) || (was_in && has_waited)) {
     next.delegation = Holder::kNobodys;
   } else if (next.delegation == Holder::kOnes) {
     next.delegation = Holder::kEnding;
@@ -176,13 +157,12 @@ Result<std::optional<bool>> Writer::TryToTakePlace(bool& has_waited) {
     return kLost;
   }
   has_entered_ = true;
-  Know(next, written->version, written->sent_at);
+  NoteLook(*written);
   return true;
 }
 
 void Writer::Doubt() {
   doubtful_until_ = clock_.MonotonicNanos() + options_.silence.count();
-  if (delegation_ != nullptr) delegation_->Doubt(doubtful_until_);
 }
 
 Status Writer::Leave() {
@@ -190,7 +170,6 @@ Status Writer::Leave() {
 }
 
 Status Writer::LeaveInTurn() {
-  if (delegation_ != nullptr) delegation_->End();
   may_change_until_ = 0;
   if (!std::exchange(has_entered_, false)) return {};
   if (clock_.MonotonicNanos() < doubtful_until_) {
@@ -212,12 +191,6 @@ Status Writer::LeaveInTurn() {
 
 // --- looking -------------------------------------------------------------------------------------
 
-std::chrono::nanoseconds Writer::look_every(bool is_used) const {
-  // Several looks may fail before a change has to wait for one.
-  if (!is_used) return options_.look_age_max / 4;
-  return holds_ ? options_.term / 3 : options_.term;
-}
-
 Status Writer::Look() {
   if (!is_named_) return {};
   return InTurn(For::kPlace, [this] { return LookInTurn(); });
@@ -231,24 +204,16 @@ Status Writer::LookInTurn() {
     // It was silent for so long that it was taken for gone.
     has_entered_ = false;
     may_change_until_ = 0;
-    if (delegation_ != nullptr) delegation_->End();
     return TakePlace();
   }
   Add(next);
-  if (delegation_ != nullptr) {
-    DoubtOthers(next, clock_.MonotonicNanos());
-    if (IsAlone(next)) next.delegation = Holder::kOnes;
-  }
+  DoubtOthers(next, clock_.MonotonicNanos());
   if (next == seen.record) {
-    Know(next, seen.version, sent_at);
+    NoteLook(sent_at);
     return {};
   }
   ASSIGN_OR_RETURN(const auto written, Write(seen, next));
-  if (written) {
-    Know(next, written->version, written->sent_at);
-  } else if (delegation_ != nullptr) {
-    delegation_->End();  // until the next look
-  }
+  if (written) NoteLook(*written);
   return {};
 }
 

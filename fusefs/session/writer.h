@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writer: one of those who may change a volume of a cluster: a mount, kvctl, a program. All of them
-// are named in one record, so that a mount who is the only one there knows it, and may answer from
-// memory (meta/delegation.h). README.md has the rules and why they are enough.
+// Writer: registers a client that changes a cluster volume, for the sake of mounts of release
+// 0.1.0. Such a mount takes a whole-volume delegation when it is the only registered writer, and
+// then answers from its cache. This version never takes it. README.md has the rules.
 //
-// What a writer owes the others: it enters before its first change and waits then, for a term, if
-// somebody else had the volume to himself; it looks at the record again when it has not done so for
-// a while; and it leaves. WriterKv (writer_kv.h) does all of that for whoever changes something.
+// A writer registers before its first change. If a mount holds the delegation, the writer revokes
+// it and waits for one term. It reads the record again from time to time, and deregisters at its
+// end. WriterKv (writer_kv.h) does the first step for each change.
 #ifndef METARING_FUSEFS_SESSION_WRITER_H_
 #define METARING_FUSEFS_SESSION_WRITER_H_
 
@@ -17,7 +17,6 @@
 #include <map>
 #include <optional>
 
-#include "fusefs/meta/delegation.h"
 #include "fusefs/meta/records.h"
 #include "fusefs/meta/volume.h"
 #include "kvnode/base/clock.h"
@@ -52,14 +51,12 @@ class Writer {
   }
 
   // `kv` is the volume's, and both outlive it, as does the clock. `id` was never used before.
-  // `delegation` is told when the volume is this one's alone; null: it makes no use of that.
   Writer(client::Kv& kv, const Volume& volume, const Clock& clock, WritersRecord::Id id,
-         Delegation* delegation, WriterOptions options = {})
+         WriterOptions options = {})
       : kv_(kv),
         clock_(clock),
         is_named_(volume.names_writers),
         id_(id),
-        delegation_(delegation),
         options_(std::move(options)) {}
 
   // Before each change, which is not made if this fails. Costs nothing but at first, and when
@@ -72,13 +69,10 @@ class Writer {
   void Doubt();
 
   // Looks who else is there: to be called each look_every() once it has entered, so that no change
-  // has to wait for Enter, and the delegation comes, goes on, and ends.
+  // has to wait for Enter, and dead writers are removed.
   Status Look();
-  // `is_used`: somebody asks for the delegation.
-  std::chrono::nanoseconds look_every(bool is_used) const;
-
-  // As of the last look, and only of one that has a delegation.
-  bool is_alone() const { return holds_; }
+  // Several looks may fail before a change has to wait for one.
+  std::chrono::nanoseconds look_every() const { return options_.look_age_max / 4; }
 
   // After the last change. Who cannot be told, or has changes on their way, is gone after a
   // silence.
@@ -88,10 +82,6 @@ class Writer {
   struct Seen {
     WritersRecord record;
     uint64_t version = 0;  // 0: there is none
-  };
-  struct Written {
-    uint64_t version = 0;
-    int64_t sent_at = 0;
   };
 
   bool MayChange() const {
@@ -109,8 +99,8 @@ class Writer {
   Status LookInTurn();
   Status LeaveInTurn();
   Result<Seen> Read();
-  // Nothing: it has changed since it was seen.
-  Result<std::optional<Written>> Write(const Seen& seen, const WritersRecord& next);
+  // Returns when it was sent. Nothing: the record has changed since it was seen.
+  Result<std::optional<int64_t>> Write(const Seen& seen, const WritersRecord& next);
 
   bool IsAlone(const WritersRecord& record) const;
   // This one's entry, or that of all who are not named. Null: it has none.
@@ -118,18 +108,16 @@ class Writer {
   void Add(WritersRecord& record) const;
   // Asks the others to say that they are there, and takes out who has not for long enough.
   void DoubtOthers(WritersRecord& record, int64_t now);
-  void Know(const WritersRecord& record, uint64_t version, int64_t sent_at);
+  void NoteLook(int64_t sent_at);
 
   client::Kv& kv_;
   const Clock& clock_;
   const bool is_named_;  // else nobody is in this volume, and nothing is done
   const WritersRecord::Id id_;
-  Delegation* const delegation_;
   const WriterOptions options_;
 
   std::atomic<int64_t> may_change_until_{0};
   std::atomic<int64_t> doubtful_until_{0};  // a change may be on its way
-  std::atomic<bool> holds_{false};
 
   Mutex mutex_;
   fiber::CondVar turn_ended_;
@@ -138,8 +126,6 @@ class Writer {
 
   // Of whose turn it is.
   bool has_entered_ = false;  // and has waited, if that was due
-  uint64_t held_version_ = 0;
-  int64_t held_since_ = 0;
   int64_t looked_at_ = 0;
   int64_t doubts_again_at_ = 0;
   using DoubtOf = std::pair<WritersRecord::Id, uint64_t>;

@@ -1,20 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The only mount of a volume answers from memory. Whatever somebody else does then is seen at once.
+# A mount answers from its caches and takes no delegation. Changes of others are seen at once.
 """A mount that is alone, and those who come."""
 
 import json
 import os
 import sys
 
-from harness import ROOT, main, run, wait_until
+from harness import ROOT, main, run
 from mount_harness import MountTest
 from node_harness import KVCTL
 
 sys.path.insert(0, os.environ.get('METARING_PYTHON', str(ROOT / 'build/release/python')))
 import metaring  # noqa: E402  pylint: disable=wrong-import-position
-
-NO_KERNEL_CACHE = 'attr_timeout=0,entry_timeout=0,negative_timeout=0'
 
 
 class Delegation(MountTest):
@@ -39,13 +37,13 @@ class Delegation(MountTest):
             self.assertNotIn(name, os.listdir(mount.path))
 
     def test_what_others_do_is_seen_at_once(self):
-        one = self.mounted('one', options=NO_KERNEL_CACHE)
-        self.assertTrue(self.is_delegated())
+        one = self.mounted('one')
+        self.assertFalse(self.is_delegated())
         (one.path / 'd').mkdir()
         names = [f'n{number}' for number in range(5)]
         for name in names:
             self.assertFalse((one.path / name).exists())
-        two = self.mounted('two', options=NO_KERNEL_CACHE)
+        two = self.mounted('two')
         self.assertFalse(self.is_delegated())
         self.see_each_others_changes(one, names, lambda name: (two.path / name).touch(),
                                      lambda name: (two.path / name).unlink())
@@ -54,11 +52,11 @@ class Delegation(MountTest):
         os.chmod(one.path / 'd', 0o700)
         self.assertEqual((two.path / 'd').stat().st_mode & 0o777, 0o700)
         two.end()
-        wait_until(lambda: (one.path / 'd').exists() and self.is_delegated(), 'one is alone again')
+        self.assertEqual((one.path / 'd').stat().st_mode & 0o777, 0o700)
         one.end()
 
     def test_what_is_done_without_a_mount_is_seen_at_once(self):
-        mount = self.mounted(options=NO_KERNEL_CACHE)
+        mount = self.mounted()
         self.see_each_others_changes(mount, ['a', 'b'],
                                      lambda name: self.kvctl('fs', 'mkdir', 'vol', f'/{name}'),
                                      lambda name: self.kvctl('fs', 'rm', 'vol', f'/{name}'))
@@ -67,7 +65,7 @@ class Delegation(MountTest):
         self.assertFalse(self.is_delegated())
 
     def test_what_a_python_program_changes_is_seen_at_once(self):
-        mount = self.mounted(options=NO_KERNEL_CACHE)
+        mount = self.mounted()
         (mount.path / 'f').touch()
         pki = self.kvnode.pki
         with metaring.Client(self.kvnode.address, ca=str(pki / 'ca.crt'),

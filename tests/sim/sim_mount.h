@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "fusefs/session/volume_session.h"
-#include "fusefs/session/writer_kv.h"
 #include "tests/sim/invariants.h"
+#include "tests/sim/released_writer.h"
 #include "tests/sim/sim_kv.h"
 #include "tests/sim/tree_order.h"
 
@@ -105,8 +105,7 @@ class SimMount final : private fusefs::OpenInodes {
   const SimClock clock_;
   SimVolumeKv kv_;
   fusefs::Delegation delegation_;
-  fusefs::Writer writer_;
-  fusefs::WriterKv writer_kv_;
+  fusefs::ReleasedWriter writer_;
   fusefs::RecentRecords recent_;
   fusefs::InoAllocator inos_;
   fusefs::UsageLedger usage_;

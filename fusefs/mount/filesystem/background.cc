@@ -63,7 +63,7 @@ Background::Work Background::AwaitWork() {
   // Set before looking: what becomes pending after the look finds it set, and wakes us.
   idle_ = true;
   const bool pending = filesystem_.files.AnyPending() || !filesystem_.atimes.empty() ||
-                       !filesystem_.context.usage.empty();
+                       !filesystem_.context.usage.empty() || !filesystem_.write_leases.empty();
   if (pending) idle_ = false;
   MutexLock lock(mutex_);
   if (work_.empty() && !woken_) {
@@ -143,6 +143,7 @@ void Background::StorePending(int64_t before_monotonic_nanos) {
     file->WriteBackForLater();
   }
   filesystem_.files.DropSettled();
+  filesystem_.write_leases.SurrenderIdle();
 }
 
 void Background::StoreAtimes(size_t count) {

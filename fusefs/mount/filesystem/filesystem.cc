@@ -7,13 +7,15 @@
 
 namespace metaring::fusefs::mount {
 
-Filesystem::Filesystem(const Context& ctx, FilesystemOptions opts)
+Filesystem::Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases)
     : context(ctx),
       options(std::move(opts)),
       opens(options.wait_max),
       files(*this, ctx.clock, ctx.volume.options.block_bytes, options.wait_max),
+      write_leases(*this, leases),
       background(*this),
-      doubts(*this) {}
+      doubts(*this),
+      coherence(*this, leases) {}
 
 Filesystem& FilesystemOf(fuse_req_t request) {
   return *static_cast<Filesystem*>(fuse_req_userdata(request));
@@ -46,6 +48,9 @@ Result<Inode> Filesystem::Attributes(Ino ino) {
   Result<Node> node = Stored(ino);
   if (!node) {
     if (auto erased = inodes.FindErased(ino)) return *std::move(erased);
+    if (node.error().code == ErrorCode::kStale) {
+      if (auto removed = directories.AsRemoved(ino)) return *std::move(removed);
+    }
     return Fail(std::move(node).error());
   }
   return Current(std::move(node->inode), mark);
@@ -89,6 +94,7 @@ void Filesystem::DropPagesBeforeGrowth(Ino ino) {
 std::optional<Filesystem::KeptAttributes> Filesystem::RecentDirectory(Ino ino) {
   constexpr double kNanosPerSecond = 1e9;
   if (context.recent == nullptr || options.attr_timeout_seconds <= 0) return std::nullopt;
+  if (coherence.has_leases()) return std::nullopt;
   const auto ref = inodes.Find(ino);
   if (ino != kRootIno && !(ref && ref->directory)) return std::nullopt;
   const double age_max_seconds =
@@ -126,7 +132,8 @@ struct stat Filesystem::ToStat(const Inode& inode) const {
   return st;
 }
 
-Result<fuse_entry_param> Filesystem::GiveEntry(const Node& node, FlushMark mark) {
+Result<fuse_entry_param> Filesystem::GiveEntry(const Node& node, FlushMark mark,
+                                               const Place& name) {
   inodes.Remember(node.ref());
   const Result<Inode> inode = Current(node.inode, mark);
   if (!inode) {
@@ -138,8 +145,8 @@ Result<fuse_entry_param> Filesystem::GiveEntry(const Node& node, FlushMark mark)
   entry.ino = node.inode.ino.value();
   entry.generation = 1;  // numbers are never reused
   entry.attr = ToStat(*inode);
-  entry.attr_timeout = options.attr_timeout_seconds;
-  entry.entry_timeout = options.entry_timeout_seconds;
+  entry.attr_timeout = coherence.EntryAttributeTimeout(*inode, node.place);
+  entry.entry_timeout = coherence.EntryTimeout(name);
   return entry;
 }
 
@@ -216,10 +223,11 @@ Status Filesystem::Flush(Ino ino) {
 
 Result<Node> Filesystem::WriteBack(WriteBackRequest& request, PendingAppend& append) {
   const InodeRef given = request.ref;
-  return WithRef(given.ino, [&](const InodeRef& ref) {
+  const auto store = [&](const InodeRef& ref) {
     request.ref = inodes.Find(given.ino) ? ref : given;
     return Append(context, request, append);
-  });
+  };
+  return write_leases.Fenced(given.ino, [&] { return WithRef(given.ino, store); });
 }
 
 }  // namespace metaring::fusefs::mount

@@ -13,10 +13,14 @@
 #include "fusefs/cache/inode_table.h"
 #include "fusefs/cache/move_gate.h"
 #include "fusefs/cache/open_counts.h"
+#include "fusefs/cache/open_directories.h"
 #include "fusefs/cache/open_files.h"
 #include "fusefs/cache/pending_atimes.h"
+#include "fusefs/cache/stale_retries.h"
 #include "fusefs/mount/filesystem/background.h"
+#include "fusefs/mount/filesystem/coherence.h"
 #include "fusefs/mount/filesystem/doubts.h"
+#include "fusefs/mount/filesystem/write_leases.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/invalidator.h"
 #include "fusefs/mount/kernel/kernel_io.h"
@@ -50,7 +54,8 @@ struct FilesystemOptions {
 // Thread-safe by its parts. Options and context are constant.
 class Filesystem : public FileStore {
  public:
-  Filesystem(const Context& ctx, FilesystemOptions opts);
+  // `leases` is below `ctx.kv`, or null.
+  Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases = nullptr);
   Filesystem(const Filesystem&) = delete;
   Filesystem& operator=(const Filesystem&) = delete;
   // Stores nothing: Background::Finish does.
@@ -63,11 +68,15 @@ class Filesystem : public FileStore {
   MoveGate moves;
   OpenCounts opens;
   OpenFiles files;
+  OpenDirectories directories;
+  StaleRetries retries;
   PendingAtimes atimes;
+  WriteLeases write_leases;
   Background background;
   Doubts doubts;
   Invalidator invalidator;
   MountLocks* locks = nullptr;  // set before the first request; null: no locks across mounts
+  Coherence coherence;          // the last: its recalls use all others
 
   Time Now() const { return TimeFromNanos(context.clock.WallNanos()); }
 
@@ -82,7 +91,9 @@ class Filesystem : public FileStore {
       const uint64_t moves_before = moves.ended();
       InodeRef ref = inodes.Find(ino).value_or(InodeRef{ino, Place{}});
       // Who has it closed wants what has its name now, and looks the name up again after kStale.
-      ref.closed = options.shared && !IsInUse(ino, opening);
+      // Under leases the kernel's names are current, so only an open asks for that.
+      const bool wants_name = opening > 0 || !coherence.has_leases();
+      ref.closed = options.shared && wants_name && !IsInUse(ino, opening);
       auto result = operation(ref);
       if (result || result.error().code != ErrorCode::kStale) return result;
       if (attempt == kPlaceAttemptsMax) return result;
@@ -113,8 +124,8 @@ class Filesystem : public FileStore {
   void DropPagesBeforeGrowth(Ino ino);
 
   // Counts one reference for the kernel and makes the entry for a reply; `node` was read after
-  // `mark`. On error nothing is counted.
-  Result<fuse_entry_param> GiveEntry(const Node& node, FlushMark mark);
+  // `mark`, and `name` is the entry's place. On error nothing is counted.
+  Result<fuse_entry_param> GiveEntry(const Node& node, FlushMark mark, const Place& name = {});
   // The reply with it was not delivered.
   void TakeEntryBack(Ino ino) { inodes.Forget(ino, 1); }
   // Overlays all that is pending. False as OpenFile::Overlay.
@@ -133,8 +144,6 @@ class Filesystem : public FileStore {
   void NoteAccess(const Inode& inode);
   // fsync: stores what is pending, and reports an earlier error that nobody has been told.
   Status Flush(Ino ino);
-  // No other client writes to the volume now.
-  bool IsSoleWriter() const { return context.recent == nullptr || context.recent->IsSoleWriter(); }
 
   Result<Node> Load(Ino ino) override { return Stored(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override;

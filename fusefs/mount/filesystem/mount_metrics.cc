@@ -30,6 +30,27 @@ Status MountMetrics::Start(const std::string& address) {
   return {};
 }
 
+void MountMetrics::AddLeases(metrics::Families& families) const {
+  const client::LeaseStats stats = parts_.leases->session().stats();
+  families.Gauge("metaring_mount_leases", "Read and write leases that the mount holds.")
+      .Add(static_cast<double>(stats.held));
+  families
+      .Counter("metaring_mount_lease_events_total",
+               "Leases by event: granted, refused, recalled or lost.")
+      .Add(static_cast<double>(stats.granted), {{"event", "granted"}})
+      .Add(static_cast<double>(stats.refused), {{"event", "refused"}})
+      .Add(static_cast<double>(stats.recalled), {{"event", "recalled"}})
+      .Add(static_cast<double>(stats.lost), {{"event", "lost"}});
+  families
+      .Counter("metaring_mount_node_reads_total",
+               "Read requests for files and directories that the mount sent to the cluster.")
+      .Add(static_cast<double>(parts_.leases->reads()));
+  families
+      .Counter("metaring_mount_fenced_files_total",
+               "Files whose unflushed changes were discarded because the mount lost its lease.")
+      .Add(static_cast<double>(parts_.filesystem.write_leases.files_fenced()));
+}
+
 metrics::Families MountMetrics::Gather() const {
   metrics::Families families;
   families
@@ -49,13 +70,13 @@ metrics::Families MountMetrics::Gather() const {
         .Add(static_cast<double>(hits), {{"outcome", "hit"}})
         .Add(static_cast<double>(misses), {{"outcome", "miss"}});
   }
-  if (parts_.writer != nullptr) {
+  if (parts_.recent != nullptr) {
     families
         .Gauge("metaring_mount_delegated",
-               "1 while the mount holds the delegation and serves metadata from its cache, "
-               "otherwise 0.")
-        .Add(parts_.writer->is_alone() ? 1 : 0);
+               "1 if the mount takes leases and serves metadata from its cache, otherwise 0.")
+        .Add(parts_.leases != nullptr ? 1 : 0);
   }
+  if (parts_.leases != nullptr) AddLeases(families);
   if (parts_.cluster != nullptr) {
     const client::NodeSet& nodes = parts_.cluster->nodes();
     const size_t down = nodes.down();

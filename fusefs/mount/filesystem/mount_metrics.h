@@ -10,7 +10,7 @@
 
 #include "fusefs/meta/recent_records.h"
 #include "fusefs/mount/filesystem/filesystem.h"
-#include "fusefs/session/writer.h"
+#include "fusefs/session/leased_kv.h"
 #include "kvnode/base/result.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/http/listener.h"
@@ -21,12 +21,12 @@ namespace metaring::fusefs::mount {
 // Start and the end: one caller.
 class MountMetrics {
  public:
-  // All outlive it. The pointers are null for a volume of an embedded store, `writer` also for a
-  // mount that changes nothing.
+  // All outlive it. The pointers are null for a volume of an embedded store, `leases` also for a
+  // mount that takes none.
   struct Parts {
     const Filesystem& filesystem;
     const RecentRecords* recent;
-    const Writer* writer;
+    LeasedKv* leases;
     client::RemoteCluster* cluster;
     std::string source;
     std::string mountpoint;
@@ -42,6 +42,8 @@ class MountMetrics {
   metrics::Families Gather() const;
 
  private:
+  void AddLeases(metrics::Families& families) const;
+
   const Parts parts_;
   std::unique_ptr<http::Listener> pages_;  // null: it is not started
 };

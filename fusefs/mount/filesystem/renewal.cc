@@ -11,22 +11,15 @@
 
 namespace metaring::fusefs::mount {
 
-Renewal::Renewal(Filesystem& filesystem, Writer& writer, Delegation& delegation,
-                 SessionOptions options)
+Renewal::Renewal(Filesystem& filesystem, Writer& writer, SessionOptions options)
     : filesystem_(filesystem),
       writer_(writer),
-      delegation_(delegation),
       session_(filesystem.context, *this, std::move(options)) {}
 
 Status Renewal::Start() {
   filesystem_.context.epochs->NotifyBy([this] {
     const MutexLock lock(mutex_);
     left_ = true;
-    changed_.NotifyAll();
-  });
-  delegation_.NotifyBy([this] {
-    const MutexLock lock(mutex_);
-    used_ = true;
     changed_.NotifyAll();
   });
   const Status begun = session_.Begin();
@@ -100,16 +93,13 @@ void Renewal::RenewSession() {
 
 bool Renewal::AwaitLook() {
   const auto begin = std::chrono::steady_clock::now();
-  const bool was_used = delegation_.TakeUsed();
   MutexLock lock(mutex_);
   for (;;) {
     if (stop_) return false;
-    const auto left =
-        begin + writer_.look_every(was_used || used_) - std::chrono::steady_clock::now();
+    const auto left = begin + writer_.look_every() - std::chrono::steady_clock::now();
     if (left <= left.zero()) break;
     changed_.WaitFor(mutex_, left);
   }
-  used_ = false;
   return true;
 }
 

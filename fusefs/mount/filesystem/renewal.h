@@ -20,8 +20,8 @@ class Filesystem;
 // One caller.
 class Renewal : private OpenInodes {
  public:
-  // All outlive it. `delegation` is the writer's.
-  Renewal(Filesystem& filesystem, Writer& writer, Delegation& delegation, SessionOptions options);
+  // All outlive it.
+  Renewal(Filesystem& filesystem, Writer& writer, SessionOptions options);
   ~Renewal() override {
     Stop();
     Finish();
@@ -66,7 +66,6 @@ class Renewal : private OpenInodes {
 
   Filesystem& filesystem_;
   Writer& writer_;
-  Delegation& delegation_;
   VolumeSession session_;
   // Fibers, as what they wait for can be cancelled there.
   fiber::Pool pool_;
@@ -76,8 +75,6 @@ class Renewal : private OpenInodes {
   Mutex mutex_;
   fiber::CondVar changed_;
   bool left_ GUARDED_BY(mutex_) = false;  // something was removed since the last renewal
-  bool used_ GUARDED_BY(mutex_) =
-      false;  // somebody has asked for the delegation since the last look
   bool stop_ GUARDED_BY(mutex_) = false;
   bool renewals_ended_ GUARDED_BY(mutex_) = false;
 };

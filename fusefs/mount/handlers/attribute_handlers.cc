@@ -12,7 +12,7 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-void HandleGetattr(fuse_req_t request, fuse_ino_t ino, fuse_file_info* /*file*/) {
+void HandleGetattr(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   if (const auto known = filesystem.RecentDirectory(ToIno(ino))) {
@@ -25,7 +25,9 @@ void HandleGetattr(fuse_req_t request, fuse_ino_t ino, fuse_file_info* /*file*/)
     return;
   }
   filesystem.DropPagesBeforeGrowth(ToIno(ino));
-  reply.Attributes(filesystem.ToStat(*inode), filesystem.options.attr_timeout_seconds);
+  // The kernel names a handle when it revalidates for a read.
+  reply.Attributes(filesystem.ToStat(*inode),
+                   filesystem.coherence.GetattrTimeout(*inode, /*before_read=*/file != nullptr));
 }
 
 PendingAttributes Requested(const struct stat& attributes, int to_set, Time now) {
@@ -73,7 +75,7 @@ bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes cha
   if (filesystem.options.sync) return false;
   change.ctime = filesystem.Now();
   if (change.size) {
-    if (!by_handle) return false;
+    if (!by_handle || !filesystem.write_leases.MayBuffer(file.ino())) return false;
     if (!change.mtime) change.mtime = change.ctime;
     if (*change.size == 0) {
       change.size.reset();
@@ -85,6 +87,7 @@ bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes cha
   } else if (!by_handle && !CallsThroughDescriptor(tid)) {
     return false;
   }
+  if (!filesystem.write_leases.MayBuffer(file.ino())) return false;
   file.Change(change);
   filesystem.background.Wake();
   return true;
@@ -112,6 +115,7 @@ Result<Inode> Change(Filesystem& filesystem, Ino ino, PendingAttributes change, 
   if (change.atime) filesystem.atimes.Drop(ino);
   const auto file = filesystem.files.Find(ino);
   if (file && ChangePending(filesystem, *file, change, by_handle, reply.caller().pid)) {
+    RETURN_IF_ERROR(filesystem.write_leases.Publish(*file));
     return filesystem.Attributes(ino);
   }
   const Caller caller = CallerOf(reply);
@@ -122,7 +126,10 @@ Result<Inode> Change(Filesystem& filesystem, Ino ino, PendingAttributes change, 
     PendingAttributes stored = change;
     stored.ctime = filesystem.Now();
     const bool write_back_first = change.size || change.mode || change.uid || change.gid;
-    node = file->Alter(write_back_first, stored, set);
+    // Writes usually follow a truncation.
+    if (change.size && !filesystem.options.sync) filesystem.write_leases.MayBuffer(ino);
+    node = file->Alter(write_back_first, stored,
+                       [&] { return filesystem.write_leases.Acquiring(ino, set); });
   } else {
     node = set();
   }
@@ -140,12 +147,16 @@ void HandleSetattr(fuse_req_t request, fuse_ino_t ino, struct stat* attributes, 
     reply.Errno(EFBIG);
     return;
   }
+  if (const Status usable = CheckNotFenced(filesystem, ToIno(ino), file); !usable) {
+    reply.Fail(usable.error());
+    return;
+  }
   const Result<Inode> inode = Change(filesystem, ToIno(ino), change, file != nullptr, reply);
   if (!inode) {
     reply.Fail(inode.error());
     return;
   }
-  reply.Attributes(filesystem.ToStat(*inode), filesystem.options.attr_timeout_seconds);
+  reply.Attributes(filesystem.ToStat(*inode), filesystem.coherence.SetattrTimeout(*inode));
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <iterator>
 
 #include "fusefs/mount/handlers/handlers.h"
 #include "fusefs/mount/handlers/permission_rules.h"
@@ -64,6 +65,7 @@ void HandleRead(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset,
   }
   const auto bytes = ReadContent(filesystem, ToIno(ino), offset, size, /*note_access=*/true);
   if (bytes) {
+    filesystem.coherence.NotePagesRead(ToIno(ino));
     reply.Bytes(*bytes);
   } else {
     reply.Fail(bytes.error());
@@ -128,19 +130,32 @@ bool IsSharedAppend(const Filesystem& filesystem, const fuse_file_info& handle) 
   return filesystem.options.shared && (handle.flags & O_APPEND) != 0 && handle.writepage == 0;
 }
 
-AppendMode AppendModeOf(const Filesystem& filesystem, const fuse_file_info& handle) {
+AppendMode AppendModeOf(Filesystem& filesystem, Ino ino, const fuse_file_info& handle) {
   if (MustBeDurable(filesystem, handle)) return AppendMode::kWriteThrough;
   // Through the page cache one write(2) may arrive in two requests; the buffer joins them again.
   const bool may_be_split = (handle.fh & kHandleDirect) == 0;
-  return may_be_split || filesystem.IsSoleWriter() ? AppendMode::kBuffered
-                                                   : AppendMode::kWriteThrough;
+  const bool is_leased =
+      filesystem.coherence.has_leases() && filesystem.write_leases.MayBuffer(ino);
+  return may_be_split || is_leased ? AppendMode::kBuffered : AppendMode::kWriteThrough;
+}
+
+// Whether the rest of the same write(2) may follow in another request.
+bool MayBeContinued(const fuse_file_info& handle, int64_t end) {
+  return (handle.fh & kHandleDirect) == 0 && end % ::sysconf(_SC_PAGESIZE) == 0;
+}
+
+// A buffered append will be stored even if this flush fails, so the failure is left to fsync or
+// close. The caller would otherwise append the data again.
+Status PublishAppend(Filesystem& filesystem, OpenFile& file, const fuse_file_info& handle) {
+  if (filesystem.write_leases.Publish(file)) return {};
+  return CheckNotFenced(filesystem, file.ino(), &handle);
 }
 
 Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool clear_suid_sgid,
                     const fuse_file_info& handle) {
   const bool direct = (handle.fh & kHandleDirect) != 0;
   if (direct) ++file.direct_appends();
-  Status status = file.Append(data, clear_suid_sgid, AppendModeOf(filesystem, handle));
+  Status status = file.Append(data, clear_suid_sgid, AppendModeOf(filesystem, file.ino(), handle));
   // A direct write bypasses the page cache, whose last page would show zeros in its place.
   const bool has_readers =
       (handle.fh & kHandleReads) != 0 || filesystem.opens.handles(file.ino()) > 1;
@@ -155,18 +170,23 @@ Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool 
 
 Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView data,
                     const fuse_file_info& handle, const Reply& reply) {
+  RETURN_IF_ERROR(CheckNotFenced(filesystem, ino, &handle));
   ASSIGN_OR_RETURN(const Writer writer, Writer::Of(filesystem, ino));
   const bool clear = CurrentRequestExtras().kill_suidgid;
   if (clear && DropPrivileges(*writer, reply)) filesystem.invalidator.AttributesChanged(ino);
   if (IsSharedAppend(filesystem, handle)) {
-    return AppendShared(filesystem, *writer, data, clear, handle);
+    RETURN_IF_ERROR(AppendShared(filesystem, *writer, data, clear, handle));
+    if (MayBeContinued(handle, offset + std::ssize(data))) return {};
+    return PublishAppend(filesystem, *writer, handle);
   }
+  const bool is_durable = MustBeDurable(filesystem, handle);
+  if (!is_durable) filesystem.write_leases.MayBuffer(ino);
   RETURN_IF_ERROR(writer->Write(offset, data, clear));
   // Direct I/O stays in effect when fcntl(2) removes O_APPEND.
   if ((handle.fh & kHandleDirect) != 0 && handle.writepage == 0) {
     filesystem.invalidator.ContentChanged(ino);
   }
-  return MustBeDurable(filesystem, handle) ? filesystem.Flush(ino) : Status{};
+  return is_durable ? filesystem.Flush(ino) : filesystem.write_leases.Publish(*writer);
 }
 
 void HandleWrite(fuse_req_t request, fuse_ino_t ino, const char* data, size_t size, off_t offset,
@@ -257,7 +277,7 @@ std::optional<FallocateRequest> FallocateFor(int mode, off_t offset, off_t lengt
 }
 
 void HandleFallocate(fuse_req_t request, fuse_ino_t ino, int mode, off_t offset, off_t length,
-                     fuse_file_info* /*file*/) {
+                     fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   auto fallocate = FallocateFor(mode, offset, length);
@@ -271,6 +291,10 @@ void HandleFallocate(fuse_req_t request, fuse_ino_t ino, int mode, off_t offset,
   }
   if (length > kFileBytesMax - std::min(offset, off_t{kFileBytesMax})) {
     reply.Errno(EFBIG);
+    return;
+  }
+  if (const Status usable = CheckNotFenced(filesystem, ToIno(ino), file); !usable) {
+    reply.Fail(usable.error());
     return;
   }
   const auto writer = Writer::Of(filesystem, ToIno(ino));
@@ -303,6 +327,7 @@ Result<size_t> Copy(Filesystem& filesystem, Ino from, int64_t from_offset, Ino t
                     int64_t to_offset, size_t length, const Reply& reply) {
   ASSIGN_OR_RETURN(const Writer writer, Writer::Of(filesystem, to));
   const bool clear_suid_sgid = !MayKeepSuidSgid(reply);
+  filesystem.write_leases.MayBuffer(to);
   size_t copied = 0;
   while (copied < length) {
     const auto done = static_cast<int64_t>(copied);
@@ -320,6 +345,7 @@ Result<size_t> Copy(Filesystem& filesystem, Ino from, int64_t from_offset, Ino t
     copied += bytes->size();
   }
   filesystem.background.Wake();
+  RETURN_IF_ERROR(filesystem.write_leases.Publish(*writer));
   return copied;
 }
 
@@ -330,6 +356,10 @@ void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
   Reply reply(request);
   if (flags != 0 || from_offset < 0 || to_offset < 0) {
     reply.Errno(EINVAL);
+    return;
+  }
+  if (const Status usable = CheckNotFenced(filesystem, ToIno(to), to_file); !usable) {
+    reply.Fail(usable.error());
     return;
   }
   const auto copied = Copy(filesystem, ToIno(from), from_offset, ToIno(to), to_offset,

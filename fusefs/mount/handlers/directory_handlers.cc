@@ -8,6 +8,7 @@
 // change was durable when it was answered. So is opendir, unless the volume is shared: the kernel
 // then neither opens nor closes directories here and keeps listings in its page cache.
 #include <algorithm>
+#include <utility>
 
 #include "fusefs/mount/handlers/handlers.h"
 
@@ -58,6 +59,10 @@ fuse_entry_param BareEntry(Ino ino, uint32_t type) {
 
 Ino ParentOf(Filesystem& filesystem, Ino directory) {
   if (directory == kRootIno) return kRootIno;
+  // Another mount may have moved it.
+  if (filesystem.coherence.has_leases()) {
+    if (const auto node = filesystem.Stored(directory)) return node->place.parent;
+  }
   if (const auto ref = filesystem.inodes.Find(directory)) return ref->place.parent;
   const auto parent = LookupParent(filesystem.context, directory);
   return parent ? parent->inode.ino : directory;
@@ -92,8 +97,9 @@ bool RunFits(const Page& page, const std::vector<DirectoryEntry>& entries, size_
 }
 
 // Adds what fits; the inodes that were given to the kernel with it.
-std::vector<Ino> AddEntries(Filesystem& filesystem, const std::vector<DirectoryEntry>& entries,
-                            FlushMark mark, Page& page) {
+std::vector<Ino> AddEntries(Filesystem& filesystem, Ino directory,
+                            const std::vector<DirectoryEntry>& entries, FlushMark mark,
+                            Page& page) {
   std::vector<Ino> given;
   for (size_t begin = 0; begin < entries.size();) {
     const size_t end = RunEnd(entries, begin);
@@ -101,7 +107,7 @@ std::vector<Ino> AddEntries(Filesystem& filesystem, const std::vector<DirectoryE
     for (; begin < end; ++begin) {
       const DirectoryEntry& entry = entries[begin];
       if (page.attributes() && entry.node) {
-        if (const auto full = filesystem.GiveEntry(*entry.node, mark)) {
+        if (const auto full = filesystem.GiveEntry(*entry.node, mark, {directory, entry.name})) {
           page.Add(entry.name, *full, entry.cookie);
           given.push_back(entry.ino);
           continue;
@@ -134,7 +140,7 @@ void AnswerListing(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset
     reply.Fail(listing.error());
     return;
   }
-  const std::vector<Ino> given = AddEntries(filesystem, listing->entries, mark, page);
+  const std::vector<Ino> given = AddEntries(filesystem, directory, listing->entries, mark, page);
   if (page.used() == 0 && !listing->entries.empty()) {
     // Not one run of equal cookies fits: names so long and hashes so equal do not happen by chance.
     reply.Errno(EOVERFLOW);
@@ -154,9 +160,10 @@ void HandleReaddirplus(fuse_req_t request, fuse_ino_t ino, size_t size, off_t of
   AnswerListing(request, ino, size, offset, /*attributes=*/true);
 }
 
-void HandleOpendir(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* file) {
+void HandleOpendir(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
+  Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  const FilesystemOptions& options = FilesystemOf(request).options;
+  const FilesystemOptions& options = filesystem.options;
   if (!options.shared && !(options.strict_atime && options.directory_atime)) {
     reply.Errno(ENOSYS);
     return;
@@ -164,10 +171,19 @@ void HandleOpendir(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* file)
   // No listing is kept: other mounts change directories too, or strictatime must see each one.
   file->keep_cache = 0;
   file->cache_readdir = 0;
-  reply.Open(*file);
+  if (filesystem.coherence.has_leases()) {
+    Result<Inode> inode = filesystem.Attributes(ToIno(ino));
+    if (!inode) {
+      reply.Fail(inode.error());
+      return;
+    }
+    filesystem.directories.Open(*std::move(inode));
+  }
+  if (!reply.Open(*file)) filesystem.directories.Close(ToIno(ino));
 }
 
-void HandleReleasedir(fuse_req_t request, fuse_ino_t /*ino*/, fuse_file_info* /*file*/) {
+void HandleReleasedir(fuse_req_t request, fuse_ino_t ino, fuse_file_info* /*file*/) {
+  FilesystemOf(request).directories.Close(ToIno(ino));
   Reply reply(request);
   reply.Ok();
 }

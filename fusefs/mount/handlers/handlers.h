@@ -27,6 +27,15 @@ inline constexpr uint64_t kHandleWrites = 1;
 inline constexpr uint64_t kHandleReads = 2;
 inline constexpr uint64_t kHandleDirect = 4;  // its reads and writes bypass the page cache
 inline constexpr uint64_t kHandleSync = 8;    // opened with O_SYNC or O_DSYNC
+// The top 16 bits hold WriteLeases::fences() as of the open.
+inline constexpr int kHandleFencesShift = 48;
+
+// kIo if the file's buffered changes were discarded while this handle was open.
+inline Status CheckNotFenced(const Filesystem& filesystem, Ino ino, const fuse_file_info* handle) {
+  if (handle == nullptr) return {};
+  return filesystem.write_leases.CheckHandle(
+      ino, static_cast<uint16_t>(handle->fh >> kHandleFencesShift));
+}
 
 // Above the flags: a number that tells the handles of a mount apart, for their locks.
 inline constexpr int kHandleIdShift = 8;
@@ -43,8 +52,9 @@ void UnlockAtRelease(Filesystem& filesystem, Ino ino, const fuse_file_info* file
 // Who made the request.
 Caller CallerOf(const Reply& reply);
 // Answers with an entry, and takes it back if the answer did not arrive. `node` was read after
-// `mark`.
-void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark);
+// `mark`. `name` is the place of the entry.
+void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark,
+                 const Place& name = {});
 
 }  // namespace metaring::fusefs::mount
 

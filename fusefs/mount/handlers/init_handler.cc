@@ -16,8 +16,8 @@
 //  and
 //    hands them over when it likes, so a close or an fsync of one file could not promise what this
 //    mount does, and one log write at close already gathers all writes.
-//  - No AUTO_INVAL_DATA: nobody else changes files, so cached pages are never out of date; of a
-//    shared volume they are dropped at each open.
+//  - AUTO_INVAL_DATA, only under leases: the kernel revalidates a file's attributes before it reads
+//    cached pages. Otherwise nobody else changes files, or pages are dropped at each open.
 //  - No POSIX_LOCKS, FLOCK_LOCKS: the kernel's own locks are right for a single mounter. Of a
 //  shared
 //    volume they are asked for, unless the user wants local locks.
@@ -40,8 +40,10 @@ constexpr unsigned kBackgroundRequestsMax = 64;
 static_assert(kWriteBytesMax <= kAppendBytesMax, "one request must fit into one append");
 
 void HandleInit(void* userdata, fuse_conn_info* connection) {
-  const FilesystemOptions& options = static_cast<const Filesystem*>(userdata)->options;
+  const Filesystem& filesystem = *static_cast<const Filesystem*>(userdata);
+  const FilesystemOptions& options = filesystem.options;
   unsigned wanted = kWanted;
+  if (filesystem.coherence.has_leases()) wanted |= FUSE_CAP_AUTO_INVAL_DATA;
   if (options.shared && !options.local_locks) wanted |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   // The kernel sends the parts of a large O_DIRECT write in parallel, but appends need their order.
   if (options.shared) wanted &= ~unsigned{FUSE_CAP_ASYNC_DIO};

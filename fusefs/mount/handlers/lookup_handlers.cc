@@ -25,14 +25,18 @@ void HandleLookup(fuse_req_t request, fuse_ino_t parent, const char* name) {
   Reply reply(request);
   const FlushMark mark = filesystem.Mark();
   const Result<Node> node = LookupName(filesystem, ToIno(parent), name);
-  const double negative_timeout = filesystem.options.negative_timeout_seconds;
-  if (!node && node.error().code == ErrorCode::kNotFound && negative_timeout > 0) {
+  const bool is_dots = std::string_view(name) == "." || std::string_view(name) == "..";
+  const Place place = is_dots ? Place{} : Place{ToIno(parent), name};
+  if (!node) filesystem.retries.NoteFailedLookup(CurrentRequestExtras().thread);
+  if (!node && node.error().code == ErrorCode::kNotFound) {
     fuse_entry_param missing{};
-    missing.entry_timeout = negative_timeout;
-    reply.Entry(missing);
-    return;
+    missing.entry_timeout = filesystem.coherence.MissingEntryTimeout(place);
+    if (missing.entry_timeout > 0) {
+      reply.Entry(missing);
+      return;
+    }
   }
-  AnswerEntry(filesystem, reply, node, mark);
+  AnswerEntry(filesystem, reply, node, mark, place);
 }
 
 void HandleForget(fuse_req_t request, fuse_ino_t ino, uint64_t count) {
@@ -122,12 +126,13 @@ Caller CallerOf(const Reply& reply) {
   return caller;
 }
 
-void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark) {
+void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark,
+                 const Place& name) {
   if (!node) {
     reply.Fail(node.error());
     return;
   }
-  const auto entry = filesystem.GiveEntry(*node, mark);
+  const auto entry = filesystem.GiveEntry(*node, mark, name);
   if (!entry) {
     reply.Fail(entry.error());
   } else if (!reply.Entry(*entry)) {

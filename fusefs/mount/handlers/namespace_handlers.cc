@@ -11,7 +11,7 @@ void MakeAndAnswer(fuse_req_t request, MakeRequest make) {
   Reply reply(request);
   make.caller = CallerOf(reply);
   const Result<Node> node = Make(filesystem.context, make);
-  AnswerEntry(filesystem, reply, node, filesystem.Mark());
+  AnswerEntry(filesystem, reply, node, filesystem.Mark(), {make.parent, make.name});
 }
 
 void HandleMknod(fuse_req_t request, fuse_ino_t parent, const char* name, mode_t mode, dev_t rdev) {
@@ -53,6 +53,8 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     reply.Fail(stored.error());
     return;
   }
+  // The record may move to a key of its own.
+  filesystem.write_leases.Surrender(ToIno(ino));
   const FlushMark mark = filesystem.Mark();
   const Result<Node> node = filesystem.WithRef(ToIno(ino), [&](const InodeRef& ref) {
     // Inside: WithRef may wait for moves under way, which must not be this one.
@@ -63,7 +65,8 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     if (linked && link.unnamed) filesystem.opens.NoteNamed(linked->inode.ino);
     return linked;
   });
-  AnswerEntry(filesystem, reply, node, mark);
+  filesystem.write_leases.Surrender(ToIno(ino));
+  AnswerEntry(filesystem, reply, node, mark, {link.new_parent, link.new_name});
 }
 
 void HandleReadlink(fuse_req_t request, fuse_ino_t ino) {

@@ -25,7 +25,7 @@ bool NeedsDirectIo(const Filesystem& filesystem, int flags) {
 
 void FillHandle(const Filesystem& filesystem, fuse_file_info& file) {
   const bool direct = NeedsDirectIo(filesystem, file.flags);
-  file.fh = 0;
+  file.fh = uint64_t{filesystem.write_leases.fences()} << kHandleFencesShift;
   if ((file.flags & O_ACCMODE) != O_RDONLY) file.fh |= kHandleWrites;
   if ((file.flags & O_ACCMODE) != O_WRONLY) file.fh |= kHandleReads;
   if ((file.flags & O_DSYNC) != 0) file.fh |= kHandleSync;
@@ -53,6 +53,7 @@ void Unregister(Filesystem& filesystem, Ino ino, bool writer) {
       }
     }
     filesystem.files.Release(ino);
+    filesystem.write_leases.NoteClosed(ino);
   }
   if (filesystem.opens.Close(ino)) {
     if (const auto file = filesystem.files.Find(ino)) file->Discard();
@@ -72,6 +73,7 @@ Result<Node> TruncateToNothing(Filesystem& filesystem, const Node& node, Pending
   const auto file = filesystem.files.Find(node.inode.ino);
   if (file && !filesystem.options.sync && file->ForgetUnsaved(change)) {
     filesystem.background.Wake();
+    RETURN_IF_ERROR(filesystem.write_leases.Publish(*file));
     return node;
   }
   SetAttrRequest request;
@@ -90,10 +92,25 @@ Result<Node> TruncateToNothing(Filesystem& filesystem, const Node& node, Pending
   return file->Alter(/*write_back_first=*/true, change, truncate);
 }
 
+// If the file has lost its name since the kernel looked it up, ESTALE makes the kernel look again.
+// It does so only once. After that the file is opened without its name, as on a local filesystem.
+Result<Node> LoadForOpen(Filesystem& filesystem, Ino ino) {
+  const uint32_t thread = CurrentRequestExtras().thread;
+  Result<Node> node = filesystem.Stored(ino, /*opening=*/1);
+  const bool is_stale =
+      filesystem.options.shared && !node && node.error().code == ErrorCode::kStale;
+  if (is_stale && filesystem.retries.Begin(thread, StaleRetries::Call::kOpen)) return node;
+  filesystem.retries.End(thread);
+  // Of a caller in another PID namespace it is unknown whether this is its retry. Without leases
+  // its name may be old, so it gets ESTALE each time.
+  if (!is_stale || (thread == 0 && !filesystem.coherence.has_leases())) return node;
+  return filesystem.Stored(ino);
+}
+
 Result<Node> OpenExisting(Filesystem& filesystem, Ino ino, const Reply& reply,
                           fuse_file_info& file) {
   RETURN_IF_ERROR(filesystem.opens.Open(ino));
-  Result<Node> node = filesystem.Stored(ino, /*opening=*/1);
+  Result<Node> node = LoadForOpen(filesystem, ino);
   // Linux also truncates with O_RDONLY; the kernel has checked for write permission.
   if (node && (file.flags & O_TRUNC) != 0) {
     Inode before = node->inode;
@@ -119,11 +136,12 @@ Result<Node> OpenExisting(Filesystem& filesystem, Ino ino, const Reply& reply,
 
 // Whether the kernel may keep the pages that it has of this file. If an access time is due they are
 // dropped, once, so that the next read reaches us and is noted.
-bool MayKeepCache(const Filesystem& filesystem, const Node& node) {
-  if (filesystem.options.shared) return false;
-  if (!filesystem.options.atime || filesystem.options.read_only) return true;
+bool MayKeepCache(Filesystem& filesystem, const Node& node) {
+  if (filesystem.options.shared && !filesystem.coherence.has_leases()) return false;
   Inode inode = node.inode;
   filesystem.Overlay(inode);
+  if (filesystem.options.shared && !filesystem.coherence.KeepsPages(inode, node.place))
+    return false;
   return !filesystem.AccessIsDue(inode);
 }
 
@@ -136,16 +154,22 @@ void HandleOpen(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
     return;
   }
   // What another mount has published by its close is seen from here on.
-  if (filesystem.options.shared) filesystem.invalidator.AttributesChanged(ToIno(ino));
+  if (filesystem.options.shared && !filesystem.coherence.has_leases()) {
+    filesystem.invalidator.AttributesChanged(ToIno(ino));
+  }
   const bool reads = (file->flags & O_ACCMODE) != O_WRONLY;
+  if (!reads) filesystem.coherence.TrackPages(*node);
   file->keep_cache = !reads || MayKeepCache(filesystem, *node) ? 1 : 0;
   if (!reply.Open(*file)) Unregister(filesystem, ToIno(ino), IsWriter(*file));
 }
 
 // The file is open; the entry has not been given yet. `node` was read after `mark`.
 void AnswerCreate(Filesystem& filesystem, const Node& node, FlushMark mark, Reply& reply,
-                  const fuse_file_info& file) {
-  const auto entry = filesystem.GiveEntry(node, mark);
+                  const fuse_file_info& file, const Place& name = {}) {
+  auto entry = filesystem.GiveEntry(node, mark, name);
+  filesystem.coherence.TrackPages(node);
+  // Of a file that existed, the kernel applies this even if an invalidation has overtaken it.
+  if (entry && file.keep_cache == 0 && filesystem.coherence.has_leases()) entry->attr_timeout = 0;
   if (!entry) {
     reply.Fail(entry.error());
   } else if (reply.Create(*entry, file)) {
@@ -161,6 +185,7 @@ void AnswerCreate(Filesystem& filesystem, const Node& node, FlushMark mark, Repl
 void AnswerCreateOfExisting(Filesystem& filesystem, const Node& found, Reply& reply,
                             fuse_file_info& file) {
   if (!found.inode.IsRegular() || !OwnerMayOpen(reply, found.inode, file.flags)) {
+    filesystem.retries.Begin(CurrentRequestExtras().thread, StaleRetries::Call::kOpen);
     reply.Fail({ErrorCode::kStale, "another client created the name first"});
     return;
   }
@@ -204,7 +229,9 @@ void HandleCreate(fuse_req_t request, fuse_ino_t parent, const char* name, mode_
   make.mode = S_IFREG | (mode & 07777);
   make.caller = CallerOf(reply);
   if (CurrentRequestExtras().tmpfile) return CreateUnnamed(filesystem, make, reply, *file);
-  Result<Node> node = Make(filesystem.context, make);
+  const bool writes = (file->flags & O_ACCMODE) != O_RDONLY;
+  Result<Node> node =
+      writes ? filesystem.write_leases.Create(make) : Make(filesystem.context, make);
   for (int attempt = 1; !node && node.error().code == ErrorCode::kExists &&
                         (file->flags & O_EXCL) == 0 && attempt < kAttemptsMax;
        ++attempt) {
@@ -227,7 +254,7 @@ void HandleCreate(fuse_req_t request, fuse_ino_t parent, const char* name, mode_
   }
   Register(filesystem, *node, *file);
   file->keep_cache = 1;
-  AnswerCreate(filesystem, *node, filesystem.Mark(), reply, *file);
+  AnswerCreate(filesystem, *node, filesystem.Mark(), reply, *file, node->place);
 }
 
 // --- storing and closing
@@ -241,18 +268,23 @@ void AnswerStatus(Reply& reply, const Status& status) {
   }
 }
 
+Status FlushHandle(Filesystem& filesystem, Ino ino, const fuse_file_info* file) {
+  if (file != nullptr && IsWriter(*file)) RETURN_IF_ERROR(CheckNotFenced(filesystem, ino, file));
+  return filesystem.Flush(ino);
+}
+
 void HandleFlush(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   const bool writer = file == nullptr || IsWriter(*file);
-  const Status flushed = writer ? filesystem.Flush(ToIno(ino)) : Status{};
+  const Status flushed = writer ? FlushHandle(filesystem, ToIno(ino), file) : Status{};
   AnswerStatus(reply, UnlockAtClose(filesystem, ToIno(ino), file, flushed));
 }
 
-void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file_info* /*file*/) {
+void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  AnswerStatus(reply, filesystem.Flush(ToIno(ino)));
+  AnswerStatus(reply, FlushHandle(filesystem, ToIno(ino), file));
 }
 
 void HandleRelease(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {

@@ -8,6 +8,7 @@
 #include <linux/fs.h>
 
 #include <memory>
+#include <string>
 #include <utility>
 
 #include "fusefs/mount/handlers/handlers.h"
@@ -43,6 +44,7 @@ Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name,
   unlink.name = name;
   unlink.expected = ino;
   unlink.check = check;
+  filesystem.write_leases.Surrender(ino);
   ASSIGN_OR_RETURN(unlink.if_last, filesystem.BeginRemoval(ino));
   auto moving = Announce(filesystem);
   Result<Removed> removed = Unlink(filesystem.context, unlink);
@@ -53,6 +55,7 @@ Result<Removed> UnlinkOnce(Filesystem& filesystem, Ino parent, const char* name,
   if (removed) filesystem.NoteRemoved(*removed);
   moving.reset();
   filesystem.EndRemoval(ino, removed ? &*removed : nullptr);
+  filesystem.write_leases.Surrender(ino);
   return removed;
 }
 
@@ -101,7 +104,41 @@ void DropListing(Filesystem& filesystem, const Inode& moved) {
   if (moved.IsDirectory()) filesystem.invalidator.ListingChanged(moved.ino);
 }
 
+// A write lease covers the key of a record, which a rename changes.
+void SurrenderByName(Filesystem& filesystem, Ino parent, const std::string& name) {
+  if (filesystem.write_leases.empty()) return;
+  const auto ino = Recall(filesystem.context, parent, name);
+  if (ino && *ino) filesystem.write_leases.Surrender(**ino);
+}
+
+// For what was leased or cached between SurrenderByName and the commit.
+void FollowWithLeases(Filesystem& filesystem, const RenameRequest& rename, const Renamed& renamed) {
+  const Place from{rename.old_parent, rename.old_name};
+  const Place to{rename.new_parent, rename.new_name};
+  filesystem.write_leases.Surrender(renamed.moved.inode.ino);
+  filesystem.coherence.NoteRenamed(from, to, renamed.moved);
+  if (renamed.replaced) filesystem.write_leases.Surrender(renamed.replaced->inode.ino);
+  if (!renamed.exchanged) return;
+  filesystem.write_leases.Surrender(renamed.exchanged->inode.ino);
+  filesystem.coherence.NoteRenamed(to, from, *renamed.exchanged);
+}
+
+// The kernel keeps a cached entry's timeout when it moves the entry. After ESTALE it looks the
+// names up again, and those lookups leave no timeout.
+bool NeedsFreshLookup(Filesystem& filesystem, const RenameRequest& rename) {
+  const Place from{rename.old_parent, rename.old_name};
+  const Place to{rename.new_parent, rename.new_name};
+  const bool escapes = filesystem.coherence.WouldEscapeLease(from, to) ||
+                       (rename.exchange && filesystem.coherence.WouldEscapeLease(to, from));
+  const uint32_t thread = CurrentRequestExtras().thread;
+  if (escapes && filesystem.retries.Begin(thread, StaleRetries::Call::kRename)) return true;
+  filesystem.retries.End(thread);
+  return false;
+}
+
 Status RenameOnce(Filesystem& filesystem, RenameRequest rename) {
+  SurrenderByName(filesystem, rename.old_parent, rename.old_name);
+  SurrenderByName(filesystem, rename.new_parent, rename.new_name);
   // The inode that is about to be replaced, if there is one.
   std::optional<Ino> target;
   if (!rename.no_replace && !rename.exchange) {
@@ -128,6 +165,7 @@ Status RenameOnce(Filesystem& filesystem, RenameRequest rename) {
     filesystem.EndRemoval(*target, replaced ? &*renamed->replaced : nullptr);
   }
   if (!renamed) return Fail(renamed.error());
+  FollowWithLeases(filesystem, rename, *renamed);
   if (rename.old_parent != rename.new_parent) {
     DropListing(filesystem, renamed->moved.inode);
     if (renamed->exchanged) DropListing(filesystem, renamed->exchanged->inode);
@@ -152,6 +190,10 @@ void HandleRename(fuse_req_t request, fuse_ino_t parent, const char* name, fuse_
   rename.no_replace = (flags & RENAME_NOREPLACE) != 0;
   rename.exchange = (flags & RENAME_EXCHANGE) != 0;
   rename.check = EntryCheckFor(filesystem, reply);
+  if (NeedsFreshLookup(filesystem, rename)) {
+    reply.Errno(ESTALE);
+    return;
+  }
   for (int attempt = 1;; ++attempt) {
     const Status status = RenameOnce(filesystem, rename);
     if (status) {

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Invalidator: tells the kernel to read an inode's attributes, or a directory's listing, again.
+// Invalidator: the threads that send cache invalidations to the kernel.
 //
-// The kernel knows all changes but three. A direct write leaves its cached pages stale. When a
-// write takes set-user-ID bits away, it asked us to do that (FUSE_HANDLE_KILLPRIV_V2) and goes on
-// using the mode that it has. When a directory moves to another parent, its listing changes in
-// "..", but not its mtime, by which the kernel judges whether the listing that it keeps is good.
-// libfuse documents that a handler must not tell it, since it may wait for that very handler; so a
-// thread of its own does, and the handler waits for it, but not for ever.
+// An invalidation can wait for a locked page or directory, and so for a request of this mount. A
+// handler therefore never sends one itself. It queues it and waits for a limited time. A queued
+// invalidation is always sent, even if nobody waits for it any more.
+//
+// Recalls of leases need invalidations (filesystem/coherence.h), and so do three changes of this
+// mount that the kernel does not notice: a direct write leaves cached pages stale, a write can
+// clear set-user-ID bits (FUSE_HANDLE_KILLPRIV_V2), and a moved directory gets another "..".
 #ifndef METARING_FUSEFS_MOUNT_KERNEL_INVALIDATOR_H_
 #define METARING_FUSEFS_MOUNT_KERNEL_INVALIDATOR_H_
 
@@ -15,7 +16,11 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
+#include <memory>
 #include <thread>
+#include <utility>
+#include <vector>
 
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
@@ -29,37 +34,53 @@ enum class Stale { kAttributes, kListing, kContent };
 // Thread-safe; Start and Stop are for one caller.
 class Invalidator {
  public:
+  static constexpr std::chrono::seconds kWaitMax{1};
+
+  struct Job;
+  using Ticket = std::shared_ptr<const Job>;  // null: nothing to wait for
+
   Invalidator() = default;
   ~Invalidator() { Stop(); }
   Invalidator(const Invalidator&) = delete;
   Invalidator& operator=(const Invalidator&) = delete;
 
-  void Start(std::function<void(Ino, Stale)> tell_kernel);
-  void Stop();
-  // Returns when the kernel has been told, or after kWaitMax; at once when it is not running or
-  // the calling task is cancelled.
-  void AttributesChanged(Ino ino) { Tell({ino, Stale::kAttributes}); }
-  void ContentChanged(Ino file) { Tell({file, Stale::kContent}); }
-  void ListingChanged(Ino directory) { Tell({directory, Stale::kListing}); }
+  // Each thread calls `prepare_thread` first.
+  void Start(std::function<void(Ino, Stale)> tell_kernel,
+             std::function<void()> prepare_thread = nullptr);
+  // Drops what is queued. Calls `unblock` repeatedly while a thread is still sending.
+  void Stop(const std::function<void()>& unblock = nullptr);
+
+  // Each returns true when the kernel has been told, and false after kWaitMax or when the calling
+  // task is cancelled. They return at once when it is not running.
+  bool AttributesChanged(Ino ino) { return Await(Queue(ino, Stale::kAttributes), kWaitMax); }
+  bool ContentChanged(Ino file) { return Await(Queue(file, Stale::kContent), kWaitMax); }
+  bool ListingChanged(Ino directory) { return Await(Queue(directory, Stale::kListing), kWaitMax); }
+
+  // Equal invalidations that have not started share one job, which limits the queue.
+  Ticket Queue(Ino ino, Stale what);
+  // Runs `send` on one of the threads. The caller limits how many of these it queues.
+  Ticket Queue(std::function<void()> send);
+  bool Await(const Ticket& ticket, std::chrono::nanoseconds timeout);
 
  private:
-  static constexpr std::chrono::seconds kWaitMax{1};
-  static constexpr size_t kQueuedMax =
-      1024;  // more are not told: they wait for the timeout of the kernel
-  struct Item {
-    Ino ino;
-    Stale what = Stale::kAttributes;
-  };
-  void Tell(Item item);
+  // Threads start on demand, so that one blocked invalidation does not delay the others.
+  static constexpr size_t kThreadsMax = 16;
+
+  void Push(const std::shared_ptr<Job>& job) REQUIRES(mutex_);
+  std::shared_ptr<Job> Pop();
   void Run();
 
-  std::function<void(Ino, Stale)> tell_kernel_;  // set before the thread starts
-  std::thread thread_;
+  // Set before the first thread starts.
+  std::function<void(Ino, Stale)> tell_kernel_;
+  std::function<void()> prepare_thread_;
+
   Mutex mutex_;
-  fiber::CondVar changed_;
-  std::deque<Item> queue_ GUARDED_BY(mutex_);
-  uint64_t queued_ GUARDED_BY(mutex_) = 0;  // ever
-  uint64_t told_ GUARDED_BY(mutex_) = 0;    // ever; told_ <= queued_
+  CondVar queued_;
+  fiber::CondVar sent_;
+  std::vector<std::thread> threads_ GUARDED_BY(mutex_);
+  std::deque<std::shared_ptr<Job>> queue_ GUARDED_BY(mutex_);
+  std::map<std::pair<Ino, Stale>, std::shared_ptr<Job>> waiting_ GUARDED_BY(mutex_);  // in queue_
+  size_t sending_ GUARDED_BY(mutex_) = 0;
   bool running_ GUARDED_BY(mutex_) = false;
 };
 

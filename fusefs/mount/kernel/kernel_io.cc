@@ -20,6 +20,8 @@ constexpr uint32_t kWantedFlags =
     FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT | FUSE_PARALLEL_DIROPS;
 // FUSE_DIRECT_IO_ALLOW_MMAP, bit 36, as a bit of flags2. Older headers do not define it.
 constexpr uint32_t kDirectIoAllowMmap = 1U << (36 - 32);
+// FUSE_HAS_EXPIRE_ONLY, bit 35.
+constexpr uint32_t kHasExpireOnly = 1U << (35 - 32);
 
 // A copy of the argument behind the header, when the request is long enough to have it.
 template <typename T>
@@ -179,6 +181,7 @@ void KernelIo::Amend(const iovec* parts, int count, const RequestExtras& extras)
     maps_direct_io_ = true;
   }
   std::memcpy(parts[1].iov_base, &out, sizeof(out));
+  expires_entries_ = (extras.init_offered2 & kHasExpireOnly) != 0;
   killpriv_agreed_ = (agreed & FUSE_HANDLE_KILLPRIV_V2) != 0;
   setxattr_extended_ = (agreed & FUSE_SETXATTR_EXT) != 0;
 }

@@ -44,6 +44,10 @@ struct RequestExtras {
   bool tmpfile = false;        // CREATE: it was a TMPFILE
   bool lookup = false;         // LOOKUP
   int32_t lock_pid = 0;        // SETLK, SETLKW: the process, where the header names a thread
+  bool is_link = false;
+  uint32_t thread = 0;  // of the caller; 0: it is in another PID namespace
+  uint64_t inode = 0;   // that the request is for, or the directory of its name
+  std::chrono::steady_clock::time_point began = {};
 };
 // Of the request that the calling code answers (request_loop.cc).
 const RequestExtras& CurrentRequestExtras();
@@ -61,8 +65,16 @@ class KernelIo {
   void Amend(const iovec* parts, int count, const RequestExtras& extras);
 
   // A request is run, and has ended.
-  void NoteBegin() { running_.fetch_add(1, std::memory_order_relaxed); }
-  void NoteEnd() { running_.fetch_sub(1, std::memory_order_relaxed); }
+  void NoteBegin(uint64_t inode) {
+    running_.fetch_add(1, std::memory_order_relaxed);
+    serving_[ServingSlot(inode)].fetch_add(1, std::memory_order_relaxed);
+  }
+  void NoteEnd(uint64_t inode) {
+    running_.fetch_sub(1, std::memory_order_relaxed);
+    serving_[ServingSlot(inode)].fetch_sub(1, std::memory_order_relaxed);
+  }
+  // Whether a request for this inode is running. May be true because of another inode.
+  bool IsServing(uint64_t inode) const { return serving_[ServingSlot(inode)] > 0; }
   // The reply that begins with this header is about to answer a request of that opcode.
   void NoteReply(const iovec& header, uint32_t opcode, std::chrono::nanoseconds took);
 
@@ -70,6 +82,8 @@ class KernelIo {
   bool handles_killpriv() const { return killpriv_agreed_; }
   // Whether handles with direct I/O can have shared mappings (known after INIT).
   bool maps_direct_io() const { return maps_direct_io_; }
+  // Whether the kernel can expire an entry without unhashing it (known after INIT).
+  bool expires_entries() const { return expires_entries_; }
   // "LOOKUP 12 GETATTR 3 ...", the busiest first: for the debug log at the end of a mount.
   std::string DescribeCounts() const;
   // Operations by name and outcome, how long they took, and how many run.
@@ -78,6 +92,10 @@ class KernelIo {
  private:
   static constexpr size_t kOpcodesMax = 64;  // larger ones are counted as the last
   static constexpr size_t kErrnosMax = 135;  // too; there is no errno 134
+  static constexpr int kServingBits = 12;
+  static size_t ServingSlot(uint64_t inode) {
+    return (inode * 0x9E3779B97F4A7C15) >> (64 - kServingBits);
+  }
   struct Replies {
     Histogram<kMicros> micros;
     std::array<std::atomic<uint64_t>, kErrnosMax> errors{};  // by errno
@@ -88,9 +106,11 @@ class KernelIo {
   std::atomic<bool> killpriv_agreed_{false};
   std::atomic<bool> setxattr_extended_{false};
   std::atomic<bool> maps_direct_io_{false};
+  std::atomic<bool> expires_entries_{false};
   std::array<std::atomic<uint64_t>, kOpcodesMax> counts_{};
   std::array<Replies, kOpcodesMax> replies_;
   std::atomic<int64_t> running_{0};
+  std::array<std::atomic<uint32_t>, size_t{1} << kServingBits> serving_{};
 };
 
 }  // namespace metaring::fusefs::mount

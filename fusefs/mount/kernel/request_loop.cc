@@ -61,6 +61,10 @@ class Request : public fiber::Task {
     const Clock::time_point now = Clock::now();
     opcode_ = header.opcode;
     began_ = now;
+    extras_.began = now;
+    extras_.is_link = header.opcode == FUSE_LINK;
+    extras_.thread = header.pid;
+    extras_.inode = header.nodeid;
     StartDeadline(now);
     ResetCancel();
     {
@@ -79,12 +83,12 @@ class Request : public fiber::Task {
 
   void Run() override {
     KernelIo& kernel_io = loop_.kernel_io_;
-    kernel_io.NoteBegin();
+    kernel_io.NoteBegin(extras_.inode);
     fuse_buf buffer{};
     buffer.mem = memory_.get();
     buffer.size = length_;
     if (Admit()) fuse_session_process_buf(loop_.session_, &buffer);
-    kernel_io.NoteEnd();
+    kernel_io.NoteEnd(extras_.inode);
     {
       const MutexLock lock(mutex_);
       waiting_ = {};

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <thread>
 
 #include "fusefs/meta/keys.h"
@@ -223,6 +224,42 @@ TEST_F(DelegatedRecords, AListingMakesADirectoryKnown) {
     ASSERT_EQ(Find(ino, "no-" + std::to_string(i)), "not_found");
   }
   EXPECT_EQ(Reads(), 0);
+}
+
+TEST_F(DelegatedRecords, ARepeatedListingReadsNothingAndFollowsChanges) {
+  const Ino ino = fs_.MakeDirectory("d").inode.ino;
+  for (int i = 0; i < 100; ++i) fs_.MakeFile(std::to_string(i), ino);
+  const Node below = fs_.MakeDirectory("below", ino);
+  const auto list = [&](size_t limit) {
+    std::map<std::string, uint32_t> modes;
+    ReadDirRequest request{ino, 0, limit, true};
+    for (bool end = false; !end;) {
+      const ReadDirReply page = ReadDir(ctx_, request).value();
+      for (const DirectoryEntry& entry : page.entries) modes[entry.name] = entry.node->inode.mode;
+      if (!page.entries.empty()) request.after = page.entries.back().cookie;
+      end = page.end;
+    }
+    return modes;
+  };
+  const auto first = list(30);
+  ASSERT_EQ(first.size(), 101U);
+  ASSERT_OK(GetAttr(ctx_, below.ref()));
+  Reads();
+  for (const size_t limit : {1, 30, 101, 500}) EXPECT_EQ(list(limit), first);
+  SetAttrRequest chmod;
+  chmod.ref = Lookup(ctx_, ino, "7")->ref();
+  chmod.mode = 0600;
+  ASSERT_OK(SetAttr(ctx_, chmod));
+  EXPECT_EQ(list(30).at("7"), S_IFREG | 0600U);
+  EXPECT_EQ(Reads(), 0);
+
+  ASSERT_OK(Move({ino, "7"}, {ino, "moved"}));
+  EXPECT_TRUE(list(30).contains("moved"));
+  EXPECT_FALSE(list(30).contains("7"));
+  fs_.MakeFile("theirs", ino);
+  fs_.Tick();
+  Delegate();
+  EXPECT_TRUE(list(30).contains("theirs"));
 }
 
 // Each thread changes names of its own in directories of everybody, and looks at everybody's: its

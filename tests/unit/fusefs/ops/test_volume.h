@@ -12,6 +12,7 @@
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/client/embedded/embedded.h"
+#include "tests/sim/delegation.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::fusefs {

@@ -14,6 +14,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/session/writer_kv.h"
 #include "kvnode/client/passing_kv.h"
+#include "tests/sim/released_writer.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
 
@@ -69,7 +70,7 @@ struct Party {
   Delegation delegation{clock};
   std::function<void(int64_t nanos)> waits;  // what goes on meanwhile
   int64_t waited = 0;
-  Writer writer;
+  ReleasedWriter writer;
 };
 
 class WriterTest : public testing::Test {
@@ -347,7 +348,7 @@ TEST_F(WriterTest, OldVolumesNameNobody) {
 }
 
 TEST_F(WriterTest, WhoeverChangesSomethingHasEntered) {
-  WriterKv kv(program_.kv, program_.writer);
+  WriterKv kv(program_.kv, program_.writer.production());
   ASSERT_OK(kv.Get("a"));
   EXPECT_FALSE(Record());
   ASSERT_OK(one_.writer.Enter());

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <ctime>
 #include <thread>
+#include <vector>
 
 #include "kvnode/fiber/fiber.h"
 
@@ -38,6 +39,27 @@ TEST(Invalidator, WhenItDoesNotRunNobodyWaits) {
   invalidator.Start([](Ino, Stale) {});
   invalidator.Stop();
   invalidator.AttributesChanged(Ino{7});
+}
+
+TEST(Invalidator, NothingIsDroppedAndABlockedOneDelaysNoOther) {
+  constexpr uint64_t kInodes = 3000;
+  Invalidator invalidator;
+  fiber::Baton kernel_answers;
+  std::atomic<uint64_t> told{0};
+  invalidator.Start([&](Ino, Stale stale) {
+    if (stale == Stale::kContent) kernel_answers.Wait();
+    ++told;
+  });
+  const auto blocked = invalidator.Queue(Ino{1}, Stale::kContent);
+  std::vector<Invalidator::Ticket> tickets;
+  for (uint64_t ino = 1; ino <= kInodes; ++ino) {
+    tickets.push_back(invalidator.Queue(Ino{ino}, Stale::kAttributes));
+  }
+  for (const auto& ticket : tickets) EXPECT_TRUE(invalidator.Await(ticket, std::chrono::hours(1)));
+  EXPECT_EQ(told, kInodes);
+  EXPECT_FALSE(invalidator.Await(blocked, std::chrono::seconds(0)));
+  kernel_answers.Post();
+  EXPECT_TRUE(invalidator.Await(blocked, std::chrono::hours(1)));
 }
 
 // What a handler does whose caller was killed.

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/meta/delegation.h"
+#include "tests/sim/delegation.h"
 
 #include <gtest/gtest.h>
 
 namespace metaring::fusefs {
 namespace {
 
-constexpr int64_t kSecond = 1'000'000'000;
+constexpr int64_t kTermNanos = 1'000'000'000;
 
 TEST(DelegationTest, IsNotThereBeforeItIsHeld) {
   ManualClock clock;
@@ -17,12 +17,12 @@ TEST(DelegationTest, RunsOutAndGoesOnWithWhatWasKnown) {
   ManualClock clock;
   Delegation delegation(clock);
   const int64_t begun = clock.MonotonicNanos();
-  delegation.Hold(begun, begun + kSecond);
-  clock.Advance(kSecond - 1);
+  delegation.Hold(begun, begun + kTermNanos);
+  clock.Advance(kTermNanos - 1);
   EXPECT_EQ(delegation.Since(), begun);
   clock.Advance(1);
   EXPECT_EQ(delegation.Since(), std::nullopt);
-  delegation.Hold(begun, begun + 3 * kSecond);
+  delegation.Hold(begun, begun + 3 * kTermNanos);
   EXPECT_EQ(delegation.Since(), begun);
   delegation.End();
   EXPECT_EQ(delegation.Since(), std::nullopt);
@@ -32,12 +32,12 @@ TEST(DelegationTest, NothingIsCertainWhileAChangeMayStillBeMade) {
   ManualClock clock;
   Delegation delegation(clock);
   const int64_t begun = clock.MonotonicNanos();
-  delegation.Hold(begun, begun + 100 * kSecond);
-  clock.Advance(kSecond);
-  const int64_t certain = clock.MonotonicNanos() + 10 * kSecond;
+  delegation.Hold(begun, begun + 100 * kTermNanos);
+  clock.Advance(kTermNanos);
+  const int64_t certain = clock.MonotonicNanos() + 10 * kTermNanos;
   delegation.Doubt(certain);
   EXPECT_EQ(delegation.Since(), std::nullopt);
-  clock.Advance(10 * kSecond);
+  clock.Advance(10 * kTermNanos);
   EXPECT_EQ(delegation.Since(), certain);
 }
 

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/cache/kernel_grants.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "fusefs/meta/keys.h"
+
+namespace metaring::fusefs {
+namespace {
+
+using GrantPeriod = KernelGrants::Period;
+
+size_t GrantsIn(const KernelGrants::Group& group) {
+  return group.attributes.size() + group.entries.size();
+}
+
+void EraseExpiredGrants(KernelGrants::Group& group, int64_t now) {
+  const auto expired = [now](const auto& item) { return item.second.until_ns <= now; };
+  std::erase_if(group.attributes, expired);
+  std::erase_if(group.entries, expired);
+}
+
+// Returns the number of new items. Replies can overtake each other, so a period never shrinks.
+template <typename Key>
+size_t ExtendGrant(std::unordered_map<Key, GrantPeriod>& grants, const Key& key,
+                   const GrantPeriod& period) {
+  const auto [item, is_new] = grants.try_emplace(key, period);
+  item->second = {period.granted_ns, std::max(item->second.until_ns, period.until_ns)};
+  return is_new ? 1 : 0;
+}
+
+}  // namespace
+
+int64_t KernelGrants::Admit(Shard& shard, Ino home, const Wanted& wanted, int64_t now) {
+  if (wanted.timeout_ns <= 0) return 0;
+  const auto covered = coverage_.Of(keys::PlaceOf(home));
+  if (!covered || covered->since_ns > wanted.read_ns) return 0;
+  if (shard.size >= shard.prune_size) Prune(shard, now);
+  if (size_ >= kGrantsMax) return 0;
+  return std::clamp<int64_t>(covered->until_ns - kSlackNanos - now, 0, wanted.timeout_ns);
+}
+
+void KernelGrants::Count(Shard& shard, size_t added) {
+  shard.size += added;
+  size_ += added;
+}
+
+void KernelGrants::PruneIfFull() {
+  if (size_ < kGrantsMax) return;
+  const int64_t now = clock_.MonotonicNanos();
+  if (now - pruned_ns_ < kPruneFullEveryNanos) return;
+  pruned_ns_ = now;
+  for (Shard& shard : shards_) {
+    const MutexLock lock(shard.mutex);
+    Prune(shard, now);
+  }
+}
+
+void KernelGrants::Prune(Shard& shard, int64_t now) {
+  const size_t before = std::exchange(shard.size, 0);
+  for (auto item = shard.groups.begin(); item != shard.groups.end();) {
+    EraseExpiredGrants(item->second, now);
+    const size_t left = GrantsIn(item->second);
+    shard.size += left;
+    item = left == 0 ? shard.groups.erase(item) : std::next(item);
+  }
+  shard.prune_size = std::max(kPruneSizeMin, 2 * shard.size);
+  size_ -= before - shard.size;
+}
+
+int64_t KernelGrants::GrantAttributes(Ino home, Ino ino, const Wanted& wanted) {
+  PruneIfFull();
+  Shard& shard = ShardOf(home);
+  const MutexLock lock(shard.mutex);
+  const int64_t now = clock_.MonotonicNanos();
+  const int64_t timeout = Admit(shard, home, wanted, now);
+  if (timeout == 0) return 0;
+  Count(shard, ExtendGrant(shard.groups[home].attributes, ino, {now, now + timeout + kSlackNanos}));
+  return timeout;
+}
+
+int64_t KernelGrants::GrantEntry(const Place& name, const Wanted& wanted) {
+  PruneIfFull();
+  Shard& shard = ShardOf(name.parent);
+  const MutexLock lock(shard.mutex);
+  const int64_t now = clock_.MonotonicNanos();
+  int64_t timeout = Admit(shard, name.parent, wanted, now);
+  if (const int64_t recalled = recalled_ns_[SlotOf(name.parent)]; recalled != 0) {
+    timeout = std::min(timeout, (now - recalled) / kQuietTimePerTimeout);
+    if (timeout < kSlackNanos) return 0;
+  }
+  if (timeout == 0) return 0;
+  Count(shard, ExtendGrant(shard.groups[name.parent].entries, name.name,
+                           {now, now + timeout + kSlackNanos}));
+  return timeout;
+}
+
+bool KernelGrants::HasEntry(const Place& name) {
+  Shard& shard = ShardOf(name.parent);
+  const MutexLock lock(shard.mutex);
+  const auto group = shard.groups.find(name.parent);
+  if (group == shard.groups.end()) return false;
+  const auto entry = group->second.entries.find(name.name);
+  return entry != group->second.entries.end() && entry->second.until_ns > clock_.MonotonicNanos();
+}
+
+// The old name stays registered: an exchange needs it, and one invalidation too many is harmless.
+bool KernelGrants::MoveEntry(const Place& from, const Place& to, int64_t read_ns) {
+  Period period;
+  {
+    Shard& source = ShardOf(from.parent);
+    const MutexLock lock(source.mutex);
+    const auto group = source.groups.find(from.parent);
+    if (group != source.groups.end()) {
+      const auto entry = group->second.entries.find(from.name);
+      if (entry != group->second.entries.end()) period = entry->second;
+    }
+  }
+  Shard& target = ShardOf(to.parent);
+  const MutexLock lock(target.mutex);
+  if (period.until_ns <= clock_.MonotonicNanos()) return true;
+  Count(target, ExtendGrant(target.groups[to.parent].entries, to.name, period));
+  const auto covered = coverage_.Of(keys::PlaceOf(to.parent));
+  return covered && covered->since_ns <= read_ns;
+}
+
+KernelGrants::Group KernelGrants::Take(Ino home) {
+  Shard& shard = ShardOf(home);
+  const MutexLock lock(shard.mutex);
+  auto taken = shard.groups.extract(home);
+  if (taken.empty()) return {};
+  shard.size -= GrantsIn(taken.mapped());
+  size_ -= GrantsIn(taken.mapped());
+  EraseExpiredGrants(taken.mapped(), clock_.MonotonicNanos());
+  return std::move(taken.mapped());
+}
+
+void KernelGrants::NoteRecall(Ino home) {
+  recalled_ns_[SlotOf(home)] = std::max<int64_t>(clock_.MonotonicNanos(), 1);
+}
+
+}  // namespace metaring::fusefs

@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/filesystem/write_leases.h"
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "fusefs/mount/filesystem/filesystem.h"
+#include "fusefs/ops/stored.h"
+#include "kvnode/base/logging.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+constexpr std::chrono::milliseconds kFlushAgainAfter{100};
+
+// The cluster did not answer. Any other failure would repeat, and must not block other clients.
+bool MayFlushLater(ErrorCode code) {
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kDeadlineExceeded ||
+         code == ErrorCode::kUnknownOutcome || code == ErrorCode::kCancelled ||
+         code == ErrorCode::kBusy || code == ErrorCode::kConflict;
+}
+
+tl::unexpected<Error> FencedError() {
+  return Fail(ErrorCode::kIo,
+              "this mount lost its lease on the file, so its unflushed writes were discarded; "
+              "open the file again");
+}
+
+}  // namespace
+
+// --- acquiring -----------------------------------------------------------------------------------
+
+Result<Node> WriteLeases::Create(const MakeRequest& request) {
+  const auto make = [&] { return Make(filesystem_.context, request); };
+  if (leases_ == nullptr || filesystem_.options.sync) return make();
+  return AskWith(EntryKey(filesystem_.context, request.parent, request.name), nullptr, make);
+}
+
+bool WriteLeases::MayBuffer(Ino ino) {
+  if (leases_ == nullptr) return true;
+  if (fences_ > 0 && IsLost(ino)) Surrender(ino);
+  const int64_t now = Now();
+  const MutexLock lock(mutex_);
+  State& state = states_[ino];
+  count_ = states_.size();
+  state.used_ns = now;
+  state.is_wanted = !state.lease;
+  return state.lease && !state.is_ending && state.lease->ValidAt(now);
+}
+
+Result<Node> WriteLeases::Acquiring(Ino ino, const std::function<Result<Node>()>& change) {
+  bool is_wanted = false;
+  if (!empty()) {
+    const MutexLock lock(mutex_);
+    const auto found = states_.find(ino);
+    is_wanted = found != states_.end() && std::exchange(found->second.is_wanted, false) &&
+                !found->second.lease;
+  }
+  const auto ref = is_wanted ? filesystem_.inodes.Find(ino) : std::nullopt;
+  if (!ref) return change();
+  fusefs::Stored stored;
+  stored.inode.ino = ino;
+  stored.place = ref->place;
+  return AskWith(RecordKey(filesystem_.context, stored), &ref->place, change);
+}
+
+Result<Node> WriteLeases::AskWith(Bytes key, const Place* record,
+                                  const std::function<Result<Node>()>& change) {
+  LeasedKv::Scope scope(*leases_);
+  scope.WantWrite(std::move(key));
+  Result<Node> node = change();
+  const lease::LeasePtr& granted = scope.granted();
+  if (!granted) return node;
+  const bool is_there = node && (record == nullptr || node->place == *record);
+  if (is_there && Adopt(node->inode.ino, granted, record)) return node;
+  {
+    // If the key belongs to another file, so may the lease.
+    const MutexLock lock(mutex_);
+    if (holders_.contains(granted.get())) return node;
+  }
+  leases_->session().Release(granted);
+  return node;
+}
+
+bool WriteLeases::Adopt(Ino ino, const lease::LeasePtr& lease, const Place* record) {
+  const MutexLock lock(mutex_);
+  // A recall, or the Surrender after a move, that has run already would not end it.
+  if (lease->state() != lease::Lease::State::kHeld || holders_.contains(lease.get())) return false;
+  if (record != nullptr) {
+    const auto ref = filesystem_.inodes.Find(ino);
+    if (!ref || ref->place != *record) return false;
+  }
+  State& state = states_[ino];
+  count_ = states_.size();
+  if (state.lease) return false;
+  state.lease = lease;
+  state.used_ns = Now();
+  holders_.emplace(lease.get(), ino);
+  return true;
+}
+
+bool WriteLeases::IsValid(Ino ino) const {
+  if (leases_ == nullptr) return false;
+  const int64_t now = Now();
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  if (found == states_.end()) return false;
+  const State& state = found->second;
+  return state.lease && !state.is_ending && state.lease->ValidAt(now);
+}
+
+int64_t WriteLeases::Now() const {
+  return filesystem_.context.clock.MonotonicNanos();
+}
+
+// --- flushing ------------------------------------------------------------------------------------
+
+Status WriteLeases::Publish(OpenFile& file) {
+  if (leases_ == nullptr || IsValid(file.ino())) return {};
+  return file.WriteBack();
+}
+
+Result<Node> WriteLeases::Fenced(Ino ino, const std::function<Result<Node>()>& flush) {
+  lease::LeasePtr fence;
+  bool is_lost = false;
+  if (!empty()) {
+    const MutexLock lock(mutex_);
+    if (const auto found = states_.find(ino); found != states_.end()) {
+      fence = found->second.lease;
+      is_lost = found->second.is_lost;
+    }
+  }
+  if (!fence) return Acquiring(ino, flush);
+  if (!is_lost && fence->state() != lease::Lease::State::kLost) {
+    LeasedKv::Scope scope(*leases_);
+    scope.FenceBy(fence);
+    Result<Node> node = flush();
+    if (!scope.was_fenced()) return node;
+  }
+  const MutexLock lock(mutex_);
+  State& state = states_[ino];
+  state.is_ending = true;
+  if (!std::exchange(state.is_lost, true)) state.fenced_as = ++fences_;
+  return FencedError();
+}
+
+Status WriteLeases::CheckHandle(Ino ino, uint16_t fences_at_open) const {
+  if (fences_ == 0) return {};
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  if (found == states_.end() || found->second.fenced_as == 0) return {};
+  const auto later_by = static_cast<int16_t>(found->second.fenced_as - fences_at_open);
+  if (later_by > 0) return FencedError();
+  return {};
+}
+
+// --- releasing -----------------------------------------------------------------------------------
+
+void WriteLeases::Surrender(Ino ino) {
+  if (empty()) return;
+  lease::LeasePtr held;
+  {
+    const MutexLock lock(mutex_);
+    const auto found = states_.find(ino);
+    if (found == states_.end() || !found->second.lease) return;
+    found->second.is_ending = true;
+    held = found->second.lease;
+  }
+  // If this fails, SurrenderIdle or a recall ends the lease.
+  End(ino, held);
+}
+
+void WriteLeases::NoteClosed(Ino ino) {
+  if (empty() || filesystem_.files.Find(ino)) return;
+  Surrender(ino);
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  if (found == states_.end() || found->second.lease) return;
+  states_.erase(found);
+  count_ = states_.size();
+}
+
+void WriteLeases::SurrenderIdle() {
+  if (empty()) return;
+  std::vector<std::pair<Ino, bool>> candidates;  // and whether its lease is ending
+  {
+    const int64_t idle_before = Now() - kIdleAfterNanos;
+    const MutexLock lock(mutex_);
+    for (const auto& [ino, state] : states_) {
+      if (state.is_ending || state.used_ns < idle_before) {
+        candidates.emplace_back(ino, state.is_ending);
+      }
+    }
+  }
+  for (const auto& [ino, is_ending] : candidates) {
+    const auto file = filesystem_.files.Find(ino);
+    if (!file) {
+      NoteClosed(ino);
+    } else if (is_ending || !file->HasPending()) {
+      Surrender(ino);
+    }
+  }
+}
+
+void WriteLeases::Recall(const lease::LeasePtr& lease) {
+  Ino ino;
+  {
+    const MutexLock lock(mutex_);
+    if (const auto found = holders_.find(lease.get()); found != holders_.end()) ino = found->second;
+  }
+  if (ino == Ino{}) {
+    leases_->session().Release(lease);
+    return;
+  }
+  while (!End(ino, lease) && !ending_) fiber::SleepFor(kFlushAgainAfter);
+}
+
+bool WriteLeases::End(Ino ino, const lease::LeasePtr& lease) {
+  const auto file = filesystem_.files.Find(ino);
+  if (!file) {
+    Release(ino, lease);
+    return true;
+  }
+  const Status flushed = file->WriteBack();
+  if (!flushed && MayFlushLater(flushed.error().code)) return false;
+  if (IsLost(ino)) {
+    Discard(*file);
+    // The discard may have timed out, and without the lease nothing would fence the changes.
+    if (file->HasPending()) return false;
+  }
+  // In the file's turn, so that no flush is in flight with this lease as its fence.
+  const auto release = [&]() -> Status {
+    Release(ino, lease);
+    return {};
+  };
+  return file->InTurn(release).has_value();
+}
+
+bool WriteLeases::IsLost(Ino ino) const {
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  return found != states_.end() && found->second.is_lost;
+}
+
+void WriteLeases::Discard(OpenFile& file) {
+  const auto ref = filesystem_.inodes.Find(file.ino());
+  LogError("mount", "lost the write lease on inode {} \"{}\"; discarding its unflushed changes",
+           file.ino().value(), ref ? Escaped(ref->place.name) : "");
+  file.Discard();
+  // The kernel's pages and size include them.
+  filesystem_.invalidator.ContentChanged(file.ino());
+}
+
+void WriteLeases::Release(Ino ino, const lease::LeasePtr& lease) {
+  // First, so that the next request cannot get the same lease back.
+  leases_->session().Release(lease);
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  if (found == states_.end() || found->second.lease != lease) return;
+  holders_.erase(lease.get());
+  found->second.lease = nullptr;
+  found->second.is_ending = false;
+  found->second.is_lost = false;
+}
+
+}  // namespace metaring::fusefs::mount

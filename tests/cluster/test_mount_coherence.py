@@ -1,0 +1,354 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What one client changes, the other mounts see as soon as the call returns.
+
+METARING_PREVIOUS_FUSEFS names the fusefs of the previous release. Without it, a mount with
+delegation=off stands in for one: it takes no leases either.
+"""
+
+import errno
+import mmap
+import os
+import shutil
+
+from cluster_harness import Cluster
+from harness import ClusterTest, Worker, main, run, wait_until
+from mount_harness import MountTest
+from node_harness import KVCTL
+from sharing_harness import FENCED, READS, SharingMount
+from test_mount_races import at_once
+
+import metaring  # cluster_harness has put it on the path
+
+APPEND = os.O_WRONLY | os.O_APPEND
+SHORT_LEASE = 'lease=2'
+
+
+def opened(path, flags):
+    return open(os.open(path, flags, 0o644), 'rb' if flags == os.O_RDONLY else 'wb', buffering=0)
+
+
+def read_at_start(file):
+    return os.pread(file.fileno(), 1 << 20, 0)
+
+
+def warm(*paths):
+    """Fills the caches of the daemon and of the kernel."""
+    for _ in range(3):
+        for path in paths:
+            if path.is_file():
+                path.read_bytes()
+            os.listdir(path.parent)
+
+
+class Sharing(MountTest):
+    """Cases share one node and two mounts. Each gets a new directory, `a` and `b` on the mounts."""
+
+    def sharing(self, name, options=''):
+        return SharingMount(self, self.kvnode, name, options).start()
+
+    def run_cases(self, one, two, *cases):
+        for case in cases:
+            with self.subTest(case.__name__):
+                (one.path / case.__name__).mkdir()
+                case(one.path / case.__name__, two.path / case.__name__)
+
+
+class TwoMounts(Sharing):
+    def test_changes_are_seen_at_once(self):
+        self.run_cases(
+            self.sharing('one'), self.sharing('two'), self.idle_writer_hides_nothing,
+            self.open_reader_follows, self.same_size_and_mtime, self.attributes_and_xattrs,
+            self.buffered_writes_follow_their_file, self.names, self.renamed_ancestor,
+            self.removed_while_open, self.replaced_file_is_never_missing, self.mapping_is_refreshed,
+            self.creates_in_one_directory)
+
+    def test_long_timeouts_stay_within_the_lease(self):
+        options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
+        self.run_cases(self.sharing('one', options), self.sharing('two', options), self.names,
+                       self.renamed_ancestor, self.attributes_and_xattrs)
+
+    def test_a_read_only_mount_sees_changes(self):
+        self.run_cases(self.sharing('one'), self.sharing('two', 'ro'), self.open_reader_follows,
+                       self.same_size_and_mtime)
+
+    def idle_writer_hides_nothing(self, a, b):
+        (a / 'f').write_bytes(b'one\n')
+        with opened(a / 'f', APPEND) as idle:
+            warm(a / 'f')
+            with opened(b / 'f', APPEND) as other:
+                other.write(b'two\n')
+                self.assertEqual((a / 'f').read_bytes(), b'one\ntwo\n')
+                idle.write(b'three\n')
+                self.assertEqual((b / 'f').read_bytes(), b'one\ntwo\nthree\n')
+
+    def open_reader_follows(self, a, b):
+        with opened(a / 'log', APPEND | os.O_CREAT) as writer, open(b / 'log', 'rb', 0) as tail:
+            for number in range(20):
+                self.assertEqual(tail.read(100), b'')
+                writer.write(b'line %d\n' % number)
+                self.assertEqual(tail.read(100), b'line %d\n' % number)
+
+    def same_size_and_mtime(self, a, b):
+        (a / 'status').write_bytes(b'running')
+        os.utime(a / 'status', (5, 5))
+        with opened(b / 'status', os.O_RDONLY) as monitor:
+            for text in (b'stopped', b'started', b'crashed', b'running'):
+                warm(b / 'status')
+                read_at_start(monitor)
+                with opened(a / 'status', os.O_WRONLY) as writer:
+                    writer.write(text)
+                os.utime(a / 'status', (5, 5))
+                self.assertEqual(read_at_start(monitor), text)
+
+    def attributes_and_xattrs(self, a, b):
+        with opened(a / 'f', os.O_WRONLY | os.O_CREAT) as writer, open(b / 'f', 'rb') as reader:
+            for change, is_seen in (
+                    (lambda: os.fchmod(writer.fileno(), 0o604),
+                     lambda target: os.stat(target).st_mode & 0o777 == 0o604),
+                    (lambda: writer.truncate(9000), lambda target: os.stat(target).st_size == 9000),
+                    (lambda: os.truncate(a / 'f', 3), lambda target: os.stat(target).st_size == 3),
+                    (lambda: os.setxattr(a / 'f', 'user.x', b''),
+                     lambda target: os.listxattr(target) == ['user.x'])):
+                warm(b / 'f')
+                self.assertFalse(is_seen(reader.fileno()))
+                change()
+                self.assertTrue(is_seen(reader.fileno()))
+                self.assertTrue(is_seen(b / 'f'))
+
+    def buffered_writes_follow_their_file(self, a, b):
+        (a / 'sub').mkdir()
+        with opened(a / 'f', os.O_WRONLY | os.O_CREAT) as writer:
+            writer.write(b'1')
+            os.rename(a / 'f', a / 'sub/g')
+            writer.write(b'2')
+            with opened(b / 'sub/g', os.O_RDONLY) as reader:
+                self.assertEqual(read_at_start(reader), b'12')
+                expected = b'12'
+                for move in (lambda: os.rename(b / 'sub/g', b / 'h'), lambda: os.unlink(a / 'h')):
+                    move()
+                    writer.write(b'x')
+                    expected += b'x'
+                    self.assertEqual(read_at_start(reader), expected)
+
+    def names(self, a, b):
+        (a / 'old').write_bytes(b'content')
+        warm(b / 'old', b / 'new')
+        os.rename(a / 'old', a / 'new')
+        self.assert_errno(errno.ENOENT, os.chmod, b / 'old', 0o600)
+        self.assert_errno(errno.ENOENT, os.truncate, b / 'old', 0)
+        self.assertEqual((b / 'new').read_bytes(), b'content')
+        self.assertEqual(os.listdir(b), ['new'])
+        os.unlink(a / 'new')
+        self.assertFalse((b / 'new').exists())
+        self.assertEqual(os.listdir(b), [])
+
+    def renamed_ancestor(self, a, b):
+        (a / 'top/low').mkdir(parents=True)
+        (a / 'top/low/f').write_bytes(b'first')
+        warm(b / 'top/low/f')
+        # A recall of the parent must not take a process's working directory away.
+        self.assertEqual(run('sh', '-ec', 'touch "$0"; /bin/pwd -P', a / 'sibling', cwd=b / 'top'),
+                         f'{b}/top\n')
+        warm(b / 'top/low/f')
+        os.rename(a / 'top', a / 'moved')
+        (a / 'top/low').mkdir(parents=True)
+        (a / 'top/low/f').write_bytes(b'second')
+        os.truncate(b / 'top/low/f', 3)
+        self.assertEqual([(a / top / 'low/f').read_bytes() for top in ('top', 'moved')],
+                         [b'sec', b'first'])
+
+    def removed_while_open(self, a, b):
+        (a / 'd').mkdir()
+        (a / 'd/f').write_bytes(b'content')
+        directory = os.open(b / 'd', os.O_DIRECTORY)
+        try:
+            with opened(b / 'd/f', os.O_RDONLY) as reader:
+                shutil.rmtree(a / 'd')
+                self.assertEqual([os.stat(each).st_nlink for each in (reader.fileno(), directory)],
+                                 [0, 0])
+                self.assertEqual(read_at_start(reader), b'content')
+        finally:
+            os.close(directory)
+
+    def replaced_file_is_never_missing(self, a, b):
+        def read(_):
+            data = (b / 'current').read_bytes()
+            self.assertEqual(data, data[:8] * 300 or 'not empty')
+        (a / 'current').write_bytes(b'0' * 2400)
+        reader = Worker(self, 'reader', read)
+        for number in range(100):
+            (a / 'next').write_bytes(b'%08d' % number * 300)
+            os.replace(a / 'next', a / 'current')
+        reader.goes_on()
+        reader.join()
+
+    def mapping_is_refreshed(self, a, b):
+        (a / 'f').write_bytes(b'before')
+        with open(b / 'f', 'rb') as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
+            self.assertEqual(pages[:], b'before')
+            with opened(a / 'f', os.O_WRONLY) as writer:
+                writer.write(b'behind')
+            os.fstat(file.fileno())
+            self.assertEqual(pages[:], b'behind')
+
+    def creates_in_one_directory(self, a, b):
+        """Each mount holds the directory's lock in its kernel while it waits for the other."""
+        (a / 'seed').touch()
+        warm(a / 'seed', b / 'seed')
+
+        def create(directory, prefix):
+            for number in range(30):
+                (directory / f'{prefix}{number}').write_bytes(b'x')
+        at_once(lambda: create(a, 'a'), lambda: create(b, 'b'))
+        self.assertEqual([len(os.listdir(each)) for each in (a, b)], [61, 61])
+
+
+class OtherClients(Sharing):
+    def test_changes_without_a_mount(self):
+        mount, pki = self.sharing('one'), self.kvnode.pki
+        identity = {'ca': f'{pki}/ca.crt', 'cert': f'{pki}/root.crt', 'key': f'{pki}/root.key'}
+
+        def kvctl(*arguments):
+            return run(KVCTL, *arguments, '-e', self.kvnode.address,
+                       *(f'--{name}={file}' for name, file in identity.items()))
+        warm(mount.path / 'd')
+        kvctl('fs', 'mkdir', 'vol', '/d')
+        with opened(mount.path / 'd/f', os.O_WRONLY | os.O_CREAT) as writer:
+            writer.write(b'buffered')
+            self.assertEqual(kvctl('fs', 'cat', 'vol', '/d/f'), 'buffered')
+        with metaring.Client(self.kvnode.address, **identity) as client:
+            for value in (b'red', b'blue'):
+                warm(mount.path / 'd/f')
+                client.volume('vol').set_xattr('d/f', 'user.colour', value)
+                self.assertEqual(os.getxattr(mount.path / 'd/f', 'user.colour'), value)
+        warm(mount.path / 'd/f')
+        kvctl('fs', 'rm', 'vol', '/d/f')
+        self.assertFalse((mount.path / 'd/f').exists())
+
+    def test_a_mount_without_leases(self):
+        previous = os.environ.get('METARING_PREVIOUS_FUSEFS')
+        old = SharingMount(self, self.kvnode, 'old', 'attr_timeout=0,entry_timeout=0' +
+                           ('' if previous else ',delegation=off'))
+        old.program = previous or old.program
+        old.start()
+        (old.path / 'f').write_bytes(b'old')
+        warm(old.path / 'f', old.path / 'g')
+        new = self.sharing('new')
+        warm(new.path / 'f')
+        (old.path / 'f').write_bytes(b'changed')
+        self.assertEqual((new.path / 'f').read_bytes(), b'changed')
+        with opened(new.path / 'g', os.O_WRONLY | os.O_CREAT) as writer:
+            writer.write(b'buffered')
+            self.assertEqual((old.path / 'g').read_bytes(), b'buffered')
+
+
+class Caching(Sharing):
+    def test_a_repeated_grep_reads_nothing_beside_a_writer(self):
+        # The reader stores no access times, which it would do in the background.
+        one, two = self.sharing('one', 'noatime'), self.sharing('two')
+        for number in range(40):
+            path = one.path / f'tree/{number % 3}/{number % 2}/{number}'
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(f'needle {number}\n' * (1 + number % 7 * 200))
+        (two.path / 'other').mkdir()
+        one.remount()
+        writer = Worker(self, 'writer', lambda n: (two.path / f'other/{n % 20}').write_text('x'))
+
+        def reads_of_grep():
+            before = one.metric(READS)
+            self.assertEqual(len(run('grep', '-rl', 'needle', one.path / 'tree').split()), 40)
+            return one.metric(READS) - before
+        self.assertGreater(reads_of_grep(), 40)
+        # The kernel may evict pages on a busy machine.
+        self.assertIn(0, (reads_of_grep() for _ in range(5)))
+        writer.join()
+
+
+class FailedMounts(Sharing):
+    def test_a_paused_mount_is_fenced(self):
+        one, two = self.sharing('one', SHORT_LEASE), self.sharing('two')
+        (one.path / 'd').mkdir()
+        (one.path / 'd/read').write_bytes(b'before')
+        (two.path / 'unrelated').mkdir()
+        reader = opened(one.path / 'd/read', os.O_RDONLY)
+        self.addCleanup(reader.close)
+        warm(one.path / 'd/read')
+        writer = self.pause_with_buffered_write(one, two)
+        (two.path / 'unrelated/f').write_bytes(b'x')
+        (two.path / 'd/read').write_bytes(b'behind')
+        (two.path / writer.name).write_bytes(b'theirs')
+        one.resume()
+        self.assertEqual(read_at_start(reader), b'behind')
+        reader.close()
+        self.assert_errno(errno.EIO, os.fsync, writer.fileno())
+        self.assert_errno(errno.EIO, writer.write, b'more')
+        self.assert_errno(errno.EIO, writer.close)
+        self.assertGreater(one.metric(FENCED), 0)
+        for mount in (one, two):
+            wait_until(lambda mount=mount: (mount.path / writer.name).read_bytes() == b'theirs',
+                       'the discarded write is gone')
+        (one.path / writer.name).write_bytes(b'works again')
+        self.assertEqual((two.path / writer.name).read_bytes(), b'works again')
+
+    def pause_with_buffered_write(self, one, two):
+        """On a busy machine the write may be flushed before the mount is paused."""
+        for attempt in range(10):
+            name = f'd/written-{attempt}'
+            writer = opened(one.path / name, os.O_WRONLY | os.O_CREAT)
+            writer.name = name
+            writer.write(b'late write')
+            one.pause()
+            if (two.path / name).read_bytes() == b'':
+                return writer
+            one.resume()
+            writer.close()
+        raise AssertionError('the mount never buffered a write')
+
+    def test_a_killed_mount_blocks_others_only_until_its_lease_expires(self):
+        one, two = self.sharing('one', SHORT_LEASE), self.sharing('two')
+        descriptor = os.open(one.path / 'f', os.O_WRONLY | os.O_CREAT)
+        os.write(descriptor, b'synced')
+        os.fsync(descriptor)
+        warm(one.path / 'f')
+        one.process.kill()
+        one.process.wait()
+        self.assertRaises(OSError, os.close, descriptor)
+        one.kill()
+        with opened(two.path / 'f', APPEND) as file:
+            file.write(b' and more')
+        self.assertEqual((two.path / 'f').read_bytes(), b'synced and more')
+
+
+class Clusters(ClusterTest):
+    def two_mounts(self, cluster):
+        return [SharingMount(self, cluster.nodes[0], name, endpoints=cluster.endpoints).start()
+                for name in ('one', 'two')]
+
+    def test_leases_outlive_the_nodes_that_granted_them(self):
+        cluster = Cluster(self)
+        one, two = self.two_mounts(cluster)
+        cluster.await_whole()
+        for number, node in enumerate(cluster.nodes):
+            cached, buffered = f'{number}/cached', f'{number}/sub/buffered'
+            (one.path / buffered).parent.mkdir(parents=True)
+            (one.path / cached).write_bytes(b'before')
+            warm(two.path / cached)
+            with opened(one.path / buffered, os.O_WRONLY | os.O_CREAT) as writer:
+                writer.write(b'buffered')
+                node.kill()
+                self.assertEqual((two.path / buffered).read_bytes(), b'buffered')
+            (one.path / cached).write_bytes(b'behind')
+            self.assertEqual((two.path / cached).read_bytes(), b'behind')
+            node.start()
+            cluster.await_whole()
+
+    def test_cluster_version_1_has_close_to_open_consistency(self):
+        one, two = self.two_mounts(Cluster(self, count=1, version=1))
+        self.assertIn('running without leases', one.said())
+        for text in (b'first', b'other', b'a longer one'):
+            (one.path / 'f').write_bytes(text)
+            self.assertEqual((two.path / 'f').read_bytes(), text)
+
+
+if __name__ == '__main__':
+    main()

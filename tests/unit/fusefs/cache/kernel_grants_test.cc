@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/cache/kernel_grants.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+
+#include "tests/sim/delegation.h"
+
+namespace metaring::fusefs {
+namespace {
+
+class KernelGrantsTest : public testing::Test {
+ protected:
+  static constexpr int64_t kOneSecond = 1'000'000'000;
+  static constexpr Ino kHome{5};
+
+  void SetUp() override {
+    clock_.Advance(kOneSecond);
+    lease_.Hold(Now(), Now() + 20 * kOneSecond);
+  }
+  int64_t Now() const { return clock_.MonotonicNanos(); }
+  KernelGrants::Wanted For(int64_t seconds) const { return {Now(), seconds * kOneSecond}; }
+
+  ManualClock clock_;
+  Delegation lease_{clock_};
+  KernelGrants grants_{lease_, clock_};
+};
+
+TEST_F(KernelGrantsTest, NoTimeoutOutlastsTheLease) {
+  EXPECT_EQ(grants_.GrantAttributes(kHome, Ino{7}, For(1)), kOneSecond);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(600)),
+            20 * kOneSecond - KernelGrants::kSlackNanos);
+  lease_.End();
+  EXPECT_EQ(grants_.GrantAttributes(kHome, Ino{7}, For(1)), 0);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), 0);
+}
+
+TEST_F(KernelGrantsTest, AReadFromBeforeTheLeaseIsNotCached) {
+  EXPECT_EQ(grants_.GrantAttributes(kHome, Ino{7}, {Now() - 1, kOneSecond}), 0);
+  EXPECT_EQ(grants_.size(), 0U);
+}
+
+TEST_F(KernelGrantsTest, ARecallTakesTheUnexpiredGrantsOfItsLease) {
+  grants_.GrantEntry({kHome, "expired"}, For(1));
+  grants_.GrantEntry({kHome, "long"}, For(10));
+  grants_.GrantEntry({kHome, "long"}, For(1));
+  grants_.GrantEntry({Ino{6}, "elsewhere"}, For(10));
+  grants_.GrantAttributes(kHome, Ino{7}, For(10));
+  clock_.Advance(2 * kOneSecond);
+  const KernelGrants::Group taken = grants_.Take(kHome);
+  EXPECT_EQ(taken.entries.size(), 1U);
+  EXPECT_TRUE(taken.entries.contains("long"));
+  EXPECT_TRUE(taken.attributes.contains(Ino{7}));
+  EXPECT_EQ(grants_.size(), 1U);
+}
+
+TEST_F(KernelGrantsTest, ARenamedEntryIsRecalledUnderItsNewName) {
+  grants_.GrantEntry({kHome, "old"}, For(1));
+  EXPECT_TRUE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
+  EXPECT_TRUE(grants_.Take(Ino{6}).entries.contains("new"));
+  lease_.End();
+  EXPECT_FALSE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
+  EXPECT_TRUE(grants_.MoveEntry({kHome, "never cached"}, {Ino{6}, "new"}, Now()));
+}
+
+TEST_F(KernelGrantsTest, EntryTimeoutsGrowAfterARecall) {
+  grants_.NoteRecall(kHome);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), 0);
+  clock_.Advance(4 * kOneSecond);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), kOneSecond / 2);
+  clock_.Advance(8 * kOneSecond);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), kOneSecond);
+}
+
+TEST_F(KernelGrantsTest, BeyondTheLimitNothingIsCachedUntilGrantsExpire) {
+  for (uint64_t ino = 1; ino <= KernelGrants::kGrantsMax; ++ino) {
+    ASSERT_GT(grants_.GrantAttributes(Ino{ino / 1000}, Ino{ino}, For(1)), 0);
+  }
+  EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), 0);
+  EXPECT_EQ(grants_.size(), KernelGrants::kGrantsMax);
+  clock_.Advance(2 * kOneSecond);
+  EXPECT_GT(grants_.GrantEntry({kHome, "f"}, For(1)), 0);
+  EXPECT_EQ(grants_.size(), 1U);
+}
+
+}  // namespace
+}  // namespace metaring::fusefs
