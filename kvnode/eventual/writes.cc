@@ -106,6 +106,7 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   }
   Replica& replica = context_.replicas.Of(scope);
   const StoredRecord old = context_.replicas.LoadOrDiscard(replica, write.key);
+  context_.FillIfComplete(replica);  // the only replica has nobody to wait for
   quorum::Record record = old.record;
   Result<state::Written> written = Apply(replica, write, record);
   if (!written) return done(std::move(written));

@@ -34,6 +34,7 @@ endfunction()
 
 metaring_fuzz(config 4096 DEPS metaring_server)
 metaring_fuzz(files 2048 DEPS metaring_fs_service metaring_fs_test_volume metaring_rpc)
+metaring_fuzz(eventual 1024 DEPS metaring_eventual_world metaring_eventual)
 metaring_fuzz(frames 16384 DEPS metaring_rpc)
 metaring_fuzz(http 1024 DEPS metaring_http)
 metaring_fuzz(log 1024 DEPS metaring_log metaring_sim)

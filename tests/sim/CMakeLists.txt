@@ -3,6 +3,8 @@ metaring_library(metaring_sim
   SOURCES sim_content.cc sim_disk.cc
   DEPS metaring_base)
 
+add_subdirectory(eventual)
+
 metaring_library(metaring_linearizable
   SOURCES history.cc linearizable.cc list_order.cc order_search.cc
   DEPS metaring_base nlohmann_json::nlohmann_json)

@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: Apache-2.0
+metaring_library(metaring_eventual_world
+  SOURCES key_history.cc random_run.cc world.cc ../store_medium.cc
+  DEPS metaring_log metaring_placement metaring_sim metaring_state metaring_store)
+
+# The test runs a second compilation of the driver, in which bugs can be planted
+# (kvnode/base/plant.h). Analysis and sanitizers use the ordinary one.
+set(driver metaring_eventual)
+if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE)
+  set(driver)
+  foreach(folder quorum eventual)
+    get_target_property(sources metaring_${folder} SOURCES)
+    get_target_property(directory metaring_${folder} SOURCE_DIR)
+    list(TRANSFORM sources PREPEND ${directory}/)
+    add_library(metaring_planted_${folder} OBJECT ${sources})
+    target_link_libraries(metaring_planted_${folder} PRIVATE metaring_base)
+    target_compile_definitions(metaring_planted_${folder} PRIVATE METARING_PLANTS)
+    list(APPEND driver metaring_planted_${folder})
+  endforeach()
+endif()
+
+metaring_test(eventual_sim_test ONE_THREAD
+  SOURCES guarantees_test.cc random_test.cc repair_test.cc requests_test.cc
+  DEPS metaring_eventual_world ${driver}
+  LABEL sim)
+if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
+  return()
+endif()
+target_compile_definitions(eventual_sim_test PRIVATE METARING_PLANTS)
+add_test(NAME soak_eventual_sim COMMAND eventual_sim_test --gtest_also_run_disabled_tests
+         --gtest_filter=*Random*)
+set_tests_properties(soak_eventual_sim PROPERTIES LABELS soak TIMEOUT 7200
+                     ENVIRONMENT "METARING_SEEDS=2000")

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <iostream>
+
+#include "tests/sim/eventual/random_run.h"
+
+namespace metaring::sim::eventual_world {
+namespace {
+
+uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
+  const char* text = std::getenv(name);
+  return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
+}
+
+// METARING_SEED and METARING_SEEDS choose other seeds.
+TEST(EventualRandom, GuaranteesHoldUnderFaults) {
+  const uint64_t first = FromEnvironment("METARING_SEED", 1);
+  const uint64_t count = FromEnvironment("METARING_SEEDS", 20);
+  RunReport totals;
+  for (uint64_t seed = first; seed < first + count; ++seed) {
+    const RunReport report = RunRandomly(seed);
+    EXPECT_EQ(report.failure, "") << "seed " << seed;
+    totals.writes_acknowledged += report.writes_acknowledged;
+    totals.reads_checked += report.reads_checked;
+    totals.tombstones_purged += report.tombstones_purged;
+    totals.map_epochs += report.map_epochs;
+  }
+  std::cout << totals.writes_acknowledged << " writes, " << totals.reads_checked << " reads, "
+            << totals.tombstones_purged << " purges, " << totals.map_epochs << " maps\n";
+  if (count < 10) return;
+  EXPECT_GT(totals.writes_acknowledged, 50 * count);
+  EXPECT_GT(totals.reads_checked, 100 * count);
+  EXPECT_GT(totals.tombstones_purged, count);
+  EXPECT_GT(totals.map_epochs, 3 * count);
+}
+
+TEST(EventualRandom, TheSameSeedGivesTheSameRun) {
+  EXPECT_EQ(RunRandomly(2).trace, RunRandomly(2).trace);
+}
+
+}  // namespace
+}  // namespace metaring::sim::eventual_world

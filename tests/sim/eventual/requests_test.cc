@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+
+#include "kvnode/quorum/record.h"
+#include "tests/sim/eventual/world.h"
+
+namespace metaring::sim::eventual_world {
+namespace {
+
+constexpr NodeId kFirst{1};
+constexpr NodeId kSecond{2};
+constexpr NodeId kThird{3};
+
+template <typename T>
+std::string Outcome(const Result<T>& result) {
+  if (result) return "ok";
+  return fmt::format("{}: {}", ErrorCodeName(result.error().code), result.error().message);
+}
+
+template <typename T>
+std::string_view CodeOf(const Result<T>& result) {
+  return result ? "ok" : ErrorCodeName(result.error().code);
+}
+
+TEST(EventualRequests, AnyNodeCoordinatesAtEveryLevel) {
+  World world({.nodes = 5});
+  for (const Level level : {Level::kOne, Level::kQuorum, Level::kAll}) {
+    for (const NodeId via : world.Members()) {
+      const Bytes value = fmt::format("{}", world.now_ms());
+      const auto written = world.Put(via, "", value, level);
+      ASSERT_EQ(Outcome(written), "ok");
+      world.Run(20);
+      const state::Record record = world.Get(via, "", level).value();
+      EXPECT_EQ(record.value, value);
+      EXPECT_EQ(record.version, written->stamp);
+    }
+  }
+  ASSERT_TRUE(world.Put(kFirst, "empty", "", Level::kAll));
+  EXPECT_TRUE(world.Delete(kFirst, "", Level::kAll).value().existed);
+  EXPECT_FALSE(world.Delete(kSecond, "", Level::kAll).value().existed);
+  const auto records = world.MultiGet(kThird, {"", "empty", "never", "empty"}, Level::kQuorum);
+  ASSERT_EQ(records.value().size(), 4U);
+  EXPECT_TRUE((*records)[0].versions->deleted);
+  EXPECT_EQ(ValuesOf((*records)[1]), std::vector<Bytes>{""});
+  EXPECT_EQ((*records)[2].version, 0U);
+  EXPECT_EQ((*records)[3].version, (*records)[1].version);
+}
+
+TEST(EventualRequests, AnUnmetLevelFailsAtOnceAndSaysWhetherTheWriteWasApplied) {
+  World world({});
+  world.node(kSecond).Crash();
+  world.node(kThird).Crash();
+  const int64_t start = world.now_ms();
+  EXPECT_EQ(Outcome(world.Put(kFirst, "a", "v", Level::kQuorum)),
+            "unknown_outcome: needed 2, alive 1");
+  EXPECT_EQ(Outcome(world.Put(kFirst, "b", "v", Level::kAll)), "unavailable: needed 3, alive 1");
+  EXPECT_EQ(Outcome(world.Get(kFirst, "a", Level::kQuorum)), "unavailable: needed 2, alive 1");
+  EXPECT_LT(world.now_ms() - start, 150);
+  EXPECT_TRUE(world.Get(kFirst, "b", Level::kOne).value().versions->deleted);
+
+  world.node(kFirst).Crash();
+  world.node(kFirst).Start();
+  ASSERT_TRUE(world.Put(kFirst, "b", "alone", Level::kOne));
+  EXPECT_EQ(world.Get(kFirst, "b", Level::kOne).value().value, "alone");
+  EXPECT_EQ(world.node(kFirst).driver().TryGet({kKeyspace, Level::kOne}, "b").value().value,
+            "alone");
+  EXPECT_FALSE(world.node(kFirst).driver().TryGet({kKeyspace, Level::kQuorum}, "b"));
+}
+
+TEST(EventualRequests, ASlowReplicaDelaysNoQuorum) {
+  World world({});
+  world.route = [](NodeId, NodeId to) { return to == kSecond ? 10'000 : 2; };
+  const int64_t start = world.now_ms();
+  ASSERT_TRUE(world.Put(kFirst, "k", "v", Level::kQuorum));
+  ASSERT_TRUE(world.Get(kFirst, "k", Level::kQuorum));
+  ASSERT_TRUE(world.Scan(kFirst, {}, Level::kQuorum));
+  EXPECT_LT(world.now_ms() - start, 30);
+  EXPECT_EQ(Outcome(world.Get(kFirst, "k", Level::kAll)),
+            "unavailable: needed 3, alive 2; the other replicas did not answer in time");
+}
+
+TEST(EventualRequests, ScansMergeReplicasAndSkipTombstones) {
+  Settings setup{.nodes = 4};
+  setup.options.hinted_handoff = setup.options.anti_entropy = false;
+  setup.options.tombstone_age_min_ms = 1'000'000;
+  World world(setup);
+  std::map<Bytes, Bytes> model;
+  for (int i = 0; i < 150; ++i) {
+    world.Heal();
+    world.Isolate(NodeId(2 + world.random().Below(3)));
+    world.Run(101);
+    const Bytes key = fmt::format("{}/{}", world.random().Below(3), world.random().Below(20));
+    if (world.random().OneIn(2)) {
+      model.erase(key);
+      ASSERT_TRUE(world.Delete(kFirst, key, Level::kQuorum));
+    } else {
+      ASSERT_TRUE(world.Put(kFirst, key, model[key] = fmt::format("{}", i), Level::kQuorum));
+    }
+  }
+  for (const size_t limit : {1, 3, 1000}) {
+    state::ScanRequest request;
+    request.begin = "1/";
+    request.limit = limit;
+    std::vector<std::pair<Bytes, Bytes>> scanned;
+    do {
+      const state::ScanPage page = world.Scan(kFirst, request, Level::kQuorum).value();
+      EXPECT_LE(page.items.size(), limit);
+      EXPECT_TRUE(!page.items.empty() || page.cursor.empty());
+      for (const auto& item : page.items) scanned.emplace_back(item.key, item.record.value);
+      request.cursor = page.cursor;
+    } while (!request.cursor.empty());
+    EXPECT_EQ(scanned, decltype(scanned)(model.lower_bound("1/"), model.lower_bound("2/")));
+  }
+}
+
+TEST(EventualRequests, TheLargestKeyAndValueReplicateAndSurviveACrash) {
+  World world({.nodes = 3, .replicas = 2});
+  const Bytes key(state::kKeyBytesMax, 'k');
+  Bytes value(state::kValueBytesMax, 'v');
+  value.back() = 'w';
+  const std::vector<NodeId> replicas = world.ReplicasOf(key);
+  const NodeId outsider(6 - replicas[0].value() - replicas[1].value());
+  world.node(replicas[1]).flushes = false;
+  ASSERT_EQ(Outcome(world.Put(outsider, key, value, Level::kAll)), "ok");
+  world.node(replicas[1]).Crash();
+  world.node(replicas[1]).Start();
+  EXPECT_TRUE(world.Get(replicas[1], key, Level::kOne).value().value == value);
+  EXPECT_EQ(CodeOf(world.MultiGet(replicas[1], {key, key}, Level::kOne)), "too_big");
+  EXPECT_EQ(CodeOf(world.Put(outsider, key + "k", "", Level::kOne)), "invalid_argument");
+  EXPECT_EQ(CodeOf(world.Put(outsider, "k", value + "v", Level::kOne)), "invalid_argument");
+
+  world.node(replicas[1]).flushes = true;
+  ASSERT_TRUE(world.Delete(outsider, key, Level::kAll));
+  ASSERT_TRUE(world.RunUntil([&] {
+    return world.Totals().records == 0 && world.node(replicas[1]).log().stats().segments <= 2;
+  }));
+}
+
+TEST(EventualRequests, StampsBeyondTheSkewLimitAreRefused) {
+  World world({});
+  eventual::WriteRequest ahead{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "v"};
+  ahead.order.stamp_min = world.node(kFirst).driver().stamp() + 201'000;
+  EXPECT_EQ(CodeOf(world.Write(kFirst, ahead)), "invalid_argument");
+
+  world.node(kFirst).clock_offset_ms = 3'600'000;
+  const std::string outcome = Outcome(world.Put(kFirst, "k", "future", Level::kQuorum));
+  EXPECT_NE(outcome.find("too far ahead"), std::string::npos) << outcome;
+  world.node(kFirst).clock_offset_ms = 0;
+  EXPECT_TRUE(world.Put(kFirst, "other", "v", Level::kAll));
+  EXPECT_TRUE(world.Get(kSecond, "k", Level::kOne).value().versions->deleted);
+}
+
+TEST(EventualRequests, AWriteFollowsWhatItsCoordinatorHasSeenDespiteASlowClock) {
+  World world({});
+  world.node(kSecond).clock_offset_ms = -150;
+  ASSERT_TRUE(world.Put(kFirst, "k", "first", Level::kAll));
+  ASSERT_TRUE(world.Put(kSecond, "k", "second", Level::kAll));
+  EXPECT_EQ(world.Get(kThird, "k", Level::kOne).value().value, "second");
+}
+
+TEST(EventualRequests, ForgedContextsAreRefused) {
+  World world({.conflict = placement::Conflict::kSiblings});
+  const state::Written written = world.Put(kFirst, "k", "v", Level::kAll).value();
+  const auto put_with = [&](quorum::Actor actor, quorum::Stamp stamp) {
+    quorum::VersionVector forged;
+    forged.Raise(actor, stamp);
+    return world.Put(kFirst, "k", "w", Level::kAll, quorum::EncodeContext(kKeyspace, "k", forged));
+  };
+  EXPECT_EQ(CodeOf(put_with(written.dot->actor, written.stamp + 1)), "invalid_argument");
+  EXPECT_EQ(CodeOf(put_with(77, written.stamp + 1'000'000)), "invalid_argument");
+  EXPECT_EQ(CodeOf(world.Put(kFirst, "x", "w", Level::kAll, written.context)), "invalid_argument");
+  EXPECT_EQ(ValuesOf(world.Get(kFirst, "k", Level::kAll).value()), std::vector<Bytes>{"v"});
+}
+
+TEST(EventualRequests, TheSiblingLimitLeavesAWayOut) {
+  World world({.conflict = placement::Conflict::kSiblings});
+  for (size_t i = 0; i < quorum::kSiblingsMax; ++i) {
+    ASSERT_TRUE(world.Put(kFirst, "k", fmt::format("{}", i), Level::kAll));
+  }
+  EXPECT_EQ(CodeOf(world.Put(kSecond, "k", "more", Level::kAll)), "too_big");
+  const state::Record record = world.Get(kSecond, "k", Level::kQuorum).value();
+  EXPECT_EQ(ValuesOf(record).size(), quorum::kSiblingsMax);
+  ASSERT_TRUE(world.Put(kSecond, "k", "merged", Level::kAll, record.versions->context));
+  ASSERT_TRUE(world.Put(kThird, "k", "blind", Level::kAll));
+  EXPECT_TRUE(world.Delete(kFirst, "k", Level::kAll).value().existed);
+  EXPECT_TRUE(world.Get(kThird, "k", Level::kOne).value().versions->deleted);
+}
+
+TEST(EventualRequests, SiblingsThatExceedOneReplyAreResolvedInTurn) {
+  World world({.nodes = 2, .replicas = 2, .conflict = placement::Conflict::kSiblings});
+  world.Isolate(kFirst);
+  world.Run(101);
+  ASSERT_TRUE(world.Put(kFirst, "k", Bytes(9 << 20, 'a'), Level::kOne));
+  ASSERT_TRUE(world.Put(kSecond, "k", Bytes(9 << 20, 'b'), Level::kOne));
+  world.Heal();
+  const state::Record older = world.Get(kFirst, "k", Level::kAll).value();
+  EXPECT_EQ(older.value.front(), 'a');
+  EXPECT_TRUE(older.versions->others.empty());
+  ASSERT_TRUE(world.Delete(kFirst, "k", Level::kAll, older.versions->context));
+  EXPECT_EQ(world.Get(kSecond, "k", Level::kOne).value().value.front(), 'b');
+}
+
+TEST(EventualRequests, AFullDiskRefusesPutsButNotDeletes) {
+  World world({});
+  ASSERT_TRUE(world.Put(kFirst, "old", "v", Level::kAll));
+  world.node(kThird).SetFull(true);
+  EXPECT_EQ(CodeOf(world.Put(kThird, "k", "v", Level::kOne)), "no_space");
+  EXPECT_EQ(Outcome(world.Put(kFirst, "k", "v", Level::kAll)),
+            "unknown_outcome: needed 3, alive 2; node 3 is out of disk space");
+  EXPECT_TRUE(world.Delete(kThird, "old", Level::kAll));
+  world.node(kThird).SetFull(false);
+  world.Run(2'000);
+  EXPECT_TRUE(world.Agree(kFirst, "k"));
+}
+
+}  // namespace
+}  // namespace metaring::sim::eventual_world

@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
+metaring_test(quorum_test ONE_THREAD
+  SOURCES record_test.cc tally_test.cc
+  DEPS metaring_quorum)
