@@ -4,8 +4,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <atomic>
-#include <type_traits>
 #include <utility>
 
 #include "kvnode/eventual/answers.h"
@@ -73,11 +71,11 @@ struct Driver::Impl {
   LocalReader local_reader;
   Hints hints{context};
   Reads reads{context};
-  Writes writes{context, hints};
+  PeerClocks peer_clocks{context};
+  Writes writes{context, hints, peer_clocks};
   WriteRouter router{context, reads, writes};
   Synchronizer synchronizer{context};
   Purger purger{context};
-  std::atomic<quorum::Stamp> stamp{0};
   int64_t next_tick_ms = 0;
   int64_t next_publish_ms = 0;
   uint64_t published_losses = 0;
@@ -95,8 +93,9 @@ void Driver::Impl::Handle(Caller caller, Message& message) {
   if (auto* inspect = std::get_if<InspectRequest>(&message)) {
     return Serve(context, hints, caller, *inspect);
   }
-  context.exchange.Reply(caller,
-                         CensusReply{context.layout->epoch(), synchronizer.HoldsStrayData()}, 0);
+  context.exchange.Reply(
+      caller, CensusReply{context.layout->epoch(), synchronizer.HoldsStrayData(), context.Wall()},
+      0);
 }
 
 Result<const KeyspaceLayout*> Driver::Impl::Admit(KeyspaceId keyspace) const {
@@ -132,13 +131,16 @@ void Driver::Impl::Tick() {
   writes.Tick();
   synchronizer.Tick();
   purger.Tick();
+  peer_clocks.Tick();
   if (now >= next_publish_ms) Publish();
 }
 
 void Driver::Impl::Publish() {
-  next_publish_ms = context.NowMillis() + kPublishMillis;
+  const int64_t start = context.NowMillis();
   published_losses = context.replicas.losses();
   local_reader.Publish(context);
+  // With very many keyspaces, it still takes only a small share of the time.
+  next_publish_ms = start + std::max(kPublishMillis, 50 * (context.NowMillis() - start));
 }
 
 Status Driver::Impl::Commit() {
@@ -269,7 +271,6 @@ Result<bool> Driver::Poll() {
     context.exchange.Release(context.journal.durable());
     context.exchange.SendPackets();
   } while (context.exchange.DeliverLocal());
-  impl_->stamp.store(context.stamps.Next(context.Wall()), std::memory_order_relaxed);
   return has_more;
 }
 
@@ -290,10 +291,6 @@ DriverStatus Driver::status() {
 
 std::optional<state::Record> Driver::TryGet(Target target, ByteView key) const {
   return impl_->local_reader.Get(target, key);
-}
-
-uint64_t Driver::stamp() const {
-  return std::max(impl_->stamp.load(std::memory_order_relaxed), impl_->context.Wall());
 }
 
 }  // namespace metaring::eventual

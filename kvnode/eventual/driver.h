@@ -23,7 +23,7 @@
 
 namespace metaring::eventual {
 
-// One caller, except for TryGet and stamp. Any node coordinates any request. Destroying the driver
+// One caller, except for TryGet. Any node coordinates any request. Destroying the driver
 // drops the callbacks of requests in flight.
 class Driver {
  public:
@@ -64,10 +64,6 @@ class Driver {
   // Thread-safe. Serves a get at level one from the local store, on the caller's thread. Nothing if
   // the level is another, or if the request needs Read for any other reason.
   std::optional<state::Record> TryGet(Target target, ByteView key) const;
-
-  // Thread-safe. The node's hybrid logical clock as of the last Poll, or its wall clock if that is
-  // later.
-  uint64_t stamp() const;
 
  private:
   struct Impl;

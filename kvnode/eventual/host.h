@@ -28,8 +28,8 @@ class Host {
  public:
   virtual ~Host() = default;
 
-  // Passes the packet to Driver::Receive on that node. Packets may be lost, duplicated or
-  // reordered, but large values get through only if a run of packets arrives in order.
+  // Passes the packet to Driver::Receive on that node. Packets may be lost, delayed or
+  // reordered, but not duplicated. Large values need a run of packets to arrive in order.
   virtual void Send(NodeId to, Bytes packet) = 0;
   // Whether the failure detector considers the node alive. It must be cheap, and true for a node
   // about which nothing is known yet.

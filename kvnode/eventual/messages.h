@@ -221,7 +221,7 @@ struct InspectReply {
   auto Fields() { return std::tie(filling, damaged, stamp, values, digest, hints_for); }
 };
 
-// Asks whether the receiver holds slots that it is no replica of.
+// Asks whether the receiver holds slots that it is no replica of, and for its clock.
 struct CensusRequest {
   static auto Fields() { return std::tie(); }
 };
@@ -229,8 +229,9 @@ struct CensusRequest {
 struct CensusReply {
   int64_t epoch = 0;  // Layout::epoch
   bool holds_stray_data = true;
+  quorum::Stamp clock = 0;  // the wall clock
 
-  auto Fields() { return std::tie(epoch, holds_stray_data); }
+  auto Fields() { return std::tie(epoch, holds_stray_data, clock); }
 };
 
 // Replies come first, up to kRepliesEnd.

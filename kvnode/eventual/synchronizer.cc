@@ -102,22 +102,36 @@ void Synchronizer::Tick() {
                                       : std::min(byte_budget_ + elapsed * bytes_per_milli,
                                                  kBurstMillis * bytes_per_milli);
   periodic_budget_ = elapsed * kPeriodicPerMilli;
-  const bool retries = now >= next_retry_ms_;
-  if (retries) next_retry_ms_ = now + kRetryMillis;
-  // One new round at a time, so that the queues of many keyspaces do not fill the heap.
-  const bool has_round = std::ranges::any_of(keyspaces_, [](const auto& each) {
-    return each.second.passes[kPeriodic].queued.size() > kTransfersMax;
-  });
-  Keyspace* most_due = nullptr;
-  KeyspaceId most_due_id;
+  if (context_.options.anti_entropy) StartRound(now);
+  if (now >= next_retry_ms_) {
+    next_retry_ms_ = now + kRetryMillis;
+    QueueRetries(now);
+  }
+  has_queued_ = true;
+}
+
+// One round is queued at a time, so that each runs to its end and many keyspaces do not fill the
+// heap. The keyspace that has waited longest goes first.
+void Synchronizer::StartRound(int64_t now) {
+  const auto has_round = [](const auto& each) {
+    return !each.second.passes[kPeriodic].queued.empty();
+  };
+  if (keyspaces_.empty() || std::ranges::any_of(keyspaces_, has_round)) return;
+  auto& [id, keyspace] = *std::ranges::min_element(
+      keyspaces_, {}, [](const auto& each) { return each.second.next_round_ms; });
+  if (keyspace.next_round_ms > now) return;
+  keyspace.passes[kPeriodic] = {.queued = AllPairs(id)};
+  keyspace.next_round_ms = now + context_.options.anti_entropy_interval_ms;
+}
+
+void Synchronizer::QueueRetries(int64_t now) {
+  // Pairs that fail every time must not keep the next round from starting.
+  const bool is_round_due = std::ranges::any_of(
+      keyspaces_, [now](const auto& each) { return each.second.next_round_ms <= now; });
   for (auto& [id, keyspace] : keyspaces_) {
-    if (keyspace.next_round_ms <= now &&
-        (most_due == nullptr || keyspace.next_round_ms < most_due->next_round_ms)) {
-      most_due = &keyspace;
-      most_due_id = id;
-    }
-    for (Pass& pass : keyspace.passes) {
-      if (!retries) break;
+    for (const Kind kind : {kMove, kPeriodic}) {
+      if (kind == kPeriodic && is_round_due) continue;
+      Pass& pass = keyspace.passes[kind];
       std::erase_if(pass.failed, [&](const Pair& pair) {
         if (!context_.IsReachable(pair.peer)) return false;
         pass.queued.push_back(pair);
@@ -125,12 +139,6 @@ void Synchronizer::Tick() {
       });
     }
   }
-  if (context_.options.anti_entropy && !has_round && most_due != nullptr) {
-    most_due->passes[kPeriodic].queued = AllPairs(most_due_id);
-    most_due->passes[kPeriodic].failed.clear();
-    most_due->next_round_ms = now + context_.options.anti_entropy_interval_ms;
-  }
-  has_queued_ = true;
 }
 
 bool Synchronizer::Work() {

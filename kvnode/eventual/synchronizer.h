@@ -66,6 +66,8 @@ class Synchronizer {
 
   void PlanMove(const KeyspaceLayout& layout, Keyspace& keyspace);
   std::deque<Pair> AllPairs(KeyspaceId keyspace) const;
+  void StartRound(int64_t now);
+  void QueueRetries(int64_t now);
   void StartTransfers();
   bool StepTransfers();
   void Conclude(Keyspace& keyspace, Kind kind, Pair pair, bool succeeded);

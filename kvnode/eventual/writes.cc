@@ -99,6 +99,7 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   if (tally.outcome == quorum::Tally::Outcome::kUnmet) {
     return done(Fail(request.votes.Explain(context_, request.level, tally, false)));
   }
+  if (const Status in_step = clocks_.Check(sets); !in_step) return done(Fail(in_step.error()));
   if (write.value ? context_.journal.IsFull() : context_.journal.IsStalled()) {
     return done(Fail(ErrorCode::kNoSpace,
                      fmt::format("node {} is out of disk space; delete keys or add space",
@@ -126,7 +127,9 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
     if (node == context_.self) {
       Send(id, started, node, {}, false);
     } else if (context_.IsReachable(node)) {
-      Send(id, started, node, {{started.key, record}}, wait_for_disk);
+      std::vector<KeyedRecord> records;
+      records.push_back({started.key, record});
+      Send(id, started, node, std::move(records), wait_for_disk);
     } else {
       hints_.Add(node, scope, started.key);
     }

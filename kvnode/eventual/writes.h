@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "kvnode/eventual/hints.h"
+#include "kvnode/eventual/peer_clocks.h"
 #include "kvnode/eventual/votes.h"
 
 namespace metaring::eventual {
@@ -19,7 +20,8 @@ namespace metaring::eventual {
 // One caller.
 class Writes {
  public:
-  Writes(Context& context, Hints& hints) : context_(context), hints_(hints) {}
+  Writes(Context& context, Hints& hints, PeerClocks& clocks)
+      : context_(context), hints_(hints), clocks_(clocks) {}
 
   // The request is valid and names its level, and this node is a replica of `scope`.
   void Start(Scope scope, WriteRequest write, Done<state::Written> done);
@@ -54,6 +56,7 @@ class Writes {
 
   Context& context_;
   Hints& hints_;
+  PeerClocks& clocks_;
   uint64_t next_id_ = 0;
   size_t unanswered_ = 0;
   std::map<uint64_t, Request> requests_;

@@ -35,9 +35,12 @@ class RandomRun {
 
   RunReport Run() {
     world_.map_delay_ms_max = random_.OneIn(2) ? 50 : 600;
+    const uint64_t fault_odds = random_.OneIn(2) ? 25 : 60;
+    // Tombstones are purged only between moves, so some runs have few.
+    const uint64_t churn_odds = random_.OneIn(2) ? 70 : 500;
     while (world_.now_ms() < kFaultyMillis && report_.failure.empty()) {
-      if (random_.OneIn(25)) InjectFault();
-      if (random_.OneIn(70)) ChangeMembers();
+      if (random_.OneIn(fault_odds)) InjectFault();
+      if (random_.OneIn(churn_odds)) ChangeMembers();
       StartRequest();
       world_.Run(static_cast<int64_t>(random_.Below(25)));
     }
@@ -192,7 +195,7 @@ class RandomRun {
     eventual::WriteRequest request{
         .target = {kKeyspace, AnyLevel()}, .key = key, .value = event.value};
     if (!HasSiblings()) {
-      request.order.stamp_min = world_.node(via).driver().stamp();
+      request.order.stamp_min = world_.node(via).stamp();
       event.stamp_max = request.order.stamp_min + kStampWindowMicros;
       request.order.stamp_max = event.stamp_max;
     } else if (seen != nullptr) {

@@ -4,10 +4,19 @@
 #include <cstdlib>
 #include <iostream>
 
+#include "kvnode/base/logging.h"
 #include "tests/sim/eventual/random_run.h"
 
 namespace metaring::sim::eventual_world {
 namespace {
+
+// Each simulated crash makes the log report an error.
+class QuietLog : public testing::Environment {
+ public:
+  void SetUp() override { ASSERT_TRUE(InitLogging("/dev/null", LogLevel::kError)); }
+};
+[[maybe_unused]] const testing::Environment* const kQuietLog =
+    testing::AddGlobalTestEnvironment(new QuietLog);
 
 uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   const char* text = std::getenv(name);

@@ -110,6 +110,15 @@ TEST(EventualRepair, AntiEntropyAloneConverges) {
   EXPECT_GE(record.versions->settled, record.version);
 }
 
+TEST(EventualRepair, ARoundThatOutlastsItsIntervalStillReachesEverySlot) {
+  Settings setup = WithPaths(false, false, true);
+  setup.ring_size = 100;
+  setup.options.anti_entropy_interval_ms = 1;
+  World world(setup);
+  world.Run(400);
+  EXPECT_GT(world.node(kWriter).driver().status().keyspaces.front().agreed_at_ms, 0);
+}
+
 TEST(EventualRepair, HintsAreBoundedAndListedByKey) {
   Settings setup = WithPaths(true, false, true);
   setup.options.hint_bytes_max = 100;

@@ -143,15 +143,31 @@ TEST(EventualRequests, TheLargestKeyAndValueReplicateAndSurviveACrash) {
 TEST(EventualRequests, StampsBeyondTheSkewLimitAreRefused) {
   World world({});
   eventual::WriteRequest ahead{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "v"};
-  ahead.order.stamp_min = world.node(kFirst).driver().stamp() + 201'000;
+  ahead.order.stamp_min = world.node(kFirst).stamp() + 201'000;
   EXPECT_EQ(CodeOf(world.Write(kFirst, ahead)), "invalid_argument");
 
+  // It has not heard from the others yet, so it cannot know that its clock is wrong.
   world.node(kFirst).clock_offset_ms = 3'600'000;
   const std::string outcome = Outcome(world.Put(kFirst, "k", "future", Level::kQuorum));
   EXPECT_NE(outcome.find("too far ahead"), std::string::npos) << outcome;
   world.node(kFirst).clock_offset_ms = 0;
   EXPECT_TRUE(world.Put(kFirst, "other", "v", Level::kAll));
   EXPECT_TRUE(world.Get(kSecond, "k", Level::kOne).value().versions->deleted);
+}
+
+TEST(EventualRequests, ANodeWhoseClockDiffersFromTheOthersCoordinatesNoWrite) {
+  World world({});
+  world.Run(100);
+  for (const int64_t offset_ms : {3'600'000, -3'600'000}) {
+    world.node(kFirst).clock_offset_ms = offset_ms;
+    EXPECT_EQ(CodeOf(world.Put(kFirst, "k", "v", Level::kOne)), "unavailable");
+    world.Run(1'100);
+    EXPECT_TRUE(world.Put(kSecond, "other", "v", Level::kQuorum));
+    EXPECT_TRUE(world.Get(kFirst, "k", Level::kAll).value().versions->deleted);
+  }
+  for (const NodeId id : world.Members()) world.node(id).clock_offset_ms = 60'000;
+  world.Run(1'100);
+  EXPECT_TRUE(world.Put(kFirst, "k", "v", Level::kAll));
 }
 
 TEST(EventualRequests, AWriteFollowsWhatItsCoordinatorHasSeenDespiteASlowClock) {

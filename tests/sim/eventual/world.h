@@ -61,6 +61,7 @@ class Node final : public eventual::Host, public Clock {
 
   bool is_up() const { return driver_ != nullptr; }
   eventual::Driver& driver() { return *driver_; }
+  uint64_t stamp() const { return static_cast<uint64_t>(WallNanos() / 1'000); }
   int64_t map_epoch() const { return map_->epoch; }
   int64_t down_since_ms() const { return down_since_ms_; }
   SimDisk& disk() { return *disk_; }

@@ -65,7 +65,7 @@ void AWriteDuringAMoveNeedsTheNextReplicas() {
   const NodeId old_replica = world.ReplicasOf("k").front();
   world.ends_moves = false;
   world.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 3; });
-  world.Run(1'000);
+  world.Run(3'000);
   world.Isolate(old_replica);
   world.Run(200);
   const bool is_acknowledged = world.Put(old_replica, "k", "v", Level::kQuorum).has_value();
@@ -150,7 +150,7 @@ void AWipedReplicaIsNotReadUntilItIsRefilled() {
 void ARetryDoesNotOverwriteALaterWrite() {
   World world({});
   eventual::WriteRequest first{.target = {kKeyspace, Level::kAll}, .key = "k", .value = "first"};
-  first.order.stamp_min = world.node(NodeId(1)).driver().stamp();
+  first.order.stamp_min = world.node(NodeId(1)).stamp();
   first.order.stamp_max = first.order.stamp_min + 1'000;
   ASSERT_TRUE(world.Write(NodeId(1), first));
   ASSERT_TRUE(world.Put(NodeId(2), "k", "later", Level::kAll));
