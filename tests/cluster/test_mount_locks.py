@@ -263,13 +263,14 @@ class Locks(LockTest):
         (git[-1] / name).write_text(name)
         run(*git, 'add', '.')
         run(*git, 'commit', '-q', '-m', name)
-        while True:
+
+        def is_pushed():
             run(*git, 'pull', '-q', '--rebase', origin, 'main')
             said = run(*git, 'push', '-q', origin, 'HEAD:main', status=None)
-            if 'failed to push' not in said:
-                self.assertEqual(said, '')
-                return
-            self.assertRegex(said, 'fetch first|non-fast-forward|cannot lock ref')
+            print(name, said) if os.environ.get('DBG') else 0
+            self.assertRegex(said, '^$|fetch first|non-fast-forward|cannot lock ref')
+            return not said
+        wait_until(is_pushed, f'{name} is pushed')
 
     def make_repositories(self):
         origin = self.one.path / 'origin.git'

@@ -12,6 +12,7 @@
 #include "fusefs/meta/volume.h"
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/utf8.h"
+#include "kvnode/client/remote/lease_session.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -107,12 +108,23 @@ Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
                           Shown(args.mount), fmt::join(matches, ", ")));
 }
 
+Status EvictLeases(client::RemoteCluster& cluster, const std::string& volume, uint64_t session) {
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo keyspace,
+                   client::RemoteAdmin(cluster).FindKeyspace(volume, cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(client::EvictLeaseSession(cluster, keyspace, session));
+  return {};
+}
+
 Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments& args) {
   ASSIGN_OR_RETURN(const auto kv, client::OpenRemoteKv(cluster, args.volume));
   RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
   ASSIGN_OR_RETURN(const fusefs::Sessions sessions, fusefs::ListSessions(*kv));
   ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
   const fusefs::SessionRecord& session = sessions.at(id);
+  // The leases go first: if this fails, the command can be repeated, because the session is there.
+  if (session.lease_session != 0) {
+    RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));
+  }
   ASSIGN_OR_RETURN(const uint64_t locks, fusefs::EvictSession(*kv, id));
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"session", std::to_string(id.value())},
