@@ -7,7 +7,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import READY_SECONDS, Worker, main, needs, run, wait_until
 from lock_harness import LockTest
@@ -243,6 +243,13 @@ class Locks(LockTest):
         for worker in workers:
             worker.join()
 
+    def race(self, task):
+        """Runs it on both mounts at once, in rounds: SQLite and git poll, and could starve."""
+        def one_round(number):
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(task, (self.one, self.two), (number, number)))
+        return Worker(self, task.__name__, one_round)
+
     def insert_row(self, mount, number):
         database = sqlite3.connect(mount.path / 'app.db', timeout=READY_SECONDS,
                                    isolation_level=None)
@@ -254,7 +261,6 @@ class Locks(LockTest):
             database.execute('commit')
         finally:
             database.close()
-        time.sleep(0.1)  # SQLite polls for its locks, so a writer that never pauses keeps them
 
     def push_commit(self, mount, number):
         git = [*GIT, '-C', self.directory / f'clone-{mount.path.name}']
@@ -267,7 +273,6 @@ class Locks(LockTest):
         def is_pushed():
             run(*git, 'pull', '-q', '--rebase', origin, 'main')
             said = run(*git, 'push', '-q', origin, 'HEAD:main', status=None)
-            print(name, said) if os.environ.get('DBG') else 0
             self.assertRegex(said, '^$|fetch first|non-fast-forward|cannot lock ref')
             return not said
         wait_until(is_pushed, f'{name} is pushed')
@@ -292,16 +297,15 @@ class Locks(LockTest):
             'insert into total values(0); vacuum")', self.one.path / 'app.db')
         self.make_repositories()
         mounts = (self.one, self.two)
-        writers, pushers = ([Worker(self, mount.path.name, lambda n, m=mount, t=task: t(m, n))
-                             for mount in mounts] for task in (self.insert_row, self.push_commit))
-        self.kill_nodes_in_turn(writers + pushers)
+        writers, pushers = self.race(self.insert_row), self.race(self.push_commit)
+        self.kill_nodes_in_turn([writers, pushers])
 
         self.assertFalse(waiter.has_answered())
         self.assertIsNone(holder.do('os.pwrite(fd, b"kept", 0); flock(fd, LOCK_UN)'))
         self.assertIsNone(waiter.answer())
         self.assertEqual(waiter.ask('os.pread(fd, 9, 0).decode()'), 'kept')
-        rows = [(worker.name, number) for worker in writers for number in range(worker.done)]
-        commits = [f'{worker.name}-{number}' for worker in pushers for number in range(worker.done)]
+        rows = [(name, number) for name in ('one', 'two') for number in range(writers.done)]
+        commits = [f'{name}-{number}' for name in ('one', 'two') for number in range(pushers.done)]
         for mount in mounts:
             database = sqlite3.connect(mount.path / 'app.db')
             self.addCleanup(database.close)
