@@ -33,7 +33,7 @@ class LockHost {
   // Stores the file's buffered changes.
   virtual Status FlushFile(Ino file) = 0;
   // Later reads must see what other mounts have stored.
-  virtual void RevalidateFile(Ino file) = 0;
+  virtual Status RevalidateFile(Ino file) = 0;
   // Drops the file's buffered changes and cached pages. The next fsync or close reports `why`.
   virtual Status AbandonFile(Ino file, const Error& why) = 0;
   // The same for every file that has buffered changes.

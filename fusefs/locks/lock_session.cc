@@ -28,10 +28,16 @@ std::optional<SessionId> LockSession::id() const {
   return id_;
 }
 
+bool LockSession::valid() const {
+  const MutexLock lock(mutex_);
+  return IsValid();
+}
+
 Result<SessionId> LockSession::Await() {
   const TimePoint deadline = std::chrono::steady_clock::now() + wait_max_;
   const MutexLock lock(mutex_);
-  while (!id_ || clock_.MonotonicNanos() >= valid_until_) {
+  if (!IsValid()) wanted_();
+  while (!IsValid()) {
     if (fiber::Cancelled()) {
       return Fail(ErrorCode::kCancelled, "interrupted while waiting for the mount's session");
     }

@@ -7,7 +7,9 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <utility>
 
 #include "fusefs/meta/records.h"
 #include "kvnode/base/clock.h"
@@ -17,12 +19,12 @@
 
 namespace metaring::fusefs {
 
-// Thread-safe. Its mutex is innermost.
+// Thread-safe.
 class LockSession {
  public:
-  // `clock` outlives it.
-  LockSession(const Clock& clock, std::chrono::nanoseconds wait_max)
-      : clock_(clock), wait_max_(wait_max) {}
+  // `clock` outlives it. Await calls `wanted` before it waits; that must not call back.
+  LockSession(const Clock& clock, std::chrono::nanoseconds wait_max, std::function<void()> wanted)
+      : clock_(clock), wait_max_(wait_max), wanted_(std::move(wanted)) {}
 
   // `valid_until` is of the monotonic clock. A zero id: the mount may not write a session.
   void Set(SessionId id, int64_t valid_until);
@@ -33,14 +35,18 @@ class LockSession {
 
   // Nothing before the first Set and after Clear. The session may have expired.
   std::optional<SessionId> id() const;
+  bool valid() const;
   // The id once the session is valid. kDeadlineExceeded, kCancelled.
   Result<SessionId> Await();
 
  private:
   using TimePoint = std::chrono::steady_clock::time_point;
 
+  bool IsValid() const REQUIRES(mutex_) { return id_ && clock_.MonotonicNanos() < valid_until_; }
+
   const Clock& clock_;
   const std::chrono::nanoseconds wait_max_;
+  const std::function<void()> wanted_;
   mutable Mutex mutex_;
   fiber::CondVar changed_;
   std::optional<SessionId> id_ GUARDED_BY(mutex_);

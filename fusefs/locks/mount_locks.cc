@@ -82,7 +82,7 @@ class MountLocks::Pin {
 
 MountLocks::MountLocks(client::Kv& kv, const Clock& clock, LockHost& host,
                        std::chrono::nanoseconds wait_max)
-    : session_(clock, wait_max),
+    : session_(clock, wait_max, [&host] { host.Wake(); }),
       holders_(kv, clock),
       ctx_{kv, clock, host, session_, holders_, wait_max, [this](SessionId session) {
              const MutexLock lock(mutex_);
@@ -108,14 +108,14 @@ std::vector<Ino> MountLocks::ListFiles() const {
 
 Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
                                      const std::function<bool()>& keep_waiting) {
-  if (!wants_session_.exchange(true)) ctx_.host.Wake();
+  has_locked_ = true;
   const Pin file(*this, ino);
   if (request.wait) request.lock.ticket = ++tickets_;
   Result<LockOutcome> outcome = Acquire(*file, request, keep_waiting);
   file->Withdraw(request.lock.ticket);
   if (!outcome) return outcome;
   if (*outcome == LockOutcome::kDone) {
-    ctx_.host.RevalidateFile(ino);
+    RETURN_IF_ERROR(ctx_.host.RevalidateFile(ino));
   } else if (!file->settled()) {
     (void)file->Settle();  // after an error the background repeats it
   }

@@ -33,13 +33,15 @@ class MountLocks : public WriteFence {
   // of the previous session are lost. A zero id: this mount may not write, so its shared locks
   // respect other mounts' locks but are not recorded.
   void SetSession(SessionId session, int64_t valid_until);
-  // A lock request has needed a session.
-  bool wants_session() const { return wants_session_; }
+  // A lock has been requested, so the mount needs a session.
+  bool has_locked() const { return has_locked_; }
+  // The session has ended or may have expired, and should be renewed now.
+  bool needs_renewal() const { return has_locked_ && !session_.valid(); }
   // A new value for LockRequest::handle.
   uint64_t NextHandle() { return handles_.fetch_add(1, std::memory_order_relaxed); }
 
   // `keep_waiting` is called at least ten times per second while a request waits; false ends the
-  // request with kInterrupted. After an error the owner holds no more than before.
+  // request with kInterrupted. After an error the lock is held only if revalidation has failed.
   Result<LockOutcome> Lock(Ino ino, LockRequest request, const std::function<bool()>& keep_waiting);
   // Releases the range, and stores that before it returns unless the cluster is unreachable. An
   // error means that the lock was lost or that changes of the file were dropped; it is released.
@@ -89,7 +91,7 @@ class MountLocks : public WriteFence {
   LockSession session_;
   HolderWatch holders_;
   const LockContext ctx_;
-  std::atomic<bool> wants_session_{false};
+  std::atomic<bool> has_locked_{false};
   std::atomic<bool> ending_{false};
   std::atomic<uint64_t> handles_{0};
   std::atomic<uint64_t> tickets_{0};

@@ -7,6 +7,7 @@
 
 #include "fusefs/mount/cluster_refusals.h"
 #include "fusefs/mount/filesystem/filesystem.h"
+#include "fusefs/mount/filesystem/renewal.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
@@ -30,7 +31,7 @@ SessionOptions LockService::Observe(SessionOptions options) {
   return options;
 }
 
-void LockService::Start(Filesystem& filesystem, SessionOptions options) {
+void LockService::Start(Filesystem& filesystem, Renewal* renewal, SessionOptions options) {
   if (filesystem.options.shared) {
     const char* const otherwise = filesystem.options.local_locks
                                       ? "local, among the users of this mount only"
@@ -40,6 +41,7 @@ void LockService::Start(Filesystem& filesystem, SessionOptions options) {
   if (!enabled_) return;
   filesystem.locks = &locks_;
   filesystem_ = &filesystem;
+  renewal_ = renewal;
   period_ = options.period();
   if (filesystem.context.volume.read_only) {
     LockWithoutSession("the volume uses features of a newer version");
@@ -85,9 +87,9 @@ void LockService::Wake() {
 }
 
 std::optional<std::chrono::nanoseconds> LockService::RenewReader() {
-  if (!reader_ || !locks_.wants_session()) return std::nullopt;
+  if (!reader_ || !locks_.has_locked()) return std::nullopt;
   const auto now = std::chrono::steady_clock::now();
-  if (now < renew_at_) return renew_at_ - now;
+  if (now < renew_at_ && !locks_.needs_renewal()) return renew_at_ - now;
   const Status renewed = reader_->Renew();
   if (!renewed && !has_session_ && ClusterRefusals::IsRefusal(renewed.error())) {
     reader_.reset();
@@ -102,8 +104,10 @@ std::optional<std::chrono::nanoseconds> LockService::RenewReader() {
 void LockService::Run() {
   while (!fiber::Cancelled()) {
     std::chrono::nanoseconds pause = RenewReader().value_or(std::chrono::hours(1));
-    const bool settled = locks_.Settle();
-    if (!settled) pause = std::min<std::chrono::nanoseconds>(pause, kRetryEvery);
+    const bool needs_renewal = locks_.needs_renewal();
+    if (needs_renewal && renewal_ != nullptr) renewal_->RenewNow();
+    if (!locks_.Settle() || needs_renewal)
+      pause = std::min<std::chrono::nanoseconds>(pause, kRetryEvery);
     const MutexLock lock(wake_mutex_);
     if (!woken_ && pause > pause.zero()) woke_.WaitFor(wake_mutex_, pause);
     woken_ = false;
@@ -117,8 +121,12 @@ Status LockService::FlushFile(Ino file) {
   return open ? open->WriteBack() : Status{};
 }
 
-void LockService::RevalidateFile(Ino file) {
-  filesystem_->invalidator.ContentChanged(file);
+// Also under leases: a lock holder that reads a stale page corrupts the file.
+Status LockService::RevalidateFile(Ino file) {
+  Invalidator& invalidator = filesystem_->invalidator;
+  const auto ticket = invalidator.Queue(file, Stale::kContent);
+  if (invalidator.Await(ticket, filesystem_->options.wait_max)) return {};
+  return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not drop a locked file's cached pages");
 }
 
 Status LockService::AbandonFile(Ino file, const Error& why) {

@@ -16,6 +16,7 @@
 namespace metaring::fusefs::mount {
 
 class Filesystem;
+class Renewal;
 
 // One caller.
 class LockService : private LockHost, private fiber::Task {
@@ -33,8 +34,8 @@ class LockService : private LockHost, private fiber::Task {
   SessionOptions Observe(SessionOptions options);
 
   // After a writable mount has begun its session, and before the first request. Sets
-  // Filesystem::locks.
-  void Start(Filesystem& filesystem, SessionOptions options);
+  // Filesystem::locks. `renewal` keeps that session, and is null on a read-only mount.
+  void Start(Filesystem& filesystem, Renewal* renewal, SessionOptions options);
   // After the last request.
   void Stop();
   // After the last flush: releases all locks.
@@ -49,7 +50,7 @@ class LockService : private LockHost, private fiber::Task {
   void LockWithoutSession(std::string_view why);
 
   Status FlushFile(Ino file) override;
-  void RevalidateFile(Ino file) override;
+  Status RevalidateFile(Ino file) override;
   Status AbandonFile(Ino file, const Error& why) override;
   Status AbandonAll(const Error& why) override;
   Place PlaceOfFile(Ino file) override;
@@ -63,6 +64,7 @@ class LockService : private LockHost, private fiber::Task {
 
   // Set by Start; then of the background fiber until Stop.
   Filesystem* filesystem_ = nullptr;
+  Renewal* renewal_ = nullptr;
   std::optional<Context> reader_context_;
   std::optional<ReaderSession> reader_;
   std::chrono::nanoseconds period_{0};

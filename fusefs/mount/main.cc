@@ -240,7 +240,7 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   filesystem.coherence.Start(*session);
   filesystem.background.Start();
   filesystem.doubts.Start();
-  locks.Start(filesystem, ForSession(line, parts.leases));
+  locks.Start(filesystem, renewal ? &*renewal : nullptr, ForSession(line, parts.leases));
   // From here on; what the mount needed to begin was to be had in time, or not at all.
   if (opened.cluster) opened.cluster->SetDeadline(OpTimeoutOf(line.options));
   if (line.options.hard.value_or(false)) opened.cluster->Persist();

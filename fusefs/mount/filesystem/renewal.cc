@@ -35,6 +35,12 @@ Status Renewal::Start() {
   return {};
 }
 
+void Renewal::RenewNow() {
+  const MutexLock lock(mutex_);
+  urgent_ = true;
+  changed_.NotifyAll();
+}
+
 void Renewal::Stop() {
   if (!std::exchange(started_, false)) return;
   {
@@ -65,7 +71,7 @@ bool Renewal::AwaitTime(bool behind) {
   MutexLock lock(mutex_);
   for (;;) {
     if (stop_) return false;
-    if (behind) break;
+    if (std::exchange(urgent_, false) || behind) break;
     const auto wait = left_ && session_.alone() ? alone : period;
     const auto left = begin + wait - std::chrono::steady_clock::now();
     if (left <= left.zero()) break;

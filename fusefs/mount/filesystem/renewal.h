@@ -32,6 +32,8 @@ class Renewal : private OpenInodes {
   // Before the first request is served. Who may not write has no session: files that others remove
   // are gone for it.
   Status Start();
+  // The next renewal does not wait for its time. Thread-safe.
+  void RenewNow();
   // Returns when the last renewal has ended, which is cut short.
   void Stop();
   // After Stop, when all that was open is closed and stored.
@@ -75,6 +77,7 @@ class Renewal : private OpenInodes {
   Mutex mutex_;
   fiber::CondVar changed_;
   bool left_ GUARDED_BY(mutex_) = false;  // something was removed since the last renewal
+  bool urgent_ GUARDED_BY(mutex_) = false;
   bool stop_ GUARDED_BY(mutex_) = false;
   bool renewals_ended_ GUARDED_BY(mutex_) = false;
 };

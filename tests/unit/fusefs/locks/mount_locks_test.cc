@@ -110,7 +110,10 @@ class LockingMount : private LockHost {
     buffered.clear();
     return {};
   }
-  void RevalidateFile(Ino /*file*/) override { ++revalidations; }
+  Status RevalidateFile(Ino /*file*/) override {
+    ++revalidations;
+    return {};
+  }
   Status AbandonFile(Ino /*file*/, const Error& why) override { return AbandonAll(why); }
   Status AbandonAll(const Error& /*why*/) override {
     buffered.clear();
@@ -225,6 +228,7 @@ TEST_F(MountLocksTest, AnEvictedMountDoesNotWriteItsLocksBack) {
   ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
   EXPECT_FALSE(a.Lock(Exclusive(1, 5, 5)));
   EXPECT_TRUE(a.locks.IsLost(a.ino()));
+  EXPECT_TRUE(a.locks.needs_renewal());
   EXPECT_EQ(LockKeys(), 0U);
 }
 
