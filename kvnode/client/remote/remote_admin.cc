@@ -15,6 +15,7 @@
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/client/wire/wire_recovery.h"
 #include "kvnode/client/wire/wire_status.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::client {
 namespace {
@@ -87,9 +88,17 @@ Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
                                                  TimePoint deadline) {
   wire::KeyspaceCreateRequest request;
   request.__set_keyspace(ToWire(KeyspaceInfo{name, KeyspaceId{}, options}));
-  return Ask<KeyspaceInfo>(
+  Result<KeyspaceInfo> created = Ask<KeyspaceInfo>(
       cluster_, kKeyspaceCreate, std::move(request), Repeatable::kIfNotBegun, deadline,
       [](wire::KeyspaceCreateReply&& reply) { return FromWire(std::move(reply.keyspace)); });
+  const std::optional<NodeHello> hello = cluster_.nodes().hello();
+  if (!created && created.error().code == ErrorCode::kUnsupported && options.IsEventual() &&
+      hello && hello->cluster_version_max < placement::kClusterVersion2) {
+    return Fail(ErrorCode::kUnsupported,
+                "eventual keyspaces need cluster version 2, which this node does not support; "
+                "upgrade all nodes, then run `kvctl cluster upgrade`");
+  }
+  return created;
 }
 
 Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline) {

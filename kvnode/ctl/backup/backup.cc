@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "fusefs/ops/ops.h"
 #include "kvnode/ctl/backup/backup_file.h"
@@ -279,7 +280,7 @@ Result<int> FillEventual(BackupSource& source, Store& store, const client::Keysp
   if (exit_status != kExitOk) return exit_status;
   RETURN_IF_ERROR(store.Finish(args.name()));
   RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
-  return kExitOk;
+  return sink.truncated() == 0 ? kExitOk : kExitFailure;
 }
 
 // Into a keyspace that is there and not whole.
@@ -299,13 +300,31 @@ Result<int> FillFrom(BackupSource& source, Store& store, const BackupArguments& 
   return kExitOk;
 }
 
+// A cluster refuses an eventual keyspace with more replicas than nodes, unless it has the default
+// number. A backup must still be restorable on a smaller cluster.
+Result<client::KeyspaceInfo> CreateTarget(Store& store, const std::string& name,
+                                          client::KeyspaceOptions options) {
+  Result<client::KeyspaceInfo> made = store.Create(name, options);
+  const uint32_t wanted = std::exchange(options.replicas, client::KeyspaceOptions().replicas);
+  if (made || made.error().code != ErrorCode::kInvalidArgument || !options.IsEventual() ||
+      wanted <= options.replicas) {
+    return made;
+  }
+  ASSIGN_OR_RETURN(client::KeyspaceInfo smaller, store.Create(name, options));
+  PrintNote(
+      fmt::format("the cluster has too few nodes for {} replicas, so \"{}\" has {}; change that "
+                  "with `kvctl keyspace alter`",
+                  wanted, name, options.replicas));
+  return smaller;
+}
+
 // Makes the keyspace that is to be filled, or sees that it is the one that was.
 Status PrepareTarget(Store& store, const BackupArguments& args, const BackupHead& head) {
   const uint64_t mark = MarkOf(head);
   client::KeyspaceOptions options = head.keyspace.options;
   options.filled_from = mark;
   if (!args.resumes) {
-    const auto made = store.Create(args.name(), options);
+    const auto made = CreateTarget(store, args.name(), options);
     if (made) return {};
     const auto there = store.Find(args.name());
     const bool was_begun =
@@ -334,7 +353,7 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   RETURN_IF_ERROR(PrepareTarget(store, args, reader.head()));
   BackupSource source(std::move(reader));
   Result<int> filled = FillFrom(source, store, args);
-  if (filled && *filled == kExitOk) return filled;
+  if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
   // Of a damaged backup nothing stays; whatever else has happened, the rest may follow.
   if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
     (void)store.Drop(args.name());

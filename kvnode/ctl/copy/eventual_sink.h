@@ -24,6 +24,8 @@ class EventualSink {
   // They are stored when it returns.
   Status Add(std::vector<client::ScanItem> items);
   Copied copied() const { return {records_, bytes_}; }
+  // Keys that had more siblings than puts can create. They got the newest ones, and were reported.
+  uint64_t truncated() const { return truncated_; }
 
  private:
   struct Pending {
@@ -40,6 +42,7 @@ class EventualSink {
   const Sink sink_;
   std::atomic<uint64_t> records_{0};
   std::atomic<uint64_t> bytes_{0};
+  std::atomic<uint64_t> truncated_{0};
 };
 
 }  // namespace metaring::ctl

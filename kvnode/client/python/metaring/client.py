@@ -19,7 +19,7 @@ from . import admin, fork
 from .any_keyspace import EventualOptions, Keyspace, Level
 from .bulk import BulkWriter
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
-from .errors import InvalidArgument
+from .errors import InvalidArgument, Unsupported
 from .eventual import EventualState
 from .keyspace import Item
 from .node_list import Endpoint, parse_entries
@@ -219,7 +219,13 @@ class Client:
         if wanted.mode == admin.Mode.EVENTUAL and (replicas or 0) > REPLICAS_MAX:
             wanted.replicas, wanted.many_replicas = REPLICAS_MAX, replicas
         request = ttypes.KeyspaceCreateRequest(keyspace=wanted)
-        reply = self.call('keyspace_create', request, Repeatable.IF_NOT_BEGUN, timeout)
+        try:
+            reply = self.call('keyspace_create', request, Repeatable.IF_NOT_BEGUN, timeout)
+        except Unsupported as error:
+            if wanted.mode != admin.Mode.EVENTUAL:
+                raise
+            raise Unsupported('eventual keyspaces need cluster version 2; upgrade all nodes, then '
+                              'run `kvctl cluster upgrade`') from error
         return admin.to_keyspace(reply.keyspace or ttypes.Keyspace())
 
     def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:
