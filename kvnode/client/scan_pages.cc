@@ -32,6 +32,8 @@ void GoOnBehind(ScanStep& step, const Bytes& key) {
     request.end = end ? *end : *step.rest;
   }
   request.begin = key + '\0';
+  // No key is longer, and nodes refuse a bound that is.
+  if (key.size() >= state::kKeyBytesMax) request.begin = EndOfPrefix(key).value_or(request.begin);
 }
 
 // The cursor behind `page`, which is not the whole of the step when `more`.

@@ -13,6 +13,7 @@ from typing import Any
 from .errors import Corrupt
 
 PAGE_BYTES_MAX = 4 << 20
+_KEY_BYTES_MAX = 1 << 20
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,7 +50,10 @@ class Scan:
             else:
                 high = len(self._last) - len(self._last.lstrip(b'\xff'))
                 end = rest = b'\xff' * (high + 1)
-        return Step(self._last + b'\0', end, None, rest, True)
+        start, stem = self._last + b'\0', self._last.rstrip(b'\xff')
+        if len(start) > _KEY_BYTES_MAX and stem:  # no key is longer, and nodes refuse such a bound
+            start = stem[:-1] + bytes([stem[-1] + 1])
+        return Step(start, end, None, rest, True)
 
     def went_on(self, step: Step, items: list[Any], cursor: bytes | None, more: bool) -> bool:
         """`items` are the page of that step; `cursor`: of the only node that was asked. Whether
