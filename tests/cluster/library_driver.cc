@@ -54,7 +54,7 @@ Result<json> Read(Keyspace& keyspace, const std::string& op, const json& request
     ASSIGN_OR_RETURN(const Siblings siblings, keyspace.GetSiblings(key));
     value = json::array({json(siblings.values), json(ctl::ToHex(siblings.context))});
   } else {
-    ScanRange range = keyspace.Scan({.prefix = key, .page_records = 7});
+    ScanRange range = keyspace.Scan({.prefix = key, .page_records = 1});
     for (const ScanItem& item : range) value.push_back(json::array({item.key, item.value}));
     RETURN_IF_ERROR(range.status());
   }

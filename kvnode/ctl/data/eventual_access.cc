@@ -61,7 +61,7 @@ class CommandKv final : public client::Kv {
     auto page = client::Await<client::ScanPage>(cluster_.nodes(), [&](auto done) {
       return kv_->Scan(request, options_, cluster_.DefaultDeadline(), std::move(done));
     });
-    if (!page) return page;
+    if (!page || request.keys_only) return page;
     for (client::ScanItem& item : page->items) {
       if (!DecodeSiblings(item.record)) item.damaged = true;
     }
