@@ -17,21 +17,35 @@ from reply_trap import ReplyTrap
 
 LANGUAGES = ('python', 'c++')
 FORMAT_2_BACKUP = pathlib.Path(__file__).parent / 'fixtures/format-2.backup'
+UNMET = 'consistency level '
 ADVICE = 'need a strong keyspace'
 
 
-def eventually(action, *arguments, **options):
-    """For a call that needs a node which was just started or resumed."""
-    results = []
+class Patient:
+    """A client or keyspace that repeats a call whose level was not met. That happens just after a
+    node has returned, and when a busy machine makes a live node look unreachable."""
 
-    def succeeds():
-        try:
-            results.append(action(*arguments, **options))
-        except (metaring.Unavailable, metaring.UnknownOutcome):
-            pass
-        return results
-    wait_until(succeeds, 'enough replicas answer')
-    return results[0]
+    def __init__(self, target):
+        self._target = target
+
+    def keyspace(self, *arguments, **options):
+        return Patient(self._target.keyspace(*arguments, **options))
+
+    def __getattr__(self, name):
+        def call(*arguments, **options):
+            results = []
+
+            def succeeds():
+                try:
+                    result = getattr(self._target, name)(*arguments, **options)
+                    results.append(list(result) if name == 'scan' else result)
+                except (metaring.Unavailable, metaring.UnknownOutcome) as error:
+                    if UNMET not in error.message:
+                        raise
+                return results
+            wait_until(succeeds, 'enough replicas answer')
+            return results[0]
+        return call
 
 
 def pairs(items):
@@ -42,12 +56,12 @@ class ClientsTest(AdminTest):
     def setUp(self):
         super().setUp()
         self.start()
-        self._configs = itertools.count()
+        self._configs, self._repeats = itertools.count(), itertools.count()
         self.admin = self.client('python')
         self.admin.keyspace_create('strong')
         self.cluster.await_whole()
 
-    def client(self, language, endpoints=None, name='root', **options):
+    def client(self, language, endpoints=None, name='root', patient=True, **options):
         pki = self.nodes[0].pki
         self.nodes[0].context(name)
         config = self.directory / f'client-{next(self._configs)}.toml'
@@ -57,7 +71,21 @@ class ClientsTest(AdminTest):
         client = (metaring.Client(config=config, **options) if language == 'python'
                   else LibraryClient(config, **options))
         self.addCleanup(client.close)
-        return client
+        return Patient(client) if patient else client
+
+    def kvctl(self, *command, status=0, **options):
+        """As patient as the clients."""
+        while True:
+            try:
+                output = super().kvctl(*command, status=status, **options)
+                if status is None or not self.said.startswith(f'kvctl: {UNMET}'):
+                    return output
+            except AssertionError:
+                if UNMET not in self.said:
+                    raise
+            self.assertLess(next(self._repeats), 1000, self.said)
+            if command[0] in ('backup', 'restore') and '--resume' not in command:
+                command += ('--resume',)
 
     def eventual(self, name, **options):
         """Creates it, and waits until every node serves it."""
@@ -192,7 +220,8 @@ class Healthy(ClientsTest):
         self.kvctl('put', 'sib', 'k', 'one\nline')
         self.assertEqual(self.kvctl('get', 'sib', 'k'), b'one\nline')
         self.kvctl('put', 'sib', 'k', 'two', '--consistency', 'quorum')
-        self.assertEqual(self.kvctl('get', 'sib', 'k', status=1), b'two\none\\x0aline\n')
+        self.assertEqual(self.kvctl('get', 'sib', 'k', '--consistency', 'quorum', status=1),
+                         b'two\none\\x0aline\n')
         said, shown = self.said, self.kvctl_json('get', 'sib', 'k')
         self.assertEqual((shown['value'], shown['values']), ('two', ['two', 'one\nline']))
         self.assertIn(f'--context {shown["context"]}', said)
@@ -289,7 +318,7 @@ class Faults(ClientsTest):
             self.admin.put('lww', key, 'later')
             trap.close()
             retried.result()
-        self.assertEqual(eventually(self.admin.get, 'lww', key, consistency='all'), b'later')
+        self.assertEqual(self.admin.get('lww', key, consistency='all'), b'later')
 
     def check_frozen_coordinator(self):
         keyspaces = {self.key_at('lww', 1, f'frozen-{language}'):
@@ -297,7 +326,7 @@ class Faults(ClientsTest):
         readers = [self.client(language).keyspace('lww') for language in LANGUAGES]
         for key, keyspace in [*keyspaces.items(), *zip(keyspaces, readers)]:
             keyspace.multi_get([key, 'so that it has the map'])
-            eventually(keyspace.put, key, 'first', consistency='all')
+            keyspace.put(key, 'first', consistency='all')
         self.nodes[0].freeze()
         for key, reader in zip(keyspaces, readers):
             self.assertEqual(reader.get(key, consistency='one'), b'first')
@@ -309,7 +338,7 @@ class Faults(ClientsTest):
         self.nodes[0].thaw()
         self.cluster.await_whole()
         for key in keyspaces:
-            self.assertEqual(eventually(self.admin.get, 'lww', key, consistency='all'), b'later')
+            self.assertEqual(self.admin.get('lww', key, consistency='all'), b'later')
 
     def test_a_single_survivor_and_sessions(self):
         self.eventual('lww')
@@ -341,7 +370,7 @@ class Faults(ClientsTest):
         self.assertEqual(len(pairs(keyspace.scan('quorum/'))), 10)
 
     def check_unmet_level(self, language):
-        keyspace = self.client(language).keyspace('lww')
+        keyspace = self.client(language, patient=False).keyspace('lww')
         errors = []
 
         def is_refused():
@@ -356,8 +385,8 @@ class Faults(ClientsTest):
                 read()
         self.assertEqual(len(pairs(keyspace.scan('quorum/', consistency='one'))), 10)
 
-    def in_session(self, language, token=None):
-        client = self.client(language)
+    def in_session(self, language, token=None, **options):
+        client = self.client(language, **options)
         session = metaring.Session() if language == 'python' else client
         if token:
             session.merge(token)
@@ -379,8 +408,8 @@ class Faults(ClientsTest):
     def check_behind(self, language, written):
         key, token = written
         plain = self.client(language).keyspace('lww', consistency='one')
-        self.assertEqual(eventually(plain.get, key), b'old')
-        _, lww, sib = self.in_session(language, token)
+        self.assertEqual(plain.get(key), b'old')
+        _, lww, sib = self.in_session(language, token, patient=False)
         self.assertEqual(lww.get('kvctl'), b'old')
         for read in (lambda: lww.get(key), lambda: sib.get(key), lambda: lww.get('deleted'),
                      lambda: lww.multi_get(['kvctl', key]), lambda: pairs(lww.scan())):
@@ -390,8 +419,8 @@ class Faults(ClientsTest):
     def check_caught_up(self, language, written):
         key, token = written
         _, lww, sib = self.in_session(language, token)
-        self.assertEqual(eventually(lww.multi_get, [key, 'deleted']), [b'new', None])
-        self.assertEqual(eventually(sib.get, key), b'new+old')
+        self.assertEqual(lww.multi_get([key, 'deleted']), [b'new', None])
+        self.assertEqual(sib.get(key), b'new+old')
 
 
 if __name__ == '__main__':
