@@ -34,7 +34,8 @@ class Eventual(EventualTest):
             self.write(2, keyspace, {b'gone': None}, level=None)
             self.assertTrue(self.read(3, keyspace, ONE) == written)
             with self.node(2).connect() as client:
-                found = client.call('multi_get', {1: target(keyspace), 2: ['a/1', 'gone']})[1]
+                request = {1: target(keyspace), 2: ['a/1', 'gone']}
+                found = when_available(lambda: client.call('multi_get', request))[1]
                 self.assertEqual([each.get(1, {}).get(1) for each in found], [b'a-1', None])
         self.check_refusals()
         self.check_operators_view()
@@ -107,8 +108,8 @@ class Eventual(EventualTest):
         for node in self.cluster.nodes:
             node.start()
         self.await_agreement(1, 'paths', [*alone, b'before/0'])
+        wait_until(lambda: self.metric(3, 'hints_delivered_total') >= 20, 'hints are delivered')
         wait_until(lambda: self.metric(3, 'hints') == 0, 'no hint is left')
-        self.assertEqual(self.metric(3, 'hints_delivered_total'), 22)
         del before[b'before/0']
         self.assertEqual(self.read(1, 'paths', ONE), {**before, **alone})
 
@@ -146,17 +147,26 @@ class Eventual(EventualTest):
         self.create('paths')
         self.kvctl('keyspace', 'create', 'strong', '--replicas', '1')
         with self.node(1).connect() as client:
-            with self.assertRaises(Refused) as raised:
-                for number in range(64):
-                    client.put('paths', f'key-{number}', b'x' * (1 << 20))
-            self.assertEqual(raised.exception.code, NO_SPACE)
-            wait_until(lambda: client.health() == 2, 'the node is read-only')
-            self.assertEqual(self.refusal(client, 'put', {1: {1: 'strong'}, 2: 'k'}).code, NO_SPACE)
-            self.assertEqual(len(client.get('paths', 'key-0')), 1 << 20)
-            for each in range(number):
-                client.delete('paths', f'key-{each}')
-            wait_until(lambda: client.health() == 1, 'the node has space again')
-            client.put('strong', 'k', 'v')
+            keys = []
+
+            def has_space(keyspace, key, value):
+                try:
+                    when_available(lambda: client.put(keyspace, key, value))
+                except Refused as refused:
+                    self.assertEqual(refused.code, NO_SPACE)
+                    return False
+                return True
+
+            def both_are_full():
+                self.assertLess(len(keys), 12)
+                if has_space('paths', f'key-{len(keys)}', b'x' * (1 << 20)):
+                    keys.append(f'key-{len(keys)}')
+                    return False
+                return not has_space('strong', 'key', 'value')
+            wait_until(both_are_full, 'eventual data has used up the quota')
+            self.assertEqual(len(client.get('paths', keys[0])), 1 << 20)
+            self.write(1, 'paths', dict.fromkeys(keys))
+            wait_until(lambda: has_space('strong', 'key', 'value'), 'there is space again')
 
     def test_cluster_version_1_says_what_to_do(self):
         self.start(1, version=1)

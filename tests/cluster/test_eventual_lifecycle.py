@@ -62,6 +62,7 @@ class Lifecycle(EventualTest):
             self.node(number).start()
             self.assertEqual(self.read(number, 'paths'), paths)
             self.await_agreement(number, 'paths', paths)
+            wait_until(lambda: self.metric(number, 'moving_slots') == 0, 'every slot is refilled')
         self.assertTrue(list((self.node(2).directory / 'data/damaged').glob('eventual-*')))
         self.node(1).kill()
         self.node(2).kill()

@@ -12,7 +12,7 @@ from node_harness import KVCTL
 from tree import differences
 from upgrade_harness import (MAP_NODES, NODE_ADDRESS, NODE_PEER_ADDRESS, Nodes, kvctl_json,
                              records_of)
-from write_fixture import KEYSPACES, UNFLUSHED, VOLUME, tree_of
+from write_fixture import KEYSPACES, UNFLUSHED, VOLUME, eventual_records, tree_of
 
 
 def subset(actual, expected):
@@ -119,6 +119,8 @@ class Fixture:
         if self.version >= 2:
             policy = kvctl_json('cluster', 'set', *nodes.target)
             self.assertEqual(subset(policy, expected['policy']), expected['policy'])
+            self.assertEqual(len(expected['eventual']['siblings']), 6)
+            self.assertEqual(eventual_records(nodes.target), expected['eventual'])
 
         nodes.kvctl('cluster', 'upgrade', '--yes')
         nodes[0].kill()  # the other two must have every record, too

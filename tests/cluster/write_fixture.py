@@ -3,6 +3,7 @@
 METARING_FUSEFS name. Usage: write_fixture.py OUT.tar.xz (see fixtures/README.md)."""
 
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -26,6 +27,7 @@ KEYSPACES = {'plain': [],
              'packed': ['--compression', 'zstd', '--placement', 'parent',
                         '--write-ack', 'all_in_sync']}
 VOLUME = 'files'
+EVENTUAL = ('lww', 'siblings')  # keyspaces of cluster version 2, named after their conflict mode
 # The map keeps these addresses. Other tests do not use them, so test_fixtures.py can hold them.
 HOSTS = [types.SimpleNamespace(address=f'127.77.0.{number}', within=[]) for number in (1, 2, 3)]
 NODE_OPTIONS = {'store': {'overlay_age_ms': 600_000, 'overlay_bytes_max': '64M'},
@@ -56,6 +58,28 @@ def write_records(target, scratch, phase):
             run(KVCTL, 'put', keyspace, key, '--value-file', scratch, *target)
         scratch.write_text(json.dumps({'compares': [{'absent': 'absent'}], 'then': operations}))
         run(KVCTL, 'txn', keyspace, scratch, *target)
+
+
+def write_eventual(nodes, scratch, phase):
+    """Values, a value of several rows, tombstones and, from the second phase on, siblings."""
+    scratch.write_bytes(bytes(range(phase, 251)) * 10_000)
+    for name in EVENTUAL:
+        if phase == 1:
+            nodes.kvctl('keyspace', 'create', name, '--mode', 'eventual', '--conflict', name,
+                        '--consistency', 'all')
+        for key in ('', 'both phases', f'key/{phase}', f'deleted/{phase}'):
+            nodes.kvctl('put', name, key, f'value of phase {phase}')
+        nodes.kvctl('put', name, f'large/{phase}', '--value-file', scratch)
+        nodes.kvctl('delete', name, f'deleted/{phase}')
+
+
+def eventual_records(target):
+    """By keyspace and key: the SHA-256 of each value, and the version."""
+    return {name: {item['key']: [*(hashlib.sha256(value.encode()).hexdigest()
+                                   for value in item.get('values', [item['value']])),
+                                 item['version']]
+                   for item in kvctl_json('scan', name, '--hex', '--consistency', 'one', *target)}
+            for name in EVENTUAL}
 
 
 def write_files(root, phase):
@@ -141,6 +165,7 @@ def write_cluster(work, out, stack):
             nodes.kvctl('cluster', *command)
     write_cluster_phase(nodes, work, stack, 1)
     if version >= 2:  # a split that reaches the store
+        write_eventual(nodes, work / 'scratch', 1)
         nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')
     for at, node in enumerate(nodes.all):  # a clean stop flushes
         nodes.ports[at] = {'clients': node.address, 'nodes': node.node_address}
@@ -151,11 +176,13 @@ def write_cluster(work, out, stack):
     if version >= 2:  # a split and scrub markers that stay in the logs
         nodes.kvctl('keyspace', 'alter', 'packed', '--replicas', '4', '--wait')
         nodes.kvctl('cluster', 'verify')
+        write_eventual(nodes, work / 'scratch', 2)
     tree = write_cluster_phase(nodes, work, stack, 2)
     expected = {**describe(nodes.target), 'tree': tree, 'cluster_version': version,
                 'grants': kvctl_json('grant', 'list', *nodes.target),
                 'addresses': [address for ports in nodes.ports for address in ports.values()]}
     if version >= 2:
+        expected['eventual'] = eventual_records(nodes.target)
         expected['policy'] = kvctl_json('cluster', 'set', *nodes.target)
     for name in KEYSPACES:
         nodes.kvctl('backup', '--keyspace', name, out / f'{name}.backup')

@@ -22,6 +22,7 @@
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
+#include "kvnode/placement/ring.h"
 
 namespace metaring::ctl {
 namespace {
@@ -66,9 +67,15 @@ Status ConfirmNodeChange(const NodeArguments& args) {
 }
 
 // An estimate from one node; 0 if it does not say.
-uint64_t MeanReplicaBytes(client::RemoteCluster& cluster) {
+uint64_t MeanReplicaBytes(client::RemoteCluster& cluster, const client::ClusterMap& map) {
   const auto status = client::RemoteAdmin(cluster).GetNodeStatus(cluster.DefaultDeadline());
-  return status && status->replicas > 0 ? status->bytes_used / status->replicas : 0;
+  if (!status) return 0;
+  uint64_t replicas = status->replicas;
+  const placement::Ring ring(map.ring_size, map.eventual.current);
+  for (const auto& [keyspace, factor] : map.eventual.current.replicas) {
+    replicas += ring.SlotsOf(status->node, factor).size();
+  }
+  return replicas > 0 ? status->bytes_used / replicas : 0;
 }
 
 // Returns the map after the change.
@@ -115,7 +122,7 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
   if (changes && !args.store.json()) {
     Print(fmt::format("{} node {} ({}).\n{}", change.action, args.id,
                       Shown(FindNode(map, args.node())->name),
-                      plan.Table(MeanReplicaBytes(cluster))));
+                      plan.Table(MeanReplicaBytes(cluster, map))));
   }
   if (!args.dry_run) {
     if (changes && !args.cancel) RETURN_IF_ERROR(ConfirmNodeChange(args));

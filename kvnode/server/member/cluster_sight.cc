@@ -19,6 +19,9 @@ ClusterSight::ClusterSight(Parts parts) : parts_(std::move(parts)) {
     most = std::max(most, each.replicas);
     fewest = std::min(fewest, each.replicas);
   }
+  for (const auto& [keyspace, factor] : map.eventual.current.replicas) {
+    fewest = std::min(fewest, factor);
+  }
   replicas_ = ring.EffectiveReplicas(most);
   replicas_min_ = ring.EffectiveReplicas(std::min(most, fewest));
   LookAtNodes();
