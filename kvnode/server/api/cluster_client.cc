@@ -2,8 +2,11 @@
 #include "kvnode/server/api/cluster_client.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
+#include <span>
 #include <utility>
+#include <vector>
 
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/remote_cluster.h"
@@ -15,7 +18,7 @@
 namespace metaring::server {
 namespace {
 
-// Saves the round trip for a key that this node can read without waiting.
+// Saves the round trip for keys that this node can read without waiting.
 class LocalFirstKv final : public client::RemoteKv {
  public:
   LocalFirstKv(client::RemoteCluster& remote, std::shared_ptr<const ReplicatedKv> local,
@@ -28,7 +31,59 @@ class LocalFirstKv final : public client::RemoteKv {
     return RemoteKv::Get(key);
   }
 
+  using RemoteKv::MultiGet;
+  Result<std::vector<MaybeRecord>> MultiGet(std::span<const Bytes> keys) override {
+    if (keys.size() > kLocalKeysMax) return RemoteKv::MultiGet(keys);
+    std::map<SlotId, std::vector<size_t>> by_slot;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      ASSIGN_OR_RETURN(const SlotId slot, local_->SlotOf(keys[i]));
+      by_slot[slot].push_back(i);
+    }
+    std::vector<MaybeRecord> records(keys.size());
+    const auto fill = [&](const std::vector<size_t>& indexes, std::vector<MaybeRecord> read) {
+      for (size_t i = 0; i < indexes.size(); ++i) records[indexes[i]] = std::move(read[i]);
+    };
+    std::vector<size_t> remote;
+    for (const auto& [slot, indexes] : by_slot) {
+      if (auto read = TryLocal(KeysAt(keys, indexes))) {
+        fill(indexes, *std::move(read));
+      } else {
+        remote.insert(remote.end(), indexes.begin(), indexes.end());
+      }
+    }
+    // A leader answers a get on its IO thread, and a multi_get on a read thread.
+    if (remote.size() == 1) {
+      ASSIGN_OR_RETURN(records[remote.front()], RemoteKv::Get(ByteView(keys[remote.front()])));
+    } else if (!remote.empty()) {
+      const std::vector<Bytes> wanted = KeysAt(keys, remote);
+      ASSIGN_OR_RETURN(auto read, RemoteKv::MultiGet(std::span(wanted)));
+      fill(remote, std::move(read));
+    }
+    return records;
+  }
+
  private:
+  // More would hold up the IO thread that runs the caller.
+  static constexpr size_t kLocalKeysMax = 32;
+
+  static std::vector<Bytes> KeysAt(std::span<const Bytes> keys,
+                                   const std::vector<size_t>& indexes) {
+    std::vector<Bytes> chosen;
+    chosen.reserve(indexes.size());
+    for (const size_t index : indexes) chosen.push_back(keys[index]);
+    return chosen;
+  }
+
+  // The keys are in one slot. Nothing: its leader must be asked.
+  std::optional<std::vector<MaybeRecord>> TryLocal(const std::vector<Bytes>& keys) const {
+    auto last = local_->TryGet(keys.back(), read_mode_.load());
+    if (!last || !*last) return std::nullopt;
+    if (keys.size() == 1) return std::vector<MaybeRecord>{**std::move(last)};
+    auto read = local_->MultiGet(keys, read_mode_.load());
+    if (!read) return std::nullopt;
+    return *std::move(read);
+  }
+
   const std::shared_ptr<const ReplicatedKv> local_;
   const std::atomic<ReadMode>& read_mode_;
 };
