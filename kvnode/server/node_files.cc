@@ -23,6 +23,8 @@ void AdaptForClient(Error& error) {
   if (error.code == ErrorCode::kUnavailable) error.ask.clear();
 }
 
+}  // namespace
+
 // A function on a fiber, with a deadline for its requests.
 class VolumesTask final : public fiber::Task {
  public:
@@ -41,8 +43,6 @@ class VolumesTask final : public fiber::Task {
   const TimePoint end_;
   fiber::Baton ended_;
 };
-
-}  // namespace
 
 class NodeFiles::Core {
  public:

@@ -191,7 +191,7 @@ class Service(FilesTest):
         self.assertEqual(self.call('read', b'/counter').data, b'15')
 
     def test_a_mount_and_the_service_see_each_others_changes(self):
-        mount = self.mounted('attr_timeout=0,entry_timeout=0')
+        mount = self.mounted()
         for number in range(3):
             path, content = mount.path / f'f{number}', b'content %d' % number
             self.assertFalse(path.exists())
