@@ -203,7 +203,7 @@ class Service(FilesTest):
             self.assertEqual(self.volume.read_bytes(path.name), b'from the mount')
             with path.open('rb') as file:
                 self.volume.unlink(path.name)
-                self.assertFalse(path.exists())
+                self.assertNotIn(path.name, os.listdir(mount.path))
                 self.assertEqual(file.read(), b'from the mount')
         mount.end()
 

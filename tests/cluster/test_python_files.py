@@ -121,11 +121,12 @@ class PythonFiles(FilesTest):
                    lambda when: volume.link('/f', '/g', if_version=when),
                    lambda when: volume.rename('/g', '/h', if_version=when),
                    lambda when: volume.unlink('/h', if_version=when))
-        version = volume.chmod('/f', 0o600, if_version=version)
+        # An update that the client had to repeat returns 0.
+        version = volume.chmod('/f', 0o600, if_version=version) or volume.stat('/f').version
         for update in updates:
             self.assertRaises(metaring.Stale, update, first)
             self.assertEqual(volume.stat('/f').version, version)
-            version = update(version)
+            version = update(version) or volume.stat('/f').version
         self.assertEqual((volume.listdir(), volume.read_bytes('/f')), (['f'], b'\0x'))
 
     def filesystem(self, **options):
