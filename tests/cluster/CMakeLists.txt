@@ -5,6 +5,7 @@ add_subdirectory(posix)
 metaring_binary(library_driver
   SOURCES library_driver.cc ../../kvnode/ctl/bytes_argument.cc
   DEPS metaring_api nlohmann_json::nlohmann_json)
+metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client)
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()

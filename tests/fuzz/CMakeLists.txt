@@ -37,6 +37,7 @@ metaring_fuzz(files 2048 DEPS metaring_fs_service metaring_fs_test_volume metari
 metaring_fuzz(eventual 1024 DEPS metaring_eventual_world metaring_eventual)
 metaring_fuzz(frames 16384 DEPS metaring_rpc)
 metaring_fuzz(http 1024 DEPS metaring_http)
+metaring_fuzz(leases 2048 DEPS metaring_client)
 metaring_fuzz(log 1024 DEPS metaring_log metaring_sim)
 metaring_fuzz(peers 8192 SOURCES ../unit/cluster/messages.cc DEPS metaring_cluster)
 metaring_fuzz(records 8192 DEPS metaring_state metaring_fs_meta)

@@ -23,6 +23,7 @@ metaring_library(metaring_simulation
   SOURCES faults.cc invariants.cc key_load.cc sim_client.cc sim_kv.cc sim_mount.cc sim_read.cc
           sim_server.cc simulation.cc tree_load.cc tree_order.cc txn_client.cc txn_load.cc
           churn.cc sim_members.cc
+          lease_client.cc lease_load.cc sim_lease_link.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_model_tree)
 
@@ -46,7 +47,9 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   set(seeds_files 150)
   set(seeds_churn-keys 50)
   set(seeds_churn-transactions 20)
-  foreach(load keys transactions files churn-keys churn-transactions)
+  set(seeds_leases 60)
+  set(seeds_churn-leases 10)
+  foreach(load keys transactions files churn-keys churn-transactions leases churn-leases)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()
@@ -74,7 +77,7 @@ if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
   return()
 endif()
 set(planted)
-foreach(folder strong txn state raft store log fs_session controller)
+foreach(folder strong txn state raft store log fs_session controller lease)
   get_target_property(sources metaring_${folder} SOURCES)
   get_target_property(directory metaring_${folder} SOURCE_DIR)
   list(TRANSFORM sources PREPEND ${directory}/)

@@ -85,6 +85,22 @@ INSTANTIATE_TEST_SUITE_P(Files, PlantTest,
                                              sim::LoadKind::kFiles}),
                          [](const auto& bug) { return std::string(bug.param.name); });
 
+Bug InLeases(const char* name, Plant plant) {
+  return {name, plant, sim::LoadKind::kLeases};
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    Leases, PlantTest,
+    testing::Values(InLeases("RecallNotAwaited", Plant::kRecallNotAwaited),
+                    InLeases("ReadPassesWriteLease", Plant::kReadPassesWriteLease),
+                    InLeases("ReclaimNotAwaited", Plant::kReclaimNotAwaited),
+                    InLeases("FenceIgnored", Plant::kFenceIgnored),
+                    InLeases("GrantDuringWrite", Plant::kGrantDuringWrite),
+                    InLeases("GrantOnLockedKey", Plant::kGrantOnLockedKey),
+                    InLeases("SessionExpiresEarly", Plant::kSessionExpiresEarly),
+                    InLeases("OldLeadersGrantKept", Plant::kOldLeadersGrantKept)),
+    [](const auto& bug) { return std::string(bug.param.name); });
+
 }  // namespace
 
 bool IsPlanted(Plant plant) {

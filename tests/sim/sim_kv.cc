@@ -15,6 +15,18 @@ client::Retry::TimePoint AsTime(int64_t nanos) {
   return client::Retry::TimePoint(std::chrono::nanoseconds(nanos));
 }
 
+server::ReadWay WayWith(lease::Claim& claim) {
+  server::ReadWay way(strong::ReadMode::kLease);
+  way.claim = &claim;
+  return way;
+}
+
+template <typename T>
+Result<SimKv::Granted<T>> WithGrant(Result<T> result, const lease::Claim& claim) {
+  if (!result) return Fail(std::move(result).error());
+  return SimKv::Granted<T>{*std::move(result), claim.granted};
+}
+
 }  // namespace
 
 SimKv::SimKv(SimKeyspace& keyspace, NodeId address, uint64_t seed)
@@ -68,13 +80,43 @@ Result<state::ScanPage> SimKv::Scan(const state::ScanRequest& request, strong::R
 }
 
 Result<state::TransactReply> SimKv::Transact(state::Transaction transaction) {
+  ASSIGN_OR_RETURN(auto reply, Transact(std::move(transaction), lease::Claim()));
+  return std::move(reply.value);
+}
+
+Result<SimKv::Granted<SimKv::MaybeRecord>> SimKv::Get(const Bytes& key, const lease::Claim& claim) {
+  return Call<Granted<MaybeRecord>>(
+      keyspace_.GroupOf(key), client::Repeatable::kAlways,
+      [key, claim](const server::ReplicatedKv& kv) {
+        lease::Claim own = claim;
+        auto at_once = kv.TryGet(key, WayWith(own));
+        return WithGrant(at_once ? *std::move(at_once) : kv.Get(key, WayWith(own)), own);
+      });
+}
+
+Result<SimKv::Granted<state::ScanPage>> SimKv::ScanOnePlace(const state::ScanRequest& request,
+                                                            const lease::Claim& claim) {
+  const std::vector<SlotId> slot = {keyspace_.SlotOf(request.begin)};
+  return Call<Granted<state::ScanPage>>(
+      keyspace_.GroupOf(slot.front()), client::Repeatable::kAlways,
+      [request, slot, claim](const server::ReplicatedKv& kv) {
+        lease::Claim own = claim;
+        return WithGrant(kv.Scan(request, slot, WayWith(own)), own);
+      });
+}
+
+Result<SimKv::Granted<state::TransactReply>> SimKv::Transact(state::Transaction transaction,
+                                                             const lease::Claim& claim) {
   ASSIGN_OR_RETURN(const state::RequestId id, request_ids_.Begin());
   transaction.request_id = id;
   const Bytes first = transaction.compares.empty() ? transaction.then_ops.front().key
                                                    : transaction.compares.front().key;
-  auto reply = Call<state::TransactReply>(
-      keyspace_.GroupOf(first), client::Repeatable::kUnderOneId,
-      [transaction](const server::ReplicatedKv& kv) { return kv.Transact(transaction); });
+  auto reply =
+      Call<Granted<state::TransactReply>>(keyspace_.GroupOf(first), client::Repeatable::kUnderOneId,
+                                          [transaction, claim](const server::ReplicatedKv& kv) {
+                                            lease::Claim own = claim;
+                                            return WithGrant(kv.Transact(transaction, &own), own);
+                                          });
   request_ids_.End(id);
   return reply;
 }

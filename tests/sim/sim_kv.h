@@ -33,6 +33,18 @@ class SimKv {
   // It has compares or ops.
   Result<state::TransactReply> Transact(state::Transaction transaction);
 
+  // The same for a lease session.
+  template <typename T>
+  struct Granted {
+    T value;
+    uint64_t lease = 0;
+  };
+  Result<Granted<MaybeRecord>> Get(const Bytes& key, const lease::Claim& claim);
+  Result<Granted<state::ScanPage>> ScanOnePlace(const state::ScanRequest& request,
+                                                const lease::Claim& claim);
+  Result<Granted<state::TransactReply>> Transact(state::Transaction transaction,
+                                                 const lease::Claim& claim);
+
  private:
   template <typename T>
   using Request = std::function<Result<T>(const server::ReplicatedKv&)>;

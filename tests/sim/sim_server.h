@@ -45,6 +45,7 @@ class SimServer : public server::EngineQueue,
   void Serve(std::function<void()> request);
   const server::ReplicatedKv& kv() const { return kv_; }
   const server::SlotSteps& steps() const { return parts_.steps; }
+  server::LeaseTables& lease_tables() { return parts_.lease_tables; }
   SimNode& node() { return node_; }
 
   bool Post(Task task) override;

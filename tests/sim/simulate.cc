@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// simulate keys|transactions|files [FIRST [COUNT]]: lives of a simulated cluster, one for each seed
-// from FIRST on (1, and 1), under one of the loads of load.h. With "churn-" before the load, nodes
-// also join, leave, die and return (churn.h).
+// simulate keys|transactions|files|leases [FIRST [COUNT]]: lives of a simulated cluster, one for
+// each seed from FIRST on (1, and 1), under one of the loads of load.h. With "churn-" before the
+// load, nodes also join, leave, die and return (churn.h).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -39,6 +39,7 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "keys") return metaring::sim::LoadKind::kKeys;
   if (name == "transactions") return metaring::sim::LoadKind::kTransactions;
   if (name == "files") return metaring::sim::LoadKind::kFiles;
+  if (name == "leases") return metaring::sim::LoadKind::kLeases;
   return std::nullopt;
 }
 
@@ -54,7 +55,7 @@ int main(int argc, char** argv) {
   uint64_t count = 1;
   if (!load || argc > 4 || (argc > 2 && !Parse(argv[2], first)) ||
       (argc > 3 && !Parse(argv[3], count))) {
-    fmt::print(stderr, "usage: simulate [churn-]keys|transactions|files [FIRST [COUNT]]\n");
+    fmt::print(stderr, "usage: simulate [churn-]keys|transactions|files|leases [FIRST [COUNT]]\n");
     return 2;
   }
   // What nodes have to say is for who looks at one seed.

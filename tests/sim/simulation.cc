@@ -77,7 +77,9 @@ class Simulation {
 
 placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load) {
   placement::KeyspaceOptions options;
-  if (load == LoadKind::kFiles) options.placement = placement::Placement::kParent;
+  if (load == LoadKind::kFiles || load == LoadKind::kLeases) {
+    options.placement = placement::Placement::kParent;
+  }
   options.replicas = 3;
   if (write_ack == raft::WriteAck::kAllInSync) options.write_ack = placement::WriteAck::kAllInSync;
   return options;
@@ -147,6 +149,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       break;
     case LoadKind::kTransactions:
       load_ = NewTxnLoad(std::move(parts), random_);
+      break;
+    case LoadKind::kLeases:
+      load_ = NewLeaseLoad(std::move(parts), random_);
       break;
     case LoadKind::kFiles:
       load_ = NewTreeLoad(std::move(parts), random_);
