@@ -19,7 +19,7 @@ Table& DirectCluster::TableOf(SlotId slot) {
 }
 
 LeasePtr DirectCluster::Acquire(Client& client, ByteView key, const Want& want, SlotId slot) {
-  if (client.holder.Join(slot, now_ns)) Run(client);
+  if (client.holder.Join(slot, now_ns)) Exchange(client);
   const Holder::Ticket ticket = client.holder.Begin(slot, std::span(&want, 1));
   Access access = ReadOf(key);
   access.claim = {client.applicant.caller, client.holder.epoch(), ticket.raft_term, ticket.asks};
@@ -29,7 +29,7 @@ LeasePtr DirectCluster::Acquire(Client& client, ByteView key, const Want& want, 
     granted = table.Grant(access.claim, now_ns, [](ByteView /*prefix*/) { return false; });
   }
   LeasePtr lease = client.holder.End(ticket, granted, now_ns);
-  if (client.holder.wake_at_ns() <= now_ns) Run(client);
+  if (client.holder.wake_at_ns() <= now_ns) Exchange(client);
   return lease;
 }
 
@@ -46,7 +46,7 @@ Access DirectCluster::ReadOf(ByteView key) {
 Table::Verdict DirectCluster::Try(const Access& access) {
   const Table::Verdict first = TableOf({}).Check(access, now_ns);
   Drain({});
-  for (const auto& client : clients_) Run(*client);
+  for (const auto& client : clients_) Exchange(*client);
   return first == Table::Verdict::kWait ? TableOf({}).Check(access, now_ns) : first;
 }
 
@@ -67,7 +67,7 @@ void DirectCluster::Drain(SlotId slot) {
   }
 }
 
-void DirectCluster::Run(Client& client) {
+void DirectCluster::Exchange(Client& client) {
   while (!client.paused && client.holder.wake_at_ns() <= now_ns) {
     const Holder::Output output = client.holder.Take(now_ns);
     for (const LeasePtr& lease : output.recalled) {
@@ -95,7 +95,7 @@ void DirectCluster::Advance(int64_t ms) {
       table->Tick(now_ns);
       Drain(slot);
     }
-    for (const auto& client : clients_) Run(*client);
+    for (const auto& client : clients_) Exchange(*client);
   }
 }
 

@@ -47,7 +47,7 @@ class DirectCluster : private Routes {
   Table::Verdict Try(const Access& access);
 
   // Exchanges the client's messages until it has none.
-  void Run(Client& client);
+  void Exchange(Client& client);
   // Moves the time in steps of 100 ms.
   void Advance(int64_t ms);
   // Replaces all tables by those of the next Raft term.

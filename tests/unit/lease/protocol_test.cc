@@ -51,7 +51,7 @@ TEST_F(LeaseProtocol, OwnWritesRecallOnlyLeasesOfLaterEpochs) {
   EXPECT_TRUE(before->ValidAt(now_ns));
   first_.holder.Doubt({}, "d/f");
   EXPECT_FALSE(before->ValidAt(now_ns));
-  Run(first_);
+  Exchange(first_);
   const LeasePtr after = Reading(first_, "d/");
   ASSERT_NE(after, nullptr);
   EXPECT_EQ(Try(write), kGo);
