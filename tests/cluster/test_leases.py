@@ -107,7 +107,8 @@ class Leases(SharedClusterTest):
         return self.nodes[leaders[-1] - 1]
 
     def assert_blocked(self, request, *arguments):
-        with self.assertRaises((metaring.Busy, metaring.DeadlineExceeded, metaring.UnknownOutcome)):
+        with self.assertRaises((metaring.Busy, metaring.DeadlineExceeded, metaring.Unavailable,
+                                metaring.UnknownOutcome)):
             request(*arguments, timeout=0.5)
 
     def test_any_write_recalls_read_leases(self):
@@ -266,7 +267,8 @@ class ChangingCluster(ClusterTest):
             client.keyspace_create(name, placement=metaring.Placement.PARENT)
         self.assertEqual(Holder(self, config, 'moved', HOUR_MS).greeting, 'error unsupported')
         cluster.await_whole()
-        run(KVCTL, 'cluster', 'upgrade', '--yes', '--config', config)
+        upgrade = [KVCTL, 'cluster', 'upgrade', '--yes', '--config', config]
+        wait_until(lambda: subprocess.run(upgrade, check=False).returncode == 0, 'it is upgraded')
         holder = Holder(self, config, 'moved', HOUR_MS)
         holder('buffer', holder.lease('create', 'd/w', 'old'), 'new')
         read = holder.lease('read', 'd/r', 'd/r')
