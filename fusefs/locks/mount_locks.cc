@@ -300,15 +300,28 @@ Result<Bytes> MountLocks::FenceKey(Ino ino) {
   return file ? file->FenceKey() : Bytes();
 }
 
-Status MountLocks::CheckFence() {
+Result<bool> MountLocks::SessionExists() {
   const std::optional<SessionId> session = session_.id();
-  if (!session) return Fail(LostLockError());
+  if (!session || *session == SessionId{}) return false;
   ASSIGN_OR_RETURN(const auto record, ctx_.kv.Get(keys::Session(*session)));
-  // Then this mount has deleted the key itself, by an unlock.
-  if (record) return {};
+  if (record) return true;
   const MutexLock lock(mutex_);
   Lose(*session);
-  return Fail(LostLockError());
+  return false;
+}
+
+Status MountLocks::VerifySession(uint64_t signs) {
+  if (signs == signs_verified_) return {};
+  RETURN_IF_ERROR(SessionExists());
+  signs_verified_ = signs;
+  return {};
+}
+
+Status MountLocks::CheckFence() {
+  ASSIGN_OR_RETURN(const bool exists, SessionExists());
+  // If it does, this mount has deleted the key itself, by an unlock.
+  if (!exists) return Fail(LostLockError());
+  return {};
 }
 
 }  // namespace metaring::fusefs

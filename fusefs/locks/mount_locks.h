@@ -64,6 +64,9 @@ class MountLocks : public WriteFence {
   bool in_use() const { return files_count_.load(std::memory_order_acquire) > 0; }
   // Call before a change of the volume. Waits while the session may have expired.
   Status AwaitSession();
+  // `signs` counts events that an eviction would explain. When it has changed, the session's record
+  // is read, so that the locks are lost now and not at the next renewal.
+  Status VerifySession(uint64_t signs);
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.
@@ -86,6 +89,8 @@ class MountLocks : public WriteFence {
   bool Pause(LockedFile& file, uint64_t seen, std::chrono::nanoseconds time,
              const std::function<bool()>& keep_waiting);
   Status StoreRelease(LockedFile& file, bool was_lost);
+  // False: it has ended, and its locks are lost.
+  Result<bool> SessionExists();
   void Lose(SessionId session) REQUIRES(mutex_);
 
   LockSession session_;
@@ -94,6 +99,7 @@ class MountLocks : public WriteFence {
   std::atomic<bool> has_locked_{false};
   std::atomic<bool> ending_{false};
   std::atomic<uint64_t> handles_{0};
+  std::atomic<uint64_t> signs_verified_{0};
   std::atomic<uint64_t> tickets_{0};
   std::atomic<size_t> waiters_{0};
   std::atomic<size_t> files_count_{0};

@@ -192,8 +192,10 @@ ServeOptions ForServing(const CommandLine& line, const OpenedVolume& opened,
     filesystem.doubts.EndSoon();
     if (filesystem.locks != nullptr) filesystem.locks->EndWithin(kGoodbyeTime);
   };
-  if (MountLocks* const locks = filesystem.locks) {
-    options.admit = [locks](ByteView request) { return AdmitUnderLocks(*locks, request); };
+  if (filesystem.locks != nullptr) {
+    options.admit = [&filesystem](ByteView request) {
+      return AdmitUnderLocks(filesystem, request);
+    };
   }
   return options;
 }

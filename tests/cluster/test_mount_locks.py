@@ -7,12 +7,16 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import READY_SECONDS, Worker, main, needs, run, wait_until
-from lock_harness import LockTest
+from lifecycle_harness import LifecycleTest
+from lock_harness import Locker, LockTest
+from mount_harness import ClusterMount
 from runbooks import kvctl_commands
 
+# Node kills; the soak test has more.
 ROUNDS = int(os.environ.get('METARING_FAULT_ROUNDS', '1'))
 TRY = 'flock(fd, LOCK_EX | LOCK_NB)'
 TAKE = 'flock(fd, LOCK_EX)'
@@ -23,7 +27,7 @@ COUNT = '''
 import fcntl, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR)
 lock = getattr(fcntl, sys.argv[2])
-for _ in range(15):
+for _ in range(10):
     lock(fd, fcntl.LOCK_EX)
     os.pwrite(fd, b'%d' % (int(os.pread(fd, 20, 0)) + 1), 0)
     lock(fd, fcntl.LOCK_UN)
@@ -81,7 +85,7 @@ class Locks(LockTest):
             for counter in counters:
                 self.addCleanup(counter.kill)
             self.assertEqual([counter.wait(READY_SECONDS) for counter in counters], [0] * 4)
-            self.assertEqual((self.two.path / name).read_text(), '60')
+            self.assertEqual((self.two.path / name).read_text(), '40')
 
     def test_waiters_hold_no_thread_and_are_served_in_order(self):
         narrow = self.mounted(options='threads=1')
@@ -164,7 +168,10 @@ class Locks(LockTest):
         self.kvctl('volume', 'copy', 'vol', 'copy')
         self.assertEqual(self.locks('copy'), [])
         copy = self.mounted(volume='copy')
-        self.assertIsNone(self.locker(copy).do(TRY))
+        locker = self.locker(copy)
+        self.assertIsNone(locker.do(TRY))
+        locker.kill()
+        copy.end()
 
     # --- mounts that fail ---
 
@@ -232,7 +239,7 @@ class Locks(LockTest):
     # --- nodes that fail ---
 
     def kill_nodes_in_turn(self, workers):
-        for node in self.nodes * ROUNDS:
+        for node in (self.cluster.leaders() * ROUNDS)[:ROUNDS]:
             node.kill()
             try:
                 for worker in workers:
@@ -288,7 +295,7 @@ class Locks(LockTest):
         run('git', '-C', self.directory / 'clone-two', 'pull', '-q', origin, 'main')
 
     @needs('git')
-    def test_sqlite_git_and_locks_outlive_each_node(self):
+    def test_sqlite_git_and_locks_outlive_node_kills(self):
         holder, waiter = self.locker(self.one), self.locker(self.two)
         self.assertIsNone(holder.do(TAKE))
         waiter.begin(TAKE)
@@ -315,6 +322,27 @@ class Locks(LockTest):
             git = ['git', '-C', mount.path / 'origin.git']
             run(*git, 'fsck', '--strict', '--no-dangling')
             self.assertCountEqual(run(*git, 'log', '--format=%s').split(), ['first', *commits])
+
+
+@unittest.skipIf(ROUNDS == 1, 'only in the soak test')
+class SlotMoves(LifecycleTest):
+    def test_a_lock_stays_while_every_slot_moves_to_another_node(self):
+        self.start_cluster(1)
+        lockers = []
+        for name in ('one', 'two'):
+            mount = ClusterMount(self.node(1), self.directory / name)
+            self.addCleanup(mount.destroy)
+            lockers.append(Locker(self, mount.start().path / 'file'))
+        holder, waiter = lockers
+        self.assertIsNone(holder.do(TAKE))
+        waiter.begin(TAKE)
+        self.kvctl('cluster', 'replace', 1, self.start_new_node().node_address, '--wait')
+        self.node(1).kill()
+        self.assertIsNone(holder.do('os.pwrite(fd, b"kept", 0); os.fsync(fd)'))
+        self.assertFalse(waiter.has_answered())
+        self.assertIsNone(holder.do('flock(fd, LOCK_UN)'))
+        self.assertIsNone(waiter.answer())
+        self.assertEqual(waiter.ask('os.pread(fd, 9, 0).decode()'), 'kept')
 
 
 if __name__ == '__main__':

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "fusefs/locks/mount_locks.h"
 #include "fusefs/mount/handlers/handlers.h"
 
 namespace metaring::fusefs::mount {
@@ -67,7 +68,8 @@ bool DescendsFromAny(pid_t thread, const std::vector<int32_t>& processes) {
 
 }  // namespace
 
-Status AdmitUnderLocks(MountLocks& locks, ByteView request) {
+Status AdmitUnderLocks(Filesystem& filesystem, ByteView request) {
+  MountLocks& locks = *filesystem.locks;
   if (!locks.in_use()) return {};
   const auto header = PartOfRequest<fuse_in_header>(request, 0);
   Ino ino{header.nodeid};
@@ -75,7 +77,14 @@ Status AdmitUnderLocks(MountLocks& locks, ByteView request) {
     const uint64_t handle = HandleId(PartOfRequest<uint64_t>(request, sizeof(header)));
     if (locks.IsLostHandle(ino, handle)) return Fail(LostLockError());
   }
-  if (!ChangesVolume(header.opcode)) return {};
+  const bool changes = ChangesVolume(header.opcode);
+  // An eviction also ends the write leases, and the mount may notice that first. An unlock must
+  // reach its handler even if the session cannot be read.
+  if (changes || header.opcode == FUSE_SETLK || header.opcode == FUSE_SETLKW) {
+    Status verified = locks.VerifySession(filesystem.write_leases.files_fenced());
+    if (changes && !verified) return verified;
+  }
+  if (!changes) return {};
   if (header.opcode == FUSE_COPY_FILE_RANGE) {
     ino = Ino{PartOfRequest<fuse_copy_file_range_in>(request, sizeof(header)).nodeid_out};
   }

@@ -5,14 +5,15 @@
 #ifndef METARING_FUSEFS_MOUNT_HANDLERS_LOCK_FILTER_H_
 #define METARING_FUSEFS_MOUNT_HANDLERS_LOCK_FILTER_H_
 
-#include "fusefs/locks/mount_locks.h"
+#include "fusefs/mount/filesystem/filesystem.h"
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/result.h"
 
 namespace metaring::fusefs::mount {
 
+// Filesystem::locks must be set.
 // `request` is a message of linux/fuse.h. A change waits while the session may have expired.
-Status AdmitUnderLocks(MountLocks& locks, ByteView request);
+Status AdmitUnderLocks(Filesystem& filesystem, ByteView request);
 
 }  // namespace metaring::fusefs::mount
 

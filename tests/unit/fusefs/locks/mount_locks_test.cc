@@ -232,6 +232,17 @@ TEST_F(MountLocksTest, AnEvictedMountDoesNotWriteItsLocksBack) {
   EXPECT_EQ(LockKeys(), 0U);
 }
 
+TEST_F(MountLocksTest, ASignOfEvictionIsVerifiedOnce) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  EXPECT_TRUE(a.locks.VerifySession(1));
+  EXPECT_TRUE(a.locks.VerifySession(1));
+  EXPECT_EQ(a.kv.reads, 1);
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(a.locks.IsLost(a.ino()));
+  EXPECT_TRUE(a.locks.VerifySession(2));
+  EXPECT_TRUE(a.locks.IsLost(a.ino()));
+}
+
 TEST_F(MountLocksTest, NothingIsChangedWhileTheSessionMayHaveExpired) {
   ASSERT_EQ(a.Lock(Exclusive()), kDone);
   fs.clock().Advance(kTestLeaseNanos);
