@@ -241,6 +241,12 @@ class Mounts(MistakeTest):
         self.explains('unknown option \'NAME\'',
                       self.refused('-o', 'colour', self.source, self.path))
 
+    def test_a_missing_subdirectory(self):
+        mount = self.mount()
+        mount.end()
+        self.explains('cannot mount directory \'DIR\' of the volume',
+                      self.refused('-o', 'subdir=missing', mount.source, self.path))
+
     def test_who_mounts(self):
         node = self.node().start()
         node.context('alice')

@@ -166,7 +166,9 @@ class Locks(LockTest):
         self.one.check('--repair')
         self.assertEqual(self.locker(self.two).do(TRY), 'EAGAIN')
         self.kvctl('volume', 'copy', 'vol', 'copy')
-        self.assertEqual(self.locks('copy'), [])
+        self.kvctl('backup', '--volume', 'vol', self.directory / 'backup')
+        self.kvctl('restore', self.directory / 'backup', '--volume', 'restored')
+        self.assertEqual([len(self.locks(name)) for name in ('vol', 'copy', 'restored')], [1, 0, 0])
         copy = self.mounted(volume='copy')
         locker = self.locker(copy)
         self.assertIsNone(locker.do(TRY))
@@ -238,17 +240,20 @@ class Locks(LockTest):
 
     # --- nodes that fail ---
 
-    def kill_nodes_in_turn(self, workers):
+    def kill_nodes_in_turn(self, writers, pushers):
         for node in (self.cluster.leaders() * ROUNDS)[:ROUNDS]:
             node.kill()
             try:
-                for worker in workers:
-                    worker.goes_on()
+                writers.goes_on()
+                # A round of pushes is long. The first one spans the kill.
+                if ROUNDS > 1:
+                    pushers.goes_on()
             finally:
                 node.start()
             self.cluster.await_whole()
-        for worker in workers:
-            worker.join()
+        writers.join()
+        pushers.join()
+        self.assertGreater(pushers.done, 0)
 
     def race(self, task):
         """Runs it on both mounts at once, in rounds: SQLite and git poll, and could starve."""
@@ -305,7 +310,7 @@ class Locks(LockTest):
         self.make_repositories()
         mounts = (self.one, self.two)
         writers, pushers = self.race(self.insert_row), self.race(self.push_commit)
-        self.kill_nodes_in_turn([writers, pushers])
+        self.kill_nodes_in_turn(writers, pushers)
 
         self.assertFalse(waiter.has_answered())
         self.assertIsNone(holder.do('os.pwrite(fd, b"kept", 0); flock(fd, LOCK_UN)'))
@@ -336,7 +341,7 @@ class SlotMoves(LifecycleTest):
         holder, waiter = lockers
         self.assertIsNone(holder.do(TAKE))
         waiter.begin(TAKE)
-        self.kvctl('cluster', 'replace', 1, self.start_new_node().node_address, '--wait')
+        self.kvctl('cluster', 'replace', 1, self.start_new_node().node_address, '--yes', '--wait')
         self.node(1).kill()
         self.assertIsNone(holder.do('os.pwrite(fd, b"kept", 0); os.fsync(fd)'))
         self.assertFalse(waiter.has_answered())
