@@ -107,7 +107,10 @@ Result<uint64_t> VolumeSession::Renew() {
   }
   RETURN_IF_ERROR(others_.Look(id_));
   Inherit(notes);
-  return SweepWaiting();
+  options_.sweeping(true);
+  Result<uint64_t> erased = SweepWaiting();
+  options_.sweeping(false);
+  return erased;
 }
 
 Result<bool> VolumeSession::RenewRecord() {

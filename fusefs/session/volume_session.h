@@ -42,6 +42,8 @@ struct SessionOptions {
   // Called after each write of the session's record, with the monotonic time at which it was sent.
   // A new id means that the previous session has ended.
   std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
+  // Called with true before a renewal deletes leftovers, and with false afterwards.
+  std::function<void(bool is_sweeping)> sweeping = [](bool) {};
   uint64_t lease_session = 0;  // as in SessionRecord
   // How often the session is renewed.
   std::chrono::nanoseconds period() const { return std::chrono::nanoseconds(lease) / 4; }

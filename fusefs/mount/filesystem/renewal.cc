@@ -14,7 +14,17 @@ namespace metaring::fusefs::mount {
 Renewal::Renewal(Filesystem& filesystem, Writer& writer, SessionOptions options)
     : filesystem_(filesystem),
       writer_(writer),
-      session_(filesystem.context, *this, std::move(options)) {}
+      session_(filesystem.context, *this, WithSweepLimit(std::move(options))) {}
+
+// A sweep can wait for the lease of a dead mount. It must give up in time for the next renewal, or
+// this mount would lose its session too.
+SessionOptions Renewal::WithSweepLimit(SessionOptions options) {
+  const auto limit = std::max<std::chrono::nanoseconds>(options.period(), std::chrono::seconds(1));
+  options.sweeping = [this, limit](bool is_sweeping) {
+    sessions_.request_time_max = is_sweeping ? std::optional(limit) : std::nullopt;
+  };
+  return options;
+}
 
 Status Renewal::Start() {
   filesystem_.context.epochs->NotifyBy([this] {

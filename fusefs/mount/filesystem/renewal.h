@@ -6,6 +6,7 @@
 #define METARING_FUSEFS_MOUNT_FILESYSTEM_RENEWAL_H_
 
 #include <chrono>
+#include <optional>
 #include <vector>
 
 #include "fusefs/session/volume_session.h"
@@ -44,6 +45,12 @@ class Renewal : private OpenInodes {
    public:
     Work(Renewal& renewal, void (Renewal::*run)()) : renewal_(renewal), run_(run) {}
     void Run() override { (renewal_.*run_)(); }
+    std::chrono::steady_clock::time_point deadline() const override {
+      return request_time_max ? std::chrono::steady_clock::now() + *request_time_max
+                              : std::chrono::steady_clock::time_point::max();
+    }
+
+    std::optional<std::chrono::nanoseconds> request_time_max;  // used only by its own fiber
 
    private:
     Renewal& renewal_;
@@ -60,6 +67,7 @@ class Renewal : private OpenInodes {
   void Moved(const InodeRef& from, const Place& to) override;
   void Lost(const InodeRef& ref) override;
 
+  SessionOptions WithSweepLimit(SessionOptions options);
   void RenewSession();
   // At once when the last renewal is `behind`. False: the mount ends.
   bool AwaitTime(bool behind);
