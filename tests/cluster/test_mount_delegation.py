@@ -7,7 +7,7 @@ import json
 import os
 import sys
 
-from harness import ROOT, main, run
+from harness import ROOT, main, run, wait_until
 from mount_harness import MountTest
 from node_harness import KVCTL
 
