@@ -20,7 +20,7 @@ from test_mount_races import at_once
 import metaring  # cluster_harness has put it on the path
 
 APPEND = os.O_WRONLY | os.O_APPEND
-SHORT_LEASE = 'lease=2'
+SHORT_LEASE = 'lease=4'
 
 
 def opened(path, flags):
@@ -213,10 +213,11 @@ class OtherClients(Sharing):
                        *(f'--{name}={file}' for name, file in identity.items()))
         warm(mount.path / 'd')
         kvctl('fs', 'mkdir', 'vol', '/d')
-        with opened(mount.path / 'd/f', os.O_WRONLY | os.O_CREAT) as writer:
-            writer.write(b'buffered')
-            self.assertEqual(kvctl('fs', 'cat', 'vol', '/d/f'), 'buffered')
         with metaring.Client(self.kvnode.address, **identity) as client:
+            # Not through kvctl: starting a process closes the descriptor, which flushes.
+            with opened(mount.path / 'd/f', os.O_WRONLY | os.O_CREAT) as writer:
+                writer.write(b'buffered')
+                self.assertEqual(client.volume('vol').read_bytes('d/f'), b'buffered')
             for value in (b'red', b'blue'):
                 warm(mount.path / 'd/f')
                 client.volume('vol').set_xattr('d/f', 'user.colour', value)
@@ -259,8 +260,8 @@ class Caching(Sharing):
             self.assertEqual(len(run('grep', '-rl', 'needle', one.path / 'tree').split()), 40)
             return one.metric(READS) - before
         self.assertGreater(reads_of_grep(), 40)
-        # The kernel may evict pages on a busy machine.
-        self.assertIn(0, (reads_of_grep() for _ in range(5)))
+        # The first requests to a slot bring no lease, and the kernel may evict pages.
+        wait_until(lambda: reads_of_grep() == 0, 'grep reads nothing from the node')
         writer.join()
 
 
