@@ -22,6 +22,7 @@ OpenFile::OpenFile(OpenFileContext& context, Node node)
     : context_(context),
       ino_(node.inode.ino),
       node_(std::move(node)),
+      basis_{ContentStamp::Of(node_.inode)},
       dirty_(context.block_bytes) {}
 
 OpenFile::~OpenFile() {
@@ -179,6 +180,7 @@ bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
   if (half_stored_ || turn_taken_ || epoch_ != epoch_before) return false;
   dirty_.Clear();
   append_ = {};
+  basis_ = {ContentStamp::Of(node->inode)};
   error_.reset();
   pending_.size.reset();
   pending_.MergeNewer(changes);

@@ -95,6 +95,8 @@ class OpenFile {
                      const std::function<Result<Node>()>& change);
   // Nothing of it is wanted any more (the file was erased, or its last close failed).
   void Discard();
+  // The same inside InTurn.
+  void DiscardInTurn();
   // Drops what is pending because it must not be stored. The next fsync or close reports `why`.
   Status Abandon(const Error& why);
 
@@ -150,6 +152,7 @@ class OpenFile {
   fiber::CondVar turn_ended_;
   bool turn_taken_ GUARDED_BY(mutex_) = false;
   Node node_ GUARDED_BY(mutex_);  // as last seen in the store; moves with each turn
+  WriteBasis basis_ GUARDED_BY(mutex_);
   // The last turn has failed: the store may have a part of it, which node_ does not show.
   bool half_stored_ GUARDED_BY(mutex_) = false;
   DirtyBlocks dirty_ GUARDED_BY(mutex_);

@@ -63,11 +63,14 @@ OpenFile::Leaving OpenFile::PrepareLeaving() {
 Status OpenFile::WriteBackInTurn() {
   Leaving request;
   PendingAppend append;
+  WriteBasis basis;
   {
     MutexLock lock(mutex_);
     if (!HasWaitingChanges()) return {};
     request = PrepareLeaving();
     append = std::exchange(append_, {});
+    basis = basis_;
+    request->basis = &basis;
   }
   Result<Node> stored = context_.store.WriteBack(*request, append);
 
@@ -80,8 +83,10 @@ Status OpenFile::WriteBackInTurn() {
   half_stored_ = !stored;
   if (stored) {
     node_ = std::move(*stored);
+    basis_ = {ContentStamp::Of(node_.inode)};
     context_.no_space = false;
   } else {
+    basis_ = basis;
     dirty_.PutBack(request->ranges);
     append_ = std::move(append);
     PendingAttributes restored = leaving_attributes_;
@@ -165,6 +170,8 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
     if (changed) {
       node_ = *changed;
       NoteAltered(stored, cuts);
+      basis_.stored = ContentStamp::Of(node_.inode);
+      basis_.is_required = basis_.is_required && (!dirty_.empty() || !append_.data.empty());
     }
   }
   EndTurn();
@@ -179,6 +186,7 @@ Status OpenFile::Abandon(const Error& why) {
     append_ = {};
     pending_ = {};
     pending_since_.reset();
+    basis_.is_required = false;
     ++epoch_;
     AccountDirty();
     return Status{};
@@ -187,17 +195,20 @@ Status OpenFile::Abandon(const Error& why) {
 
 void OpenFile::Discard() {
   if (!TakeTurn()) return;
-  {
-    MutexLock lock(mutex_);
-    dirty_.Clear();
-    append_ = {};
-    pending_ = {};
-    pending_since_.reset();
-    error_.reset();
-    ++epoch_;
-    AccountDirty();
-  }
+  DiscardInTurn();
   EndTurn();
+}
+
+void OpenFile::DiscardInTurn() {
+  MutexLock lock(mutex_);
+  dirty_.Clear();
+  append_ = {};
+  pending_ = {};
+  pending_since_.reset();
+  basis_.is_required = false;
+  error_.reset();
+  ++epoch_;
+  AccountDirty();
 }
 
 }  // namespace metaring::fusefs

@@ -27,6 +27,7 @@
 #include "fusefs/meta/recent_records.h"
 #include "fusefs/meta/usage.h"
 #include "fusefs/meta/volume.h"
+#include "fusefs/ops/write_basis.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/client/kv.h"
 
@@ -321,6 +322,8 @@ struct WriteBackRequest {
   bool clear_sgid = false;  // as in SetAttrRequest
   // Drops the old content in the same transaction. `ranges` must fit into one, and `size` be set.
   bool replace = false;
+  // Follows each transaction. kIo if it does not admit one.
+  WriteBasis* basis = nullptr;
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
 

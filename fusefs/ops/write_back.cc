@@ -92,7 +92,13 @@ struct WriteShare {
   int64_t final_size = 0;  // of the file after the last share
   AttributeChange attributes;
   bool last = true;
+  WriteBasis* basis = nullptr;
 };
+
+Status CheckBasis(const WriteBackRequest& request, const Inode& inode) {
+  if (request.basis == nullptr || request.basis->Admits(inode)) return {};
+  return Fail(ErrorCode::kIo, "another client changed the file before these writes were flushed");
+}
 
 // The leading ranges that fit into one transaction. Each block counts in full, since its stored
 // bytes are written again.
@@ -168,8 +174,10 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
               {.bytes = stored.inode.bytes_allocated - allocated - freed});
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
   PutRecord(ctx, batch, stored);
+  if (share.basis != nullptr) share.basis->sent = ContentStamp::Of(stored.inode);
   ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
+  if (share.basis != nullptr) share.basis->stored = ContentStamp::Of(stored.inode);
   return stored.node();
 }
 
@@ -180,6 +188,7 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   if (HasContent(request) && !stored.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
+  RETURN_IF_ERROR(CheckBasis(request, stored.inode));
   Batch batch;
   const int64_t freed = request.replace ? stored.inode.bytes_allocated : 0;
   if (request.replace) TruncateToNothing(ctx, batch, stored);
@@ -187,7 +196,7 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   const WriteShare share{
       ranges, std::max(stored.inode.size, request.size.value_or(0)),
       last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
-      last};
+      last, request.basis};
   return CommitShare(ctx, std::move(stored), share, batch, freed);
 }
 
@@ -227,6 +236,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
                                       PendingAppend& append) {
   ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, changes.ref));
   if (!stored.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+  RETURN_IF_ERROR(CheckBasis(changes, stored.inode));
   ByteView data = append.data;
   if (append.unconfirmed) {
     const Result<bool> settled = IsSettled(ctx, stored, append);
@@ -248,10 +258,13 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   const auto ranges = RangesOf(attempt.offset, data, ctx.volume.options.block_bytes);
   Batch batch;
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
-  auto outcome = CommitShare(ctx, std::move(stored), {ranges, end, change}, batch);
+  auto outcome =
+      CommitShare(ctx, std::move(stored), {ranges, end, change, true, changes.basis}, batch);
   const client::Transaction& sent = batch.transaction();
   if (outcome || outcome.error().code != ErrorCode::kUnknownOutcome) {
     if (ctx.append_ids != nullptr) ctx.append_ids->Release(*sent.request_id);
+    // Only an unconfirmed append is recognised in the file, so no other may count as stored.
+    if (changes.basis != nullptr && !append.unconfirmed) changes.basis->sent.reset();
   } else if (!data.empty()) {
     // Of two attempts with unknown outcomes either may commit, so one query cannot settle both.
     if (sent.request_id && !append.unconfirmed) attempt.query = OutcomeQuery(sent);

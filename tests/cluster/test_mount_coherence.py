@@ -5,10 +5,12 @@ METARING_PREVIOUS_FUSEFS names the fusefs of the previous release. Without it, a
 delegation=off stands in for one: it takes no leases either.
 """
 
+import contextlib
 import errno
 import mmap
 import os
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster_harness import Cluster
 from harness import ClusterTest, Worker, main, run, wait_until
@@ -45,6 +47,11 @@ class Sharing(MountTest):
 
     def sharing(self, name, options=''):
         return SharingMount(self, self.kvnode, name, options).start()
+
+    def kvctl(self, *arguments, **options):
+        pki = self.kvnode.pki
+        return run(KVCTL, *arguments, '-e', self.kvnode.address, f'--ca={pki}/ca.crt',
+                   f'--cert={pki}/root.crt', f'--key={pki}/root.key', **options)
 
     def run_cases(self, one, two, *cases):
         for case in cases:
@@ -207,12 +214,8 @@ class OtherClients(Sharing):
     def test_changes_without_a_mount(self):
         mount, pki = self.sharing('one'), self.kvnode.pki
         identity = {'ca': f'{pki}/ca.crt', 'cert': f'{pki}/root.crt', 'key': f'{pki}/root.key'}
-
-        def kvctl(*arguments):
-            return run(KVCTL, *arguments, '-e', self.kvnode.address,
-                       *(f'--{name}={file}' for name, file in identity.items()))
         warm(mount.path / 'd')
-        kvctl('fs', 'mkdir', 'vol', '/d')
+        self.kvctl('fs', 'mkdir', 'vol', '/d')
         with metaring.Client(self.kvnode.address, **identity) as client:
             # Not through kvctl: starting a process closes the descriptor, which flushes.
             with opened(mount.path / 'd/f', os.O_WRONLY | os.O_CREAT) as writer:
@@ -223,7 +226,7 @@ class OtherClients(Sharing):
                 client.volume('vol').set_xattr('d/f', 'user.colour', value)
                 self.assertEqual(os.getxattr(mount.path / 'd/f', 'user.colour'), value)
         warm(mount.path / 'd/f')
-        kvctl('fs', 'rm', 'vol', '/d/f')
+        self.kvctl('fs', 'rm', 'vol', '/d/f')
         self.assertFalse((mount.path / 'd/f').exists())
 
     def test_a_mount_without_leases(self):
@@ -274,11 +277,14 @@ class FailedMounts(Sharing):
         reader = opened(one.path / 'd/read', os.O_RDONLY)
         self.addCleanup(reader.close)
         warm(one.path / 'd/read')
-        writer = self.pause_with_buffered_write(one, two)
+        writer = self.pause_with_buffered_write(one, 'd/written')
         (two.path / 'unrelated/f').write_bytes(b'x')
         (two.path / 'd/read').write_bytes(b'behind')
         (two.path / writer.name).write_bytes(b'theirs')
-        one.resume()
+        with ThreadPoolExecutor() as pool:
+            waiting = pool.submit(os.fsync, writer.fileno())
+            one.resume()
+            self.assert_errno(errno.EIO, waiting.result)
         self.assertEqual(read_at_start(reader), b'behind')
         reader.close()
         self.assert_errno(errno.EIO, os.fsync, writer.fileno())
@@ -291,19 +297,68 @@ class FailedMounts(Sharing):
         (one.path / writer.name).write_bytes(b'works again')
         self.assertEqual((two.path / writer.name).read_bytes(), b'works again')
 
-    def pause_with_buffered_write(self, one, two):
-        """On a busy machine the write may be flushed before the mount is paused."""
+    def pause_with_buffered_write(self, one, prefix, flags=os.O_WRONLY):
+        """Returns when the lease has expired. On a busy machine the write may be flushed before
+        the mount is paused."""
         for attempt in range(10):
-            name = f'd/written-{attempt}'
-            writer = opened(one.path / name, os.O_WRONLY | os.O_CREAT)
+            name = f'{prefix}-{attempt}'
+            writer = opened(one.path / name, flags | os.O_CREAT)
             writer.name = name
             writer.write(b'late write')
             one.pause()
-            if (two.path / name).read_bytes() == b'':
+            if self.stored(name) == b'':
                 return writer
             one.resume()
             writer.close()
         raise AssertionError('the mount never buffered a write')
+
+    def client(self):
+        pki = self.kvnode.pki
+        return metaring.Client(self.kvnode.address, ca=f'{pki}/ca.crt', cert=f'{pki}/root.crt',
+                               key=f'{pki}/root.key')
+
+    def stored(self, name):
+        """Starts no process, which would close its copies of a paused mount's descriptors."""
+        with self.client() as client:
+            return client.volume('vol').read_bytes(name)
+
+    def test_a_sole_mount_keeps_its_writes_through_an_outage(self):
+        one = self.sharing('one', SHORT_LEASE)
+        for prefix, flags in (('written', os.O_WRONLY), ('appended', APPEND)):
+            with self.pause_with_buffered_write(one, prefix, flags) as writer:
+                one.resume()
+                writer.write(b' and more')
+            self.assertEqual(self.stored(writer.name), b'late write and more')
+        self.assertEqual(one.metric(FENCED), 0)
+
+        writer = self.pause_with_buffered_write(one, 'changed')
+        with self.client() as client:
+            client.volume('vol').append(writer.name, b'theirs')
+        one.resume()
+        self.assert_errno(errno.EIO, writer.close)
+        self.assertEqual(self.stored(writer.name), b'theirs')
+
+    def test_writes_that_found_no_space_never_replace_newer_ones(self):
+        one, two = self.sharing('one', 'max_bytes=1M'), self.sharing('two')
+        data = b'x' * (600 << 10)
+        (one.path / 'filler').write_bytes(data)
+        with opened(one.path / 'kept', os.O_WRONLY | os.O_CREAT) as kept:
+            stale = opened(one.path / 'changed', os.O_WRONLY | os.O_CREAT)
+            # Each write is buffered, or else is refused and stays pending.
+            for writer in (kept, stale):
+                with contextlib.suppress(OSError):
+                    writer.write(data[:500 << 10])
+            self.assertEqual([(two.path / name).read_bytes() for name in ('kept', 'changed')],
+                             [b'', b''])
+            with opened(two.path / 'changed', os.O_WRONLY) as writer:
+                writer.write(b'theirs')
+            os.truncate(one.path / 'filler', 0)
+            wait_until(lambda: (two.path / 'kept').read_bytes() == data[:500 << 10],
+                       'the mount flushes again')
+            self.assert_errno(errno.EIO, stale.close)
+            with contextlib.suppress(OSError):
+                os.fsync(kept.fileno())  # reports a failed background flush once
+        self.assertEqual((two.path / 'changed').read_bytes(), b'theirs')
 
     def test_a_killed_mount_blocks_others_only_until_its_lease_expires(self):
         one, two = self.sharing('one', SHORT_LEASE), self.sharing('two')

@@ -227,7 +227,7 @@ Result<Node> Filesystem::WriteBack(WriteBackRequest& request, PendingAppend& app
     request.ref = inodes.Find(given.ino) ? ref : given;
     return Append(context, request, append);
   };
-  return write_leases.Fenced(given.ino, [&] { return WithRef(given.ino, store); });
+  return write_leases.Fenced(request, [&] { return WithRef(given.ino, store); });
 }
 
 }  // namespace metaring::fusefs::mount

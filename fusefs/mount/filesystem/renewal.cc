@@ -10,11 +10,24 @@
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
+namespace {
+
+SessionOptions ReportingTo(WriteLeases& leases, SessionOptions options) {
+  options.renewed = [&leases, period = options.period(), next = std::move(options.renewed)](
+                        SessionId id, int64_t sent_at) {
+    leases.NoteRenewal(id, period);
+    next(id, sent_at);
+  };
+  return options;
+}
+
+}  // namespace
 
 Renewal::Renewal(Filesystem& filesystem, Writer& writer, SessionOptions options)
     : filesystem_(filesystem),
       writer_(writer),
-      session_(filesystem.context, *this, WithSweepLimit(std::move(options))) {}
+      session_(filesystem.context, *this,
+               ReportingTo(filesystem.write_leases, WithSweepLimit(std::move(options)))) {}
 
 // A sweep can wait for the lease of a dead mount. It must give up in time for the next renewal, or
 // this mount would lose its session too.

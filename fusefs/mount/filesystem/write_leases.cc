@@ -39,7 +39,7 @@ Result<Node> WriteLeases::Create(const MakeRequest& request) {
 
 bool WriteLeases::MayBuffer(Ino ino) {
   if (leases_ == nullptr) return true;
-  if (fences_ > 0 && IsLost(ino)) Surrender(ino);
+  SettleLoss(ino);
   const int64_t now = Now();
   const MutexLock lock(mutex_);
   State& state = states_[ino];
@@ -96,6 +96,8 @@ bool WriteLeases::Adopt(Ino ino, const lease::LeasePtr& lease, const Place* reco
   if (state.lease) return false;
   state.lease = lease;
   state.used_ns = Now();
+  state.granted_ns = state.used_ns;
+  state.session = session_;
   holders_.emplace(lease.get(), ino);
   return true;
 }
@@ -121,28 +123,70 @@ Status WriteLeases::Publish(OpenFile& file) {
   return file.WriteBack();
 }
 
-Result<Node> WriteLeases::Fenced(Ino ino, const std::function<Result<Node>()>& flush) {
-  lease::LeasePtr fence;
-  bool is_lost = false;
+Result<Node> WriteLeases::Fenced(const WriteBackRequest& request,
+                                 const std::function<Result<Node>()>& flush) {
+  if (leases_ == nullptr) return flush();
+  const Ino ino = request.ref.ino;
+  State state;
   if (!empty()) {
     const MutexLock lock(mutex_);
-    if (const auto found = states_.find(ino); found != states_.end()) {
-      fence = found->second.lease;
-      is_lost = found->second.is_lost;
-    }
+    if (const auto found = states_.find(ino); found != states_.end()) state = found->second;
   }
-  if (!fence) return Acquiring(ino, flush);
-  if (!is_lost && fence->state() != lease::Lease::State::kLost) {
+  if (state.is_lost) return FencedError();
+  WriteBasis& basis = *request.basis;
+  basis.is_leased = state.lease != nullptr;
+  basis.was_rejected = false;
+  const auto conclude = [&](Result<Node> node) {
+    if (node) return node;
+    if (basis.was_rejected && node.error().code == ErrorCode::kIo) return Lose(ino);
+    // The changes stay, but the lease will not. Appends overwrite nothing.
+    if (!MayFlushLater(node.error().code) && !request.ranges.empty()) basis.is_required = true;
+    return node;
+  };
+  if (!state.lease) return conclude(Acquiring(ino, flush));
+  if (state.lease->state() != lease::Lease::State::kLost) {
     LeasedKv::Scope scope(*leases_);
-    scope.FenceBy(fence);
+    scope.FenceBy(state.lease);
     Result<Node> node = flush();
-    if (!scope.was_fenced()) return node;
+    if (!scope.was_fenced()) return conclude(std::move(node));
   }
+  basis.is_required = true;
+  ASSIGN_OR_RETURN(const bool may_flush, MayFlushWithoutLease(state));
+  return may_flush ? conclude(flush()) : Lose(ino);
+}
+
+void WriteLeases::NoteRenewal(SessionId session, std::chrono::nanoseconds period) {
+  const int64_t now = Now();
+  const MutexLock lock(mutex_);
+  if (now > renewal_overdue_ns_) outage_ended_ns_ = now;
+  // A lease expires only after at least three periods without contact.
+  renewal_overdue_ns_ = now + 2 * period.count();
+  session_ = session;
+}
+
+Result<bool> WriteLeases::MayFlushWithoutLease(const State& state) {
+  {
+    // An eviction ends the leases first, so a mount that is in contact may still find its session.
+    const int64_t now = Now();
+    const MutexLock lock(mutex_);
+    if (now <= renewal_overdue_ns_ && outage_ended_ns_ < state.granted_ns) return false;
+  }
+  ASSIGN_OR_RETURN(const Sessions sessions, ListSessions(filesystem_.context.kv));
+  return sessions.size() == 1 && sessions.contains(state.session);
+}
+
+Result<Node> WriteLeases::Lose(Ino ino) {
   const MutexLock lock(mutex_);
   State& state = states_[ino];
+  count_ = states_.size();
   state.is_ending = true;
-  if (!std::exchange(state.is_lost, true)) state.fenced_as = ++fences_;
+  state.is_lost = true;
+  state.fenced_as = ++fences_;
   return FencedError();
+}
+
+void WriteLeases::SettleLoss(Ino ino) {
+  if (fences_ > 0 && IsLost(ino)) Surrender(ino);
 }
 
 Status WriteLeases::CheckHandle(Ino ino, uint16_t fences_at_open) const {
@@ -163,7 +207,7 @@ void WriteLeases::Surrender(Ino ino) {
   {
     const MutexLock lock(mutex_);
     const auto found = states_.find(ino);
-    if (found == states_.end() || !found->second.lease) return;
+    if (found == states_.end() || (!found->second.lease && !found->second.is_lost)) return;
     found->second.is_ending = true;
     held = found->second.lease;
   }
@@ -224,17 +268,17 @@ bool WriteLeases::End(Ino ino, const lease::LeasePtr& lease) {
   }
   const Status flushed = file->WriteBack();
   if (!flushed && MayFlushLater(flushed.error().code)) return false;
-  if (IsLost(ino)) {
-    Discard(*file);
-    // The discard may have timed out, and without the lease nothing would fence the changes.
-    if (file->HasPending()) return false;
-  }
   // In the file's turn, so that no flush is in flight with this lease as its fence.
+  bool is_discarded = false;
   const auto release = [&]() -> Status {
+    is_discarded = IsLost(ino);
+    if (is_discarded) file->DiscardInTurn();
     Release(ino, lease);
     return {};
   };
-  return file->InTurn(release).has_value();
+  if (!file->InTurn(release)) return false;
+  if (is_discarded) NoteDiscarded(ino);
+  return true;
 }
 
 bool WriteLeases::IsLost(Ino ino) const {
@@ -243,13 +287,12 @@ bool WriteLeases::IsLost(Ino ino) const {
   return found != states_.end() && found->second.is_lost;
 }
 
-void WriteLeases::Discard(OpenFile& file) {
-  const auto ref = filesystem_.inodes.Find(file.ino());
+void WriteLeases::NoteDiscarded(Ino ino) {
+  const auto ref = filesystem_.inodes.Find(ino);
   LogError("mount", "lost the write lease on inode {} \"{}\"; discarding its unflushed changes",
-           file.ino().value(), ref ? Escaped(ref->place.name) : "");
-  file.Discard();
+           ino.value(), ref ? Escaped(ref->place.name) : "");
   // The kernel's pages and size include them.
-  filesystem_.invalidator.ContentChanged(file.ino());
+  filesystem_.invalidator.ContentChanged(ino);
 }
 
 void WriteLeases::Release(Ino ino, const lease::LeasePtr& lease) {

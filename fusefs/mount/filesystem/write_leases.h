@@ -13,11 +13,15 @@
 // Flushes name the lease as their fence. If the mount has lost it, the buffered changes are
 // discarded, and the descriptors that were open for writing fail with EIO from then on.
 //
+// Two kinds of changes are kept without a lease, and are fenced by their WriteBasis instead: those
+// whose flush was refused, as on a full volume, and those of a sole mount after an outage.
+//
 // Without leases, files are buffered until they are closed, and nothing is fenced.
 #ifndef METARING_FUSEFS_MOUNT_FILESYSTEM_WRITE_LEASES_H_
 #define METARING_FUSEFS_MOUNT_FILESYSTEM_WRITE_LEASES_H_
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <unordered_map>
@@ -46,8 +50,13 @@ class WriteLeases {
   Result<Node> Acquiring(Ino ino, const std::function<Result<Node>()>& change);
   // Makes the file's pending changes visible to other clients.
   Status Publish(OpenFile& file);
-  // Runs a flush under the file's fence. The caller holds the file's turn.
-  Result<Node> Fenced(Ino ino, const std::function<Result<Node>()>& flush);
+  // Runs the flush of `request`, which has a basis, under the file's fence. The caller holds the
+  // file's turn.
+  Result<Node> Fenced(const WriteBackRequest& request, const std::function<Result<Node>()>& flush);
+  // Completes the discard of the file's fenced changes, so that a new change does not join them.
+  void SettleLoss(Ino ino);
+  // The mount's volume session was renewed. That is due every `period`.
+  void NoteRenewal(SessionId session, std::chrono::nanoseconds period);
 
   // Flushes and releases the lease. Call it before and after the file's record moves.
   void Surrender(Ino ino);
@@ -76,6 +85,8 @@ class WriteLeases {
     bool is_ending = false;  // no further change may be buffered under `lease`
     bool is_lost = false;    // a flush was fenced
     int64_t used_ns = 0;
+    int64_t granted_ns = 0;
+    SessionId session;       // of the mount when `lease` was granted
     uint64_t fenced_as = 0;  // the value of fences_ when it last lost changes
   };
 
@@ -84,10 +95,14 @@ class WriteLeases {
   Result<Node> AskWith(Bytes key, const Place* record, const std::function<Result<Node>()>& change);
   // False if the lease has ended, or the file's record has moved away from `record`.
   bool Adopt(Ino ino, const lease::LeasePtr& lease, const Place* record);
+  // Whether an outage cost the lease, and the volume has no other mount.
+  Result<bool> MayFlushWithoutLease(const State& state);
+  // Marks the file's pending changes for discarding. Returns the error for the flush.
+  Result<Node> Lose(Ino ino);
   // Flushes or discards, and releases. False if the cluster did not answer; the lease then stays.
   bool End(Ino ino, const lease::LeasePtr& lease);
   bool IsLost(Ino ino) const;
-  void Discard(OpenFile& file);
+  void NoteDiscarded(Ino ino);
   void Release(Ino ino, const lease::LeasePtr& lease);
   int64_t Now() const;
 
@@ -100,6 +115,9 @@ class WriteLeases {
   mutable Mutex mutex_;
   std::unordered_map<Ino, State> states_ GUARDED_BY(mutex_);  // of files in OpenFiles
   std::unordered_map<const lease::Lease*, Ino> holders_ GUARDED_BY(mutex_);
+  SessionId session_ GUARDED_BY(mutex_);
+  int64_t renewal_overdue_ns_ GUARDED_BY(mutex_) = INT64_MAX;
+  int64_t outage_ended_ns_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace metaring::fusefs::mount

@@ -171,6 +171,7 @@ Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool 
 Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView data,
                     const fuse_file_info& handle, const Reply& reply) {
   RETURN_IF_ERROR(CheckNotFenced(filesystem, ino, &handle));
+  filesystem.write_leases.SettleLoss(ino);
   ASSIGN_OR_RETURN(const Writer writer, Writer::Of(filesystem, ino));
   const bool clear = CurrentRequestExtras().kill_suidgid;
   if (clear && DropPrivileges(*writer, reply)) filesystem.invalidator.AttributesChanged(ino);
@@ -201,7 +202,9 @@ void HandleWrite(fuse_req_t request, fuse_ino_t ino, const char* data, size_t si
     reply.Errno(EFBIG);
     return;
   }
-  const Status status = WriteContent(filesystem, ToIno(ino), offset, {data, size}, *file, reply);
+  Status status = WriteContent(filesystem, ToIno(ino), offset, {data, size}, *file, reply);
+  // A flush also succeeds if a fence has just discarded the change.
+  if (status) status = CheckNotFenced(filesystem, ToIno(ino), file);
   filesystem.background.Wake();
   if (status) {
     reply.Written(size);
@@ -368,8 +371,8 @@ void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
     reply.Fail(copied.error());
     return;
   }
-  const Status stored =
-      MustBeDurable(filesystem, *to_file) ? filesystem.Flush(ToIno(to)) : Status{};
+  Status stored = MustBeDurable(filesystem, *to_file) ? filesystem.Flush(ToIno(to)) : Status{};
+  if (stored) stored = CheckNotFenced(filesystem, ToIno(to), to_file);
   if (stored) {
     reply.Written(*copied);
   } else {

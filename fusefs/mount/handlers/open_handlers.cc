@@ -269,8 +269,11 @@ void AnswerStatus(Reply& reply, const Status& status) {
 }
 
 Status FlushHandle(Filesystem& filesystem, Ino ino, const fuse_file_info* file) {
-  if (file != nullptr && IsWriter(*file)) RETURN_IF_ERROR(CheckNotFenced(filesystem, ino, file));
-  return filesystem.Flush(ino);
+  RETURN_IF_ERROR(CheckNotFenced(filesystem, ino, file));
+  filesystem.write_leases.SettleLoss(ino);
+  RETURN_IF_ERROR(filesystem.Flush(ino));
+  // While this waited for its turn, the changes may have been fenced and discarded.
+  return CheckNotFenced(filesystem, ino, file);
 }
 
 void HandleFlush(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
