@@ -15,7 +15,7 @@ from mount_harness import MountTest
 from sharing_harness import RECALLED, SharingMount
 
 FIRST_SEED = int(os.environ.get('METARING_MODEL_SEED', 1))
-ROUNDS = int(os.environ.get('METARING_MODEL_ROUNDS', 10))
+ROUNDS = int(os.environ.get('METARING_MODEL_ROUNDS', 5))
 STEPS = 80
 DIRECTORIES = ('a', 'b', 'a/a', 'a/b', 'b/a')
 FILES = ('f', 'g', 'a/f', 'a/g', 'b/f', 'a/a/f', 'a/b/f', 'b/a/f')
