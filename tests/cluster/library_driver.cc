@@ -89,6 +89,10 @@ class LibraryDriver {
       RETURN_IF_ERROR(session_.Merge(request.value("token", "")));
       return Result<json>();
     }
+    if (op == "check_cluster") {
+      ASSIGN_OR_RETURN(const ClusterHealth health, client_.CheckCluster());
+      return Result<json>(tl::in_place, json::array({health.readable, health.writable}));
+    }
     if (op == "create") {
       RETURN_IF_ERROR(client_.CreateEventualKeyspace(name, {.siblings = true}));
       return Result<json>();

@@ -7,6 +7,7 @@ import json
 import os
 
 from harness import main, run, wait_until
+from library_client import LibraryClient
 from node_harness import KVCTL
 from shared_cluster import TIMEOUT_SECONDS, SharedClusterTest, metaring
 
@@ -25,6 +26,14 @@ class Store(SharedClusterTest):
                    for word in (f'--{name}', file)]
         return run(KVCTL, 'health', '--endpoints', self.nodes[0].address, *options, *arguments,
                    status=status)
+
+    def library(self):
+        config = self.directory / 'kvctl.toml'
+        config.write_text(f'endpoints = ["{self.nodes[0].address}"]\n' + ''.join(
+            f'{field} = "{path}"\n' for field, path in self.files('stranger').items()))
+        library = LibraryClient(config)
+        self.addCleanup(library.close)
+        return library
 
     def test_the_simplest_program(self):
         store = self.store()
@@ -68,10 +77,15 @@ class Store(SharedClusterTest):
         wait_until(client.health_check, 'two nodes serve all data')
         wait_until(lambda: self.kvctl_health('--cluster', status=None).startswith('ok: '),
                    'kvctl sees that too')
+        library = self.library()
+        wait_until(lambda: library.call('check_cluster') == [True, True], 'libmetaring sees that')
         self.kill(self.nodes[2])
         wait_until(lambda: store.health_check() is False, 'the store is unhealthy')
         wait_until(lambda: not client.health_check(timeout=4), 'the data is unavailable')
-        report = json.loads(self.kvctl_health('--cluster', '-o', 'json', status=1))
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:  # each takes five seconds
+            checked = threads.submit(library.call, 'check_cluster')
+            report = json.loads(self.kvctl_health('--cluster', '-o', 'json', status=1))
+        self.assertEqual(checked.result(), [False, False])
         self.assertEqual((report['health'], report['readable'], report['writable']),
                          ('ok', False, False))
         self.assertIn('slots', report['data_message'])

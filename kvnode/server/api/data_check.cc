@@ -170,15 +170,16 @@ DataHealth JudgeByLiveness(const Member& member, const ClusterSight& sight) {
 DataHealth DataCheck::Run(TimePoint deadline) {
   using std::chrono::steady_clock;
   const TimePoint began = steady_clock::now();
-  const TimePoint end =
-      began + std::min<steady_clock::duration>((deadline - began) / 2, kProbeTimeMax);
+  const auto allowed = std::min<steady_clock::duration>((deadline - began) / 2, kProbeTimeMax);
+  const TimePoint end = began + allowed;
   {
     const MutexLock lock(mutex_);
     while (running_) {
       if (!finished_.WaitFor(mutex_, end - steady_clock::now()) && running_) {
         return {false, false, "some slots did not answer in time"};
       }
-      if (last_at_ > began) return last_;
+      // A probe that had less time than this caller allows may have failed for that reason alone.
+      if (last_at_ > began && (last_.writable || last_allowed_ >= allowed)) return last_;
     }
     // A failure is not reused: it may be due to another caller's short deadline.
     if (last_.writable && began < last_at_ + kResultReusedFor) return last_;
@@ -189,6 +190,7 @@ DataHealth DataCheck::Run(TimePoint deadline) {
   running_ = false;
   last_ = health;
   last_at_ = steady_clock::now();
+  last_allowed_ = allowed;
   finished_.NotifyAll();
   return health;
 }

@@ -49,6 +49,7 @@ class DataCheck {
   bool running_ GUARDED_BY(mutex_) = false;
   client::DataHealth last_ GUARDED_BY(mutex_);
   TimePoint last_at_ GUARDED_BY(mutex_);
+  TimePoint::duration last_allowed_ GUARDED_BY(mutex_){};  // how long that probe could take
 };
 
 }  // namespace metaring::server
