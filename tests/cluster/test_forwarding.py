@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Any node of three answers a client that Thrift generated and that does no routing."""
 
+import itertools
 import signal
 import threading
 
@@ -11,6 +12,7 @@ from metaring.wire.kv import ttypes
 
 Code = ttypes.ErrorCode
 KS = ttypes.Target(keyspace='ks', deadline_ms=60_000)
+SEQUENCES = itertools.count(1)
 FORWARDED = 'metaring_forwarded_requests_total'
 
 
@@ -29,6 +31,18 @@ def get(key, target=KS):
 def add(keys, request_id=None):
     ops = [ttypes.Op(kind=ttypes.OpKind.ADD, key=key, delta=1) for key in keys]
     return ttypes.TransactRequest(target=KS, then_ops=ops, request_id=request_id)
+
+
+def settled(call, request):
+    """Repeats a write under one id if the contacted node loses its leadership during it."""
+    request.request_id = request.request_id or ttypes.RequestId(4712, next(SEQUENCES))
+    for _ in range(10):
+        try:
+            return call(request)
+        except ttypes.KvError as error:
+            if error.code != Code.UNKNOWN_OUTCOME:
+                raise
+    return call(request)
 
 
 class ForwardingTest(SharedClusterTest):
@@ -66,18 +80,18 @@ class Forwarding(ForwardingTest):
         for at, node in enumerate(self.nodes):
             stock, keys = self.stock(node), keys_of(b'single%d' % at, 20)
             for key in keys:
-                version = stock.put(put(key, key)).version
+                version = settled(stock.put, put(key, key)).version
                 record = stock.get(get(key)).record
                 self.assertEqual((record.value, record.version), (key, version))
             self.assertEqual(self.admin.multi_get('ks', keys), keys)
             for key in keys:
-                self.assertTrue(stock.delete_key(ttypes.DeleteRequest(KS, key)).existed)
+                self.assertTrue(settled(stock.delete_key, ttypes.DeleteRequest(KS, key)).existed)
                 self.assertIsNone(stock.get(get(key)).record)
 
     def test_a_value_of_the_largest_size(self):
         stock = self.stock(self.node_that_lacks([b'large']))
         value = bytes(range(256)) * (1 << 16)
-        stock.put(put(b'large', value))
+        settled(stock.put, put(b'large', value))
         self.assertTrue(stock.get(get(b'large')).record.value == value)
 
     def test_multi_get_and_scan_cover_all_leaders(self):
@@ -103,7 +117,7 @@ class Forwarding(ForwardingTest):
     def test_a_transaction_repeated_under_its_id_at_every_node_is_applied_once(self):
         keys = keys_of(b'once', 10)
         request = add(keys, ttypes.RequestId(client=4711, sequence=1))
-        versions = {self.stock(node).transact(request).version for node in self.nodes}
+        versions = {settled(self.stock(node).transact, request).version for node in self.nodes}
         self.assertEqual(len(versions), 1)
         self.assertEqual(self.admin.multi_get('ks', keys), [metaring.encode_i64(1)] * 10)
 
@@ -112,7 +126,8 @@ class Forwarding(ForwardingTest):
         self.admin.put_many('ks', zip(keys, keys))
         absent = ttypes.Compare(kind=ttypes.CompareKind.ABSENT, key=keys[0])
         for node in self.nodes:
-            reply = self.stock(node).transact(ttypes.TransactRequest(KS, [absent], [], keys))
+            reply = settled(self.stock(node).transact,
+                            ttypes.TransactRequest(KS, [absent], [], keys))
             self.assertFalse(reply.succeeded)
             self.assertEqual([each.record.value for each in reply.reads], keys)
 
@@ -142,6 +157,16 @@ class Forwarding(ForwardingTest):
         self.assertEqual(self.redirects(stock, keys), [])
         grown = [now > then for now, then in zip(self.forwarded(), before)]
         self.assertEqual(sum(grown), 1, 'one hop: only the contacted node forwards')
+
+    def test_a_request_with_a_lease_is_redirected(self):
+        keys = keys_of(b'leased')
+        self.admin.keyspace_create('leased', placement=metaring.Placement.PARENT)
+        self.addCleanup(self.admin.keyspace_drop, 'leased')
+        target = ttypes.Target('leased', lease=ttypes.LeaseClaim(session=1))
+        before = self.forwarded()
+        for node in self.nodes:
+            self.refusal(self.stock(node).multi_get, ttypes.MultiGetRequest(target, keys))
+        self.assertEqual(self.forwarded(), before)
 
     def test_grants_hold_across_the_hop(self):
         keys = keys_of(b'granted', 20)
@@ -180,6 +205,34 @@ class Forwarding(ForwardingTest):
                 ttypes.Grant(name, 'ks', ttypes.Access.READ)))
             self.assertEqual(len(self.admin.grant_list(name)), 1)
         self.assertEqual([each.name for each in self.admin.keyspace_list()], ['ks'])
+
+    def test_changes_of_the_cluster_through_each_node(self):
+        def done(call, request):
+            """Each may be repeated, and an election can interrupt it. A redirect fails the test."""
+            replies = []
+
+            def succeeds():
+                error = self.refusal(lambda each: replies.append(call(each)), request)
+                if error is not None:
+                    self.assertNotEqual(error.code, Code.PERMISSION_DENIED, error)
+                    self.assertFalse(error.ask, error)
+                return error is None
+            wait_until(succeeds, f'{request} succeeds')
+            return replies[0]
+
+        for at, node in enumerate(self.nodes):
+            stock = self.stock(node)
+            done(stock.transfer_leader, ttypes.TransferLeaderRequest(KS, b'k', (at + 1) % 3 + 1))
+            policy = done(stock.cluster_configure,
+                          ttypes.ClusterConfigureRequest(heal_after_ms=3_600_000 + at)).policy
+            self.assertEqual(policy.heal_after_ms, 3_600_000 + at)
+            done(stock.keyspace_alter, ttypes.KeyspaceAlterRequest('ks', 3))
+            done(stock.keyspace_finish, ttypes.KeyspaceFinishRequest('ks'))
+            done(stock.node_update, ttypes.NodeUpdateRequest(node=1, rack=''))
+            added = done(stock.node_add, ttypes.NodeAddRequest(self.nodes[1].node_address))
+            self.assertEqual(added.node.id, 2)
+            wait_until(lambda: self.refusal(stock.node_remove, ttypes.NodeRemoveRequest(9)).code
+                       == Code.NOT_FOUND, "the leader's refusal arrives")
 
     def test_invalid_requests_are_refused_at_each_node(self):
         for node in self.nodes:

@@ -179,6 +179,10 @@ std::unique_ptr<Forwardable> Forwarder::Keep(const typename MethodOf<kRpc>::Requ
   const Member* const member = membership_.Get();
   if (member == nullptr) return nullptr;
   if (member->map().Get()->map().version < placement::kClusterVersion2) return nullptr;
+  // A lease session talks to each leader itself, and a merged reply would lose the grants.
+  if constexpr (requires { request.target; }) {
+    if (request.target.__isset.lease) return nullptr;
+  }
   return std::make_unique<ForwardableRequest<kRpc>>(*this, request);
 }
 
