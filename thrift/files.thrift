@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The files of a volume, by path. Any node serves these methods, on the same port and connection as
-// kv.thrift. They need cluster version 2.
+// kv.thrift. They work at any cluster version, once no node runs release 0.1.0.
 //
 // Target     `target.keyspace` is the volume. Reads need a read grant for it and updates a write
-//            grant. File permissions are not checked. Reads are linearizable whatever
-//            `target.read_mode` says, and `target.checkpoint` is UNSUPPORTED.
+//            grant. File permissions are not checked. Reads are linearizable unless
+//            `target.read_mode` is STALE. `target.checkpoint` is UNSUPPORTED.
 // Paths      They start at the root of the volume, with or without a slash. Symbolic links are
 //            followed inside the volume. At most 4095 bytes (so 2048 levels), 255 bytes for a name
 //            and 40 symbolic links.

@@ -2,9 +2,9 @@
 //
 // OpenVolumes: the volumes that a node has open for the file service.
 //
-// A volume is opened once for reads and once for updates. The second registers the node as a writer
+// A volume is opened once for each Use. The one for updates registers the node as a writer
 // (session/writer.h), which keeps older mounts from caching, so it is closed soon after the last
-// update. Both are replaced at a fixed age, which is how a changed quota takes effect.
+// update. All are replaced at a fixed age, which is how a changed quota takes effect.
 #ifndef METARING_FUSEFS_SERVICE_OPEN_VOLUMES_H_
 #define METARING_FUSEFS_SERVICE_OPEN_VOLUMES_H_
 
@@ -31,7 +31,7 @@ class OpenVolumes {
   // Beyond this, a volume is opened and closed for each request.
   static constexpr size_t kVolumesMax = 256;
 
-  enum class Use : uint8_t { kReads, kUpdates };
+  enum class Use : uint8_t { kReads, kStaleReads, kUpdates };
   using OpenKv = std::function<Result<std::unique_ptr<client::Kv>>()>;
 
   explicit OpenVolumes(const Clock& clock) : clock_(clock) {}

@@ -207,7 +207,10 @@ void Node::Stop(std::chrono::milliseconds drain) {
     member->replicated().lease_tables.mailboxes().Close();
   }
   if (clients_) clients_->Stop(drain);
+  // Volumes that the last requests reopened would leave this node registered as their writer.
+  files_.CloseVolumes();
   cluster_client_.Close();
+  stale_client_.Close();
   files_.Stop();
   reads_.Stop();
   admins_.Stop();
@@ -233,6 +236,7 @@ Status Node::ReloadCertificates() {
   RETURN_IF_ERROR(nodes_->Reload());
   RETURN_IF_ERROR(operators_->Reload());
   RETURN_IF_ERROR(cluster_client_.ReloadCertificates());
+  RETURN_IF_ERROR(stale_client_.ReloadCertificates());
   Member* const member = membership_.Get();
   return member == nullptr ? Status() : member->ReloadCertificates();
 }

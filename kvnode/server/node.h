@@ -101,8 +101,10 @@ class Node {
   ClusterClient cluster_client_{config_, membership_};
   Forwarder forwarder_{cluster_client_, membership_};
   DataCheck data_check_{cluster_client_, membership_, clock_};
-  NodeFiles files_{clock_,
-                   [this](const auto& keyspace) { return cluster_client_.OpenKv(keyspace); }};
+  ClusterClient stale_client_{config_, membership_, ClusterClient::Reads::kStale};
+  NodeFiles files_{clock_, [this](const client::KeyspaceInfo& keyspace, bool stale) {
+                     return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace);
+                   }};
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -2,6 +2,7 @@
 #include "kvnode/server/node_files.h"
 
 #include <chrono>
+#include <string>
 #include <utility>
 
 #include "fusefs/service/file_methods.h"
@@ -18,6 +19,12 @@ constexpr std::chrono::seconds kCloseVolumesMax{1};
 void AdaptForClient(Error& error) {
   if (error.code == ErrorCode::kCancelled) {
     error = Error{ErrorCode::kUnavailable, "the node is shutting down; use another node"};
+  }
+  // This is how a node of the first release refuses a request of another node.
+  if (error.code == ErrorCode::kPermissionDenied && error.message.starts_with("node \"") &&
+      error.message.find("\" may not call ") != std::string::npos) {
+    error = Error{ErrorCode::kUnsupported,
+                  "the file service needs a node that still runs release 0.1.0; upgrade all nodes"};
   }
   // The leader of one key is no better place for the whole request.
   if (error.code == ErrorCode::kUnavailable) error.ask.clear();
@@ -67,8 +74,10 @@ class NodeFiles::Core {
     fibers_.Run(maintenance_);
   }
   void CloseVolumes() {
-    maintenance_.Cancel();
-    maintenance_.Join();
+    if (!std::exchange(maintenance_ended_, true)) {
+      maintenance_.Cancel();
+      maintenance_.Join();
+    }
     VolumesTask close([this] { volumes_.CloseAll(); },
                       std::chrono::steady_clock::now() + kCloseVolumesMax);
     fibers_.Run(close);
@@ -85,19 +94,20 @@ class NodeFiles::Core {
       return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
     }
     const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
-    const bool updates = RowOf(exchange.rpc).grant == Access::kWrite;
-    return volumes_.Get(keyspace.id,
-                        updates ? OpenVolumes::Use::kUpdates : OpenVolumes::Use::kReads, [&] {
-                          auto kv = open_kv_(keyspace);
-                          if (!kv)
-                            kv.error().message.insert(0, "the file service is not available: ");
-                          return kv;
-                        });
+    using Use = OpenVolumes::Use;
+    Use use = exchange.read_mode == ReadMode::kStale ? Use::kStaleReads : Use::kReads;
+    if (RowOf(exchange.rpc).grant == Access::kWrite) use = Use::kUpdates;
+    return volumes_.Get(keyspace.id, use, [&] {
+      auto kv = open_kv_(keyspace, use == Use::kStaleReads);
+      if (!kv) kv.error().message.insert(0, "the file service is not available: ");
+      return kv;
+    });
   }
 
   const OpenKv open_kv_;
   fiber::Pool fibers_;
   OpenVolumes volumes_;
+  bool maintenance_ended_ = false;
   VolumesTask maintenance_{[this] { volumes_.MaintainUntilCancelled(); },
                            VolumesTask::TimePoint::max()};
 };

@@ -21,8 +21,9 @@ class Front;
 // One caller. Requests run on `fibers()`, of which Front bounds the number.
 class NodeFiles {
  public:
-  // A keyspace with all its slots. It checks no grants.
-  using OpenKv = std::function<Result<std::unique_ptr<client::Kv>>(const client::KeyspaceInfo&)>;
+  // A keyspace with all its slots. It checks no grants. `stale`: any replica serves its reads.
+  using OpenKv =
+      std::function<Result<std::unique_ptr<client::Kv>>(const client::KeyspaceInfo&, bool stale)>;
 
   // `clock` outlives it.
   NodeFiles(const Clock& clock, OpenKv open_kv);
@@ -34,8 +35,8 @@ class NodeFiles {
   void AddMethods(Front& front, rpc::Dispatcher& dispatcher);
 
   void Start();
-  // Closes the open volumes, which takes at most about a second. Call it while the node still
-  // serves requests. Later requests open their volume again.
+  // Closes the open volumes, which takes at most about a second. Call it while the node can
+  // still reach their slots. Later requests open their volume again, so it may be repeated.
   void CloseVolumes();
   // After CloseVolumes, when no request arrives any more and every call of a Kv fails at once.
   void Stop();

@@ -26,13 +26,16 @@ _NUMBERS = itertools.count()
 class FilesTest(ClusterTest):
     """`self.volume` is the test's volume through the Python client, and `self.name` its name."""
 
+    OPTIONS = {}  # of the cluster
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
         directory = pathlib.Path(tempfile.mkdtemp(prefix='metaring-files-'))
         cls.addClassCleanup(shutil.rmtree, directory, ignore_errors=True)
         cls.cluster = Cluster(types.SimpleNamespace(
-            directory=directory, addCleanup=cls.addClassCleanup, failed=lambda: False))
+            directory=directory, addCleanup=cls.addClassCleanup, failed=lambda: False),
+            **cls.OPTIONS)
         cls.nodes = cls.cluster.nodes
         cls.client = cls.cluster.client()
         cls.addClassCleanup(cls.client.close)

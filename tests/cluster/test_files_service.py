@@ -241,5 +241,41 @@ class Service(FilesTest):
         self.assertIn(caught.exception.error_number, (errno.ETIMEDOUT, errno.EIO))
 
 
+class BeforeTheUpgrade(FilesTest):
+    OPTIONS = {'version': 1}
+
+    def test_volumes_work_and_stale_reads_need_no_majority(self):
+        self.volume.makedirs('/a/b')
+        self.volume.write_bytes('/a/b/f', b'content')
+        self.volume.set_xattr('/a/b/f', 'user.a', b'1')
+        for node in self.nodes:
+            request = wire.FileStatRequest(self.target, b'/a/b/f')
+            self.assertEqual(self.stock_client(node).file_stat(request).stat.size, 7)
+        client = self.cluster.client(read_mode='stale')
+        self.addCleanup(client.close)
+        stale = client.volume(self.name)
+        stale.set_xattr('/a/b/f', 'user.a', b'2')
+        survivor = self.stock_client(self.nodes[2])
+        target = kv.Target(self.name, deadline_ms=2000, read_mode=kv.ReadMode.STALE)
+        request = wire.FileGetXattrRequest(target, b'/a/b/f', name=b'user.a')
+
+        def has_the_update():
+            for other in self.nodes[:2]:
+                other.freeze()
+            try:
+                return survivor.file_get_xattr(request).value == b'2'
+            except kv.KvError:
+                return False
+            finally:
+                for other in self.nodes[:2]:
+                    other.thaw()
+        wait_until(has_the_update, 'the last node has the update')
+        for node in self.nodes[:2]:
+            node.kill()
+        self.assertEqual(stale.get_xattr('/a/b/f', 'user.a'), b'2')
+        self.assertEqual([(each.name, each.stat.size)
+                          for each in stale.list('/a/b', attributes=True)], [('f', 7)])
+
+
 if __name__ == '__main__':
     main()

@@ -162,6 +162,27 @@ class PythonFiles(FilesTest):
         fs.rm([f'{top}/d', f'{top}/copy'], recursive=True)
         self.assertEqual(fs.find(top), [f'{top}/kept'])
 
+    def test_fsspec_mv_removes_only_what_it_has_copied(self):
+        fs, top = self.filesystem(), self.name
+        self.volume.makedirs('/d')
+        for name in 'ab':
+            self.volume.write_text(f'/d/{name}', name)
+        with self.assertRaises(FileNotFoundError):
+            fs.mv(f'{top}/d/a', 'first/missing/a', recursive=True)
+        self.assertEqual(self.volume.read_text('/d/a'), 'a')
+        self.filesystem(auto_mkdir=True).mv(f'{top}/d/*', f'{top}/d/new', recursive=True)
+        self.assertEqual(fs.find(top), [f'{top}/d/new/a', f'{top}/d/new/b'])
+        fs.mv(f'{top}/d', f'first/{top}', recursive=True)
+        self.assertEqual((self.volume.listdir(), fs.cat(f'first/{top}/new/b')), ([], b'b'))
+
+    def test_the_interface_of_the_first_release(self):
+        self.volume.touch('/f')
+        keyspace = self.client.keyspace(self.name)
+        volume = metaring.Volume(keyspace, metaring.volume_writer.VolumeWriter(keyspace))
+        self.assertIsNone(volume.set_xattr('/f', 'user.a', b''))
+        self.assertIsNone(volume.remove_xattr('/f', 'user.a'))
+        self.assertIsInstance(volume.stat('/f'), metaring.volume_records.Stat)
+
     def test_fsspec_transactions(self):
         fs, path = self.filesystem(auto_mkdir=True), f'{self.name}/new/f'
         with fs.transaction:

@@ -272,5 +272,38 @@ class Xattrs(VolumeTest):
         self.assertEqual(len(volume.list_xattr('file')), 40)
 
 
+class Leaving(PythonTest):
+    """A mount takes itself for alone when nobody else is named."""
+
+    def setUp(self):
+        super().setUp()
+        admin = self.client()
+        admin.keyspace_create('files')
+        self.records = admin.keyspace('files')
+        self.writer = metaring.volume_writer.VolumeWriter(self.records)
+
+    def is_named(self):
+        return self.records.get(metaring.volume_keys.WRITERS) is not None
+
+    def leave_after(self, error):
+        def attempt():
+            raise error
+        with self.assertRaises(type(error)):
+            self.writer.change(attempt)
+        self.writer.leave()
+
+    def test_not_while_a_change_is_under_way(self):
+        self.writer.change(lambda: self.writer.leave() or True)
+        self.assertTrue(self.is_named())
+
+    def test_not_after_a_change_that_was_interrupted(self):
+        self.leave_after(KeyboardInterrupt())
+        self.assertTrue(self.is_named())
+
+    def test_after_a_change_that_was_refused(self):
+        self.leave_after(metaring.NotFound('no such file'))
+        self.assertFalse(self.is_named())
+
+
 if __name__ == '__main__':
     main()

@@ -11,7 +11,6 @@
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_kv.h"
-#include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/member/membership.h"
 
@@ -108,8 +107,11 @@ Result<client::RemoteOptions> ClientOptionsOf(const Config& config, const Member
 
 }  // namespace
 
-ClusterClient::ClusterClient(const Config& config, const Membership& membership)
-    : config_(config), membership_(membership) {}
+ClusterClient::ClusterClient(const Config& config, const Membership& membership, Reads reads)
+    : config_(config),
+      membership_(membership),
+      reads_(reads),
+      read_mode_(reads == Reads::kStale ? ReadMode::kStale : ReadMode::kReadIndex) {}
 
 ClusterClient::~ClusterClient() = default;
 
@@ -123,8 +125,6 @@ Result<std::unique_ptr<client::Kv>> ClusterClient::OpenKv(const client::Keyspace
 Result<client::RemoteCluster*> ClusterClient::Remote() {
   ASSIGN_OR_RETURN(const Member* const member, membership_.Need());
   const auto view = member->map().Get();
-  RETURN_IF_ERROR(RequireClusterVersion(view->map(), placement::kClusterVersion2,
-                                        "serving requests for other nodes"));
   client::RemoteCluster* remote = remote_.load(std::memory_order_acquire);
   if (remote == nullptr) {
     ASSIGN_OR_RETURN(remote, Open());
@@ -139,7 +139,11 @@ Result<client::RemoteCluster*> ClusterClient::Open() {
   const MutexLock lock(mutex_);
   if (closed_) return Fail(ErrorCode::kUnavailable, "the node is shutting down");
   if (owned_ != nullptr) return owned_.get();
-  ASSIGN_OR_RETURN(const auto options, ClientOptionsOf(config_, *membership_.Get()));
+  ASSIGN_OR_RETURN(auto options, ClientOptionsOf(config_, *membership_.Get()));
+  if (reads_ == Reads::kStale) {
+    options.read_mode = client::ReadMode::kStale;
+    options.sticky_stale_reads = true;
+  }
   auto opened = client::RemoteCluster::Open(options);
   if (!opened) {
     return Fail(ErrorCode::kUnavailable,

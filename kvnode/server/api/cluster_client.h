@@ -5,8 +5,8 @@
 // nodes, this one included. Forwarding, the health probe and the file service use it.
 //
 // Every request names this node in `Caller` (kv.thrift), which only a member of the cluster may do.
-// That needs cluster version 2. The client is opened on first use, so a node that never needs it
-// has neither its threads nor its connections.
+// Nodes of the first release deny such requests. The client is opened on first use, so a node that
+// never needs it has neither its threads nor its connections.
 #ifndef METARING_KVNODE_SERVER_API_CLUSTER_CLIENT_H_
 #define METARING_KVNODE_SERVER_API_CLUSTER_CLIENT_H_
 
@@ -32,8 +32,12 @@ class Membership;
 // Thread-safe.
 class ClusterClient {
  public:
+  // kStale: any replica serves the reads, and this node if it is one.
+  enum class Reads : uint8_t { kLinearizable, kStale };
+
   // Both outlive it.
-  ClusterClient(const Config& config, const Membership& membership);
+  ClusterClient(const Config& config, const Membership& membership,
+                Reads reads = Reads::kLinearizable);
   ~ClusterClient();  // after everything that was opened from it
   ClusterClient(const ClusterClient&) = delete;
   ClusterClient& operator=(const ClusterClient&) = delete;
@@ -42,13 +46,13 @@ class ClusterClient {
   // of whoever asked first. They wait as a fiber or a thread does, until the deadline of the
   // calling task and at most 30 s. A fiber resumes on one of this client's IO threads. Writes are
   // retried under a request id, so they are applied at most once.
-  // kUnsupported before cluster version 2; kUnavailable while the node is in no cluster.
+  // kUnavailable while the node is in no cluster.
   Result<std::unique_ptr<client::Kv>> OpenKv(const client::KeyspaceInfo& keyspace);
 
   // The routing client itself, with the node's current map. Errors as for OpenKv.
   Result<client::RemoteCluster*> Remote();
 
-  // The mode in which an open Kv reads the slots that this node leads.
+  // The mode in which an open Kv reads the slots that this node leads. Not with Reads::kStale.
   void set_read_mode(strong::ReadMode mode) { read_mode_ = mode; }
   // For new connections. On error nothing changes.
   Status ReloadCertificates();
@@ -60,7 +64,8 @@ class ClusterClient {
 
   const Config& config_;
   const Membership& membership_;
-  std::atomic<strong::ReadMode> read_mode_{strong::ReadMode::kReadIndex};
+  const Reads reads_;
+  std::atomic<strong::ReadMode> read_mode_;
   std::atomic<client::RemoteCluster*> remote_{nullptr};  // owned_, once it is open
   std::atomic<int64_t> routed_epoch_{0};                 // of the map that the router was given
 

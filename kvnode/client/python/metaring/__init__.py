@@ -2,6 +2,7 @@
 """Metaring from Python: see Client, Keyspace, Volume, DistributedKVStore, and errors for what can
 go wrong."""
 
+from . import volume_writer, xattr_set  # noqa: F401 (deprecated; `import metaring` loaded them)
 from .admin import (Access, ClusterMap, Compression, Grant, Health, HealthCheck, KeyspaceInfo, Mode,
                     NodeInfo, Placement, ReadMode, WriteAck)
 from .admin import Consistency, Resolution

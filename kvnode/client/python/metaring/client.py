@@ -174,7 +174,7 @@ class Client:
 
     def volume(self, name: str) -> Volume:
         """The files of a volume, by path."""
-        return Volume(self, name)
+        return Volume(self.keyspace(name))
 
     # --- the node and the cluster ---
 

@@ -107,21 +107,35 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                     volume.rmdir(directory)
 
     def mv(self, path1: str, path2: str, recursive: bool = False, maxdepth: int | None = None,
-           **options: Any) -> None:
+           **_: Any) -> None:
         """Within a volume this is one atomic rename. As with mv(1), an existing directory as the
         destination receives the source."""
+        if maxdepth is not None:
+            raise InvalidArgument('mv does not support maxdepth')
         if not isinstance(path1, str) or not self.lexists(path1):
-            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+            self._copy_and_remove(path1, path2, recursive)
             return
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
         if source.name != destination.name:
-            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+            self._copy_and_remove(path1, path2, recursive)
             return
         if old != new and source.is_dir(new):
             new = posixpath.join(new, posixpath.basename(old))
         self.prepare_parent(path2)
         source.rename(old, new)
+
+    def _copy_and_remove(self, path1: str | list[str], path2: str, recursive: bool) -> None:
+        """Removes only what it has copied. The base class ignores a copy that fails, and expands a
+        pattern again when it may match the copies."""
+        sources = self.expand_path(path1, recursive=recursive)
+        self.copy(path1, path2, recursive=recursive, on_error='raise')
+        for each in reversed(sources):
+            volume, inside = self.locate(each)
+            if not volume.lstat(inside).is_dir():
+                volume.unlink(inside)
+            elif inside != '/':
+                volume.rmdir(inside)
 
     def lexists(self, path: str, **_: Any) -> bool:
         volume, inside = self.locate(path)

@@ -48,6 +48,9 @@ class Caller(Protocol):
                     timeout: float | None, key: bytes) -> Any:
         """The reply of a request that is about the slot of that key."""
 
+    def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
+        """The reply of a request of thrift/files.thrift."""
+
     def multi_get_records(self, request: Any, timeout: float | None) -> list[Any]:
         """The records, one MaybeRecord for each of its keys."""
 
@@ -194,6 +197,16 @@ class Keyspace:
         """Of a checkpoint: it is still in use. NotFound: it is over."""
         request = ttypes.CheckpointRenewRequest(target=self._target(True))
         self._read('checkpoint_renew', request, timeout, b'')
+
+    def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
+        """Internal: a request of Volume. This adds its target, and the request id of an update."""
+        reads = repeatable is Repeatable.ALWAYS
+        request.target = ttypes.Target(keyspace=self.name, checkpoint=self._checkpoint,
+                                       read_mode=self._caller.read_mode if reads else None)
+        if reads:
+            return self._caller.call_file_service(method, request, repeatable)
+        with self._caller.request_ids.one() as request.request_id:
+            return self._caller.call_file_service(method, request, repeatable)
 
     def _pages(self, request: Any, scan: Scan, limit: int | None, timeout: float | None
                ) -> Iterator[Item]:

@@ -11,6 +11,7 @@ import struct
 from typing import Any
 
 from thrift.protocol.TBinaryProtocol import TBinaryProtocol
+from thrift.protocol.TCompactProtocol import TCompactProtocol
 from thrift.Thrift import TApplicationException, TMessageType
 
 from .errors import Error, Internal, InvalidArgument, Unsupported
@@ -18,6 +19,8 @@ from .errors import Error, Internal, InvalidArgument, Unsupported
 FRAME_BYTES_MAX = 20 << 20
 CONTAINER_MAX = 65_536
 NESTING_MAX = 64
+_RECORD_STRING_BYTES_MAX = 1 << 20
+_RECORD_CONTAINER_MAX = 16_384
 
 
 class DecodeError(Exception):
@@ -47,7 +50,7 @@ class _Memory:
 
 
 class _Bounded:
-    """What the protocol needs: text that need not be UTF-8, and an end to nesting."""
+    """What both protocols need: text that need not be UTF-8, and an end to nesting."""
 
     _depth = 0
 
@@ -70,9 +73,17 @@ class _Binary(_Bounded, TBinaryProtocol):  # type: ignore[misc]
     pass
 
 
+class _Compact(_Bounded, TCompactProtocol):  # type: ignore[misc]
+    pass
+
+
 def _binary(memory: _Memory) -> Any:
     return _Binary(memory, strictRead=True, string_length_limit=FRAME_BYTES_MAX,
                    container_length_limit=CONTAINER_MAX)
+
+
+def _compact(memory: _Memory) -> Any:
+    return _Compact(memory, _RECORD_STRING_BYTES_MAX, _RECORD_CONTAINER_MAX)
 
 
 def encode_call(method: str, sequence: int, arguments: Any) -> bytes:
@@ -121,3 +132,24 @@ def _application_error(exception: Any) -> Error:
     if exception.type == TApplicationException.PROTOCOL_ERROR:
         return InvalidArgument(message)
     return Internal(message)
+
+
+def encode_record(record: Any) -> bytes:
+    """A stored record (thrift/records.thrift)."""
+    memory = _Memory()
+    record.write(_compact(memory))
+    return memory.written()
+
+
+def decode_record(raw: bytes, record: Any) -> Any:
+    """Reads into the empty `record` and returns it. DecodeError."""
+    memory = _Memory(raw)
+    try:
+        record.read(_compact(memory))
+    except DecodeError:
+        raise
+    except Exception as error:  # whatever the decoder falls over
+        raise DecodeError(str(error)) from None
+    if not memory.all_read():
+        raise DecodeError('trailing bytes after the record')
+    return record

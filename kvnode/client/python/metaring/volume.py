@@ -10,10 +10,11 @@ import posixpath
 import stat
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 from .errors import (Error, Exists, Internal, InvalidArgument, NotDirectory, NotFound, Stale,
                      TooBig, TooManyLinks, Unsupported, error_of)
+from .keyspace import Keyspace
 from .transaction import Text, to_bytes
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, encoded, owner
 from .volume_errors import about_path
@@ -21,11 +22,10 @@ from .volume_file import VolumeFile, write_or_create
 from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, stat_of, text
 from .wire.files import constants, ttypes
 
-if TYPE_CHECKING:
-    from .client import Client
+__all__ = ['DirectoryEntry', 'PATH_BYTES_MAX', 'Path', 'SYMLINKS_MAX', 'Stat', 'Volume']
 
-__all__ = ['DirectoryEntry', 'Path', 'Volume']
-
+PATH_BYTES_MAX = 4095
+SYMLINKS_MAX = 40
 _ACLS = ('system.posix_acl_access', 'system.posix_acl_default')
 _XATTR_BYTES_MAX = 64 << 10
 _REREADS_MAX = 8
@@ -44,8 +44,9 @@ class Volume:
     An update with `if_version` raises Stale unless the object has that Stat.version. Updates that
     return an int return the new version, or 0, which matches nothing, if that is not known."""
 
-    def __init__(self, client: 'Client', name: str) -> None:
-        self._calls = VolumeCalls(client, name)
+    def __init__(self, keyspace: Keyspace, writer: object = None) -> None:
+        """Use Client.volume. `writer` is deprecated and ignored."""
+        self._calls = VolumeCalls(keyspace)
 
     @property
     def name(self) -> str:
@@ -300,7 +301,7 @@ class Volume:
 
     def set_xattr(self, path: Path, name: str, value: Text, *, create: bool = False,
                   replace: bool = False, follow_symlinks: bool = True,
-                  if_version: int | None = None) -> int:
+                  if_version: int | None = None) -> None:
         """Names of user, trusted and security. `create`: Exists when there is one; `replace`:
         NoData when there is none. TooBig over 64 KiB; NoSpace; NotPermitted for user xattrs of what
         is neither file nor directory; ReadOnly."""
@@ -308,16 +309,16 @@ class Volume:
         raw = to_bytes(value, 'value')
         if len(raw) > _XATTR_BYTES_MAX:
             raise TooBig(f'the xattr value is longer than {_XATTR_BYTES_MAX} bytes')
-        return self._update('file_set_xattr', ttypes.FileSetXattrRequest, path, if_version,
-                            name=encoded(name), value=raw, create=create, replace=replace,
-                            no_follow=not follow_symlinks)
+        self._update('file_set_xattr', ttypes.FileSetXattrRequest, path, if_version,
+                     name=encoded(name), value=raw, create=create, replace=replace,
+                     no_follow=not follow_symlinks)
 
     def remove_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True,
-                     if_version: int | None = None) -> int:
+                     if_version: int | None = None) -> None:
         """NoData when there is none; ReadOnly."""
         _refuse_acl(name)
-        return self._update('file_remove_xattr', ttypes.FileRemoveXattrRequest, path, if_version,
-                            name=encoded(name), no_follow=not follow_symlinks)
+        self._update('file_remove_xattr', ttypes.FileRemoveXattrRequest, path, if_version,
+                     name=encoded(name), no_follow=not follow_symlinks)
 
     getxattr = get_xattr
     listxattr = list_xattr

@@ -2,17 +2,14 @@
 """The requests of thrift/files.thrift for one volume. The node applies every filesystem rule."""
 
 import os
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .errors import Error, InvalidArgument
+from .keyspace import Keyspace
 from .retry import Repeatable
 from .volume_errors import about_path
 from .volume_stat import Stat, stat_of
 from .wire.files import constants, ttypes
-from .wire.kv.ttypes import Target
-
-if TYPE_CHECKING:
-    from .client import Client
 
 Path = str | bytes | os.PathLike[str]
 READ_BYTES_MAX: int = constants.FILE_READ_BYTES_MAX
@@ -35,9 +32,9 @@ def owner() -> Any:
 class VolumeCalls:
     """Thread-safe."""
 
-    def __init__(self, client: 'Client', name: str) -> None:
-        self._client = client
-        self.name = name
+    def __init__(self, keyspace: Keyspace) -> None:
+        self._keyspace = keyspace
+        self.name = keyspace.name
 
     def read(self, method: str, request: Any) -> Any:
         """The reply to a request that changes nothing."""
@@ -45,8 +42,7 @@ class VolumeCalls:
 
     def update(self, method: str, request: Any) -> Stat | None:
         """Applies an update at most once. Returns the object as the update left it, if known."""
-        with self._client.request_ids.one() as request.request_id:
-            reply = self._call(method, request, Repeatable.UNDER_ONE_ID)
+        reply = self._call(method, request, Repeatable.UNDER_ONE_ID)
         return None if reply.stat is None else stat_of(reply.stat)
 
     def stat(self, path: bytes, follow_symlinks: bool = True) -> Stat:
@@ -66,9 +62,8 @@ class VolumeCalls:
         return reply.data or b'', None if reply.stat is None else stat_of(reply.stat)
 
     def _call(self, method: str, request: Any, repeatable: Repeatable) -> Any:
-        request.target = Target(keyspace=self.name)
         try:
-            return self._client.call_file_service(method, request, repeatable)
+            return self._keyspace.call_file_service(method, request, repeatable)
         except Error as error:
             # Without an errno the error is not the file service's answer.
             if error.errno is None or not hasattr(request, 'path'):

@@ -9,16 +9,18 @@ import unittest
 import unittest.mock
 
 import metaring
+from metaring import volume_keys as keys
 from metaring.errors import (Busy, DeadlineExceeded, FormatMismatch, InvalidArgument, NotFound,
                              PermissionDenied, TooBig, Unavailable, UnknownOutcome, Unsupported)
 from metaring.node_list import Endpoint, find_nodes, may_change, parse_endpoint, parse_entries
 from metaring.node_set import greeting_refused
-from metaring.protocol import DecodeError, decode_reply, encode_call
+from metaring.protocol import DecodeError, decode_record, decode_reply, encode_call, encode_record
 from metaring.request_ids import LANES_MAX, OUTCOMES_PER_CLIENT_MAX, RequestIds
 from metaring.retry import BACKOFF_SECONDS_MAX, AttemptFailed, Repeatable, Retry
 from metaring.wire.files import Files
 from metaring.wire.files import ttypes as files
 from metaring.wire.kv import ttypes as kv
+from metaring.wire.records import ttypes as records
 
 ROOT = pathlib.Path(__file__).resolve().parents[4]
 
@@ -174,6 +176,28 @@ class RequestIdLanes(unittest.TestCase):
             pass
 
 
+class Keys(unittest.TestCase):
+    def test_worked_example_of_the_key_table(self):
+        self.assertEqual(keys.entry_prefix(1) + b'0000000000006' + b'a', b'/1/0/e0000000000006a')
+        self.assertEqual(keys.header(1), b'/1/0/h')
+        self.assertEqual(keys.counter(32, keys.CHANGED), b'/10/0/hm')
+        self.assertEqual(keys.own_inode((1 << 64) - 1), b'/fvvvvvvvvvvvv/0/i')
+
+    def test_hashes_are_even_and_of_13_digits(self):
+        for seed in (0, 1, (1 << 64) - 1):
+            for name in (b'a', b'\xff' * 255, 'é'.encode()):
+                key = keys.entry(7, seed, name)
+                self.assertRegex(key[:19], rb'^/7/0/e[0-9a-f][0-9a-v]{12}$')
+                self.assertEqual(int(key[6:19].decode(), 32) % 2, 0)
+                self.assertEqual(keys.entry_name(7, key), name)
+
+    def test_xattr_names_are_quoted(self):
+        key = keys.large_xattr(1, 2, b'user.a/b%2f')
+        self.assertEqual(key, b'/1/0/x0000000000002user.a%2fb%252f')
+        prefix = keys.large_xattr_prefix(1, 2)
+        self.assertEqual(keys.large_xattr_name(prefix, key), b'user.a/b%2f')
+
+
 class Addresses(unittest.TestCase):
     def test_endpoints(self):
         self.assertEqual(parse_endpoint('node-a:7400'), ('node-a', 7400))
@@ -256,6 +280,30 @@ class Errors(unittest.TestCase):
         for name in ('Health', 'Mode', 'WriteAck', 'Placement', 'Compression', 'Access'):
             ours = {each.name: each.value for each in getattr(metaring, name)}
             self.assertEqual(ours, getattr(kv, name)._NAMES_TO_VALUES)
+
+
+class Records(unittest.TestCase):
+    def test_names_of_xattrs_need_not_be_utf_8(self):
+        record = records.InodeRecord(ino=5, in_blocks=True, xattrs={'user.\udcff': b'\xff'})
+        raw = encode_record(record)
+        self.assertIn(b'user.\xff', raw)
+        self.assertEqual(decode_record(raw, records.InodeRecord()), record)
+
+    def test_every_damaged_record_is_told(self):
+        raw = encode_record(records.EntryRecord(inode=records.InodeRecord(
+            ino=5, mode=0o100644, xattrs={'user.a': b'value'}, symlink_target=b'x')))
+        decode_record(raw, records.EntryRecord())
+        for end in range(len(raw)):
+            with self.assertRaises(DecodeError):
+                decode_record(raw[:end], records.EntryRecord())
+        with self.assertRaises(DecodeError):
+            decode_record(raw + b'\0', records.EntryRecord())
+        for at in range(len(raw)):
+            for byte in (0, 0x1f, 0x7f, 0xff):
+                try:
+                    decode_record(raw[:at] + bytes([byte]) + raw[at + 1:], records.EntryRecord())
+                except DecodeError:
+                    pass  # anything else fails the test
 
 
 class FileReplies(unittest.TestCase):
