@@ -15,6 +15,35 @@ uint64_t Micros(int64_t millis) {
   return static_cast<uint64_t>(millis) * 1'000;
 }
 
+bool HasValueUpTo(Context& context, const Replica& replica, quorum::Stamp stamp) {
+  const store::View& view = context.journal.view();
+  const auto cursor = view.NewCursor();
+  const auto is_old = [stamp](const quorum::Version& each) { return each.stamp <= stamp; };
+  for (cursor->SeekPrefix(RowKey(replica.scope, RowKind::kRecord)); cursor->Valid();
+       cursor->Next()) {
+    const auto stored =
+        DecodeRows(view, replica.scope, cursor->key().substr(kRowPrefixBytes), cursor->value());
+    if (stored && stored->record.HasValue() &&
+        std::ranges::any_of(stored->record.versions, is_old)) {
+      return true;
+    }
+  }
+  context.journal.Check(cursor->status());
+  return false;
+}
+
+// A peer reaches an even generation only after every replica has the odd one before it on disk
+// (purger.h). A new or wiped replica is in generation 0 without having missed anything.
+bool HasMissedPurge(Context& context, const Replica& replica, uint64_t generation,
+                    quorum::Stamp purged) {
+  if (replica.generation + 1 >= generation - generation % 2) return false;
+  if (IsPlanted(Plant::kPurgeUnconfirmed) || IsPlanted(Plant::kStraysIgnored)) return false;
+  const SlotReplicas* sets = context.layout->Find(replica.scope);
+  const bool is_established = replica.generation > 0 ||
+                              (replica.filled && sets != nullptr && sets->IsCurrent(context.self));
+  return is_established && HasValueUpTo(context, replica, purged);
+}
+
 }  // namespace
 
 Context::Context(const Parts& parts, const Options& settings)
@@ -96,8 +125,18 @@ CallId Context::Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
 
 void Context::Adopt(Scope scope, const SlotReply& reply) {
   if (layout->IsReplica(scope, self)) {
-    replicas.Adopt(replicas.Of(scope), reply.generation, reply.purged);
+    Adopt(replicas.Of(scope), reply.generation, reply.purged);
   }
+}
+
+void Context::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged) {
+  if (!HasMissedPurge(*this, replica, generation, purged)) {
+    return replicas.Adopt(replica, generation, purged);
+  }
+  journal.Check(Fail(ErrorCode::kCorrupt,
+                     fmt::format("the store of the eventual keyspaces is an older copy: slot {} of "
+                                 "keyspace {} may hold keys that were deleted since",
+                                 replica.scope.slot.value(), replica.scope.keyspace.value())));
 }
 
 void Context::FillIfComplete(Replica& replica) {

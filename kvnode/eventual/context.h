@@ -50,6 +50,9 @@ struct Context {
               std::function<void(const SlotReply*)> done, bool wait_for_disk = true);
   // Learns from a peer's reply how far tombstones were purged.
   void Adopt(Scope scope, const SlotReply& reply);
+  // The same for any local replica. If it has missed a purge that needed its confirmation, the
+  // store is an old copy: the replica stays in its generation, and the next commit fails.
+  void Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged);
 
   // Marks the replica as filled if every current replica that is not out has sent its copy.
   void FillIfComplete(Replica& replica);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/eventual/purger.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/plant.h"
@@ -117,25 +116,32 @@ void Purger::StartNextBatch() {
     if (down > 0 && !IsPlanted(Plant::kPurgeUnconfirmed)) continue;
     const std::vector<KeyedRecord> records = Collect(batch);
     if (records.empty()) continue;
-    for (const NodeId node : replicas) {
-      batch.calls.push_back(context_.Push(node, batch.scope, records,
-                                          [this](const SlotReply* reply) { OnConfirmed(reply); }));
-    }
-    batch.awaited = replicas.size();
+    batch.replicas = std::move(replicas);
     batch_ = std::move(batch);
-    return;
+    return AskToConfirm(records);
+  }
+}
+
+void Purger::AskToConfirm(const std::vector<KeyedRecord>& records) {
+  batch_->generation = context_.replicas.Of(batch_->scope).generation;
+  batch_->awaited = batch_->replicas.size();
+  for (const NodeId node : batch_->replicas) {
+    batch_->calls.push_back(context_.Push(node, batch_->scope, records,
+                                          [this](const SlotReply* reply) { OnConfirmed(reply); }));
   }
 }
 
 void Purger::OnConfirmed(const SlotReply* reply) {
   if (reply == nullptr || reply->verdict != Verdict::kOk) return Abandon();
-  batch_->generation = std::max(batch_->generation, reply->generation);
   if (--batch_->awaited > 0) return;
 
   const Scope scope = batch_->scope;
   Replica& replica = context_.replicas.Of(scope);
-  context_.replicas.Adopt(replica, std::max(batch_->generation, replica.generation) + 1,
-                          batch_->highest);
+  if (batch_->generation % 2 == 0) {
+    context_.replicas.Adopt(replica, batch_->generation + 1, 0);
+    return AskToConfirm({});
+  }
+  context_.replicas.Adopt(replica, batch_->generation + 1, batch_->highest);
   const PurgeRequest request{context_.HeadOf(scope), std::move(batch_->tombstones)};
   batch_->calls.clear();
   for (const NodeId node : context_.layout->Find(scope)->all) {

@@ -6,12 +6,13 @@
 //    that it is not a replica of. A node that is out may hold a deleted value, so tombstones stay
 //    until it has handed its data over or is removed.
 // 2. Confirmation. The first replica of a slot sends a batch of tombstones to all replicas, which
-//    answer with their generation once they have the batch on disk.
-// 3. Purge. It tells them to remove the batch and to enter a higher generation than any of those.
+//    answer once they have it on disk. Then all of them enter an odd generation in the same way.
+// 3. Purge. It tells them to remove the batch and to enter the next, even generation.
 //    Records that were read before step 2 and are still in the network carry a lower generation,
 //    and are refused.
 //
-// A replica that misses step 3 spreads its tombstones again, and a later round removes them.
+// A replica that misses step 3 spreads its tombstones again, and a later round removes them. A
+// replica that has missed step 2 as well can only be an old copy of a disk (Context::Adopt).
 #ifndef METARING_KVNODE_EVENTUAL_PURGER_H_
 #define METARING_KVNODE_EVENTUAL_PURGER_H_
 
@@ -38,7 +39,8 @@ class Purger {
     Scope scope{};
     std::vector<KeyedDigest> tombstones{};
     quorum::Stamp highest = 0;
-    uint64_t generation = 0;
+    uint64_t generation = 0;  // in which the replicas are asked to confirm
+    std::vector<NodeId> replicas{};
     bool has_more = false;  // the slot has further tombstones that are old enough
     size_t awaited = 0;
     std::vector<CallId> calls{};
@@ -48,6 +50,7 @@ class Purger {
   void PlanRound();
   void StartNextBatch();
   std::vector<KeyedRecord> Collect(Batch& batch);
+  void AskToConfirm(const std::vector<KeyedRecord>& records);
   void OnConfirmed(const SlotReply* reply);
   void Abandon();
 

@@ -90,6 +90,7 @@ void Reads::Ask(uint64_t id, Request& request) {
       SlotRead& read = message.slots.emplace_back();
       read.head = context_.HeadOf(request.parts[i].scope);
       read.head.generation = std::max(read.head.generation, request.parts[i].generation);
+      read.head.purged = std::max(read.head.purged, request.parts[i].purged);
       for (const size_t key : request.parts[i].keys) read.keys.push_back(request.keys[key]);
     }
     request.calls.push_back(context_.exchange.Call<ReadReply>(
@@ -113,6 +114,7 @@ void Reads::OnReply(uint64_t id, NodeId node, const std::vector<size_t>& parts, 
     crosses_purge = crosses_purge || head.generation < part.generation ||
                     (head.generation > part.generation && !part.digests.empty());
     part.generation = std::max(part.generation, head.generation);
+    part.purged = std::max(part.purged, head.purged);
   }
   if (crosses_purge) return request.answered ? Finish(id) : Restart(id, request);
 

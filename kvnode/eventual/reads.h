@@ -52,7 +52,8 @@ class Reads {
     std::vector<size_t> keys{};  // indexes into Request::keys
     Votes votes{};
     bool asks_all = false;
-    uint64_t generation = 0;  // of the answers in `votes`
+    uint64_t generation = 0;   // of the answers in `votes`
+    quorum::Stamp purged = 0;  // in that generation
     quorum::Stamp settled = 0;
     std::map<NodeId, std::vector<uint64_t>> digests{};  // of the answers, for read repair
   };

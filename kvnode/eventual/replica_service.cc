@@ -18,7 +18,7 @@ constexpr size_t kRangeRowsMax = 32'768;
 Replica* Admit(Context& context, const SlotHead& head) {
   if (!context.Accepts(head)) return nullptr;
   Replica& replica = context.replicas.Of(head.scope);
-  context.replicas.Adopt(replica, head.generation, head.purged);
+  context.Adopt(replica, head.generation, head.purged);
   return &replica;
 }
 

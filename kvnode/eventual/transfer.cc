@@ -44,7 +44,7 @@ void Transfer::Sent(size_t bytes) {
 bool Transfer::Accept(const SlotReply* reply) {
   state_ = State::kFailed;
   if (reply == nullptr || reply->verdict == Verdict::kOtherMap) return false;
-  context_.replicas.Adopt(context_.replicas.Of(scope_), reply->generation, reply->purged);
+  context_.Adopt(context_.replicas.Of(scope_), reply->generation, reply->purged);
   state_ = State::kReady;
   return true;
 }

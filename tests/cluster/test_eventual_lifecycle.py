@@ -68,6 +68,27 @@ class Lifecycle(EventualTest):
         self.node(2).kill()
         self.assertEqual(self.read(3, 'paths', ONE), paths)
 
+    def test_an_old_copy_of_a_directory_brings_no_deleted_data_back(self):
+        self.start(store={'tombstone_age_ms': 0})
+        kept = self.fill('paths', level=ALL)
+        doomed = records('doomed', 10)
+        self.write(1, 'paths', doomed, ALL)
+        data, copy = self.node(3).directory / 'data', self.node(3).directory / 'copy'
+        self.node(3).stop()
+        shutil.copytree(data / 'eventual', copy)
+        self.node(3).start()
+        self.write(1, 'paths', dict.fromkeys(doomed), ALL)
+        wait_until(lambda: not any(self.metric(number, 'tombstones') for number in (1, 2, 3))
+                   and self.metric(1, 'tombstones_purged_total') >= len(doomed),
+                   'the tombstones are purged')
+        self.node(3).stop()
+        shutil.rmtree(data / 'eventual')
+        copy.rename(data / 'eventual')
+        self.node(3).start()
+        wait_until(lambda: list(data.glob('damaged/eventual-*')), 'the copy is set aside')
+        self.await_agreement(1, 'paths', [*kept, *doomed])
+        self.assertEqual(self.read(1, 'paths', ALL), kept)
+
     def test_recovery_reports_the_loss_and_restores_the_quorum(self):
         self.start()
         self.fill('single', '--replicas', '1')

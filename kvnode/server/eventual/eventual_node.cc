@@ -37,6 +37,17 @@ eventual::Options DriverOptionsOf(const Config& config) {
   return options;
 }
 
+// After damage the node restarts, sets the files aside and is refilled.
+void StopOn(const Error& error, const EventualFiles::Setup& setup, bool can_refill) {
+  if (error.code != ErrorCode::kCorrupt) FatalExit(kEventualLog, error.message);
+  if (can_refill) setup.store_options.on_damage(error);
+  FatalExit(kEventualLog,
+            fmt::format("{}; {}", error.message,
+                        can_refill ? "start the node again, and the other replicas refill it"
+                                   : "a keyspace has no other replica; to go on without its data, "
+                                     "move eventual/ out of the data directory"));
+}
+
 }  // namespace
 
 EventualNode::EventualNode(EventualFiles::Setup setup, store::Store& strong_store,
@@ -164,7 +175,7 @@ bool EventualNode::Turn(const std::vector<Task>& tasks) {
   if (!is_open_) return false;
   if (const int64_t now_ns = clock_.MonotonicNanos(); now_ns >= tick_at_ns_) Tick(now_ns);
   const Result<bool> has_more = driver_->Poll();
-  if (!has_more) FatalExit(kEventualLog, has_more.error().message);
+  if (!has_more) StopOn(has_more.error(), setup_, CanRefill());
   ResumeWaiters();
   return *has_more;
 }

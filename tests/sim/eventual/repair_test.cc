@@ -3,6 +3,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "kvnode/eventual/rows.h"
 #include "kvnode/placement/eventual_move.h"
@@ -232,6 +235,71 @@ TEST(EventualRepair, TheOnlyCopyOfADamagedRecordFailsUntilItIsWritten) {
   EXPECT_EQ(world.Get(kWriter, "k", Level::kOne).error().code, ErrorCode::kCorrupt);
   ASSERT_TRUE(world.Put(kWriter, "k", "again", Level::kOne));
   EXPECT_EQ(world.Get(kWriter, "k", Level::kOne).value().value, "again");
+}
+
+using Rows = std::vector<std::pair<Bytes, Bytes>>;
+
+Rows CopyStore(Node& node) {
+  Rows rows;
+  const auto view = node.store().NewView();
+  const auto cursor = view.value()->NewCursor();
+  for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
+    rows.emplace_back(cursor->key(), cursor->value());
+  }
+  return rows;
+}
+
+void StartFromCopy(Node& node, const Rows& rows) {
+  node.Crash();
+  node.ReplaceDisk();
+  {
+    const auto txn = node.store().Begin();
+    for (const auto& [key, value] : rows) txn.value()->Put(key, value);
+    txn.value()->Commit(1);
+  }
+  ASSERT_TRUE(node.store().Flush());
+  node.Start();
+}
+
+void PurgeKey(World& world, NodeId via, const Bytes& key) {
+  ASSERT_TRUE(world.Delete(via, key, Level::kAll));
+  ASSERT_TRUE(world.RunUntil([&world] { return world.Totals().records == 0; }));
+}
+
+TEST(EventualRepair, AnOldCopyOfAStoreStopsBeforeItSpreadsDeletedKeys) {
+  for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
+    for (const size_t index : {0, 2}) {  // the replica that purges, and another
+      World world({.conflict = conflict});
+      const NodeId witness = world.ReplicasOf("k")[1];
+      const NodeId old = world.ReplicasOf("k")[index];
+      if (index != 0) PurgeKey(world, witness, "k");  // so that the copy is not of generation 0
+      ASSERT_TRUE(world.Put(witness, "k", "v", Level::kAll));
+      const Rows copy = CopyStore(world.node(old));
+      PurgeKey(world, witness, "k");
+
+      std::string failure;
+      world.node(old).on_failure = [&failure](const Error& error) { failure = error.message; };
+      StartFromCopy(world.node(old), copy);
+      const Result<state::Record> early = world.Get(witness, "k", Level::kAll);
+      EXPECT_TRUE(!early || early->versions->deleted);
+      world.Run(3'000);
+      EXPECT_NE(failure.find("older copy"), std::string::npos) << failure;
+      EXPECT_EQ(world.Totals().records, 0U);
+    }
+  }
+}
+
+TEST(EventualRepair, AWipedNodeThatWritesBeforeItHearsOfAPurgeIsNoOldCopy) {
+  World world({});
+  PurgeKey(world, kWriter, "k");
+  world.Isolate(kLagging);
+  world.Wipe(kLagging);
+  world.node(kLagging).clock_offset_ms = -60'000;
+  ASSERT_TRUE(world.Put(kLagging, "k", "v", Level::kOne));
+  world.node(kLagging).clock_offset_ms = 0;
+  world.Heal();
+  world.Run(3'000);
+  EXPECT_EQ(world.Totals().records, 3U);
 }
 
 TEST(EventualRepair, ADamagedLogMakesTheNodeRefill) {

@@ -121,6 +121,7 @@ void Node::TickAfter(uint64_t life) {
   world_.After(eventual::kPollIntervalMillis, [this, life] {
     if (life != life_) return;
     Poll();
+    if (life != life_) return;
     if (flushes && world_.random().OneIn(50)) CHECK(store_->Flush());
     TickAfter(life);
   });
@@ -147,7 +148,12 @@ void Node::Wake() {
 }
 
 void Node::Poll() {
-  if (Must(driver_->Poll())) world_.After(1, [this] { Wake(); });
+  const Result<bool> has_more = driver_->Poll();
+  if (!has_more && on_failure) {
+    Crash();
+    return on_failure(has_more.error());
+  }
+  if (Must(has_more)) world_.After(1, [this] { Wake(); });
 }
 
 void Node::Tell(std::shared_ptr<const placement::ClusterMap> map) {

@@ -74,6 +74,8 @@ class Node final : public eventual::Host, public Clock {
   int64_t clock_offset_ms = 0;
   int64_t sync_ms_max = 4;
   bool flushes = true;
+  // If set, a driver that fails stops its node instead of the test.
+  std::function<void(const Error&)> on_failure;
 
  private:
   void Poll();
