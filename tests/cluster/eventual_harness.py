@@ -42,7 +42,14 @@ class EventualTest(LifecycleTest):
                                          **(store or {})}, **options)
 
     def create(self, name, *options):
+        """Only the node that created it is sure to have the new map, so it waits for the rest."""
         self.kvctl('keyspace', 'create', name, '--mode', 'eventual', *options)
+
+        def keyspaces_at(node):
+            with node.connect() as client:
+                return repr(when_available(lambda: client.call('keyspace_list', {})).get(1))
+        wait_until(lambda: len({keyspaces_at(node) for node in self.running()}) == 1,
+                   f'every node has the keyspace {name}')
 
     def write(self, number, keyspace, records, level=QUORUM):
         """`records` maps keys to values; None deletes."""
