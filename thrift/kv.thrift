@@ -157,6 +157,8 @@ struct Dot {
   1: optional i64 actor
   2: optional i64 counter
 }
+// An empty Sibling stands for a value that was withheld because the values exceed 16 MiB together.
+// The Record then has the oldest values, and its context covers only those.
 struct Sibling {
   1: optional binary value
   2: optional Codec codec    // of `value`; absent: NONE

@@ -20,6 +20,13 @@ state::Record ValueOf(quorum::Version& version) {
   return record;
 }
 
+// A session still needs the dots.
+void KeepOnlyDots(state::Record& record) {
+  auto versions = std::make_shared<state::Versions>();
+  versions->dots = record.versions->dots;
+  record.versions = std::move(versions);
+}
+
 }  // namespace
 
 state::Record ToClientRecord(KeyspaceId keyspace, ByteView key, ReadResult result) {
@@ -41,6 +48,7 @@ state::Record ToClientRecord(KeyspaceId keyspace, ByteView key, ReadResult resul
   for (size_t i = first + 1; i < record.versions.size(); ++i) {
     versions->others.push_back(ValueOf(record.versions[i]));
   }
+  versions->others.resize(versions->others.size() + first);
   answer.versions = std::move(versions);
   return answer;
 }
@@ -62,20 +70,21 @@ Result<std::vector<state::Record>> ToClientRecords(KeyspaceId keyspace,
   return records;
 }
 
-state::ScanPage ToClientPage(KeyspaceId keyspace, size_t limit, ScanResult result) {
+state::ScanPage ToClientPage(KeyspaceId keyspace, const ReadRequest& range, ScanResult result) {
   state::ScanPage page;
   page.cursor = std::move(result.next);
   size_t bytes = 0;
   for (auto& [key, record] : result.records) {
     if (!record.HasValue()) continue;
     bytes += key.size() + record.ValueBytes();
-    if (page.items.size() == limit || (bytes > state::kScanBytesMax && !page.items.empty())) {
+    if (page.items.size() == range.limit || (bytes > state::kScanBytesMax && !page.items.empty())) {
       page.cursor = key;
       break;
     }
     state::ScanItem& item = page.items.emplace_back();
     item.key = key;
     item.record = ToClientRecord(keyspace, key, {std::move(record), 0});
+    if (range.keys_only) KeepOnlyDots(item.record);
   }
   return page;
 }

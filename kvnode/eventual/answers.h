@@ -10,14 +10,16 @@
 
 namespace metaring::eventual {
 
-// Siblings beyond the size of one reply are left out, newest first, and the context spares them.
-// They appear once the others are resolved.
+// If the siblings exceed one reply, the newest are withheld. Each of those is an empty entry of
+// Versions::others with version 0, so that no client takes the rest for all. The context spares
+// them. It could not spare older values, because a context covers a prefix of an actor's writes.
 state::Record ToClientRecord(KeyspaceId keyspace, ByteView key, ReadResult result);
 // kTooBig above state::kReadBytesMax.
 Result<std::vector<state::Record>> ToClientRecords(KeyspaceId keyspace,
                                                    const std::vector<Bytes>& keys,
                                                    std::vector<ReadResult> results);
-state::ScanPage ToClientPage(KeyspaceId keyspace, size_t limit, ScanResult result);
+// With `range.keys_only` the records have no context, because the client sees no values.
+state::ScanPage ToClientPage(KeyspaceId keyspace, const ReadRequest& range, ScanResult result);
 
 }  // namespace metaring::eventual
 

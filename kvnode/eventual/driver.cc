@@ -113,7 +113,7 @@ void Driver::Impl::ScanPage(Target target, const std::vector<SlotId>& slots,
   auto on_scanned = [this, target, slots, range,
                      callback = std::move(done)](Result<ScanResult> result) {
     if (!result) return callback(Fail(result.error()));
-    state::ScanPage page = ToClientPage(target.keyspace, range.limit, std::move(*result));
+    state::ScanPage page = ToClientPage(target.keyspace, range, std::move(*result));
     if (!page.items.empty() || page.cursor.empty()) return callback(std::move(page));
     ReadRequest rest = range;
     rest.begin = std::move(page.cursor);

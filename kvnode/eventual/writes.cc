@@ -84,7 +84,10 @@ Result<state::Written> Writes::Apply(const Replica& replica, WriteRequest& write
     return written;
   }
   const size_t others = version.deleted ? 0 : 1;  // the new version is the first
-  RETURN_IF_ERROR(quorum::ApplyWithContext(record, seen, std::move(version)));
+  const bool is_restored = context_.layout->Find(keyspace)->info.options.filled_from != 0;
+  RETURN_IF_ERROR(
+      quorum::ApplyWithContext(record, seen, std::move(version),
+                               is_restored ? quorum::kRestoredSiblingsMax : quorum::kSiblingsMax));
   written.dot = state::Dot{replica.actor, written.stamp};
   written.context = quorum::EncodeContext(
       keyspace, write.key, quorum::ContextWithout(record, others, record.versions.size()));

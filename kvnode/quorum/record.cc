@@ -55,13 +55,13 @@ bool MergeSiblings(Record& into, Record other) {
   return changed;
 }
 
-Status CheckSiblingLimits(size_t count, size_t bytes) {
-  if (count <= 1 || (count <= kSiblingsMax && bytes <= kSiblingBytesMax)) return {};
+Status CheckSiblingLimits(size_t count, size_t bytes, size_t siblings_max) {
+  if (count <= 1 || (count <= siblings_max && bytes <= kSiblingBytesMax)) return {};
   return Fail(ErrorCode::kTooBig,
               fmt::format("the key would have {} concurrent values of {} bytes together, and the "
                           "limits are {} values and {} bytes; read the key and put the merged "
                           "value with the context of that read",
-                          count, bytes, kSiblingsMax, kSiblingBytesMax));
+                          count, bytes, siblings_max, kSiblingBytesMax));
 }
 
 bool IsWellFormed(const Record& record) {
@@ -95,7 +95,8 @@ bool Merge(Record& into, Record other) {
   return MergeSiblings(into, std::move(other));
 }
 
-Status ApplyWithContext(Record& record, const VersionVector& context, Version write) {
+Status ApplyWithContext(Record& record, const VersionVector& context, Version write,
+                        size_t siblings_max) {
   // An equal value is replaced too, so that repeating a put does not add a sibling each time.
   const auto is_replaced = [&](const Version& old) {
     return context.Covers(old.actor, old.stamp) || IsPlanted(Plant::kContextIgnored) ||
@@ -116,7 +117,7 @@ Status ApplyWithContext(Record& record, const VersionVector& context, Version wr
       ++count;
       bytes += old.value.size();
     }
-    RETURN_IF_ERROR(CheckSiblingLimits(count, bytes));
+    RETURN_IF_ERROR(CheckSiblingLimits(count, bytes, siblings_max));
   }
   std::erase_if(record.versions, is_replaced);
   record.seen = std::move(seen);

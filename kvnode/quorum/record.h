@@ -31,6 +31,8 @@ namespace metaring::quorum {
 // were accepted by different replicas can exceed both limits when they are merged.
 inline constexpr size_t kSiblingsMax = 64;
 inline constexpr size_t kSiblingBytesMax = 16 << 20;
+// The limit on the count while a backup is restored: what the most replicas can merge into one key.
+inline constexpr size_t kRestoredSiblingsMax = 100 * kSiblingsMax;
 // A context may not extend the vector of a record beyond this many actors.
 inline constexpr size_t kActorsMax = 1024;
 
@@ -65,7 +67,8 @@ bool Merge(Record& into, Record other);
 // Applies a put or a delete to a record with siblings: it replaces the versions that `context`
 // covers. `record` must contain every earlier write of the key by the same actor, and the stamp
 // must be above those. On kTooBig the record is unchanged.
-Status ApplyWithContext(Record& record, const VersionVector& context, Version write);
+Status ApplyWithContext(Record& record, const VersionVector& context, Version write,
+                        size_t siblings_max = kSiblingsMax);
 
 // The largest context that covers none of the versions from `first` up to, not including, `last`.
 VersionVector ContextWithout(const Record& record, size_t first, size_t last);

@@ -51,7 +51,9 @@ Result<json> Read(Keyspace& keyspace, const std::string& op, const json& request
                      keyspace.MultiGet(request["keys"].get<std::vector<std::string>>()));
     for (const auto& record : records) value.push_back(ValueOrNull(record));
   } else if (op == "get_siblings") {
-    ASSIGN_OR_RETURN(const Siblings siblings, keyspace.GetSiblings(key));
+    ASSIGN_OR_RETURN(const Siblings siblings, request.value("partial", false)
+                                                  ? keyspace.GetPartialSiblings(key)
+                                                  : keyspace.GetSiblings(key));
     value = json::array({json(siblings.values), json(ctl::ToHex(siblings.context))});
   } else {
     ScanRange range = keyspace.Scan({.prefix = key, .page_records = 1});

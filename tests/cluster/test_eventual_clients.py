@@ -340,6 +340,51 @@ class Faults(ClientsTest):
         for key in keyspaces:
             self.assertEqual(self.admin.get('lww', key, consistency='all'), b'later')
 
+    def test_merged_siblings_beyond_the_limits_are_never_dropped(self):
+        self.eventual('sib', conflict='siblings', consistency='one')
+        large, many = {'a': 'a' * (8 << 20) + 'a', 'b': 'b' * (8 << 20)}, []
+        self.nodes[2].kill()
+        for side, alive, dead in ('a', 0, 1), ('b', 1, 0):
+            self.nodes[dead].kill()
+            if side == 'b':
+                self.nodes[alive].start()
+            keyspace = self.client('python', timeout=120).keyspace('sib')
+            keyspace.put('large', large[side])
+            for number in range(33):
+                many.append(f'{side}{number}'.encode())
+                keyspace.put('many', many[-1])
+        self.nodes[0].start()
+        self.nodes[2].start()
+        for key in 'large', 'many':
+            wait_until(lambda: b'"agree":true' in self.kvctl(
+                'ring', 'sib', key, '-o', 'json', status=None).replace(b' ', b''), 'they agree')
+        self.cluster.await_whole()
+        self.check_all(self.check_withheld)
+        file = self.directory / 'sib.backup'
+        backup = ('backup', '--keyspace', 'sib', '--consistency', 'one', file)
+        for command in ('get', 'sib', 'large'), ('scan', 'sib'), backup:
+            self.kvctl(*command, status=1)
+            self.assertIn('2 concurrent values, which exceed 16 MiB', self.said)
+        self.assertIn("key 'large'", self.said)
+        self.assertEqual(len(self.kvctl('get', 'sib', 'large', '--partial')), len(large['a']))
+
+        self.assertTrue(self.client('c++').keyspace('sib').delete('large'))
+        self.assertIsNone(self.admin.get('sib', 'large', consistency='all'))
+        self.kvctl('backup', '--keyspace', 'sib', '--resume', file)
+        self.kvctl('restore', '--keyspace', 'copy', file)
+        self.await_served('copy')
+        self.assertCountEqual(self.admin.keyspace('copy', consistency='all')
+                              .get_siblings('many').values, many)
+
+    def check_withheld(self, language):
+        keyspace = self.client(language).keyspace('sib', merge=joined)
+        for read in (lambda: keyspace.get('large'), lambda: keyspace.get_siblings('large'),
+                     lambda: keyspace.multi_get(['large']), lambda: keyspace.scan('large')):
+            with self.assertRaisesRegex(metaring.TooBig, '2 concurrent values'):
+                read()
+        values, _ = keyspace.get_siblings('large', partial=True)
+        self.assertEqual([value[:1] for value in values], [b'a'])
+
     def test_a_single_survivor_and_sessions(self):
         self.eventual('lww')
         self.eventual('sib', conflict='siblings')

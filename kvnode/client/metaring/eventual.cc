@@ -8,6 +8,7 @@
 #include "kvnode/client/compression.h"
 #include "kvnode/client/metaring/cores.h"
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/wire/withheld.h"
 
 namespace metaring {
 
@@ -65,19 +66,34 @@ Result<Record> MergedRecord(const client::Record& record, const MergeFunction* m
                           values.size()));
 }
 
-Result<Siblings> Keyspace::GetSiblings(std::string_view key, const CallOptions& options) {
-  RETURN_IF_ERROR(core_->CheckEventual("GetSiblings"));
+namespace {
+
+Result<Siblings> ReadSiblings(KeyspaceCore& core, std::string_view key, const CallOptions& options,
+                              bool may_be_partial) {
   using Found = std::optional<client::Record>;
   const auto begin = [&](auto done) {
-    core_->eventual()->Get(std::string(key), core_->eventual_options, core_->DeadlineOf(options),
-                           std::move(done));
+    core.eventual()->Get(std::string(key), core.eventual_options, core.DeadlineOf(options),
+                         std::move(done));
   };
-  ASSIGN_OR_RETURN(const Found record, client::Await<Found>(core_->kv().cluster().nodes(), begin));
+  ASSIGN_OR_RETURN(Found record, client::Await<Found>(core.kv().cluster().nodes(), begin));
   Siblings siblings;
   if (!record) return siblings;
+  if (may_be_partial) client::DropWithheld(*record);
   ASSIGN_OR_RETURN(siblings.values, client::DistinctValues(*record));
   if (record->versions) siblings.context = record->versions->context;
   return siblings;
+}
+
+}  // namespace
+
+Result<Siblings> Keyspace::GetSiblings(std::string_view key, const CallOptions& options) {
+  RETURN_IF_ERROR(core_->CheckEventual("GetSiblings"));
+  return ReadSiblings(*core_, key, options, false);
+}
+
+Result<Siblings> Keyspace::GetPartialSiblings(std::string_view key, const CallOptions& options) {
+  RETURN_IF_ERROR(core_->CheckEventual("GetPartialSiblings"));
+  return ReadSiblings(*core_, key, options, true);
 }
 
 Result<uint64_t> Keyspace::PutWithContext(std::string_view key, std::string_view value,

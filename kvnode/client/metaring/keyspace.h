@@ -167,6 +167,9 @@ class Keyspace {
                                   std::string_view context, const CallOptions& options = {});
   Result<bool> DeleteWithContext(std::string_view key, std::string_view context,
                                  const CallOptions& options = {});
+  // Other reads fail with kTooBig if the siblings exceed 16 MiB together. This one returns the
+  // oldest that fit, and a context that covers only those.
+  Result<Siblings> GetPartialSiblings(std::string_view key, const CallOptions& options = {});
 
   explicit Keyspace(std::shared_ptr<KeyspaceCore> core) : core_(std::move(core)) {}
 

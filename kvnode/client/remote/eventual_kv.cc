@@ -12,6 +12,7 @@
 #include "kvnode/client/remote/ordered_write.h"
 #include "kvnode/client/remote/slot_multi_get.h"
 #include "kvnode/client/remote/slot_scan.h"
+#include "kvnode/client/wire/withheld.h"
 
 namespace metaring::client {
 namespace {
@@ -315,8 +316,10 @@ EventualKv::Handle EventualKv::Delete(Bytes key, Bytes context, const EventualOp
                    done = std::move(done)](Result<MaybeRecord> record) {
                     if (!record) return done(Fail(std::move(record).error()));
                     if (!HasValue(*record) || !(*record)->versions) return done(state::Written());
-                    chain->Add(self->SendDelete(key, (*record)->versions->context, options,
-                                                deadline, [done](Result<state::Written> written) {
+                    // Only the coordinator can delete the values that it has withheld.
+                    Bytes seen = HasWithheld(**record) ? Bytes() : (*record)->versions->context;
+                    chain->Add(self->SendDelete(key, std::move(seen), options, deadline,
+                                                [done](Result<state::Written> written) {
                                                   if (written) written->existed = true;
                                                   done(std::move(written));
                                                 }));
@@ -355,6 +358,7 @@ Error NeedsEventual(std::string_view keyspace, std::string_view what) {
 }
 
 Result<std::vector<Bytes>> DistinctValues(const Record& record) {
+  RETURN_IF_ERROR(CheckNoneWithheld(record, "the key"));
   std::vector<Bytes> values;
   const auto add = [&values](const Record& each) -> Status {
     ASSIGN_OR_RETURN(Bytes value, state::Decode(each.codec, each.value));

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "kvnode/client/wire/wire_checks.h"
+#include "kvnode/client/wire/withheld.h"
 
 namespace metaring::client {
 namespace {
@@ -120,6 +121,7 @@ void SetVersions(wire::Record& to, const state::Versions& versions) {
   to.__isset.others = !versions.others.empty();
   for (const state::Record& other : versions.others) {
     wire::Sibling& sibling = to.others.emplace_back();
+    if (IsWithheld(other)) continue;
     sibling.__set_value(other.value);
     if (other.codec != state::Codec::kNone) {
       sibling.__set_codec(static_cast<wire::Codec::type>(other.codec));

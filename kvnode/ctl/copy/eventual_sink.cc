@@ -1,22 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/ctl/copy/eventual_sink.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <future>
 #include <optional>
 #include <utility>
 
 #include "kvnode/client/remote/await.h"
-#include "kvnode/ctl/note.h"
 
 namespace metaring::ctl {
 namespace {
 
 constexpr size_t kPutsInFlightMax = 64;  // of each thread
-// The limit of the nodes. Only a merge of replicas can give a key more.
-constexpr size_t kPutSiblingsMax = 64;
 
 // A restore that reports success must survive the loss of a node, whatever the keyspace's default.
 client::EventualOptions RestoreOptions(client::RemoteCluster& cluster) {
@@ -79,12 +74,6 @@ Status EventualSink::Add(std::vector<client::ScanItem> items) {
     pending.values.push_back(std::move(item.record));
     if (versions) {
       pending.values.insert(pending.values.end(), versions->others.begin(), versions->others.end());
-    }
-    if (pending.values.size() > kPutSiblingsMax) {
-      PrintNote(fmt::format("key '{}' has {} siblings; only the newest {} are restored",
-                            Escaped(pending.key), pending.values.size(), kPutSiblingsMax));
-      pending.values.resize(kPutSiblingsMax);
-      ++truncated_;
     }
     if (sink_ == Sink::kResumed && kv_->has_siblings()) RETURN_IF_ERROR(DropStored(pending));
     if (!pending.values.empty()) batch.push_back(std::move(pending));

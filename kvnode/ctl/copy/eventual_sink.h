@@ -2,7 +2,7 @@
 //
 // EventualSink writes the records of a backup into an eventual keyspace, which has no transactions.
 // It keeps many puts in flight instead. Siblings are written without a context, oldest first, so
-// they become siblings again.
+// they become siblings again. Nodes raise the limit on their count until the restore has finished.
 #ifndef METARING_KVNODE_CTL_COPY_EVENTUAL_SINK_H_
 #define METARING_KVNODE_CTL_COPY_EVENTUAL_SINK_H_
 
@@ -24,8 +24,6 @@ class EventualSink {
   // They are stored when it returns.
   Status Add(std::vector<client::ScanItem> items);
   Copied copied() const { return {records_, bytes_}; }
-  // Keys that had more siblings than puts can create. They got the newest ones, and were reported.
-  uint64_t truncated() const { return truncated_; }
 
  private:
   struct Pending {
@@ -42,7 +40,6 @@ class EventualSink {
   const Sink sink_;
   std::atomic<uint64_t> records_{0};
   std::atomic<uint64_t> bytes_{0};
-  std::atomic<uint64_t> truncated_{0};
 };
 
 }  // namespace metaring::ctl

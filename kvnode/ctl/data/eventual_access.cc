@@ -10,6 +10,7 @@
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/wire/wire_eventual.h"
+#include "kvnode/client/wire/withheld.h"
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/data/session_file.h"
 #include "kvnode/ctl/declare.h"
@@ -37,17 +38,20 @@ class CommandKv final : public client::Kv {
   using Found = std::optional<client::Record>;
 
   CommandKv(client::RemoteCluster& cluster, const client::KeyspaceInfo& keyspace,
-            client::EventualOptions options, Bytes context)
+            client::EventualOptions options, Bytes context, bool partial)
       : cluster_(cluster),
         kv_(std::make_shared<client::EventualKv>(cluster, keyspace)),
         options_(std::move(options)),
-        context_(std::move(context)) {}
+        context_(std::move(context)),
+        partial_(partial) {}
 
   Result<Found> Get(ByteView key) override {
     Result<Found> record = client::Await<Found>(cluster_.nodes(), [&](auto done) {
       return kv_->Get(Bytes(key), options_, cluster_.DefaultDeadline(), std::move(done));
     });
-    if (record && *record) RETURN_IF_ERROR(DecodeSiblings(**record));
+    if (!record || !*record) return record;
+    if (partial_) client::DropWithheld(**record);
+    RETURN_IF_ERROR(DecodeSiblings(**record));
     return record;
   }
   Result<std::vector<Found>> MultiGet(std::span<const Bytes> keys) override {
@@ -63,6 +67,7 @@ class CommandKv final : public client::Kv {
     });
     if (!page || request.keys_only) return page;
     for (client::ScanItem& item : page->items) {
+      RETURN_IF_ERROR(client::CheckNoneWithheld(item));
       if (!DecodeSiblings(item.record)) item.damaged = true;
     }
     return page;
@@ -89,6 +94,7 @@ class CommandKv final : public client::Kv {
   const std::shared_ptr<client::EventualKv> kv_;
   const client::EventualOptions options_;
   const Bytes context_;
+  const bool partial_;
 };
 
 Result<int> RunOnEventual(client::RemoteCluster& cluster, const client::KeyspaceInfo& keyspace,
@@ -105,7 +111,7 @@ Result<int> RunOnEventual(client::RemoteCluster& cluster, const client::Keyspace
     // This also finds out, before anything is written, whether the file can be updated.
     RETURN_IF_ERROR(SyncSessionFile(arguments.session_file, *options.session));
   }
-  CommandKv kv(cluster, keyspace, options, *std::move(context));
+  CommandKv kv(cluster, keyspace, options, *std::move(context), arguments.partial);
   Result<int> outcome = body(kv);
   if (options.session) RETURN_IF_ERROR(SyncSessionFile(arguments.session_file, *options.session));
   return outcome;
@@ -137,6 +143,7 @@ int RunOnAnyKeyspace(const StoreOptions& store, const EventualArguments& argumen
     RETURN_IF_ERROR(CheckConsistency(store, found.info));
     if (!arguments.session_file.empty()) return Fail(client::NeedsEventual(keyspace, "--session"));
     if (!arguments.context.empty()) return Fail(client::NeedsEventual(keyspace, "--context"));
+    if (arguments.partial) return Fail(client::NeedsEventual(keyspace, "--partial"));
     client::DecodingKv kv(std::move(found.kv), found.info.options);
     return body(kv);
   });

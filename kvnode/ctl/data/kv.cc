@@ -177,6 +177,8 @@ Declared Declare(CLI::App& root, const char* name, const char* what) {
 std::vector<Command> AddKvCommands(CLI::App& root) {
   const Declared get = Declare(root, "get", "Print the raw value of a key");
   AddOption(*get.app, "KEY", get.args->key, "Key")->required();
+  AddFlag(*get.app, "--partial", get.args->eventual.partial,
+          "If the key's siblings exceed 16 MiB together, return the oldest that fit");
   get.app->footer(
       "A key with siblings prints one value on each line and fails. With -o json, it\n"
       "succeeds and prints the values and their context.\n"

@@ -215,9 +215,21 @@ TEST(EventualRequests, SiblingsThatExceedOneReplyAreResolvedInTurn) {
   world.Heal();
   const state::Record older = world.Get(kFirst, "k", Level::kAll).value();
   EXPECT_EQ(older.value.front(), 'a');
-  EXPECT_TRUE(older.versions->others.empty());
+  ASSERT_EQ(older.versions->others.size(), 1U);
+  EXPECT_EQ(older.versions->others.front().version, 0U);  // withheld
   ASSERT_TRUE(world.Delete(kFirst, "k", Level::kAll, older.versions->context));
   EXPECT_EQ(world.Get(kSecond, "k", Level::kOne).value().value.front(), 'b');
+}
+
+TEST(EventualRequests, AScanWithoutValuesGivesNoContext) {
+  World world({.conflict = placement::Conflict::kSiblings});
+  for (const char* value : {"a", "b"}) ASSERT_TRUE(world.Put(kFirst, "k", value, Level::kAll));
+  state::ScanRequest request;
+  request.keys_only = true;
+  const state::ScanPage page = world.Scan(kFirst, request, Level::kAll).value();
+  ASSERT_EQ(page.items.size(), 1U);
+  EXPECT_EQ(page.items[0].record.versions->context, "");
+  EXPECT_EQ(page.items[0].record.versions->dots.size(), 1U);
 }
 
 TEST(EventualRequests, AFullDiskRefusesPutsButNotDeletes) {

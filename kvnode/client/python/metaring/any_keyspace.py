@@ -92,11 +92,14 @@ class Keyspace(keyspace.Keyspace):
         return self._run(functools.partial(super().multi_get_records, keys, timeout=timeout),
                          lambda call: self._records(call, keys), consistency, timeout)
 
-    def get_siblings(self, key: Text, *, timeout: float | None = None, consistency: Level = None
-                     ) -> Siblings:
-        """All concurrent values of the key, and the context that replaces them."""
-        return self._run(None, lambda call: siblings_of(call.read([to_bytes(key, 'key')])[0]),
-                         consistency, timeout)
+    def get_siblings(self, key: Text, *, timeout: float | None = None, consistency: Level = None,
+                     partial: bool = False) -> Siblings:
+        """All concurrent values of the key, and the context that replaces them. If they exceed
+        16 MiB together it raises TooBig, or with `partial` returns the oldest that fit."""
+        def eventual(call: EventualCall) -> Siblings:
+            return siblings_of(call.read([to_bytes(key, 'key')])[0], partial)
+
+        return self._run(None, eventual, consistency, timeout)
 
     def scan(self, prefix: Text = b'', *, consistency: Level = None, **options: Any
              ) -> Iterator[Item]:

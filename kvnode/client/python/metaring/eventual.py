@@ -17,7 +17,7 @@ from .node_set import NodeSet, Route
 from .retry import Repeatable
 from .scan_pages import Scan
 from .session import Session, Verdict, key_hash
-from .siblings import Merge, SiblingsConflict, merged_value, siblings_of
+from .siblings import Merge, SiblingsConflict, has_withheld, merged_value, siblings_of
 from .transaction import Record
 from .wire.kv import ttypes
 
@@ -123,7 +123,8 @@ class EventualCall:
         # An empty context is that of a read which found nothing.
         record = self.read([key])[0] if context is None else None
         if record is not None:
-            self._write('delete_key', request, record.context)
+            # Only the coordinator can delete the values that it has withheld.
+            self._write('delete_key', request, None if has_withheld(record) else record.context)
         return record is not None
 
     def _left(self) -> float:

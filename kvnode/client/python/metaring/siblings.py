@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from . import compression
-from .errors import Conflict
+from .errors import Conflict, TooBig
 from .transaction import Text, to_bytes
 
 # Turns two or more concurrent values, newest first, into one.
@@ -30,11 +30,22 @@ class SiblingsConflict(Conflict):
         return type(self), (self.key, Siblings(self.values, self.context))
 
 
-def siblings_of(record: Any) -> Siblings:
-    """Of a wire.Record or None. Equal values appear once: a retried write can leave two copies."""
+def has_withheld(record: Any) -> bool:
+    """Whether the node left out siblings that did not fit into its reply."""
+    return not all(each.version for each in record.others or ())
+
+
+def siblings_of(record: Any, partial: bool = False) -> Siblings:
+    """Of a wire.Record or None. Equal values appear once: a retried write can leave two copies.
+    TooBig if some were withheld, unless `partial`."""
     if record is None:
         return Siblings([], b'')
-    values = (compression.decode_value(each) for each in (record, *(record.others or ())))
+    if has_withheld(record) and not partial:
+        raise TooBig(f'the key has {len(record.others) + 1} concurrent values, which exceed 16 MiB '
+                     'together; read the oldest with get_siblings(key, partial=True), save them, '
+                     'and delete them with the context of that read')
+    others = (each for each in record.others or () if each.version)
+    values = (compression.decode_value(each) for each in (record, *others))
     return Siblings(list(dict.fromkeys(values)), record.context or b'')
 
 
