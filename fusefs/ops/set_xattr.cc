@@ -3,6 +3,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/write_fence.h"
 #include "fusefs/ops/xattr_set.h"
 
 namespace metaring::fusefs {
@@ -71,7 +72,7 @@ Result<std::optional<Node>> TrySetXattr(const Context& ctx, const SetXattrReques
   xattrs.Store(batch, stored.home(), stored.inode);
   SetChangeTime(stored, TimeFromNanos(ctx.clock.WallNanos()));
   PutRecord(ctx, batch, stored);
-  ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
+  ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
   return stored.node();
 }

@@ -89,11 +89,13 @@ class LockingMount : private LockHost {
     return locks.Lock(ino(), {lock, lock.owner.id, waits != nullptr}, keep_waiting);
   }
   Result<LockOutcome> Unlock(const FileLock& range) { return locks.Unlock(ino(), range); }
-  Result<Node> Write(const Bytes& content) {
+  Context Fenced() {
     Context ctx = volume_.ctx().Over(kv);
     ctx.fence = &locks;
-    return WriteAt(ctx, file_, 0, content);
+    return ctx;
   }
+  Result<Node> Write(const Bytes& content) { return WriteAt(Fenced(), file_, 0, content); }
+  InodeRef ref() const { return file_.ref(); }
   Ino ino() const { return file_.inode.ino; }
 
   UnreliableKv kv;
@@ -205,6 +207,15 @@ TEST_F(MountLocksTest, AWriteThatIsOnItsWayWhenTheLockIsBrokenNeverLands) {
   EXPECT_EQ(Content(), "");
   EXPECT_TRUE(a.locks.IsLostHandle(a.ino(), 1));
   EXPECT_EQ(a.locks.LostWriters(), std::vector<int32_t>{77});
+}
+
+TEST_F(MountLocksTest, AnEvictedHolderCannotChangeXattrs) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  ASSERT_TRUE(SetXattr(a.Fenced(), {a.ref(), "user.state", "old"}));
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(SetXattr(a.Fenced(), {a.ref(), "user.state", "late"}));
+  EXPECT_FALSE(RemoveXattr(a.Fenced(), a.ref(), "user.state"));
+  EXPECT_EQ(GetXattr(fs.ctx(), a.ref(), "user.state").value_or("?"), "old");
 }
 
 TEST_F(MountLocksTest, ALostLockFencesTheFileUntilItIsReleased) {
