@@ -39,8 +39,8 @@ Status Others::Look(SessionId own) {
       if (!id || *id == own) continue;
       const SessionRecord said = Said(item.record);
       const auto known = sessions_.find(*id);
-      Session session{said.renewals, now};
-      if (known != sessions_.end() && known->second.renewals == said.renewals && !was_away) {
+      Session session{said.renewals, item.record.version, now};
+      if (known != sessions_.end() && known->second.version == session.version && !was_away) {
         session.changed_at = known->second.changed_at;
       }
       if (now - session.changed_at >= said.lease_ms * kNanosPerMs) {

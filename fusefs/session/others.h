@@ -39,7 +39,8 @@ class Others {
  private:
   struct Session {
     uint64_t renewals = 0;
-    int64_t changed_at = 0;  // when we first saw that number; monotonic nanoseconds
+    uint64_t version = 0;    // of its record, which VolumeSession::KeepAlive also changes
+    int64_t changed_at = 0;  // when we first saw that version; monotonic nanoseconds
   };
   // False: it has been renewed at this moment.
   Result<bool> Remove(SessionId session, const client::Record& record, const SessionRecord& said);

@@ -50,7 +50,7 @@ Status VolumeSession::BeginSession() {
     id_ = {};
     return put;
   }
-  options_.renewed(id_, sent_at);
+  NoteWritten({id_, sent_at});
   // Notes of the former session can be taken for those of a dead one: they are written anew.
   for (Waiting& waiting : waiting_) {
     if (waiting.epoch) waiting.settled = false;
@@ -123,8 +123,37 @@ Result<bool> VolumeSession::RenewRecord() {
   const int64_t sent_at = ctx_.clock.MonotonicNanos();
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   ++renewals_;
-  if (reply.succeeded) options_.renewed(id_, sent_at);
+  if (reply.succeeded) NoteWritten({id_, sent_at});
   return reply.succeeded;
+}
+
+Status VolumeSession::KeepAlive() {
+  Written last;
+  {
+    const MutexLock lock(mutex_);
+    last = written_;
+  }
+  const int64_t age = ctx_.clock.MonotonicNanos() - last.sent_at;
+  if (last.id == SessionId{} || age < options_.period().count() * 3 / 2) return {};
+  const Bytes key = keys::Session(last.id);
+  ASSIGN_OR_RETURN(const auto record, ctx_.kv.Get(key));
+  if (!record) return {};  // Renew starts the next session
+  Batch batch;
+  batch.FreesSpace();
+  batch.RequireVersion(key, record->version);
+  batch.Put(key, record->value);
+  const int64_t sent_at = ctx_.clock.MonotonicNanos();
+  ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
+  if (reply.succeeded) NoteWritten({last.id, sent_at});
+  return {};
+}
+
+void VolumeSession::NoteWritten(Written written) {
+  const MutexLock lock(mutex_);
+  // Replies to Renew and KeepAlive can overtake each other. A mount's session ids only grow.
+  if (std::pair(written.id, written.sent_at) < std::pair(written_.id, written_.sent_at)) return;
+  written_ = written;
+  options_.renewed(written.id, written.sent_at);
 }
 
 // --- what is open here ---------------------------------------------------------------------------

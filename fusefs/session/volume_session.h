@@ -20,6 +20,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/stored.h"
 #include "fusefs/session/others.h"
+#include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs {
 
@@ -40,7 +41,7 @@ struct SessionOptions {
   std::string mountpoint;
   std::chrono::milliseconds lease{20'000};  // 1 to kLeaseMsMax ms
   // Called after each write of the session's record, with the monotonic time at which it was sent.
-  // A new id means that the previous session has ended.
+  // A new id means that the previous session has ended. Calls are serialized and must not wait.
   std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
   // Called with true before a renewal deletes leftovers, and with false afterwards.
   std::function<void(bool is_sweeping)> sweeping = [](bool) {};
@@ -60,6 +61,10 @@ class VolumeSession {
   // To be called each period(). Earlier, when alone(), gives back sooner what was removed. Gives
   // how many files were erased: content of theirs may wait for SweepVolume.
   Result<uint64_t> Renew();
+  // Thread-safe; call it twice per period(). Renew can wait for another mount's lease for longer
+  // than this session lasts. If Renew is late, this rewrites the record unchanged, which shows that
+  // the mount is alive and does not count as a renewal.
+  Status KeepAlive();
   // After the last file was closed.
   Status End();
 
@@ -78,6 +83,12 @@ class VolumeSession {
     std::optional<Renewals> awaited;
   };
 
+  struct Written {
+    SessionId id = {};
+    int64_t sent_at = 0;  // monotonic
+  };
+
+  void NoteWritten(Written written);
   Status BeginSession();
   Status BeginEpoch();
   // Of epochs that have ended: collects their notes once nothing is under way in them.
@@ -111,6 +122,8 @@ class VolumeSession {
   std::set<Ino> lost_;         // of what is open
   bool behind_ = false;
   bool follow_all_ = false;  // this session has begun while files were open
+  Mutex mutex_;
+  Written written_ GUARDED_BY(mutex_);  // the last acknowledged write of the record
 };
 
 }  // namespace metaring::fusefs

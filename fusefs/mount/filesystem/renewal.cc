@@ -54,6 +54,7 @@ Status Renewal::Start() {
   pool_.Start("session");
   pool_.Run(sessions_);
   pool_.Run(looks_);
+  pool_.Run(heartbeats_);
   started_ = true;
   return {};
 }
@@ -76,6 +77,7 @@ void Renewal::Stop() {
   }
   sessions_.Cancel();
   looks_.Cancel();
+  heartbeats_.Cancel();
   pool_.Stop();
 }
 
@@ -120,12 +122,12 @@ void Renewal::RenewSession() {
   changed_.NotifyAll();
 }
 
-bool Renewal::AwaitLook() {
+bool Renewal::Pause(std::chrono::nanoseconds time) {
   const auto begin = std::chrono::steady_clock::now();
   MutexLock lock(mutex_);
   for (;;) {
     if (stop_) return false;
-    const auto left = begin + writer_.look_every() - std::chrono::steady_clock::now();
+    const auto left = begin + time - std::chrono::steady_clock::now();
     if (left <= left.zero()) break;
     changed_.WaitFor(mutex_, left);
   }
@@ -133,10 +135,18 @@ bool Renewal::AwaitLook() {
 }
 
 void Renewal::KeepPlace() {
-  while (AwaitLook()) {
+  while (Pause(writer_.look_every())) {
     const Status looked = writer_.Look();
     if (!looked)
       LogDebug("mount", "cannot read the list of the volume's writers: {}", looked.error().message);
+  }
+}
+
+void Renewal::KeepAlive() {
+  while (Pause(session_.options().period() / 2)) {
+    if (const Status kept = session_.KeepAlive(); !kept) {
+      LogDebug("mount", "cannot keep the session alive: {}", kept.error().message);
+    }
   }
 }
 

@@ -72,7 +72,9 @@ class Renewal : private OpenInodes {
   // At once when the last renewal is `behind`. False: the mount ends.
   bool AwaitTime(bool behind);
   void KeepPlace();
-  bool AwaitLook();
+  void KeepAlive();
+  // False: the mount ends.
+  bool Pause(std::chrono::nanoseconds time);
 
   Filesystem& filesystem_;
   Writer& writer_;
@@ -81,6 +83,7 @@ class Renewal : private OpenInodes {
   fiber::Pool pool_;
   Work sessions_{*this, &Renewal::RenewSession};
   Work looks_{*this, &Renewal::KeepPlace};
+  Work heartbeats_{*this, &Renewal::KeepAlive};
   bool started_ = false;  // the owner's
   Mutex mutex_;
   fiber::CondVar changed_;
