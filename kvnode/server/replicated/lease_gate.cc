@@ -82,7 +82,9 @@ Status LeaseGate::Await(const SharedLeaseSlot& slot, lease::Access& access,
   if (verdict == LeaseVerdict::kWait) {
     ++tables_.usage().waits;
     const Clock& clock = tables_.parts().clock;
-    const bool has_room = waiting_.fetch_add(1) < kWaitingMax;
+    const bool on_fiber = fiber::CurrentTask() != nullptr;
+    std::atomic<size_t>& waiting = on_fiber ? waiting_fibers_ : waiting_threads_;
+    const bool has_room = waiting++ < (on_fiber ? kWaitingFibersMax : kWaitingThreadsMax);
     const int64_t end_ns =
         clock.MonotonicNanos() + (has_room ? PatienceOfCaller(patience).count() : 0);
     while (verdict == LeaseVerdict::kWait && tables_.IsCurrent(*slot) && !fiber::Cancelled()) {
@@ -90,7 +92,7 @@ Status LeaseGate::Await(const SharedLeaseSlot& slot, lease::Access& access,
       verdict = Try(slot, access, left);
       if (left.count() <= 0) break;
     }
-    --waiting_;
+    --waiting;
   }
   if (verdict == LeaseVerdict::kGo) return {};
   RETURN_IF_ERROR(Confirm(*slot));

@@ -72,7 +72,10 @@ class LeaseGate {
   Status Confirm(const LeaseSlot& slot) const;
 
  private:
-  static constexpr size_t kWaitingMax = 1024;
+  // Further requests get kBusy at once. The read threads serve all keyspaces, so clients that retry
+  // a scan behind a dead holder must not occupy more than one of them.
+  static constexpr size_t kWaitingFibersMax = 1024;
+  static constexpr size_t kWaitingThreadsMax = 1;
 
   // Checks once, sends the recalls, and grants on kGo. If there is nothing new to send, it waits up
   // to `wait` for a change before it returns kWait.
@@ -83,7 +86,8 @@ class LeaseGate {
   bool IsLocked(const LeaseSlot& slot, ByteView prefix) const;
 
   LeaseTables& tables_;
-  std::atomic<size_t> waiting_{0};
+  std::atomic<size_t> waiting_fibers_{0};
+  std::atomic<size_t> waiting_threads_{0};
 };
 
 }  // namespace metaring::server
