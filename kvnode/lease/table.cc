@@ -19,6 +19,24 @@ bool AnyOverlaps(const std::vector<Span>& spans, ByteView prefix) {
   return std::ranges::any_of(spans, [&](const Span& span) { return span.Overlaps(prefix); });
 }
 
+// No lease overlaps these keys, so a new leader can serve them at once. A volume keeps its sessions
+// and locks there, which must stay available while a dead mount is waited for or evicted.
+constexpr ByteView kUnleasedPrefix = "/~/";
+
+bool OverlapsUnleased(ByteView prefix) {
+  return prefix.starts_with(kUnleasedPrefix) || kUnleasedPrefix.starts_with(prefix);
+}
+
+bool IsUnleased(const Span& span) {
+  return span.begin.starts_with(kUnleasedPrefix) &&
+         (span.kind != Span::Kind::kRange || span.end.starts_with(kUnleasedPrefix));
+}
+
+bool TouchesOnlyUnleased(const Access& access) {
+  return access.claim.fences.empty() && std::ranges::all_of(access.reads, IsUnleased) &&
+         std::ranges::all_of(access.writes, IsUnleased);
+}
+
 // Whether a request that is waiting or in flight could invalidate the lease that is asked for.
 bool StandsInTheWay(const Access& access, const Caller& caller, const Terms& ask) {
   const Want& want = ask.want;
@@ -55,7 +73,8 @@ bool Table::FencesHold(const Claim& claim) const {
 
 bool Table::AwaitsReclaims(const Access& access) const {
   if (IsPlanted(Plant::kReclaimNotAwaited)) return false;
-  if (!access.writes.empty() || !access.claim.fences.empty()) return unreclaimed_ > 0;
+  if (unreclaimed_ == 0 || TouchesOnlyUnleased(access)) return false;
+  if (!access.writes.empty() || !access.claim.fences.empty()) return true;
   if (unreclaimed_writers_ != 1) return unreclaimed_writers_ > 1;
   const auto own = sessions_.find(access.claim.caller.session);
   return own == sessions_.end() || own->second.caller() != access.claim.caller ||
@@ -125,6 +144,7 @@ bool Table::MayAsk(const Claim& claim, const Terms& ask, int64_t now_ns) const {
   const Session* const session = FindServed(claim.caller);
   if (session == nullptr || claim.raft_term != raft_term_ || unreclaimed_ > 0) return false;
   if (ask.want.mode == Mode::kWrite && !session->record.may_write) return false;
+  if (OverlapsUnleased(ask.want.prefix)) return false;
   if (session->leases.size() >= kLeasesPerSessionMax) return false;
   if (usage_.bytes + GrantedBytes(ask.want.prefix) > usage_.bytes_max) return false;
   return contention_.Allows(claim.caller, ask.want, now_ns);
