@@ -83,8 +83,8 @@ def check_kvctl(programs, pages):
     store = page.flags(OPTIONS, 'Connection options')
     own = page.flags(OPTIONS, '')
     yield from differences(page, 'kvctl', said.flags, own)
-    yield from differences(page, 'get', programs.help('kvctl', 'get').flags - {'--hex'} - own,
-                           store)
+    shared = programs.help('kvctl', 'get').flags - {'--hex', '--partial'}
+    yield from differences(page, 'get', shared - own, store)
     yield from differences(page, 'exit status', said.statuses(), page.statuses())
     for name in said.subcommands:
         yield from check_command(programs, pages, [name], store | own)
