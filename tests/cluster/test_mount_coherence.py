@@ -67,7 +67,7 @@ class TwoMounts(Sharing):
             self.open_reader_follows, self.same_size_and_mtime, self.attributes_and_xattrs,
             self.buffered_writes_follow_their_file, self.names, self.renamed_ancestor,
             self.removed_while_open, self.replaced_file_is_never_missing, self.mapping_is_refreshed,
-            self.creates_in_one_directory)
+            self.creates_in_one_directory, self.reads_beside_other_threads)
 
     def test_long_timeouts_stay_within_the_lease(self):
         options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
@@ -106,6 +106,20 @@ class TwoMounts(Sharing):
                     writer.write(text)
                 os.utime(a / 'status', (5, 5))
                 self.assertEqual(read_at_start(monitor), text)
+
+    def reads_beside_other_threads(self, a, b):
+        (a / 'f').write_bytes(b'0' * 8192)
+        with open(a / 'f', 'r+b', 0) as here, open(b / 'f', 'r+b', 0) as there:
+            for _ in range(3):
+                os.pwrite(there.fileno(), b'0', 0)
+                os.pread(here.fileno(), 8, 5000)
+            for use in (lambda _: os.fstat(here.fileno()), lambda _: read_at_start(here),
+                        lambda _: os.pwrite(here.fileno(), b'x', 0)):
+                other = Worker(self, 'other thread', use)
+                for number in range(60):
+                    os.pwrite(there.fileno(), b'%08d' % number, 5000)
+                    self.assertEqual(os.pread(here.fileno(), 8, 5000), b'%08d' % number)
+                other.join()
 
     def attributes_and_xattrs(self, a, b):
         with opened(a / 'f', os.O_WRONLY | os.O_CREAT) as writer, open(b / 'f', 'rb') as reader:

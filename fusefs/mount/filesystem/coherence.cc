@@ -75,8 +75,9 @@ Coherence::Compared Coherence::Compare(const Inode& inode, const Place& record) 
   if (!is_tracked) return compared;
   const Observation now = Observe(inode, record);
   filesystem_.inodes.WithPages(inode.ino, [&](PageState& pages) {
-    compared.looks_same = pages.NoteReply(now);
+    compared.kernel_has_size = pages.NoteReply(now);
     compared.suspect = pages.suspect();
+    compared.suspicions = pages.suspicions();
   });
   return compared;
 }
@@ -107,8 +108,10 @@ double Coherence::GetattrTimeout(const Inode& inode, bool before_read) {
   if (!compared.suspect) return GrantAttributes(inode, *record);
   // Dropping pages makes the kernel discard this reply, so it is done only if the reply has no new
   // size. If it has one, the kernel drops the pages itself.
-  if (before_read && compared.looks_same && filesystem_.invalidator.ContentChanged(inode.ino)) {
-    filesystem_.inodes.WithPages(inode.ino, [](PageState& pages) { pages.NoteDropped(); });
+  if (before_read && compared.kernel_has_size &&
+      filesystem_.invalidator.ContentChanged(inode.ino)) {
+    filesystem_.inodes.WithPages(inode.ino,
+                                 [&](PageState& pages) { pages.NoteDropped(compared.suspicions); });
   }
   return 0;
 }

@@ -70,8 +70,9 @@ class Coherence {
 
  private:
   struct Compared {
-    bool looks_same = false;
+    bool kernel_has_size = false;
     bool suspect = false;
+    uint32_t suspicions = 0;
   };
 
   Observation Observe(const Inode& inode, const Place& record) const;

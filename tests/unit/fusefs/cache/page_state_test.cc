@@ -44,5 +44,20 @@ TEST(PageState, ANewMtimeIsLeftToTheKernelUnlessSetattrCarriesIt) {
   EXPECT_TRUE(absorbed.suspect());
 }
 
+TEST(PageState, ANewMtimeMakesPagesSuspectOnceTheKernelHasTheSize) {
+  PageState pages(kFirstSeen);
+  pages.NoteReply(kFirstSeen);
+  pages.NoteReply(kFirstSeen);
+  EXPECT_TRUE(pages.NoteReply({{2, 0}, {2, 0}, 100, 30, std::nullopt}));
+  const uint32_t before_drop = pages.suspicions();
+  EXPECT_TRUE(pages.NoteReply({{3, 0}, {3, 0}, 100, 40, std::nullopt}));
+  pages.NoteDropped(before_drop);
+  EXPECT_TRUE(pages.suspect());
+  pages.NoteDropped(pages.suspicions());
+  EXPECT_FALSE(pages.suspect());
+  EXPECT_FALSE(pages.NoteReply({{4, 0}, {4, 0}, 200, 50, std::nullopt}));
+  EXPECT_FALSE(pages.NoteReply({{5, 0}, {5, 0}, 200, 60, std::nullopt}));
+}
+
 }  // namespace
 }  // namespace metaring::fusefs
