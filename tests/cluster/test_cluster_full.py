@@ -58,9 +58,11 @@ class FullDisks(Filling, ClusterTest):
         """Of a node that leads, and then only follows; it is given more than its reserves take."""
         full = self.cluster.leaders()[0]
         ballast = self.fill_with_ballast(self.disks[self.cluster.nodes.index(full)])
-        for _ in range(4):
-            wait_until(lambda: self.put_all('new') == KEYS, 'the two others take everything')
-        wait_until(lambda: self.cluster.status(full)[LEADERS] == 0, 'it leads nothing')
+        # The log reuses its segments, so only new keys use up the reserves.
+        for prefix in ('new', 'more', 'yet-more', 'last'):
+            wait_until(lambda: self.put_all(prefix) == KEYS, 'the two others take everything')
+        wait_until(lambda: self.put_all('new') and self.cluster.status(full)[LEADERS] == 0,
+                   'it leads nothing')
         self.assertEqual(self.put_all('new'), KEYS)
         for number in range(KEYS):
             self.assertTrue(self.keyspace.delete(f'new-{number}'))

@@ -89,13 +89,14 @@ class Diverged(RepairTest):
         current.start()
         restored.start()
         self.put_all('first', count=FEW)
+        self.pad(FEW)
         current.stop()
         restored.kill()
         restore_directory(restored)
         restored.start()
         lagging.start()
         self.put_all('second', count=FEW)
-        self.put_all('second', count=FEW)
+        self.pad(2 * FEW)
         if truncate:  # the others no longer have the entries to compare
             for _ in range(8):
                 self.keyspace.put('large', bytes(range(256)) * 1024)
@@ -106,6 +107,12 @@ class Diverged(RepairTest):
         current.start()
         wait_until(lambda: 'diverged' in self.findings(), 'doctor reports the divergence')
         self.kvctl('status', status=1)
+
+    def pad(self, count):
+        """If both sides used the same terms, the shorter history can take a few entries from the
+        end of the longer one before it stops. These are then writes to another key."""
+        for number in range(count):
+            self.keyspace.put('padding', str(number))
 
     def assert_stopped(self):
         with self.cluster.client(timeout=2) as client:
