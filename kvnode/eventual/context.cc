@@ -82,7 +82,7 @@ bool Context::Accepts(const SlotHead& head) const {
          (head.epoch >= layout->epoch() || head.fingerprint == sets->fingerprint);
 }
 
-Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord> records) {
+Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records) {
   if (generation < replica.generation && !IsPlanted(Plant::kPurgeUnfenced)) {
     return Verdict::kOldGeneration;
   }

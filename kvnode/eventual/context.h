@@ -42,7 +42,7 @@ struct Context {
   // Whether this node is a replica of the slot, and the sender's map is no older for that slot.
   bool Accepts(const SlotHead& head) const;
   // Merges records that a replica sent in `generation`, if they are acceptable.
-  Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord> records);
+  Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records);
 
   // Sends records that were just loaded from the local replica, once they are on its disk. `done`
   // gets the peer's reply, or null if there was none.

@@ -39,9 +39,10 @@ class Exchange {
   // the time runs out; the request may have been served then.
   template <typename ReplyType, typename Callback>
   CallId Call(NodeId to, Message request, uint64_t after, int64_t timeout_ms, Callback done) {
-    return Start(
-        to, std::move(request), after, timeout_ms,
-        [callback = std::move(done)](Message* reply) { callback(std::get_if<ReplyType>(reply)); });
+    std::function<void(Message*)> on_reply = [callback = std::move(done)](Message* reply) {
+      callback(std::get_if<ReplyType>(reply));
+    };
+    return Start(to, std::move(request), after, timeout_ms, std::move(on_reply));
   }
   // The callbacks will not run.
   void Cancel(const std::vector<CallId>& calls);

@@ -78,12 +78,12 @@ void WriteRouter::Write(WriteRequest write, Done<state::Written> done) {
   if (!scope) return done(Fail(scope.error()));
   if (!write.value && write.order.context.empty() &&
       context_.layout->Find(scope->keyspace)->HasSiblings()) {
-    return DeleteWhatIsRead(std::move(write), std::move(done));
+    return DeleteWhatIsRead(write, done);
   }
   Route(std::move(write), std::move(done), 0);
 }
 
-void WriteRouter::DeleteWhatIsRead(WriteRequest write, Done<state::Written> done) {
+void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done) {
   const auto on_read = [this, write, done](Result<std::vector<ReadResult>> read) {
     if (!read) return done(Fail(read.error()));
     const quorum::Record& record = read->front().record;

@@ -35,7 +35,7 @@ class WriteRouter {
 
   // Also fills in the level.
   Result<Scope> Validate(WriteRequest& write) const;
-  void DeleteWhatIsRead(WriteRequest write, Done<state::Written> done);
+  void DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done);
   // `attempt` replicas have said that they do not hold the slot.
   void Route(WriteRequest write, Done<state::Written> done, size_t attempt);
   void OnForwardReply(uint64_t id, NodeId node, ForwardReply* reply);

@@ -158,6 +158,7 @@ TEST(EventualRetry, UnmetLevelEndsAfterOneRoundAndKeepsAnEarlierDoubt) {
 TEST(EventualWire, SiblingsAndTombstonesSurviveTheRoundTrip) {
   state::Record other;
   other.value = "other";
+  other.version = 7;
   other.codec = state::Codec::kZstd;
   const std::vector<std::optional<state::Record>> sent{
       Stamped(9, {.others = {other}, .context = "c", .dots = {{UINT64_MAX, 9}}, .settled = 3}),

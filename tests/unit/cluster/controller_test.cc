@@ -135,6 +135,8 @@ TEST_F(ControllerTest, ANodeIsRemovedOnlyWhenEveryGroupIsReportedOnce) {
   state_.map.ring_size = 1;
   state_.map.tokens.resize(1);
   state_.map.classes = {{3, placement::WriteAck::kMajority, {NodeId(1)}, true}};
+  state_.map.keyspaces = {{"ks", KeyspaceId(1), {}}};
+  state_.map.keyspace_id_next = KeyspaceId(2);
   ASSERT_TRUE(*BeginRemoval(state_.map, NodeId(4), placement::Force::kNo));
   const auto drained = [](GroupId group) {
     return NodeReport{.drained = 1, .drained_digest = GroupDigest(group)};
