@@ -78,7 +78,7 @@ bool LeaseTables::IsCurrent(const LeaseSlot& slot) const {
          parts_.reads.Owner(slot.group, slot.scope.keyspace) == slot.group;
 }
 
-void LeaseTables::Publish(const SharedLeaseSlot& slot, lease::Table::Output output) {
+void LeaseTables::Publish(const SharedLeaseSlot& slot, lease::Table::Output&& output) {
   for (const state::LeaseSession& command : output.commands) Propose(slot, command);
   for (auto& [to, notice] : output.notices) {
     mailboxes_.Post(slot->scope.keyspace, to, std::move(notice));

@@ -76,7 +76,7 @@ class LeaseTables {
   template <typename Change>
   void Update(const SharedLeaseSlot& slot, const Change& change);
   // Sends what a table has put out. No lock is held.
-  void Publish(const SharedLeaseSlot& slot, lease::Table::Output output);
+  void Publish(const SharedLeaseSlot& slot, lease::Table::Output&& output);
 
   // Call it about ten times per second. It ends expired sessions, and tells sessions when this node
   // stops leading their slot.
