@@ -242,7 +242,7 @@ EventualKv::Handle EventualKv::ReadClock(const Route& route, TimePoint deadline,
 
 template <typename MethodOf>
 EventualKv::Handle EventualKv::Write(const MethodOf& method, typename MethodOf::Request request,
-                                     Bytes context, const EventualOptions& options,
+                                     Bytes&& context, const EventualOptions& options,
                                      TimePoint deadline, Callback<state::Written> done) {
   if (!context.empty() && !has_siblings()) {
     return RefuseCall(done, fmt::format("keyspace \"{}\" resolves conflicts by lww and takes no "

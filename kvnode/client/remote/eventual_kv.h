@@ -81,7 +81,7 @@ class EventualKv : public std::enable_shared_from_this<EventualKv> {
   Handle SendDelete(Bytes key, Bytes context, const EventualOptions& options, TimePoint deadline,
                     Callback<state::Written> done);
   template <typename MethodOf>
-  Handle Write(const MethodOf& method, typename MethodOf::Request request, Bytes context,
+  Handle Write(const MethodOf& method, typename MethodOf::Request request, Bytes&& context,
                const EventualOptions& options, TimePoint deadline, Callback<state::Written> done);
   Handle ReadClock(const Route& route, TimePoint deadline, Callback<bool> done);
 
