@@ -123,7 +123,14 @@ def repair(args: argparse.Namespace, run: Run) -> Figures:
                                     for each in ("bytes", "records"))
     began = time.monotonic()
     bench.nodes[2].start()
-    bench.kvctl("repair", KEYSPACE)
+
+    def is_repaired() -> bool:
+        try:
+            bench.kvctl("repair", KEYSPACE)
+        except subprocess.CalledProcessError:  # the others have not reconnected to the node yet
+            return False
+        return True
+    wait_until(is_repaired, "a repair is complete")
     sent = bench.total("sync_bytes_total") - bytes_before
     return {"seconds": round(time.monotonic() - began, 1), "bytes_sent": sent,
             "records_sent": bench.total("sync_records_total") - records_before,
