@@ -46,6 +46,7 @@ struct FileStat {
   14: optional i32 ctime_nanos
   15: optional binary symlink_target
   16: optional i64 version         // greater than 0
+  230: optional bool content_absent  // imported without content: reads fail with ENODATA
 }
 
 // --- reads ---------------------------------------------------------------------------------------
@@ -244,6 +245,104 @@ struct FileRemoveRequest {
   5: optional bool directory       // true: as rmdir(2); false: as unlink(2); absent: either
 }
 
+// --- import --------------------------------------------------------------------------------------
+
+const i32 FILE_IMPORT_ENTRIES_MAX = 1000
+const i32 FILE_IMPORT_DATA_BYTES_MAX = 262144  // of one entry
+const i32 FILE_IMPORT_BYTES_MAX = 4194304      // paths, xattrs and data of one request
+
+// Where the content of a regular file comes from.
+enum FileImportContent {
+  COMPARE = 0  // none is sent: the outcome is NEEDS_CONTENT unless size and mtime already match
+  DATA = 1     // `data` is the whole content
+  OMIT = 2     // the file gets its size but no content; only in a catalog volume
+  // A larger file takes three steps. STAGE creates an empty staging file, file_write fills it, and
+  // PUBLISH gives it the entry's name and attributes. DISCARD removes it instead.
+  STAGE = 3
+  PUBLISH = 4
+  DISCARD = 5
+}
+struct FileXattr {
+  1: optional binary name
+  2: optional binary value
+}
+struct FileImportEntry {
+  // Relative to the request's path, without "." or "..". Symbolic links are not followed. Empty:
+  // that directory itself. The parent must exist or be an earlier entry.
+  1: optional binary path
+  // Mode, uid, gid, rdev, size, atime, mtime and symlink_target are stored as given. nlink is the
+  // number of names in the source: a file with more names in the volume is split from them.
+  2: optional FileStat stat
+  3: optional list<FileXattr> xattrs
+  4: optional FileImportContent content
+  5: optional binary data
+  6: optional binary link_to       // make this a hard link to that relative path; `stat` is ignored
+  7: optional i64 staged_ino       // for PUBLISH and DISCARD: the `ino` that STAGE returned
+}
+// Creates or updates many objects in few transactions. A request is not atomic, but each entry is,
+// and repeating a request is harmless. Directories keep the times that their own entries give.
+struct FileImportRequest {
+  1: optional kv.Target target
+  2: optional binary path          // an existing directory
+  3: optional list<FileImportEntry> entries
+}
+enum FileImportOutcome {
+  FAILED = 0
+  CREATED = 1
+  UPDATED = 2
+  UNCHANGED = 3
+  NEEDS_CONTENT = 4
+}
+struct FileImportResult {
+  1: optional FileImportOutcome outcome
+  2: optional kv.KvError error     // why it FAILED; with another outcome, why an xattr was left out
+  3: optional i64 ino
+  4: optional binary staging_path  // after STAGE; relative to the request's path
+}
+struct FileImportReply {
+  1: optional list<FileImportResult> results  // in the order of the entries
+}
+
+// --- watching ------------------------------------------------------------------------------------
+
+const i32 FILE_WATCH_EVENTS_MAX = 1000
+const i32 FILE_WATCH_WAIT_MS_MAX = 30000
+
+// A long poll for changes below a directory. It needs cluster version 2. The first request has no
+// cursor and returns at once with the cursor of the present. TRIMMED: the cursor is too old.
+struct FileWatchRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional string cursor        // of an earlier reply or event
+  4: optional i32 wait_ms          // for the first event; absent: do not wait
+  5: optional i32 limit            // 1 to FILE_WATCH_EVENTS_MAX; absent: the maximum
+}
+enum FileEventType {
+  CREATE = 1
+  CHANGE = 2
+  RENAME = 3
+  REMOVE = 4
+}
+// `ino`, `parent` and `name` are those at the time of the event. The paths use the location of the
+// parent at the time of the reply, or its last location if it has been removed.
+struct FileEvent {
+  1: optional FileEventType type
+  2: optional i64 ino
+  3: optional i32 file_type        // the S_IFMT bits of its mode
+  4: optional i64 parent           // absent with `name` and `path` if a hard link was not found
+  5: optional binary name
+  6: optional binary path
+  7: optional i64 old_parent       // these three only for RENAME
+  8: optional binary old_name
+  9: optional binary old_path
+  10: optional list<string> changed  // for CHANGE: "content", "mode", "owner", "mtime", "xattrs"
+  11: optional string cursor       // resumes after this event
+}
+struct FileWatchReply {
+  1: optional list<FileEvent> events  // may be empty before `wait_ms` has passed
+  2: optional string cursor        // for the next request
+}
+
 service Files extends kv.Kv {
   FileStatReply file_stat(1: FileStatRequest request) throws (1: kv.KvError error)
   FileStatManyReply file_stat_many(1: FileStatManyRequest request) throws (1: kv.KvError error)
@@ -252,6 +351,9 @@ service Files extends kv.Kv {
   FileReadlinkReply file_readlink(1: FileReadlinkRequest request) throws (1: kv.KvError error)
   FileGetXattrReply file_get_xattr(1: FileGetXattrRequest request) throws (1: kv.KvError error)
   FileListXattrReply file_list_xattr(1: FileListXattrRequest request) throws (1: kv.KvError error)
+
+  FileImportReply file_import(1: FileImportRequest request) throws (1: kv.KvError error)
+  FileWatchReply file_watch(1: FileWatchRequest request) throws (1: kv.KvError error)
 
   FileUpdateReply file_mkdir(1: FileCreateRequest request) throws (1: kv.KvError error)
   FileUpdateReply file_create(1: FileCreateRequest request) throws (1: kv.KvError error)

@@ -36,6 +36,7 @@ struct InodeRecord {
   18: optional binary symlink_target
   19: optional map<string, binary> xattrs  // the small ones, by full name
   20: optional bool has_large_xattrs       // default false
+  230: optional bool content_absent        // default false; only in a catalog volume
 }
 
 // A name in a directory: with the inode in it, or with a reference to a directory or to an inode
@@ -81,7 +82,7 @@ struct VolumeRecord {
   // consequence, `ro_compat` allows only reading, `incompat` forbids to open.
   9: optional i64 features_compat     // default 0
   10: optional i64 features_ro_compat // default 0; bit 0: who changes it is in its WritersRecord
-  11: optional i64 features_incompat  // default 0
+  11: optional i64 features_incompat  // default 0; bit 0: a catalog volume
 }
 
 // What a file leaves beside the entries of a directory that it was in, while others may have it

@@ -21,6 +21,7 @@ constexpr int32_t kStringBytesMax = 1 << 20;
 constexpr int32_t kContainerMax = 16'384;
 
 constexpr int64_t kNamesWriters = 1;  // of VolumeRecord's features_ro_compat
+constexpr int64_t kCatalog = 1;       // of its features_incompat
 
 // A transport of Thrift over bytes that are there: it reads a view, and writes to a buffer that it
 // keeps.
@@ -185,6 +186,7 @@ records::InodeRecord ToRecord(const Inode& inode) {
   if (!inode.symlink_target.empty()) record.__set_symlink_target(inode.symlink_target);
   if (!inode.xattrs.empty()) record.__set_xattrs(inode.xattrs);
   if (inode.has_large_xattrs) record.__set_has_large_xattrs(true);
+  if (inode.content_absent) record.__set_content_absent(true);
   return record;
 }
 
@@ -237,6 +239,7 @@ Result<Inode> FromRecord(records::InodeRecord& record) {
   inode.symlink_target = std::move(record.symlink_target);
   inode.xattrs = std::move(record.xattrs);
   inode.has_large_xattrs = record.has_large_xattrs;
+  inode.content_absent = record.content_absent;
   return inode;
 }
 
@@ -339,13 +342,14 @@ Bytes EncodeVolume(const Volume& volume) {
   if (options.inodes_max != 0) record.__set_inodes_max(static_cast<int64_t>(options.inodes_max));
   SET_TIME(record, created, volume.created);
   if (volume.names_writers) record.__set_features_ro_compat(kNamesWriters);
+  if (options.catalog) record.__set_features_incompat(kCatalog);
   return Write(record);
 }
 
 Result<Volume> DecodeVolume(ByteView raw) {
   records::VolumeRecord record;
   RETURN_IF_ERROR(Read(raw, record));
-  if (record.features_incompat != 0) {
+  if ((record.features_incompat & ~kCatalog) != 0) {
     return Fail(ErrorCode::kFormatMismatch,
                 "the volume uses features that this version does not support; upgrade Metaring");
   }
@@ -356,6 +360,7 @@ Result<Volume> DecodeVolume(ByteView raw) {
   volume.options.small_bytes_max = static_cast<uint32_t>(record.small_bytes_max);
   volume.options.bytes_max = static_cast<uint64_t>(record.bytes_max);
   volume.options.inodes_max = static_cast<uint64_t>(record.inodes_max);
+  volume.options.catalog = (record.features_incompat & kCatalog) != 0;
   volume.created = TimeOr(GET_TIME(record, created), Time{});
   volume.names_writers = (record.features_ro_compat & kNamesWriters) != 0;
   volume.read_only = (record.features_ro_compat & ~kNamesWriters) != 0;

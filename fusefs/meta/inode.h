@@ -89,6 +89,9 @@ struct Inode {
   std::string symlink_target;
   std::map<std::string, Bytes> xattrs;  // the small ones
   bool has_large_xattrs = false;        // then more lie beside the entry
+  // A catalogued file: it has a size but no content, which can only be replaced as a whole. Nothing
+  // is allocated, and `small_content` is true whatever the size.
+  bool content_absent = false;
 
   bool IsDirectory() const { return S_ISDIR(mode); }
   bool IsRegular() const { return S_ISREG(mode); }

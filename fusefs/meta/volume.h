@@ -32,6 +32,7 @@ struct VolumeOptions {
   uint32_t root_mode = 0755;
   uint32_t root_uid = 0;
   uint32_t root_gid = 0;
+  bool catalog = false;  // may hold files without content; release 0.1.0 refuses such a volume
 };
 
 // Immutable.

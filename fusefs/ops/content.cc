@@ -115,6 +115,7 @@ void TruncateToNothing(const Context& ctx, Batch& batch, Stored& stored) {
     ++inode.generation;
   }
   inode.small_content = true;
+  inode.content_absent = false;
   inode.preallocated_blocks_end = 0;
   inode.bytes_allocated = 0;
   inode.size = 0;

@@ -63,6 +63,7 @@ class Allocator {
     if (inode.IsDirectory())
       return Fail(ErrorCode::kIsDirectory, "cannot allocate space in a directory");
     if (!inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+    RETURN_IF_ERROR(CheckHasContent(inode));
     const int64_t allocated = inode.bytes_allocated;
     Batch batch;
     if (request_.punch_hole) batch.FreesSpace();

@@ -289,6 +289,10 @@ struct Block {
   Bytes data;  // at most block_bytes; shorter: the rest reads as zeros
 };
 
+// kNoData for a catalogued file (Inode::content_absent). Every operation that reads content or
+// keeps a part of it fails that way; truncating to nothing makes the file an ordinary one.
+Status CheckHasContent(const Inode& inode);
+
 // The blocks of [first, first + count), those that exist; a missing one is a hole. `inode` as last
 // read: it says where the content is. kStale when the record moved meanwhile.
 Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint64_t first,

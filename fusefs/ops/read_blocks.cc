@@ -16,7 +16,7 @@ constexpr uint64_t kPointReadsMax = 8;
 Status CheckNotMoved(const Context& ctx, const Node& node) {
   ASSIGN_OR_RETURN(const Stored stored, LoadByRef(ctx, node.ref()));
   if (stored.place != node.place || stored.inode.generation != node.inode.generation ||
-      stored.inode.small_content != node.inode.small_content) {
+      stored.inode.small_content != node.inode.small_content || stored.inode.content_absent) {
     return Fail(ErrorCode::kStale, "the file was moved or truncated during the read");
   }
   return {};
@@ -66,6 +66,13 @@ Result<std::vector<Block>> ReadRange(const Context& ctx, const Inode& inode, uin
 
 }  // namespace
 
+Status CheckHasContent(const Inode& inode) {
+  if (!inode.content_absent) return {};
+  return Fail(ErrorCode::kNoData,
+              "the file was imported without its content; use the original, or import it again "
+              "without --metadata-only");
+}
+
 Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint64_t first,
                                       uint64_t count) {
   std::vector<Block> blocks;
@@ -73,6 +80,7 @@ Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint
   const uint32_t block_bytes = ctx.volume.options.block_bytes;
   const uint64_t blocks_in_file = BlocksOf(inode.size, block_bytes);
   if (first >= blocks_in_file || count == 0) return blocks;
+  RETURN_IF_ERROR(CheckHasContent(inode));
   const uint64_t end = first + std::min(count, blocks_in_file - first);
   if (inode.small_content) {
     if (first > 0) return blocks;

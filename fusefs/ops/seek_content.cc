@@ -53,6 +53,10 @@ Result<int64_t> SeekContent(const Context& ctx, const Node& node, int64_t offset
   const Inode& inode = node.inode;
   const uint32_t block_bytes = ctx.volume.options.block_bytes;
   if (offset < 0 || offset >= inode.size) return Nowhere();
+  // Not kNoData, which would say that the rest of the file is a hole.
+  if (const Status has = CheckHasContent(inode); !has) {
+    return Fail(ErrorCode::kIo, has.error().message);
+  }
   if (inode.small_content) return SeekSmall(inode, offset, what);
   if (IsDense(inode, block_bytes)) return what == Seek::kData ? offset : inode.size;
   ASSIGN_OR_RETURN(const uint64_t index,

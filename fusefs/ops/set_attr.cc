@@ -16,7 +16,7 @@ Status CheckSize(const Inode& inode, int64_t size) {
   if (size < 0) return Fail(ErrorCode::kInvalidArgument, "size must not be negative");
   if (size > kFileBytesMax)
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
-  return {};
+  return size == 0 || size == inode.size ? Status{} : CheckHasContent(inode);
 }
 
 bool ChangesNothing(const SetAttrRequest& request) {

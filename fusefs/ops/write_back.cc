@@ -162,6 +162,7 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
                                         Batch& batch, int64_t freed = 0) {
   const int64_t allocated = stored.inode.bytes_allocated;
   if (!share.ranges.empty() || share.final_size > stored.inode.size) {
+    RETURN_IF_ERROR(CheckHasContent(stored.inode));
     ASSIGN_OR_RETURN(std::vector<Block> blocks, MergeRanges(ctx, stored, share.ranges));
     if (stored.inode.small_content && share.final_size <= ctx.volume.options.small_bytes_max) {
       PutSmall(batch, stored, std::move(blocks), share.final_size);

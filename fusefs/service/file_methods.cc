@@ -80,6 +80,7 @@ wire::FileStat StatOf(const Node& node) {
   stat.__set_ctime_seconds(inode.ctime.seconds);
   stat.__set_ctime_nanos(inode.ctime.nanos);
   if (inode.IsSymlink()) stat.__set_symlink_target(inode.symlink_target);
+  if (inode.content_absent) stat.__set_content_absent(true);
   stat.__set_version(static_cast<int64_t>(FileVersion(node)));
   return stat;
 }

@@ -125,7 +125,8 @@ struct stat Filesystem::ToStat(const Inode& inode) const {
   st.st_rdev = inode.rdev;
   st.st_size = inode.size;
   st.st_blksize = static_cast<blksize_t>(context.volume.options.block_bytes);
-  st.st_blocks = (inode.bytes_allocated + 511) / 512;
+  // tar --sparse takes a file without blocks for one hole, and does not read it.
+  st.st_blocks = ((inode.content_absent ? inode.size : inode.bytes_allocated) + 511) / 512;
   st.st_atim = {inode.atime.seconds, inode.atime.nanos};
   st.st_mtim = {inode.mtime.seconds, inode.mtime.nanos};
   st.st_ctim = {inode.ctime.seconds, inode.ctime.nanos};

@@ -83,7 +83,7 @@ bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes cha
     }
     if (file.HasPendingAppend()) return false;
     const Result<Inode> current = filesystem.Attributes(file.ino());
-    if (!current || *change.size < current->size) return false;
+    if (!current || *change.size < current->size || current->content_absent) return false;
   } else if (!by_handle && !CallsThroughDescriptor(tid)) {
     return false;
   }

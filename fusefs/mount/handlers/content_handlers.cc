@@ -77,8 +77,13 @@ void HandleRead(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset,
 class Writer {
  public:
   static Result<Writer> Of(Filesystem& filesystem, Ino ino) {
-    if (auto file = filesystem.files.Find(ino)) return Writer(filesystem, std::move(file), false);
+    // A write to a catalogued file must fail at once, not at the flush.
+    auto file = filesystem.files.Find(ino);
+    if (file && !(filesystem.context.volume.options.catalog && file->Attributes().content_absent)) {
+      return Writer(filesystem, std::move(file), false);
+    }
     ASSIGN_OR_RETURN(const Node node, filesystem.Stored(ino));
+    RETURN_IF_ERROR(CheckHasContent(node.inode));
     if (!node.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
     return Writer(filesystem, filesystem.files.Acquire(node), true);
   }

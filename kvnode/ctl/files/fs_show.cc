@@ -96,6 +96,7 @@ nlohmann::json ToJson(const fusefs::Inode& inode) {
                          {"ctime", TimeText(inode.ctime)}};
   if (inode.IsSymlink()) json["target"] = EscapedAscii(inode.symlink_target);
   if (S_ISCHR(inode.mode) || S_ISBLK(inode.mode)) json["rdev"] = inode.rdev;
+  if (inode.content_absent) json["content_absent"] = true;
   return json;
 }
 

@@ -11,6 +11,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/utf8.h"
+#include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
 #include "kvnode/ctl/declare.h"
@@ -18,6 +19,7 @@
 #include "kvnode/ctl/files/fs_show.h"
 #include "kvnode/ctl/files/volume_locks.h"
 #include "kvnode/ctl/store_access.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::ctl {
 namespace {
@@ -58,6 +60,7 @@ json ToJson(const Described& described) {
   return {{"name", described.name},
           {"id", described.volume.id},
           {"created", TimeText(described.volume.created)},
+          {"catalog", options.catalog},
           {"block_size", options.block_bytes},
           {"small_limit", options.small_bytes_max},
           {"max_bytes", options.bytes_max},
@@ -66,8 +69,18 @@ json ToJson(const Described& described) {
           {"inodes_used", described.usage.inodes_used}};
 }
 
+// A cluster that can still be rolled back gets no volume that the previous release refuses.
+Status CheckAllowsCatalog(Store& store) {
+  client::RemoteCluster* const cluster = store.cluster();
+  if (cluster == nullptr) return {};
+  client::RemoteAdmin admin(*cluster);
+  ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster->DefaultDeadline()));
+  return placement::RequireClusterVersion(map, placement::kClusterVersion2, "a catalog volume");
+}
+
 Result<int> Create(Store& store, const VolumeArguments& args) {
   const SystemClock clock;
+  if (args.options.catalog) RETURN_IF_ERROR(CheckAllowsCatalog(store));
   RETURN_IF_ERROR(store.Create(args.name, client::VolumeKeyspaceOptions()));
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.name));
   VolumeOptions options = args.options;
@@ -243,6 +256,8 @@ void DeclareCreateOptions(const Declared& create) {
        "Store files up to this size next to their directory entry [4K]");
   size("--max-bytes", options.bytes_max, "Limit on the total size of file content [none]");
   size("--max-inodes", options.inodes_max, "Limit on the number of files and directories [none]");
+  AddFlag(*create.app, "--catalog", options.catalog,
+          "Allow files without content (fs import --metadata-only); release 0.1.0 cannot open it");
 }
 
 }  // namespace

@@ -25,6 +25,8 @@ namespace metaring::server {
   X(Files, kFileReadlink, file_readlink)        \
   X(Files, kFileGetXattr, file_get_xattr)       \
   X(Files, kFileListXattr, file_list_xattr)     \
+  X(Files, kFileImport, file_import)            \
+  X(Files, kFileWatch, file_watch)              \
   X(Files, kFileMkdir, file_mkdir)              \
   X(Files, kFileCreate, file_create)            \
   X(Files, kFileSymlink, file_symlink)          \
