@@ -133,6 +133,107 @@ struct FileListXattrReply {
   1: optional list<binary> names
 }
 
+// --- search --------------------------------------------------------------------------------------
+
+// file_find and file_du walk a tree in pages, and need cluster version 2. Repeat the request with
+// the cursor of each reply until a reply has none. A page may be empty. The cursor holds the whole
+// state of the walk, so any node can continue it, and a walk that you abandon needs no cleanup.
+// An object that keeps its path during the walk is visited exactly once. Symbolic links are not
+// followed, except in `path` before a slash. Paths in replies begin with `path` as it was given.
+const i32 FILE_SEARCH_RESULTS_MAX = 4096
+
+struct FileXattrTest {
+  1: optional binary name
+  2: optional binary value         // absent: any value
+}
+// An object matches if it passes all tests. The texts are the arguments of GNU find. Each list has
+// at most 16 elements.
+struct FileFilter {
+  1: optional list<binary> names   // -name, as in a UTF-8 locale: "*.txt"
+  2: optional list<string> types   // -type: "f", "d,l"
+  3: optional list<string> sizes   // -size: "+10M"
+  4: optional list<string> mtimes  // -mtime: "-7"; counted from the time of the first request
+  5: optional i64 uid
+  6: optional list<FileXattrTest> xattrs
+}
+
+struct FileFindRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional binary cursor        // from the previous page; absent: the first page
+  4: optional i32 limit            // 1 to FILE_SEARCH_RESULTS_MAX; absent: the maximum
+  5: optional FileFilter filter    // absent: everything matches
+  6: optional bool attributes      // fill in FileMatch.stat
+}
+struct FileMatch {
+  1: optional binary path
+  2: optional FileStat stat
+}
+struct FileFindReply {
+  1: optional list<FileMatch> matches  // a directory comes before its contents
+  2: optional binary cursor        // absent: this is the last page
+}
+
+// Adds up FileStat.size for each directory. Files with several hard links are left out of the sums
+// and listed in `links`, because no cursor could remember them all. The total of the tree is the
+// `bytes` of the last directory plus the `size` of each distinct `ino` in `links`.
+struct FileDuRequest {
+  1: optional kv.Target target
+  2: optional binary path
+  3: optional binary cursor
+  4: optional i32 limit            // of directories and links together
+  5: optional i32 max_depth        // report directories down to this level; 0: only `path`
+}
+struct FileDirectoryUsage {
+  1: optional binary path
+  2: optional i64 ino
+  3: optional i64 parent           // absent for the request's path
+  4: optional i64 bytes            // of the directory and everything below it
+}
+struct FileLinkUsage {
+  1: optional i64 directory        // the nearest reported directory above this name
+  2: optional i64 ino
+  3: optional i64 size
+  4: optional i32 nlink
+}
+struct FileDuReply {
+  1: optional list<FileDirectoryUsage> directories  // each comes after those below it
+  2: optional list<FileLinkUsage> links  // never on a later page than their directory
+  3: optional binary cursor
+}
+
+// file_scan is one step of a walk. The node that serves file_find or file_du sends it to the leader
+// of the directories. Programs have no use for it. fusefs/search/scan.h explains the fields.
+struct FileScanRange {
+  1: optional i64 directory
+  2: optional i64 after_hash
+  3: optional binary after_name
+  4: optional binary own_name
+}
+struct FileScanRequest {
+  1: optional kv.Target target
+  2: optional list<FileScanRange> ranges
+  3: optional FileFilter filter
+  4: optional i64 now_nanos
+  5: optional i32 output
+  6: optional i32 items_max
+  7: optional i32 subdirectories_max
+}
+struct FileScanItem {
+  1: optional i32 kind
+  2: optional i64 hash
+  3: optional binary name
+  4: optional i64 ino
+  5: optional i64 bytes
+  6: optional FileStat stat
+}
+struct FileScanResult {
+  1: optional list<FileScanItem> items
+}
+struct FileScanReply {
+  1: optional list<FileScanResult> results
+}
+
 // --- updates -------------------------------------------------------------------------------------
 
 struct FileUpdateReply {
@@ -351,6 +452,9 @@ service Files extends kv.Kv {
   FileReadlinkReply file_readlink(1: FileReadlinkRequest request) throws (1: kv.KvError error)
   FileGetXattrReply file_get_xattr(1: FileGetXattrRequest request) throws (1: kv.KvError error)
   FileListXattrReply file_list_xattr(1: FileListXattrRequest request) throws (1: kv.KvError error)
+  FileFindReply file_find(1: FileFindRequest request) throws (1: kv.KvError error)
+  FileDuReply file_du(1: FileDuRequest request) throws (1: kv.KvError error)
+  FileScanReply file_scan(1: FileScanRequest request) throws (1: kv.KvError error)
 
   FileImportReply file_import(1: FileImportRequest request) throws (1: kv.KvError error)
   FileWatchReply file_watch(1: FileWatchRequest request) throws (1: kv.KvError error)

@@ -216,6 +216,9 @@ Status Front::StillWanted(const Exchange& exchange) {
 
 bool Front::RunElsewhere(Runs runs, std::unique_ptr<Job>& job) {
   if (runs == Runs::kOnReadThread) return parts_.reads.Push(job);
+  if (runs == Runs::kOnSearchThread) {
+    return (parts_.searches != nullptr ? *parts_.searches : parts_.reads).Push(job);
+  }
   if (runs == Runs::kOnAdminThread) return parts_.admins.Push(job);
   if (runs == Runs::kOnFileFiber && parts_.file_fibers != nullptr) {
     if (parts_.file_fibers->live() >= kFileRequestsMax) return false;

@@ -37,12 +37,13 @@
 namespace metaring::server {
 
 enum class Runs {
-  kHere,           // on the IO thread: it never waits
-  kOnReadThread,   // it may take long, and reads only
-  kOnFiber,        // it waits for the engine
-  kOnNodeFiber,    // the same for other nodes, for which clients may be waiting in turn
-  kOnFileFiber,    // it sends requests to the cluster, so it must not take their fibers
-  kOnAdminThread,  // it waits for whole nodes, or for disks
+  kHere,            // on the IO thread: it never waits
+  kOnReadThread,    // it may take long, and reads only
+  kOnFiber,         // it waits for the engine
+  kOnNodeFiber,     // the same for other nodes, for which clients may be waiting in turn
+  kOnFileFiber,     // it sends requests to the cluster, so it must not take their fibers
+  kOnSearchThread,  // it scans much, so it must not delay the read threads
+  kOnAdminThread,   // it waits for whole nodes, or for disks
 };
 
 // Limits that a reload may change.
@@ -94,6 +95,7 @@ class Front {
     const Readiness& readiness;
     fiber::Pool* file_fibers = nullptr;  // null: they share `fibers`
     Forwarder* forwarder = nullptr;      // null: nothing is forwarded, to or from here
+    ReadPool* searches = nullptr;        // null: they share `reads`
   };
   explicit Front(const Parts& parts);
 

@@ -27,6 +27,9 @@ namespace metaring::server {
   X(Files, kFileListXattr, file_list_xattr)     \
   X(Files, kFileImport, file_import)            \
   X(Files, kFileWatch, file_watch)              \
+  X(Files, kFileFind, file_find)                \
+  X(Files, kFileDu, file_du)                    \
+  X(Files, kFileScan, file_scan)                \
   X(Files, kFileMkdir, file_mkdir)              \
   X(Files, kFileCreate, file_create)            \
   X(Files, kFileSymlink, file_symlink)          \
