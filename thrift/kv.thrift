@@ -537,6 +537,7 @@ struct ClusterMapReply {
   31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
   40: optional list<DedicatedClass> dedicated_classes
   41: optional i32 class_id_next    // the next class id to assign; absent: 256
+  210: optional i64 recovery_epoch  // of the last forced recovery; absent: there was none
   110: optional EventualPlacement eventual  // absent: there is no EVENTUAL keyspace
 }
 

@@ -42,6 +42,9 @@ enum class Plant : uint8_t {
   kGrantOnLockedKey,      // a lease is granted on a key that a prepared transaction will write
   kSessionExpiresEarly,   // a leader ends a session that its client still relies on
   kOldLeadersGrantKept,   // a client accepts a grant that its reclaim has already left out
+  // Watches.
+  kSettleNotListed,   // the change list omits what a cross-slot transaction settles
+  kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there
   // Eventual keyspaces (tests/sim/eventual/plants_test.cc).
   kReplyBeforeSync,    // a replica acknowledges records that are not on its disk
   kQuorumTooSmall,     // half of the replicas count as a quorum

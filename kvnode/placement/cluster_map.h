@@ -147,6 +147,8 @@ struct ClusterMap {
   ClusterPolicy policy{};
   std::vector<NodeId> full_nodes{};  // nearly out of space, so they get no new replicas; in order
   EventualPlacement eventual{};
+  // The epoch at the last forced recovery, which invalidates watch cursors; 0: there was none.
+  int64_t recovery_epoch = 0;
 };
 
 // Nothing when `map` has no such node.

@@ -42,6 +42,7 @@ Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
   map.epoch += kFenceEpochSkip;
   map.keyspace_id_next = KeyspaceId(map.keyspace_id_next.value() + kFenceKeyspaceIdSkip);
   if (map.version >= kClusterVersion2) map.class_id_next += kFenceClassIdSkip;
+  if (map.version >= kClusterVersion2) map.recovery_epoch = map.epoch;
   return true;
 }
 

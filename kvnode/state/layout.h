@@ -13,6 +13,7 @@
 //   kinds 'f', 'l', 'm', 'o', 'p', 't': transactions over several slots (txn.h)
 //   kinds 'k', 's': checkpoints (checkpoint.h)
 //   kind 'n'     : lease sessions (lease_session.h)
+//   kinds 'w', 'y': the change list that watches read (change_list.h)
 //
 //   stored record = flags(u8) version(varint) checksum(u64 LE) payload
 //   flags         = codec(bits 0-3) chunked(bit 4)
@@ -61,6 +62,8 @@ enum class KeyKind : char {
   kKept = 'k',
   kCheckpoint = 's',
   kLeaseSession = 'n',
+  kChangeList = 'w',
+  kListedCommit = 'y',
 };
 
 inline constexpr size_t kScopePrefixBytes = 7;

@@ -73,7 +73,7 @@ class Installed(ClusterTest):
         idl = self.prefix / 'share/metaring/thrift'
         self.assertEqual(sorted(path.name for path in idl.iterdir()),
                          ['files.thrift', 'kv.thrift', 'lease.thrift', 'node.thrift',
-                          'records.thrift'])
+                          'records.thrift', 'watch.thrift'])
         for file in idl.iterdir():
             run('thrift', '--gen', 'py', '-out', self.directory, file)
 

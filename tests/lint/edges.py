@@ -26,6 +26,8 @@ ALLOWED = {
     'kvnode/raft': [],
     # lease -> state: the sessions of a slot are records of the state machine.
     'kvnode/lease': ['kvnode/state'],
+    # watch -> state: the change lists are records of the state machine.
+    'kvnode/watch': ['kvnode/state'],
     'kvnode/quorum': [],
     'kvnode/strong': ['kvnode/raft', 'kvnode/log', 'kvnode/state', 'kvnode/store',
                       'kvnode/placement', 'kvnode/rpc', 'thrift'],
@@ -77,6 +79,8 @@ for _user in ('kvnode/client', 'kvnode/cluster', 'kvnode/server'):
     ALLOWED[_user].append('kvnode/lease')
 for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fusefs/mount'):
     ALLOWED[_user] += ['kvnode/client/lease_kv.h', 'kvnode/lease/lease.h']
+for _user in ('kvnode/client', 'kvnode/server', 'kvnode/ctl', 'fusefs/path', 'fusefs/service'):
+    ALLOWED[_user].append('kvnode/watch')
 EVERYBODY = ['kvnode/base']
 # Composition roots, and what they may include besides.
 ROOTS = {'kvnode/server/node_files.cc': ['fusefs/service']}

@@ -260,6 +260,7 @@ wire::ClusterMapReply ToWire(const ClusterMap& map) {
   if (map.policy != placement::ClusterPolicy()) to.__set_policy(ToWire(map.policy));
   if (!map.full_nodes.empty()) to.__set_full_nodes(IdsToWire(map.full_nodes));
   if (!map.eventual.current.replicas.empty()) to.__set_eventual(EventualToWire(map));
+  if (map.recovery_epoch != 0) to.__set_recovery_epoch(map.recovery_epoch);
   if (map.version != placement::kClusterVersion1) {
     to.__set_cluster_version(static_cast<int32_t>(map.version));
   }
@@ -271,6 +272,8 @@ Result<ClusterMap> FromWire(wire::ClusterMapReply&& from) {
   to.cluster_id = std::move(from.cluster_id);
   if (from.epoch < 0) return Wrong("epoch", "must not be negative");
   to.epoch = from.epoch;
+  if (from.recovery_epoch < 0) return Wrong("recovery_epoch", "must not be negative");
+  to.recovery_epoch = from.recovery_epoch;
   RETURN_IF_ERROR(SetUnsigned("ring_size", from.__isset.ring_size, from.ring_size, to.ring_size));
   for (wire::NodeInfo& info : from.nodes) {
     ASSIGN_OR_RETURN(ClusterNode node, FromWire(std::move(info)));

@@ -88,6 +88,9 @@ struct Config {
   int64_t anti_entropy_interval_ms = 10'000;
   int64_t tombstone_age_ms = 120'000;
 
+  int64_t watch_bytes_max = 16 << 20;
+  int64_t watch_age_ms = 3'600'000;
+
   std::string log_level = "info";
   std::string log_format = "text";
   std::string log_file;
