@@ -22,6 +22,7 @@ struct LeaseReport {
   5: optional i64 raft_term                 // RECLAIM
   6: optional list<kv.LeaseTerms> reclaimed // RECLAIM
   7: optional list<i64> released            // ids of leases
+  260: optional list<i64> provisional       // ids of leases that the leader is to log
 }
 
 enum LeaseOutcome {
@@ -39,6 +40,7 @@ struct LeaseAnswer {
   4: optional i32 valid_ms        // RENEWED: counted from when the request was sent
   5: optional list<i64> recalled  // RENEWED: all leases whose release is awaited
   6: optional string ask          // ELSEWHERE: HOST:PORT of the leader, if known
+  260: optional list<i64> confirmed  // RENEWED: those of the report's `provisional` that are logged
 }
 
 // One request renews the session in all slots that the node leads.

@@ -42,6 +42,13 @@ enum class Plant : uint8_t {
   kGrantOnLockedKey,      // a lease is granted on a key that a prepared transaction will write
   kSessionExpiresEarly,   // a leader ends a session that its client still relies on
   kOldLeadersGrantKept,   // a client accepts a grant that its reclaim has already left out
+  kGrantNotLogged,        // a lease counts as logged although no mark covers it
+  kGraceNotAwaited,       // a new leader writes while provisional leases may be valid
+  kProvisionalReclaimed,  // a client reclaims a lease that no leader has logged
+  kHeldMarkDropped,       // a directory's mark is dropped while it alone covers a lease
+  kCountdownNotReset,     // a session is renewed beyond what the log says it has left
+  kCountdownNotLogged,    // each new leader waits for a whole term again
+  kWholeSlotAwaited,      // a new leader makes all requests wait for a dead session
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there

@@ -11,6 +11,7 @@
 #ifndef METARING_KVNODE_LEASE_LEASE_H_
 #define METARING_KVNODE_LEASE_LEASE_H_
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -57,10 +58,14 @@ class Lease {
   Mode mode() const { return want_.mode; }
   State state() const { return state_.load(); }
 
+  // A read lease that came with a read is valid for less than a second, until the holder learns
+  // that the leader has logged it. It is recalled if the leader changes before that.
+  bool is_provisional() const { return provisional_until_ns_ != kConfirmed; }
+
   // On Clock::MonotonicNanos; 0 unless it is held. Heartbeats move it forward. A held lease whose
   // deadline has passed becomes valid again if the leader confirms that it was never broken.
   int64_t valid_until_ns() const {
-    const int64_t until_ns = deadline_->load();
+    const int64_t until_ns = std::min(deadline_->load(), provisional_until_ns_.load());
     if (!used_.load(std::memory_order_relaxed)) used_.store(true, std::memory_order_relaxed);
     return state() == State::kHeld ? until_ns : 0;
   }
@@ -69,10 +74,13 @@ class Lease {
  private:
   friend class Holder;
 
+  static constexpr int64_t kConfirmed = INT64_MAX;
+
   const uint64_t id_;
   const SlotId slot_;
   const Want want_;
   const Deadline deadline_;
+  std::atomic<int64_t> provisional_until_ns_{kConfirmed};
   std::atomic<State> state_{State::kPending};
   mutable std::atomic<bool> used_{true};  // since the holder last looked for idle leases
 };

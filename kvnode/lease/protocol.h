@@ -27,6 +27,12 @@ constexpr int64_t TermMsWithinLimits(int64_t term_ms, bool may_write) {
   return std::clamp(term_ms, kTermMsMin, may_write ? kTermMsMax : kReaderTermMsMax);
 }
 
+// How long a lease may be used before it is logged. A new leader holds back all writes of a slot
+// for this long if one of its sessions does not report.
+constexpr int64_t ProvisionalMs(int64_t term_ms) {
+  return std::clamp<int64_t>(term_ms / 2, kTermMsMin / 2, 1'000);
+}
+
 // Who sends a request.
 struct Caller {
   uint64_t session = 0;  // 0: a client without a session
@@ -66,6 +72,7 @@ struct Report {
   uint64_t raft_term = 0;
   std::vector<Terms> reclaimed = {};
   std::vector<uint64_t> released = {};
+  std::vector<uint64_t> provisional = {};
 };
 
 struct Answer {
@@ -76,6 +83,7 @@ struct Answer {
   int64_t valid_ms = 0;
   std::vector<uint64_t> recalled = {};
   std::string ask = {};
+  std::vector<uint64_t> confirmed = {};
 };
 
 // The sender of reports.

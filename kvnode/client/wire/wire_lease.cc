@@ -105,6 +105,8 @@ wire::LeaseReport ToWire(const lease::Report& report) {
   }
   to.released.assign(report.released.begin(), report.released.end());
   to.__isset.released = !to.released.empty();
+  to.provisional.assign(report.provisional.begin(), report.provisional.end());
+  to.__isset.provisional = !to.provisional.empty();
   return to;
 }
 
@@ -120,6 +122,7 @@ Result<lease::Report> FromWire(const wire::LeaseReport& from, uint32_t ring_size
   ASSIGN_OR_RETURN(report.reclaimed,
                    TermsFromWire("reclaimed", from.reclaimed, lease::kLeasesPerSessionMax));
   report.released.assign(from.released.begin(), from.released.end());
+  report.provisional.assign(from.provisional.begin(), from.provisional.end());
   return report;
 }
 
@@ -131,6 +134,8 @@ wire::LeaseAnswer ToWire(const lease::Answer& answer) {
   to.__set_valid_ms(static_cast<int32_t>(answer.valid_ms));
   to.recalled.assign(answer.recalled.begin(), answer.recalled.end());
   to.__isset.recalled = !to.recalled.empty();
+  to.confirmed.assign(answer.confirmed.begin(), answer.confirmed.end());
+  to.__isset.confirmed = !to.confirmed.empty();
   if (!answer.ask.empty()) to.__set_ask(answer.ask);
   return to;
 }
@@ -144,6 +149,7 @@ Result<lease::Answer> FromWire(const wire::LeaseAnswer& from) {
   answer.raft_term = AsU64(from.raft_term);
   answer.recalled.assign(from.recalled.begin(), from.recalled.end());
   answer.ask = from.ask;
+  answer.confirmed.assign(from.confirmed.begin(), from.confirmed.end());
   return answer;
 }
 
