@@ -52,6 +52,14 @@ enum class Plant : uint8_t {
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there
+  // Write-back mounts.
+  kBarrierNotAwaited,      // a barrier returns before its batches are committed
+  kLossNotReported,        // the barrier after a loss succeeds
+  kBatchUnfenced,          // a batch is committed although its leases have ended
+  kWriteThroughOvertakes,  // a change is written through ahead of those that are buffered
+  kInheritedKept,          // new directories stay buffered after their parent's lease is released
+  kReleasedUnflushed,      // a recalled lease is released before its batches are committed
+  kLostFileRenamed,        // a file whose content was lost can replace another
   // Eventual keyspaces (tests/sim/eventual/plants_test.cc).
   kReplyBeforeSync,    // a replica acknowledges records that are not on its disk
   kQuorumTooSmall,     // half of the replicas count as a quorum
