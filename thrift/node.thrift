@@ -147,6 +147,7 @@ struct GroupMessage {
   7: optional SnapshotHead install_snapshot
   8: optional bool timeout_now    // true
   9: optional bool leadership_ended  // true
+  270: optional binary history    // kvnode/strong/group/history.h; from cluster version 2 on
 }
 
 // A round of reads: groups whose leader asks whether it is followed; or those where it is.
@@ -194,7 +195,6 @@ struct RollbackNotice {
   2: optional i64 era_heard
 }
 enum ReportKind {
-  FINGERPRINT = 1,
   DIVERGED = 2,
   DIGEST = 3,
   DAMAGED = 4,

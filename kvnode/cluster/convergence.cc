@@ -200,7 +200,8 @@ class Planner {
     work_.settled = false;
     const bool never_joined = status.members.empty() && status.last_index == raft::LogIndex() &&
                               status.leader == NodeId();
-    if ((status.left && !status.diverged) || never_joined || IsPlanted(Plant::kMemberErased)) {
+    const bool is_superseded = status.left && !status.sole_history && !status.diverged;
+    if (is_superseded || never_joined || IsPlanted(Plant::kMemberErased)) {
       if (work_.destroy.size() < kDestroysMax) work_.destroy.push_back(status.group);
     } else if (input_.asks_if_left) {
       work_.ask_if_left.push_back({status.group, target});

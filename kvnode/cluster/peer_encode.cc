@@ -154,6 +154,7 @@ void Write(Fields& to, const strong::GroupMessage& group) {
   to.I32(1, group.message.group.value());
   to.I64(2, group.message.term.value());
   std::visit(BodyWriter{to, group.entries}, group.message.body);
+  to.Binary(270, group.history);
 }
 
 void Write(Fields& to, const strong::Confirmation& confirmation) {

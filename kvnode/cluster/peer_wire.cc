@@ -131,6 +131,8 @@ strong::GroupMessage GroupMessageFrom(Checks& checks, wire::GroupMessage&& from,
   if (has.install_snapshot) message.body = SnapshotFrom(checks, from.install_snapshot);
   if (from.timeout_now) message.body = raft::TimeoutNow{};
   if (from.leadership_ended) message.body = raft::LeadershipEnded{};
+  checks.AtMost("history", from.history.size(), strong::kLineageBytesMax);
+  group.history = std::move(from.history);
   return group;
 }
 
@@ -186,11 +188,11 @@ strong::LogMark MarkFrom(Checks& checks, const wire::LogMark& from) {
 }
 
 strong::ReplicaReport ReportFrom(Checks& checks, const wire::CheckReport& from) {
-  return {GroupFrom(from.group),
-          checks.Enum("kind", from.kind, strong::ReportKind::kFingerprint,
-                      strong::ReportKind::kSkipped),
-          IndexFrom(checks, "log_index", from.log_index), static_cast<uint64_t>(from.checksum),
-          static_cast<uint64_t>(from.scope)};
+  return {
+      GroupFrom(from.group),
+      checks.Enum("kind", from.kind, strong::ReportKind::kDiverged, strong::ReportKind::kSkipped),
+      IndexFrom(checks, "log_index", from.log_index), static_cast<uint64_t>(from.checksum),
+      static_cast<uint64_t>(from.scope)};
 }
 
 // `convert(Checks&, Item&&)` of each, as long as nothing is wrong.

@@ -2,6 +2,7 @@
 #include "kvnode/strong/engine.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "kvnode/strong/engine_parts.h"
@@ -108,7 +109,6 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
   if (!reachable) parts_->replication.Drop(peer);
   if (!reachable) parts_->sender.Drop(peer);
   if (!reachable) shared.peer_pace.Forget(peer);
-  if (reachable) parts_->divergence.SendAgain(peer);
   parts_->waits.SetReachable(peer, reachable);
   for (auto& [id, group] : shared.groups) {
     if (!group.Leads()) continue;
@@ -188,7 +188,7 @@ Verification Engine::verification() const {
   return parts_->scrubber.verification();
 }
 
-Status Engine::KeepCopy(GroupId id) {
+Status Engine::KeepCopy(GroupId id, const std::vector<NodeId>& target) {
   Group* const group = parts_->shared.Find(id);
   if (parts_->shared.failed) return Ended();
   if (group == nullptr || !(group->diverged || group->incomplete) || group->erasing) {
@@ -196,6 +196,7 @@ Status Engine::KeepCopy(GroupId id) {
   }
   parts_->divergence.Forget(id);
   strong::KeepCopy(parts_->shared, *group);
+  if (!target.empty()) RETURN_IF_ERROR(ForceIfUnelectable(parts_->shared, *group, target));
   parts_->lifecycle.Campaign(*group);
   return {};
 }
@@ -312,7 +313,19 @@ void Engine::SetMoveRate(uint64_t bytes_per_second) {
 void Engine::AskIfLeft(GroupId id, const std::vector<NodeId>& nodes) {
   Group* const group = parts_->shared.Find(id);
   if (group == nullptr || parts_->shared.failed) return;
-  for (const NodeId node : nodes) group->core.AskIfLeft(node);
+  std::set<NodeId> asked(nodes.begin(), nodes.end());
+  if (group->core.HasLeft()) {
+    for (const raft::Member& member : group->core.configuration().members()) {
+      asked.insert(member.node);
+    }
+  }
+  asked.erase(parts_->shared.host.self);
+  for (const NodeId node : asked) {
+    group->core.AskIfLeft(node);
+    // Its own configuration may not name them, and the operator chooses among all copies.
+    if (group->diverged)
+      parts_->shared.outbox.Add(node, ReplicaReport{id, ReportKind::kDiverged, {}});
+  }
   parts_->shared.Touch(*group);
 }
 
@@ -382,6 +395,7 @@ std::optional<GroupStatus> Engine::Look(GroupId id) const {
   status.diverged = group->diverged;
   status.incomplete = group->incomplete;
   status.unsound = group->distrusted || group->unreadable || group->diverged;
+  status.sole_history = group->superseded < group->commit && parts_->shared.ChecksAllowed();
   if (group->waiting) status.target = group->waiting->target;
   return status;
 }

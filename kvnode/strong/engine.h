@@ -90,8 +90,9 @@ class Engine {
   void Verify(const std::vector<GroupId>& groups);
   Verification verification() const;
   // The group goes on from this replica, which is diverged or incomplete. Other diverged replicas
-  // must have been discarded. kNotFound.
-  Status KeepCopy(GroupId id);
+  // must have been discarded. `target` is where the group belongs. If those nodes are no majority
+  // of this replica's voters, it starts as the only voter. kNotFound.
+  Status KeepCopy(GroupId id, const std::vector<NodeId>& target = {});
   // Replaces a diverged replica by an empty one that votes. Answered when that is durable.
   // kNotFound.
   void DiscardCopy(GroupId id, StatusCallback done);
@@ -119,7 +120,8 @@ class Engine {
   Status SetVoters(GroupId id, std::vector<NodeId> voters);
   // Limits what this node sends to fill new replicas (move_pacer.h). Zero, the default: no limit.
   void SetMoveRate(uint64_t bytes_per_second);
-  // Asks these nodes whether the replica here is still a member; the answer is GroupStatus::left.
+  // Asks these nodes whether the replica here is still a member; the answers are GroupStatus::left
+  // and GroupStatus::sole_history.
   void AskIfLeft(GroupId id, const std::vector<NodeId>& nodes);
   // One step, at once. Errors as raft::Core::ProposeConfiguration.
   Status ChangeConfiguration(GroupId id, const raft::Configuration& configuration);

@@ -84,7 +84,8 @@ void Engine::Parts::Perform(Group& group, raft::Output&& output) {
   if (output.new_term) ++shared.counters.terms;
   for (raft::Message& message : output.messages) {
     const NodeId to = message.to;
-    shared.outbox.Add(to, GroupMessage{std::move(message), {}});
+    Bytes history = HistoryToSend(shared, group, message);
+    shared.outbox.Add(to, GroupMessage{std::move(message), {}, std::move(history)});
   }
   for (raft::AppendOrder& order : output.appends) replication.Send(group, std::move(order));
   for (const NodeId peer : output.deferred) replication.Defer(group, peer);
@@ -194,20 +195,18 @@ void Engine::Parts::ArmWake(std::optional<int64_t> at_ns) {
 }
 
 bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
-  using Peer = RollbackWatch::Peer;
-  const Peer peer = message.mark ? rollback.Judge(from, *message.mark) : Peer::kKnown;
-  if (peer == Peer::kRestarted) divergence.SendFingerprints(from);
-  if (peer == Peer::kRolledBack) shared.scrub_soon = true;
+  const bool is_current = !message.mark || rollback.Judge(from, *message.mark);
+  if (!is_current) shared.scrub_soon = true;
   // A replica that is being created would be left out. The notice comes again.
   if (message.rollback && !lifecycle.Creates()) rollback.Receive(from, *message.rollback);
   for (const ReplicaReport& report : message.reports) {
-    if (report.kind == ReportKind::kFingerprint || report.kind == ReportKind::kDiverged) {
+    if (report.kind == ReportKind::kDiverged) {
       divergence.Receive(from, report);
     } else {
       scrubber.Receive(from, report);
     }
   }
-  return peer != Peer::kRolledBack;
+  return is_current;
 }
 
 void Engine::Parts::Forget(Group& group) {

@@ -39,4 +39,15 @@ Status Force(Shared& shared, Group& group, const ForceOrder& order) {
   return {};
 }
 
+Status ForceIfUnelectable(Shared& shared, Group& group, const std::vector<NodeId>& target) {
+  const raft::LogView& log = group.core.log();
+  const raft::Configuration& configuration = group.core.configuration();
+  ForceOrder order{log.last_index(), log.last_term(), group.core.term(), target};
+  std::erase(order.learners, shared.host.self);
+  size_t votes = 1;
+  for (const NodeId node : order.learners) votes += configuration.IsVoter(node) ? 1 : 0;
+  if (configuration.IsVoter(shared.host.self) && votes >= configuration.majority()) return {};
+  return Force(shared, group, order);
+}
+
 }  // namespace metaring::strong

@@ -28,6 +28,10 @@ struct ForceOrder {
 // raft::Core::ForceConfiguration. An error changes nothing.
 Status Force(Shared& shared, Group& group, const ForceOrder& order);
 
+// Forces the replica, with `target` as learners, unless it is a voter and has a majority of its
+// voters in `target`. Errors as Force.
+Status ForceIfUnelectable(Shared& shared, Group& group, const std::vector<NodeId>& target);
+
 }  // namespace metaring::strong
 
 #endif  // METARING_KVNODE_STRONG_FORCE_H_

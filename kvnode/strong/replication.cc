@@ -66,6 +66,7 @@ void Replication::Receive(NodeId from, GroupMessage&& message) {
   }
   // What would be written comes again; what waits for the disk already must not grow without end.
   if (!message.entries.empty() && shared_.stage.Full()) return;
+  if (!AgreesWith(shared_, *group, message)) return;
   const raft::Stepped stepped = group->core.Step(message.message);
   ++shared_.counters.dropped[static_cast<size_t>(stepped.dropped)];
   if (stepped.dropped == raft::Dropped::kContradiction ||
@@ -164,8 +165,9 @@ uint64_t Replication::Fill(Group& group, const raft::AppendOrder& order,
   const auto& append = std::get<raft::AppendRequest>(order.message.body);
   const LogIndex base = append.entries.base();
   const LogIndex last = std::min(append.entries.last_index(), group.core.log().last_index());
-  const uint64_t bytes_max = std::min<uint64_t>(
-      {order.bytes_max, shared_.outbox.Room(order.message.to), kPeerMessageBytesMax});
+  const uint64_t bytes_max =
+      std::min<uint64_t>({order.bytes_max, shared_.outbox.Room(order.message.to),
+                          kPeerMessageBytesMax - kLineageBytesMax});
   uint64_t bytes = 0;
   for (LogIndex i = raft::Next(base); i <= last; i = raft::Next(i)) {
     if (filled.size() >= kPeerMessageItemsMax) break;
@@ -208,7 +210,8 @@ void Replication::Send(Group& group, raft::AppendOrder&& order) {
   raft::Message message = std::move(order.message);
   auto& append = std::get<raft::AppendRequest>(message.body);
   append.entries = append.entries.Slice(base, last);
-  shared_.outbox.Add(to, GroupMessage{std::move(message), std::move(filled)});
+  Bytes history = HistoryToSend(shared_, group, message);
+  shared_.outbox.Add(to, GroupMessage{std::move(message), std::move(filled), std::move(history)});
   shared_.peer_pace.Asked(to, {group.id(), last.value()}, shared_.Now());
   group.core.Sent(to, base, last, bytes);
   if (group.core.HasOutput()) shared_.Touch(group);

@@ -8,7 +8,7 @@ import subprocess
 
 from cluster_harness import Cluster
 from harness import COMMAND_SECONDS, ClusterTest, run, wait_until
-from node_harness import KVCTL
+from node_harness import KVCTL, Kvnode
 from test_damage import find_all
 
 PAGE_BYTES = 4096
@@ -73,6 +73,14 @@ class RepairTest(ClusterTest):
         self.client.keyspace_create('ks', **(keyspace or {}))
         self.keyspace = self.client.keyspace('ks')
         self.await_healthy()
+
+    def add_node(self):
+        number = len(self.nodes) + 1
+        node = Kvnode(self.directory / f'node-{number}', f'node-{number}', pki=self.nodes[0].pki)
+        self.addCleanup(node.kill)
+        self.nodes.append(node)
+        self.cluster.configure(number - 1, **node.own_ports())
+        self.kvctl('cluster', 'add', node.start().node_address)
 
     def put_all(self, tag='value', count=KEYS):
         for number in range(count):

@@ -77,7 +77,7 @@ class OldCopy(RepairTest):
 
 
 class Diverged(RepairTest):
-    def diverge(self, truncate=False, **keyspace):
+    def diverge(self, truncate=False, meanwhile=lambda: None, **keyspace):
         """Node 1 has the writes "first"; nodes 2 and 3 went on without them and have "second"."""
         self.start_cluster(keyspace=keyspace)
         current, restored, lagging = self.nodes
@@ -89,14 +89,13 @@ class Diverged(RepairTest):
         current.start()
         restored.start()
         self.put_all('first', count=FEW)
-        self.pad(FEW)
         current.stop()
         restored.kill()
         restore_directory(restored)
         restored.start()
         lagging.start()
         self.put_all('second', count=FEW)
-        self.pad(2 * FEW)
+        self.put_all('second', count=FEW)  # the longer history
         if truncate:  # the others no longer have the entries to compare
             for _ in range(8):
                 self.keyspace.put('large', bytes(range(256)) * 1024)
@@ -104,15 +103,10 @@ class Diverged(RepairTest):
                 with node.connect() as client:
                     client.call('store_compact', {1: True})
                     wait_until(lambda: not client.call('store_compact', {}).get(1), 'it is done')
+        meanwhile()
         current.start()
         wait_until(lambda: 'diverged' in self.findings(), 'doctor reports the divergence')
         self.kvctl('status', status=1)
-
-    def pad(self, count):
-        """If both sides used the same terms, the shorter history can take a few entries from the
-        end of the longer one before it stops. These are then writes to another key."""
-        for number in range(count):
-            self.keyspace.put('padding', str(number))
 
     def assert_stopped(self):
         with self.cluster.client(timeout=2) as client:
@@ -158,6 +152,22 @@ class Diverged(RepairTest):
             return value_of(0, 'second').hex() in self.saved(self.nodes[1])
         wait_until(is_resolved, 'the copy of node 1 is kept')
         self.assert_all('first', count=FEW)
+
+    def test_a_copy_is_kept_although_its_slot_has_moved(self):
+        def move_away():
+            self.add_node()
+            self.kvctl('cluster', 'set-node', 1, '--weight', 0, '--yes')
+            wait_until(lambda: self.report('cluster', 'verify', status=None)['equal'] >= 4,
+                       'nodes 2, 3 and 4 hold every slot')
+
+        def stopped():
+            return [group for group in self.report('cluster', 'resolve')['groups']
+                    if 'ks' in group['keyspaces'] and len(group['copies']) == 4]
+        self.diverge(meanwhile=move_away, placement=metaring.Placement.WHOLE)
+        wait_until(stopped, 'the old copy and the three members have stopped')
+        self.kvctl('cluster', 'resolve', '--group', stopped()[0]['group'], '--keep', 1, '--yes')
+        self.assert_all('first', count=FEW)
+        self.assertIn(value_of(0, 'second').hex(), self.saved(self.nodes[3]))
 
     def test_the_operator_keeps_the_majority(self):
         self.diverge()

@@ -20,6 +20,9 @@ void RunInput(ByteView input) {
   const strong::History history = strong::DecodeHistory(GroupId(7), sealed.append(input));
   CHECK(strong::DecodeHistory(GroupId(7), strong::EncodeHistory(GroupId(7), history)) == history);
   CHECK(!strong::FindFork(history, {}, history, {}));
+  if (const auto lineage = strong::DecodeLineage(GroupId(7), input)) {
+    (void)strong::FindFork(history, {}, lineage->history, lineage->last);
+  }
   const size_t key_bytes = input.size() < 4 ? 0 : input.size() - 4;
   Ended(strong::DecodeSplitMarker(input.substr(0, key_bytes), input.substr(key_bytes)));
 }

@@ -14,11 +14,13 @@
 #include <vector>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/cluster/convergence.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/api/eventual_service.h"
 #include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/damaged_store.h"
-#include "kvnode/strong/integrity/stored_copies.h"
+#include "kvnode/server/member/saved_replica.h"
+#include "kvnode/strong/group/group_record.h"
 
 namespace metaring::server {
 namespace {
@@ -118,29 +120,6 @@ Result<std::vector<wire::HeldCopy>> ListCopies(Member& member) {
   return copies;
 }
 
-// Returns the file's path; empty if the replica has no records.
-Result<std::string> ExportCopy(Member& member, const Config& config, GroupId group) {
-  const std::string aside = SetAsidePath(config.data_directory);
-  ASSIGN_OR_RETURN(const auto disk, OpenPosixDisk(aside));
-  const std::string name =
-      NewSetAsideName(aside, fmt::format("group-{:#x}-", group.value()), ".tsv");
-  const std::string unfinished = name + ".new";
-  ASSIGN_OR_RETURN(const auto view, member.store().NewView());
-  ASSIGN_OR_RETURN(const auto file, disk->Create(unfinished));
-  const Result<uint64_t> records = strong::ExportReplica(*view, group, *file);
-  if (!records || *records == 0) {
-    (void)disk->Remove(unfinished);
-    RETURN_IF_ERROR(records);
-    return std::string();
-  }
-  RETURN_IF_ERROR(disk->Rename(unfinished, name));
-  RETURN_IF_ERROR(disk->SyncDirectory());
-  RETURN_IF_ERROR(member.replica_store().disk().SyncDirectory());
-  LogInfo("repair", "saved {} records of group {:#x} in {}/{}", *records, group.value(), aside,
-          name);
-  return fmt::format("{}/{}", aside, name);
-}
-
 // Allowed at every cluster version: the replica in question may be that of the cluster map.
 Result<wire::ReplicaResolveReply> ResolveReplica(Member& member, const Config& config,
                                                  const wire::ReplicaResolveRequest& request) {
@@ -161,11 +140,12 @@ Result<wire::ReplicaResolveReply> ResolveReplica(Member& member, const Config& c
   }
   if (request.keep) {
     RETURN_IF_ERROR(AwaitEngine(member, [&](strong::Engine& engine, const Finished& finished) {
-      finished(engine.KeepCopy(group));
+      finished(engine.KeepCopy(group, cluster::TargetOf(*member.map().Get(), group)));
     }));
     return reply;
   }
-  ASSIGN_OR_RETURN(const std::string file, ExportCopy(member, config, group));
+  ASSIGN_OR_RETURN(const std::string file,
+                   SaveReplica(member.store(), config.data_directory, group));
   reply.__set_file(file);
   if (!request.discard) return reply;
   RETURN_IF_ERROR(AwaitEngine(member, [&](strong::Engine& engine, const Finished& finished) {

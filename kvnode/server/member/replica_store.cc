@@ -11,6 +11,7 @@
 #include "kvnode/cluster/map_file.h"
 #include "kvnode/server/member/damaged_store.h"
 #include "kvnode/server/member/integrity_options.h"
+#include "kvnode/server/member/saved_replica.h"
 
 namespace metaring::server {
 namespace {
@@ -120,6 +121,10 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
   // Less than a rank, so that those who try again stay in that order.
   options.raft.jitter_ticks = 1;
   options.integrity = IntegrityOptionsOf(config_, map);
+  options.integrity.save_copy = [this](GroupId group) -> Status {
+    RETURN_IF_ERROR(SaveReplica(*store_, config_.data_directory, group));
+    return {};
+  };
   return loop_->Start(options);
 }
 

@@ -105,10 +105,12 @@ struct Group {
   raft::LogIndex commit;   // durable here and committed: may be applied
   raft::LogIndex applied;  // <= commit
   raft::Term applied_term;
-  FlushedIndex flushed;    // flushed.index <= applied
-  log::Lsn hard_state_at;  // at or before the last record of term and vote
-  log::Lsn void_before;    // GroupRecord::void_before
-  raft::RepairId damage;   // the last
+  raft::LogIndex superseded;  // after leaving: a member has the same history up to here
+  raft::LogIndex saved;       // `applied` at the last IntegrityOptions::save_copy
+  FlushedIndex flushed;       // flushed.index <= applied
+  log::Lsn hard_state_at;     // at or before the last record of term and vote
+  log::Lsn void_before;       // GroupRecord::void_before
+  raft::RepairId damage;      // the last
   std::unique_ptr<Waiting> waiting;
   std::unique_ptr<ApplyCache> cache;
   raft::WriteAck write_ack;

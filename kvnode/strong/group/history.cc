@@ -73,6 +73,21 @@ Result<History> ReadHistory(const store::View& view, GroupId group) {
   return raw ? DecodeHistory(group, *raw) : History();
 }
 
+Bytes EncodeLineage(EntryId last, ByteView stored) {
+  Bytes raw;
+  AppendVarint(raw, last.index.value());
+  AppendVarint(raw, last.term.value());
+  raw.append(stored);
+  return raw;
+}
+
+std::optional<Lineage> DecodeLineage(GroupId group, ByteView raw) {
+  Reader reader(raw);
+  const EntryId last{raft::LogIndex(reader.Varint()), raft::Term(reader.Varint())};
+  if (!reader.ok()) return std::nullopt;
+  return Lineage{DecodeHistory(group, reader.rest()), last};
+}
+
 Status ExtendHistory(store::Txn& txn, GroupId group, const AppliedEntry& entry, bool may_start) {
   ASSIGN_OR_RETURN(const History before, ReadHistory(txn, group));
   if (before.empty() && !may_start) return {};

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // History: the recent terms of a group's applied entries. It outlives the log and travels with
-// snapshots, so a replica can tell whether a snapshot continues its own state or would overwrite
-// entries that the sender never had (integrity/divergence.h).
+// snapshots and some messages, so a replica can tell whether the sender continues its own state or
+// lacks entries that are committed here (integrity/divergence.h).
 //
 // A node that was rolled back may help to elect a second leader for a term. Each term therefore
 // also has a fingerprint, the hash of its first command. Replicas start a history at cluster
@@ -11,6 +11,7 @@
 //   key     = 0xff 0xff 'h' group(u32 BE)
 //   history = checksum(u64 LE) format(u8 = 1) run*     checksum = xxh3(the rest, seed = group)
 //   run     = first index(varint) term(varint) fingerprint(varint), in ascending order
+//   lineage = last index(varint) last term(varint) [history]
 #ifndef METARING_KVNODE_STRONG_GROUP_HISTORY_H_
 #define METARING_KVNODE_STRONG_GROUP_HISTORY_H_
 
@@ -45,11 +46,20 @@ struct EntryId {
   raft::Term term;
 };
 
+// A replica's history and the last entry that it has applied.
+struct Lineage {
+  History history;
+  EntryId last;
+};
+
 Bytes HistoryKey(GroupId group);
 Bytes EncodeHistory(GroupId group, const History& history);
 // Empty if the bytes are damaged. A history only adds evidence, so the replica starts a new one.
 History DecodeHistory(GroupId group, ByteView raw);
 Result<History> ReadHistory(const store::View& view, GroupId group);
+// `stored` is the value of HistoryKey, or empty.
+Bytes EncodeLineage(EntryId last, ByteView stored);
+std::optional<Lineage> DecodeLineage(GroupId group, ByteView raw);
 
 struct AppliedEntry {
   EntryId id;

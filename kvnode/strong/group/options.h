@@ -21,6 +21,9 @@ struct IntegrityOptions {
   std::function<bool()> peers_take_part;
   // The keyspaces, ascending, that must be equal in all replicas of the group. Null: all.
   std::function<std::vector<KeyspaceId>(GroupId)> keyspaces_of;
+  // Durably saves the replica's records outside the store, before a history that is too far ahead
+  // to be compared replaces them. It blocks the loop. Null: they are not saved.
+  std::function<Status(GroupId)> save_copy;
   int64_t scrub_interval_ns = 0;               // zero: no background scrub
   uint64_t scrub_bytes_per_second = 16 << 20;  // above zero
   int64_t disk_probe_ns = 0;  // an idle log is written this often, to notice a hang; zero: never
@@ -95,6 +98,7 @@ struct GroupStatus {
   bool diverged = false;                 // GroupRecord::diverged
   bool incomplete = false;               // GroupRecord::incomplete
   bool unsound = false;                  // its state is known to be damaged or diverged
+  bool sole_history = false;  // no member has yet shown that it has all that is committed here
 };
 
 // Names the split of a keyspace off a shared group (strong/group/split.h).

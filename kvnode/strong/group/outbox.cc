@@ -25,8 +25,7 @@ Outbox::Open& Outbox::Fit(NodeId peer, uint64_t bytes) {
 }
 
 void Outbox::Add(NodeId peer, GroupMessage message) {
-  uint64_t bytes = 0;
-  for (const Entry& entry : message.entries) bytes += entry.payload->size();
+  const uint64_t bytes = message.PayloadBytes();
   Fit(peer, bytes).message.groups.push_back(std::move(message));
 }
 

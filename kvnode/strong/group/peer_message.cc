@@ -8,6 +8,7 @@ namespace metaring::strong {
 namespace {
 
 bool IsSane(const GroupMessage& group) {
+  if (group.history.size() > kLineageBytesMax) return false;
   const auto* append = std::get_if<raft::AppendRequest>(&group.message.body);
   if (append == nullptr) return group.entries.empty();
   const uint64_t named = append->entries.last_index().value() - append->entries.base().value();
@@ -32,7 +33,7 @@ bool IsSane(const SnapshotReply& reply) {
 }
 
 bool IsSane(const ReplicaReport& report) {
-  return report.kind >= ReportKind::kFingerprint && report.kind <= ReportKind::kSkipped;
+  return report.kind >= ReportKind::kDiverged && report.kind <= ReportKind::kSkipped;
 }
 
 template <typename Item>
@@ -43,6 +44,12 @@ bool AreSane(const std::vector<Item>& items) {
 
 }  // namespace
 
+uint64_t GroupMessage::PayloadBytes() const {
+  uint64_t bytes = history.size();
+  for (const Entry& entry : entries) bytes += entry.payload ? entry.payload->size() : 0;
+  return bytes;
+}
+
 bool PeerMessage::Empty() const {
   return !heartbeat && !heartbeat_reply && groups.empty() && questions.empty() &&
          confirmations.empty() && chunks.empty() && snapshot_replies.empty() && !rollback &&
@@ -51,9 +58,7 @@ bool PeerMessage::Empty() const {
 
 uint64_t PeerMessage::PayloadBytes() const {
   uint64_t bytes = 0;
-  for (const GroupMessage& group : groups) {
-    for (const Entry& entry : group.entries) bytes += entry.payload ? entry.payload->size() : 0;
-  }
+  for (const GroupMessage& group : groups) bytes += group.PayloadBytes();
   for (const SnapshotChunk& chunk : chunks) bytes += chunk.data ? chunk.data->size() : 0;
   return bytes;
 }

@@ -27,6 +27,7 @@ inline constexpr size_t kPeerMessageBytesMax = 8 << 20;
 inline constexpr size_t kEntryBytesMax = (2 << 20) + (64 << 10);
 inline constexpr size_t kPeerMessageItemsMax = 65'536;  // of each list
 inline constexpr size_t kSnapshotChunkBytesMax = 512 << 10;
+inline constexpr size_t kLineageBytesMax = 8 << 10;
 
 enum class EntryKind : uint8_t {
   kNoOp = 1,           // a new leader's; empty
@@ -46,6 +47,10 @@ struct Entry {
 struct GroupMessage {
   raft::Message message;
   std::vector<Entry> entries;
+  // Of the sender's replica, where the receiver must compare first (integrity/divergence.h).
+  Bytes history{};  // EncodeLineage; counts as payload
+
+  uint64_t PayloadBytes() const;
 };
 
 // Asks for support of the sender's node (raft/support.h). `sequence` grows within one incarnation,
@@ -128,11 +133,10 @@ struct RollbackNotice {
 };
 
 enum class ReportKind : uint8_t {
-  kFingerprint = 1,  // `hash` is of the committed entry `index` (integrity/divergence.h)
-  kDiverged,         // the sender has stopped its replica
-  kDigest,           // `hash` is of the state at `index` (integrity/scrubber.h)
-  kDamaged,          // in place of a digest: a checksum is wrong
-  kSkipped,          // in place of a digest: not now
+  kDiverged = 2,  // the sender has stopped its replica (integrity/divergence.h)
+  kDigest,        // `hash` is of the state at `index` (integrity/scrubber.h)
+  kDamaged,       // in place of a digest: a checksum is wrong
+  kSkipped,       // in place of a digest: not now
 };
 
 struct ReplicaReport {

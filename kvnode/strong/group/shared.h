@@ -96,6 +96,7 @@ struct Shared {
   bool rolled_back = false;  // this process has learned that its data directory is an old copy
   bool scrub_soon = false;   // there is a reason to compare all replicas
   std::set<GroupId> diverged;
+  int64_t save_copy_at_ns = INT64_MIN;  // not before: IntegrityOptions::save_copy has failed
   // Groups whose last applied entry is a scrub marker, with its payload. Of this round.
   std::vector<std::pair<GroupId, std::shared_ptr<const Bytes>>> markers;
 

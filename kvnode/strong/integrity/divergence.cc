@@ -3,7 +3,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/strong/group/renewal.h"
@@ -31,16 +33,42 @@ void StoreMarks(Shared& shared, Group& group) {
   });
 }
 
-// Zero: none among the last entries of the log.
-raft::LogIndex LastCommittedCommand(const Group& group) {
-  constexpr int kEntriesSearched = 64;
-  raft::LogIndex index = group.commit;
-  for (int i = 0; i < kEntriesSearched; ++i, index = raft::Previous(index)) {
-    const Entries::Slot* const slot = group.entries.Find(index);
-    if (slot == nullptr) break;
-    if (slot->entry.kind == EntryKind::kCommand) return index;
+// If the replica is older than the whole of `theirs`, FindFork has nothing to compare.
+Status SaveIfOutOfReach(Shared& shared, Group& group, const History& theirs) {
+  constexpr int64_t kRetryNanos = 10'000'000'000;
+  const auto& save_copy = shared.options.integrity.save_copy;
+  if (theirs.size() < kHistoryRunsMax || theirs.front().first <= group.applied) return {};
+  if (!save_copy || group.saved == group.applied) return {};
+  if (shared.Now() < shared.save_copy_at_ns)
+    return Fail(ErrorCode::kBusy, "saving has just failed");
+  Status saved = save_copy(group.id());
+  if (saved) {
+    group.saved = group.applied;
+    return saved;
   }
-  return {};
+  shared.save_copy_at_ns = shared.Now() + kRetryNanos;
+  LogError("strong",
+           "the replica of group {:#x} is too old to be compared with the others, and is not "
+           "replaced until its records can be saved: {}",
+           group.id().value(), saved.error().message);
+  return saved;
+}
+
+bool SaysReceiverLeft(const raft::Message& message) {
+  const auto* reply = std::get_if<raft::VoteReply>(&message.body);
+  return reply != nullptr && reply->left_at != raft::LogIndex();
+}
+
+bool NeedsHistory(const raft::Core& core, const raft::Message& message) {
+  if (SaysReceiverLeft(message)) return !core.HasLeft();
+  // Of the replicas that have entries, only raft::Core::AskIfLeft claims an empty log.
+  if (const auto* vote = std::get_if<raft::VoteRequest>(&message.body)) {
+    return vote->last_index == raft::LogIndex();
+  }
+  return std::holds_alternative<raft::AppendRequest>(message.body) &&
+         std::ranges::any_of(core.progress(), [&](const raft::Progress& member) {
+           return member.node() == message.to && member.state() == raft::ProgressState::kProbe;
+         });
 }
 
 }  // namespace
@@ -62,11 +90,40 @@ Result<bool> DivergesFrom(Shared& shared, Group& group, NodeId sender, const His
   if (const auto term = group.core.log().TermAt(group.commit); term && !fork) {
     fork = FindFork({}, {group.commit, *term}, history, last);
   }
-  if (!fork) return false;
+  if (!fork) {
+    RETURN_IF_ERROR(SaveIfOutOfReach(shared, group, history));
+    return false;
+  }
   Diverge(shared, group,
           fmt::format("node {} has committed other entries from {} or earlier", sender.value(),
                       fork->value()));
   return true;
+}
+
+Bytes HistoryToSend(Shared& shared, const Group& group, const raft::Message& message) {
+  if (group.applied == raft::LogIndex() || group.erasing) return {};
+  if (!NeedsHistory(group.core, message) || !shared.ChecksAllowed()) return {};
+  const EntryId last{group.applied, group.applied_term};
+  const auto view = shared.world.store.NewView();
+  if (!view) return EncodeLineage(last, {});
+  const auto stored = (*view)->Get(HistoryKey(group.id()));
+  Bytes lineage = EncodeLineage(last, stored && *stored ? ByteView(**stored) : ByteView());
+  return lineage.size() <= kLineageBytesMax ? lineage : EncodeLineage(last, {});
+}
+
+bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message) {
+  if (message.history.empty() || group.erasing) return true;
+  const NodeId from = message.message.from;
+  const auto theirs = DecodeLineage(group.id(), message.history);
+  if (!theirs) return false;
+  const Result<bool> diverges = DivergesFrom(shared, group, from, theirs->history, theirs->last);
+  if (!diverges) return false;
+  // The sender may not be a member, and only members are told later.
+  if (*diverges) shared.outbox.Add(from, ReplicaReport{group.id(), ReportKind::kDiverged, {}});
+  if (!*diverges && SaysReceiverLeft(message.message)) {
+    group.superseded = std::max(group.superseded, std::min(theirs->last.index, group.commit));
+  }
+  return !*diverges;
 }
 
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record) {
@@ -93,72 +150,18 @@ void KeepCopy(Shared& shared, Group& group) {
   StoreMarks(shared, group);
 }
 
-void DivergenceWatch::SendFingerprints(NodeId peer) {
-  sent_.erase(peer);
-  for (const auto& [id, group] : shared_.groups) {
-    if (group.core.configuration().Find(peer) == nullptr || group.core.stopped()) continue;
-    ReplicaReport report{id, ReportKind::kFingerprint, LastCommittedCommand(group)};
-    if (report.index == raft::LogIndex() || lookups_.size() >= kLookupsMax) continue;
-    lookups_.push_back({peer, report, false});
-  }
-  shared_.Schedule();
-}
-
-void DivergenceWatch::SendAgain(NodeId peer) {
-  const auto at = sent_.find(peer);
-  if (at == sent_.end()) return;
-  for (const ReplicaReport& report : at->second.reports) shared_.outbox.Add(peer, report);
-  shared_.Schedule();
-}
-
 void DivergenceWatch::Receive(NodeId from, const ReplicaReport& report) {
   Group* const group = shared_.Find(report.group);
-  if (group == nullptr || group->core.configuration().Find(from) == nullptr) return;
-  if (report.kind == ReportKind::kDiverged) {
-    // An empty replica has no history to keep, and must be able to vote for the chosen copy.
-    if (group->core.log().last_index() == raft::LogIndex()) return;
-    return Diverge(shared_, *group, fmt::format("node {} reports it", from.value()));
-  }
-  if (report.index > group->commit || lookups_.size() >= kLookupsMax) return;
-  lookups_.push_back({from, report, true});
-  shared_.Schedule();
-}
-
-bool DivergenceWatch::TryLookup(const Lookup& lookup) {
-  Group* const group = shared_.Find(lookup.report.group);
-  const raft::LogIndex index = lookup.report.index;
-  const Entries::Slot* const slot = group == nullptr ? nullptr : group->entries.Find(index);
-  if (slot == nullptr) return true;
-  if (slot->entry.payload == nullptr) {
-    if (shared_.read_back_bytes >= shared_.options.read_back_bytes_max) return false;
-    if (!shared_.reader->Fetch(slot->position, slot->bytes)) return false;
-  }
-  const auto payload = shared_.Payload(*group, index);
-  if (!payload) return true;
-  ReplicaReport own = lookup.report;
-  own.hash = Xxh3(**payload, group->core.log().TermAt(index)->value());
-  if (!lookup.received) {
-    shared_.outbox.Add(lookup.peer, own);
-    Sent& sent = sent_[lookup.peer];
-    sent.at_ns = shared_.Now();
-    sent.reports.push_back(own);
-  } else if (own.hash != lookup.report.hash) {
-    Diverge(shared_, *group,
-            fmt::format("node {} has committed a different entry {}", lookup.peer.value(),
-                        index.value()));
-  }
-  return true;
+  // An empty replica has no history to keep, and must be able to vote for the chosen copy.
+  if (group == nullptr || group->core.log().last_index() == raft::LogIndex()) return;
+  Diverge(shared_, *group, fmt::format("node {} reports it", from.value()));
 }
 
 void DivergenceWatch::Run() {
-  while (!lookups_.empty() && TryLookup(lookups_.front())) lookups_.pop_front();
-  if (!lookups_.empty()) shared_.RetryLater();
   if (!Busy()) return;
   const int64_t now_ns = shared_.Now();
-  std::erase_if(
-      sent_, [&](const auto& each) { return now_ns - each.second.at_ns > kSendAgainWithinNanos; });
   const bool has_news = shared_.diverged.size() > std::exchange(told_, shared_.diverged.size());
-  if (shared_.diverged.empty() || (now_ns < tell_at_ns_ && !has_news)) return;
+  if (now_ns < tell_at_ns_ && !has_news) return;
   tell_at_ns_ = now_ns + kNoticeEveryNanos;
   TellMembers();
 }
@@ -175,10 +178,7 @@ void DivergenceWatch::TellMembers() {
 void DivergenceWatch::Forget(GroupId group) {
   shared_.diverged.erase(group);
   shared_.counters.diverged_now = shared_.diverged.size();
-  std::erase_if(lookups_, [&](const Lookup& each) { return each.report.group == group; });
-  for (auto& [peer, sent] : sent_) {
-    std::erase_if(sent.reports, [&](const ReplicaReport& each) { return each.group == group; });
-  }
+  told_ = std::min(told_, shared_.diverged.size());
 }
 
 }  // namespace metaring::strong

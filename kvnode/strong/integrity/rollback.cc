@@ -29,24 +29,24 @@ void RollbackWatch::Run() {
   shared_.outbox.SetMark(own_);
 }
 
-RollbackWatch::Peer RollbackWatch::Judge(NodeId from, const LogMark& mark) {
+bool RollbackWatch::Judge(NodeId from, const LogMark& mark) {
   // The cluster allows them, although the map in an old directory may not say so.
   shared_.checks_allowed = true;
   const auto [at, is_first] = heard_.try_emplace(from, mark);
-  if (is_first) return Peer::kRestarted;
+  if (is_first) return true;
   LogMark& heard = at->second;
   if (IsSameProcess(mark, heard)) {
     heard.durable = std::max(heard.durable, mark.durable);
-    return Peer::kKnown;
+    return true;
   }
   if (mark.era > heard.era || (mark.era == heard.era && mark.opened >= heard.durable)) {
     heard = mark;
-    return Peer::kRestarted;
+    return true;
   }
   // It may also be a late message of an earlier process; the present one ignores that notice.
   shared_.outbox.To(from).rollback = RollbackNotice{mark, heard.era};
   shared_.Schedule();
-  return Peer::kRolledBack;
+  return false;
 }
 
 void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {

@@ -28,16 +28,11 @@ namespace metaring::strong {
 // One caller.
 class RollbackWatch {
  public:
-  enum class Peer : uint8_t {
-    kKnown,
-    kRestarted,   // this is the first message of its process, or of its era
-    kRolledBack,  // the message must be dropped
-  };
-
   // `stage_facts` is Replication::StageFacts.
   RollbackWatch(Shared& shared, SupportDriver& support, std::function<void(Group&)> stage_facts);
 
-  Peer Judge(NodeId from, const LogMark& mark);
+  // False: the sender was rolled back, and its message must be dropped.
+  bool Judge(NodeId from, const LogMark& mark);
   void Receive(NodeId from, const RollbackNotice& notice);
   // In each round, before messages are sent.
   void Run();

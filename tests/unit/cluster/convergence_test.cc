@@ -189,6 +189,15 @@ TEST_F(ConvergenceTest, NobodyElseMakesAGroupOfAClassThatIsNotFounded) {
   EXPECT_TRUE(work.create[0].voters.empty());
 }
 
+TEST_F(ConvergenceTest, AReplicaThatIsOutIsKeptUntilAMemberHasItsHistory) {
+  Map(5, true);
+  for (uint32_t slot = 0; slot < kRingSize; ++slot) {
+    auto& status = Has(GroupAt(slot), Role::kFollower, {2, 3, 4});
+    status.left = status.sole_history = true;
+  }
+  EXPECT_TRUE(Plan().destroy.empty());
+}
+
 TEST_F(ConvergenceTest, AReplicaThatIsOutIsErasedUnlessTheRingWantsIt) {
   Map(5, true);
   size_t unwanted = 0;

@@ -101,6 +101,7 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   message.groups.back().entries = {EntryOf(EntryKind::kNoOp, ""),
                                    EntryOf(EntryKind::kCommand, Bytes("a\0b", 3)),
                                    EntryOf(EntryKind::kConfiguration, "members")};
+  message.groups.back().history = Bytes("h\0", 2);
   add(raft::AppendReply{true, LogIndex(41), LogIndex(42), Term(7), LogIndex(43),
                         raft::SupportEpoch(44), raft::RepairId(45), true});
   add(SnapshotOf(51));
@@ -146,6 +147,7 @@ std::string Text(const strong::PeerMessage& message) {
     for (const strong::Entry& entry : group.entries) {
       text += fmt::format(" {}\"{}\"", static_cast<int>(entry.kind), Escaped(*entry.payload));
     }
+    if (!group.history.empty()) text += " history " + Escaped(group.history);
     text += "\n";
   }
   for (const auto& question : message.questions) text += "? " + Text(question);

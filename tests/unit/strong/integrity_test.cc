@@ -7,6 +7,7 @@
 #include <string>
 
 #include "kvnode/state/layout.h"
+#include "kvnode/strong/group/history.h"
 #include "kvnode/strong/integrity/stored_copies.h"
 #include "tests/unit/strong/cluster.h"
 
@@ -36,8 +37,8 @@ struct NodeImage {
 
 class Integrity : public testing::Test {
  protected:
-  explicit Integrity(const EngineOptions& options = WithChecks(), int nodes = 3)
-      : cluster(nodes, options) {
+  explicit Integrity(const EngineOptions& options = WithChecks(), int nodes = 3, int spares = 0)
+      : cluster(nodes + spares, options) {
     for (int id = 1; id <= nodes; ++id) ids.push_back(static_cast<uint64_t>(id));
     cluster.Create(ids);
     leader = cluster.Leader();
@@ -233,6 +234,9 @@ TEST_F(Integrity, ALongerHistoryOfTheMinorityStopsTheGroupAndCanBeKept) {
 TEST_F(Integrity, AShorterHistoryWithTheSameTermsIsFoundByItsFingerprint) {
   Fork(2, 10);
   ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+  for (int i = 0; i < 10; ++i) {
+    EXPECT_EQ(cluster.Stored(leader, "key-" + std::to_string(i)), i < 2 ? "first" : "old");
+  }
   Choose(third);
   ExpectEverywhere("second");
 }
@@ -368,6 +372,100 @@ TEST_F(Integrity, ATrimmedLogStillStarts) {
   cluster.node(second).Crash();
   cluster.node(second).Start();
   ExpectEverywhere(Bytes(200'000, 'v'));
+}
+
+// The group moves to nodes 4 and 5 while `leader` is down.
+class IntegrityOfAMovedGroup : public Integrity {
+ protected:
+  IntegrityOfAMovedGroup() : Integrity(WithChecks(), 3, 2) {}
+
+  void MoveAway() {
+    Stop(leader);
+    for (const NodeId node : target) {
+      cluster.engine(node.value())
+          .CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
+    }
+    cluster.Run(500);
+    ASSERT_TRUE(cluster.RunUntil(
+        [&] {
+          for (const uint64_t id : {second, third, uint64_t{4}, uint64_t{5}}) {
+            (void)cluster.engine(id).SetVoters(kGroup, target);
+          }
+          return Look(4).members.size() == 2 && Look(4).configuration_index <= Look(4).commit_index;
+        },
+        60'000));
+    cluster.Run(3'000);
+    for (const uint64_t id : {second, third}) Stop(id);
+    cluster.node(leader).Start();
+    cluster.Run(100);
+    EXPECT_TRUE(Look(leader).sole_history);
+    cluster.engine(leader).AskIfLeft(kGroup, target);
+    cluster.Run(3'000);
+  }
+
+  const std::vector<NodeId> target{NodeId(4), NodeId(5)};
+};
+
+TEST_F(IntegrityOfAMovedGroup, AReplicaThatOnlyLagsMayBeErased) {
+  MoveAway();
+  EXPECT_TRUE(Look(leader).left);
+  EXPECT_FALSE(Look(leader).sole_history || Look(leader).diverged || Look(4).diverged);
+}
+
+TEST_F(IntegrityOfAMovedGroup, ADivergedReplicaStopsTheGroupAndCanBeKept) {
+  Fork(2, 10);
+  MoveAway();
+  EXPECT_TRUE(Look(leader).sole_history);
+  ASSERT_TRUE(Look(leader).diverged && Look(4).diverged && Look(5).diverged);
+  for (const NodeId node : target) {
+    cluster.engine(node.value()).DiscardCopy(kGroup, [](const Status&) {});
+  }
+  cluster.Run(3'000);
+  ASSERT_TRUE(cluster.engine(leader).KeepCopy(kGroup, target));
+  EXPECT_TRUE(cluster.RunUntil([&] {
+    return cluster.Stored(4, "key-0") == "first" && cluster.Stored(5, "key-9") == "old";
+  }));
+}
+
+class IntegrityAfterManyTerms : public Integrity {
+ protected:
+  IntegrityAfterManyTerms() : Integrity(Saving(this)) {}
+
+  static EngineOptions Saving(IntegrityAfterManyTerms* test) {
+    EngineOptions options = WithChecks();
+    options.integrity.save_copy = [test](GroupId) -> Status {
+      if (!test->has_space) return Fail(ErrorCode::kNoSpace, "the disk is full");
+      test->saved.push_back(test->cluster.Stored(test->leader, "key-0").value_or(""));
+      return {};
+    };
+    return options;
+  }
+
+  bool has_space = false;
+  std::vector<Bytes> saved;
+};
+
+TEST_F(IntegrityAfterManyTerms, AReplicaThatCannotBeComparedIsSavedBeforeItIsReplaced) {
+  Fork(2, 10);
+  Stop(leader);
+  const uint64_t term = Look(second).term.value() + kHistoryRunsMax + 2;
+  ASSERT_TRUE(cluster.RunUntil(
+      [&] {
+        const uint64_t from = cluster.Leader();
+        (void)cluster.engine(from).TransferLeadership(kGroup,
+                                                      NodeId(from == second ? third : second));
+        cluster.Run(200);
+        return Look(second).term.value() > term;
+      },
+      600'000));
+  TrimLogs({second, third});
+  cluster.node(leader).Start();
+  cluster.Run(5'000);
+  EXPECT_EQ(cluster.Stored(leader, "key-0"), "first");
+  has_space = true;
+  EXPECT_TRUE(
+      cluster.RunUntil([&] { return cluster.Stored(leader, "key-0") == "second"; }, 60'000));
+  EXPECT_EQ(saved, std::vector<Bytes>{"first"});
 }
 
 class IntegrityOfTwo : public Integrity {
