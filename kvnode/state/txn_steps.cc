@@ -43,9 +43,11 @@ struct PreparedPart {
 };
 
 Bytes EncodePrepared(const Prepare& prepare) {
-  Bytes raw;
-  AppendBigU16(raw, prepare.home.value());
-  raw.append(EncodeTransaction(prepare.part));
+  Bytes home;
+  AppendBigU16(home, prepare.home.value());
+  // In place, since the part may be large and its buffer has room for this and for the seal.
+  Bytes raw = EncodeTransaction(prepare.part);
+  raw.insert(0, home);
   return raw;
 }
 

@@ -10,7 +10,7 @@ namespace metaring::store {
 namespace {
 
 constexpr size_t kBlockBytes = 1 << 20;
-constexpr size_t kOwnBlockBytesMin = kBlockBytes / 4;  // larger pieces waste no rest of a block
+constexpr size_t kLargePieceBytesMin = 16 << 10;
 constexpr size_t kAlignment = 8;
 constexpr size_t kResidentStepBytes = 64 << 10;  // divides a block
 
@@ -39,10 +39,8 @@ Mapping::~Mapping() {
 char* Arena::Allocate(size_t bytes) {
   bytes = (bytes + kAlignment - 1) / kAlignment * kAlignment;
   bytes_used_ += bytes;
-  if (bytes >= kOwnBlockBytesMin) {
-    char* const block = blocks_.emplace_back(bytes).data();
-    MakeResident(block, bytes);
-    return block;
+  if (bytes >= kLargePieceBytesMin) {
+    return large_pieces_.emplace_back(std::make_unique_for_overwrite<char[]>(bytes)).get();
   }
   if (bytes > free_bytes_) {
     free_ = resident_end_ = blocks_.emplace_back(kBlockBytes).data();

@@ -2,11 +2,13 @@
 //
 // Arena: memory that is handed out piece by piece and goes back to the system all at once. It maps
 // its blocks itself, because an overlay must leave nothing behind in the allocator's free lists
-// when it has been flushed.
+// when it has been flushed. Large pieces do come from the allocator: they fill many overlays a
+// second, and fresh pages for each would cost more than the copy into them.
 #ifndef METARING_KVNODE_STORE_ARENA_H_
 #define METARING_KVNODE_STORE_ARENA_H_
 
 #include <cstddef>
+#include <memory>
 #include <vector>
 
 namespace metaring::store {
@@ -38,6 +40,7 @@ class Arena {
 
  private:
   std::vector<Mapping> blocks_;
+  std::vector<std::unique_ptr<char[]>> large_pieces_;
   char* free_ = nullptr;
   char* resident_end_ = nullptr;  // of the last block: how far its memory was asked for
   size_t free_bytes_ = 0;
