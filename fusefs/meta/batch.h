@@ -41,6 +41,12 @@ class Batch {
     transaction_.compares.back().version = version;
     return index;
   }
+  size_t RequireValue(Bytes key, Bytes value) {
+    const size_t index = Require(client::Compare::Kind::kValue, std::move(key));
+    bytes_ += value.size();
+    transaction_.compares.back().value = std::move(value);
+    return index;
+  }
   // No key starts with `prefix`.
   size_t RequireEmpty(Bytes prefix) {
     return Require(client::Compare::Kind::kRangeEmpty, std::move(prefix));

@@ -55,6 +55,13 @@ std::vector<BlockRange> RangesOf(int64_t offset, ByteView data, uint32_t block_b
   return ranges;
 }
 
+bool MergeReadsBlocks(const Inode& inode, std::span<const BlockRange> ranges,
+                      uint32_t block_bytes) {
+  return std::ranges::any_of(ranges, [&](const BlockRange& range) {
+    return LeavesStoredBytes(inode, range, block_bytes);
+  });
+}
+
 Result<std::vector<Block>> MergeRanges(const Context& ctx, const Stored& stored,
                                        std::span<const BlockRange> ranges) {
   std::vector<uint64_t> partial;

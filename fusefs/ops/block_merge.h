@@ -17,6 +17,9 @@ namespace metaring::fusefs {
 Result<std::vector<Block>> MergeRanges(const Context& ctx, const Stored& stored,
                                        std::span<const BlockRange> ranges);
 
+// Whether MergeRanges would read a block.
+bool MergeReadsBlocks(const Inode& inode, std::span<const BlockRange> ranges, uint32_t block_bytes);
+
 }  // namespace metaring::fusefs
 
 #endif  // METARING_FUSEFS_OPS_BLOCK_MERGE_H_

@@ -2,6 +2,10 @@
 //
 // WriteBack and Append. Both read the file's record, merge the written ranges into its blocks and
 // commit under a compare of the record's version.
+//
+// A large write takes several transactions, or shares. All but the last have their home in the slot
+// of the blocks, so that the content is applied at once and only the record is prepared. Their
+// replies do not tell the record's new version, so the next share compares its value if it can.
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -93,6 +97,7 @@ struct WriteShare {
   AttributeChange attributes;
   bool last = true;
   WriteBasis* basis = nullptr;
+  std::optional<Bytes> record_value = {};  // compared instead of the version
 };
 
 Status CheckBasis(const WriteBackRequest& request, const Inode& inode) {
@@ -158,7 +163,29 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
   return {};
 }
 
-Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const WriteShare& share,
+// Whether the record is all that a share reads. Comparing its value is then as safe as comparing
+// its version.
+bool ReadsOnlyRecord(const Context& ctx, const Inode& inode, std::span<const BlockRange> ranges) {
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  return !inode.small_content && !inode.has_large_xattrs && IsDense(inode, block_bytes) &&
+         !MergeReadsBlocks(inode, ranges, block_bytes);
+}
+
+void PutShareRecord(const Context& ctx, Batch& batch, const Stored& stored,
+                    const WriteShare& share) {
+  Bytes key = RecordKey(ctx, stored);
+  if (!share.last) {
+    // The first compare selects the home. This one always holds.
+    Bytes blocks = keys::BlockPrefix(stored.inode.ino, stored.inode.generation);
+    if (!ctx.kv.slots().AreTogether(blocks, key)) batch.RequireAbsent(std::move(blocks));
+  }
+  if (!share.record_value) return PutRecord(ctx, batch, stored);
+  batch.RequireValue(key, *share.record_value);
+  batch.Put(std::move(key), EncodeRecord(stored));
+}
+
+// Leaves in `stored` what it has tried to store.
+Result<std::optional<Node>> CommitShare(const Context& ctx, Stored& stored, const WriteShare& share,
                                         Batch& batch, int64_t freed = 0) {
   const int64_t allocated = stored.inode.bytes_allocated;
   if (!share.ranges.empty() || share.final_size > stored.inode.size) {
@@ -174,7 +201,7 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
   batch.Count(ctx.usage.counting(), stored.place,
               {.bytes = stored.inode.bytes_allocated - allocated - freed});
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
-  PutRecord(ctx, batch, stored);
+  PutShareRecord(ctx, batch, stored, share);
   if (share.basis != nullptr) share.basis->sent = ContentStamp::Of(stored.inode);
   ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
@@ -182,9 +209,18 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored stored, const
   return stored.node();
 }
 
+// `previous` is the file as the share before has stored it, and is set for the next one.
 Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackRequest& request,
-                                          std::span<const BlockRange> ranges, bool last) {
-  ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, request.ref));
+                                          std::span<const BlockRange> ranges, bool last,
+                                          std::optional<Stored>& previous) {
+  Stored stored;
+  std::optional<Bytes> record_value;
+  if (previous && ReadsOnlyRecord(ctx, previous->inode, ranges)) {
+    stored = *std::exchange(previous, std::nullopt);
+    record_value = EncodeRecord(stored);
+  } else {
+    ASSIGN_OR_RETURN(stored, LoadByRef(ctx, request.ref));
+  }
   if (ChangesNothing(request)) return stored.node();
   if (HasContent(request) && !stored.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
@@ -195,10 +231,15 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   if (request.replace) TruncateToNothing(ctx, batch, stored);
   const Time now = TimeFromNanos(ctx.clock.WallNanos());
   const WriteShare share{
-      ranges, std::max(stored.inode.size, request.size.value_or(0)),
+      ranges,
+      std::max(stored.inode.size, request.size.value_or(0)),
       last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
-      last, request.basis};
-  return CommitShare(ctx, std::move(stored), share, batch, freed);
+      last,
+      request.basis,
+      std::move(record_value)};
+  auto outcome = CommitShare(ctx, stored, share, batch, freed);
+  if (outcome && *outcome && !last) previous = std::move(stored);
+  return outcome;
 }
 
 // Asks the node for the outcome of the unconfirmed attempt. The attempt stays unconfirmed only if
@@ -259,8 +300,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   const auto ranges = RangesOf(attempt.offset, data, ctx.volume.options.block_bytes);
   Batch batch;
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
-  auto outcome =
-      CommitShare(ctx, std::move(stored), {ranges, end, change, true, changes.basis}, batch);
+  auto outcome = CommitShare(ctx, stored, {ranges, end, change, true, changes.basis}, batch);
   const client::Transaction& sent = batch.transaction();
   if (outcome || outcome.error().code != ErrorCode::kUnknownOutcome) {
     if (ctx.append_ids != nullptr) ctx.append_ids->Release(*sent.request_id);
@@ -279,11 +319,12 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
   RETURN_IF_ERROR(CheckRequest(ctx, request));
   std::span<const BlockRange> rest = request.ranges;
+  std::optional<Stored> previous;
   for (;;) {
     const auto ranges = FirstShare(rest, ctx.volume.options.block_bytes);
     rest = rest.subspan(ranges.size());
     Result<Node> node = Change<Node>(ctx, "write", [&](const Context& now) {
-      return TryWriteShare(now, request, ranges, rest.empty());
+      return TryWriteShare(now, request, ranges, rest.empty(), previous);
     });
     if (!node || rest.empty()) return node;
   }
