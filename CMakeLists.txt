@@ -134,6 +134,15 @@ function(metaring_test name)
   set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT 1200 PROCESSORS 2)
 endfunction()
 
+# For the daemons, where one thread frees what another one has allocated. With the C library's
+# allocator a replicated put costs an eighth more, and a mount faults its write buffers in anew.
+function(metaring_use_tcmalloc name)
+  if(NOT METARING_SANITIZE AND NOT METARING_ANALYSIS_ONLY)
+    find_library(TCMALLOC NAMES tcmalloc_minimal libtcmalloc_minimal.so.4 REQUIRED)
+    target_link_libraries(${name} PRIVATE ${TCMALLOC})
+  endif()
+endfunction()
+
 enable_testing()
 add_subdirectory(thrift)
 add_subdirectory(kvnode)

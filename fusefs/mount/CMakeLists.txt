@@ -19,6 +19,7 @@ metaring_library(metaring_fs_mount
        PkgConfig::FUSE3)
 metaring_binary(fusefs INSTALL SOURCES main.cc
   DEPS metaring_fs_check metaring_fs_mount CLI11::CLI11)
+metaring_use_tcmalloc(fusefs)
 # What mount(8) calls for type metaring, when it is in /sbin.
 set(mount_command ${CMAKE_CURRENT_BINARY_DIR}/mount.metaring)
 file(CREATE_LINK ../${CMAKE_INSTALL_BINDIR}/fusefs ${mount_command} SYMBOLIC)

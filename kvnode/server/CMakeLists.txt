@@ -50,9 +50,4 @@ metaring_library(metaring_server
 set_source_files_properties(node_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_compile_definitions(metaring_server PUBLIC METARING_VERSION="${PROJECT_VERSION}")
 metaring_binary(kvnode INSTALL SOURCES main.cc DEPS metaring_server CLI11::CLI11)
-if(NOT METARING_SANITIZE AND NOT METARING_ANALYSIS_ONLY)
-  # What one thread of a node allocates another one frees, all the time. The C library's allocator
-  # makes them wait for each other: a replicated put costs an eighth more with it.
-  find_library(TCMALLOC NAMES tcmalloc_minimal libtcmalloc_minimal.so.4 REQUIRED)
-  target_link_libraries(kvnode PRIVATE ${TCMALLOC})
-endif()
+metaring_use_tcmalloc(kvnode)

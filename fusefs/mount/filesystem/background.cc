@@ -18,6 +18,8 @@ namespace {
 
 constexpr std::chrono::seconds kTick{1};
 constexpr std::chrono::hours kIdle{1};
+// Long enough for an embedded store to free its buffers, and for SpareMemory to return them.
+constexpr int kTicksAfterWork = 25;
 
 }  // namespace
 
@@ -67,9 +69,11 @@ Background::Work Background::AwaitWork() {
   if (pending) idle_ = false;
   MutexLock lock(mutex_);
   if (work_.empty() && !woken_) {
-    const std::chrono::nanoseconds wait = pending ? kTick : kIdle;
+    const std::chrono::nanoseconds wait = pending || quiet_ticks_ < kTicksAfterWork ? kTick : kIdle;
     changed_.WaitFor(mutex_, wait);
   }
+  const bool is_quiet = !pending && work_.empty() && !woken_;
+  quiet_ticks_ = is_quiet ? quiet_ticks_ + 1 : 0;
   idle_ = false;
   woken_ = false;
   const bool stop = work_.stop;
@@ -102,6 +106,7 @@ void Background::Do(const Work& work) {
     StoreAtimes(kAtimesPerStep);
     atimes_stored_at_ = now;
   }
+  spare_memory_.Look(now);
 }
 
 Status Background::Finish() {

@@ -15,6 +15,7 @@
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
+#include "kvnode/base/spare_memory.h"
 
 namespace metaring::fusefs::mount {
 
@@ -70,6 +71,8 @@ class Background {
 
   int64_t atimes_stored_at_ = 0;  // the thread's own; monotonic
   int64_t usage_settled_at_ = 0;
+  int quiet_ticks_ = 0;  // since the last work
+  SpareMemory spare_memory_;
   std::thread thread_;
 
   Mutex mutex_;
