@@ -28,6 +28,9 @@ void InodeTable::Remember(const InodeRef& ref) {
   entry.directory = ref.directory;
   if (fresh) {
     entry.place = ref.place;
+  } else if (std::exchange(entry.is_distrusted, false)) {
+    entry.place = ref.place;
+    s.erased.erase(ref.ino);
   } else if (IsName(entry.place) && !ref.directory && ref.place != entry.place) {
     s.seen[ref.ino] = ref.place;
   } else if (!s.seen.empty()) {
@@ -82,6 +85,13 @@ bool InodeTable::TryLastSeen(Ino ino) {
   if (seen.empty() || it == s.entries.end() || !IsName(it->second.place)) return false;
   it->second.place = seen.mapped();
   return true;
+}
+
+void InodeTable::Distrust(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  if (it != s.entries.end() && ino != kRootIno) it->second.is_distrusted = true;
 }
 
 void InodeTable::MarkErased(Ino ino, const Inode& last) {

@@ -48,6 +48,8 @@ class InodeTable {
   void MoveFrom(Ino ino, const Place& from, const Place& to);
   // It is not where Find says. True when a later lookup has found it elsewhere: Find says that now.
   bool TryLastSeen(Ino ino);
+  // A move or removal of this mount may have been lost. The next lookup says where it is.
+  void Distrust(Ino ino);
 
   // The object is gone from the volume. `last` (nlink 0) goes on answering for it until it is
   // forgotten: a process may still hold it as its working directory or by O_PATH.
@@ -74,6 +76,7 @@ class InodeTable {
     Place place;
     uint64_t references = 0;
     bool directory = false;
+    bool is_distrusted = false;
     uint32_t digest = 0;
   };
   struct Shard {

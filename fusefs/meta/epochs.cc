@@ -18,6 +18,11 @@ void Epoch::Left(Ino home, const Usage& erasable, Certainty certainty) {
   erasable_ += erasable;
 }
 
+void Epoch::DoubtNotes() {
+  const MutexLock lock(mutex_);
+  for (auto& [home, certainty] : homes_) certainty = Certainty::kMaybe;
+}
+
 std::vector<Ino> Epoch::homes() const {
   const MutexLock lock(mutex_);
   std::vector<Ino> homes;

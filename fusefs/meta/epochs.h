@@ -36,6 +36,8 @@ class Epoch {
   // It is there, with a note, or may be; `erasable` is what will go with it.
   enum class Certainty { kMaybe, kSurely };
   void Left(Ino home, const Usage& erasable, Certainty certainty);
+  // Notes that were acknowledged may be lost, so each is written again when it is next needed.
+  void DoubtNotes();
   // Where something was or may have been left.
   std::vector<Ino> homes() const;
   // What Left has added since the last call.

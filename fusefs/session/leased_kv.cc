@@ -59,6 +59,12 @@ LeasedKv::~LeasedKv() {
 // --- read leases ---------------------------------------------------------------------------------
 
 std::optional<Covered> LeasedKv::Of(ByteView key) const {
+  const auto covered = ReadLeaseOf(key);
+  PlaceOwner* const owner = owner_;
+  return covered || owner == nullptr ? covered : owner->Covers(key);
+}
+
+std::optional<Covered> LeasedKv::ReadLeaseOf(ByteView key) const {
   const auto home = HomeOf(key);
   if (!home) return std::nullopt;
   const int64_t now = clock_.MonotonicNanos();
@@ -117,6 +123,12 @@ void LeasedKv::SetRecallHandler(RecallHandler handler) {
 }
 
 void LeasedKv::OnRecall(const lease::LeasePtr& lease) {
+  const bool is_of_place =
+      lease->prefix().ends_with('/') || lease->prefix().starts_with(keys::BeaconPrefix());
+  PlaceOwner* const owner = owner_;
+  if (owner != nullptr && is_of_place && lease->mode() == lease::Mode::kWrite) {
+    return owner->Recall(lease);
+  }
   if (const auto home = HomeOf(lease->prefix())) {
     Shard& shard = shards_[ShardIndex(*home)];
     const MutexLock lock(shard.mutex);
@@ -152,6 +164,11 @@ LeasedKv::Scope* LeasedKv::CurrentScope() {
   const MutexLock lock(mutex_);
   const auto found = scopes_.find(CallerIdentity());
   return found == scopes_.end() ? nullptr : found->second;
+}
+
+bool LeasedKv::IsFenced() {
+  const Scope* const scope = CurrentScope();
+  return scope != nullptr && scope->fence_;
 }
 
 Result<client::TransactReply> LeasedKv::Transact(const client::Transaction& transaction) {

@@ -5,7 +5,8 @@
 //  - A read of an entry, inode or directory asks for a read lease on its place, "/HOME/0/". Content
 //    and large xattrs need none, because they change only together with their inode's record.
 //  - A mkdir asks for the new directory's read lease in its transaction.
-//  - A write lease covers the key of one file's record.
+//  - A write lease covers the key of one file's record. Write leases on whole places belong to a
+//    PlaceOwner (fusefs/writeback).
 #ifndef METARING_FUSEFS_SESSION_LEASED_KV_H_
 #define METARING_FUSEFS_SESSION_LEASED_KV_H_
 
@@ -44,7 +45,21 @@ class LeasedKv final : public client::Kv, public Coverage {
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override;
   client::KeySlots slots() override { return session_->slots(); }
 
+  // By a read lease, or else by the PlaceOwner.
   std::optional<Covered> Of(ByteView key) const override;
+  std::optional<Covered> ReadLeaseOf(ByteView key) const;
+
+  class PlaceOwner {
+   public:
+    virtual ~PlaceOwner() = default;
+    virtual std::optional<Covered> Covers(ByteView key) = 0;
+    // As a RecallHandler.
+    virtual void Recall(const lease::LeasePtr& lease) = 0;
+  };
+  // `owner` is used until session().Close().
+  void SetPlaceOwner(PlaceOwner* owner) { owner_ = owner; }
+  // Whether the caller's Scope has a fence.
+  bool IsFenced();
 
   // The handler gets each lease that was recalled or lost. It must not block, and must see to it
   // that the lease is released. Without one, leases are released at once. A handler may still run
@@ -108,6 +123,7 @@ class LeasedKv final : public client::Kv, public Coverage {
   const Clock& clock_;
   std::unique_ptr<client::LeaseKv> session_;
   std::atomic<uint64_t> reads_{0};
+  std::atomic<PlaceOwner*> owner_{nullptr};
   std::array<Shard, kShards> shards_;
   Mutex mutex_;
   RecallHandler handler_ GUARDED_BY(mutex_);
