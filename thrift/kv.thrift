@@ -52,6 +52,7 @@ enum ErrorCode {
   IO = 26,
   FORMAT_MISMATCH = 27,
   INTERNAL = 28,
+  TRIMMED = 29,           // the version or cursor that was asked for is no longer retained
 }
 
 exception KvError {
@@ -175,6 +176,8 @@ struct Record {
   102: optional list<Dot> dots   // siblings: the version vector
   // Eventual: the replicas that answered hold every write of the key up to this stamp; absent: 0.
   103: optional i64 settled
+  200: optional i64 expires_at_ms  // wall clock, in ms since 1970; absent: the key does not expire
+  201: optional i64 ttl_ms         // with expires_at_ms: the time left, by the node's clock
 }
 
 // --- hello ---------------------------------------------------------------------------------------
@@ -327,6 +330,7 @@ enum OpKind {
   DELETE = 2,  // of a missing key: nothing
   ADD = 3,     // the value is a little-endian i64 (missing: 0); wraps around
   MAX = 4,     // the value is a little-endian i64 (missing: set)
+  PUT_EXPIRING = 5,  // see history.thrift. PUT removes the TTL of a key; ADD and MAX keep it.
 }
 struct Op {
   1: optional OpKind kind
@@ -334,6 +338,7 @@ struct Op {
   3: optional binary value   // PUT
   4: optional Codec codec    // PUT: of `value`; absent: NONE
   5: optional i64 delta      // ADD: the summand; MAX: the candidate
+  200: optional i64 ttl_ms   // PUT_EXPIRING only
 }
 
 // If every compare holds all ops are applied in their order, else none is and the reads are done.
@@ -452,6 +457,12 @@ struct Keyspace {
   110: optional Consistency consistency  // EVENTUAL: of requests that name none; default QUORUM
   // Mode EVENTUAL with 10 to 100 replicas: this field has the number, and `replicas` is 9.
   111: optional i32 many_replicas
+  // Versions kept of each key, the newest included; at most 1000. Absent or 0: no history. Needs
+  // cluster version 2. An older node ignores it, so check the reply of keyspace_create.
+  200: optional i32 keep_versions
+  // With keep_versions: a version is also dropped this long after it was replaced. Absent: never.
+  201: optional i64 keep_for_ms
+  202: optional i32 history_epoch        // set by the cluster; grows when those two change
 }
 enum NodeState {
   JOINING = 1,  // it has slots, and is still being filled
@@ -570,13 +581,15 @@ struct KeyspaceFinishRequest {
 }
 struct KeyspaceFinishReply {
 }
-// Changes the replication factor. The reply comes when the cluster map has the new value; replicas
-// are added or removed in the background. Needs cluster version 2.
+// Changes the settings that are present. The reply comes when the cluster map has the new values;
+// replicas are added or removed, and history is trimmed, in the background. Cluster version 2.
 struct KeyspaceAlterRequest {
   1: optional string name
   2: optional i32 replicas        // 1 to 9; mode EVENTUAL: up to the number of nodes, at most 100
   3: optional i32 deadline_ms
   140: optional Caller caller
+  200: optional i32 keep_versions // 0 turns history off and deletes it
+  201: optional i64 keep_for_ms   // 0: no age limit
 }
 struct KeyspaceAlterReply {
 }

@@ -42,6 +42,7 @@ int ToErrno(ErrorCode code) {
     case ErrorCode::kReadOnly:
       return EROFS;
     case ErrorCode::kStale:
+    case ErrorCode::kTrimmed:
       return ESTALE;
     case ErrorCode::kUnsupported:
       return EOPNOTSUPP;

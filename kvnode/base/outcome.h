@@ -52,6 +52,7 @@ enum class ErrorCode : uint8_t {
   kIo,              // the disk or the system failed
   kFormatMismatch,  // a directory or record of another format or version
   kInternal,        // a broken invariant of our own
+  kTrimmed,         // the version or cursor that was asked for is no longer retained
 };
 
 // The code's name in snake_case, as logs, JSON output and the documentation have it: "no_space".

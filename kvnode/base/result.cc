@@ -64,6 +64,8 @@ std::string_view ErrorCodeName(ErrorCode code) {
       return "format_mismatch";
     case ErrorCode::kInternal:
       return "internal";
+    case ErrorCode::kTrimmed:
+      return "trimmed";
   }
   return "unnamed";
 }

@@ -14,8 +14,10 @@ metaring_library(metaring_client
           remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
           wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc
           wire/wire_eventual.cc wire/wire_recovery.cc
+          wire/wire_history.cc embedded/embedded_history.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
        metaring_placement metaring_wire toml11::toml11 metaring_lease metaring_wire_lease
+       metaring_wire_history
        metaring_watch metaring_wire_watch)
 
 add_subdirectory(metaring)

@@ -58,6 +58,25 @@ Result<uint64_t> DecodingKv::Put(ByteView key, ByteView value) {
   return encoded_->Put(key, {Bytes(value), Codec::kNone}, std::nullopt);
 }
 
+Result<uint64_t> DecodingKv::PutExpiring(ByteView key, ByteView value, int64_t ttl_ms) {
+  RETURN_IF_ERROR(state::ValidateEncoded(Codec::kNone, value));
+  return encoded_->PutExpiring(key, EncodedFor(options_, Bytes(value)), ttl_ms);
+}
+
+Result<HistoryPage> DecodeHistory(Result<HistoryPage> page) {
+  if (!page) return page;
+  for (KeyVersion& each : page->versions) {
+    if (each.codec == Codec::kNone) continue;
+    ASSIGN_OR_RETURN(each.value, state::Decode(each.codec, each.value));
+    each.codec = Codec::kNone;
+  }
+  return page;
+}
+
+Result<HistoryPage> DecodingKv::History(const HistoryRequest& request) {
+  return DecodeHistory(encoded_->History(request));
+}
+
 Result<bool> DecodingKv::Delete(ByteView key) {
   return encoded_->Delete(key, std::nullopt);
 }

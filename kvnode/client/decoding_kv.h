@@ -13,6 +13,9 @@
 
 namespace metaring::client {
 
+// Decodes the values of a page in place. kCorrupt.
+Result<HistoryPage> DecodeHistory(Result<HistoryPage> page);
+
 // Thread-safe.
 class DecodingKv : public Kv {
  public:
@@ -25,6 +28,8 @@ class DecodingKv : public Kv {
   Result<uint64_t> Put(ByteView key, ByteView value) override;
   Result<bool> Delete(ByteView key) override;
   Result<TransactReply> Transact(const Transaction& transaction) override;
+  Result<uint64_t> PutExpiring(ByteView key, ByteView value, int64_t ttl_ms) override;
+  Result<HistoryPage> History(const HistoryRequest& request) override;
   KeySlots slots() override { return encoded_->slots(); }
 
  private:

@@ -34,6 +34,21 @@ class EncodedKv {
   // The values of its puts are in the codec that each names.
   virtual Result<TransactReply> Transact(const Transaction& transaction) = 0;
 
+  virtual Result<uint64_t> PutExpiring(ByteView /*key*/, state::Encoded&& /*value*/,
+                                       int64_t /*ttl_ms*/) {
+    return NoHistoryOrTtlHere();
+  }
+  virtual Result<HistoryPage> History(const HistoryRequest& /*request*/) {
+    return NoHistoryOrTtlHere();
+  }
+  // For backups and restores: history_export and history_import of thrift/history.thrift.
+  virtual Result<state::ExportPage> ExportVersions(const state::ExportRequest& /*request*/) {
+    return NoHistoryOrTtlHere();
+  }
+  virtual Status ImportVersions(std::vector<KeyVersion>&& /*versions*/) {
+    return NoHistoryOrTtlHere();
+  }
+
   virtual KeySlots slots() { return {}; }
 };
 

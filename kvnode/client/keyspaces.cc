@@ -7,6 +7,8 @@
 #include <functional>
 #include <utility>
 
+#include "kvnode/state/history_rows.h"
+
 namespace metaring::client {
 namespace {
 
@@ -16,11 +18,12 @@ constexpr char kNextIdKey[] = "next_id";
 constexpr uint8_t kFormat = 2;
 constexpr uint8_t kFormatOfCompressionOnly = 1;
 constexpr uint8_t kFormatOfUnfinished = 3;  // the same as kFormat, then what it is filled from
+constexpr uint8_t kFormatOfHistory = 4;     // the same as that, then the history policy
 constexpr int kAttemptsMax = 16;
 
 // What becomes of one that is there. kNotFound; kConflict: others change it.
 Status ChangeKeyspace(Kv& system, const std::string& name,
-                      const std::function<std::vector<Op>(KeyspaceInfo keyspace)>& ops) {
+                      const std::function<Result<std::vector<Op>>(KeyspaceInfo keyspace)>& ops) {
   RETURN_IF_ERROR(ValidateKeyspaceName(name));
   const Bytes key = kPrefix + name;
   ASSIGN_OR_RETURN(const auto record, system.Get(key));
@@ -32,7 +35,7 @@ Status ChangeKeyspace(Kv& system, const std::string& name,
                            .version = record->version,
                            .value = {},
                            .end = {}}};
-  transaction.then_ops = ops(std::move(keyspace));
+  ASSIGN_OR_RETURN(transaction.then_ops, ops(std::move(keyspace)));
   transaction.frees_space = true;
   ASSIGN_OR_RETURN(const TransactReply reply, system.Transact(transaction));
   if (reply.succeeded) return {};
@@ -44,7 +47,9 @@ Status ChangeKeyspace(Kv& system, const std::string& name,
 Bytes EncodeKeyspace(const KeyspaceInfo& keyspace) {
   const KeyspaceOptions& options = keyspace.options;
   Bytes raw;
-  AppendU8(raw, options.filled_from == 0 ? kFormat : kFormatOfUnfinished);
+  uint8_t format = options.filled_from == 0 ? kFormat : kFormatOfUnfinished;
+  if (options.history.epoch != 0) format = kFormatOfHistory;
+  AppendU8(raw, format);
   AppendVarint(raw, keyspace.id.value());
   AppendU8(raw, static_cast<uint8_t>(options.mode));
   AppendU8(raw, static_cast<uint8_t>(options.replicas));
@@ -52,18 +57,19 @@ Bytes EncodeKeyspace(const KeyspaceInfo& keyspace) {
   AppendU8(raw, static_cast<uint8_t>(options.placement));
   AppendU8(raw, static_cast<uint8_t>(options.compression));
   AppendVarint(raw, options.compression_bytes_min);
-  if (options.filled_from != 0) AppendVarint(raw, options.filled_from);
+  if (format >= kFormatOfUnfinished) AppendVarint(raw, options.filled_from);
+  if (format == kFormatOfHistory) state::AppendPolicy(raw, options.history);
   return raw;
 }
 
 Result<KeyspaceInfo> DecodeKeyspace(const std::string& name, ByteView raw) {
   Reader reader(raw);
   const uint8_t format = reader.U8();
-  if (format < kFormatOfCompressionOnly || format > kFormatOfUnfinished) {
+  if (format < kFormatOfCompressionOnly || format > kFormatOfHistory) {
     return Fail(ErrorCode::kFormatMismatch,
                 fmt::format("keyspace \"{}\" has record format {}, but this version supports only "
                             "up to {}; upgrade it",
-                            Escaped(name), format, kFormatOfUnfinished));
+                            Escaped(name), format, kFormatOfHistory));
   }
   KeyspaceInfo keyspace;
   KeyspaceOptions& options = keyspace.options;
@@ -77,8 +83,11 @@ Result<KeyspaceInfo> DecodeKeyspace(const std::string& name, ByteView raw) {
   }
   options.compression = static_cast<Compression>(reader.U8());
   options.compression_bytes_min = static_cast<uint32_t>(reader.Varint());
-  if (format == kFormatOfUnfinished) options.filled_from = reader.Varint();
-  if (!reader.Done()) {
+  if (format >= kFormatOfUnfinished) options.filled_from = reader.Varint();
+  const std::optional<HistoryPolicy> history =
+      format == kFormatOfHistory ? state::TakePolicy(reader) : HistoryPolicy();
+  options.history = history.value_or(HistoryPolicy());
+  if (!reader.Done() || !history) {
     return Fail(ErrorCode::kCorrupt, "the record of keyspace \"" + Escaped(name) + "\" is damaged");
   }
   if (const Status valid = ValidateKeyspaceOptions(options); !valid) {
@@ -102,7 +111,8 @@ Result<KeyspaceInfo> CreateKeyspace(Kv& system, const std::string& name,
       id_compare.kind = Compare::Kind::kVersion;
       id_compare.version = next->version;
     }
-    const KeyspaceInfo keyspace{name, KeyspaceId(static_cast<uint32_t>(id)), options};
+    const KeyspaceInfo keyspace{name, KeyspaceId(static_cast<uint32_t>(id)),
+                                placement::WithFirstHistoryEpoch(options)};
     Transaction transaction;
     transaction.compares = {{.kind = Compare::Kind::kAbsent, .key = key, .value = {}, .end = {}},
                             id_compare};
@@ -144,6 +154,14 @@ Result<std::vector<KeyspaceInfo>> ListKeyspaces(Kv& system) {
 Status FinishKeyspace(Kv& system, const std::string& name) {
   return ChangeKeyspace(system, name, [&](KeyspaceInfo keyspace) {
     keyspace.options.filled_from = 0;
+    return std::vector<Op>{
+        {.kind = Op::Kind::kPut, .key = kPrefix + name, .value = EncodeKeyspace(keyspace)}};
+  });
+}
+
+Status AlterKeyspace(Kv& system, const std::string& name, const placement::HistoryChange& change) {
+  return ChangeKeyspace(system, name, [&](KeyspaceInfo keyspace) -> Result<std::vector<Op>> {
+    RETURN_IF_ERROR(placement::ChangeHistory(keyspace.options, change));
     return std::vector<Op>{
         {.kind = Op::Kind::kPut, .key = kPrefix + name, .value = EncodeKeyspace(keyspace)}};
   });

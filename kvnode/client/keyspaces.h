@@ -6,6 +6,8 @@
 //                          placement(u8) compression(u8) compression_bytes_min(varint)
 //                          or, from before there was more, with the defaults for the rest:
 //                          format(u8 = 1) id(varint) compression(u8) compression_bytes_min(varint)
+//                          format 3 adds filled_from(varint); format 4 adds that and the history
+//                          policy (state/history_rows.h)
 //   key "next_id"        : the next id, i64 little-endian (kAdd)
 //   key "dropped/" id    : (decimal) a keyspace that has lost its name and is being emptied
 //
@@ -17,6 +19,7 @@
 
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
+#include "kvnode/placement/keyspace_history.h"
 
 namespace metaring::client {
 
@@ -32,6 +35,8 @@ Result<KeyspaceInfo> FindKeyspace(Kv& system, const std::string& name);  // kNot
 Result<std::vector<KeyspaceInfo>> ListKeyspaces(Kv& system);
 // It is whole: KeyspaceOptions::filled_from is 0 from now on.
 Status FinishKeyspace(Kv& system, const std::string& name);
+// Errors of placement::ChangeHistory, kNotFound.
+Status AlterKeyspace(Kv& system, const std::string& name, const placement::HistoryChange& change);
 
 // Takes the name away; what is in the keyspace is still to be erased. kNotFound.
 Status UnnameKeyspace(Kv& system, const std::string& name);

@@ -17,10 +17,15 @@
 #include "kvnode/base/result.h"
 #include "kvnode/placement/slot.h"
 #include "kvnode/state/command.h"
+#include "kvnode/state/key_history.h"
 
 namespace metaring::client {
 
+using state::ChangeKind;
 using state::Compare;
+using state::HistoryPage;
+using state::HistoryRequest;
+using state::KeyVersion;
 using state::Op;
 using state::Record;
 using state::RequestId;
@@ -46,6 +51,11 @@ struct KeySlots {
   }
 };
 
+// From the views of a keyspace that serve a volume.
+inline tl::unexpected<Error> NoHistoryOrTtlHere() {
+  return Fail(ErrorCode::kUnsupported, "this view of the keyspace has neither history nor TTLs");
+}
+
 // Thread-safe. Sizes over the limits of state/command.h are kInvalidArgument, naming field and
 // limit.
 class Kv {
@@ -66,6 +76,15 @@ class Kv {
   // All or nothing, wherever its keys are. A failed compare is a value (succeeded = false), not an
   // error. kBusy: others were in the way all the time.
   virtual Result<TransactReply> Transact(const Transaction& transaction) = 0;
+
+  // A put whose key is deleted `ttl_ms` later. Only in strong keyspaces.
+  virtual Result<uint64_t> PutExpiring(ByteView /*key*/, ByteView /*value*/, int64_t /*ttl_ms*/) {
+    return NoHistoryOrTtlHere();
+  }
+  // One page of the retained versions of a key.
+  virtual Result<HistoryPage> History(const HistoryRequest& /*request*/) {
+    return NoHistoryOrTtlHere();
+  }
 
   // As it is now. Everything is in one slot, unless a cluster says otherwise.
   virtual KeySlots slots() { return {}; }

@@ -9,7 +9,9 @@
 
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/placement/allocation.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/eventual_move.h"
+#include "kvnode/placement/keyspace_history.h"
 #include "kvnode/placement/shared_class.h"
 #include "kvnode/rpc/identity.h"
 
@@ -140,6 +142,10 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
   RETURN_IF_ERROR(client::ValidateClusterKeyspace(options));
   ClusterMap& map = state.map;
   if (options.IsEventual()) RETURN_IF_ERROR(CheckEventualReplicas(map, options.replicas));
+  if (options.history.IsOn()) {
+    RETURN_IF_ERROR(
+        placement::RequireClusterVersion(map, placement::kClusterVersion2, "keeping history"));
+  }
   if (FindKeyspace(map, name) != map.keyspaces.end()) {
     return Fail(ErrorCode::kExists, "keyspace \"" + name + "\" exists already");
   }
@@ -149,7 +155,7 @@ Result<KeyspaceInfo> AddKeyspace(ClusterState& state, const std::string& name,
                             placement::kKeyspacesMax));
   }
   if (!options.IsEventual()) RETURN_IF_ERROR(placement::AddSharedClass(map, options, founders));
-  KeyspaceInfo info{name, map.keyspace_id_next, options};
+  KeyspaceInfo info{name, map.keyspace_id_next, placement::WithFirstHistoryEpoch(options)};
   map.keyspace_id_next = KeyspaceId(info.id.value() + 1);
   map.keyspaces.push_back(info);
   if (options.IsEventual()) placement::PlaceEventualKeyspaces(map);

@@ -46,6 +46,12 @@ struct CheckBody {
   }
   Status operator()(const state::BeginCheckpoint& /*begin*/) const { return {}; }
   Status operator()(const state::EndCheckpoint& /*end*/) const { return {}; }
+  Status operator()(const state::Trim& /*trim*/) const { return {}; }
+  Status operator()(const state::Expire& expire) const {
+    for (const Bytes& key : expire.keys) RETURN_IF_ERROR(state::ValidateKey(key));
+    if (expire.keys.size() <= state::kDueKeysMax) return {};
+    return Fail(ErrorCode::kInvalidArgument, "command: too many keys to expire");
+  }
   template <typename Body>
   Status operator()(const Body& /*body*/) const {
     return Fail(ErrorCode::kInvalidArgument, "command: not a step of a cross-slot transaction");
@@ -69,6 +75,8 @@ Status TakeCommand(SlotStep& step, Bytes&& raw, const std::optional<lease::Claim
   step.uses_reserve = UsesReserve(*command);
   const auto* const prepare = std::get_if<state::Prepare>(&command->body);
   if (claim && prepare != nullptr) step.leases = lease::AccessOf(prepare->part, *claim);
+  const auto* const expire = std::get_if<state::Expire>(&command->body);
+  if (claim && expire != nullptr) step.leases = WritesOf(expire->keys);
   step.command = std::move(raw);
   return {};
 }
@@ -94,6 +102,12 @@ CheckpointStep FromWire(const wire::CheckpointStep& from, Checks& checks) {
 lease::Access ReadsOf(const std::vector<Bytes>& keys, lease::Claim claim) {
   lease::Access access{std::move(claim), {}, {}};
   for (const Bytes& key : keys) access.reads.push_back(lease::Span::Key(key));
+  return access;
+}
+
+lease::Access WritesOf(const std::vector<Bytes>& keys) {
+  lease::Access access;
+  for (const Bytes& key : keys) access.writes.push_back(lease::Span::Key(key));
   return access;
 }
 

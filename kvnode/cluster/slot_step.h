@@ -34,7 +34,7 @@ inline constexpr std::chrono::milliseconds kHoldMax{4'000};
 struct SlotStep {
   GroupId group;
   KeyspaceId keyspace;
-  Bytes command;  // Prepare, Settle, Resolve, Forget, BeginCheckpoint, EndCheckpoint
+  Bytes command;  // Prepare, Settle, Resolve, Forget, Expire, Trim, or one of a checkpoint
   std::optional<state::TxnId> inquired;  // Applied::state is what it has come to
   std::vector<Bytes> keys;               // Applied::reads are their records
   std::optional<CheckpointStep> checkpoint;
@@ -42,11 +42,13 @@ struct SlotStep {
   // Asks the receiver to pass the step on: to the group's leader if this is NodeId(), or to this
   // node if the step holds a checkpoint. Used from cluster version 2 on.
   std::optional<NodeId> relay_to;
-  // Of a Prepare or of `keys`, in a keyspace that can have leases: what it has to wait for.
+  // Of a Prepare, an Expire or `keys`, in a keyspace that can have leases: what it waits for.
   std::optional<lease::Access> leases;
 };
 
 lease::Access ReadsOf(const std::vector<Bytes>& keys, lease::Claim claim);
+// Of no session, so it waits for the leases of all.
+lease::Access WritesOf(const std::vector<Bytes>& keys);
 
 wire::SlotStepRequest ToWire(const Envelope& envelope, const SlotStep& step);
 Envelope EnvelopeOf(const wire::SlotStepRequest& request);

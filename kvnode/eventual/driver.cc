@@ -9,6 +9,7 @@
 #include "kvnode/eventual/answers.h"
 #include "kvnode/eventual/inspection.h"
 #include "kvnode/eventual/local_reader.h"
+#include "kvnode/eventual/lww_history.h"
 #include "kvnode/eventual/purger.h"
 #include "kvnode/eventual/replica_service.h"
 #include "kvnode/eventual/synchronizer.h"
@@ -59,6 +60,8 @@ struct Driver::Impl {
 
   void Handle(Caller caller, Message& message);
   Result<const KeyspaceLayout*> Admit(KeyspaceId keyspace) const;
+  // The same for a request about history. It also fills in the level.
+  Result<const KeyspaceLayout*> AdmitHistory(Target& target) const;
   void ScanPage(Target target, const std::vector<SlotId>& slots, const ReadRequest& range,
                 Done<state::ScanPage> done);
   void Tick();
@@ -105,6 +108,16 @@ Result<const KeyspaceLayout*> Driver::Impl::Admit(KeyspaceId keyspace) const {
                 "node; try again");
   }
   return context.FindKeyspace(keyspace);
+}
+
+Result<const KeyspaceLayout*> Driver::Impl::AdmitHistory(Target& target) const {
+  ASSIGN_OR_RETURN(const KeyspaceLayout* const keyspace, Admit(target.keyspace));
+  target.level = target.level.value_or(keyspace->info.options.consistency);
+  if (!keyspace->HasSiblings()) return keyspace;
+  return Fail(ErrorCode::kUnsupported,
+              fmt::format("keyspace \"{}\" has siblings and therefore no history; a get returns "
+                          "all concurrent values of a key",
+                          keyspace->info.name));
 }
 
 // Goes on past stretches of tombstones, because clients take an empty page for the last one.
@@ -248,6 +261,74 @@ void Driver::Write(WriteRequest request, Done<state::Written> done) {
   if (!keyspace) return done(Fail(keyspace.error()));
   impl_->router.Write(std::move(request), std::move(done));
   impl_->CommitIfLarge();
+}
+
+void Driver::History(Target target, state::HistoryRequest request, Done<state::HistoryPage> done) {
+  const auto keyspace = impl_->AdmitHistory(target);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  if (const Status valid = state::Validate(request); !valid) return done(Fail(valid.error()));
+  const quorum::Stamp wall = impl_->context.Wall();
+  if (request.at_version && impl_->context.stamps.IsTooFarAhead(*request.at_version, wall)) {
+    return done(state::VersionInFuture(*request.at_version));
+  }
+  const state::WriteTerms terms{static_cast<int64_t>(wall / 1'000),
+                                (*keyspace)->info.options.history};
+  std::vector<Bytes> keys{request.key};
+  auto on_read = [asked = std::move(request), terms,
+                  callback = std::move(done)](Result<std::vector<ReadResult>> results) {
+    if (!results) return callback(Fail(results.error()));
+    callback(ToHistoryPage(std::move(results->front().record), asked, terms));
+  };
+  impl_->reads.Get(**keyspace, *target.level, std::move(keys), std::move(on_read), true);
+}
+
+void Driver::ExportVersions(Target target, state::ExportRequest request,
+                            Done<state::ExportPage> done) {
+  const auto keyspace = impl_->AdmitHistory(target);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  if (request.probe) return done(state::ExportPage());
+  const auto slots = SlotsToScan(*impl_->context.layout, **keyspace, {SlotId(request.slot)}, {});
+  if (!slots) return done(Fail(slots.error()));
+  const state::WriteTerms terms{static_cast<int64_t>(impl_->context.Wall() / 1'000),
+                                (*keyspace)->info.options.history};
+  ReadRequest range{.limit = 1000, .begin = request.start.key, .with_history = true};
+  auto on_scanned = [start = std::move(request.start), terms,
+                     callback = std::move(done)](Result<ScanResult> result) {
+    if (!result) return callback(Fail(result.error()));
+    callback(ToExportPage(std::move(*result), start, terms));
+  };
+  impl_->reads.Scan(target.keyspace, *target.level, *slots, std::move(range),
+                    std::move(on_scanned));
+}
+
+void Driver::ImportVersions(Target target, std::vector<state::KeyVersion> versions,
+                            Done<size_t> done) {
+  const auto keyspace = impl_->AdmitHistory(target);
+  if (!keyspace) return done(Fail(keyspace.error()));
+  const auto has_deadline = [](const state::KeyVersion& each) { return each.expires_at_ms != 0; };
+  if (!(*keyspace)->RestoresHistory() || versions.empty() ||
+      std::ranges::any_of(versions, has_deadline)) {
+    return done(Fail(ErrorCode::kInvalidArgument,
+                     "an eventual keyspace imports only versions without a TTL, and only while its "
+                     "history is being restored"));
+  }
+  struct Progress {
+    size_t left = 0;
+    Result<size_t> outcome;
+    Done<size_t> report;
+  };
+  const auto progress =
+      std::make_shared<Progress>(Progress{versions.size(), versions.size(), std::move(done)});
+  for (state::KeyVersion& each : versions) {
+    WriteRequest write{.target = target, .key = std::move(each.key), .codec = each.codec};
+    if (each.kind == state::ChangeKind::kPut) write.value = std::move(each.value);
+    write.order = {.stamp_min = each.version, .replay = true};
+    impl_->router.Write(std::move(write), [progress](const Result<state::Written>& written) {
+      if (!written) progress->outcome = Fail(written.error());
+      if (--progress->left == 0) progress->report(std::move(progress->outcome));
+    });
+    impl_->CommitIfLarge();
+  }
 }
 
 void Driver::Inspect(KeyspaceId keyspace, const Bytes& key,

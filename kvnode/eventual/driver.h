@@ -20,6 +20,7 @@
 #include "kvnode/eventual/host.h"
 #include "kvnode/eventual/requests.h"
 #include "kvnode/placement/cluster_map.h"
+#include "kvnode/state/key_history.h"
 
 namespace metaring::eventual {
 
@@ -48,6 +49,10 @@ class Driver {
   void Scan(Target target, std::vector<SlotId> slots, state::ScanRequest request,
             Done<state::ScanPage> done);
   void Write(WriteRequest request, Done<state::Written> done);
+  // The history of an lww keyspace; kUnsupported with siblings. An import answers with its count.
+  void History(Target target, state::HistoryRequest request, Done<state::HistoryPage> done);
+  void ExportVersions(Target target, state::ExportRequest request, Done<state::ExportPage> done);
+  void ImportVersions(Target target, std::vector<state::KeyVersion> versions, Done<size_t> done);
   // Asks every replica for its copy. Replicas that are down are listed as not having answered.
   void Inspect(KeyspaceId keyspace, const Bytes& key, Done<std::vector<ReplicaVersion>> done);
   // Starts a pass, or restarts the running one. KeyspaceStatus::repair has its progress.

@@ -39,6 +39,9 @@ struct KeyspaceLayout {
   std::shared_ptr<const std::vector<SlotReplicas>> slots{};
 
   bool HasSiblings() const { return info.options.conflict == placement::Conflict::kSiblings; }
+  bool RestoresHistory() const {
+    return info.options.filled_from != 0 && info.options.history.IsOn();
+  }
 };
 
 // Immutable.

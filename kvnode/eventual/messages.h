@@ -91,8 +91,9 @@ struct ReadRequest {
   Bytes begin{};
   Bytes end{};  // empty: none
   bool keys_only = false;
+  bool with_history = false;  // otherwise the records come without their older versions
 
-  auto Fields() { return std::tie(slots, limit, begin, end, keys_only); }
+  auto Fields() { return std::tie(slots, limit, begin, end, keys_only, with_history); }
 };
 
 struct SlotAnswer {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/eventual/purger.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/plant.h"
@@ -63,6 +64,9 @@ void Purger::TakeCensus() {
 
 void Purger::PlanRound() {
   for (const auto& [id, keyspace] : context_.layout->keyspaces()) {
+    // A tombstone is part of its key's history, which only an age limit ends.
+    const HistoryPolicy& history = keyspace.info.options.history;
+    if ((history.IsOn() && history.keep_for_ms == 0) || keyspace.RestoresHistory()) continue;
     for (size_t index = 0; index < keyspace.slots->size(); ++index) {
       const std::vector<NodeId>& replicas = (*keyspace.slots)[index].current;
       const Scope scope{id, SlotId(static_cast<uint16_t>(index))};
@@ -75,8 +79,11 @@ void Purger::PlanRound() {
 }
 
 std::vector<KeyedRecord> Purger::Collect(Batch& batch) {
-  const quorum::Stamp old_enough =
-      context_.Wall() - static_cast<uint64_t>(context_.options.tombstone_age_min_ms) * 1'000;
+  const int64_t age_ms = std::max<int64_t>(
+      context_.options.tombstone_age_min_ms,
+      context_.layout->Find(batch.scope.keyspace)->info.options.history.keep_for_ms);
+  const quorum::Stamp wall = context_.Wall();
+  const quorum::Stamp old_enough = wall - std::min(wall, static_cast<uint64_t>(age_ms) * 1'000);
   std::vector<Bytes> rows;
   size_t bytes = 0;
   const auto cursor = context_.journal.view().NewCursor();

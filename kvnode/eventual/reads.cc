@@ -28,8 +28,9 @@ void MergeScanned(ScanResult& scan, ReadReply& reply) {
 }  // namespace
 
 void Reads::Get(const KeyspaceLayout& keyspace, placement::Consistency level,
-                std::vector<Bytes> keys, Done<std::vector<ReadResult>> done) {
+                std::vector<Bytes> keys, Done<std::vector<ReadResult>> done, bool with_history) {
   Request request{.level = level, .got = std::move(done)};
+  request.range.with_history = with_history;
   std::map<Scope, size_t> part_of;
   for (size_t i = 0; i < keys.size(); ++i) {
     const Scope scope = context_.layout->ScopeOf(keyspace, keys[i]);

@@ -35,7 +35,7 @@ class Reads {
 
   // The arguments are valid, and `keys` and `slots` are not empty.
   void Get(const KeyspaceLayout& keyspace, placement::Consistency level, std::vector<Bytes> keys,
-           Done<std::vector<ReadResult>> done);
+           Done<std::vector<ReadResult>> done, bool with_history = false);
   // `range` has no slots yet.
   void Scan(KeyspaceId keyspace, placement::Consistency level, const std::vector<SlotId>& slots,
             ReadRequest range, Done<ScanResult> done);

@@ -42,11 +42,12 @@ Verdict OnDamage(Context& context, Replica& replica, const Bytes& key) {
 
 // `bytes` counts the values of the whole reply.
 Verdict ReadKeys(Context& context, Replica& replica, const std::vector<Bytes>& keys,
-                 SlotAnswer& answer, size_t& bytes) {
+                 bool with_history, SlotAnswer& answer, size_t& bytes) {
   for (const Bytes& key : keys) {
     if (bytes > 2 * state::kReadBytesMax) return Verdict::kTooBig;
     std::optional<StoredRecord> stored = context.replicas.Load(replica, key);
     if (!stored) return OnDamage(context, replica, key);
+    if (!with_history) stored->record.history.older.clear();
     bytes += stored->record.ValueBytes();
     answer.records.push_back(std::move(stored->record));
     answer.digests.push_back(stored->digest);
@@ -101,6 +102,7 @@ void ScanSlots(Context& context, const ReadRequest& request, ReadReply& reply) {
       heap.pop_back();
       continue;
     }
+    if (!request.with_history) stored->record.history.older.clear();
     if (request.keys_only) {
       for (quorum::Version& version : stored->record.versions) version.value = Bytes();
     }
@@ -167,8 +169,9 @@ void Serve(Context& context, Caller caller, const ReadRequest& request) {
     if (replica == nullptr) continue;
     written = std::max(written, replica->written);
     answer.settled = context.SettledAt(*replica);
-    answer.reply.verdict =
-        replica->filled ? ReadKeys(context, *replica, read.keys, answer, bytes) : Verdict::kFilling;
+    answer.reply.verdict = replica->filled ? ReadKeys(context, *replica, read.keys,
+                                                      request.with_history, answer, bytes)
+                                           : Verdict::kFilling;
   }
   if (request.limit > 0) ScanSlots(context, request, reply);
   context.exchange.Reply(caller, std::move(reply), written);

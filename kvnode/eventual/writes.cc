@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
+#include "kvnode/eventual/lww_history.h"
 
 namespace metaring::eventual {
 namespace {
@@ -40,7 +41,9 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
                             "is {} ms; synchronize the clocks",
                             (order.stamp_min - wall) / 1'000, options.skew_max_ms));
   }
-  if (order.replay &&
+  // A restore replays old writes, to give them their stamps. Nothing is purged meanwhile.
+  const bool is_restore = context_.layout->Find(replica.scope.keyspace)->RestoresHistory();
+  if (order.replay && !is_restore &&
       (order.stamp_min <= replica.purged ||
        order.stamp_min + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 < wall)) {
     return Fail(ErrorCode::kUnknownOutcome,
@@ -78,8 +81,8 @@ Result<state::Written> Writes::Apply(const Replica& replica, WriteRequest& write
     version.value = *std::move(write.value);
   }
   if (!has_siblings) {
-    quorum::Record update;
-    update.versions.push_back(std::move(version));
+    const HistoryPolicy& policy = context_.layout->Find(keyspace)->info.options.history;
+    quorum::Record update = UpdateOf(record, std::move(version), policy, context_.Wall());
     quorum::Merge(record, std::move(update));
     return written;
   }
@@ -131,7 +134,7 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
       Send(id, started, node, {}, false);
     } else if (context_.IsReachable(node)) {
       std::vector<KeyedRecord> records;
-      records.push_back({started.key, record});
+      records.push_back({started.key, ToReplicate(record, started.written.stamp)});
       Send(id, started, node, std::move(records), wait_for_disk);
     } else {
       hints_.Add(node, scope, started.key);

@@ -20,6 +20,28 @@ Status OneOf(const char* property, Enum value, Enum first, Enum last) {
               fmt::format("keyspace.{}: unknown value {}", property, unsigned(value)));
 }
 
+Status ValidateHistory(const KeyspaceOptions& options) {
+  const HistoryPolicy& history = options.history;
+  if (history.keep_versions > kKeepVersionsMax) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("keyspace.keep_versions is {}; it must be 0 to {}",
+                            history.keep_versions, kKeepVersionsMax));
+  }
+  if (history.keep_for_ms < 0 || history.keep_for_ms > kLifetimeMillisMax) {
+    return Fail(ErrorCode::kInvalidArgument, "keyspace.keep_for_ms must be 0 to 3650 days");
+  }
+  if (history.keep_for_ms != 0 && !history.IsOn()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "an age limit (keep-for) needs history; set keep-versions as well");
+  }
+  if (history.IsOn() && options.conflict == Conflict::kSiblings) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "a keyspace with siblings cannot keep history, because its writes have no total "
+                "order; use conflict lww or mode strong");
+  }
+  return {};
+}
+
 }  // namespace
 
 std::string_view ConflictName(Conflict conflict) {
@@ -60,6 +82,7 @@ Status ValidateKeyspaceProperties(const KeyspaceOptions& options) {
   if (options.mode == Mode::kStrong && options.consistency != Consistency::kQuorum) {
     return Fail(ErrorCode::kInvalidArgument, "keyspace.consistency is only for mode eventual");
   }
+  RETURN_IF_ERROR(ValidateHistory(options));
   if (options.IsEventual() && options.write_ack != WriteAck::kMajority) {
     return Fail(ErrorCode::kInvalidArgument,
                 "keyspace.write_ack is only for mode strong; set the consistency level instead");

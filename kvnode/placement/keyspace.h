@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "kvnode/base/history_policy.h"
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
 
@@ -42,6 +43,7 @@ struct KeyspaceOptions {
   // A restore or copy is filling it, or was interrupted: a mark of the source. 0: it is whole.
   uint64_t filled_from = 0;
   Consistency consistency = Consistency::kQuorum;  // of mode eventual, for requests that name none
+  HistoryPolicy history = {};
 
   bool IsEventual() const { return mode == Mode::kEventual; }
 };

@@ -4,9 +4,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 #include <tuple>
 #include <utility>
 
+#include "kvnode/base/history_policy.h"
 #include "kvnode/base/plant.h"
 
 namespace metaring::quorum {
@@ -30,8 +32,50 @@ bool HasDot(const Record& record, const Version& version) {
                              [&](const Version& each) { return HasSameDot(each, version); });
 }
 
+// Keeps the highest stamps of both, under the newer policy.
+bool MergeHistories(Record& into, Record other) {
+  History& history = into.history;
+  const auto policy = std::max(std::pair(history.epoch, history.keep_versions),
+                               std::pair(other.history.epoch, other.history.keep_versions));
+  bool changed = policy != std::pair(history.epoch, history.keep_versions) ||
+                 other.history.trimmed > history.trimmed;
+  std::tie(history.epoch, history.keep_versions) = policy;
+  history.trimmed = std::max(history.trimmed, other.history.trimmed);
+
+  std::vector<Version>& all = history.older;
+  if (!into.versions.empty()) all.insert(all.begin(), std::move(into.versions.front()));
+  other.history.older.push_back(std::move(other.versions.front()));
+  for (Version& theirs : other.history.older) {
+    if (theirs.stamp <= history.trimmed) continue;
+    const auto place =
+        std::ranges::find_if(all, [&](const Version& mine) { return mine.stamp <= theirs.stamp; });
+    const bool is_known = place != all.end() && place->stamp == theirs.stamp;
+    if (is_known && !IsNewer(theirs, *place)) continue;
+    changed = true;
+    if (is_known) {
+      *place = std::move(theirs);
+    } else {
+      all.insert(place, std::move(theirs));
+    }
+  }
+  size_t count = 1;
+  for (size_t bytes = 0; count < all.size() && count < history.keep_versions; ++count) {
+    bytes += all[count].value.size();
+    if (bytes > kOlderBytesMax || all[count].stamp <= history.trimmed) break;
+  }
+  if (count < all.size()) history.trimmed = std::max(history.trimmed, all[count].stamp);
+  all.resize(count);
+  into.versions.clear();
+  into.versions.push_back(std::move(all.front()));
+  all.erase(all.begin());
+  return changed;
+}
+
 bool MergeLastWriterWins(Record& into, Record other) {
   if (other.versions.empty()) return false;
+  if (into.history.epoch != 0 || other.history.epoch != 0) {
+    return MergeHistories(into, std::move(other));
+  }
   if (!into.versions.empty() && !IsNewer(other.versions.front(), into.versions.front())) {
     return false;
   }
@@ -64,6 +108,30 @@ Status CheckSiblingLimits(size_t count, size_t bytes, size_t siblings_max) {
                           count, bytes, siblings_max, kSiblingBytesMax));
 }
 
+void AppendVersion(Bytes& out, const Version& version) {
+  AppendVarint(out, version.stamp);
+  AppendVarint(out, version.actor);
+  AppendU8(out, version.deleted ? kDeleteKind : version.codec);
+  AppendLengthPrefixed(out, version.value);
+}
+
+// Moves all versions but the first to the history. False if they break its invariants.
+bool SplitHistory(Record& record) {
+  std::vector<Version>& all = record.versions;
+  History& history = record.history;
+  if (all.empty() || all.size() > std::max<size_t>(history.keep_versions, 1) ||
+      all.back().stamp <= history.trimmed || !record.seen.entries().empty()) {
+    return false;
+  }
+  for (size_t i = 1; i < all.size(); ++i) {
+    if (all[i].stamp >= all[i - 1].stamp) return false;
+  }
+  history.older.assign(std::make_move_iterator(all.begin() + 1),
+                       std::make_move_iterator(all.end()));
+  all.resize(1);
+  return true;
+}
+
 bool IsWellFormed(const Record& record) {
   if (record.seen.entries().empty()) return record.versions.size() <= 1;
   for (size_t i = 0; i < record.versions.size(); ++i) {
@@ -85,6 +153,7 @@ Stamp Record::stamp() const {
 size_t Record::ValueBytes() const {
   size_t bytes = 0;
   for (const Version& version : versions) bytes += version.value.size();
+  for (const Version& version : history.older) bytes += version.value.size();
   return bytes;
 }
 
@@ -137,20 +206,32 @@ VersionVector ContextWithout(const Record& record, size_t first, size_t last) {
 
 void AppendRecord(Bytes& out, const Record& record) {
   record.seen.AppendTo(out);
-  AppendVarint(out, record.versions.size());
-  for (const Version& version : record.versions) {
-    AppendVarint(out, version.stamp);
-    AppendVarint(out, version.actor);
-    AppendU8(out, version.deleted ? kDeleteKind : version.codec);
-    AppendLengthPrefixed(out, version.value);
+  const History& history = record.history;
+  if (history.epoch != 0) {
+    AppendVarint(out, kHistoryMark);
+    AppendVarint(out, history.epoch);
+    AppendVarint(out, history.keep_versions);
+    AppendVarint(out, history.trimmed);
   }
+  AppendVarint(out, record.versions.size() + history.older.size());
+  for (const Version& version : record.versions) AppendVersion(out, version);
+  for (const Version& version : history.older) AppendVersion(out, version);
 }
 
 std::optional<Record> ParseRecord(Reader& reader) {
   std::optional<VersionVector> seen = VersionVector::Parse(reader);
   if (!seen) return std::nullopt;
   Record record{.seen = std::move(*seen)};
-  for (uint64_t left = reader.Varint(); left > 0; --left) {
+  uint64_t left = reader.Varint();
+  if (left == kHistoryMark) {
+    const uint64_t epoch = reader.Varint();
+    const uint64_t keep_versions = reader.Varint();
+    if (epoch == 0 || epoch > UINT32_MAX || keep_versions > kKeepVersionsMax) return std::nullopt;
+    record.history = {
+        static_cast<uint32_t>(epoch), static_cast<uint32_t>(keep_versions), reader.Varint(), {}};
+    left = reader.Varint();
+  }
+  for (; left > 0; --left) {
     Version& version = record.versions.emplace_back();
     version.stamp = reader.Varint();
     version.actor = reader.Varint();
@@ -161,6 +242,7 @@ std::optional<Record> ParseRecord(Reader& reader) {
     if (!reader.ok() || version.stamp == 0) return std::nullopt;
     if (version.deleted && !version.value.empty()) return std::nullopt;
   }
+  if (record.history.epoch != 0 && !SplitHistory(record)) return std::nullopt;
   if (!reader.ok() || !IsWellFormed(record)) return std::nullopt;
   return record;
 }

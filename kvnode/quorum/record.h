@@ -12,6 +12,12 @@
 //   version = stamp(varint) actor(varint) kind(u8) length(varint) value
 //   kind    = ff for a delete, else the codec of the value
 //
+// In an lww keyspace with history, the record also has the versions with the next highest stamps.
+// The policy that limits them is part of the record, so that Merge depends on nothing else. Merge
+// is associative among records of one policy; replicas converge under a changing one as well.
+//
+//   history = 00 kHistoryMark(varint) epoch keep_versions trimmed count version...   all varints
+//
 // Example: lww, "hi" written at stamp 5 by node 2, is 00 | 01 | 05 02 00 02 68 69.
 #ifndef METARING_KVNODE_QUORUM_RECORD_H_
 #define METARING_KVNODE_QUORUM_RECORD_H_
@@ -36,6 +42,10 @@ inline constexpr size_t kRestoredSiblingsMax = 100 * kSiblingsMax;
 // A context may not extend the vector of a record beyond this many actors.
 inline constexpr size_t kActorsMax = 1024;
 
+// The older versions of an lww key are trimmed to this many bytes of values together.
+inline constexpr size_t kOlderBytesMax = 16 << 20;
+inline constexpr uint64_t kHistoryMark = 1 << 20;  // above any count of siblings
+
 struct Version {
   Stamp stamp = 0;
   Actor actor = 0;       // lww: the node that coordinated the write
@@ -46,9 +56,20 @@ struct Version {
   bool operator==(const Version&) const = default;
 };
 
+// What an lww record has besides its newest version.
+struct History {
+  uint32_t epoch = 0;            // HistoryPolicy::epoch; 0: the record has no history
+  uint32_t keep_versions = 0;    // of that epoch
+  Stamp trimmed = 0;             // versions up to this stamp are dropped; below the newest one
+  std::vector<Version> older{};  // newest first, one for each stamp
+
+  bool operator==(const History&) const = default;
+};
+
 struct Record {
   VersionVector seen{};
   std::vector<Version> versions{};  // newest first
+  History history{};
 
   // No write of the key is known.
   bool IsAbsent() const { return versions.empty() && seen.entries().empty(); }
@@ -56,7 +77,7 @@ struct Record {
   bool IsTombstone() const { return !IsAbsent() && !HasValue(); }
   // Of the newest write or delete; 0 if it is absent.
   Stamp stamp() const;
-  size_t ValueBytes() const;
+  size_t ValueBytes() const;  // with the history
 
   bool operator==(const Record&) const = default;
 };

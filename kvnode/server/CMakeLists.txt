@@ -7,6 +7,7 @@ metaring_library(metaring_replicated
           replicated/leftovers.cc replicated/replicated_kv.cc replicated/replicated_parts.cc
           replicated/settled_reads.cc replicated/slot_steps.cc replicated/transactions.cc
           replicated/transaction_budget.cc replicated/write_gate.cc
+          replicated/expirer.cc replicated/replicated_kv_history.cc
   DEPS metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.
@@ -26,7 +27,7 @@ metaring_library(metaring_server
           api/admin_service.cc api/counters.cc api/expiry.cc api/front.cc api/kv_service.cc
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
-          api/lifecycle_service.cc api/lease_service.cc
+          api/lifecycle_service.cc api/lease_service.cc api/history_service.cc
           api/cluster_client.cc api/data_check.cc api/forwarded_scan.cc api/forwarder.cc
           eventual/eventual_files.cc eventual/eventual_links.cc eventual/eventual_metrics.cc
           eventual/eventual_node.cc api/eventual_service.cc eventual/eventual_summary.cc

@@ -151,7 +151,8 @@ Result<uint64_t> Machine::MarkForWrites(store::Txn& txn, Scope scope) {
   return *known.newest_mark;
 }
 
-Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key) {
+Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key,
+                        bool stays_in_history) {
   ASSIGN_OR_RETURN(const uint64_t mark, MarkForWrites(txn, scope));
   ASSIGN_OR_RETURN(const bool chunks, MayHaveChunks(txn, scope));
   if (mark == 0 && !chunks) return {};
@@ -159,14 +160,15 @@ Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteVie
   if (!raw) return {};
   if (mark != 0 && IsSeenAt(mark, data_key, *raw)) {
     txn.Put(KeptKey(scope, mark, user_key), *raw);
-  } else if (chunks) {
+  } else if (chunks && !stays_in_history) {
     DropChunksOf(txn, scope, data_key, *raw);
   }
   return {};
 }
 
 Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_nanos*/,
-                               uint64_t version, const BeginCheckpoint& begin) {
+                               uint64_t index, const BeginCheckpoint& begin) {
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
   ASSIGN_OR_RETURN(std::vector<Checkpoint> all, ReadCheckpoints(txn, scope));
   const auto found = FindIn(all, begin.id);
   if (found != all.end()) return TransactReply{!found->ending, found->mark, 0, {}};
@@ -193,9 +195,13 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
     txn.Delete(each.key);
     if (before != 0 && IsSeenAt(before, data_key, each.raw)) {
       txn.Put(KeptKey(scope, before, user_key), each.raw);
-    } else {
-      DropChunksOf(txn, scope, data_key, each.raw);
+      continue;
     }
+    const auto stored = DecodeStored(data_key, each.raw);
+    if (!stored || !stored->chunked) continue;
+    ASSIGN_OR_RETURN(const auto in_history,
+                     txn.Get(OldVersionKey(scope, stored->version, user_key)));
+    if (!in_history) DropChunksOf(txn, scope, data_key, each.raw);
   }
   if (kept.all) {
     txn.Delete(CheckpointKey(scope, end.id));

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/history_policy.h"
 
 namespace metaring::state {
 
@@ -41,6 +42,8 @@ struct Record {
   // the slot; 0 is never the version of a record.
   uint64_t version = 0;
   std::shared_ptr<const Versions> versions = {};  // of an eventual keyspace; may be null
+  int64_t expires_at_ms = 0;  // wall clock, since 1970; 0: the key does not expire
+  int64_t ttl_ms = 0;         // with expires_at_ms: the time that was left when it was read
 };
 
 struct Compare {
@@ -70,6 +73,8 @@ struct Op {
   Bytes value;                 // kPut
   Codec codec = Codec::kNone;  // kPut: of `value`; callers of client::Kv leave it
   int64_t delta = 0;           // kAdd: the summand; kMax: the candidate
+  // kPut: the key expires this much later; 0: never. kAdd and kMax keep the key's deadline.
+  int64_t ttl_ms = 0;
 };
 
 // Names one write of one client, so that a retry returns the first outcome.
@@ -77,6 +82,13 @@ struct RequestId {
   uint64_t client = 0;              // random, chosen once by the client; not 0
   uint64_t sequence = 0;            // grows by one with each write of the client, from 1
   uint64_t lowest_outstanding = 0;  // the client retries nothing below it any more
+};
+
+// What the node that proposes a write knows, and replicas must not look up for themselves. Clients
+// leave it empty. Used from cluster version 2 on.
+struct WriteTerms {
+  int64_t now_ms = 0;  // wall clock; 0: the command has no terms
+  HistoryPolicy history = {};
 };
 
 // If every compare holds, all ops are applied in their order, else nothing is and the reads are
@@ -89,6 +101,7 @@ struct Transaction {
   // The caller declares that this gives space back (an unlink, a truncation), so it may use the
   // reserve when the store is full. A transaction of deletes alone may do so anyway.
   bool frees_space = false;
+  WriteTerms terms = {};
 };
 
 struct TransactReply {

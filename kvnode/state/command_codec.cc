@@ -3,10 +3,11 @@
 // Commands as bytes in the log. A command is at most kTransactionBytesMax plus its framing.
 //
 //   command  = format(u8 = 1) kind(u8) slot(varint) keyspace(varint) log_time(u64 LE) body
-//   kind 1   = transaction: flags(u8: 1 request id, 2 frees_space) [request id]
+//   kind 1   = transaction: flags(u8: 1 request id, 2 frees_space, 4 terms) [request id] [terms]
 //              count(varint) compare*  count(varint) op*  count(varint) read*
 //   compare  = kind(u8) key version(varint) value end          (key, value, end: length-prefixed)
 //   op       = kind(u8) key, then for a put: codec(u8) value; for add and max: delta(u64 LE)
+//              with terms, a put ends in ttl_ms(varint)
 //   kind 2   = stage: upload(u64 LE) index(varint) data
 //   kind 3   = publish: key codec(u8) upload(u64 LE) chunks(varint) bytes(varint) [request id]
 //   kind 4   = prepare: id home(varint), then as kind 1
@@ -18,6 +19,12 @@
 //   kind 9   = begin checkpoint: checkpoint(u64 LE) idle_seconds(varint)
 //   kind 10  = end checkpoint: checkpoint(u64 LE)
 //   kind 11  = lease session: session(u64 LE) fields (lease_session.h); cluster version 2
+//   kind 12  = expire: terms count(varint) key*; this and the next three need cluster version 2
+//   kind 13  = trim: terms
+//   kind 14  = restore: terms count(varint) version* [upload(u64 LE) chunks(varint) bytes(varint)]
+//   kind 15  = publish with terms: terms ttl_ms(varint), then as kind 3
+//   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
+//   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
 //   request id = client(u64 LE) sequence(varint) lowest_outstanding(varint)
 //
@@ -45,9 +52,15 @@ enum class CommandKind : uint8_t {
   kBeginCheckpoint = 9,
   kEndCheckpoint = 10,
   kLeaseSession = 11,
+  kExpire = 12,
+  kTrim = 13,
+  kRestore = 14,
+  kPublishWithTerms = 15,
 };
 constexpr uint8_t kHasRequestId = 1;
 constexpr uint8_t kFreesSpace = 2;
+constexpr uint8_t kHasTerms = 4;
+constexpr int64_t kTimeMillisMax = int64_t{1} << 62;
 
 Bytes Begin(CommandKind kind, Scope scope, int64_t log_time_nanos, size_t body_bytes) {
   Bytes raw;
@@ -68,13 +81,25 @@ void AppendCompare(Bytes& raw, const Compare& compare) {
   AppendLengthPrefixed(raw, compare.end);
 }
 
-void AppendOp(Bytes& raw, const Op& op) {
+void AppendTerms(Bytes& raw, const WriteTerms& terms) {
+  AppendVarint(raw, static_cast<uint64_t>(terms.now_ms));
+  AppendPolicy(raw, terms.history);
+}
+
+void AppendChunkedHead(Bytes& raw, const ChunkedHead& head) {
+  AppendLittleU64(raw, head.upload);
+  AppendVarint(raw, head.chunks);
+  AppendVarint(raw, head.bytes);
+}
+
+void AppendOp(Bytes& raw, const Op& op, bool has_terms) {
   AppendU8(raw, static_cast<uint8_t>(op.kind));
   AppendLengthPrefixed(raw, op.key);
   switch (op.kind) {
     case Op::Kind::kPut:
       AppendU8(raw, static_cast<uint8_t>(op.codec));
       AppendLengthPrefixed(raw, op.value);
+      if (has_terms) AppendVarint(raw, static_cast<uint64_t>(op.ttl_ms));
       break;
     case Op::Kind::kDelete:
       break;
@@ -93,13 +118,16 @@ void AppendRequestId(Bytes& raw, const RequestId& id) {
 
 void AppendTransaction(Bytes& raw, const Transaction& transaction) {
   const auto& id = transaction.request_id;
+  const bool has_terms = transaction.terms.now_ms != 0;
   AppendU8(raw, static_cast<uint8_t>((id ? kHasRequestId : 0) |
-                                     (transaction.frees_space ? kFreesSpace : 0)));
+                                     (transaction.frees_space ? kFreesSpace : 0) |
+                                     (has_terms ? kHasTerms : 0)));
   if (id) AppendRequestId(raw, *id);
+  if (has_terms) AppendTerms(raw, transaction.terms);
   AppendVarint(raw, transaction.compares.size());
   for (const Compare& compare : transaction.compares) AppendCompare(raw, compare);
   AppendVarint(raw, transaction.then_ops.size());
-  for (const Op& op : transaction.then_ops) AppendOp(raw, op);
+  for (const Op& op : transaction.then_ops) AppendOp(raw, op, has_terms);
   AppendVarint(raw, transaction.else_reads.size());
   for (const Bytes& key : transaction.else_reads) AppendLengthPrefixed(raw, key);
 }
@@ -130,6 +158,27 @@ Codec TakeCodec(Reader& reader) {
   return codec;
 }
 
+int64_t TakeMillis(Reader& reader, int64_t limit) {
+  const auto value = TakeNumber<int64_t>(reader);
+  Expect(reader, value <= limit);
+  return value;
+}
+
+WriteTerms TakeTerms(Reader& reader) {
+  const int64_t now_ms = TakeMillis(reader, kTimeMillisMax);
+  const std::optional<HistoryPolicy> policy = TakePolicy(reader);
+  Expect(reader, now_ms != 0 && policy.has_value());
+  return {now_ms, policy.value_or(HistoryPolicy())};
+}
+
+ChunkedHead TakeChunkedHead(Reader& reader) {
+  ChunkedHead head;
+  head.upload = reader.LittleU64();
+  head.chunks = TakeNumber<uint32_t>(reader);
+  head.bytes = TakeNumber<uint32_t>(reader);
+  return head;
+}
+
 Compare TakeCompare(Reader& reader) {
   Compare compare;
   compare.kind = static_cast<Compare::Kind>(reader.U8());
@@ -140,13 +189,14 @@ Compare TakeCompare(Reader& reader) {
   return compare;
 }
 
-Op TakeOp(Reader& reader) {
+Op TakeOp(Reader& reader, bool has_terms) {
   Op op;
   op.kind = static_cast<Op::Kind>(reader.U8());
   op.key = Bytes(reader.LengthPrefixed());
   if (op.kind == Op::Kind::kPut) {
     op.codec = TakeCodec(reader);
     op.value = Bytes(reader.LengthPrefixed());
+    if (has_terms) op.ttl_ms = TakeMillis(reader, kLifetimeMillisMax);
   } else if (op.kind != Op::Kind::kDelete) {
     op.delta = static_cast<int64_t>(reader.LittleU64());
   }
@@ -164,15 +214,17 @@ RequestId TakeRequestId(Reader& reader) {
 Transaction TakeTransaction(Reader& reader) {
   Transaction transaction;
   const uint8_t flags = reader.U8();
-  Expect(reader, (flags & ~(kHasRequestId | kFreesSpace)) == 0);
+  Expect(reader, (flags & ~(kHasRequestId | kFreesSpace | kHasTerms)) == 0);
   if ((flags & kHasRequestId) != 0) transaction.request_id = TakeRequestId(reader);
   transaction.frees_space = (flags & kFreesSpace) != 0;
+  const bool has_terms = (flags & kHasTerms) != 0;
+  if (has_terms) transaction.terms = TakeTerms(reader);
   // Each element takes bytes of its own, so a lying count ends the loops when the input ends.
   for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
     transaction.compares.push_back(TakeCompare(reader));
   }
   for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
-    transaction.then_ops.push_back(TakeOp(reader));
+    transaction.then_ops.push_back(TakeOp(reader, has_terms));
   }
   for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
     transaction.else_reads.emplace_back(reader.LengthPrefixed());
@@ -188,13 +240,15 @@ StageChunk TakeStageChunk(Reader& reader) {
   return chunk;
 }
 
-Publish TakePublish(Reader& reader) {
+Publish TakePublish(Reader& reader, bool has_terms) {
   Publish publish;
+  if (has_terms) {
+    publish.terms = TakeTerms(reader);
+    publish.ttl_ms = TakeMillis(reader, kLifetimeMillisMax);
+  }
   publish.key = Bytes(reader.LengthPrefixed());
   publish.codec = TakeCodec(reader);
-  publish.head.upload = reader.LittleU64();
-  publish.head.chunks = TakeNumber<uint32_t>(reader);
-  publish.head.bytes = TakeNumber<uint32_t>(reader);
+  publish.head = TakeChunkedHead(reader);
   if (reader.ok() && !reader.Done()) publish.request_id = TakeRequestId(reader);
   return publish;
 }
@@ -253,6 +307,70 @@ LeaseSession TakeLeaseSession(Reader& reader) {
   return session;
 }
 
+Expire TakeExpire(Reader& reader) {
+  Expire expire{TakeTerms(reader), {}};
+  for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
+    expire.keys.emplace_back(reader.LengthPrefixed());
+  }
+  return expire;
+}
+
+Restore TakeRestore(Reader& reader) {
+  Restore restore{.terms = TakeTerms(reader)};
+  for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
+    KeyVersion& each = restore.versions.emplace_back();
+    each.key = reader.LengthPrefixed();
+    each.kind = static_cast<ChangeKind>(reader.U8());
+    Expect(reader, each.kind >= ChangeKind::kPut && each.kind <= ChangeKind::kExpire);
+    each.version = reader.Varint();
+    each.time_ms = TakeMillis(reader, kTimeMillisMax);
+    each.expires_at_ms = TakeMillis(reader, kTimeMillisMax);
+    each.codec = TakeCodec(reader);
+    each.value = reader.LengthPrefixed();
+  }
+  if (!reader.ok() || reader.Done()) return restore;
+  restore.staged = TakeChunkedHead(reader);
+  Expect(reader, restore.versions.size() == 1 && restore.versions[0].kind == ChangeKind::kPut);
+  return restore;
+}
+
+Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
+  switch (kind) {
+    case CommandKind::kTransaction:
+      return TakeTransaction(reader);
+    case CommandKind::kStage:
+      return TakeStageChunk(reader);
+    case CommandKind::kPublish:
+    case CommandKind::kPublishWithTerms:
+      return TakePublish(reader, kind == CommandKind::kPublishWithTerms);
+    case CommandKind::kPrepare:
+      return TakePrepare(reader);
+    case CommandKind::kDecide:
+      return TakeDecide(reader);
+    case CommandKind::kSettle:
+      return TakeSettle(reader);
+    case CommandKind::kResolve:
+      return Resolve{TakeTxnId(reader)};
+    case CommandKind::kForget:
+      return TakeForget(reader);
+    case CommandKind::kBeginCheckpoint:
+      return TakeBeginCheckpoint(reader);
+    case CommandKind::kEndCheckpoint:
+      return EndCheckpoint{CheckpointId(reader.LittleU64())};
+    case CommandKind::kLeaseSession:
+      return TakeLeaseSession(reader);
+    case CommandKind::kExpire:
+      return TakeExpire(reader);
+    case CommandKind::kTrim:
+      return Trim{TakeTerms(reader)};
+    case CommandKind::kRestore:
+      return TakeRestore(reader);
+    default:
+      return Fail(ErrorCode::kCorrupt,
+                  fmt::format("unknown command kind {}", static_cast<int>(kind)));
+  }
+}
+
 bool KindsAreKnown(const Transaction& transaction) {
   for (const Compare& c : transaction.compares) {
     if (c.kind < Compare::Kind::kExists || c.kind > Compare::Kind::kRangeEmpty) return false;
@@ -295,12 +413,16 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const StageChunk& chunk
 }
 
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Publish& publish) {
-  Bytes raw = Begin(CommandKind::kPublish, scope, log_time_nanos, publish.key.size());
+  const bool has_terms = publish.terms.now_ms != 0;
+  Bytes raw = Begin(has_terms ? CommandKind::kPublishWithTerms : CommandKind::kPublish, scope,
+                    log_time_nanos, publish.key.size());
+  if (has_terms) {
+    AppendTerms(raw, publish.terms);
+    AppendVarint(raw, static_cast<uint64_t>(publish.ttl_ms));
+  }
   AppendLengthPrefixed(raw, publish.key);
   AppendU8(raw, static_cast<uint8_t>(publish.codec));
-  AppendLittleU64(raw, publish.head.upload);
-  AppendVarint(raw, publish.head.chunks);
-  AppendVarint(raw, publish.head.bytes);
+  AppendChunkedHead(raw, publish.head);
   if (publish.request_id) AppendRequestId(raw, *publish.request_id);
   return raw;
 }
@@ -366,6 +488,37 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const LeaseSession& ses
   return raw;
 }
 
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Expire& expire) {
+  Bytes raw = Begin(CommandKind::kExpire, scope, log_time_nanos, 32);
+  AppendTerms(raw, expire.terms);
+  AppendVarint(raw, expire.keys.size());
+  for (const Bytes& key : expire.keys) AppendLengthPrefixed(raw, key);
+  return raw;
+}
+
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Trim& trim) {
+  Bytes raw = Begin(CommandKind::kTrim, scope, log_time_nanos, 32);
+  AppendTerms(raw, trim.terms);
+  return raw;
+}
+
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore) {
+  Bytes raw = Begin(CommandKind::kRestore, scope, log_time_nanos, 32);
+  AppendTerms(raw, restore.terms);
+  AppendVarint(raw, restore.versions.size());
+  for (const KeyVersion& each : restore.versions) {
+    AppendLengthPrefixed(raw, each.key);
+    AppendU8(raw, static_cast<uint8_t>(each.kind));
+    AppendVarint(raw, each.version);
+    AppendVarint(raw, static_cast<uint64_t>(each.time_ms));
+    AppendVarint(raw, static_cast<uint64_t>(each.expires_at_ms));
+    AppendU8(raw, static_cast<uint8_t>(each.codec));
+    AppendLengthPrefixed(raw, each.value);
+  }
+  if (restore.staged) AppendChunkedHead(raw, *restore.staged);
+  return raw;
+}
+
 Result<Command> DecodeCommand(ByteView raw) {
   Reader reader(raw);
   const uint8_t format = reader.U8();
@@ -377,44 +530,7 @@ Result<Command> DecodeCommand(ByteView raw) {
   if (format != kFormat) {
     return Fail(ErrorCode::kCorrupt, fmt::format("unknown command format {}", format));
   }
-  switch (kind) {
-    case CommandKind::kTransaction:
-      command.body = TakeTransaction(reader);
-      break;
-    case CommandKind::kStage:
-      command.body = TakeStageChunk(reader);
-      break;
-    case CommandKind::kPublish:
-      command.body = TakePublish(reader);
-      break;
-    case CommandKind::kPrepare:
-      command.body = TakePrepare(reader);
-      break;
-    case CommandKind::kDecide:
-      command.body = TakeDecide(reader);
-      break;
-    case CommandKind::kSettle:
-      command.body = TakeSettle(reader);
-      break;
-    case CommandKind::kResolve:
-      command.body = Resolve{TakeTxnId(reader)};
-      break;
-    case CommandKind::kForget:
-      command.body = TakeForget(reader);
-      break;
-    case CommandKind::kBeginCheckpoint:
-      command.body = TakeBeginCheckpoint(reader);
-      break;
-    case CommandKind::kEndCheckpoint:
-      command.body = EndCheckpoint{CheckpointId(reader.LittleU64())};
-      break;
-    case CommandKind::kLeaseSession:
-      command.body = TakeLeaseSession(reader);
-      break;
-    default:
-      return Fail(ErrorCode::kCorrupt,
-                  fmt::format("unknown command kind {}", static_cast<int>(kind)));
-  }
+  ASSIGN_OR_RETURN(command.body, TakeBody(kind, reader));
   if (!reader.ok()) {
     return Fail(ErrorCode::kCorrupt, "the command is truncated or has an unknown field value");
   }

@@ -12,17 +12,23 @@ constexpr ByteView kSealEnd = "\x5e\xa1\xed\xc5";
 constexpr size_t kSealBytes = sizeof(uint64_t) + kSealEnd.size();
 constexpr uint8_t kCodecMask = 0x0f;
 constexpr uint8_t kChunkedFlag = 0x10;
+constexpr uint8_t kDeadlineFlag = 0x20;
 
-uint64_t Checksum(ByteView store_key, uint8_t flags, uint64_t version, ByteView payload) {
-  return Xxh3(payload, Xxh3(store_key) ^ version ^ uint64_t{flags} << 56);
+uint64_t Checksum(ByteView store_key, uint8_t flags, uint64_t version, ByteView payload,
+                  int64_t expires_at_ms) {
+  return Xxh3(payload, Xxh3(store_key) ^ version ^ uint64_t{flags} << 56 ^
+                           static_cast<uint64_t>(expires_at_ms) << 8);
 }
 
-Bytes Encode(ByteView store_key, uint8_t flags, uint64_t version, ByteView payload) {
+Bytes Encode(ByteView store_key, uint8_t flags, uint64_t version, ByteView payload,
+             int64_t expires_at_ms) {
+  if (expires_at_ms != 0) flags |= kDeadlineFlag;
   Bytes raw;
-  raw.reserve(payload.size() + 19);
+  raw.reserve(payload.size() + 29);
   AppendU8(raw, flags);
   AppendVarint(raw, version);
-  AppendLittleU64(raw, Checksum(store_key, flags, version, payload));
+  if (expires_at_ms != 0) AppendVarint(raw, static_cast<uint64_t>(expires_at_ms));
+  AppendLittleU64(raw, Checksum(store_key, flags, version, payload, expires_at_ms));
   raw.append(payload);
   return raw;
 }
@@ -74,16 +80,23 @@ ByteView DamagedKey(const Error& error) {
   return error.code == ErrorCode::kCorrupt ? ByteView(error.ask) : ByteView();
 }
 
-Bytes EncodeStored(ByteView store_key, uint64_t version, Codec codec, ByteView payload) {
-  return Encode(store_key, static_cast<uint8_t>(codec), version, payload);
+Bytes EncodeStored(ByteView store_key, uint64_t version, Codec codec, ByteView payload,
+                   int64_t expires_at_ms) {
+  return Encode(store_key, static_cast<uint8_t>(codec), version, payload, expires_at_ms);
 }
 
-Bytes EncodeStoredHead(ByteView store_key, uint64_t version, Codec codec, const ChunkedHead& head) {
+Bytes EncodeStoredHead(ByteView store_key, uint64_t version, Codec codec, const ChunkedHead& head,
+                       int64_t expires_at_ms) {
   Bytes payload;
   AppendLittleU64(payload, head.upload);
   AppendLittleU32(payload, head.chunks);
   AppendLittleU32(payload, head.bytes);
-  return Encode(store_key, static_cast<uint8_t>(codec) | kChunkedFlag, version, payload);
+  return Encode(store_key, static_cast<uint8_t>(codec) | kChunkedFlag, version, payload,
+                expires_at_ms);
+}
+
+bool MayExpire(ByteView raw) {
+  return !raw.empty() && (static_cast<uint8_t>(raw.front()) & kDeadlineFlag) != 0;
 }
 
 Result<StoredRecord> DecodeStored(ByteView store_key, ByteView raw) {
@@ -91,10 +104,12 @@ Result<StoredRecord> DecodeStored(ByteView store_key, ByteView raw) {
   const uint8_t flags = reader.U8();
   StoredRecord stored;
   stored.version = reader.Varint();
+  if ((flags & kDeadlineFlag) != 0) stored.expires_at_ms = static_cast<int64_t>(reader.Varint());
   const uint64_t checksum = reader.LittleU64();
   stored.payload = reader.rest();
   if (!reader.ok()) return Damaged(store_key, "is too short");
-  if (checksum != Checksum(store_key, flags, stored.version, stored.payload)) {
+  if (checksum !=
+      Checksum(store_key, flags, stored.version, stored.payload, stored.expires_at_ms)) {
     return Damaged(store_key, "has a wrong checksum");
   }
   stored.codec = static_cast<Codec>(flags & kCodecMask);
@@ -132,6 +147,11 @@ Status Verify(ByteView store_key, ByteView raw) {
   const auto kind = static_cast<KeyKind>(store_key[kScopePrefixBytes - 1]);
   if (kind == KeyKind::kData || kind == KeyKind::kChunk) {
     RETURN_IF_ERROR(DecodeStored(store_key, raw));
+  } else if (kind == KeyKind::kOldVersion) {  // its checksum is that of the data record
+    Bytes data_key(store_key);
+    data_key.replace(kScopePrefixBytes - 1, 1 + sizeof(uint64_t), 1,
+                     static_cast<char>(KeyKind::kData));
+    if (!DecodeStored(data_key, raw)) return Damaged(store_key, "has a wrong checksum");
   } else if (kind != KeyKind::kKept) {  // whose checksum is of another key, and looked at by reads
     RETURN_IF_ERROR(Unseal(store_key, raw));
   }

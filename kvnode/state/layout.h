@@ -14,10 +14,12 @@
 //   kinds 'k', 's': checkpoints (checkpoint.h)
 //   kind 'n'     : lease sessions (lease_session.h)
 //   kinds 'w', 'y': the change list that watches read (change_list.h)
+//   kinds 'g', 'h', 'v', 'x': history and deadlines (history_rows.h)
 //
-//   stored record = flags(u8) version(varint) checksum(u64 LE) payload
-//   flags         = codec(bits 0-3) chunked(bit 4)
-//   checksum      = xxh3(payload, seed = xxh3(store key) ^ version ^ flags << 56)
+//   stored record = flags(u8) version(varint) [deadline(varint)] checksum(u64 LE) payload
+//   flags         = codec(bits 0-3) chunked(bit 4) has a deadline(bit 5; cluster version 2)
+//   deadline      = when the key expires, in ms since 1970; without it, 0 in the checksum
+//   checksum      = xxh3(payload, seed = xxh3(store key) ^ version ^ flags << 56 ^ deadline << 8)
 //   payload       = the value in its codec; or, if chunked: upload(u64 LE) chunks(u32 LE) bytes(u32
 //   LE)
 //
@@ -64,6 +66,10 @@ enum class KeyKind : char {
   kLeaseSession = 'n',
   kChangeList = 'w',
   kListedCommit = 'y',
+  kRetention = 'g',
+  kHistory = 'h',
+  kOldVersion = 'v',
+  kTimer = 'x',
 };
 
 inline constexpr size_t kScopePrefixBytes = 7;
@@ -86,10 +92,15 @@ struct StoredRecord {
   Codec codec = Codec::kNone;
   bool chunked = false;
   ByteView payload;
+  int64_t expires_at_ms = 0;
 };
 
-Bytes EncodeStored(ByteView store_key, uint64_t version, Codec codec, ByteView payload);
-Bytes EncodeStoredHead(ByteView store_key, uint64_t version, Codec codec, const ChunkedHead& head);
+Bytes EncodeStored(ByteView store_key, uint64_t version, Codec codec, ByteView payload,
+                   int64_t expires_at_ms = 0);
+Bytes EncodeStoredHead(ByteView store_key, uint64_t version, Codec codec, const ChunkedHead& head,
+                       int64_t expires_at_ms = 0);
+// Without verifying the record. False: it surely has no deadline, or is damaged.
+bool MayExpire(ByteView raw);
 
 // kCorrupt, with its DamagedKey, when the checksum or the structure is wrong.
 Result<StoredRecord> DecodeStored(ByteView store_key, ByteView raw);

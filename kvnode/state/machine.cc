@@ -11,16 +11,23 @@
 namespace metaring::state {
 namespace {
 
-Result<int64_t> StoredI64(const store::View& view, ByteView store_key, int64_t missing) {
+struct StoredNumber {
+  int64_t value = 0;
+  int64_t expires_at_ms = 0;
+};
+
+Result<StoredNumber> StoredI64(const store::View& view, ByteView store_key, int64_t missing,
+                               int64_t now_ms) {
   ASSIGN_OR_RETURN(const auto raw, view.Get(store_key));
-  if (!raw) return missing;
+  if (!raw) return StoredNumber{missing, 0};
+  RETURN_IF_ERROR(CheckDeadline(store_key, *raw, now_ms));
   ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(store_key, *raw));
   const auto value = DecodeI64(stored.payload);
   if (!value || stored.chunked || stored.codec != Codec::kNone) {
     return Fail(ErrorCode::kInvalidArgument,
                 "add and max need an existing value to be an 8-byte integer");
   }
-  return *value;
+  return StoredNumber{*value, stored.expires_at_ms};
 }
 
 // What kAdd and kMax make of a stored number.
@@ -31,6 +38,10 @@ int64_t Combine(const Op& op, int64_t stored) {
 
 int64_t MissingValue(Op::Kind kind) {
   return kind == Op::Kind::kMax ? std::numeric_limits<int64_t>::min() : 0;
+}
+
+int64_t DeadlineAfter(const WriteTerms& terms, int64_t ttl_ms) {
+  return ttl_ms == 0 ? 0 : terms.now_ms + ttl_ms;
 }
 
 void DropUpload(store::Txn& txn, Scope scope, uint64_t upload) {
@@ -109,7 +120,8 @@ Result<bool> Machine::ReadElse(const store::View& view, Scope scope, const Trans
 
 // An add or max that cannot be applied must be found before anything is written; what it will meet
 // is the last earlier op of the transaction on its key, else what is stored.
-Status Machine::CheckNumbers(const store::View& view, Scope scope, const std::vector<Op>& ops) {
+Status Machine::CheckNumbers(const store::View& view, Scope scope, const std::vector<Op>& ops,
+                             int64_t now_ms) {
   for (size_t i = 0; i < ops.size(); ++i) {
     const Op& op = ops[i];
     if (op.kind != Op::Kind::kAdd && op.kind != Op::Kind::kMax) continue;
@@ -123,7 +135,7 @@ Status Machine::CheckNumbers(const store::View& view, Scope scope, const std::ve
       }
       continue;
     }
-    RETURN_IF_ERROR(StoredI64(view, StoreKey(scope, KeyKind::kData, op.key), 0));
+    RETURN_IF_ERROR(StoredI64(view, StoreKey(scope, KeyKind::kData, op.key), 0, now_ms));
   }
   return {};
 }
@@ -137,29 +149,44 @@ void Machine::DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, Byte
   for (uint32_t i = 0; i < head->chunks; ++i) txn.Delete(ChunkKey(scope, head->upload, i));
 }
 
-Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t version,
-                         const std::vector<Op>& ops) {
-  RETURN_IF_ERROR(CheckNumbers(txn, scope, ops));
+Status Machine::CheckOps(const store::View& view, Scope scope, const std::vector<Op>& ops,
+                         int64_t now_ms) {
+  RETURN_IF_ERROR(CheckNumbers(view, scope, ops, now_ms));
+  ASSIGN_OR_RETURN(const Retention* const retention, RetentionOf(view, scope));
+  if (!retention->policy.IsOn()) return {};
+  for (const Op& op : ops) RETURN_IF_ERROR(ReadVersionList(view, scope, op.key));
+  return {};
+}
+
+Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t index,
+                         const Transaction& transaction, int64_t now_ms) {
+  const std::vector<Op>& ops = transaction.then_ops;
+  const WriteTerms& terms = transaction.terms;
+  RETURN_IF_ERROR(Adopt(txn, scope, terms.history));
+  // A single Write fails before it writes anything.
+  RETURN_IF_ERROR(ops.size() == 1 ? CheckNumbers(txn, scope, ops, now_ms)
+                                  : CheckOps(txn, scope, ops, now_ms));
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
   for (const Op& op : ops) {
     const Bytes key = StoreKey(scope, KeyKind::kData, op.key);
-    RETURN_IF_ERROR(LetGoOf(txn, scope, op.key, key));
-    if (op.kind == Op::Kind::kAdd || op.kind == Op::Kind::kMax) {
-      ASSIGN_OR_RETURN(const int64_t stored, StoredI64(txn, key, MissingValue(op.kind)));
-      const Bytes number = EncodeI64(Combine(op, stored));
-      txn.Put(key, EncodeStored(key, version, Codec::kNone, number));
-      continue;
+    Bytes stored;
+    if (op.kind == Op::Kind::kPut) {
+      stored = EncodeStored(key, version, op.codec, op.value, DeadlineAfter(terms, op.ttl_ms));
+    } else if (op.kind != Op::Kind::kDelete) {
+      ASSIGN_OR_RETURN(const StoredNumber old, StoredI64(txn, key, MissingValue(op.kind), 0));
+      stored = EncodeStored(key, version, Codec::kNone, EncodeI64(Combine(op, old.value)),
+                            old.expires_at_ms);
     }
-    if (op.kind == Op::Kind::kDelete) {
-      txn.Delete(key);
-    } else {
-      txn.Put(key, EncodeStored(key, version, op.codec, op.value));
-    }
+    const ChangeKind kind = op.kind == Op::Kind::kDelete ? ChangeKind::kDelete : ChangeKind::kPut;
+    RETURN_IF_ERROR(Write(txn, scope, {kind, op.key, index, version, stored}, terms.now_ms));
   }
   return {};
 }
 
-Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
-                               uint64_t version, const Transaction& transaction) {
+Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                               const Transaction& transaction) {
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
+  const int64_t now_ms = transaction.terms.now_ms;
   Repetition repetition;
   if (transaction.request_id) {
     ASSIGN_OR_RETURN(repetition, LoadRepetition(txn, scope, *transaction.request_id));
@@ -170,9 +197,9 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   } else {
     ASSIGN_OR_RETURN(reply.held_by, InTheWay(txn, scope, transaction));
     if (!reply.held_by.empty()) return reply;
-    ASSIGN_OR_RETURN(const auto failed, FirstFailed(txn, scope, transaction.compares));
+    ASSIGN_OR_RETURN(const auto failed, FirstFailed(txn, scope, transaction.compares, now_ms));
     reply = TransactReply{!failed, version, failed.value_or(0), {}};
-    if (!failed) RETURN_IF_ERROR(ApplyOps(txn, scope, version, transaction.then_ops));
+    if (!failed) RETURN_IF_ERROR(ApplyOps(txn, scope, index, transaction, now_ms));
   }
   if (!reply.succeeded) {
     ASSIGN_OR_RETURN(const bool read, ReadElse(txn, scope, transaction, reply));
@@ -198,8 +225,9 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   return TransactReply{true, version, 0, {}};
 }
 
-Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
-                               uint64_t version, const Publish& publish) {
+Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                               const Publish& publish) {
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
   Repetition repetition;
   if (publish.request_id) {
     ASSIGN_OR_RETURN(repetition, LoadRepetition(txn, scope, *publish.request_id));
@@ -223,8 +251,11 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
     if (!chunk) return Fail(ErrorCode::kInvalidArgument, "chunks of the large value are missing");
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, publish.key);
-  RETURN_IF_ERROR(LetGoOf(txn, scope, publish.key, key));
-  txn.Put(key, EncodeStoredHead(key, version, publish.codec, publish.head));
+  const Bytes stored = EncodeStoredHead(key, version, publish.codec, publish.head,
+                                        DeadlineAfter(publish.terms, publish.ttl_ms));
+  RETURN_IF_ERROR(Adopt(txn, scope, publish.terms.history));
+  RETURN_IF_ERROR(Write(txn, scope, {ChangeKind::kPut, publish.key, index, version, stored},
+                        publish.terms.now_ms));
   txn.Delete(upload_key);
   TransactReply reply{true, version, 0, {}};
   if (publish.request_id) {

@@ -12,8 +12,10 @@
 
 #include <optional>
 #include <variant>
+#include <vector>
 
 #include "kvnode/state/checkpoint.h"
+#include "kvnode/state/history_rows.h"
 #include "kvnode/state/layout.h"
 #include "kvnode/state/lease_session.h"
 #include "kvnode/state/txn.h"
@@ -37,13 +39,42 @@ struct Publish {
   Codec codec = Codec::kNone;
   ChunkedHead head;
   std::optional<RequestId> request_id;
+  int64_t ttl_ms = 0;
+  WriteTerms terms = {};
+};
+
+// The next three need cluster version 2.
+
+// Deletes those of the keys whose deadline is not after terms.now_ms. It skips keys that a prepared
+// transaction has locked, and names it in Applied::held_by.
+struct Expire {
+  WriteTerms terms = {};
+  std::vector<Bytes> keys = {};
+};
+
+// Adopts the policy, and drops a bounded number of the versions that it does not retain.
+struct Trim {
+  WriteTerms terms = {};
+};
+
+// Stores versions of a backup under their own numbers. Order and repetition do not matter.
+struct Restore {
+  WriteTerms terms = {};
+  std::vector<KeyVersion> versions = {};
+  std::optional<ChunkedHead> staged = std::nullopt;  // the value, if there is one large version
+};
+
+// A scope that has timers, or history to trim, from this wall-clock time on.
+struct DueScope {
+  Scope scope = {};
+  int64_t due_ms = 0;
 };
 
 struct Command {
   Scope scope;
   int64_t log_time_nanos = 0;  // in the log: the step of log_time.h; when it is applied: the sum
   std::variant<Transaction, StageChunk, Publish, Prepare, Decide, Settle, Resolve, Forget,
-               BeginCheckpoint, EndCheckpoint, LeaseSession>
+               BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore>
       body;
 };
 
@@ -59,41 +90,54 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Forget& forget);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const BeginCheckpoint& begin);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EndCheckpoint& end);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const LeaseSession& session);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Expire& expire);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Trim& trim);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore);
 Result<Command> DecodeCommand(ByteView raw);  // kCorrupt
 
 // One caller. Holds nothing but what it may forget at any time.
 class Machine {
  public:
-  // `version` is above that of every earlier command of the slot. Nothing is written on error, nor
+  // `index` is above that of every earlier command of the slot. Nothing is written on error, nor
   // when locks are in the way (Applied::held_by).
   // Errors: kUnknownOutcome for a request id that was pruned; kCorrupt when a record that the
   // command must read is damaged; kInvalidArgument for an add or max on what is not 8 bytes, or a
-  // publish of chunks that are not all there.
-  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+  // publish of chunks that are not all there; IsPastDeadline (read.h) for a compare, add or max of
+  // a key that must expire first.
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Transaction& transaction);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const StageChunk& chunk);
-  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Publish& publish);
   // Steps of transactions over several slots (txn.h).
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const Prepare& prepare);
-  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Decide& decide);
-  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Settle& settle);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const Resolve& resolve);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const Forget& forget);
   // What a scope was like, for who reads it slowly (checkpoint.h).
-  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const BeginCheckpoint& begin);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const EndCheckpoint& end);
   static Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
                                uint64_t version, const LeaseSession& session);
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                        const Expire& expire);
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                        const Trim& trim);
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                        const Restore& restore);
   Result<Applied> Apply(store::Txn& txn, uint64_t version, const Command& command);
+
+  // The earliest timer that commands have set in each scope since the last call.
+  std::vector<DueScope> TakeDue();
 
  private:
   // What is known of a scope, so that most writes need not look for what is not there.
@@ -103,6 +147,7 @@ class Machine {
     std::optional<bool> locks;   // some may be there
     // Of the newest checkpoint; 0: there is none. None of them is still.
     std::optional<uint64_t> newest_mark;
+    std::optional<Retention> retention = std::nullopt;
   };
   Known& KnownOf(Scope scope);
   Result<bool> MayHaveChunks(const store::View& view, Scope scope);
@@ -113,16 +158,48 @@ class Machine {
   // The else_reads of what has failed. False: `reply` says who is in the way.
   Result<bool> ReadElse(const store::View& view, Scope scope, const Transaction& transaction,
                         Applied& reply);
-  static Status CheckNumbers(const store::View& view, Scope scope, const std::vector<Op>& ops);
-  Status ApplyOps(store::Txn& txn, Scope scope, uint64_t version, const std::vector<Op>& ops);
+  // With `now_ms`, a number that is past its deadline is an error too.
+  static Status CheckNumbers(const store::View& view, Scope scope, const std::vector<Op>& ops,
+                             int64_t now_ms);
+  // That ApplyOps will not fail half way.
+  Status CheckOps(const store::View& view, Scope scope, const std::vector<Op>& ops, int64_t now_ms);
+  Status ApplyOps(store::Txn& txn, Scope scope, uint64_t index, const Transaction& transaction,
+                  int64_t now_ms);
   // Something is about to be written: no checkpoint is still any more. Known::newest_mark.
   Result<uint64_t> MarkForWrites(store::Txn& txn, Scope scope);
   // The record of a key is about to be replaced or deleted. It is kept for a checkpoint that sees
-  // it, else its chunks go.
-  Status LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key);
+  // it, else its chunks go, unless it stays in the history.
+  Status LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key,
+                 bool stays_in_history);
   static void DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, ByteView raw);
 
+  // In write.cc. A pointer is valid until another scope is used.
+  Result<Retention*> RetentionOf(const store::View& view, Scope scope);
+  Result<uint64_t> VersionOf(const store::View& view, Scope scope, uint64_t index);
+  Status Adopt(store::Txn& txn, Scope scope, const HistoryPolicy& policy);
+  // The one way in which a key changes: its record, history and timer, and then Report.
+  Status Write(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms);
+  // Called once for each change, after it is written.
+  Status Report(store::Txn& txn, Scope scope, const Change& change);
+  Status MoveDeadline(store::Txn& txn, Scope scope, const Change& change);
+  void SetTimer(store::Txn& txn, Scope scope, const Timer& timer);
+  void NoteDue(Scope scope, int64_t due_ms);
+
+  // In history_write.cc.
+  // Of the 'h' row, or else of the data record.
+  Result<VersionList> VersionsOf(const store::View& view, Scope scope, ByteView key);
+  // Before the data record changes. Returns whether it has moved to the history.
+  Result<bool> AddVersion(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms);
+  // Drops what the policy does not retain, sets the trim timer and writes the list.
+  Status StoreVersions(store::Txn& txn, Scope scope, ByteView key, VersionList list,
+                       int64_t now_ms);
+  Status DropOldVersion(store::Txn& txn, Scope scope, ByteView key, uint64_t version);
+  Status Sweep(store::Txn& txn, Scope scope, int64_t now_ms);
+  // False: the key has this version already, or no use for it.
+  Result<bool> RestoreVersion(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms);
+
   std::vector<Known> known_;
+  std::vector<DueScope> due_;
 };
 
 }  // namespace metaring::state

@@ -4,15 +4,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "kvnode/state/codec.h"
 #include "kvnode/state/contradiction.h"
+#include "kvnode/state/key_history.h"
 
 namespace metaring::state {
 namespace {
 
 constexpr size_t kScanItemsReserved = 1024;
+constexpr std::string_view kPastDeadline = "a key of the transaction is expiring; try again";
 
 Result<Bytes> ReadChunks(const store::View& view, Scope scope, const ChunkedHead& head) {
   Bytes value;
@@ -30,24 +34,11 @@ Result<Bytes> ReadChunks(const store::View& view, Scope scope, const ChunkedHead
   return value;
 }
 
-Result<Record> ToRecord(const store::View& view, Scope scope, ByteView store_key, ByteView raw) {
-  ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(store_key, raw));
-  Record record;
-  record.version = stored.version;
-  record.codec = stored.codec;
-  if (!stored.chunked) {
-    record.value = Bytes(stored.payload);
-    return record;
-  }
-  ASSIGN_OR_RETURN(const ChunkedHead head, DecodeHead(store_key, stored));
-  ASSIGN_OR_RETURN(record.value, ReadChunks(view, scope, head));
-  return record;
-}
-
 Result<Record> ToVersion(ByteView store_key, ByteView raw) {
   ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(store_key, raw));
   Record record;
   record.version = stored.version;
+  record.expires_at_ms = stored.expires_at_ms;
   return record;
 }
 
@@ -58,7 +49,7 @@ Bytes RangeEnd(Scope scope, ByteView begin, ByteView end) {
   return PrefixEnd(StoreKey(scope, KeyKind::kData, begin));
 }
 
-Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare) {
+Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare, int64_t now_ms) {
   if (compare.kind == Compare::Kind::kRangeEmpty) {
     auto cursor = view.NewCursor();
     cursor->Seek(StoreKey(scope, KeyKind::kData, compare.key),
@@ -68,6 +59,7 @@ Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare)
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, compare.key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(key));
+  if (raw) RETURN_IF_ERROR(CheckDeadline(key, *raw, now_ms));
   switch (compare.kind) {
     case Compare::Kind::kExists:
       return raw.has_value();
@@ -197,6 +189,8 @@ class PageBuilder {
   size_t bytes_ = 0;
 };
 
+}  // namespace
+
 Result<std::optional<Record>> ReadFrom(const store::View& view, Scope scope, ByteView key,
                                        const ReadPoint& point) {
   const Bytes data_key = StoreKey(scope, KeyKind::kData, key);
@@ -214,7 +208,31 @@ Result<std::optional<Record>> ReadFrom(const store::View& view, Scope scope, Byt
   return ToRecord(view, scope, data_key, *raw);
 }
 
-}  // namespace
+Result<Record> ToRecord(const store::View& view, Scope scope, ByteView data_key, ByteView raw) {
+  ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(data_key, raw));
+  Record record;
+  record.version = stored.version;
+  record.codec = stored.codec;
+  record.expires_at_ms = stored.expires_at_ms;
+  if (!stored.chunked) {
+    record.value = Bytes(stored.payload);
+    return record;
+  }
+  ASSIGN_OR_RETURN(const ChunkedHead head, DecodeHead(data_key, stored));
+  ASSIGN_OR_RETURN(record.value, ReadChunks(view, scope, head));
+  return record;
+}
+
+Status CheckDeadline(ByteView data_key, ByteView raw, int64_t now_ms) {
+  if (now_ms == 0 || !MayExpire(raw)) return {};
+  ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(data_key, raw));
+  if (stored.expires_at_ms > now_ms) return {};
+  return Fail(ErrorCode::kConflict, std::string(kPastDeadline));
+}
+
+bool IsPastDeadline(const Error& error) {
+  return error.code == ErrorCode::kConflict && error.message.ends_with(kPastDeadline);
+}
 
 Result<std::optional<Record>> Read(const store::View& view, Scope scope, ByteView key,
                                    std::optional<CheckpointId> at) {
@@ -293,9 +311,9 @@ Result<ScanPage> ScanKeys(const store::View& view, KeyspaceId keyspace,
 }
 
 Result<std::optional<size_t>> FirstFailed(const store::View& view, Scope scope,
-                                          const std::vector<Compare>& compares) {
+                                          const std::vector<Compare>& compares, int64_t now_ms) {
   for (size_t i = 0; i < compares.size(); ++i) {
-    ASSIGN_OR_RETURN(const bool holds, Holds(view, scope, compares[i]));
+    ASSIGN_OR_RETURN(const bool holds, Holds(view, scope, compares[i], now_ms));
     if (!holds) return std::optional<size_t>(i);
   }
   return std::nullopt;
@@ -330,6 +348,10 @@ Status Validate(const Transaction& transaction) {
   for (const Op& op : transaction.then_ops) {
     RETURN_IF_ERROR(ValidateKey(op.key));
     if (op.codec != Codec::kNone) RETURN_IF_ERROR(ValidateEncoded(op.codec, op.value));
+    if (op.ttl_ms != 0 && op.kind != Op::Kind::kPut) {
+      return Fail(ErrorCode::kInvalidArgument, "only a put can have a TTL");
+    }
+    if (op.ttl_ms != 0) RETURN_IF_ERROR(ValidateTtl(op.ttl_ms));
     bytes += op.key.size() + op.value.size() + 16;
   }
   for (const Bytes& key : transaction.else_reads) {

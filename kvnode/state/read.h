@@ -25,6 +25,10 @@ inline constexpr size_t kReadBytesMax = kValueBytesMax;
 Result<std::optional<Record>> Read(const store::View& view, Scope scope, ByteView key,
                                    std::optional<CheckpointId> at = std::nullopt);
 
+// The same at a point that is known already.
+Result<std::optional<Record>> ReadFrom(const store::View& view, Scope scope, ByteView key,
+                                       const ReadPoint& point);
+
 // One answer for each key, in their order. kTooBig when their values have more than kReadBytesMax
 // together.
 Result<std::vector<std::optional<Record>>> ReadAll(const store::View& view, Scope scope,
@@ -45,9 +49,19 @@ Result<ScanPage> ScanKeys(const store::View& view, KeyspaceId keyspace,
                           std::optional<CheckpointId> at = std::nullopt);
 inline constexpr size_t kUnseenMax = 100'000;
 
-// Index of the first compare that does not hold; nothing when all do.
+// Index of the first compare that does not hold; nothing when all do. With `now_ms`, it fails as
+// CheckDeadline does.
 Result<std::optional<size_t>> FirstFailed(const store::View& view, Scope scope,
-                                          const std::vector<Compare>& compares);
+                                          const std::vector<Compare>& compares, int64_t now_ms = 0);
+
+// Fails if the deadline of a stored record is not after `now_ms`. The command that met it is not
+// applied; whoever proposed it logs the expiry and proposes it again.
+Status CheckDeadline(ByteView data_key, ByteView raw, int64_t now_ms);
+// Whether it is that error, also after it has crossed the network.
+bool IsPastDeadline(const Error& error);
+
+// The value and the deadline of a stored record, whose checksum is that of `data_key`.
+Result<Record> ToRecord(const store::View& view, Scope scope, ByteView data_key, ByteView raw);
 
 // Whether it may be written when the store is full: it gives space back, or says so.
 bool MayUseReserve(const Transaction& transaction);

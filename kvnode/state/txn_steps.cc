@@ -179,17 +179,19 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
     reply.succeeded = false;
     return reply;
   }
-  ASSIGN_OR_RETURN(const auto failed, FirstFailed(txn, scope, prepare.part.compares));
+  const int64_t now_ms = prepare.part.terms.now_ms;
+  ASSIGN_OR_RETURN(const auto failed, FirstFailed(txn, scope, prepare.part.compares, now_ms));
   if (failed) return TransactReply{false, 0, *failed, {}};
-  RETURN_IF_ERROR(CheckNumbers(txn, scope, prepare.part.then_ops));
+  RETURN_IF_ERROR(CheckOps(txn, scope, prepare.part.then_ops, now_ms));
   RETURN_IF_ERROR(TakeLocks(txn, scope, {prepare.id, prepare.home}, prepare.part));
   PutSealed(txn, key, EncodePrepared(prepare));
   KnownOf(scope).locks = true;
   return reply;
 }
 
-Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
-                               uint64_t version, const Settle& settle) {
+Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                               const Settle& settle) {
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
   ASSIGN_OR_RETURN(const TxnState state, StateOf(txn, scope, settle.id));
   const Bytes key = TxnKey(scope, KeyKind::kPrepared, settle.id);
   ASSIGN_OR_RETURN(const auto raw, txn.Get(key));
@@ -204,11 +206,11 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   }
   ASSIGN_OR_RETURN(const PreparedPart prepared, Unseal(key, *raw, DecodePrepared));
   const Transaction& part = prepared.part;
-  if (settle.commit) RETURN_IF_ERROR(CheckNumbers(txn, scope, part.then_ops));
+  if (settle.commit) RETURN_IF_ERROR(CheckOps(txn, scope, part.then_ops, 0));
   RETURN_IF_ERROR(DropLocks(txn, scope, settle.id, part));
   // With this it is applied once, however often it is said.
   if (!IsPlanted(Plant::kSettledTwice)) txn.Delete(key);
-  if (settle.commit) RETURN_IF_ERROR(ApplyOps(txn, scope, version, part.then_ops));
+  if (settle.commit) RETURN_IF_ERROR(ApplyOps(txn, scope, index, part, 0));
   RETURN_IF_ERROR(PutMark(txn, scope, settle.id, mark));
   KnownOf(scope).locks.reset();
   reply.version = version;
@@ -217,8 +219,10 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
 
 // --- home ----------------------------------------------------------------------------------------
 
-Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
-                               uint64_t version, const Decide& decide) {
+Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                               const Decide& decide) {
+  ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
+  const int64_t now_ms = decide.part.terms.now_ms;
   const auto& request_id = decide.part.request_id;
   Repetition repetition;
   if (request_id) {
@@ -244,7 +248,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   std::optional<uint32_t> failed;
   if (failed_elsewhere) failed = decide.failed_compare;
   if (held.empty()) {
-    ASSIGN_OR_RETURN(const auto here, FirstFailed(txn, scope, decide.part.compares));
+    ASSIGN_OR_RETURN(const auto here, FirstFailed(txn, scope, decide.part.compares, now_ms));
     if (here) failed = std::min(failed.value_or(UINT32_MAX), decide.places[*here]);
   } else if (!failed_elsewhere) {
     Applied reply;
@@ -257,7 +261,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   if (failed) {
     RETURN_IF_ERROR(PutMark(txn, scope, decide.id, aborted));
   } else {
-    RETURN_IF_ERROR(ApplyOps(txn, scope, version, decide.part.then_ops));
+    RETURN_IF_ERROR(ApplyOps(txn, scope, index, decide.part, now_ms));
     PutSealed(txn, TxnKey(scope, KeyKind::kOwed, decide.id), EncodeOwed(decide.others));
   }
   if (request_id) Remember(txn, scope, log_time_nanos, version, *request_id, repetition, reply);

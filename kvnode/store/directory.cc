@@ -5,9 +5,10 @@
 //   LOCK    held with flock(2) while the directory is open; holds the decimal process id of its
 //   last
 //           owner and a newline, for the message alone.
-//   FORMAT  text, written once, as FORMAT.new and then renamed:
+//   FORMAT  text, written as FORMAT.new and then renamed:
 //             "metaring directory " VERSION "\n" "id " 32 hex digits "\n" "sum " 16 hex digits "\n"
-//           sum is the xxh3 of all bytes before its line. An example:
+//           sum is the xxh3 of all bytes before its line. VERSION is 1, or 2 once the directory is
+//           extended. An example:
 //             metaring directory 1
 //             id 6f1c0e0d5b9a4c2f8e7d6c5b4a392817
 //             sum 53413ce0e8bce3b4
@@ -35,6 +36,7 @@ namespace metaring::store {
 namespace {
 
 constexpr uint32_t kVersion = 1;
+constexpr uint32_t kExtendedVersion = 2;
 constexpr std::string_view kHead = "metaring directory ";
 constexpr std::string_view kIdHead = "id ";
 constexpr std::string_view kSumHead = "sum ";
@@ -64,21 +66,13 @@ class Fd {
   int fd_;
 };
 
-class LockedDirectory : public Directory {
- public:
-  LockedDirectory(std::string path, std::string id, Fd lock)
-      : path_(std::move(path)), id_(std::move(id)), lock_(std::move(lock)) {}
-  const std::string& path() const override { return path_; }
-  const std::string& id() const override { return id_; }
-
- private:
-  const std::string path_;
-  const std::string id_;
-  const Fd lock_;
+struct Format {
+  uint32_t version = kVersion;
+  std::string id;
 };
 
-std::string EncodeFormat(std::string_view id) {
-  std::string text = fmt::format("{}{}\n{}{}\n", kHead, kVersion, kIdHead, id);
+std::string EncodeFormat(const Format& format) {
+  std::string text = fmt::format("{}{}\n{}{}\n", kHead, format.version, kIdHead, format.id);
   return text + fmt::format("{}{:016x}\n", kSumHead, Xxh3(text));
 }
 
@@ -92,8 +86,7 @@ std::optional<std::string_view> TakeLine(std::string_view& text, std::string_vie
   return rest;
 }
 
-// The id in a FORMAT file.
-Result<std::string> DecodeFormat(const std::string& path, std::string_view text) {
+Result<Format> DecodeFormat(const std::string& path, std::string_view text) {
   const std::string_view whole = text;
   const auto damaged = [&path] {
     return Fail(ErrorCode::kFormatMismatch, fmt::format("{}/FORMAT is damaged", path));
@@ -104,15 +97,17 @@ Result<std::string> DecodeFormat(const std::string& path, std::string_view text)
   const char* const version_end = version_text->data() + version_text->size();
   const auto parsed = std::from_chars(version_text->data(), version_end, version);
   if (parsed.ec != std::errc() || parsed.ptr != version_end) return damaged();
+  const Format format{version, std::string(TakeLine(text, kIdHead).value_or(""))};
+  const bool is_whole = format.id.size() == kIdDigits && whole == EncodeFormat(format);
+  if (version == kExtendedVersion && is_whole) return format;
   if (version != kVersion) {
     return Fail(ErrorCode::kFormatMismatch,
                 fmt::format("{} has directory format version {}, but this program supports version "
-                            "{}; use the release that wrote it",
-                            path, version, kVersion));
+                            "{}, and {} with a valid checksum; use the release that wrote it",
+                            path, version, kVersion, kExtendedVersion));
   }
-  const auto id = TakeLine(text, kIdHead);
-  if (!id || id->size() != kIdDigits || whole != EncodeFormat(*id)) return damaged();
-  return std::string(*id);
+  if (!is_whole) return damaged();
+  return format;
 }
 
 // The text of FORMAT; nothing when there is none.
@@ -201,12 +196,11 @@ Result<std::string> NewId() {
   return id;
 }
 
-Status MakeFormat(int dir, const std::string& path) {
-  ASSIGN_OR_RETURN(const std::string id, NewId());
+Status WriteFormat(int dir, const std::string& path, const Format& format) {
   const std::string what = path + "/" + kFormatNewName;
   const Fd fd(::openat(dir, kFormatNewName, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!fd.ok()) return Fail(ErrnoError(errno, "open " + what));
-  RETURN_IF_ERROR(WriteWhole(fd.get(), EncodeFormat(id), what));
+  RETURN_IF_ERROR(WriteWhole(fd.get(), EncodeFormat(format), what));
   if (::fsync(fd.get()) != 0) return Fail(ErrnoError(errno, "fsync " + what));
   if (::renameat(dir, kFormatNewName, dir, kFormatName) != 0) {
     return Fail(ErrnoError(errno, "rename " + what));
@@ -214,6 +208,27 @@ Status MakeFormat(int dir, const std::string& path) {
   if (::fsync(dir) != 0) return Fail(ErrnoError(errno, "fsync " + path));
   return {};
 }
+
+class LockedDirectory : public Directory {
+ public:
+  LockedDirectory(std::string path, Format format, Fd lock)
+      : path_(std::move(path)), format_(std::move(format)), lock_(std::move(lock)) {}
+  const std::string& path() const override { return path_; }
+  const std::string& id() const override { return format_.id; }
+  bool is_extended() const override { return format_.version == kExtendedVersion; }
+  Status Extend() override {
+    const Fd dir(::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!dir.ok()) return Fail(ErrnoError(errno, "open directory " + path_));
+    RETURN_IF_ERROR(WriteFormat(dir.get(), path_, {kExtendedVersion, format_.id}));
+    format_.version = kExtendedVersion;
+    return {};
+  }
+
+ private:
+  const std::string path_;
+  Format format_;
+  const Fd lock_;
+};
 
 // Makes `path` and syncs the directory that it stands in. True when it was not there.
 Result<bool> MakeDirectory(const std::string& path) {
@@ -244,11 +259,14 @@ Result<std::unique_ptr<Directory>> OpenExisting(const std::string& path, IfMissi
   ASSIGN_OR_RETURN(Fd lock, TakeLock(dir.get(), path));
   // Again, under the lock: another process may have made it meanwhile.
   ASSIGN_OR_RETURN(const bool made, Judge(dir.get(), path, if_missing));
-  if (!made) RETURN_IF_ERROR(MakeFormat(dir.get(), path));
+  if (!made) {
+    ASSIGN_OR_RETURN(const std::string id, NewId());
+    RETURN_IF_ERROR(WriteFormat(dir.get(), path, {kVersion, id}));
+  }
   ASSIGN_OR_RETURN(const auto text, ReadFormat(dir.get(), path));
-  ASSIGN_OR_RETURN(std::string id, DecodeFormat(path, text.value_or("")));
+  ASSIGN_OR_RETURN(Format format, DecodeFormat(path, text.value_or("")));
   RETURN_IF_ERROR(WriteWhole(lock.get(), fmt::format("{}\n", ::getpid()), path + "/LOCK"));
-  return std::make_unique<LockedDirectory>(path, std::move(id), std::move(lock));
+  return std::make_unique<LockedDirectory>(path, std::move(format), std::move(lock));
 }
 
 }  // namespace

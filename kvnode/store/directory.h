@@ -12,13 +12,19 @@
 
 namespace metaring::store {
 
-// Immutable; the lock ends with it.
+// The lock ends with it.
 class Directory {
  public:
   virtual ~Directory() = default;
   virtual const std::string& path() const = 0;
   // A random id, made with the directory, in hex.
   virtual const std::string& id() const = 0;
+
+  // An embedded store is extended before it first holds history or a TTL. Releases that know
+  // neither then refuse the directory. A node has its cluster version for that.
+  virtual bool is_extended() const = 0;
+  // One caller. Durable when it returns. Errors: kIo, kNoSpace.
+  virtual Status Extend() = 0;
 };
 
 enum class IfMissing { kCreate, kFail };

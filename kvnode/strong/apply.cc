@@ -124,6 +124,10 @@ void Applier::Run() {
     group->flushed.Applied(shared_.store_txns, group->applied);
     if (!group->incomplete) shared_.table.PublishApplied(group->id(), group->applied);
     shared_.applied_in_round.push_back(group);
+    if (!group->cache) continue;
+    for (const state::DueScope& due : group->cache->machine.TakeDue()) {
+      shared_.table.dues().Note(due.scope, due.due_ms);
+    }
   }
   if (!queue_.empty()) shared_.Schedule();
 }

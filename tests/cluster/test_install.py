@@ -72,8 +72,8 @@ class Installed(ClusterTest):
     def test_the_idl_compiles_where_it_lies(self):
         idl = self.prefix / 'share/metaring/thrift'
         self.assertEqual(sorted(path.name for path in idl.iterdir()),
-                         ['files.thrift', 'kv.thrift', 'lease.thrift', 'node.thrift',
-                          'records.thrift', 'watch.thrift'])
+                         ['files.thrift', 'history.thrift', 'kv.thrift', 'lease.thrift',
+                          'node.thrift', 'records.thrift', 'watch.thrift'])
         for file in idl.iterdir():
             run('thrift', '--gen', 'py', '-out', self.directory, file)
 

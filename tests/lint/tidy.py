@@ -82,6 +82,7 @@ def fingerprint(command, directory):
 def prepare():
     """Configures the clang preset and generates the Thrift headers. Returns the build directory."""
     generated = ['metaring_records', 'metaring_wire', 'metaring_wire_node', 'metaring_echo',
+                 'metaring_wire_history',
                  'metaring_wire_files', 'metaring_wire_lease', 'metaring_wire_watch']
     for command in (['cmake', '--preset', 'clang', '-Wno-dev'],
                     ['cmake', '--build', '--preset', 'clang', '--target', *generated]):

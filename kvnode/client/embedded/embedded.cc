@@ -97,7 +97,11 @@ class EmbeddedForm : public Embedded {
       : parts_(std::move(parts)),
         core_(*parts_.log, *parts_.store, clock, options.log.segment_bytes,
               options.own_commit_thread ? CommitLeader::kOwnThread : CommitLeader::kCallers),
-        system_(std::make_unique<EmbeddedKv>(core_, kSystemKeyspace), KeyspaceOptions{}) {}
+        system_(std::make_unique<EmbeddedKv>(core_, kSystemKeyspace), KeyspaceOptions{}) {
+    if (parts_.directory == nullptr) return;
+    core_.is_extended = parts_.directory->is_extended();
+    core_.extend_directory = [this] { return parts_.directory->Extend(); };
+  }
 
   Result<std::unique_ptr<Kv>> Open(const std::string& keyspace) override {
     ASSIGN_OR_RETURN(OpenedKeyspace opened, OpenEncoded(keyspace));
@@ -105,7 +109,11 @@ class EmbeddedForm : public Embedded {
   }
   Result<OpenedKeyspace> OpenEncoded(const std::string& keyspace) override {
     ASSIGN_OR_RETURN(KeyspaceInfo found, Find(keyspace));
-    auto kv = std::make_unique<EmbeddedKv>(core_, found.id);
+    auto kv = std::make_unique<EmbeddedKv>(core_, found.id, found.options.filled_from != 0);
+    if (found.options.history.epoch != 0) {
+      RETURN_IF_ERROR(core_.Extend());
+      RETURN_IF_ERROR(kv->AdoptPolicy(found.options.history));
+    }
     return OpenedKeyspace{std::move(found), std::move(kv)};
   }
   std::unique_ptr<Kv> OpenSystem() override {
@@ -117,10 +125,20 @@ class EmbeddedForm : public Embedded {
   }
   Result<KeyspaceInfo> Create(const std::string& keyspace,
                               const KeyspaceOptions& options) override {
+    if (options.history.IsOn() && ValidateKeyspaceOptions(options)) RETURN_IF_ERROR(core_.Extend());
     return CreateKeyspace(system_, keyspace, options);
   }
   Result<std::vector<KeyspaceInfo>> List() override { return ListKeyspaces(system_); }
   Status Finish(const std::string& keyspace) override { return FinishKeyspace(system_, keyspace); }
+  Status Alter(const std::string& keyspace, const placement::HistoryChange& change) override {
+    ASSIGN_OR_RETURN(KeyspaceInfo found, Find(keyspace));
+    ASSIGN_OR_RETURN(const bool changes, placement::ChangeHistory(found.options, change));
+    if (!changes) return {};
+    RETURN_IF_ERROR(core_.Extend());
+    RETURN_IF_ERROR(AlterKeyspace(system_, keyspace, change));
+    RETURN_IF_ERROR(OpenEncoded(keyspace));
+    return {};
+  }
   Status Drop(const std::string& keyspace) override {
     RETURN_IF_ERROR(UnnameKeyspace(system_, keyspace));
     return EraseUnnamed();
@@ -130,6 +148,7 @@ class EmbeddedForm : public Embedded {
     ASSIGN_OR_RETURN(const std::vector<KeyspaceId> unnamed, ListUnnamed(system_));
     for (const KeyspaceId id : unnamed) {
       EmbeddedKv kv(core_, id);
+      if (core_.is_extended) RETURN_IF_ERROR(kv.AdoptPolicy({.epoch = UINT32_MAX}));
       RETURN_IF_ERROR(EraseAll(kv));
       RETURN_IF_ERROR(ForgetUnnamed(system_, id));
     }

@@ -19,6 +19,7 @@
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
 #include "kvnode/log/log.h"
+#include "kvnode/placement/keyspace_history.h"
 #include "kvnode/store/directory.h"
 #include "kvnode/store/store.h"
 
@@ -62,6 +63,8 @@ class Embedded {
   virtual Result<std::vector<KeyspaceInfo>> List() = 0;
   // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
   virtual Status Finish(const std::string& keyspace) = 0;
+  // Changes the history settings, and trims to them before it returns. kNotFound, kInvalidArgument.
+  virtual Status Alter(const std::string& keyspace, const placement::HistoryChange& change) = 0;
   // Removes a keyspace and all that is in it; no Kv of it may be in use. Its name is free at once;
   // a crash before the end of the erasing is made good by the next open. kNotFound.
   virtual Status Drop(const std::string& keyspace) = 0;

@@ -3,6 +3,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "kvnode/base/logging.h"
 #include "kvnode/state/read.h"
 
@@ -23,8 +25,11 @@ void EmbeddedCore::TruncateLog() {
 
 Result<std::optional<Record>> EmbeddedKv::Get(ByteView key) {
   RETURN_IF_ERROR(state::ValidateKey(key));
+  RETURN_IF_ERROR(CatchUp());
   ASSIGN_OR_RETURN(const auto view, core_.store.NewView());
-  return state::Read(*view, scope_, key);
+  auto record = state::Read(*view, scope_, key);
+  if (record && *record) SetTtl(**record);
+  return record;
 }
 
 Result<std::vector<std::optional<Record>>> EmbeddedKv::MultiGet(std::span<const Bytes> keys) {
@@ -33,14 +38,23 @@ Result<std::vector<std::optional<Record>>> EmbeddedKv::MultiGet(std::span<const 
                                                          keys.size(), state::kMultiGetKeysMax));
   }
   for (const Bytes& key : keys) RETURN_IF_ERROR(state::ValidateKey(key));
+  RETURN_IF_ERROR(CatchUp());
   ASSIGN_OR_RETURN(const auto view, core_.store.NewView());
-  return state::ReadAll(*view, scope_, keys);
+  ASSIGN_OR_RETURN(auto records, state::ReadAll(*view, scope_, keys));
+  for (std::optional<Record>& record : records) {
+    if (record) SetTtl(*record);
+  }
+  return records;
 }
 
 Result<ScanPage> EmbeddedKv::Scan(const ScanRequest& request) {
   RETURN_IF_ERROR(state::Validate(request));
+  RETURN_IF_ERROR(CatchUp());
   ASSIGN_OR_RETURN(const auto view, core_.store.NewView());
-  return state::ScanKeys(*view, scope_.keyspace, std::span(&scope_.slot, 1), request);
+  ASSIGN_OR_RETURN(ScanPage page,
+                   state::ScanKeys(*view, scope_.keyspace, std::span(&scope_.slot, 1), request));
+  for (ScanItem& item : page.items) SetTtl(item.record);
+  return page;
 }
 
 // --- writes
@@ -48,40 +62,46 @@ Result<ScanPage> EmbeddedKv::Scan(const ScanRequest& request) {
 
 Result<uint64_t> EmbeddedKv::Put(ByteView key, state::Encoded value,
                                  const std::optional<RequestId>& request_id) {
+  return Store(key, std::move(value), request_id, 0);
+}
+
+Result<uint64_t> EmbeddedKv::Store(ByteView key, state::Encoded value,
+                                   const std::optional<RequestId>& request_id, int64_t ttl_ms) {
   RETURN_IF_ERROR(state::ValidateKey(key));
   RETURN_IF_ERROR(state::ValidateEncoded(value.codec, value.value));
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
-  if (value.value.size() > state::kStagedValueBytesMin) return PutLarge(key, value, request_id);
+  RETURN_IF_ERROR(CatchUp());
+  if (value.value.size() > state::kStagedValueBytesMin) {
+    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(key, value.value));
+    const state::Publish publish{Bytes(key), value.codec, head, request_id, ttl_ms, Terms()};
+    ASSIGN_OR_RETURN(const TransactReply published, Commit(publish, log::SpaceUse::kReserve));
+    return published.version;
+  }
   Transaction transaction;
+  transaction.terms = Terms();
   transaction.request_id = request_id;
   Op& op = transaction.then_ops.emplace_back();
   op.key = Bytes(key);
   op.value = std::move(value.value);
   op.codec = value.codec;
+  op.ttl_ms = ttl_ms;
   ASSIGN_OR_RETURN(const TransactReply reply, Commit(transaction, log::SpaceUse::kNormal));
   return reply.version;
 }
 
-Result<uint64_t> EmbeddedKv::PutLarge(ByteView key, const state::Encoded& value,
-                                      const std::optional<RequestId>& request_id) {
-  state::Publish publish;
-  publish.key = Bytes(key);
-  publish.codec = value.codec;
-  publish.request_id = request_id;
-  publish.head.upload =
-      Xxh3(key, static_cast<uint64_t>(core_.clock.WallNanos()) + ++core_.next_upload);
-  publish.head.bytes = static_cast<uint32_t>(value.value.size());
-  ByteView rest = value.value;
-  while (!rest.empty()) {
+Result<state::ChunkedHead> EmbeddedKv::Upload(ByteView key, ByteView value) {
+  state::ChunkedHead head;
+  head.upload = Xxh3(key, static_cast<uint64_t>(core_.clock.WallNanos()) + ++core_.next_upload);
+  head.bytes = static_cast<uint32_t>(value.size());
+  while (!value.empty()) {
     state::StageChunk chunk;
-    chunk.upload = publish.head.upload;
-    chunk.index = publish.head.chunks++;
-    chunk.data = Bytes(rest.substr(0, state::kChunkBytes));
-    rest.remove_prefix(chunk.data.size());
+    chunk.upload = head.upload;
+    chunk.index = head.chunks++;
+    chunk.data = Bytes(value.substr(0, state::kChunkBytes));
+    value.remove_prefix(chunk.data.size());
     RETURN_IF_ERROR(Commit(chunk, log::SpaceUse::kNormal));
   }
-  ASSIGN_OR_RETURN(const TransactReply reply, Commit(publish, log::SpaceUse::kReserve));
-  return reply.version;
+  return head;
 }
 
 Result<bool> EmbeddedKv::Delete(ByteView key, const std::optional<RequestId>& request_id) {
@@ -93,6 +113,7 @@ Result<bool> EmbeddedKv::Delete(ByteView key, const std::optional<RequestId>& re
   Op& op = transaction.then_ops.emplace_back();
   op.kind = Op::Kind::kDelete;
   op.key = Bytes(key);
+  transaction.terms = Terms();
   // Not bound as a transaction of users is: it has the key twice, and any key can be deleted.
   ASSIGN_OR_RETURN(const TransactReply reply, CommitValid(transaction));
   return reply.succeeded;
@@ -100,14 +121,27 @@ Result<bool> EmbeddedKv::Delete(ByteView key, const std::optional<RequestId>& re
 
 Result<TransactReply> EmbeddedKv::Transact(const Transaction& transaction) {
   RETURN_IF_ERROR(state::Validate(transaction));
-  return CommitValid(transaction);
+  if (std::ranges::any_of(transaction.then_ops, [](const Op& op) { return op.ttl_ms != 0; })) {
+    RETURN_IF_ERROR(core_.Extend());
+  }
+  if (!core_.is_extended) return CommitValid(transaction);
+  Transaction with_terms = transaction;
+  with_terms.terms = Terms();
+  return CommitValid(with_terms);
 }
 
 Result<TransactReply> EmbeddedKv::CommitValid(const Transaction& transaction) {
-  ASSIGN_OR_RETURN(auto answer, AnswerIfFailed(transaction));
-  if (answer) return *std::move(answer);
-  const bool reserve = state::MayUseReserve(transaction);
-  return Commit(transaction, reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal);
+  RETURN_IF_ERROR(CatchUp());
+  ASSIGN_OR_RETURN(std::optional<TransactReply> reply, AnswerIfFailed(transaction));
+  if (!reply) {
+    const bool reserve = state::MayUseReserve(transaction);
+    ASSIGN_OR_RETURN(
+        reply, Commit(transaction, reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal));
+  }
+  for (std::optional<Record>& record : reply->reads) {
+    if (record) SetTtl(*record);
+  }
+  return *std::move(reply);
 }
 
 Result<std::optional<TransactReply>> EmbeddedKv::AnswerIfFailed(const Transaction& transaction) {
@@ -134,12 +168,26 @@ Result<TransactReply> EmbeddedKv::Commit(const Body& body, log::SpaceUse use) {
     const MutexLock lock(core_.pace_mutex);
     step = core_.pace.Stamp(payload, 0, core_.clock.MonotonicNanos());
   }
+  std::vector<state::DueScope> due;
   const CommitQueue::ApplyFunction apply = [&](store::Txn& txn,
                                                uint64_t version) -> Result<TransactReply> {
     ASSIGN_OR_RETURN(const int64_t log_time, core_.log_times.Advance(txn, scope_, step));
-    return core_.machine.Apply(txn, scope_, log_time, version, body);
+    Result<TransactReply> applied = core_.machine.Apply(txn, scope_, log_time, version, body);
+    due = core_.machine.TakeDue();
+    return applied;
   };
-  return core_.queue.Commit(payload, use, apply);
+  Result<TransactReply> reply = core_.queue.Commit(payload, use, apply);
+  for (const state::DueScope& each : due) {
+    const MutexLock lock(core_.timers_mutex);
+    EmbeddedCore::NextTimer& next = core_.next_timers[each.scope.keyspace];
+    next = {std::min(next.due_ms, each.due_ms), next.changes + 1};
+  }
+  return reply;
 }
+
+// For embedded_history.cc.
+template Result<TransactReply> EmbeddedKv::Commit(const state::Expire&, log::SpaceUse);
+template Result<TransactReply> EmbeddedKv::Commit(const state::Trim&, log::SpaceUse);
+template Result<TransactReply> EmbeddedKv::Commit(const state::Restore&, log::SpaceUse);
 
 }  // namespace metaring::client

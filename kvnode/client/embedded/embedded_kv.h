@@ -6,6 +6,8 @@
 #define METARING_KVNODE_CLIENT_EMBEDDED_EMBEDDED_KV_H_
 
 #include <atomic>
+#include <functional>
+#include <map>
 
 #include "kvnode/base/clock.h"
 #include "kvnode/base/mutex.h"
@@ -37,17 +39,30 @@ struct EmbeddedCore {
   std::atomic<uint64_t> next_upload{0};
   Mutex pace_mutex;
   state::LogPace pace GUARDED_BY(pace_mutex);
+  // Makes the directory one that may hold history and TTLs; null without a directory.
+  std::function<Status()> extend_directory;
+  std::atomic<bool> is_extended{false};  // commands carry WriteTerms
+  Mutex extend_mutex;                    // held while the directory is extended
+  // A keyspace has no timer that is due before `due_ms`.
+  struct NextTimer {
+    int64_t due_ms = 0;
+    uint64_t changes = 0;  // counts the commands that have set a timer
+  };
+  Mutex timers_mutex;
+  std::map<KeyspaceId, NextTimer> next_timers GUARDED_BY(timers_mutex);
   CommitQueue queue;  // last: its thread uses the others
 
   // Lets go of the part of the log that the store has flushed, when it is worth a few file
   // operations.
   void TruncateLog();
+  Status Extend();
 };
 
-// Thread-safe.
+// Thread-safe. There is no background thread: each call first logs the expiries that are due.
 class EmbeddedKv : public EncodedKv {
  public:
-  EmbeddedKv(EmbeddedCore& core, KeyspaceId keyspace) : core_(core), scope_{SlotId{0}, keyspace} {}
+  EmbeddedKv(EmbeddedCore& core, KeyspaceId keyspace, bool is_restored = false)
+      : core_(core), scope_{SlotId{0}, keyspace}, is_restored_(is_restored) {}
 
   Result<std::optional<Record>> Get(ByteView key) override;
   Result<std::vector<std::optional<Record>>> MultiGet(std::span<const Bytes> keys) override;
@@ -57,17 +72,34 @@ class EmbeddedKv : public EncodedKv {
   Result<bool> Delete(ByteView key, const std::optional<RequestId>& request_id) override;
   Result<TransactReply> Transact(const Transaction& transaction) override;
 
+  // In embedded_history.cc.
+  Result<uint64_t> PutExpiring(ByteView key, state::Encoded&& value, int64_t ttl_ms) override;
+  Result<HistoryPage> History(const HistoryRequest& request) override;
+  Result<state::ExportPage> ExportVersions(const state::ExportRequest& request) override;
+  Status ImportVersions(std::vector<KeyVersion>&& versions) override;
+  // Makes it the policy of later writes and trims to it, unless a newer one is in force.
+  Status AdoptPolicy(const HistoryPolicy& policy);
+
  private:
   template <typename Body>
   Result<TransactReply> Commit(const Body& body, log::SpaceUse use);
   Result<TransactReply> CommitValid(const Transaction& transaction);
   // The answer to a transaction whose compare fails now: a read, with no need for the log.
   Result<std::optional<TransactReply>> AnswerIfFailed(const Transaction& transaction);
-  Result<uint64_t> PutLarge(ByteView key, const state::Encoded& value,
-                            const std::optional<RequestId>& request_id);
+  Result<uint64_t> Store(ByteView key, state::Encoded value,
+                         const std::optional<RequestId>& request_id, int64_t ttl_ms);
+  Result<state::ChunkedHead> Upload(ByteView key, ByteView value);
+
+  // The time alone, since the policy is in the store. Empty until the directory is extended.
+  state::WriteTerms Terms() const;
+  Result<state::WriteTerms> TermsOfReads(const store::View& view) const;
+  // Logs the expiries and trims that are due.
+  Status CatchUp();
+  void SetTtl(Record& record) const;
 
   EmbeddedCore& core_;
   const state::Scope scope_;
+  const bool is_restored_;  // a restore is filling it, so nothing is trimmed
 };
 
 }  // namespace metaring::client

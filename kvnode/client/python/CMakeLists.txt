@@ -25,11 +25,13 @@ add_custom_command(
   COMMAND ${CMAKE_COMMAND} -E rm -rf ${gen} ${package}/wire
   COMMAND ${CMAKE_COMMAND} -E make_directory ${gen}
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/kv.thrift
+  COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/history.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/files.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/records.thrift
   COMMAND ${CMAKE_COMMAND} -E copy_directory ${gen}/metaring/wire ${package}/wire
   COMMAND ${CMAKE_COMMAND} -E touch ${stamp}
   DEPENDS ${thrift}/kv.thrift ${thrift}/files.thrift ${thrift}/records.thrift
+          ${thrift}/history.thrift
   VERBATIM)
 set(copies)
 foreach(source ${sources})

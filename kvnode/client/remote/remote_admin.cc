@@ -86,6 +86,12 @@ Result<std::map<std::string, int64_t>> RemoteAdmin::Stats(TimePoint deadline) {
 Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
                                                  const KeyspaceOptions& options,
                                                  TimePoint deadline) {
+  if (options.history.IsOn() || options.history.keep_for_ms != 0) {
+    // An older node would ignore the settings and create the keyspace without history.
+    ASSIGN_OR_RETURN(const ClusterMap map, GetClusterMap(deadline));
+    RETURN_IF_ERROR(
+        placement::RequireClusterVersion(map, placement::kClusterVersion2, "keeping history"));
+  }
   wire::KeyspaceCreateRequest request;
   request.__set_keyspace(ToWire(KeyspaceInfo{name, KeyspaceId{}, options}));
   Result<KeyspaceInfo> created = Ask<KeyspaceInfo>(
@@ -142,9 +148,17 @@ Status RemoteAdmin::FinishKeyspace(const std::string& name, TimePoint deadline) 
 }
 
 Status RemoteAdmin::AlterKeyspace(const std::string& name, uint32_t replicas, TimePoint deadline) {
+  return AlterKeyspace(name, replicas, {}, deadline);
+}
+
+Status RemoteAdmin::AlterKeyspace(const std::string& name, std::optional<uint32_t> replicas,
+                                  const placement::HistoryChange& history, TimePoint deadline) {
   wire::KeyspaceAlterRequest request;
   request.__set_name(name);
-  request.__set_replicas(static_cast<int32_t>(replicas));
+  if (replicas) request.__set_replicas(static_cast<int32_t>(*replicas));
+  if (history.keep_versions)
+    request.__set_keep_versions(static_cast<int32_t>(*history.keep_versions));
+  if (history.keep_for_ms) request.__set_keep_for_ms(*history.keep_for_ms);
   return Ended(Ask<Done>(cluster_, kKeyspaceAlter, std::move(request), Repeatable::kAlways,
                          deadline, kNothing));
 }

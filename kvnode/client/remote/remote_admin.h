@@ -22,6 +22,7 @@
 #include "kvnode/client/recovery.h"
 #include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_kv.h"
+#include "kvnode/placement/keyspace_history.h"
 #include "kvnode/placement/node_changes.h"
 
 namespace metaring::client {
@@ -54,6 +55,9 @@ class RemoteAdmin {
   // Sets the replication factor; replicas follow in the background. Errors as
   // placement::AlterReplicas.
   Status AlterKeyspace(const std::string& name, uint32_t replicas, TimePoint deadline);
+  // placement::AlterHistory, and with `replicas` the above in the same change of the map.
+  Status AlterKeyspace(const std::string& name, std::optional<uint32_t> replicas,
+                       const placement::HistoryChange& history, TimePoint deadline);
 
   // A keyspace at one instant, for who reads it slowly (RemoteKv): all that was answered before is
   // in it, and nothing by half. It ends when it is not renewed for `idle`, 10 s to a day. kTooBig:

@@ -3,7 +3,9 @@
 
 #include <fmt/format.h>
 
+#include <Versions.tcc>
 #include <algorithm>
+#include <history_types.tcc>
 #include <utility>
 
 #include "kvnode/client/remote/await.h"
@@ -12,6 +14,8 @@
 #include "kvnode/client/remote/slot_scan.h"
 #include "kvnode/client/remote/typed_call.h"
 #include "kvnode/client/wire/wire_eventual.h"
+#include "kvnode/client/wire/wire_history.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::client {
 namespace {
@@ -88,7 +92,8 @@ RemoteKv::Handle RemoteKv::Get(Bytes key, TimePoint deadline, Callback<MaybeReco
       [](wire::GetReply&& reply) { return FromWire(std::move(reply)); },
       [cache = cache_, ticket, key = std::move(kept),
        done = std::move(done)](Result<MaybeRecord>&& outcome) {
-        if (outcome) cache->Keep(ticket, key, *outcome);
+        if (outcome && (!*outcome || (*outcome)->expires_at_ms == 0))
+          cache->Keep(ticket, key, *outcome);
         done(std::move(outcome));
       },
       route);
@@ -233,6 +238,12 @@ RemoteKv::Handle RemoteKv::Transact(Transaction transaction, TimePoint deadline,
     done(Fail(NeedsStrong(keyspace_.name, "transactions")));
     return nullptr;
   }
+  if (std::ranges::any_of(transaction.then_ops, [](const Op& op) { return op.ttl_ms != 0; })) {
+    if (Status known = CheckVersion2("a TTL"); !known) {
+      done(Fail(std::move(known).error()));
+      return nullptr;
+    }
+  }
   std::vector<Bytes> changed;
   if (cache_->enabled()) {
     for (const Op& op : transaction.then_ops) changed.push_back(op.key);
@@ -248,6 +259,119 @@ RemoteKv::Handle RemoteKv::Transact(Transaction transaction, TimePoint deadline,
         return CheckedReply(std::move(reply), compares, reads);
       },
       std::move(changed), std::move(done));
+}
+
+// --- TTLs and history ----------------------------------------------------------------------------
+
+// A node that knows the method checks the cluster version itself. An older one would only say that
+// the method is unknown.
+Status RemoteKv::CheckVersion2(const char* feature) const {
+  const std::optional<NodeHello> hello = cluster_.nodes().hello();
+  if (!hello || hello->cluster_version_max >= placement::kClusterVersion2) return {};
+  const auto routes = cluster_.router().routes();
+  if (routes != nullptr && routes->map.version >= placement::kClusterVersion2) return {};
+  return Fail(ErrorCode::kUnsupported,
+              fmt::format("{} needs cluster version 2, which this node does not support; upgrade "
+                          "all nodes, then run `kvctl cluster upgrade`",
+                          feature));
+}
+
+wire::Target RemoteKv::AtLevel(wire::Target target, std::optional<Consistency> level,
+                               Consistency fallback) const {
+  const Consistency chosen = level.value_or(cluster_.options().consistency.value_or(fallback));
+  if (eventual_) target.__set_consistency(static_cast<wire::Consistency::type>(chosen));
+  return target;
+}
+
+RemoteKv::Handle RemoteKv::PutExpiring(Bytes key, state::Encoded value, int64_t ttl_ms,
+                                       TimePoint deadline, Callback<uint64_t> done) {
+  Status usable =
+      eventual_ ? Status(Fail(NeedsStrong(keyspace_.name, "TTLs"))) : state::ValidateTtl(ttl_ms);
+  if (usable) usable = CheckVersion2("a TTL");
+  if (!usable) {
+    done(Fail(std::move(usable).error()));
+    return nullptr;
+  }
+  std::vector<Bytes> changed;
+  if (cache_->enabled()) changed.push_back(key);
+  const Route route = RouteOf(key, false);
+  wire::PutExpiringRequest request;
+  request.key = std::move(key);
+  request.value = std::move(value.value);
+  request.__isset.key = true;
+  request.__isset.value = true;
+  request.__set_codec(static_cast<wire::Codec::type>(value.codec));
+  request.__set_ttl_ms(ttl_ms);
+  return Write<uint64_t>(
+      kPutExpiring, std::move(request), route, std::nullopt, deadline,
+      [](const wire::PutExpiringReply& reply) -> Result<uint64_t> {
+        if (reply.version <= 0) return Nonsense("the version is missing");
+        return static_cast<uint64_t>(reply.version);
+      },
+      std::move(changed), std::move(done));
+}
+
+RemoteKv::Handle RemoteKv::History(HistoryRequest request, std::optional<Consistency> level,
+                                   TimePoint deadline, Callback<HistoryPage> done) {
+  if (Status known = CheckVersion2("reading history"); !known) {
+    done(Fail(std::move(known).error()));
+    return nullptr;
+  }
+  const Route route = RouteOf(request.key, true);
+  wire::HistoryRequest asked = ToWire(std::move(request));
+  asked.__set_target(AtLevel(target_of_reads_, level, keyspace_.options.consistency));
+  return BeginCall(
+      cluster_.nodes(), kHistory, std::move(asked), Repeatable::kAlways, deadline,
+      [](wire::HistoryReply&& reply) { return FromWire(std::move(reply)); }, std::move(done),
+      route);
+}
+
+Result<uint64_t> RemoteKv::PutExpiring(ByteView key, state::Encoded&& value, int64_t ttl_ms) {
+  return Await<uint64_t>(cluster_.nodes(), [&](auto done) {
+    return PutExpiring(Bytes(key), std::move(value), ttl_ms, cluster_.DefaultDeadline(),
+                       std::move(done));
+  });
+}
+
+Result<HistoryPage> RemoteKv::History(const HistoryRequest& request) {
+  return Await<HistoryPage>(cluster_.nodes(), [&](auto done) {
+    return History(request, std::nullopt, cluster_.DefaultDeadline(), std::move(done));
+  });
+}
+
+Result<state::ExportPage> RemoteKv::ExportVersions(const state::ExportRequest& request) {
+  RETURN_IF_ERROR(CheckVersion2("reading history"));
+  Route route;
+  route.router = &cluster_.router();
+  if (cluster_.router().routes() != nullptr) route.place = PlaceIn(keyspace_, SlotId(request.slot));
+  wire::HistoryExportRequest asked = ToWire(request);
+  asked.__set_target(AtLevel(target_of_reads_, std::nullopt, Consistency::kAll));
+  return Await<state::ExportPage>(cluster_.nodes(), [&](auto done) {
+    return BeginCall(
+        cluster_.nodes(), kHistoryExport, std::move(asked), Repeatable::kAlways,
+        cluster_.DefaultDeadline(),
+        [](wire::HistoryExportReply&& reply) { return FromWire(std::move(reply)); },
+        std::move(done), route);
+  });
+}
+
+Status RemoteKv::ImportVersions(std::vector<KeyVersion>&& versions) {
+  RETURN_IF_ERROR(CheckVersion2("restoring history or TTLs"));
+  if (versions.empty()) return {};
+  const Route route = RouteOf(versions.front().key, false);
+  wire::HistoryImportRequest asked;
+  asked.__set_target(AtLevel(Target(), std::nullopt, Consistency::kQuorum));
+  asked.versions = ToWire(std::move(versions));
+  asked.__isset.versions = true;
+  const Result<bool> imported = Await<bool>(cluster_.nodes(), [&](auto done) {
+    return BeginCall(
+        cluster_.nodes(), kHistoryImport, std::move(asked), Repeatable::kAlways,
+        cluster_.DefaultDeadline(),
+        [](const wire::HistoryImportReply& /*reply*/) { return Result<bool>(true); },
+        std::move(done), route);
+  });
+  if (!imported) return Fail(imported.error());
+  return {};
 }
 
 // --- waiting -------------------------------------------------------------------------------------

@@ -55,6 +55,11 @@ class RemoteKv : public EncodedKv {
   Handle Delete(Bytes key, const std::optional<RequestId>& request_id, TimePoint deadline,
                 Callback<bool> done);
   Handle Transact(Transaction transaction, TimePoint deadline, Callback<TransactReply> done);
+  Handle PutExpiring(Bytes key, state::Encoded value, int64_t ttl_ms, TimePoint deadline,
+                     Callback<uint64_t> done);
+  // `level` applies to an eventual keyspace; nothing: the client's, or else the keyspace's.
+  Handle History(HistoryRequest request, std::optional<Consistency> level, TimePoint deadline,
+                 Callback<HistoryPage> done);
 
   // The same, waiting, until the deadline that the cluster's options have.
   Result<MaybeRecord> Get(ByteView key) override;
@@ -64,6 +69,11 @@ class RemoteKv : public EncodedKv {
                        const std::optional<RequestId>& request_id) override;
   Result<bool> Delete(ByteView key, const std::optional<RequestId>& request_id) override;
   Result<TransactReply> Transact(const Transaction& transaction) override;
+  Result<uint64_t> PutExpiring(ByteView key, state::Encoded&& value, int64_t ttl_ms) override;
+  Result<HistoryPage> History(const HistoryRequest& request) override;
+  // In an eventual keyspace, the default level is all for an export and quorum for an import.
+  Result<state::ExportPage> ExportVersions(const state::ExportRequest& request) override;
+  Status ImportVersions(std::vector<KeyVersion>&& versions) override;
   // Waits for the cluster map, at most as long as one fetch of it takes, while there is none.
   KeySlots slots() override;
 
@@ -78,6 +88,10 @@ class RemoteKv : public EncodedKv {
 
  private:
   wire::Target Target() const;
+  wire::Target AtLevel(wire::Target target, std::optional<Consistency> level,
+                       Consistency fallback) const;
+  // kUnsupported if the cluster is known to be too old for `feature`.
+  Status CheckVersion2(const char* feature) const;
   Route RouteOf(ByteView key, bool reads) const;
   bool AreInOneSlot(const std::vector<Bytes>& keys) const;
   template <typename T, typename MethodOf, typename Convert>

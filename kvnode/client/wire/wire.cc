@@ -81,7 +81,7 @@ wire::KvError ToWire(Error error, std::chrono::milliseconds retry_after) {
 RemoteError FromWire(wire::KvError&& from) {
   RemoteError to{{ErrorCode::kInternal, Printable(std::move(from.message))}};
   const int32_t number = from.__isset.code ? NumberOf(from.code) : 0;
-  if (number >= 1 && number <= static_cast<int32_t>(ErrorCode::kInternal)) {
+  if (number >= 1 && number <= static_cast<int32_t>(ErrorCode::kTrimmed)) {
     to.error.code = static_cast<ErrorCode>(number);
     if (OnlyOfFilesystems(to.error.code)) to.error.code = ErrorCode::kInternal;
   }
@@ -168,6 +168,10 @@ wire::Record ToWire(state::Record record) {
   SetCodec(to, record.codec);
   to.__set_version(static_cast<int64_t>(record.version));
   if (record.versions) SetVersions(to, *record.versions);
+  if (record.expires_at_ms != 0) {
+    to.__set_expires_at_ms(record.expires_at_ms);
+    to.__set_ttl_ms(record.ttl_ms);
+  }
   return to;
 }
 
@@ -176,6 +180,8 @@ Result<state::Record> FromWire(wire::Record&& from) {
   ASSIGN_OR_RETURN(to.codec, CodecOf(from.__isset.codec, from.codec));
   ASSIGN_OR_RETURN(to.version, Unsigned("version", from.version));
   to.value = std::move(from.value);
+  to.expires_at_ms = from.expires_at_ms;
+  to.ttl_ms = from.ttl_ms;
   RETURN_IF_ERROR(TakeVersions(from, to));
   return to;
 }
@@ -346,14 +352,22 @@ wire::Op ToWire(state::Op op) {
   METARING_SET_BYTES(to, value, op.value);
   SetCodec(to, op.codec);
   if (op.delta != 0) to.__set_delta(op.delta);
+  if (op.ttl_ms != 0) to.__set_ttl_ms(op.ttl_ms);
+  if (op.ttl_ms != 0 && op.kind == state::Op::Kind::kPut) to.kind = wire::OpKind::PUT_EXPIRING;
   return to;
 }
 
 Result<state::Op> FromWire(wire::Op&& from) {
   state::Op to;
   if (!from.__isset.kind) return Wrong("kind", "missing");
-  ASSIGN_OR_RETURN(to.kind,
-                   EnumOf("kind", from.kind, state::Op::Kind::kPut, state::Op::Kind::kMax));
+  if (NumberOf(from.kind) == wire::OpKind::PUT_EXPIRING) {
+    if (from.ttl_ms <= 0) return Wrong("ttl_ms", "missing or not positive");
+    to.ttl_ms = from.ttl_ms;
+  } else {
+    if (from.__isset.ttl_ms) return Wrong("ttl_ms", "only for kind PUT_EXPIRING");
+    ASSIGN_OR_RETURN(to.kind,
+                     EnumOf("kind", from.kind, state::Op::Kind::kPut, state::Op::Kind::kMax));
+  }
   ASSIGN_OR_RETURN(to.codec, CodecOf(from.__isset.codec, from.codec));
   to.key = std::move(from.key);
   to.value = std::move(from.value);

@@ -30,6 +30,10 @@ wire::Keyspace ToWire(KeyspaceInfo info) {
     to.__set_conflict(static_cast<wire::Conflict::type>(options.conflict));
   }
   if (options.filled_from != 0) to.__set_filled_from(static_cast<int64_t>(options.filled_from));
+  const HistoryPolicy& history = options.history;
+  if (history.IsOn()) to.__set_keep_versions(static_cast<int32_t>(history.keep_versions));
+  if (history.keep_for_ms != 0) to.__set_keep_for_ms(history.keep_for_ms);
+  if (history.epoch != 0) to.__set_history_epoch(static_cast<int32_t>(history.epoch));
   to.name = std::move(info.name);
   to.__isset.name = true;
   return to;
@@ -63,6 +67,11 @@ Result<KeyspaceInfo> FromWire(wire::Keyspace&& from) {
   RETURN_IF_ERROR(SetUnsigned("keyspace.compression_bytes_min", set.compression_bytes_min,
                               from.compression_bytes_min, options.compression_bytes_min));
   options.filled_from = static_cast<uint64_t>(from.filled_from);
+  RETURN_IF_ERROR(SetUnsigned("keyspace.keep_versions", set.keep_versions, from.keep_versions,
+                              options.history.keep_versions));
+  RETURN_IF_ERROR(SetUnsigned("keyspace.history_epoch", set.history_epoch, from.history_epoch,
+                              options.history.epoch));
+  options.history.keep_for_ms = from.keep_for_ms;
   return to;
 }
 

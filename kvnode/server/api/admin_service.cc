@@ -9,6 +9,7 @@
 #include <set>
 
 #include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/client/wire/wire_history.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/node_changes.h"
@@ -90,11 +91,16 @@ Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& mem
                                        const wire::KeyspaceAlterRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   const auto replicas = static_cast<uint32_t>(std::max(request.replicas, 0));
-  RETURN_IF_ERROR(member->keeper().Change(
-      [&](ClusterState& state) {
-        return placement::AlterReplicas(state.map, request.name, replicas);
-      },
-      DeadlineOf(exchange)));
+  ASSIGN_OR_RETURN(const placement::HistoryChange history, client::HistoryChangeOf(request));
+  const MapKeeper::Edit alter = [&](ClusterState& state) -> Result<bool> {
+    if (history.empty()) return placement::AlterReplicas(state.map, request.name, replicas);
+    ASSIGN_OR_RETURN(const bool first, placement::AlterHistory(state.map, request.name, history));
+    if (!request.__isset.replicas) return first;
+    ASSIGN_OR_RETURN(const bool second,
+                     placement::AlterReplicas(state.map, request.name, replicas));
+    return first || second;
+  };
+  RETURN_IF_ERROR(member->keeper().Change(alter, DeadlineOf(exchange)));
   AwaitPeers(*member);
   return wire::KeyspaceAlterReply();
 }

@@ -50,7 +50,7 @@ class Counters {
   std::vector<KindTotal> Totals() const;
 
  private:
-  static constexpr size_t kErrorCodeCount = static_cast<size_t>(ErrorCode::kInternal) + 1;
+  static constexpr size_t kErrorCodeCount = static_cast<size_t>(ErrorCode::kTrimmed) + 1;
   static constexpr size_t kNamesMax = 100;
   enum Kind : uint8_t { kRead, kWrite, kOther, kKinds };
   using Count = std::atomic<uint64_t>;

@@ -4,8 +4,10 @@
 #include <fmt/format.h>
 
 #include <Kv.tcc>
+#include <Versions.tcc>
 #include <algorithm>
 #include <functional>
+#include <history_types.tcc>
 #include <kv_types.tcc>
 #include <optional>
 #include <string>
@@ -99,12 +101,13 @@ class ForwardableRequest final : public Forwardable {
 
   static constexpr bool kHasTarget = requires(Request request) { request.target; };
   static constexpr bool kHasId = requires(Request request) { request.request_id; };
+  static constexpr bool kReadsKey = kRpc == Rpc::kGet || kRpc == Rpc::kHistory;
   static constexpr bool kIsSplit = kRpc == Rpc::kMultiGet || kRpc == Rpc::kScan;
 
   bool IsLedElsewhere([[maybe_unused]] const Exchange& exchange) const {
-    if constexpr (kRpc == Rpc::kGet || kHasId) {
+    if constexpr (kReadsKey || kHasId) {
       // Any replica may serve a stale read, so the handler tries first.
-      if (kRpc == Rpc::kGet && exchange.read_mode == ReadMode::kStale) return false;
+      if (kReadsKey && exchange.read_mode == ReadMode::kStale) return false;
       const Result<SlotId> slot = exchange.keyspace->SlotOf(RoutingKeyOf(request_));
       return slot &&
              !forwarder_.membership_.Get()->reads().Leads(exchange.keyspace->GroupOf(*slot));
@@ -135,8 +138,7 @@ class ForwardableRequest final : public Forwardable {
       if constexpr (kHasId) {
         Write(remote, route, std::move(done));
       } else {
-        Call(remote,
-             kRpc == Rpc::kGet ? client::Repeatable::kAlways : client::Repeatable::kIfNotBegun,
+        Call(remote, kReadsKey ? client::Repeatable::kAlways : client::Repeatable::kIfNotBegun,
              route, std::move(done));
       }
     }

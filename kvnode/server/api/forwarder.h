@@ -39,6 +39,8 @@ struct Exchange;
   X(kPut)                             \
   X(kDeleteKey)                       \
   X(kTransact)                        \
+  X(kPutExpiring)                     \
+  X(kHistory)                         \
   X(kTransferLeader)                  \
   X(kKeyspaceCreate)                  \
   X(kKeyspaceDrop)                    \

@@ -159,8 +159,9 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
 }
 
 Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
-  constexpr std::array kServed{Rpc::kGet, Rpc::kMultiGet,  Rpc::kScan,
-                               Rpc::kPut, Rpc::kDeleteKey, Rpc::kSlotStatus};
+  constexpr std::array kServed{Rpc::kGet,     Rpc::kMultiGet,      Rpc::kScan,
+                               Rpc::kPut,     Rpc::kDeleteKey,     Rpc::kSlotStatus,
+                               Rpc::kHistory, Rpc::kHistoryExport, Rpc::kHistoryImport};
   const std::string& name = exchange.keyspace->info().name;
   exchange.forwardable.reset();  // every node coordinates
   if (exchange.checkpoint || exchange.rpc == Rpc::kCheckpointCreate) {
@@ -169,6 +170,7 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
   if (std::ranges::find(kServed, exchange.rpc) == kServed.end()) {
     const std::string_view method = RowOf(exchange.rpc).method;
     if (exchange.rpc == Rpc::kTransact) return Fail(client::NeedsStrong(name, "transactions"));
+    if (exchange.rpc == Rpc::kPutExpiring) return Fail(client::NeedsStrong(name, "TTLs"));
     if (method.starts_with("file_")) return Fail(client::NeedsStrong(name, "volumes"));
     return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
   }

@@ -8,6 +8,7 @@
 #include <kv_types.tcc>
 
 #include "kvnode/server/api/eventual_service.h"
+#include "kvnode/server/api/history_service.h"
 #include "kvnode/server/api/lease_service.h"
 
 namespace metaring::server {
@@ -85,8 +86,8 @@ Result<wire::DeleteReply> Delete(const Exchange& exchange, wire::DeleteRequest& 
 
 Result<wire::TransactReply> Transact(const Exchange& exchange, wire::TransactRequest& request) {
   ASSIGN_OR_RETURN(lease::Claim claim, LeaseClaimOf(exchange, request.target));
-  ASSIGN_OR_RETURN(const state::Transaction transaction, FromWire(std::move(request)));
-  ASSIGN_OR_RETURN(auto outcome, KvOf(exchange).Transact(transaction, &claim));
+  ASSIGN_OR_RETURN(state::Transaction transaction, FromWire(std::move(request)));
+  ASSIGN_OR_RETURN(auto outcome, KvOf(exchange).Transact(std::move(transaction), &claim));
   return WithLeaseGrant(ToWire(std::move(outcome)), claim);
 }
 
@@ -142,6 +143,7 @@ void AddKvMethods(Front& front, rpc::Dispatcher& dispatcher) {
   front.Add<Rpc::kCheckpointCreate>(dispatcher, Runs::kOnFiber, CreateCheckpoint);
   front.Add<Rpc::kCheckpointRenew>(dispatcher, Runs::kOnFiber, RenewCheckpoint);
   front.Add<Rpc::kCheckpointDrop>(dispatcher, Runs::kOnFiber, DropCheckpoint);
+  AddHistoryMethods(front, dispatcher);
 }
 
 }  // namespace metaring::server

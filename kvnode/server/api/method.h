@@ -10,6 +10,7 @@
 #include <Kv.h>
 #include <Leases.h>
 #include <Node.h>
+#include <Versions.h>
 
 #include <type_traits>
 
@@ -76,6 +77,11 @@ namespace metaring::server {
   X(Kv, kStoreCompact, store_compact)         \
   X(Kv, kSlotStatus, slot_status)             \
   X(Kv, kTransferLeader, transfer_leader)
+#define METARING_HISTORY_METHODS(X)           \
+  X(Versions, kPutExpiring, put_expiring)     \
+  X(Versions, kHistory, history)              \
+  X(Versions, kHistoryExport, history_export) \
+  X(Versions, kHistoryImport, history_import)
 #define METARING_LEASE_METHODS(X)     \
   X(Leases, kLeaseRenew, lease_renew) \
   X(Leases, kLeaseWait, lease_wait)   \
@@ -103,6 +109,7 @@ struct MethodOf;
   static_assert(RowOf(Rpc::rpc).method == #name);
 METARING_FILE_METHODS(METARING_METHOD_OF)
 METARING_KV_METHODS(METARING_METHOD_OF)
+METARING_HISTORY_METHODS(METARING_METHOD_OF)
 METARING_LEASE_METHODS(METARING_METHOD_OF)
 METARING_NODE_METHODS(METARING_METHOD_OF)
 
@@ -113,6 +120,11 @@ struct EveryKvMethod : wire::FilesIf {
   METARING_FILE_METHODS(METARING_OVERRIDES)
   METARING_KV_METHODS(METARING_OVERRIDES)
 };
+struct EveryHistoryMethod : wire::VersionsIf {
+  METARING_KV_METHODS(METARING_OVERRIDES)
+  METARING_HISTORY_METHODS(METARING_OVERRIDES)
+};
+static_assert(!std::is_abstract_v<EveryHistoryMethod>, "a method of history.thrift has no Rpc");
 struct EveryLeaseMethod : wire::LeasesIf {
   METARING_LEASE_METHODS(METARING_OVERRIDES)
 };
@@ -127,6 +139,7 @@ static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryLea
 #undef METARING_METHOD_OF
 #undef METARING_FILE_METHODS
 #undef METARING_KV_METHODS
+#undef METARING_HISTORY_METHODS
 #undef METARING_LEASE_METHODS
 #undef METARING_NODE_METHODS
 

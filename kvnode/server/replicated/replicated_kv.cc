@@ -88,6 +88,7 @@ Result<std::vector<TransactionPart>> ReplicatedKv::Split(const Transaction& tran
     TransactionPart& part = parts.emplace_back();
     part.slot = slot;
     part.part.frees_space = transaction.frees_space;
+    part.part.terms = transaction.terms;
     return &part;
   };
   for (uint32_t i = 0; i < transaction.compares.size(); ++i) {
@@ -150,8 +151,8 @@ Result<std::vector<SlotId>> ReplicatedKv::AllSlots() const {
 
 // --- reads ---------------------------------------------------------------------------------------
 
-std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGet(ByteView key,
-                                                                      const ReadWay& way) const {
+std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGetStored(
+    ByteView key, const ReadWay& way) const {
   if (const Status valid = state::ValidateKey(key); !valid) return Fail(valid.error());
   const Result<SlotId> slot = SlotOf(key);
   if (!slot) return Fail(slot.error());
@@ -167,7 +168,7 @@ std::optional<Result<ReplicatedKv::MaybeRecord>> ReplicatedKv::TryGet(ByteView k
   return record;
 }
 
-Result<ReplicatedKv::MaybeRecord> ReplicatedKv::Get(ByteView key, const ReadWay& way) const {
+Result<ReplicatedKv::MaybeRecord> ReplicatedKv::GetStored(ByteView key, const ReadWay& way) const {
   const Bytes one(key);
   if (way.mode != ReadMode::kStale && !way.at) {
     RETURN_IF_ERROR(state::ValidateKey(key));
@@ -182,12 +183,12 @@ Result<ReplicatedKv::MaybeRecord> ReplicatedKv::Get(ByteView key, const ReadWay&
       return *std::move(record);
     }
   }
-  ASSIGN_OR_RETURN(std::vector<MaybeRecord> records, MultiGet(std::span(&one, 1), way));
+  ASSIGN_OR_RETURN(std::vector<MaybeRecord> records, MultiGetStored(std::span(&one, 1), way));
   return std::move(records.front());
 }
 
-Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::MultiGet(std::span<const Bytes> keys,
-                                                                      const ReadWay& way) const {
+Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::MultiGetStored(
+    std::span<const Bytes> keys, const ReadWay& way) const {
   if (keys.size() > state::kMultiGetKeysMax) {
     return Fail(ErrorCode::kInvalidArgument, fmt::format("keys has {} elements; the limit is {}",
                                                          keys.size(), state::kMultiGetKeysMax));
@@ -204,9 +205,9 @@ Result<std::vector<ReplicatedKv::MaybeRecord>> ReplicatedKv::MultiGet(std::span<
   return records;
 }
 
-Result<ScanPage> ReplicatedKv::Scan(const ScanRequest& request,
-                                    const std::optional<std::vector<SlotId>>& slots,
-                                    const ReadWay& way) const {
+Result<ScanPage> ReplicatedKv::ScanStored(const ScanRequest& request,
+                                          const std::optional<std::vector<SlotId>>& slots,
+                                          const ReadWay& way) const {
   RETURN_IF_ERROR(state::Validate(request));
   std::vector<SlotId> in;
   if (slots) {
@@ -242,8 +243,9 @@ Result<TransactReply> ReplicatedKv::Write(SlotId slot, const Body& body, log::Sp
 }
 
 Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
-                                   const std::optional<RequestId>& request_id,
-                                   lease::Claim* claim) const {
+                                   const std::optional<RequestId>& request_id, lease::Claim* claim,
+                                   int64_t ttl_ms) const {
+  if (ttl_ms != 0) RETURN_IF_ERROR(RequireTerms("a TTL"));
   RETURN_IF_ERROR(state::ValidateKey(key));
   RETURN_IF_ERROR(state::ValidateEncoded(value.codec, value.value));
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
@@ -252,38 +254,38 @@ Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(slot, key, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   if (value.value.size() > state::kStagedValueBytesMin) {
-    return PutLarge(slot, key, value, request_id, leases.proof());
+    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(slot, key, value.value));
+    const state::Publish publish{Bytes(key), value.codec, head, request_id, ttl_ms, Terms()};
+    ASSIGN_OR_RETURN(const TransactReply published,
+                     Write(slot, publish, log::SpaceUse::kReserve, leases.proof()));
+    return published.version;
   }
   Transaction transaction;
+  transaction.terms = Terms();
   transaction.request_id = request_id;
   Op& op = transaction.then_ops.emplace_back();
   op.key = Bytes(key);
   op.value = std::move(value.value);
   op.codec = value.codec;
+  op.ttl_ms = ttl_ms;
   ASSIGN_OR_RETURN(const TransactReply reply,
                    Write(slot, transaction, log::SpaceUse::kNormal, leases.proof()));
   return reply.version;
 }
 
-Result<uint64_t> ReplicatedKv::PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
-                                        const std::optional<RequestId>& request_id,
-                                        const LeaseProof& proof) const {
-  state::Publish publish;
-  publish.key = Bytes(key);
-  publish.codec = value.codec;
-  publish.request_id = request_id;
-  publish.head.upload = Xxh3(key, parts_.seed + ++parts_.uploads);
-  publish.head.bytes = static_cast<uint32_t>(value.value.size());
-  const ByteView all = value.value;
-  for (size_t from = 0; from < all.size(); from += kChunksAtATime * state::kChunkBytes) {
-    const ByteView some = all.substr(from, kChunksAtATime * state::kChunkBytes);
-    const uint32_t first = publish.head.chunks;
-    publish.head.chunks += static_cast<uint32_t>((some.size() - 1) / state::kChunkBytes + 1);
+Result<state::ChunkedHead> ReplicatedKv::Upload(SlotId slot, ByteView key, ByteView value) const {
+  state::ChunkedHead head;
+  head.upload = Xxh3(key, parts_.seed + ++parts_.uploads);
+  head.bytes = static_cast<uint32_t>(value.size());
+  for (size_t from = 0; from < value.size(); from += kChunksAtATime * state::kChunkBytes) {
+    const ByteView some = value.substr(from, kChunksAtATime * state::kChunkBytes);
+    const uint32_t first = head.chunks;
+    head.chunks += static_cast<uint32_t>((some.size() - 1) / state::kChunkBytes + 1);
     const auto staged = Stage(slot, [&] {
       std::vector<Bytes> commands;
       for (size_t at = 0; at < some.size(); at += state::kChunkBytes) {
         state::StageChunk chunk;
-        chunk.upload = publish.head.upload;
+        chunk.upload = head.upload;
         chunk.index = first + static_cast<uint32_t>(commands.size());
         chunk.data = Bytes(some.substr(at, state::kChunkBytes));
         commands.push_back(Encode(slot, chunk));
@@ -296,8 +298,7 @@ Result<uint64_t> ReplicatedKv::PutLarge(SlotId slot, ByteView key, const state::
     }
     if (!staged) return Fail(staged.error());
   }
-  ASSIGN_OR_RETURN(const TransactReply reply, Write(slot, publish, log::SpaceUse::kReserve, proof));
-  return reply.version;
+  return head;
 }
 
 Result<TransactReply> ReplicatedKv::Stage(SlotId slot, const EncodeChunks& encode) const {
@@ -311,8 +312,8 @@ Result<TransactReply> ReplicatedKv::Stage(SlotId slot, const EncodeChunks& encod
   return staged;
 }
 
-Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& request_id,
-                                  lease::Claim* claim) const {
+Result<bool> ReplicatedKv::DeleteOnce(ByteView key, const std::optional<RequestId>& request_id,
+                                      lease::Claim* claim) const {
   RETURN_IF_ERROR(state::ValidateKey(key));
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
   ASSIGN_OR_RETURN(const SlotId slot, SlotOf(key));
@@ -325,13 +326,14 @@ Result<bool> ReplicatedKv::Delete(ByteView key, const std::optional<RequestId>& 
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(slot, key, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
+  transaction.terms = Terms();
   // Not bound as a transaction of users is: it has the key twice, and any key can be deleted.
   ASSIGN_OR_RETURN(const TransactReply reply, TransactIn(slot, transaction, leases.proof()));
   return reply.succeeded;
 }
 
-Result<TransactReply> ReplicatedKv::Transact(const Transaction& transaction,
-                                             lease::Claim* claim) const {
+Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
+                                                 lease::Claim* claim) const {
   RETURN_IF_ERROR(state::Validate(transaction));
   ASSIGN_OR_RETURN(const std::optional<SlotId> slot, OnlySlotOf(transaction));
   std::vector<TransactionPart> parts;
@@ -415,7 +417,8 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
         // Then it is for the log to say who is in the way.
         ASSIGN_OR_RETURN(const bool locked, state::HasLocks(view, scope));
         if (locked) return MaybeReply();
-        ASSIGN_OR_RETURN(const auto failed, state::FirstFailed(view, scope, transaction.compares));
+        ASSIGN_OR_RETURN(const auto failed, state::FirstFailed(view, scope, transaction.compares,
+                                                               transaction.terms.now_ms));
         if (!failed) return MaybeReply();
         TransactReply reply;
         reply.failed_compare = *failed;

@@ -15,6 +15,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "kvnode/client/keyspace_info.h"
@@ -55,11 +56,23 @@ class ReplicatedKv {
   // `claim`: of the client's lease session, or null. Its `granted` is set.
   Result<uint64_t> Put(ByteView key, state::Encoded value,
                        const std::optional<state::RequestId>& request_id,
-                       lease::Claim* claim = nullptr) const;
+                       lease::Claim* claim = nullptr, int64_t ttl_ms = 0) const;
   Result<bool> Delete(ByteView key, const std::optional<state::RequestId>& request_id,
                       lease::Claim* claim = nullptr) const;
-  Result<state::TransactReply> Transact(const state::Transaction& transaction,
+  Result<state::TransactReply> Transact(state::Transaction transaction,
                                         lease::Claim* claim = nullptr) const;
+
+  // In replicated_kv_history.cc. The arguments are validated there.
+  Result<state::HistoryPage> History(const state::HistoryRequest& request,
+                                     const ReadWay& way) const;
+  Result<state::ExportPage> ExportVersions(const state::ExportRequest& request,
+                                           const ReadWay& way) const;
+  Status ImportVersions(std::vector<state::KeyVersion> versions) const;
+  // These two also apply to eventual keyspaces. An import has one slot.
+  Status CheckExport(const state::ExportRequest& request) const;
+  Result<SlotId> CheckImport(const std::vector<state::KeyVersion>& versions) const;
+  // kUnsupported, saying what to upgrade, before cluster version 2.
+  Status RequireTerms(std::string_view feature) const;
 
   // As Checkpoints has them.
   Result<state::CheckpointId> BeginCheckpoint(std::chrono::seconds idle) const;
@@ -68,6 +81,23 @@ class ReplicatedKv {
 
  private:
   ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info, std::optional<SlotId> only_slot);
+
+  // The reads above, before keys past their deadline are dealt with.
+  std::optional<Result<MaybeRecord>> TryGetStored(ByteView key, const ReadWay& way) const;
+  Result<MaybeRecord> GetStored(ByteView key, const ReadWay& way) const;
+  Result<std::vector<MaybeRecord>> MultiGetStored(std::span<const Bytes> keys,
+                                                  const ReadWay& way) const;
+  Result<state::ScanPage> ScanStored(const state::ScanRequest& request,
+                                     const std::optional<std::vector<SlotId>>& slots,
+                                     const ReadWay& way) const;
+  Result<state::TransactReply> TransactOnce(const state::Transaction& transaction,
+                                            lease::Claim* claim) const;
+
+  // In replicated_kv_history.cc.
+  class Deadlines;
+  // Empty before cluster version 2, and in keyspace 0.
+  state::WriteTerms Terms() const;
+  Status ExpireKeys(const std::vector<Bytes>& keys, const state::WriteTerms& terms) const;
 
   // Nothing: its keys are in several slots.
   Result<std::optional<SlotId>> OnlySlotOf(const state::Transaction& transaction) const;
@@ -105,9 +135,10 @@ class ReplicatedKv {
   // The answer to a transaction whose compare fails now: a read, with no need for the log.
   std::optional<Result<state::TransactReply>> AnswerIfFailed(
       SlotId slot, const state::Transaction& transaction) const;
-  Result<uint64_t> PutLarge(SlotId slot, ByteView key, const state::Encoded& value,
-                            const std::optional<state::RequestId>& request_id,
-                            const LeaseProof& proof) const;
+  Result<bool> DeleteOnce(ByteView key, const std::optional<state::RequestId>& request_id,
+                          lease::Claim* claim) const;
+  // Stages the chunks of a large value.
+  Result<state::ChunkedHead> Upload(SlotId slot, ByteView key, ByteView value) const;
   // Waits a while for room, since nothing of a value is there before its end. `encode` makes the
   // commands, for each attempt anew, which few need: so no copy of them is kept.
   using EncodeChunks = std::function<std::vector<Bytes>()>;
@@ -129,6 +160,7 @@ class ReplicatedKv {
   const bool can_have_leases_ = !only_slot_ && CanHaveLeases(info_.options);
   // Of the cluster, for good; zero before its first map.
   mutable std::atomic<uint32_t> ring_size_{0};
+  mutable std::atomic<bool> has_terms_{false};  // the cluster version allows WriteTerms
 };
 
 }  // namespace metaring::server

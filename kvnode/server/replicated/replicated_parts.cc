@@ -24,6 +24,8 @@ ReplicatedParts::ReplicatedParts(const World& world)
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
                  transactions, checkpoints}),
+      expirer({world.loop, world.store, world.map, reads, steps, transactions, world.fibers,
+               world.clock}),
       clock_(world.clock) {}
 
 void ReplicatedParts::CloseTransactions() {
@@ -35,6 +37,7 @@ void ReplicatedParts::Tend() {
   const MutexLock lock(tend_mutex_);
   const int64_t now_ns = clock_.MonotonicNanos();
   if (!steps.closed()) lease_tables.Tend();
+  if (!steps.closed()) expirer.Tend();
   if (now_ns < tend_at_ns_ || steps.closed()) return;
   tend_at_ns_ = now_ns + kTendEveryNs;
   transactions.FlushForgotten();

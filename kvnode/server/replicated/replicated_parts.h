@@ -11,6 +11,7 @@
 
 #include "kvnode/base/mutex.h"
 #include "kvnode/server/replicated/checkpoints.h"
+#include "kvnode/server/replicated/expirer.h"
 #include "kvnode/server/replicated/leftovers.h"
 
 namespace metaring::server {
@@ -50,6 +51,7 @@ class ReplicatedParts {
   Transactions transactions;
   Checkpoints checkpoints;
   LeftoverSweep leftovers;
+  Expirer expirer;
 
  private:
   const Clock& clock_;

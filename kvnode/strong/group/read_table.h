@@ -26,6 +26,7 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/raft/read_gate.h"
+#include "kvnode/strong/group/due_table.h"
 #include "kvnode/strong/group/split_table.h"
 
 namespace metaring::strong {
@@ -77,6 +78,7 @@ class ReadTable {
   std::map<GroupId, std::string> Stopped() const;
 
   const SplitTable& splits() const { return splits_; }
+  DueTable& dues() const { return dues_; }
 
   // For the engine.
   SplitTable& splits() { return splits_; }
@@ -110,6 +112,7 @@ class ReadTable {
   const Clock& clock_;
   std::array<Shard, kShards> shards_;
   SplitTable splits_;
+  mutable DueTable dues_;
 };
 
 }  // namespace metaring::strong

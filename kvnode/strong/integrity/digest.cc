@@ -2,12 +2,20 @@
 #include "kvnode/strong/integrity/digest.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "kvnode/state/layout.h"
 #include "kvnode/strong/group/ids.h"
 
 namespace metaring::strong {
+namespace {
+
+constexpr std::array kDigestedKinds{state::KeyKind::kData,       state::KeyKind::kChunk,
+                                    state::KeyKind::kRetention,  state::KeyKind::kHistory,
+                                    state::KeyKind::kOldVersion, state::KeyKind::kTimer};
+
+}  // namespace
 
 Digest::Digest(GroupId group, std::unique_ptr<SnapshotSource> source,
                std::optional<std::vector<KeyspaceId>> scope)
@@ -34,7 +42,7 @@ void Digest::Add(ByteView key, ByteView value) {
   if (reader.BigU16() != SlotOf(report_.group).value()) return;
   const KeyspaceId keyspace(reader.BigU32());
   const auto kind = static_cast<state::KeyKind>(reader.U8());
-  if (kind != state::KeyKind::kData && kind != state::KeyKind::kChunk) return;
+  if (std::ranges::find(kDigestedKinds, kind) == kDigestedKinds.end()) return;
   if (scope_ && !std::binary_search(scope_->begin(), scope_->end(), keyspace)) return;
   report_.hash = Xxh3(value, Xxh3(key, report_.hash));
   if (kind == state::KeyKind::kData) ++report_.records;

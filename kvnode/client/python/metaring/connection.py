@@ -28,6 +28,7 @@ from .node_list import Endpoint
 from .protocol import FRAME_BYTES_MAX, DecodeError, decode_reply, encode_call
 from .retry import AttemptFailed
 from .wire.files import Files
+from .wire.history import Versions
 from .wire.kv import Kv, constants, ttypes
 
 CONNECT_SECONDS_MAX = 5.0  # with handshake and greeting
@@ -301,6 +302,8 @@ class Connection:
 
 
 def _service_of(method: str) -> Any:
+    if method in ('put_expiring', 'history'):
+        return Versions
     return Files if method.startswith('file_') else Kv
 
 

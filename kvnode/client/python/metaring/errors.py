@@ -40,6 +40,7 @@ class ErrorCode(enum.IntEnum):
     IO = 26
     FORMAT_MISMATCH = 27
     INTERNAL = 28
+    TRIMMED = 29
 
 
 class Error(Exception):
@@ -233,6 +234,12 @@ class Internal(Error):
     """A broken invariant."""
 
     code = ErrorCode.INTERNAL
+
+
+class Trimmed(Error):
+    """The version or cursor that was asked for is no longer retained."""
+
+    code = ErrorCode.TRIMMED
 
 
 _CLASSES: dict[int, type[Error]] = {int(each.code): each for each in Error.__subclasses__()}
