@@ -118,7 +118,8 @@ void LockService::Run() {
 
 Status LockService::FlushFile(Ino file) {
   const auto open = filesystem_->files.Find(file);
-  return open ? open->WriteBack() : Status{};
+  if (open) RETURN_IF_ERROR(open->WriteBack());
+  return filesystem_->writeback.Barrier(file);
 }
 
 // Also under leases: a lock holder that reads a stale page corrupts the file.

@@ -88,6 +88,9 @@ Status CheckOptions(const Source& source, const MountOptions& options) {
     return Fail(ErrorCode::kInvalidArgument,
                 "options config, ca, cert and key apply only to a cluster volume");
   }
+  if (options.writeback_bytes && !options.writeback) {
+    return Fail(ErrorCode::kInvalidArgument, "option writeback_size applies only with writeback");
+  }
   if (source.embedded() && options.hard) {
     return Fail(ErrorCode::kInvalidArgument,
                 "options soft and hard apply only to a cluster volume");
@@ -225,9 +228,10 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   }
   LockService locks(*opened.kv, clock, OperationTime(line.options),
                     parts.shared && line.options.cluster_locks);
-  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line), parts.leases);
+  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line), parts.leases,
+                        parts.buffer());
   RETURN_IF_ERROR(MountSubdirectory(filesystem, line.options.subdirectory));
-  MountMetrics metrics({filesystem, parts.recent.get(), parts.leases, opened.cluster.get(),
+  MountMetrics metrics({filesystem, parts.cache(), parts.leases, opened.cluster.get(),
                         line.source.ToString(), line.mountpoint});
   if (!line.options.metrics.empty()) RETURN_IF_ERROR(metrics.Start(line.options.metrics));
   std::optional<Renewal> renewal;
@@ -240,6 +244,7 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   filesystem.invalidator.Start([&session](Ino ino, Stale what) { session->Invalidate(ino, what); },
                                [&session] { session->DetachThread(); });
   filesystem.coherence.Start(*session);
+  filesystem.writeback.Start(*session);
   filesystem.background.Start();
   filesystem.doubts.Start();
   locks.Start(filesystem, renewal ? &*renewal : nullptr, ForSession(line, parts.leases));
@@ -257,7 +262,8 @@ Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
   filesystem.doubts.Stop();
   filesystem.background.Stop();
   if (renewal) renewal->Stop();
-  const Status finished = filesystem.background.Finish();
+  Status finished = filesystem.background.Finish();
+  if (Status flushed = filesystem.writeback.Finish(); !flushed) finished = std::move(flushed);
   // Whoever cannot be told of its end finds out by its lease.
   if (opened.cluster) opened.cluster->EndBy(std::chrono::steady_clock::now() + kGoodbyeTime);
   locks.Finish();

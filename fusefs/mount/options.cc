@@ -102,6 +102,15 @@ bool SetThreads(MountOptions& options, std::string_view value) {
   return true;
 }
 
+bool SetWritebackSize(MountOptions& options, std::string_view value) {
+  constexpr uint64_t kBytesMin = uint64_t{1} << 20;
+  constexpr uint64_t kBytesMax = uint64_t{4} << 30;
+  const auto bytes = ParseBytes(value);
+  if (!bytes || *bytes < kBytesMin || *bytes > kBytesMax) return false;
+  options.writeback_bytes = bytes;
+  return true;
+}
+
 bool SetLogLevel(MountOptions& options, std::string_view value) {
   if (value == "debug") {
     options.log_level = LogLevel::kDebug;
@@ -220,6 +229,13 @@ std::vector<Option> KernelOptions() {
       {{"rw", K::kFlag, "on", "mount read-write"}, SetFlag<&M::read_only, false>},
       {{"subdir", K::kText, "", "mount this directory of the volume instead of its root"},
        SetText<&M::subdirectory>},
+      {{"writeback", K::kFlag, "",
+        "acknowledge changes from memory and commit them within a second; only fsync makes them "
+        "durable at once"},
+       SetFlag<&M::writeback, true>},
+      {{"writeback_size", K::kBytes, "64M",
+        "with writeback: memory for uncommitted changes, 1M to 4G; writers wait when it is full"},
+       SetWritebackSize},
       {{"allow_other", K::kFlag, "", "let other users access the mount"},
        SetFlag<&M::allow_other, true>},
       {{"attr_timeout", K::kSeconds, "embedded 86400, cluster 1",
@@ -267,7 +283,8 @@ std::vector<Option> GenericOptions() {
        SetFlag<&M::sync, false>},
       {{"sync", K::kFlag, "", "store every write before it is acknowledged"},
        SetFlag<&M::sync, true>},
-      {{"dirsync", K::kFlag, "on", "store directory changes before they are acknowledged (always)"},
+      {{"dirsync", K::kFlag, "on",
+        "store directory changes before they are acknowledged; overrides writeback"},
        SetFlag<&M::dirsync, true>},
       {{"relatime", K::kFlag, "on", "update the access time after a change, or once a day"},
        SetAtime<true, false>},

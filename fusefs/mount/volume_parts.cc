@@ -41,12 +41,15 @@ VolumeParts::VolumeParts(const OpenedVolume& opened, std::unique_ptr<LeasedKv> l
       leased_kv_(leased ? std::make_unique<ClusterRefusals>(std::move(leased)) : nullptr),
       store_(leased_kv_ ? *leased_kv_ : *opened.kv),
       writer_kv_(writer ? std::make_unique<WriterKv>(store_, *writer) : nullptr),
-      recent(shared ? std::make_unique<RecentRecords>(writer ? *writer_kv_ : store_, clock, leases)
-                    : nullptr),
-      inos(recent ? *recent : *opened.kv),
+      buffered(WritebackParts::Open({writer ? *writer_kv_ : store_, shared, leases, writer.get()},
+                                    options, clock)),
+      recent(shared && !buffered
+                 ? std::make_unique<RecentRecords>(writer ? *writer_kv_ : store_, clock, leases)
+                 : nullptr),
+      inos(TopKv()),
       usage(shared ? Counting::kBesideDirectories : Counting::kInVolume),
       append_ids(NewWriterId().value()),
-      context{recent ? *recent : *opened.kv,
+      context{TopKv(),
               opened.volume,
               inos,
               usage,
@@ -55,6 +58,11 @@ VolumeParts::VolumeParts(const OpenedVolume& opened, std::unique_ptr<LeasedKv> l
               shared,
               shared ? &epochs : nullptr,
               shared ? &append_ids : nullptr} {}
+
+client::Kv& VolumeParts::TopKv() const {
+  if (buffered) return buffered->kv();
+  return recent ? *recent : store_;
+}
 
 VolumeParts::~VolumeParts() {
   if (!writer) return;

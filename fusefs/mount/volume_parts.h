@@ -10,6 +10,7 @@
 
 #include "fusefs/mount/options.h"
 #include "fusefs/mount/source.h"
+#include "fusefs/mount/writeback_parts.h"
 #include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/session/leased_kv.h"
@@ -44,13 +45,21 @@ class VolumeParts {
   const std::unique_ptr<WriterKv> writer_kv_;
 
  public:
-  // Null: the reads of a store in this process cost less than remembering them.
+  const std::unique_ptr<WritebackParts> buffered;  // null without `-o writeback`
+  // Null: the reads of a store in this process cost less than remembering them, or `buffered` has
+  // the cache.
   const std::unique_ptr<RecentRecords> recent;
   InoAllocator inos;
   UsageLedger usage;
   Epochs epochs;
   AppendIds append_ids;
   const Context context;
+
+  writeback::Buffer* buffer() const { return buffered ? &buffered->buffer() : nullptr; }
+  const RecentRecords* cache() const { return buffered ? buffered->recent() : recent.get(); }
+
+ private:
+  client::Kv& TopKv() const;
 };
 
 }  // namespace metaring::fusefs::mount

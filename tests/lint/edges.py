@@ -63,6 +63,8 @@ ALLOWED = {
                        'kvnode/client/passing_kv.h', 'kvnode/fiber'],
     'fusefs/locks': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h',
                      'kvnode/fiber'],
+    'fusefs/writeback': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h',
+                         'kvnode/lease/lease.h', 'kvnode/fiber'],
     # path -> client: libmetaring's files by path are of a cluster's keyspace.
     # path, check -> session: who changes a volume without a mount tells its mounts first.
     'fusefs/path': ['fusefs/session', 'fusefs/ops', 'fusefs/meta', 'kvnode/client'],

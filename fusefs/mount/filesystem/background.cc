@@ -23,6 +23,10 @@ constexpr int kTicksAfterWork = 25;
 
 }  // namespace
 
+const Context& Background::context() const {
+  return filesystem_.writeback.background_context();
+}
+
 void Background::Start() {
   filesystem_.context.usage.NotifyBy([this] { Wake(); });
   thread_ = std::thread([this] {
@@ -99,7 +103,7 @@ void Background::Do(const Work& work) {
     usage_settled_at_ = now;
   }
   const bool pressed = filesystem_.files.dirty_bytes() > kDirtyBytesMax / 2;
-  StorePending(pressed ? now : now - kPendingAgeMaxNanos);
+  StorePending(pressed || filesystem_.writeback.is_on() ? now : now - kPendingAgeMaxNanos);
   // Access times leave in batches of an age, so that reading many files does not make log writes
   // between the changes that people wait for.
   if (now - atimes_stored_at_ >= kPendingAgeMaxNanos) {
@@ -162,7 +166,7 @@ void Background::StoreAtimes(size_t count) {
                         filesystem_.options.strict_atime});
   }
   // Access times that cannot be stored are lost: they are not worth a second attempt.
-  if (const Status stored = fusefs::StoreAtimes(filesystem_.context, accessed); !stored) {
+  if (const Status stored = fusefs::StoreAtimes(context(), accessed); !stored) {
     LogDebug("mount", "cannot store access times: {}", stored.error().message);
   }
   for (const PendingAtimes::Item& item : items) filesystem_.files.marks().NoteFlush(item.ref.ino);
@@ -170,7 +174,7 @@ void Background::StoreAtimes(size_t count) {
 }
 
 void Background::SettleUsage() {
-  const Status settled = filesystem_.context.usage.Settle(filesystem_.context.kv);
+  const Status settled = filesystem_.context.usage.Settle(context().kv);
   if (!settled) LogDebug("mount", "cannot update the usage counters: {}", settled.error().message);
 }
 
@@ -186,7 +190,7 @@ void Background::ReclaimAll(const std::vector<Ino>& orphans) {
       }
       filesystem_.atimes.Forget(ino);
     }
-    const Status status = ReclaimOrphans(filesystem_.context, some);
+    const Status status = ReclaimOrphans(context(), some);
     for (const Ino ino : some) filesystem_.opens.Reclaimed(ino);
     if (!status) LogWarn("mount", "cannot reclaim unlinked files: {}", status.error().message);
   }
@@ -194,7 +198,7 @@ void Background::ReclaimAll(const std::vector<Ino>& orphans) {
 }
 
 void Background::SweepAll() {
-  const auto swept = SweepVolume(filesystem_.context, /*orphans_too=*/false);
+  const auto swept = SweepVolume(context(), /*orphans_too=*/false);
   if (!swept)
     LogWarn("mount", "cannot delete the content of unlinked files: {}", swept.error().message);
 }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "fusefs/meta/inode.h"
+#include "fusefs/ops/ops.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
 #include "kvnode/base/spare_memory.h"
@@ -57,6 +58,7 @@ class Background {
   static constexpr size_t kAtimesPerStep = 2048;
   static constexpr int64_t kUsageAgeMaxNanos = 1'000'000'000;
 
+  const Context& context() const;
   void Run();
   Work AwaitWork();
   void Do(const Work& work);

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "fusefs/cache/kernel_grants.h"
 #include "fusefs/cache/page_state.h"
@@ -43,6 +44,10 @@ class Coherence {
   void Start(Notifier& kernel);
   // Releases all leases and waits for the recalls in progress.
   void Stop();
+
+  // The write-back buffer is about to give these places up. Invalidates what the kernel caches of
+  // those that have no read lease.
+  void Uncover(const std::vector<Ino>& homes);
 
   // --- Only for request handlers, just before they reply. ---
 

@@ -8,6 +8,7 @@
 #include <thread>
 #include <vector>
 
+#include "fusefs/meta/keys.h"
 #include "fusefs/mount/filesystem/coherence.h"
 #include "fusefs/mount/filesystem/filesystem.h"
 
@@ -61,6 +62,16 @@ void Coherence::Recall(const lease::LeasePtr& lease) {
   DropPages(*home);
   leases_->session().Release(lease);
   ExpireRecentEntriesAgain(*home, grants);
+}
+
+void Coherence::Uncover(const std::vector<Ino>& homes) {
+  for (const Ino home : homes) {
+    if (leases_->ReadLeaseOf(keys::PlaceOf(home))) continue;
+    const Grants grants = Invalidate(home);
+    DropPages(home);
+    if (grants->entries.empty()) continue;
+    pool_.Spawn([this, home, grants] { ExpireRecentEntriesAgain(home, grants); });
+  }
 }
 
 // Entries go first. Their lock orders them after the lookups that are still creating inodes.

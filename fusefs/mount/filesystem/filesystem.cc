@@ -7,11 +7,13 @@
 
 namespace metaring::fusefs::mount {
 
-Filesystem::Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases)
+Filesystem::Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases,
+                       fusefs::writeback::Buffer* buffer)
     : context(ctx),
       options(std::move(opts)),
       opens(options.wait_max),
       files(*this, ctx.clock, ctx.volume.options.block_bytes, options.wait_max),
+      writeback(*this, buffer),
       write_leases(*this, leases),
       background(*this),
       doubts(*this),
@@ -220,6 +222,11 @@ Status Filesystem::Flush(Ino ino) {
   RETURN_IF_ERROR(file->WriteBack());
   if (std::optional<Error> earlier = file->TakeError()) return Fail(*std::move(earlier));
   return {};
+}
+
+Status Filesystem::Sync(Ino ino) {
+  RETURN_IF_ERROR(Flush(ino));
+  return writeback.Barrier(ino);
 }
 
 Result<Node> Filesystem::WriteBack(WriteBackRequest& request, PendingAppend& append) {

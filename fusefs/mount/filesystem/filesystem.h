@@ -21,6 +21,7 @@
 #include "fusefs/mount/filesystem/coherence.h"
 #include "fusefs/mount/filesystem/doubts.h"
 #include "fusefs/mount/filesystem/write_leases.h"
+#include "fusefs/mount/filesystem/writeback_mode.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/invalidator.h"
 #include "fusefs/mount/kernel/kernel_io.h"
@@ -54,8 +55,9 @@ struct FilesystemOptions {
 // Thread-safe by its parts. Options and context are constant.
 class Filesystem : public FileStore {
  public:
-  // `leases` is below `ctx.kv`, or null.
-  Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases = nullptr);
+  // `leases` and `buffer` are below `ctx.kv`, or null.
+  Filesystem(const Context& ctx, FilesystemOptions opts, LeasedKv* leases = nullptr,
+             fusefs::writeback::Buffer* buffer = nullptr);
   Filesystem(const Filesystem&) = delete;
   Filesystem& operator=(const Filesystem&) = delete;
   // Stores nothing: Background::Finish does.
@@ -71,6 +73,7 @@ class Filesystem : public FileStore {
   OpenDirectories directories;
   StaleRetries retries;
   PendingAtimes atimes;
+  WritebackMode writeback;
   WriteLeases write_leases;
   Background background;
   Doubts doubts;
@@ -142,8 +145,10 @@ class Filesystem : public FileStore {
   bool AccessIsDue(const Inode& inode) const;
   // Notes a read of the inode, if it is due.
   void NoteAccess(const Inode& inode);
-  // fsync: stores what is pending, and reports an earlier error that nobody has been told.
+  // close: stores what is pending, and reports an earlier error that nobody has been told.
   Status Flush(Ino ino);
+  // O_SYNC: the same, and durable also in write-back mode.
+  Status Sync(Ino ino);
 
   Result<Node> Load(Ino ino) override { return Stored(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override;

@@ -61,6 +61,7 @@ metrics::Families MountMetrics::Gather() const {
   parts_.filesystem.kernel_io.AddTo(families);
   families.Gauge("metaring_mount_dirty_bytes", "Bytes written to files and not yet flushed.")
       .Add(static_cast<double>(parts_.filesystem.files.dirty_bytes()));
+  parts_.filesystem.writeback.AddTo(families);
   if (parts_.recent != nullptr) {
     const auto [hits, misses] = parts_.recent->lookups();
     families

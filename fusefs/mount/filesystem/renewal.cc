@@ -26,7 +26,7 @@ SessionOptions ReportingTo(WriteLeases& leases, SessionOptions options) {
 Renewal::Renewal(Filesystem& filesystem, Writer& writer, SessionOptions options)
     : filesystem_(filesystem),
       writer_(writer),
-      session_(filesystem.context, *this,
+      session_(filesystem.writeback.session_context(), *this,
                ReportingTo(filesystem.write_leases, WithSweepLimit(std::move(options)))) {}
 
 // A sweep can wait for the lease of a dead mount. It must give up in time for the next renewal, or

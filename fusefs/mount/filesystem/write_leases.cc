@@ -23,8 +23,8 @@ bool MayFlushLater(ErrorCode code) {
 
 tl::unexpected<Error> FencedError() {
   return Fail(ErrorCode::kIo,
-              "this mount lost its lease on the file, so its unflushed writes were discarded; "
-              "open the file again");
+              "this mount lost its lease on the file or could not commit a write-back batch, so "
+              "its unflushed writes were discarded; open the file again");
 }
 
 }  // namespace
@@ -38,7 +38,7 @@ Result<Node> WriteLeases::Create(const MakeRequest& request) {
 }
 
 bool WriteLeases::MayBuffer(Ino ino) {
-  if (leases_ == nullptr) return true;
+  if (leases_ == nullptr) return !filesystem_.writeback.is_on();
   SettleLoss(ino);
   const int64_t now = Now();
   const MutexLock lock(mutex_);
@@ -119,14 +119,14 @@ int64_t WriteLeases::Now() const {
 // --- flushing ------------------------------------------------------------------------------------
 
 Status WriteLeases::Publish(OpenFile& file) {
-  if (leases_ == nullptr || IsValid(file.ino())) return {};
+  if (leases_ == nullptr ? !filesystem_.writeback.is_on() : IsValid(file.ino())) return {};
   return file.WriteBack();
 }
 
 Result<Node> WriteLeases::Fenced(const WriteBackRequest& request,
                                  const std::function<Result<Node>()>& flush) {
-  if (leases_ == nullptr) return flush();
   const Ino ino = request.ref.ino;
+  if (leases_ == nullptr) return fences_ > 0 && IsLost(ino) ? FencedError() : flush();
   State state;
   if (!empty()) {
     const MutexLock lock(mutex_);
@@ -183,6 +183,10 @@ Result<Node> WriteLeases::Lose(Ino ino) {
   state.is_lost = true;
   state.fenced_as = ++fences_;
   return FencedError();
+}
+
+void WriteLeases::FenceHandles(Ino ino) {
+  static_cast<void>(Lose(ino));
 }
 
 void WriteLeases::SettleLoss(Ino ino) {
@@ -297,7 +301,7 @@ void WriteLeases::NoteDiscarded(Ino ino) {
 
 void WriteLeases::Release(Ino ino, const lease::LeasePtr& lease) {
   // First, so that the next request cannot get the same lease back.
-  leases_->session().Release(lease);
+  if (lease) leases_->session().Release(lease);
   const MutexLock lock(mutex_);
   const auto found = states_.find(ino);
   if (found == states_.end() || found->second.lease != lease) return;

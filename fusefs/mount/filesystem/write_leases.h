@@ -17,6 +17,9 @@
 // whose flush was refused, as on a full volume, and those of a sole mount after an outage.
 //
 // Without leases, files are buffered until they are closed, and nothing is fenced.
+//
+// In write-back mode a transaction that the buffer takes brings no lease. Every change of such a
+// file is therefore handed on at once, which keeps content in order with all other changes.
 #ifndef METARING_FUSEFS_MOUNT_FILESYSTEM_WRITE_LEASES_H_
 #define METARING_FUSEFS_MOUNT_FILESYSTEM_WRITE_LEASES_H_
 
@@ -46,6 +49,8 @@ class WriteLeases {
   Result<Node> Create(const MakeRequest& request);
   // Call before a change. If false, the file's next transaction asks for the lease.
   bool MayBuffer(Ino ino);
+  // Whether the file has a lease under which it may buffer now.
+  bool IsValid(Ino ino) const;
   // Runs such a transaction. The caller holds the file's turn.
   Result<Node> Acquiring(Ino ino, const std::function<Result<Node>()>& change);
   // Makes the file's pending changes visible to other clients.
@@ -74,6 +79,8 @@ class WriteLeases {
   uint16_t fences() const { return static_cast<uint16_t>(fences_.load()); }
   // kIo if the file lost changes after a handle was opened with this number.
   Status CheckHandle(Ino ino, uint16_t fences_at_open) const;
+  // The write-back buffer has lost changes of the file.
+  void FenceHandles(Ino ino);
   uint64_t files_fenced() const { return fences_; }
 
  private:
@@ -90,7 +97,6 @@ class WriteLeases {
     uint64_t fenced_as = 0;  // the value of fences_ when it last lost changes
   };
 
-  bool IsValid(Ino ino) const;
   // `record`: where the file is, if it exists already.
   Result<Node> AskWith(Bytes key, const Place* record, const std::function<Result<Node>()>& change);
   // False if the lease has ended, or the file's record has moved away from `record`.

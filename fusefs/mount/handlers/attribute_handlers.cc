@@ -73,6 +73,7 @@ Result<Node> SetInStore(Filesystem& filesystem, Ino ino, const PendingAttributes
 bool ChangePending(Filesystem& filesystem, OpenFile& file, PendingAttributes change, bool by_handle,
                    pid_t tid) {
   if (filesystem.options.sync) return false;
+  if (filesystem.writeback.is_on() && !filesystem.write_leases.IsValid(file.ino())) return false;
   change.ctime = filesystem.Now();
   if (change.size) {
     if (!by_handle || !filesystem.write_leases.MayBuffer(file.ino())) return false;

@@ -156,6 +156,13 @@ Status PublishAppend(Filesystem& filesystem, OpenFile& file, const fuse_file_inf
   return CheckNotFenced(filesystem, file.ino(), &handle);
 }
 
+// Never EINTR or ETIMEDOUT: the data stays buffered, and the caller would append it again.
+Status SyncAppend(Filesystem& filesystem, Ino ino) {
+  Status synced = filesystem.writeback.Barrier(ino);
+  if (synced || synced.error().code == ErrorCode::kNoSpace) return synced;
+  return Fail(ErrorCode::kIo, "an append may or may not be stored: " + synced.error().message);
+}
+
 Status AppendShared(Filesystem& filesystem, OpenFile& file, ByteView data, bool clear_suid_sgid,
                     const fuse_file_info& handle) {
   const bool direct = (handle.fh & kHandleDirect) != 0;
@@ -182,6 +189,7 @@ Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView da
   if (clear && DropPrivileges(*writer, reply)) filesystem.invalidator.AttributesChanged(ino);
   if (IsSharedAppend(filesystem, handle)) {
     RETURN_IF_ERROR(AppendShared(filesystem, *writer, data, clear, handle));
+    if (MustBeDurable(filesystem, handle)) RETURN_IF_ERROR(SyncAppend(filesystem, ino));
     if (MayBeContinued(handle, offset + std::ssize(data))) return {};
     return PublishAppend(filesystem, *writer, handle);
   }
@@ -192,7 +200,7 @@ Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView da
   if ((handle.fh & kHandleDirect) != 0 && handle.writepage == 0) {
     filesystem.invalidator.ContentChanged(ino);
   }
-  return is_durable ? filesystem.Flush(ino) : filesystem.write_leases.Publish(*writer);
+  return is_durable ? filesystem.Sync(ino) : filesystem.write_leases.Publish(*writer);
 }
 
 void HandleWrite(fuse_req_t request, fuse_ino_t ino, const char* data, size_t size, off_t offset,
@@ -376,7 +384,7 @@ void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
     reply.Fail(copied.error());
     return;
   }
-  Status stored = MustBeDurable(filesystem, *to_file) ? filesystem.Flush(ToIno(to)) : Status{};
+  Status stored = MustBeDurable(filesystem, *to_file) ? filesystem.Sync(ToIno(to)) : Status{};
   if (stored) stored = CheckNotFenced(filesystem, ToIno(to), to_file);
   if (stored) {
     reply.Written(*copied);

@@ -3,10 +3,11 @@
 // readdir and readdirplus: one page of the directory into one reply.
 //
 // Cookies: 1 after ".", 2 after "..", then those of the operations. Entries whose cookies are equal
-// must all be in one reply, since the next request could not name a place between them. fsyncdir is
-// answered ENOSYS: the kernel then takes fsync of a directory as done, which it is, since each
-// change was durable when it was answered. So is opendir, unless the volume is shared: the kernel
-// then neither opens nor closes directories here and keeps listings in its page cache.
+// must all be in one reply, since the next request could not name a place between them. Without
+// write-back, fsyncdir is answered ENOSYS: the kernel then takes fsync of a directory as done,
+// which it is, since each change was durable when it was answered. So is opendir, unless the volume
+// is shared: the kernel then neither opens nor closes directories here and keeps listings in its
+// page cache.
 #include <algorithm>
 #include <utility>
 
@@ -188,10 +189,17 @@ void HandleReleasedir(fuse_req_t request, fuse_ino_t ino, fuse_file_info* /*file
   reply.Ok();
 }
 
-void HandleFsyncdir(fuse_req_t request, fuse_ino_t /*ino*/, int /*datasync*/,
+void HandleFsyncdir(fuse_req_t request, fuse_ino_t ino, int /*datasync*/,
                     fuse_file_info* /*file*/) {
+  WritebackMode& mode = FilesystemOf(request).writeback;
   Reply reply(request);
-  reply.Errno(ENOSYS);
+  if (!mode.is_on()) {
+    reply.Errno(ENOSYS);
+  } else if (const Status flushed = mode.FlushMount(ToIno(ino)); flushed) {
+    reply.Ok();
+  } else {
+    reply.Fail(flushed.error());
+  }
 }
 
 }  // namespace

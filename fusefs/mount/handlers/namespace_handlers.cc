@@ -53,6 +53,10 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     reply.Fail(stored.error());
     return;
   }
+  if (const Status whole = filesystem.writeback.CheckComplete(ToIno(ino)); !whole) {
+    reply.Fail(whole.error());
+    return;
+  }
   // The record may move to a key of its own.
   filesystem.write_leases.Surrender(ToIno(ino));
   const FlushMark mark = filesystem.Mark();

@@ -287,7 +287,12 @@ void HandleFlush(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {
 void HandleFsync(fuse_req_t request, fuse_ino_t ino, int /*datasync*/, fuse_file_info* file) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  AnswerStatus(reply, FlushHandle(filesystem, ToIno(ino), file));
+  // The barrier also runs after an error, so that one fsync reports one loss.
+  const Status flushed = FlushHandle(filesystem, ToIno(ino), file);
+  Status synced = filesystem.writeback.FlushMount(ToIno(ino));
+  if (synced) synced = flushed;
+  if (synced) synced = CheckNotFenced(filesystem, ToIno(ino), file);
+  AnswerStatus(reply, synced);
 }
 
 void HandleRelease(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file) {

@@ -136,7 +136,18 @@ bool NeedsFreshLookup(Filesystem& filesystem, const RenameRequest& rename) {
   return false;
 }
 
+// A file that has lost buffered content must not replace one that is whole.
+Status CheckComplete(Filesystem& filesystem, Ino parent, const std::string& name) {
+  if (!filesystem.writeback.has_unreported()) return {};
+  ASSIGN_OR_RETURN(const auto ino, Recall(filesystem.context, parent, name));
+  return ino ? filesystem.writeback.CheckComplete(*ino) : Status{};
+}
+
 Status RenameOnce(Filesystem& filesystem, RenameRequest rename) {
+  RETURN_IF_ERROR(CheckComplete(filesystem, rename.old_parent, rename.old_name));
+  if (rename.exchange) {
+    RETURN_IF_ERROR(CheckComplete(filesystem, rename.new_parent, rename.new_name));
+  }
   SurrenderByName(filesystem, rename.old_parent, rename.old_name);
   SurrenderByName(filesystem, rename.new_parent, rename.new_name);
   // The inode that is about to be replaced, if there is one.
