@@ -32,6 +32,7 @@ The cold phases (stat-cold, readdir-stat) first write 2 to
 and attributes. Without the right to do that (root) they run all the same, and
 the results say that they are not cold.
 
+Each phase ends with an fsync of that subdirectory, which counts in its time.
 With --fsync each operation ends only when it is on disk: write fsyncs the file;
 mkdir, create, rename, unlink and rmdir fsync the directory; setxattr and chmod
 open and fsync the file.

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 #include <memory>
 #include <utility>
 
@@ -44,6 +45,17 @@ uint64_t TotalOf(const FsBenchOptions& options) {
   return uint64_t{options.threads} * options.files;
 }
 
+// A mount with write-back has stored a phase's changes only after this. EINVAL comes from a
+// filesystem that cannot sync directories.
+Status SyncBenchDirectory(const std::string& path) {
+  const int fd = open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (fd < 0) return Fail(ErrnoError(errno, "open " + path));
+  const int failed = fsync(fd) != 0 ? errno : 0;
+  close(fd);
+  if (failed != 0 && failed != EINVAL) return Fail(ErrnoError(failed, "fsync " + path));
+  return {};
+}
+
 LanesResult FsBench::RunTimed(Phase phase, std::string_view what) {
   std::vector<std::unique_ptr<FsWorker>> workers;
   for (unsigned t = 0; t < options_.threads; ++t) {
@@ -59,7 +71,11 @@ LanesResult FsBench::RunTimed(Phase phase, std::string_view what) {
     if (watcher_.on_progress) watcher_.on_progress(what, done, TotalOf(options_));
   };
   LanesResult result = RunLanes(options_.threads, body, signals_, progress);
-  if (!result.error && !result.stopped) state_ = state_.After(phase);
+  if (result.error || result.stopped) return result;
+  const auto began = std::chrono::steady_clock::now();
+  if (Status synced = SyncBenchDirectory(tree_.root()); !synced) result.error = synced.error();
+  result.seconds += std::chrono::duration<double>(std::chrono::steady_clock::now() - began).count();
+  state_ = state_.After(phase);
   return result;
 }
 
