@@ -11,37 +11,45 @@ machine, the second none: on a busy machine only the second is of use.
 
 With one thread it also measures one fdatasync between the rounds and prints the budget of a durable
 operation: the first side's median latency + 1.3 times that.
+
+--overview and --growth produce the filesystem tables of docs/performance.md instead. They keep a
+second mount busy, and need root for cold caches, MooseFS, SeaweedFS and --delay-ms.
 """
 
 import argparse
+import contextlib
 import json
 import os
+import pathlib
 import statistics
-import subprocess
 import sys
 
+import fs_report
+import fs_steps
+import fs_surveys
+import network
 import sides
+from fs_report import median_ratio
 
 DURABLE = {
     "mkdir", "create", "setxattr", "chmod", "rename", "rename-across", "unlink", "rmdir",
 }  # fmt: skip
 FDATASYNC_SHARE = 1.3
+OVERVIEW_SIDES = ["fusefs-three", "writeback", "previous", "moosefs", "seaweedfs", "ceiling"]
+CHART = "filesystems.svg"
+SIDES_HELP = """nullfs, nullfs-flush (told of each close, as fusefs is), nullfs-durable (and each
+change on disk before its answer), fusefs (embedded), fusefs-writeback, ceiling (embedded on tmpfs),
+fusefs-tls (on one node), fusefs-three (on three), writeback (on three, with -o writeback), previous
+(three nodes of --previous-dir), moosefs, seaweedfs, plain (a directory in the scratch directory);
++fsync after a name passes --fsync (default: nullfs fusefs)"""
 
 
 def bench(setup, side, args, fsync):
     """Phase -> result of one run, in order."""
-    command = [setup.binary("kvctl"), "bench", "fs", "-o", "json", str(side.directory)]
-    command += ["--threads", str(args.threads), "--files", str(args.files)]
-    if args.shared:
-        command.append("--shared")
-    if args.phases:
-        command += ["--phases", args.phases]
-    if fsync:
-        command.append("--fsync")
-    done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
-    if done.returncode != 0:
-        raise sides.BenchError(f"kvctl ended with status {done.returncode} on {side.name}")
-    return {r["phase"]: r for r in json.loads(done.stdout)["results"]}
+    options = ["--shared"] if args.shared else []
+    options += ["--phases", args.phases] if args.phases else []
+    options += ["--fsync"] if fsync else []
+    return fs_steps.bench_fs(setup, side, args.threads, args.files, *options)
 
 
 def measure(setup, args):
@@ -58,11 +66,6 @@ def measure(setup, args):
                     results[name].setdefault(phase, []).append(result)
         syncs.append(sides.fdatasync_us(setup))
     return results, syncs, loads
-
-
-def median_ratio(numerators, denominators):
-    pairs = zip(numerators, denominators)
-    return statistics.median(a / b if b else float("inf") for a, b in pairs)
 
 
 def summary(results, syncs, loads, args):
@@ -137,32 +140,79 @@ def side_name(text):
     return text
 
 
-def main():
+def two_sizes(text: str) -> list[int]:
+    sizes = [int(size) for size in text.split(",")]
+    if len(sizes) != 2 or not 0 < sizes[0] < sizes[1]:
+        raise argparse.ArgumentTypeError("give two rising numbers of files, such as 100000,1000000")
+    return sizes
+
+
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("sides", nargs="*", type=side_name, default=["nullfs", "fusefs"],
-                        help="nullfs, nullfs-flush (told of each close, as fusefs is), "
-                        "nullfs-durable (and each change on disk before its answer), fusefs, "
-                        "fusefs-tls (on a kvnode of its own), fusefs-three (on three), moosefs "
-                        "(not with the phases write and read), plain (a directory in the scratch "
-                        "directory); +fsync after a name passes --fsync "
-                        "(default: nullfs fusefs)")  # fmt: skip
+    parser.add_argument("sides", nargs="*", type=side_name, help=SIDES_HELP)
     parser.add_argument("--threads", type=int, default=8, help="(default: %(default)s)")
-    parser.add_argument("--files", type=int, default=5000,
-                        help="for each thread (default: %(default)s)")  # fmt: skip
+    parser.add_argument("--files", type=int,
+                        help="for each thread (default: 5000, or 250 for --overview and --growth)")
     parser.add_argument("--rounds", type=int, default=3, help="(default: %(default)s)")
     parser.add_argument("--shared", action="store_true", help="all threads in one directory")
     parser.add_argument("--phases", help="as kvctl takes them (default: all)")
     parser.add_argument("--json", action="store_true", help="print JSON instead of Markdown")
+    parser.add_argument("--delay-ms", type=float, default=0, metavar="MS",
+                        help="add this to every network round trip, also between the nodes")
+    survey = parser.add_mutually_exclusive_group()
+    survey.add_argument("--overview", action="store_true",
+                        help="time metadata operations, tar, rm and a large file (default sides: "
+                        f"{' '.join(OVERVIEW_SIDES)})")
+    survey.add_argument("--growth", type=two_sizes, metavar="FEW,MANY",
+                        help="compare the time per file at two numbers of files (default side: "
+                        "writeback)")
+    parser.add_argument("--large-mib", type=int, default=128, metavar="N",
+                        help="size of the large file (default: %(default)s)")
+    parser.add_argument("--publish", type=pathlib.Path, metavar="PAGE",
+                        help="also replace the survey's section of docs/performance.md")
     sides.add_setup_arguments(parser)
     args = parser.parse_args()
-    setup = sides.setup_from(args)
-    report = summary(*measure(setup, args), args)
-    if args.json:
-        print(json.dumps(report, indent=2))
+    is_survey = args.overview or args.growth
+    if args.publish and not is_survey:
+        parser.error("--publish needs --overview or --growth")
+    if is_survey and (args.shared or args.phases or args.json or "+" in "".join(args.sides)):
+        parser.error("--overview and --growth take no --shared, --phases, --json or +fsync")
+    if args.overview:
+        args.sides = args.sides or [name for name in OVERVIEW_SIDES
+                                    if name != "previous" or args.previous_dir]
+    args.sides = args.sides or (["writeback"] if args.growth else ["nullfs", "fusefs"])
+    args.files = args.files or (250 if is_survey else 5000)
+    return args
+
+
+def run_survey(setup: sides.Setup, args: argparse.Namespace) -> None:
+    section = "growth" if args.growth else "delay" if args.delay_ms else "overview"
+    if args.publish:
+        fs_report.check_section(args.publish, section)
+    if args.growth:
+        markdown = fs_surveys.growth(setup, args)
     else:
-        print_markdown(report, args.sides)
+        markdown, rates = fs_surveys.overview(setup, args)
+    print(markdown)
+    if args.publish and section == "overview":
+        args.publish.with_name(CHART).write_text(fs_report.chart(rates))
+        markdown += f"\n\n![The same figures as bars]({CHART})"
+    if args.publish:
+        fs_report.publish(args.publish, section, markdown)
+
+
+def main():
+    args = parse_arguments()
+    setup = sides.setup_from(args)
+    with network.delayed(args.delay_ms) if args.delay_ms else contextlib.nullcontext():
+        if args.overview or args.growth:
+            run_survey(setup, args)
+        elif args.json:
+            print(json.dumps(summary(*measure(setup, args), args), indent=2))
+        else:
+            print_markdown(summary(*measure(setup, args), args), args.sides)
 
 
 if __name__ == "__main__":

@@ -5,15 +5,16 @@
 Each round runs the steps on a new three-node cluster with default mount options:
   sole       one mount
   beside     while a second mount creates --rate files a second in another directory
-  previous   one mount of the program that --previous names, on the same nodes
+  previous   one mount of the fusefs in --previous-dir, on the same nodes
   embedded   one mount of an embedded volume
+  moosefs    one mount of MooseFS with its default cache times
 
-Each figure is the median of the rounds in operations a second, with its ratio to `sole`. With
---compare DIRECTORY the steps also run there, for example on a MooseFS mount.
+Each figure is the median of the rounds in operations a second, with its ratio to `sole`.
 """
 
 import argparse
 import contextlib
+import dataclasses
 import json
 import os
 import pathlib
@@ -21,7 +22,6 @@ import re
 import statistics
 import subprocess
 import tempfile
-import threading
 import time
 import urllib.request
 
@@ -81,22 +81,9 @@ def cluster_mount(program, config, name, options=""):
 
 @contextlib.contextmanager
 def second_writer(program, config, rate):
-    def write(directory):
-        number = 0
-        while not stop.wait(1 / rate):
-            (directory / str(number)).write_bytes(b"x" * 100)
-            number += 1
-
-    stop = threading.Event()
     with cluster_mount(program, config, "second") as mountpoint:
-        (mountpoint / "other").mkdir()
-        thread = threading.Thread(target=write, args=(mountpoint / "other",))
-        thread.start()
-        try:
+        with sides.creating_files(mountpoint / "other", rate):
             yield
-        finally:
-            stop.set()
-            thread.join()
 
 
 def measure(side, setup, args, tar):
@@ -105,14 +92,16 @@ def measure(side, setup, args, tar):
         port = None
         if side == "embedded":
             parent = stack.enter_context(sides.open_side("fusefs", setup)).directory
-        elif side == "compare":
-            parent = stack.enter_context(tempfile.TemporaryDirectory(dir=args.compare))
+        elif side == "moosefs":
+            one_second = dataclasses.replace(setup, attr_timeout=1, entry_timeout=1,
+                                             negative_timeout=0)
+            parent = stack.enter_context(sides.open_side(side, one_second)).directory
         else:
             config = stack.enter_context(sides.dev_cluster(setup, 3))
             port = held_port()
             parent = stack.enter_context(cluster_mount(
-                args.previous if side == "previous" else program, config, "first",
-                f",metrics=127.0.0.1:{port}"))
+                setup.previous_dir / "fusefs" if side == "previous" else program, config,
+                "first", f",metrics=127.0.0.1:{port}"))
             if side == "beside":
                 stack.enter_context(second_writer(program, config, args.rate))
         root = pathlib.Path(parent) / "work"
@@ -141,14 +130,14 @@ def main():
     parser.add_argument("--files", type=int, default=3000, help="(default: %(default)s)")
     parser.add_argument("--rounds", type=int, default=3, help="(default: %(default)s)")
     parser.add_argument("--rate", type=float, default=20, help="(default: %(default)s)")
-    parser.add_argument("--previous", metavar="FUSEFS", help="fusefs of the previous release")
-    parser.add_argument("--compare", metavar="DIRECTORY", help="on another filesystem")
+    parser.add_argument("--moosefs", action="store_true", help="also run on MooseFS; needs root")
     parser.add_argument("--json", action="store_true", help="print JSON instead of Markdown")
     sides.add_setup_arguments(parser)
     args = parser.parse_args()
     setup = sides.setup_from(args)
-    names = ["sole", "beside", "embedded"] + [
-        name for name in ("previous", "compare") if getattr(args, name)]
+    names = ["sole", "beside", "embedded"]
+    names += ["previous"] if args.previous_dir else []
+    names += ["moosefs"] if args.moosefs else []
     rounds = {name: [] for name in names}
     with tempfile.TemporaryDirectory(prefix="metaring-bench-", dir=args.scratch) as inputs:
         tar = pathlib.Path(inputs) / "small.tar"

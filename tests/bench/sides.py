@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the benchmarks run on: nullfs, fusefs (embedded, or on kvnodes over mutual TLS), MooseFS
-and a plain directory, as context managers.
+"""What the benchmarks run on: nullfs, fusefs (embedded, or on kvnodes over mutual TLS), MooseFS,
+SeaweedFS and a plain directory, as context managers.
 
 A side gives a directory to work in and takes everything away at its end, also after an error,
 SIGINT, SIGTERM or SIGHUP: its mount, its process (known by its process id, never by name) and its
@@ -8,6 +8,7 @@ files. Daemons are run in the foreground as children, so that none can outlive t
 those of `kvctl dev up` are ended by `kvctl dev down`.
 """
 
+import concurrent.futures
 import contextlib
 import functools
 import dataclasses
@@ -15,12 +16,15 @@ import os
 import pathlib
 import shutil
 import signal
-import socket
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from collections.abc import Callable, Iterator
+
+import peer_filesystems
 
 # A kvnode with certificates of its own is the same for benchmarks as for tests.
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
@@ -29,6 +33,8 @@ READY_TIMEOUT_S = 60
 END_TIMEOUT_S = 120
 FDATASYNC_SAMPLES = 400
 FDATASYNC_BYTES = 512
+SECOND_WRITER_RATE = 20
+TMPFS = pathlib.Path("/dev/shm")
 
 
 class BenchError(Exception):
@@ -45,6 +51,11 @@ class Setup:
     entry_timeout: float = 60
     negative_timeout: float = 60
     fusefs_options: str = ""
+    previous_dir: pathlib.Path | None = None
+
+    def with_writeback(self) -> "Setup":
+        options = ",".join(filter(None, [self.fusefs_options, "writeback"]))
+        return dataclasses.replace(self, fusefs_options=options)
 
     def timeouts(self) -> str:
         return (
@@ -66,6 +77,8 @@ class Side:
     name: str
     directory: pathlib.Path
     pid: int | None = None
+    # Mounts the same filesystem once more; None where that is impossible.
+    mount_again: Callable[[], contextlib.AbstractContextManager["Side"]] | None = None
 
     def rss_anon_bytes(self) -> int:
         for line in pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines():
@@ -105,10 +118,11 @@ def _end(process: subprocess.Popen) -> None:
 
 
 @contextlib.contextmanager
-def mounted(command: list[str], mountpoint: pathlib.Path):
+def mounted(command: list[str], mountpoint: pathlib.Path, output: int | None = None):
     """Runs a FUSE daemon in the foreground until the block ends. Yields its process."""
     mountpoint.mkdir(exist_ok=True)
-    process = subprocess.Popen([*command, str(mountpoint)], stdin=subprocess.DEVNULL)
+    process = subprocess.Popen([*command, str(mountpoint)], stdin=subprocess.DEVNULL,
+                               stdout=output, stderr=output)
     try:
         deadline = time.monotonic() + READY_TIMEOUT_S
         while not is_mounted(mountpoint):
@@ -213,60 +227,42 @@ def dev_cluster(setup: Setup, nodes: int):
 
 
 @contextlib.contextmanager
-def _fusefs_three(setup: Setup):
+def _network_mount(name: str, scratch: pathlib.Path, command: peer_filesystems.MountCommand,
+                   output: int | None = None, place: str = "mount") -> Iterator[Side]:
+    own = scratch / f"{place}-files"
+    own.mkdir()
+    with mounted(command(own), scratch / place, output) as process:
+        again = functools.partial(_network_mount, name, scratch, command, output, "second")
+        yield Side(name, scratch / place, process.pid, again)
+
+
+@contextlib.contextmanager
+def _fusefs_three(setup: Setup, name: str = "fusefs-three") -> Iterator[Side]:
     with dev_cluster(setup, 3) as config:
-        options = filter(None, [f"config={config}", setup.timeouts(), setup.fusefs_options])
-        command = [setup.binary("fusefs"), "-f", "-o", ",".join(options), "/bench"]
-        mountpoint = config.parents[1] / "mount"
-        with mounted(command, mountpoint) as process:
-            yield Side("fusefs-three", mountpoint, process.pid)
+        options = [f"config={config}", "log_level=warn", setup.timeouts(), setup.fusefs_options]
+        command = [setup.binary("fusefs"), "-f", "-o", ",".join(filter(None, options)), "/bench"]
+        with _network_mount(name, config.parents[1], lambda _: command) as side:
+            yield side
+
+
+def _previous(setup: Setup) -> contextlib.AbstractContextManager[Side]:
+    if setup.previous_dir is None:
+        raise BenchError("the side 'previous' needs --previous-dir")
+    return _fusefs_three(dataclasses.replace(setup, bin_dir=setup.previous_dir), "previous")
 
 
 @contextlib.contextmanager
-def _moosefs_master(directory: pathlib.Path, port: int, settings: dict):
-    """Runs until the block ends, which begins when it listens at `port`."""
-    settings.update(DATA_PATH=directory, WORKING_USER="root", WORKING_GROUP="root")
-    config = directory / "mfsmaster.cfg"
-    config.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
-    process = subprocess.Popen(["mfsmaster", "-f", "-c", config], stderr=subprocess.DEVNULL)
-    try:
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while True:
-            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
-                break
-            if process.poll() is not None or time.monotonic() > deadline:
-                raise BenchError("mfsmaster has not started")
-            time.sleep(0.02)
-        yield
-    finally:
-        process.kill()
-        process.wait()
-
-
-@contextlib.contextmanager
-def _moosefs(setup: Setup):
-    """A peer: one master, which has all in memory and syncs nothing. Without chunk servers its
-    files can have no content."""
-    from harness import held_port
-
-    if not (shutil.which("mfsmaster") and shutil.which("mfsmount")):
-        raise BenchError("moosefs: needs root, and the packages moosefs-master and moosefs-client")
+def _peer(setup: Setup, name: str) -> Iterator[Side]:
     with _scratch(setup) as scratch:
-        (scratch / "metadata.mfs").write_text("MFSM NEW")
-        (scratch / "exports").write_text("127.0.0.1 / rw,alldirs,maproot=0\n")
-        settings = {"EXPORTS_FILENAME": scratch / "exports"}
-        for listener in ("MATOML", "MATOCS", "MATOCL"):
-            settings[f"{listener}_LISTEN_HOST"] = "127.0.0.1"
-            settings[f"{listener}_LISTEN_PORT"] = held_port()
-        port = settings["MATOCL_LISTEN_PORT"]
-        options = (
-            f"mfsattrcacheto={setup.attr_timeout:g},mfsentrycacheto={setup.entry_timeout:g},"
-            f"mfsdirentrycacheto={setup.entry_timeout:g},"
-            f"mfsnegentrycacheto={setup.negative_timeout:g}"
-        )
-        command = ["mfsmount", "-f", "-H", "127.0.0.1", "-P", str(port), "-o", options]
-        with _moosefs_master(scratch, port, settings), mounted(command, scratch / "mount") as mount:
-            yield Side("moosefs", scratch / "mount", mount.pid)
+        if name == "moosefs":
+            servers = peer_filesystems.moosefs(scratch, setup.attr_timeout, setup.entry_timeout,
+                                               setup.negative_timeout)
+        else:
+            servers = peer_filesystems.seaweedfs(scratch)
+        with servers as command, _network_mount(name, scratch, command, subprocess.DEVNULL) as side:
+            # This waits until the server that stores content has registered.
+            (side.directory / "probe").write_bytes(bytes(1 << 16))
+            yield side
 
 
 @contextlib.contextmanager
@@ -283,7 +279,12 @@ SIDES = {
     "fusefs": _fusefs,
     "fusefs-tls": _fusefs_tls,
     "fusefs-three": _fusefs_three,
-    "moosefs": _moosefs,
+    "fusefs-writeback": lambda setup: _fusefs(setup.with_writeback()),
+    "writeback": lambda setup: _fusefs_three(setup.with_writeback(), "writeback"),
+    "previous": _previous,
+    "ceiling": lambda setup: _fusefs(dataclasses.replace(setup, scratch=TMPFS)),
+    "moosefs": functools.partial(_peer, name="moosefs"),
+    "seaweedfs": functools.partial(_peer, name="seaweedfs"),
     "plain": _plain,
 }
 
@@ -292,6 +293,37 @@ def open_side(name: str, setup: Setup):
     """The context manager of a side; a new, empty one at each call, on an idle disk."""
     subprocess.run(["sync", "-f", str(setup.scratch)], check=True)
     return SIDES[name](setup)
+
+
+@contextlib.contextmanager
+def creating_files(directory: pathlib.Path, rate: float) -> Iterator[None]:
+    """Creates `directory`, and up to `rate` small files a second in it while the block runs."""
+    stop = threading.Event()
+
+    def create() -> None:
+        number = 0
+        while not stop.wait(1 / rate):
+            (directory / str(number)).write_bytes(b"x" * 100)
+            number += 1
+
+    directory.mkdir()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        creating = pool.submit(create)
+        try:
+            yield
+        finally:
+            stop.set()
+        creating.result()
+
+
+@contextlib.contextmanager
+def second_writer(side: Side) -> Iterator[None]:
+    """Keeps a second mount of the side busy in a directory of its own, if it can have one."""
+    if side.mount_again is None:
+        yield
+        return
+    with side.mount_again() as other, creating_files(other.directory / "other", SECOND_WRITER_RATE):
+        yield
 
 
 def fdatasync_us(setup: Setup) -> float:
@@ -334,6 +366,8 @@ def add_setup_arguments(parser) -> None:
     parser.add_argument(
         "--fusefs-options", default="", metavar="LIST", help="further -o options for fusefs alone"
     )
+    parser.add_argument("--previous-dir", type=pathlib.Path, metavar="DIR",
+                        help="the programs of the previous release, for the side 'previous'")
 
 
 def setup_from(args) -> Setup:
@@ -344,6 +378,7 @@ def setup_from(args) -> Setup:
         entry_timeout=args.entry_timeout,
         negative_timeout=args.negative_timeout,
         fusefs_options=args.fusefs_options,
+        previous_dir=args.previous_dir,
     )
 
 

@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Starts the servers of MooseFS and SeaweedFS, each with one copy of the data and no fsync.
+
+Both run in a private network namespace, so they need root and can reach no other host. Each
+function yields a MountCommand.
+"""
+
+import contextlib
+import pathlib
+import random
+import shutil
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+
+import network
+
+# Takes a private directory for the mount's files. The mount point is appended to the result.
+MountCommand = Callable[[pathlib.Path], list[str]]
+
+START_TIMEOUT_S = 60
+MOOSEFS_CHUNK_SERVERS_PORT = 9420
+MOOSEFS_CHUNK_PORT = 9422
+SEAWEEDFS_GRPC_OFFSET = 10000
+
+
+def _require(programs: list[str], advice: str) -> None:
+    for program in programs:
+        if not shutil.which(program):
+            raise FileNotFoundError(f"{program} is not in PATH; {advice}")
+
+
+@contextlib.contextmanager
+def _server(command: list[str], port: int, directory: pathlib.Path) -> Iterator[None]:
+    """The block begins when the server listens at `port`."""
+    log = directory / f"{command[0]}.log"
+    with open(log, "wb") as output:
+        process = subprocess.Popen(command, cwd=directory, stdout=output, stderr=output)
+    try:
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while True:
+            with contextlib.suppress(OSError), socket.create_connection((network.ADDRESS, port)):
+                break
+            if process.poll() is not None or time.monotonic() > deadline:
+                last_lines = "\n".join(log.read_text(errors="replace").splitlines()[-5:])
+                raise ChildProcessError(f"{command[0]} did not start:\n{last_lines}")
+            time.sleep(0.05)
+        yield
+    finally:
+        process.kill()
+        process.wait()
+
+
+def _moosefs_command(program: str, directory: pathlib.Path, **settings: object) -> list[str]:
+    settings.update(DATA_PATH=directory, WORKING_USER="root", WORKING_GROUP="root", NICE_LEVEL=0)
+    config = directory / f"{program}.cfg"
+    config.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
+    return [program, "-f", "-c", str(config)]
+
+
+@contextlib.contextmanager
+def moosefs(directory: pathlib.Path, attributes_s: float, entries_s: float,
+            missing_s: float) -> Iterator[MountCommand]:
+    """One master and one chunk server. The times are those of the kernel's caches."""
+    _require(["mfsmaster", "mfschunkserver", "mfsmount"],
+             "install moosefs-master, moosefs-chunkserver and moosefs-client")
+    network.isolate()
+    (directory / "metadata.mfs").write_text("MFSM NEW")
+    (directory / "exports").write_text("* / rw,alldirs,maproot=0\n")
+    (directory / "chunks").mkdir()
+    (directory / "disks").write_text(f"{directory / 'chunks'}\n")
+    master = _moosefs_command("mfsmaster", directory, EXPORTS_FILENAME=directory / "exports")
+    chunks = _moosefs_command("mfschunkserver", directory, HDD_CONF_FILENAME=directory / "disks",
+                              MASTER_HOST=network.ADDRESS)
+    options = (f"mfsattrcacheto={attributes_s:g},mfsentrycacheto={entries_s:g},"
+               f"mfsdirentrycacheto={entries_s:g},mfsnegentrycacheto={missing_s:g},mfsnice=0")
+    with (_server(master, MOOSEFS_CHUNK_SERVERS_PORT, directory),
+          _server(chunks, MOOSEFS_CHUNK_PORT, directory)):
+        yield lambda _: ["mfsmount", "-f", "-H", network.ADDRESS, "-o", options]
+
+
+@contextlib.contextmanager
+def seaweedfs(directory: pathlib.Path) -> Iterator[MountCommand]:
+    """A master, a volume server and a filer with LevelDB, in one process."""
+    _require(["weed"], "install seaweedfs from conda-forge")
+    network.isolate()
+    # It names a socket in /tmp after each port. Those of an installed SeaweedFS must stay its own.
+    ports = dict(zip(("master", "volume", "filer"), random.sample(range(20000, 22000), 3)))
+    server = ["weed", "server", f"-ip={network.ADDRESS}", f"-dir={directory}", "-filer",
+              "-master.telemetry=false", f"-filer.localSocket={directory}/filer.sock",
+              *(f"-{role}.port={port}" for role, port in ports.items())]
+
+    def mount_command(own: pathlib.Path) -> list[str]:
+        return ["weed", "mount", f"-filer={network.ADDRESS}:{ports['filer']}", f"-cacheDir={own}",
+                f"-localSocket={own}/mount.sock", "-dir"]
+
+    try:
+        with _server(server, ports["filer"] + SEAWEEDFS_GRPC_OFFSET, directory):
+            yield mount_command
+    finally:
+        for role, port in ports.items():
+            name = f"seaweedfs-{role}-grpc-{port + SEAWEEDFS_GRPC_OFFSET}.sock"
+            pathlib.Path("/tmp", name).unlink(missing_ok=True)
