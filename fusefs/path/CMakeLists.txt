@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_path
   SOURCES files.cc files_update.cc path_resolver.cc remote_volume.cc update_kv.cc
-  DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base)
+  DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base
+       metaring_fs_search)
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
@@ -35,6 +36,7 @@ set(parts metaring_api metaring_fs_path metaring_fs_session metaring_fs_ops meta
   metaring_watch metaring_wire_watch
   metaring_wire_history
   metaring_lease metaring_wire_lease metaring_state metaring_store metaring_log metaring_base)
+list(APPEND parts metaring_fs_search metaring_wire_files)
 set(script "CREATE ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a\n")
 foreach(part ${parts})
   string(APPEND script "ADDLIB $<TARGET_FILE:${part}>\n")

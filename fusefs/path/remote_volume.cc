@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fusefs/path/files.h"
+#include "fusefs/search/searcher.h"
 #include "kvnode/client/metaring/cores.h"
 #include "kvnode/client/metaring/volume.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -20,14 +21,17 @@ class VolumeCore {
     RETURN_IF_ERROR(owner->CheckProcess());
     auto core = OwnedByThisProcess(std::make_unique<VolumeCore>());
     ASSIGN_OR_RETURN(core->kv_, client::OpenRemoteKv(owner->cluster(), name));
+    core->name_ = name;
     core->owner_ = std::move(owner);
     ASSIGN_OR_RETURN(core->files_, fusefs::Files::Open(*core->kv_, core->clock_));
     return core;
   }
   Status CheckProcess() const { return owner_->CheckProcess(); }
   fusefs::Files& files() { return *files_; }
+  fusefs::search::Searcher searcher() { return {*kv_, &owner_->cluster(), name_, clock_}; }
 
  private:
+  std::string name_;
   // Each outlives those below it.
   std::shared_ptr<ClientCore> owner_;
   std::unique_ptr<client::Kv> kv_;
@@ -227,6 +231,40 @@ Result<ListPage> Volume::List(std::string_view path, std::string_view cursor, si
 Result<std::string> Volume::ReadLink(std::string_view path) {
   RETURN_IF_ERROR(core_->CheckProcess());
   return core_->files().ReadLink(path);
+}
+
+Status Volume::Find(std::string_view path, const FindOptions& options,
+                    const std::function<bool(const std::vector<FoundFile>& page)>& take) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  fusefs::search::Criteria criteria{options.names, options.types, options.sizes, options.mtimes};
+  if (options.user) {
+    ASSIGN_OR_RETURN(criteria.uid, fusefs::search::UidOfUser(*options.user));
+  }
+  for (const auto& [name, value] : options.xattrs) criteria.xattrs.push_back({name, value});
+  const auto convert = [&take](std::vector<fusefs::search::Match>& matches) {
+    std::vector<FoundFile> page;
+    page.reserve(matches.size());
+    for (auto& [found, attributes] : matches) {
+      page.push_back({std::move(found), std::nullopt});
+      if (!attributes) continue;
+      page.back().attributes = VersionedStat{StatOf(attributes->inode), attributes->version};
+    }
+    return take(page);
+  };
+  return core_->searcher().Find(std::string(path), std::move(criteria), options.attributes,
+                                convert);
+}
+
+Status Volume::DiskUsage(std::string_view path, std::optional<uint32_t> depth_max,
+                         const std::function<bool(const std::vector<TreeSize>& page)>& take) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  return core_->searcher().DiskUsage(std::string(path), depth_max, [&take](auto& directories) {
+    std::vector<TreeSize> page;
+    page.reserve(directories.size());
+    for (auto& directory : directories)
+      page.push_back({std::move(directory.path), directory.bytes});
+    return take(page);
+  });
 }
 
 Result<FileData> Volume::Read(std::string_view path, int64_t offset, size_t length) {

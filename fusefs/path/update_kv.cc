@@ -6,7 +6,6 @@
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/stored.h"
-#include "kvnode/base/random.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -15,10 +14,6 @@ namespace {
 // for any repeat. A rename has the most, fewer than 16.
 constexpr size_t kAttemptCompares = 24;
 constexpr uint64_t kAttemptsOfRequestMax = uint64_t{4} * kAttemptsMax;
-
-uint64_t MixBits(uint64_t state, uint64_t more) {
-  return Random(Random(state).Next() ^ more).Next();
-}
 
 Bytes RecordKeyOf(const Context& ctx, const Node& node) {
   if (node.inode.IsDirectory()) return keys::Header(node.inode.ino);
@@ -35,18 +30,6 @@ Bytes AnchorKey(const client::RequestId& id) {
 }
 
 }  // namespace
-
-uint64_t FileVersion(const Node& node) {
-  if (node.version == 0) return 0;
-  // Record versions are per slot, and start again in a restored volume.
-  uint64_t mixed = MixBits(node.inode.ino.value(), node.place.parent.value());
-  mixed = MixBits(mixed, node.version);
-  // A directory's change time also moves with its entries.
-  if (!node.inode.IsDirectory()) {
-    mixed = MixBits(mixed, static_cast<uint64_t>(NanosFromTime(node.inode.ctime)));
-  }
-  return std::max<uint64_t>(mixed >> 11, 1);
-}
 
 Error UpdateKv::ConditionFailed() {
   condition_failed_ = true;

@@ -21,6 +21,7 @@
 #include <optional>
 #include <vector>
 
+#include "fusefs/ops/file_version.h"
 #include "fusefs/ops/ops.h"
 #include "kvnode/client/passing_kv.h"
 
@@ -32,10 +33,6 @@ struct UpdateOptions {
   // The update is applied at most once under this id.
   std::optional<client::RequestId> request_id = {};
 };
-
-// Identifies one state of one object. It has 53 bits, so JSON keeps it exact. 0 if Node::version is
-// 0; no object has that version.
-uint64_t FileVersion(const Node& node);
 
 // One caller.
 class UpdateKv final : public client::PassingKv {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "fusefs/search/search_wire.h"
 #include "kvnode/base/errno_table.h"
 
 namespace metaring::fusefs::service {
@@ -63,26 +64,7 @@ Result<Caller> CallerOf(const wire::FileOwner& owner) {
 }
 
 wire::FileStat StatOf(const Node& node) {
-  const Inode& inode = node.inode;
-  wire::FileStat stat;
-  stat.__set_ino(static_cast<int64_t>(inode.ino.value()));
-  stat.__set_mode(static_cast<int32_t>(inode.mode));
-  stat.__set_nlink(static_cast<int32_t>(inode.nlink));
-  stat.__set_uid(inode.uid);
-  stat.__set_gid(inode.gid);
-  if (inode.rdev != 0) stat.__set_rdev(static_cast<int64_t>(inode.rdev));
-  stat.__set_size(inode.size);
-  stat.__set_bytes_allocated(inode.bytes_allocated);
-  stat.__set_atime_seconds(inode.atime.seconds);
-  stat.__set_atime_nanos(inode.atime.nanos);
-  stat.__set_mtime_seconds(inode.mtime.seconds);
-  stat.__set_mtime_nanos(inode.mtime.nanos);
-  stat.__set_ctime_seconds(inode.ctime.seconds);
-  stat.__set_ctime_nanos(inode.ctime.nanos);
-  if (inode.IsSymlink()) stat.__set_symlink_target(inode.symlink_target);
-  if (inode.content_absent) stat.__set_content_absent(true);
-  stat.__set_version(static_cast<int64_t>(FileVersion(node)));
-  return stat;
+  return search::StatToWire(node.inode, FileVersion(node));
 }
 
 wire::KvError ErrorOf(const Error& error) {

@@ -22,7 +22,7 @@ metaring_library(metaring_ctl_store
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           data/keyspace_alter.cc
           files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc
-          observe/status.cc
+          observe/status.cc files/fs_search.cc
           cluster/cluster_nodes.cc cluster/compact.cc
           cluster/eventual_key.cc cluster/eventual_repair.cc cluster/eventual_status.cc
           cluster/resolve.cc cluster/verify.cc
@@ -33,7 +33,7 @@ metaring_library(metaring_ctl_store
 target_compile_definitions(metaring_ctl_store PRIVATE METARING_VERSION="${PROJECT_VERSION}")
 # Backups and copies run these for every record.
 metaring_hot_sources(backup/backup_file.cc backup/backup_source.cc copy/part_reader.cc
-                     copy/record_sink.cc)
+                     copy/record_sink.cc files/fs_search.cc)
 metaring_library(metaring_ctl_doctor
   SOURCES observe/bundle.cc observe/checkup.cc observe/counter_name.cc observe/debug.cc
           observe/doctor.cc observe/local_mounts.cc observe/rates.cc observe/redactor.cc

@@ -22,7 +22,7 @@ add_custom_command(OUTPUT ${PAGE_CODE}
 set_source_files_properties(${PAGE_CODE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 metaring_library(metaring_server
-  SOURCES daemon.cc node.cc node_files.cc ${PAGE_CODE}
+  SOURCES daemon.cc node.cc node_files.cc node_search.cc ${PAGE_CODE}
           access/grants.cc
           api/admin_service.cc api/counters.cc api/expiry.cc api/front.cc api/kv_service.cc
           api/node_service.cc api/read_pool.cc api/status_service.cc
@@ -46,9 +46,9 @@ metaring_library(metaring_server
        metaring_eventual
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
        metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD
-       metaring_wire_files metaring_fs_service)
-# It is the only source that sees fusefs, which has a Node too.
-set_source_files_properties(node_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+       metaring_wire_files metaring_fs_service metaring_fs_search)
+# Only these sources see fusefs, which has a Node too.
+set_source_files_properties(node_files.cc node_search.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_compile_definitions(metaring_server PUBLIC METARING_VERSION="${PROJECT_VERSION}")
 metaring_binary(kvnode INSTALL SOURCES main.cc DEPS metaring_server CLI11::CLI11)
 metaring_use_tcmalloc(kvnode)

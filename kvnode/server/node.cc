@@ -96,6 +96,7 @@ Status Node::Start() {
   reads_.Start(static_cast<unsigned>(config_.read_threads), "read");
   admins_.Start(kAdminThreads, "admin");
   files_.Start();
+  search_.threads().Start(static_cast<unsigned>(config_.read_threads), "search");
   started_ = true;
   AddMethods();
   Status begun = Listen();
@@ -161,7 +162,7 @@ void Node::AddMethods() {
   facts_.check_data = [this](DataCheck::TimePoint deadline) { return data_check_.Run(deadline); };
   front_ = std::make_unique<Front>(Front::Parts{grants_, keyspaces_, counters_, fibers_,
                                                 node_fibers_, reads_, admins_, clock_, readiness_,
-                                                &files_.fibers(), &forwarder_});
+                                                &files_.fibers(), &forwarder_, &search_.threads()});
   front_->SetEventual([this] {
     const Member* const member = membership_.Get();
     return member == nullptr ? nullptr : &member->eventual();
@@ -170,6 +171,7 @@ void Node::AddMethods() {
   AddKvMethods(*front_, client_methods_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);
   files_.AddMethods(*front_, client_methods_);
+  search_.AddMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);
   AddLifecycleMethods(*front_, client_methods_, membership_, clock_);
@@ -212,6 +214,7 @@ void Node::Stop(std::chrono::milliseconds drain) {
   cluster_client_.Close();
   stale_client_.Close();
   files_.Stop();
+  search_.threads().Stop();
   reads_.Stop();
   admins_.Stop();
   fibers_.Stop();

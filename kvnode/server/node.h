@@ -24,6 +24,7 @@
 #include "kvnode/server/api/node_service.h"
 #include "kvnode/server/config/config.h"
 #include "kvnode/server/node_files.h"
+#include "kvnode/server/node_search.h"
 #include "kvnode/server/status/operators.h"
 
 namespace metaring::server {
@@ -105,6 +106,7 @@ class Node {
   NodeFiles files_{clock_, [this](const client::KeyspaceInfo& keyspace, bool stale) {
                      return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace);
                    }};
+  NodeSearch search_{clock_, cluster_client_, stale_client_};
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -16,6 +16,8 @@ using fusefs::service::OpenVolumes;
 
 constexpr std::chrono::seconds kCloseVolumesMax{1};
 
+}  // namespace
+
 void AdaptForClient(Error& error) {
   if (error.code == ErrorCode::kCancelled) {
     error = Error{ErrorCode::kUnavailable, "the node is shutting down; use another node"};
@@ -26,11 +28,14 @@ void AdaptForClient(Error& error) {
     error = Error{ErrorCode::kUnsupported,
                   "the file service needs a node that still runs release 0.1.0; upgrade all nodes"};
   }
+  // The other nodes refuse this one, but not the client.
+  if (error.code == ErrorCode::kPermissionDenied &&
+      error.message.find(" was removed from the cluster") != std::string::npos) {
+    error.code = ErrorCode::kUnavailable;
+  }
   // The leader of one key is no better place for the whole request.
   if (error.code == ErrorCode::kUnavailable) error.ask.clear();
 }
-
-}  // namespace
 
 // A function on a fiber, with a deadline for its requests.
 class VolumesTask final : public fiber::Task {

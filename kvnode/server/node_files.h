@@ -18,6 +18,9 @@ namespace metaring::server {
 
 class Front;
 
+// Turns the error of a request that this node made for a file method into the client's answer.
+void AdaptForClient(Error& error);
+
 // One caller. Requests run on `fibers()`, of which Front bounds the number.
 class NodeFiles {
  public:

@@ -83,16 +83,22 @@ for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fu
     ALLOWED[_user] += ['kvnode/client/lease_kv.h', 'kvnode/lease/lease.h']
 for _user in ('kvnode/client', 'kvnode/server', 'kvnode/ctl', 'fusefs/path', 'fusefs/service'):
     ALLOWED[_user].append('kvnode/watch')
+# search -> client, thrift: it sends the pages and steps of a walk to the nodes.
+ALLOWED['fusefs/search'] = ['fusefs/ops', 'fusefs/meta', 'kvnode/client', 'thrift',
+                            'kvnode/placement/cluster_version.h']
+for _user in ('fusefs/path', 'fusefs/service', 'kvnode/ctl'):
+    ALLOWED[_user].append('fusefs/search')
 EVERYBODY = ['kvnode/base']
 # Composition roots, and what they may include besides.
 ROOTS = {'kvnode/server/node_files.cc': ['fusefs/service']}
+ROOTS['kvnode/server/node_search.cc'] = ['fusefs/search']
 
 # Headers of libraries that only some may see: prefix -> folders (with all below them).
 LIBRARIES = {
     'lmdb.h': ['kvnode/store', 'tests/unit/store', 'tests/bench'],
     'fuse': ['fusefs/mount', 'tests/bench/nullfs'],
     'thrift/': ['kvnode/rpc', 'kvnode/client', 'kvnode/cluster', 'kvnode/server', 'fusefs/meta',
-                'fusefs/service', 'thrift', 'tests'],
+                'fusefs/search', 'fusefs/service', 'thrift', 'tests'],
     'asio': ['kvnode/rpc', 'kvnode/http', 'kvnode/server', 'tests'],
     'boost/': ['kvnode/fiber', 'kvnode/http'],
     'openssl/': ['kvnode/rpc', 'tests'],

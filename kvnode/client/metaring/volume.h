@@ -16,6 +16,8 @@
 #include <metaring/result.h>
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -80,6 +82,25 @@ struct NewAttributes {
   std::optional<FileTime> mtime = {};
 };
 
+// The tests of Volume::Find; a file must pass all. The texts are the arguments of find(1).
+struct FindOptions {
+  std::vector<std::string> names = {};                            // -name: "*.txt"
+  std::vector<std::string> types = {};                            // -type: "f", "d,l"
+  std::vector<std::string> sizes = {};                            // -size: "+10M"
+  std::vector<std::string> mtimes = {};                           // -mtime: "-7"
+  std::optional<std::string> user = {};                           // -user: a name or a uid
+  std::map<std::string, std::optional<std::string>> xattrs = {};  // nothing: any value
+  bool attributes = false;                                        // fill in FoundFile::attributes
+};
+struct FoundFile {
+  std::string path;
+  std::optional<VersionedStat> attributes;
+};
+struct TreeSize {
+  std::string path;
+  int64_t bytes = 0;  // apparent size of the directory and everything below it
+};
+
 enum class LastLink { kFollow, kKeep };  // when the last name is a symbolic link
 enum class Replace { kAllow, kRefuse };  // of what has the new name
 enum class SetXattrMode { kAny, kCreate, kReplace };
@@ -103,6 +124,15 @@ class Volume {
   // A directory of any size, in pages of 1 to 1000 entries. The first page has an empty cursor.
   Result<ListPage> List(std::string_view path, std::string_view cursor, size_t limit = 1000);
   Result<std::string> ReadLink(std::string_view path);
+
+  // These two walk the tree on the nodes. `take` gets a page of results about every 100 ms, even if
+  // it is empty, and returns false to stop. Find returns a directory before its contents.
+  Status Find(std::string_view path, const FindOptions& options,
+              const std::function<bool(const std::vector<FoundFile>& page)>& take);
+  // As `du --apparent-size`: the directories down to `depth_max` levels below `path`, each after
+  // those below it. A file with several hard links is counted once.
+  Status DiskUsage(std::string_view path, std::optional<uint32_t> depth_max,
+                   const std::function<bool(const std::vector<TreeSize>& page)>& take);
 
   // At most 1 MiB; fewer than `length` bytes only at the end of the file.
   Result<FileData> Read(std::string_view path, int64_t offset, size_t length);

@@ -83,7 +83,10 @@ RemoteError FromWire(wire::KvError&& from) {
   const int32_t number = from.__isset.code ? NumberOf(from.code) : 0;
   if (number >= 1 && number <= static_cast<int32_t>(ErrorCode::kTrimmed)) {
     to.error.code = static_cast<ErrorCode>(number);
-    if (OnlyOfFilesystems(to.error.code)) to.error.code = ErrorCode::kInternal;
+    // The file service, whose errors have an errno, may send them.
+    if (OnlyOfFilesystems(to.error.code) && !from.__isset.error_number) {
+      to.error.code = ErrorCode::kInternal;
+    }
   }
   if (from.__isset.retry_after_ms && from.retry_after_ms > 0) {
     to.retry_after = std::chrono::milliseconds(from.retry_after_ms);

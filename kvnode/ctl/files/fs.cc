@@ -22,6 +22,7 @@
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/files/fs_search.h"
 #include "kvnode/ctl/files/fs_show.h"
 #include "kvnode/ctl/store_access.h"
 
@@ -446,7 +447,8 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
   for (const Declared& each : {remove, move}) DeclareCondition(each);
   std::vector<Command> all = {stat.Runs(Stat),         list.Runs(List),     mkdir.Runs(Mkdir),
                               create.Runs(CreateFile), remove.Runs(Remove), move.Runs(Move)};
-  for (const auto add : {AddContentCommands, AddLinkCommands, AddXattrCommands}) {
+  for (const auto add :
+       {AddContentCommands, AddLinkCommands, AddXattrCommands, AddSearchCommands}) {
     for (Command& command : add(group)) all.push_back(std::move(command));
   }
   return all;

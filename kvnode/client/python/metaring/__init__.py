@@ -22,6 +22,7 @@ from .session import Session
 from .siblings import Siblings, SiblingsConflict
 from .transaction import Record, Transaction, TransactReply, decode_i64, encode_i64
 from .volume import DirectoryEntry, Volume
+from .volume_search import Match, Usage
 from .volume_stat import Stat
 
 __all__ = [
@@ -34,5 +35,6 @@ __all__ = [
     'Record', 'Stale', 'Stat', 'TooBig', 'TooManyLinks', 'TransactReply', 'Transaction',
     'Unavailable', 'UnknownOutcome', 'Unsupported', 'Volume', 'WriteAck', '__version__',
     'Consistency', 'Resolution', 'Session', 'Siblings', 'SiblingsConflict',
+    'Match', 'Usage',
     'decode_i64', 'encode_i64', 'load_config',
 ]

@@ -19,6 +19,7 @@ from .transaction import Text, to_bytes
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, encoded, owner
 from .volume_errors import about_path
 from .volume_file import VolumeFile, write_or_create
+from .volume_search import VolumeSearch
 from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, stat_of, text
 from .wire.files import constants, ttypes
 
@@ -37,7 +38,7 @@ Stats = list[Stat | Error]
 Buffer = bytes | bytearray | memoryview
 
 
-class Volume:
+class Volume(VolumeSearch):
     """Thread-safe. Paths begin at the root of the volume and are resolved as path_resolution(7) has
     it. Errors about a file are also the matching OSError: NotFound is a FileNotFoundError.
 

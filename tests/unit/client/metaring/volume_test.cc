@@ -155,6 +155,30 @@ TEST_F(VolumeTest, OpensVolumesOnly) {
   EXPECT_EQ(CodeOf(Volume::Open(*client_, "none")), ErrorCode::kNotFound);
 }
 
+TEST_F(VolumeTest, FindAndDiskUsageWalkATree) {
+  ASSERT_TRUE(volume_->Mkdir("/d") && volume_->Create("/d/a.txt") && volume_->Create("/d/b.txt"));
+  ASSERT_TRUE(volume_->Append("/d/a.txt", "12345") && volume_->Link("/d/a.txt", "/d/c"));
+  ASSERT_TRUE(volume_->SetXattr("/d/a.txt", "user.tag", "red"));
+  std::vector<std::string> lines;
+  const FindOptions options{.names = {"*.txt"},
+                            .user = std::to_string(::getuid()),
+                            .xattrs = {{"user.tag", "red"}},
+                            .attributes = true};
+  EXPECT_TRUE(volume_->Find("/", options, [&](const std::vector<FoundFile>& page) {
+    for (const FoundFile& file : page) {
+      lines.push_back(file.path + " " + std::to_string(file.attributes->stat.size));
+    }
+    return true;
+  }));
+  EXPECT_TRUE(volume_->DiskUsage("/", std::nullopt, [&](const std::vector<TreeSize>& page) {
+    for (const TreeSize& tree : page) lines.push_back(tree.path + " " + std::to_string(tree.bytes));
+    return true;
+  }));
+  EXPECT_EQ(lines, (std::vector<std::string>{"/d/a.txt 5", "/d 8", "/ 9"}));
+  EXPECT_EQ(CodeOf(volume_->Find("/", {.sizes = {"x"}}, [](const auto&) { return true; })),
+            ErrorCode::kInvalidArgument);
+}
+
 TEST_F(VolumeTest, AnOperationWhoseReplyIsLostIsDoneOnce) {
   node_.SpoilNext("transact", 1, {client::Spoil::How::kForget});
   std::thread restart([this] {

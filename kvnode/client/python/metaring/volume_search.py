@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Volume.find and Volume.du. The nodes parse the tests and walk the tree, one page per request."""
+
+import collections
+import pwd
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from .errors import InvalidArgument
+from .transaction import Text, to_bytes
+from .volume_calls import Path, VolumeCalls, encoded
+from .volume_stat import Stat, stat_of, text
+from .wire.files import ttypes
+
+Test = str | bytes | int
+Tests = Test | Iterable[Test] | None
+XattrTests = str | Iterable[str] | Mapping[str, Text | None] | None
+
+_UID_MAX = (1 << 32) - 1
+_DEPTH_MAX = (1 << 31) - 1
+
+
+class Match(NamedTuple):
+    path: str  # bytes that are not UTF-8 come as surrogates, as from os.fsdecode
+    stat: Stat | None  # with attributes=True
+
+
+class Usage(NamedTuple):
+    path: str
+    size: int  # apparent bytes of the directory and everything below it
+
+
+class VolumeSearch:
+    """The search methods of Volume. Nothing runs on the nodes between two pages, so an iterator
+    may be abandoned at any time."""
+
+    _calls: VolumeCalls
+
+    def find(self, path: Path = '/', *, name: Tests = None, type: Tests = None, size: Tests = None,
+             mtime: Tests = None, user: str | int | None = None, xattr: XattrTests = None,
+             attributes: bool = False) -> Iterator[Match]:
+        """Everything at or below `path` that passes all tests, a directory before its contents.
+
+        The tests take the arguments of find(1), one or a list: name='*.txt', type='f',
+        size=['+1k', '-10M'], mtime='-7', user='ada'. `xattr` is a name, a list of names, or a
+        mapping from names to values, where None stands for any value."""
+        tests = ttypes.FileFilter(
+            names=_each(name), types=_ascii(type), sizes=_ascii(size), mtimes=_ascii(mtime),
+            uid=_uid(user), xattrs=_xattr_tests(xattr))
+        request = ttypes.FileFindRequest(path=encoded(path), filter=tests, attributes=attributes)
+        pages = self._pages('file_find', request, self._calls.read('file_find', request))
+        return (Match(text(match.path), None if match.stat is None else stat_of(match.stat))
+                for page in pages for match in page.matches or [])
+
+    def du(self, path: Path = '/', *, max_depth: int | None = None) -> Iterator[Usage]:
+        """The size of each directory tree, as `du --apparent-size` has it. `path` comes last, and
+        is the only result with max_depth=0. A file with several hard links is counted once."""
+        if max_depth is not None and not 0 <= max_depth <= _DEPTH_MAX:
+            raise InvalidArgument(f'max_depth must be 0 to {_DEPTH_MAX}, not {max_depth}')
+        request = ttypes.FileDuRequest(path=encoded(path), max_depth=max_depth)
+        return _usage(self._pages('file_du', request, self._calls.read('file_du', request)))
+
+    def _pages(self, method: str, request: Any, reply: Any) -> Iterator[Any]:
+        yield reply
+        while reply.cursor:
+            request.cursor = reply.cursor
+            reply = self._calls.read(method, request)
+            yield reply
+
+
+def _usage(pages: Iterable[Any]) -> Iterator[Usage]:
+    names_left: dict[int, int] = {}  # of hard-linked files that have been counted
+    linked_bytes: dict[int, int] = collections.defaultdict(int)  # by directory
+    for page in pages:
+        for link in page.links or []:
+            if link.ino not in names_left:
+                linked_bytes[link.directory] += link.size
+            left = names_left.pop(link.ino, link.nlink) - 1
+            if left > 0:
+                names_left[link.ino] = left
+        for directory in page.directories or []:
+            linked = linked_bytes.pop(directory.ino, 0)
+            linked_bytes[directory.parent] += linked
+            yield Usage(text(directory.path), directory.bytes + linked)
+
+
+def _each(tests: Tests) -> list[bytes]:
+    if tests is None:
+        return []
+    several = tests if isinstance(tests, Iterable) and not isinstance(tests, Text) else [tests]
+    return [encoded(test if isinstance(test, Text) else str(test)) for test in several]
+
+
+def _ascii(tests: Tests) -> list[str]:
+    return [test.decode('ascii', 'backslashreplace') for test in _each(tests)]
+
+
+def _uid(user: str | int | None) -> int | None:
+    if isinstance(user, str):
+        try:
+            return pwd.getpwnam(user).pw_uid
+        except (KeyError, ValueError):
+            if not (user.isascii() and user.isdigit()):
+                raise InvalidArgument(f'invalid user {user[:200]!a}: this machine has no such '
+                                      'user; give a known name or a uid') from None
+            user = int(user)
+    if user is not None and not 0 <= user <= _UID_MAX:
+        raise InvalidArgument(f'invalid user {user}: a uid is 0 to {_UID_MAX}')
+    return user
+
+
+def _xattr_tests(xattr: XattrTests) -> list[Any]:
+    if not isinstance(xattr, Mapping):
+        return [ttypes.FileXattrTest(name) for name in _each(xattr)]
+    return [ttypes.FileXattrTest(encoded(name), None if value is None else to_bytes(value, 'value'))
+            for name, value in xattr.items()]
