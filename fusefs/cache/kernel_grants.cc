@@ -123,7 +123,7 @@ bool KernelGrants::MoveEntry(const Place& from, const Place& to, int64_t read_ns
   if (period.until_ns <= clock_.MonotonicNanos()) return true;
   Count(target, ExtendGrant(target.groups[to.parent].entries, to.name, period));
   const auto covered = coverage_.Of(keys::PlaceOf(to.parent));
-  return covered && covered->since_ns <= read_ns;
+  return covered && covered->since_ns <= read_ns && covered->until_ns >= period.until_ns;
 }
 
 KernelGrants::Group KernelGrants::Take(Ino home) {

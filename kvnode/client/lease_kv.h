@@ -54,7 +54,8 @@ struct LeaseUse {
   // lease, and fails with kConflict instead.
   std::vector<lease::LeasePtr> fences = {};
   // Out: the lease that covers the result, or null. It may have been recalled already, so check
-  // ValidAt as always. A request that fails, or whose compare fails, brings no new lease.
+  // ValidAt as always. A request that fails, or whose compare fails, brings no new lease. A read
+  // lease that comes with a read is provisional at first (Lease::is_provisional).
   lease::LeasePtr lease = nullptr;
 };
 

@@ -17,6 +17,9 @@ using State = Lease::State;
 // Releases that nobody waits for are collected, so that closing a file costs no request.
 constexpr int64_t kReleaseDelayNs = 100 * kNanosPerMs;
 
+constexpr int64_t kConfirmationsPerProvisionalTerm = 8;
+constexpr int64_t kUnconfirmedKeptNs = 60'000 * kNanosPerMs;
+
 // The lease, two tree nodes and the heap block of the prefix.
 size_t HeldBytes(ByteView prefix) {
   return 272 + prefix.size();
@@ -28,7 +31,8 @@ Holder::Holder(const HolderOptions& options, Routes& routes)
     : options_{options.term_ms, std::min(options.bytes_max, kHolderBytesMax), options.idle_ms},
       routes_(routes) {}
 
-Holder::Ticket Holder::Begin(SlotId slot, std::span<const Want> wants) {
+Holder::Ticket Holder::Begin(SlotId slot, std::span<const Want> wants, Request request,
+                             int64_t now_ns) {
   Ticket ticket{.slot = slot};
   const auto at = slots_.find(slot);
   if (at == slots_.end()) return ticket;
@@ -43,6 +47,8 @@ Holder::Ticket Holder::Begin(SlotId slot, std::span<const Want> wants) {
   if (joined.phase != Phase::kLive) return ticket;
   MakeRoom();
   ticket.raft_term = joined.raft_term;
+  if (request == Request::kRead)
+    ticket.provisional_until_ns = now_ns + SafelyValidNs(provisional_ns());
   for (const Want& want : wants) {
     if (Record* const record = Ask(slot, joined, want)) {
       ++record->askers;
@@ -80,8 +86,7 @@ LeasePtr Holder::End(const Ticket& ticket, std::optional<uint64_t> granted, int6
     if (record.lease->state() == State::kPending) {
       record.doubted = record.doubted || !granted;
       if (is_granted) {
-        record.lease->state_ = State::kHeld;
-        ++counts_.granted;
+        Hold(record, ticket, now_ns);
       } else if (record.askers == 0) {
         Drop(record, record.doubted ? std::optional(now_ns + kReleaseDelayNs) : std::nullopt);
         continue;
@@ -91,6 +96,40 @@ LeasePtr Holder::End(const Ticket& ticket, std::optional<uint64_t> granted, int6
   }
   if (result == nullptr && granted && !ticket.asks.empty()) ++counts_.refused;
   return result;
+}
+
+void Holder::Hold(Record& record, const Ticket& ticket, int64_t now_ns) {
+  Lease& lease = *record.lease;
+  if (ticket.provisional_until_ns && lease.mode() == Mode::kRead) {
+    lease.provisional_until_ns_ = *ticket.provisional_until_ns;
+    Slot& slot = slots_.at(ticket.slot);
+    slot.provisional.insert(lease.id());
+    ConfirmSoon(slot, now_ns);
+  }
+  lease.state_ = State::kHeld;
+  ++counts_.granted;
+}
+
+// The first report makes the leader log the leases, and the second finds them logged. All slots use
+// the same times, so that they share a request and a disk write.
+void Holder::ConfirmSoon(Slot& slot, int64_t now_ns) {
+  const int64_t period_ns = provisional_ns() / kConfirmationsPerProvisionalTerm;
+  Due(slot, now_ns - now_ns % period_ns + period_ns);
+}
+
+void Holder::Confirmed(Slot& slot, std::span<const uint64_t> ids, int64_t now_ns) {
+  for (const uint64_t id : ids) {
+    if (slot.provisional.erase(id) != 0)
+      records_.at(id).lease->provisional_until_ns_ = Lease::kConfirmed;
+  }
+  // A leader that cannot write to its log is not asked forever.
+  while (!slot.provisional.empty()) {
+    Record& oldest = records_.at(*slot.provisional.begin());
+    if (now_ns < oldest.lease->provisional_until_ns_ + kUnconfirmedKeptNs) {
+      return ConfirmSoon(slot, now_ns);
+    }
+    Recall(oldest);
+  }
 }
 
 void Holder::Doubt(SlotId slot, ByteView key) {
@@ -134,6 +173,7 @@ void Holder::Drop(Record& record, std::optional<int64_t> tell_at_ns) {
   bytes_ -= HeldBytes(lease->prefix());
   Slot& slot = slots_.at(lease->slot());
   slot.by_prefix.at(ModeIndex(lease->mode())).erase(lease->prefix());
+  slot.provisional.erase(lease->id());
   records_.erase(lease->id());
   if (!tell_at_ns || slot.released.size() >= kLeasesPerSessionMax) return;
   slot.released.push_back(lease->id());
@@ -144,6 +184,7 @@ void Holder::Recall(Record& record) {
   if (record.lease->state() == State::kPending) return Drop(record, 0);
   if (record.lease->state() != State::kHeld) return;
   record.lease->state_ = State::kRecalled;
+  slots_.at(record.lease->slot()).provisional.erase(record.lease->id());
   recalled_bytes_ += HeldBytes(record.lease->prefix());
   recalled_.push_back(record.lease);
   ++counts_.recalled;

@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -46,12 +47,15 @@ struct HolderOptions {
 // One caller.
 class Holder {
  public:
+  enum class Request : uint8_t { kRead, kTransaction };
   // One request that may bring a lease.
   struct Ticket {
     SlotId slot = {};
     uint64_t raft_term = 0;
     std::vector<Terms> asks = {};
     LeasePtr held = nullptr;  // then nothing is asked
+    // Of a read: until when a read lease that it brings is valid without being logged.
+    std::optional<int64_t> provisional_until_ns = std::nullopt;
   };
   struct Renewal {
     Peer peer = 0;
@@ -78,7 +82,8 @@ class Holder {
   // Starts to register in the slot, unless that is done. Returns until when a request should wait
   // for the registration; nothing if it should not.
   std::optional<int64_t> Join(SlotId slot, int64_t now_ns);
-  Ticket Begin(SlotId slot, std::span<const Want> wants);
+  // Call it before the request is sent.
+  Ticket Begin(SlotId slot, std::span<const Want> wants, Request request, int64_t now_ns);
   // `granted`: from the reply; nothing if there was none, or if a new lease is of no use. Returns
   // the lease that covers the request, or null.
   LeasePtr End(const Ticket& ticket, std::optional<uint64_t> granted, int64_t now_ns);
@@ -125,6 +130,7 @@ class Holder {
     Lease::Deadline deadline = nullptr;
     std::array<std::map<ByteView, Record*>, 2> by_prefix = {};  // read leases, write leases
     std::vector<uint64_t> released = {};                        // not reported yet
+    std::set<uint64_t> provisional = {};  // held leases that are not known to be logged
     bool used = true;
 
     std::optional<Peer> peer = std::nullopt;
@@ -137,9 +143,15 @@ class Holder {
     bool in_flight = false;
     int64_t not_before_ns = 0;
   };
+  // Allows the clocks of holder and leader to differ in rate by an eighth.
+  static int64_t SafelyValidNs(int64_t valid_ns) { return valid_ns / 8 * 7; }
   static size_t ModeIndex(Mode mode) { return mode == Mode::kWrite ? 1 : 0; }
 
   void Due(Slot& slot, int64_t at_ns);
+  int64_t provisional_ns() const { return ProvisionalMs(options_.term_ms) * kNanosPerMs; }
+  void ConfirmSoon(Slot& slot, int64_t now_ns);
+  void Confirmed(Slot& slot, std::span<const uint64_t> ids, int64_t now_ns);
+  void Hold(Record& record, const Ticket& ticket, int64_t now_ns);
   Record* Ask(SlotId id, Slot& slot, const Want& want);
   // Forgets the lease. `tell_at_ns`: when the leader hears of it at the latest; nothing: never.
   void Drop(Record& record, std::optional<int64_t> tell_at_ns);

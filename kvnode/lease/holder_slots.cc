@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "kvnode/base/plant.h"
 #include "kvnode/lease/holder.h"
 
 namespace metaring::lease {
@@ -17,11 +18,6 @@ constexpr int64_t kRetryPauseMaxNs = 1'000 * kNanosPerMs;
 constexpr int64_t kPollPauseNs = 200 * kNanosPerMs;
 constexpr size_t kTriedInARowMax = 4;
 constexpr int64_t kBeatsPerTerm = 4;
-
-// Allows the two clocks to differ in rate by an eighth.
-int64_t SafelyValidNs(int64_t valid_ms) {
-  return valid_ms * kNanosPerMs / 8 * 7;
-}
 
 }  // namespace
 
@@ -108,6 +104,7 @@ void Holder::StartPolls(int64_t now_ns, Output& output) {
 Report Holder::ReportOf(SlotId id, Slot& slot) const {
   Report report{.slot = id, .serial = slot.serial, .token = slot.token};
   report.released = std::exchange(slot.released, {});
+  report.provisional.assign(slot.provisional.begin(), slot.provisional.end());
   if (slot.phase == Phase::kJoining) report.action = Report::Action::kJoin;
   if (slot.phase == Phase::kLeaving) report.action = Report::Action::kLeave;
   if (slot.phase != Phase::kReclaiming) return report;
@@ -158,6 +155,10 @@ void Holder::Answered(const Renewal& renewal, SlotId id, Slot& slot, const Answe
   } else if (slot.phase == Phase::kLeaving) {
     slot.due_ns = now_ns;
   } else if (answer.outcome == kReclaim) {
+    // The new leader may not know these leases, and may have let writes pass since they lapsed.
+    while (!slot.provisional.empty() && !IsPlanted(Plant::kProvisionalReclaimed)) {
+      Recall(records_.at(*slot.provisional.begin()));
+    }
     slot.phase = Phase::kReclaiming;
     slot.token = answer.token;
     slot.raft_term = answer.raft_term;
@@ -168,8 +169,9 @@ void Holder::Answered(const Renewal& renewal, SlotId id, Slot& slot, const Answe
     slot.raft_term = answer.raft_term;
     // Recalled leases become invalid before the deadline moves.
     Recalled(id, slot, answer.recalled);
-    *slot.deadline =
-        std::max(slot.deadline->load(), renewal.sent_ns + SafelyValidNs(answer.valid_ms));
+    Confirmed(slot, answer.confirmed, now_ns);
+    *slot.deadline = std::max(slot.deadline->load(),
+                              renewal.sent_ns + SafelyValidNs(answer.valid_ms * kNanosPerMs));
   }
 }
 

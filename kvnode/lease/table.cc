@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Table that serves reads and writes. table_sessions.cc has the rest.
+// The part of Table that serves reads and writes. table_sessions.cc and table_failover.cc have the
+// rest.
 #include "kvnode/lease/table.h"
 
 #include <algorithm>
@@ -10,9 +11,9 @@
 namespace metaring::lease {
 namespace {
 
-// Two tree nodes and the heap block of the prefix.
+// Three tree nodes, and the heap blocks of the prefix and of its mark.
 int64_t GrantedBytes(ByteView prefix) {
-  return 208 + static_cast<int64_t>(prefix.size());
+  return 304 + 2 * static_cast<int64_t>(prefix.size());
 }
 
 bool AnyOverlaps(const std::vector<Span>& spans, ByteView prefix) {
@@ -71,19 +72,12 @@ bool Table::FencesHold(const Claim& claim) const {
   });
 }
 
-bool Table::AwaitsReclaims(const Access& access) const {
-  if (IsPlanted(Plant::kReclaimNotAwaited)) return false;
-  if (unreclaimed_ == 0 || TouchesOnlyUnleased(access)) return false;
-  if (!access.writes.empty() || !access.claim.fences.empty()) return true;
-  if (unreclaimed_writers_ != 1) return unreclaimed_writers_ > 1;
-  const auto own = sessions_.find(access.claim.caller.session);
-  return own == sessions_.end() || own->second.caller() != access.claim.caller ||
-         own->second.reclaimed || !own->second.record.may_write;
-}
-
 Table::Verdict Table::Check(const Access& access, int64_t now_ns) {
   const Claim& claim = access.claim;
-  if (AwaitsReclaims(access)) return Verdict::kWait;
+  // This comes before any recall, whose flush might have to wait for the same session.
+  if (!unreclaimed_.empty() && !TouchesOnlyUnleased(access) && AwaitsReclaims(access, now_ns)) {
+    return Verdict::kWait;
+  }
   if (!FencesHold(claim)) return Verdict::kFenced;
   bool met_writer = false;
   bool met_other = false;
@@ -125,6 +119,7 @@ bool Table::RecallOverlapping(Mode mode, const Span& span, const Claim& claim, i
 
 void Table::Recall(const Granted& granted, int64_t now_ns) {
   granted.session->recalled_at_ns.emplace(granted.id, now_ns);
+  NoteAwaited(*granted.session, now_ns);
   ++usage_.recalls;
   const Caller caller = granted.session->caller();
   auto& notices = output_.notices;
@@ -142,7 +137,8 @@ void Table::Exit(const Access& access) {
 
 bool Table::MayAsk(const Claim& claim, const Terms& ask, int64_t now_ns) const {
   const Session* const session = FindServed(claim.caller);
-  if (session == nullptr || claim.raft_term != raft_term_ || unreclaimed_ > 0) return false;
+  if (session == nullptr || claim.raft_term != raft_term_) return false;
+  if (MayConflictWithUnreclaimed(ask.want, now_ns)) return false;
   if (ask.want.mode == Mode::kWrite && !session->record.may_write) return false;
   if (OverlapsUnleased(ask.want.prefix)) return false;
   if (session->leases.size() >= kLeasesPerSessionMax) return false;
@@ -187,6 +183,7 @@ void Table::Insert(Session& session, const Terms& terms) {
   if (session.leases.contains(terms.id)) return;
   const Granted granted{&session, terms.id, terms.epoch, terms.want.mode};
   session.leases.emplace(terms.id, IndexOf(granted.mode).emplace(terms.want.prefix, granted));
+  session.footprint.Hold(granted.mode, terms.want.prefix);
   usage_.bytes += GrantedBytes(terms.want.prefix);
   ++usage_.leases;
 }
@@ -196,6 +193,7 @@ void Table::Erase(Session& session, uint64_t id) {
   if (at == session.leases.end()) return;
   usage_.bytes -= GrantedBytes(at->second->first);
   --usage_.leases;
+  session.footprint.Release(at->second->second.mode, at->second->first);
   IndexOf(at->second->second.mode).erase(at->second);
   session.leases.erase(at);
   session.recalled_at_ns.erase(id);

@@ -2,6 +2,7 @@
 //
 // The part of Table that registers, renews and ends sessions.
 #include <algorithm>
+#include <utility>
 
 #include "kvnode/base/plant.h"
 #include "kvnode/lease/table.h"
@@ -9,7 +10,7 @@
 namespace metaring::lease {
 namespace {
 
-constexpr int64_t kSessionBytes = 224;
+constexpr int64_t kSessionBytes = 608;
 constexpr int64_t kTickEveryNsMax = 5'000 * kNanosPerMs;
 
 Answer Only(Answer::Outcome outcome) {
@@ -18,7 +19,8 @@ Answer Only(Answer::Outcome outcome) {
 
 }  // namespace
 
-// The previous leader renewed nothing after `now_ns`, so one term from now is long enough.
+// The previous leader renewed nothing after `now_ns`, so one term from now is long enough. So is
+// what a countdown has left, because it was proposed before `now_ns`.
 Table::Table(SlotId slot, uint64_t raft_term, const std::vector<state::LeaseSession>& logged,
              int64_t now_ns, Usage& usage)
     : slot_(slot), raft_term_(raft_term), usage_(usage) {
@@ -34,11 +36,18 @@ Table::~Table() {
 
 Table::Session& Table::Register(const state::LeaseSession& record, int64_t now_ns) {
   Session& session = sessions_[record.id];
-  session.record = record;
-  session.expires_ns = now_ns + session.term_ns();
-  tick_at_ns_ = std::min(tick_at_ns_, session.expires_ns);
-  ++unreclaimed_;
-  if (record.may_write) ++unreclaimed_writers_;
+  session.record = {record.id,        record.serial, record.owner,    record.term_ms,
+                    record.may_write, record.token,  record.has_marks};
+  session.registered_after = last_command_;
+  session.footprint.Restore(record);
+  session.grace_ends_ns = now_ns + session.provisional_ns();
+  session.counts_down = record.remaining_ms != 0;
+  session.countdown_command = session.counts_down ? last_command_ : 0;
+  session.counted_ns = now_ns;
+  session.expires_ns =
+      now_ns + (session.counts_down ? record.remaining_ms * kNanosPerMs : session.term_ns());
+  TickBy(now_ns);
+  unreclaimed_.emplace(record.id, &session);
   usage_.bytes += kSessionBytes;
   ++usage_.sessions;
   return session;
@@ -54,9 +63,8 @@ void Table::Unregister(uint64_t session) {
 }
 
 void Table::MarkReclaimed(Session& session) {
-  if (std::exchange(session.reclaimed, true)) return;
-  --unreclaimed_;
-  if (session.record.may_write) --unreclaimed_writers_;
+  session.reclaimed = true;
+  unreclaimed_.erase(session.record.id);
 }
 
 Answer Table::Renew(const Applicant& applicant, const Report& report, int64_t now_ns) {
@@ -85,7 +93,9 @@ Answer Table::Renew(const Applicant& applicant, const Report& report, int64_t no
     if (session.phase == Phase::kEnding) return Only(kRetry);
   }
   for (const uint64_t id : report.released) Erase(session, id);
-  return Extend(session, now_ns);
+  Answer answer = Extend(session, now_ns);
+  if (answer.outcome == kRenewed) Confirm(session, report.provisional, now_ns, answer);
+  return answer;
 }
 
 // A client joins with a higher serial only after it has dropped all its leases of the slot.
@@ -98,12 +108,12 @@ Answer Table::Join(const Applicant& applicant, uint64_t serial, int64_t now_ns) 
   }
   const int64_t term_ms = TermMsWithinLimits(applicant.term_ms, applicant.may_write);
   Session& session = Register({caller.session, serial, caller.owner, static_cast<uint32_t>(term_ms),
-                               applicant.may_write, 0},
+                               applicant.may_write, 0, /*has_marks=*/true},
                               now_ns);
   MarkReclaimed(session);
   session.phase = Phase::kJoining;
   session.logging = true;
-  output_.commands.push_back(session.record);
+  Submit(session.record);
   return Only(Answer::Outcome::kRetry);
 }
 
@@ -120,7 +130,7 @@ void Table::Reclaim(Session& session, const std::vector<Terms>& leases, int64_t 
 }
 
 // An unanswered recall stops renewals, so no holder delays a request for more than one term.
-Answer Table::Extend(Session& session, int64_t now_ns) const {
+Answer Table::Extend(Session& session, int64_t now_ns) {
   Answer answer{
       .outcome = Answer::Outcome::kRenewed, .token = session.record.token, .raft_term = raft_term_};
   int64_t from_ns = now_ns;
@@ -128,7 +138,11 @@ Answer Table::Extend(Session& session, int64_t now_ns) const {
     answer.recalled.push_back(id);
     from_ns = std::min(from_ns, at_ns);
   }
-  session.expires_ns = std::max(session.expires_ns, from_ns + session.term_ns());
+  session.awaited_since_ns = answer.recalled.empty() ? std::nullopt : std::optional(from_ns);
+  if (from_ns + session.term_ns() > session.expires_ns) {
+    if (!ResetCountdown(session, now_ns)) return Only(Answer::Outcome::kRetry);
+    session.expires_ns = from_ns + session.term_ns();
+  }
   answer.valid_ms = std::max<int64_t>(session.expires_ns - now_ns, 0) / kNanosPerMs;
   return answer;
 }
@@ -136,7 +150,13 @@ Answer Table::Extend(Session& session, int64_t now_ns) const {
 void Table::End(Session& session) {
   session.phase = Phase::kEnding;
   if (std::exchange(session.logging, true)) return;
-  output_.commands.push_back({.id = session.record.id});
+  Submit({.id = session.record.id});
+}
+
+uint64_t Table::Submit(state::LeaseSession record) {
+  commands_.push_back({++last_command_, std::move(record)});
+  output_.has_commands = true;
+  return last_command_;
 }
 
 bool Table::Evict(uint64_t session) {
@@ -149,7 +169,7 @@ bool Table::Evict(uint64_t session) {
 
 bool Table::IsChanging(uint64_t session) const {
   const auto at = sessions_.find(session);
-  return at != sessions_.end() && at->second.logging;
+  return at != sessions_.end() && (at->second.logging || at->second.reset_command != 0);
 }
 
 bool Table::IsEnding(uint64_t session) const {
@@ -157,8 +177,11 @@ bool Table::IsEnding(uint64_t session) const {
   return at != sessions_.end() && at->second.phase == Phase::kEnding;
 }
 
-void Table::Logged(uint64_t session, std::optional<uint64_t> version) {
-  Session& changed = sessions_.at(session);
+void Table::Logged(const Command& command, std::optional<uint64_t> version) {
+  const auto at = sessions_.find(command.record.id);
+  if (at == sessions_.end() || command.number <= at->second.registered_after) return;
+  Session& changed = at->second;
+  if (command.record.is_update) return UpdateLogged(changed, command, version.has_value());
   changed.logging = false;
   if (!version) {
     changed.phase = Phase::kEnding;  // an older record may still be in the log
@@ -166,9 +189,10 @@ void Table::Logged(uint64_t session, std::optional<uint64_t> version) {
   } else if (changed.phase == Phase::kJoining) {
     changed.phase = Phase::kLive;
     changed.record.token = *version;
+    TickBy(CountdownDueNs(changed));
   } else {
     output_.notices.emplace_back(changed.caller(), Notice{slot_, {}});
-    Unregister(session);
+    Unregister(command.record.id);
   }
 }
 
@@ -183,7 +207,8 @@ void Table::Tick(int64_t now_ns) {
     if (expired || session.phase == Phase::kEnding) {
       End(session);
     } else {
-      tick_at_ns_ = std::min(tick_at_ns_, session.expires_ns - early_ns);
+      TickBy(session.expires_ns - early_ns);
+      if (session.phase == Phase::kLive) PrepareForFailover(session, now_ns);
     }
   }
 }

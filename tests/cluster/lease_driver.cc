@@ -114,6 +114,10 @@ class Driver {
       RETURN_IF_ERROR(kv_->Get(key, use));
     }
     if (use.lease == nullptr) return "0";
+    // A provisional lease may lapse, and does not survive a leader change.
+    while (use.lease->is_provisional() && use.lease->state() == lease::Lease::State::kHeld) {
+      fiber::SleepFor(std::chrono::milliseconds(10));
+    }
     return leases_.try_emplace(std::to_string(use.lease->id()), use.lease).first->first;
   }
 

@@ -5,6 +5,8 @@
 """Leases on key prefixes, with real nodes and holders that are paused and killed."""
 
 import concurrent.futures
+import contextlib
+import itertools
 import os
 import pathlib
 import select
@@ -22,6 +24,7 @@ HOUR_MS = 3_600_000
 SHORT_MS = 2_000
 HANG_SECONDS = 120
 READ_ACCESS = 1
+BLOCKED = (metaring.Busy, metaring.DeadlineExceeded, metaring.Unavailable, metaring.UnknownOutcome)
 
 
 def write_config(directory, cluster, name):
@@ -107,8 +110,7 @@ class Leases(SharedClusterTest):
         return self.nodes[leaders[-1] - 1]
 
     def assert_blocked(self, request, *arguments):
-        with self.assertRaises((metaring.Busy, metaring.DeadlineExceeded, metaring.Unavailable,
-                                metaring.UnknownOutcome)):
+        with self.assertRaises(BLOCKED):
             request(*arguments, timeout=0.5)
 
     def test_any_write_recalls_read_leases(self):
@@ -236,6 +238,40 @@ class Leases(SharedClusterTest):
         read = self.buffer_and_read(holder)
         self.freeze(self.leader_of('d/w'))
         self.assert_leases_survived(holder, read)
+
+    def neighbor_of(self, key):
+        """A key of another directory in the same slot."""
+        def slot(of):
+            return self.slot_status(self.nodes[0], of).get(1)
+        others = (f'other{number}/f' for number in itertools.count())
+        return next(other for other in others if slot(other) == slot(key))
+
+    def test_a_holder_that_dies_with_the_leader_blocks_only_its_keys(self):
+        holder = self.holder()
+        read = self.neighbor_of('d/w')
+        holder.lease('read', read, read)
+        holder.lease('create', 'd/w', 'old')
+        holder.process.kill()
+        self.kill(self.leader_of('d/w'))
+        self.keys.put(read.replace('/f', '/other'), 'v')
+        self.assertIsNone(self.keys.get(read))
+        self.assert_blocked(self.keys.put, read, 'v')
+        self.assert_blocked(self.keys.get, 'd/w')
+
+    def test_leader_changes_do_not_restart_the_wait_for_a_dead_holder(self):
+        holder = self.holder(5_000)
+        holder.lease('create', 'd/w', 'old')
+        holder.process.kill()
+        neighbor = self.neighbor_of('d/w')
+        for _ in range(30):
+            leader = self.leader_of('d/w')
+            leader.kill()
+            leader.start()
+            self.assertIsNone(self.keys.get(neighbor))
+            with contextlib.suppress(*BLOCKED):
+                self.assertEqual(self.keys.get('d/w', timeout=2), b'old')
+                return
+        self.fail('each new leader waits for a whole term')
 
     def test_bad_requests_are_refused(self):
         target = {1: self.name}

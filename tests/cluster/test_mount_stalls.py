@@ -3,11 +3,14 @@
 # The stuck mounts here have a lease of an hour, so a call that returns has not waited for them.
 """What a stuck mount must not cost the other mounts of its volume."""
 
+import itertools
+import json
 import os
 import socket
 
 from harness import main
 from lock_harness import Locker, LockTest
+from test_mount_slots import base32
 
 TAKE = 'flock(fd, LOCK_EX)'
 DIRECTORIES = 64  # enough for one in every slot
@@ -57,6 +60,36 @@ class Stalls(LockTest):
         (self.one.path / 'd0/file').write_text('written')
         self.resume(stuck)
         stuck.end()
+
+    def ring_of(self, directory):
+        key = f'/{base32(directory.stat().st_ino)}/0/h'
+        return json.loads(self.kvctl('ring', 'vol', key, '-o', 'json'))
+
+    def test_a_mount_that_dies_with_a_leader_delays_only_its_own_directories(self):
+        used = self.one.path / 'tree/used'
+        used.mkdir(parents=True)
+        slot = self.ring_of(used)['slot']
+        for number in itertools.count():
+            (used.parent / str(number)).mkdir()
+            if self.ring_of(used.parent / str(number))['slot'] == slot:
+                break
+        dead = self.mounted(options='lease=3600')
+        writer = Locker(self, dead.path / 'tree/used/open')
+        self.assertIsNone(writer.do('os.write(fd, b"buffered")'))
+        leader = None
+        while leader is None:
+            leader = self.ring_of(used.parent / str(number)).get('leader')
+        dead.kill()
+        self.kill(self.nodes[leader - 1])
+        writer.kill()
+
+        free = self.two.path / f'tree/{number}'
+        (free / 'sub').mkdir()
+        (free / 'sub/draft').write_text('written')
+        (free / 'sub/draft').rename(free / 'final')
+        self.assertEqual((self.one.path / f'tree/{number}/final').read_text(), 'written')
+        self.evict(dead)
+        (used / 'open').write_text('taken over')
 
     def test_a_mount_without_leases_reads_what_the_last_holder_wrote(self):
         mounts = [self.mounted(str(number), options='delegation=off,attr_timeout=3600')

@@ -17,6 +17,7 @@
 #include "kvnode/lease/holder.h"
 #include "kvnode/lease/table.h"
 #include "kvnode/rpc/codec.h"
+#include "kvnode/state/machine.h"
 #include "tests/fuzz/fuzz_target.h"
 
 namespace metaring::fuzz {
@@ -45,17 +46,25 @@ void FeedTable(lease::Table& table, bool is_report, ByteView raw, int64_t now_ns
   } else if (const auto claim = Parsed<wire::LeaseClaim>(raw, uint64_t{1})) {
     const lease::Access access{*claim, {}, {lease::Span::Key("d/f")}};
     if (table.Check(access, now_ns) == lease::Table::Verdict::kGo) {
-      table.Grant(*claim, now_ns, [](ByteView /*prefix*/) { return false; });
+      const auto is_locked = [](ByteView /*prefix*/) { return false; };
+      table.Log(claim->caller, table.Grant(*claim, now_ns, is_locked), lease::Reach::kDirectory,
+                now_ns);
     }
   }
   table.Tick(now_ns);
-  for (const state::LeaseSession& command : table.Take().commands) table.Logged(command.id, 1);
+  table.Take();
+  for (const lease::Table::Command& command : table.TakeCommands()) {
+    // Replicas stop at a command that they cannot decode.
+    CHECK(state::DecodeCommand(state::EncodeCommand({}, 0, command.record)).has_value());
+    table.Logged(command, raw.size() % 5 == 0 ? std::nullopt : std::optional<uint64_t>(1));
+  }
 }
 
 void FeedHolder(lease::Holder& holder, bool is_answer, ByteView raw, int64_t now_ns) {
   holder.Join({}, now_ns);
   const lease::Want want{"d/" + std::to_string(now_ns % 7), lease::Mode::kRead};
-  const lease::Holder::Ticket ticket = holder.Begin({}, std::span(&want, 1));
+  const lease::Holder::Ticket ticket =
+      holder.Begin({}, std::span(&want, 1), lease::Holder::Request::kRead, now_ns);
   std::vector<lease::Answer> answers;
   if (is_answer) {
     if (const auto answer = Parsed<wire::LeaseAnswer>(raw)) answers.push_back(*answer);
@@ -98,11 +107,11 @@ void RunInput(ByteView input) {
 
 std::vector<Bytes> Seeds() {
   const std::vector<lease::Terms> terms{{2, {"d/", lease::Mode::kWrite}, 0}};
-  const lease::Answer renewed{lease::Answer::Outcome::kRenewed, 1, 1, 1'000, {2}, {}};
+  const lease::Answer renewed{lease::Answer::Outcome::kRenewed, 1, 1, 1'000, {2}, {}, {3}};
   Bytes input;
   AppendMessage(
       input, 0,
-      client::ToWire(lease::Report{{}, lease::Report::Action::kReclaim, 1, 1, 1, terms, {3}}));
+      client::ToWire(lease::Report{{}, lease::Report::Action::kReclaim, 1, 1, 1, terms, {3}, {2}}));
   AppendMessage(input, 1, client::ToWire(lease::Claim{{1, 1}, 1, 1, terms, {{{}, 2}}, 0}));
   AppendMessage(input, 2, client::ToWire(renewed));
   AppendMessage(input, 2, client::ToWire(renewed));

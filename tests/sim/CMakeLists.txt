@@ -23,7 +23,7 @@ metaring_library(metaring_simulation
   SOURCES faults.cc invariants.cc key_load.cc sim_client.cc sim_kv.cc sim_mount.cc sim_read.cc
           sim_server.cc simulation.cc tree_load.cc tree_order.cc txn_client.cc txn_load.cc
           churn.cc sim_members.cc
-          lease_client.cc lease_load.cc sim_lease_link.cc
+          lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_model_tree)
 

@@ -7,10 +7,13 @@
 #include <chrono>
 #include <utility>
 
+#include "tests/sim/lease_outage.h"
+
 namespace metaring::sim {
 namespace {
 
 constexpr uint64_t kPausedOneIn = 150;  // of the steps
+constexpr uint64_t kPausedAfterGrantOneIn = 24;
 
 Bytes DirectoryOfCounter(const Bytes& key) {
   return key.substr(0, key.rfind('/') + 1);
@@ -46,7 +49,7 @@ void LeaseClient::Run() {
   const Lag rest{0, world_.term_ns() / static_cast<int64_t>(10 + random_.Below(40))};
   while (!stops_) {
     SleepNanos(1 + rest.Draw(random_));
-    if (!world_.healed_at_ns && random_.OneIn(kPausedOneIn)) Pause();
+    if (!world_.healed_at_ns && random_.OneIn(kPausedOneIn)) Pause(AnyKey());
     AwaitResume();
     const int64_t begin_ns = Now();
     Step();
@@ -56,10 +59,13 @@ void LeaseClient::Run() {
 }
 
 // Either the whole process stops, or it goes on using its cache while it hears nothing.
-void LeaseClient::Pause() {
+void LeaseClient::Pause(const Bytes& key) {
   const int64_t until_ns = Now() + Lag{0, 2 * world_.term_ns()}.Draw(random_);
   link_->StallUntil(until_ns);
   if (random_.OneIn(2)) paused_until_ns_ = until_ns;
+  if (random_.OneIn(3)) return;
+  SimNode* const leader = MoveLeaderOf(world_.keyspace, world_.keyspace.SlotOf(key), random_);
+  if (leader != nullptr && random_.OneIn(4)) world_.crash(*leader);
 }
 
 void LeaseClient::AwaitResume() const {
@@ -93,11 +99,11 @@ void LeaseClient::Saw(const Bytes& key, int64_t begin_ns, int64_t value, const c
 }
 
 lease::Holder::Ticket LeaseClient::Begin(const Bytes& key, const std::vector<lease::Want>& wants,
-                                         lease::Claim& claim) {
+                                         lease::Holder::Request request, lease::Claim& claim) {
   if (kind_ == Kind::kWithoutSession) return {};
   const SlotId slot = world_.keyspace.SlotOf(key);
   if (!wants.empty()) link_->holder().Join(slot, link_->Now());
-  lease::Holder::Ticket ticket = link_->holder().Begin(slot, wants);
+  lease::Holder::Ticket ticket = link_->holder().Begin(slot, wants, request, link_->Now());
   link_->Wake();
   claim = {link_->caller(), link_->holder().epoch(), ticket.raft_term, ticket.asks};
   return ticket;
@@ -123,7 +129,7 @@ std::optional<LeaseClient::Counter> LeaseClient::Fetch(const Bytes& key,
                                                        const std::vector<lease::Want>& wants) {
   const int64_t begin_ns = Now();
   lease::Claim claim;
-  const lease::Holder::Ticket ticket = Begin(key, wants, claim);
+  const lease::Holder::Ticket ticket = Begin(key, wants, lease::Holder::Request::kRead, claim);
   const auto reply = kv_.Get(key, claim);
   Counter counter;
   if (reply && reply->value) {
@@ -143,19 +149,25 @@ std::optional<LeaseClient::Counter> LeaseClient::Read(const Bytes& key) {
     return cached->second;
   }
   std::optional<Counter> counter = Fetch(key, ReadWants(key));
-  if (counter && counter->lease != nullptr) cache_[key] = *counter;
+  if (!counter || counter->lease == nullptr) return counter;
+  cache_[key] = *counter;
+  // Before the lease is logged.
+  const bool is_new = counter->lease->is_provisional() && Now() >= paused_until_ns_;
+  if (is_new && !world_.healed_at_ns && random_.OneIn(kPausedAfterGrantOneIn)) Pause(key);
   return counter;
 }
 
 void LeaseClient::List(const Bytes& key) {
   state::ScanRequest request;
   request.begin = DirectoryOfCounter(key);
+  request.one_place = true;
   const auto is_buffered = [&](const auto& each) { return each.first.starts_with(request.begin); };
   if (std::ranges::any_of(buffers_, is_buffered)) return;
   const int64_t begin_ns = Now();
   lease::Claim claim;
-  const lease::Holder::Ticket ticket = Begin(key, {{request.begin, lease::Mode::kRead}}, claim);
-  const auto reply = kv_.ScanOnePlace(request, claim);
+  const lease::Holder::Ticket ticket =
+      Begin(key, {{request.begin, lease::Mode::kRead}}, lease::Holder::Request::kRead, claim);
+  const auto reply = kv_.Scan(request, claim);
   const lease::LeasePtr covering = End(ticket, reply ? std::optional(reply->lease) : std::nullopt);
   if (!reply) return;
   for (const state::ScanItem& item : reply->value.items) {
@@ -199,7 +211,8 @@ void LeaseClient::Increment(const std::vector<Bytes>& keys) {
   if (random_.OneIn(4)) wants.push_back({keys.front(), lease::Mode::kWrite});
   const int64_t begin_ns = Now();
   lease::Claim claim;
-  const lease::Holder::Ticket ticket = Begin(keys.front(), wants, claim);
+  const lease::Holder::Ticket ticket =
+      Begin(keys.front(), wants, lease::Holder::Request::kTransaction, claim);
   const auto reply = Commit(transaction, claim);
   const bool succeeded = reply && reply->value.succeeded;
   for (size_t i = 0; succeeded && i < keys.size(); ++i) {

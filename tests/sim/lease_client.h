@@ -8,6 +8,7 @@
 #define METARING_TESTS_SIM_LEASE_CLIENT_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -35,6 +36,7 @@ struct LeaseWorld {
   SimKeyspace& keyspace;
   fiber::Pool& fibers;
   int64_t term_ms = 0;
+  std::function<void(SimNode&)> crash = nullptr;
   std::vector<Bytes> keys = {};
   std::map<Bytes, std::vector<CounterSeen>> seen = {};
   std::optional<int64_t> healed_at_ns = std::nullopt;
@@ -77,12 +79,13 @@ class LeaseClient {
   int64_t Now() const { return world_.keyspace.parts().cluster.time.now_ns(); }
   const Bytes& AnyKey() { return world_.keys[random_.Below(world_.keys.size())]; }
   void Step();
-  void Pause();
+  // `key`: its leader may be replaced at the same moment.
+  void Pause(const Bytes& key);
   void AwaitResume() const;
   void Saw(const Bytes& key, int64_t begin_ns, int64_t value, const char* how, bool increments);
 
   lease::Holder::Ticket Begin(const Bytes& key, const std::vector<lease::Want>& wants,
-                              lease::Claim& claim);
+                              lease::Holder::Request request, lease::Claim& claim);
   lease::LeasePtr End(const lease::Holder::Ticket& ticket, std::optional<uint64_t> granted);
   std::vector<lease::Want> ReadWants(const Bytes& key);
   std::optional<Counter> Fetch(const Bytes& key, const std::vector<lease::Want>& wants);

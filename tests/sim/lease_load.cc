@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "tests/sim/lease_client.h"
+#include "tests/sim/lease_outage.h"
 #include "tests/sim/load.h"
 #include "tests/sim/true_time.h"
 
@@ -13,6 +14,7 @@ namespace metaring::sim {
 namespace {
 
 constexpr uint64_t kFirstLeaseClient = 101;
+constexpr NodeId kOutageClient{121};
 
 std::string Described(const CounterSeen& seen) {
   return fmt::format("{} of {} by client {} at {}..{} us", seen.how, seen.value,
@@ -50,7 +52,9 @@ class LeaseLoad : public Load {
                    parts_.lease_ns, nullptr, parts_.map},
                   random_.Next()),
         world_{parts_.invariants, keyspace_, fibers_,
-               static_cast<int64_t>(800 + random_.Below(300))} {
+               static_cast<int64_t>(800 + random_.Below(300)), parts_.crash},
+        outage_(keyspace_, parts_.invariants, kOutageClient, random_.Next()),
+        outage_is_due_(parts_.map == nullptr && random_.OneIn(4)) {
     using enum LeaseClient::Kind;
     time_.Attach(fibers_);
     MakeKeys();
@@ -64,6 +68,7 @@ class LeaseLoad : public Load {
   }
   ~LeaseLoad() override {
     LeaseLoad::Stop();
+    outage_.Stop();
     for (const auto& client : clients_) client->Disconnect();
     keyspace_.End();
     while (fibers_.live() > 0 || !keyspace_.AllOver()) parts_.cluster.time.RunOne();
@@ -89,6 +94,10 @@ class LeaseLoad : public Load {
   bool IsOver() override {
     if (fibers_.live() > 0) return false;
     for (const auto& client : clients_) client->Disconnect();
+    if (std::exchange(outage_is_due_, false)) {
+      fibers_.Spawn([this] { outage_.Run(); });
+      return false;
+    }
     return keyspace_.idle() && std::ranges::all_of(parts_.cluster.nodes, [&](const auto& node) {
              const std::shared_ptr<SimServer> server = keyspace_.At(node.first);
              return server == nullptr || server->lease_tables().usage().bytes == 0;
@@ -127,6 +136,8 @@ class LeaseLoad : public Load {
   fiber::Pool fibers_;
   SimKeyspace keyspace_;
   LeaseWorld world_;
+  LeaseOutage outage_;
+  bool outage_is_due_;
   std::vector<std::unique_ptr<LeaseClient>> clients_;
 };
 

@@ -98,7 +98,14 @@ INSTANTIATE_TEST_SUITE_P(
                     InLeases("GrantDuringWrite", Plant::kGrantDuringWrite),
                     InLeases("GrantOnLockedKey", Plant::kGrantOnLockedKey),
                     InLeases("SessionExpiresEarly", Plant::kSessionExpiresEarly),
-                    InLeases("OldLeadersGrantKept", Plant::kOldLeadersGrantKept)),
+                    InLeases("OldLeadersGrantKept", Plant::kOldLeadersGrantKept),
+                    InLeases("GrantNotLogged", Plant::kGrantNotLogged),
+                    InLeases("GraceNotAwaited", Plant::kGraceNotAwaited),
+                    InLeases("ProvisionalReclaimed", Plant::kProvisionalReclaimed),
+                    InLeases("HeldMarkDropped", Plant::kHeldMarkDropped),
+                    InLeases("CountdownNotReset", Plant::kCountdownNotReset),
+                    InLeases("CountdownNotLogged", Plant::kCountdownNotLogged),
+                    InLeases("WholeSlotAwaited", Plant::kWholeSlotAwaited)),
     [](const auto& bug) { return std::string(bug.param.name); });
 
 }  // namespace

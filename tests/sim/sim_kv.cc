@@ -15,8 +15,8 @@ client::Retry::TimePoint AsTime(int64_t nanos) {
   return client::Retry::TimePoint(std::chrono::nanoseconds(nanos));
 }
 
-server::ReadWay WayWith(lease::Claim& claim) {
-  server::ReadWay way(strong::ReadMode::kLease);
+server::ReadWay WayWith(lease::Claim& claim, strong::ReadMode mode = strong::ReadMode::kLease) {
+  server::ReadWay way(mode);
   way.claim = &claim;
   return way;
 }
@@ -46,37 +46,69 @@ Result<SimKv::MaybeRecord> SimKv::Get(const Bytes& key, strong::ReadMode mode) {
 
 Result<std::vector<SimKv::MaybeRecord>> SimKv::MultiGet(std::span<const Bytes> keys,
                                                         strong::ReadMode mode) {
-  using Records = std::vector<MaybeRecord>;
+  ASSIGN_OR_RETURN(auto reply, MultiGet(keys, mode, lease::Claim()));
+  return std::move(reply.value);
+}
+
+Result<SimKv::Granted<std::vector<SimKv::MaybeRecord>>> SimKv::MultiGet(std::span<const Bytes> keys,
+                                                                        const lease::Claim& claim) {
+  return MultiGet(keys, strong::ReadMode::kLease, claim);
+}
+
+Result<SimKv::Granted<std::vector<SimKv::MaybeRecord>>> SimKv::MultiGet(std::span<const Bytes> keys,
+                                                                        strong::ReadMode mode,
+                                                                        const lease::Claim& claim) {
+  using Records = Granted<std::vector<MaybeRecord>>;
   std::map<GroupId, std::vector<size_t>> places;
   for (size_t i = 0; i < keys.size(); ++i) places[keyspace_.GroupOf(keys[i])].push_back(i);
-  Records all(keys.size());
+  Records all{std::vector<MaybeRecord>(keys.size())};
   for (const auto& [group, of_group] : places) {
     std::vector<Bytes> wanted;
     for (const size_t place : of_group) wanted.push_back(keys[place]);
-    ASSIGN_OR_RETURN(Records records, Call<Records>(group, client::Repeatable::kAlways,
-                                                    [wanted, mode](const server::ReplicatedKv& kv) {
-                                                      return kv.MultiGet(wanted, mode);
-                                                    }));
-    for (size_t i = 0; i < of_group.size(); ++i) all[of_group[i]] = std::move(records.at(i));
+    const auto read = [wanted, mode, claim](const server::ReplicatedKv& kv) {
+      lease::Claim own = claim;
+      return WithGrant(kv.MultiGet(wanted, WayWith(own, mode)), own);
+    };
+    ASSIGN_OR_RETURN(Records records, Call<Records>(group, client::Repeatable::kAlways, read));
+    for (size_t i = 0; i < of_group.size(); ++i)
+      all.value[of_group[i]] = std::move(records.value.at(i));
+    all.lease = records.lease;
   }
   return all;
 }
 
-// As client/slot_scan.h, one slot after the other.
 Result<state::ScanPage> SimKv::Scan(const state::ScanRequest& request, strong::ReadMode mode) {
+  ASSIGN_OR_RETURN(auto reply, Scan(request, mode, lease::Claim()));
+  return std::move(reply.value);
+}
+
+Result<SimKv::Granted<state::ScanPage>> SimKv::Scan(const state::ScanRequest& request,
+                                                    const lease::Claim& claim) {
+  return Scan(request, strong::ReadMode::kLease, claim);
+}
+
+// As client/slot_scan.h, one slot after the other.
+Result<SimKv::Granted<state::ScanPage>> SimKv::Scan(const state::ScanRequest& request,
+                                                    strong::ReadMode mode,
+                                                    const lease::Claim& claim) {
+  using Page = Granted<state::ScanPage>;
   ASSIGN_OR_RETURN(const client::ScanStep step, client::NextStep(request, true));
   std::vector<state::ScanPage> pages;
+  Page all{};
   for (uint32_t i = 0; i < keyspace_.parts().slots; ++i) {
     const std::vector<SlotId> slot = {SlotId(static_cast<uint16_t>(i))};
     if (request.one_place && slot.front() != keyspace_.SlotOf(request.begin)) continue;
+    const auto read = [asked = step.request, slot, mode, claim](const server::ReplicatedKv& kv) {
+      lease::Claim own = claim;
+      return WithGrant(kv.Scan(asked, slot, WayWith(own, mode)), own);
+    };
     ASSIGN_OR_RETURN(
-        pages.emplace_back(),
-        Call<state::ScanPage>(keyspace_.GroupOf(slot.front()), client::Repeatable::kAlways,
-                              [asked = step.request, slot, mode](const server::ReplicatedKv& kv) {
-                                return kv.Scan(asked, slot, mode);
-                              }));
+        Page page, Call<Page>(keyspace_.GroupOf(slot.front()), client::Repeatable::kAlways, read));
+    pages.push_back(std::move(page.value));
+    all.lease = page.lease;
   }
-  return client::Merged(step, std::move(pages));
+  ASSIGN_OR_RETURN(all.value, client::Merged(step, std::move(pages)));
+  return all;
 }
 
 Result<state::TransactReply> SimKv::Transact(state::Transaction transaction) {
@@ -91,17 +123,6 @@ Result<SimKv::Granted<SimKv::MaybeRecord>> SimKv::Get(const Bytes& key, const le
         lease::Claim own = claim;
         auto at_once = kv.TryGet(key, WayWith(own));
         return WithGrant(at_once ? *std::move(at_once) : kv.Get(key, WayWith(own)), own);
-      });
-}
-
-Result<SimKv::Granted<state::ScanPage>> SimKv::ScanOnePlace(const state::ScanRequest& request,
-                                                            const lease::Claim& claim) {
-  const std::vector<SlotId> slot = {keyspace_.SlotOf(request.begin)};
-  return Call<Granted<state::ScanPage>>(
-      keyspace_.GroupOf(slot.front()), client::Repeatable::kAlways,
-      [request, slot, claim](const server::ReplicatedKv& kv) {
-        lease::Claim own = claim;
-        return WithGrant(kv.Scan(request, slot, WayWith(own)), own);
       });
 }
 
@@ -140,6 +161,7 @@ Result<T> SimKv::Call(GroupId group, client::Repeatable repeatable, const Reques
     const auto verdict = retry.After(failure, AsTime(time.now_ns()), nodes, random_);
     if (!verdict.again) return Fail(verdict.error);
     fiber::SleepFor(verdict.wait);
+    if (stopped_) return Fail(ErrorCode::kCancelled, "the process has ended");
   }
 }
 

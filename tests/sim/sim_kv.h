@@ -40,12 +40,21 @@ class SimKv {
     uint64_t lease = 0;
   };
   Result<Granted<MaybeRecord>> Get(const Bytes& key, const lease::Claim& claim);
-  Result<Granted<state::ScanPage>> ScanOnePlace(const state::ScanRequest& request,
-                                                const lease::Claim& claim);
+  Result<Granted<std::vector<MaybeRecord>>> MultiGet(std::span<const Bytes> keys,
+                                                     const lease::Claim& claim);
+  Result<Granted<state::ScanPage>> Scan(const state::ScanRequest& request,
+                                        const lease::Claim& claim);
   Result<Granted<state::TransactReply>> Transact(state::Transaction transaction,
                                                  const lease::Claim& claim);
+  // No request is repeated from now on.
+  void Stop() { stopped_ = true; }
 
  private:
+  Result<Granted<std::vector<MaybeRecord>>> MultiGet(std::span<const Bytes> keys,
+                                                     strong::ReadMode mode,
+                                                     const lease::Claim& claim);
+  Result<Granted<state::ScanPage>> Scan(const state::ScanRequest& request, strong::ReadMode mode,
+                                        const lease::Claim& claim);
   template <typename T>
   using Request = std::function<Result<T>(const server::ReplicatedKv&)>;
   template <typename T>
@@ -61,6 +70,7 @@ class SimKv {
   const int64_t patience_ns_;  // for one answer
   client::RequestIds request_ids_;
   std::map<GroupId, NodeId> leaders_;  // as it believes
+  bool stopped_ = false;
 };
 
 }  // namespace metaring::sim

@@ -31,6 +31,7 @@ class SimLeaseLink : private lease::Routes, public std::enable_shared_from_this<
   void Wake();
   const lease::Caller& caller() const { return applicant_.caller; }
   // On the client's own clock.
+  const Clock& clock() const { return clock_; }
   int64_t Now() const { return clock_.MonotonicNanos(); }
 
   // Nothing is sent or received until then, in true time.

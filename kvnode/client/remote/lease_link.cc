@@ -52,7 +52,8 @@ LeaseLink::LeaseLink(RemoteCluster& cluster, KeyspaceInfo keyspace, LeaseOptions
 
 // --- requests ------------------------------------------------------------------------------------
 
-lease::Holder::Ticket LeaseLink::Begin(SlotId slot, std::span<const lease::Want> wants) {
+lease::Holder::Ticket LeaseLink::Begin(SlotId slot, std::span<const lease::Want> wants,
+                                       lease::Holder::Request request) {
   const bool may_wait = fiber::CurrentTask() != nullptr || !cluster_.nodes().OnOwnThread();
   const MutexLock lock(mutex_);
   for (;;) {
@@ -62,7 +63,7 @@ lease::Holder::Ticket LeaseLink::Begin(SlotId slot, std::span<const lease::Want>
     if (!until_ns || !may_wait) break;
     if (!changed_.WaitFor(mutex_, std::chrono::nanoseconds(*until_ns - now_ns))) break;
   }
-  lease::Holder::Ticket ticket = holder_.Begin(slot, wants);
+  lease::Holder::Ticket ticket = holder_.Begin(slot, wants, request, clock_.MonotonicNanos());
   Arm();
   return ticket;
 }

@@ -39,7 +39,8 @@ class LeaseLink : private lease::Routes, public std::enable_shared_from_this<Lea
   LeaseLink(RemoteCluster& cluster, KeyspaceInfo keyspace, LeaseOptions options, uint64_t session);
 
   // As in lease::Holder. Begin waits, for at most a second, while the session joins the slot.
-  lease::Holder::Ticket Begin(SlotId slot, std::span<const lease::Want> wants);
+  lease::Holder::Ticket Begin(SlotId slot, std::span<const lease::Want> wants,
+                              lease::Holder::Request request);
   lease::LeasePtr End(const lease::Holder::Ticket& ticket, std::optional<uint64_t> granted);
   void Doubt(SlotId slot, ByteView key);
   lease::LeasePtr FindHeld(SlotId slot, ByteView key, size_t prefix_bytes_min, lease::Mode mode);

@@ -90,7 +90,8 @@ class LeaseSession final : public LeaseKv {
 
  private:
   SlotId SlotOf(ByteView key) const { return placement::SlotOf(keyspace_, key, ring_size_); }
-  Result<lease::Holder::Ticket> Begin(std::optional<ByteView> first_key, const LeaseUse& use);
+  Result<lease::Holder::Ticket> Begin(std::optional<ByteView> first_key, const LeaseUse& use,
+                                      lease::Holder::Request request);
   // `first_key`: nothing if the request goes to several leaders.
   template <typename T, typename Request>
   Result<T> Run(std::optional<ByteView> first_key, LeaseUse& use, const Request& request);
@@ -105,7 +106,8 @@ class LeaseSession final : public LeaseKv {
 };
 
 Result<lease::Holder::Ticket> LeaseSession::Begin(std::optional<ByteView> first_key,
-                                                  const LeaseUse& use) {
+                                                  const LeaseUse& use,
+                                                  lease::Holder::Request request) {
   if (use.wants.size() > lease::kWantsMax) {
     return Fail(ErrorCode::kInvalidArgument, fmt::format("wants has {} elements; the limit is {}",
                                                          use.wants.size(), lease::kWantsMax));
@@ -115,17 +117,19 @@ Result<lease::Holder::Ticket> LeaseSession::Begin(std::optional<ByteView> first_
   const auto is_possible = [&](const lease::Want& want) {
     return want.prefix.size() <= lease::kPrefixBytesMax && SlotOf(want.prefix) == slot;
   };
-  if (std::ranges::all_of(use.wants, is_possible)) return link_->Begin(slot, use.wants);
+  if (std::ranges::all_of(use.wants, is_possible)) return link_->Begin(slot, use.wants, request);
   std::vector<lease::Want> possible;
   std::ranges::copy_if(use.wants, std::back_inserter(possible), is_possible);
-  return possible.empty() ? lease::Holder::Ticket() : link_->Begin(slot, possible);
+  return possible.empty() ? lease::Holder::Ticket() : link_->Begin(slot, possible, request);
 }
 
 template <typename T, typename Request>
 Result<T> LeaseSession::Run(std::optional<ByteView> first_key, LeaseUse& use,
                             const Request& request) {
   use.lease = nullptr;
-  ASSIGN_OR_RETURN(const lease::Holder::Ticket ticket, Begin(first_key, use));
+  constexpr auto kKind = std::is_same_v<T, TransactReply> ? lease::Holder::Request::kTransaction
+                                                          : lease::Holder::Request::kRead;
+  ASSIGN_OR_RETURN(const lease::Holder::Ticket ticket, Begin(first_key, use, kKind));
   lease::Claim claim{.caller = {link_->session(), 0},
                      .epoch = link_->epoch(),
                      .raft_term = ticket.raft_term,

@@ -20,6 +20,11 @@ tl::unexpected<Error> FenceHasEnded() {
               "the write was not applied because its lease has expired or was evicted");
 }
 
+bool AsksForWriteLease(const lease::Claim& claim) {
+  return std::ranges::any_of(
+      claim.asks, [](const lease::Terms& ask) { return ask.want.mode == lease::Mode::kWrite; });
+}
+
 std::chrono::nanoseconds PatienceOfCaller(std::chrono::milliseconds patience) {
   const fiber::Task* const task = fiber::CurrentTask();
   if (task == nullptr) return kThreadPatience;
@@ -29,10 +34,21 @@ std::chrono::nanoseconds PatienceOfCaller(std::chrono::milliseconds patience) {
 
 }  // namespace
 
-Status LeaseProof::Check(const strong::Engine& engine, GroupId group) const {
+Status LeaseProof::Check(strong::Engine& engine, GroupId group) const {
   if (slot == nullptr) return {};
   if (group != slot->group || !slot->IsLedBy(engine)) {
     return Fail(ErrorCode::kUnavailable, "the slot's leader has changed; try again");
+  }
+  if (claim.granted != 0) {
+    lease::Table::Output output;
+    {
+      const MutexLock lock(slot->mutex);
+      slot->table.Log(claim.caller, claim.granted, lease::Reach::kDirectory,
+                      tables->parts().clock.MonotonicNanos());
+      output = slot->table.Take();
+    }
+    if (std::exchange(output.has_commands, false)) tables->ProposeCommands(slot, engine);
+    tables->Publish(slot, std::move(output));
   }
   if (claim.fences.empty()) return {};
   // The session's removal is proposed after this turns false, so it follows this write in the log.
@@ -111,6 +127,7 @@ Result<LeasePass> LeaseGate::Enter(GroupId group, KeyspaceId keyspace, lease::Ac
   LeasePass pass;
   ASSIGN_OR_RETURN(pass.proof_.slot, tables_.Await(group, keyspace));
   const SharedLeaseSlot& slot = pass.proof_.slot;
+  pass.proof_.tables = &tables_;
   pass.proof_.claim.caller = access.claim.caller;
   pass.proof_.claim.fences = access.claim.fences;
   pass.access_ = std::make_unique<lease::Access>(std::move(access));
@@ -121,8 +138,39 @@ Result<LeasePass> LeaseGate::Enter(GroupId group, KeyspaceId keyspace, lease::Ac
   // A session that joins from now on finds this write entered.
   if (slot->has_sessions || !pass.proof_.claim.fences.empty()) {
     RETURN_IF_ERROR(Await(slot, *pass.access_, patience));
+    pass.proof_.claim.granted = pass.access_->claim.granted;
   }
   return pass;
+}
+
+uint64_t LeaseGate::LoggedGrant(const LeasePass& pass) {
+  const uint64_t id = pass.granted();
+  if (id == 0) return 0;
+  const SharedLeaseSlot& slot = pass.proof().slot;
+  const lease::Caller& caller = pass.proof().claim.caller;
+  const Clock& clock = tables_.parts().clock;
+  {
+    const MutexLock lock(slot->mutex);
+    if (slot->table.LogStateOf(caller, id) == lease::LogState::kLogged) return id;
+  }
+  tables_.Update(slot, [&](lease::Table& table) {
+    table.Log(caller, id, lease::Reach::kLease, clock.MonotonicNanos());
+  });
+  const std::chrono::nanoseconds patience =
+      fiber::CurrentTask() == nullptr ? kPatience : PatienceOfCaller(kPatience);
+  const int64_t end_ns = clock.MonotonicNanos() + patience.count();
+  {
+    const MutexLock lock(slot->mutex);
+    while (slot->table.LogStateOf(caller, id) == lease::LogState::kPending) {
+      const std::chrono::nanoseconds left(end_ns - clock.MonotonicNanos());
+      if (left.count() <= 0 || fiber::Cancelled()) break;
+      slot->changed.WaitFor(slot->mutex, left);
+    }
+    if (slot->table.LogStateOf(caller, id) == lease::LogState::kLogged) return id;
+  }
+  tables_.Update(slot,
+                 [&](lease::Table& table) { table.Withdraw(caller, id, clock.MonotonicNanos()); });
+  return 0;
 }
 
 Result<SharedLeaseSlot> LeaseGate::AwaitRead(GroupId group, KeyspaceId keyspace,
@@ -130,7 +178,9 @@ Result<SharedLeaseSlot> LeaseGate::AwaitRead(GroupId group, KeyspaceId keyspace,
   lease::Access access{claim == nullptr ? lease::Claim() : *claim, std::move(spans), {}};
   access.claim.granted = 0;
   ASSIGN_OR_RETURN(const LeasePass pass, Enter(group, keyspace, std::move(access)));
-  if (claim != nullptr) claim->granted = pass.granted();
+  if (claim != nullptr) {
+    claim->granted = AsksForWriteLease(*claim) ? LoggedGrant(pass) : pass.granted();
+  }
   return pass.proof().slot;
 }
 
@@ -138,6 +188,7 @@ SharedLeaseSlot LeaseGate::TryRead(GroupId group, KeyspaceId keyspace, ByteView 
                                    lease::Claim* claim) {
   SharedLeaseSlot slot = tables_.Find(group, keyspace);
   if (slot == nullptr || !slot->has_sessions) return slot;
+  if (claim != nullptr && AsksForWriteLease(*claim)) return nullptr;
   lease::Access access{claim == nullptr ? lease::Claim() : *claim, {lease::Span::Key(key)}, {}};
   if (Try(slot, access, {}) != LeaseVerdict::kGo) return nullptr;
   if (claim != nullptr) claim->granted = access.claim.granted;

@@ -26,11 +26,13 @@ inline constexpr std::string_view kLeaseNotReturned =
 // What a write has to check again when it is proposed. A default one always holds.
 struct LeaseProof {
   SharedLeaseSlot slot = nullptr;
-  lease::Claim claim = {};  // its caller and fences
+  LeaseTables* tables = nullptr;
+  lease::Claim claim = {};  // its caller, fences and grant
 
   // On the engine's loop, right before the proposal to `group`. kUnavailable: the leadership under
-  // which the write passed the gate has ended. kStale: a fence has.
-  Status Check(const strong::Engine& engine, GroupId group) const;
+  // which the write passed the gate has ended. kStale: a fence has. If the write brings a lease
+  // that needs a mark, this proposes the mark, so that both share one disk write.
+  Status Check(strong::Engine& engine, GroupId group) const;
 };
 
 // One caller. While it lives, no lease is granted that its write would have to recall.
@@ -44,7 +46,7 @@ class LeasePass {
   LeasePass& operator=(const LeasePass&) = delete;
 
   const LeaseProof& proof() const { return proof_; }
-  uint64_t granted() const { return access_ == nullptr ? 0 : access_->claim.granted; }
+  uint64_t granted() const { return proof_.claim.granted; }
 
  private:
   friend class LeaseGate;
@@ -63,7 +65,10 @@ class LeaseGate {
   // Errors: kBusy (kLeaseNotReturned), kUnavailable, and for fenced writes kStale and kConflict.
   Result<LeasePass> Enter(GroupId group, KeyspaceId keyspace, lease::Access access,
                           std::chrono::milliseconds patience = kPatience);
-  // The same for a read. `claim` may be null; its `granted` is set.
+  // After a transaction has succeeded: the lease that it brings, or 0 if that is not logged.
+  uint64_t LoggedGrant(const LeasePass& pass);
+  // As Enter, for a read. A write lease that it brings is logged. `claim` may be null; its
+  // `granted` is set.
   Result<SharedLeaseSlot> AwaitRead(GroupId group, KeyspaceId keyspace,
                                     std::vector<lease::Span> spans, lease::Claim* claim);
   // Null: it would have to wait.

@@ -79,26 +79,40 @@ bool LeaseTables::IsCurrent(const LeaseSlot& slot) const {
 }
 
 void LeaseTables::Publish(const SharedLeaseSlot& slot, lease::Table::Output&& output) {
-  for (const state::LeaseSession& command : output.commands) Propose(slot, command);
+  if (output.has_commands) {
+    const auto propose = [this, slot](strong::Engine& engine) { ProposeCommands(slot, engine); };
+    if (!parts_.loop.Post(propose)) RefuseCommands(slot);
+  }
   for (auto& [to, notice] : output.notices) {
     mailboxes_.Post(slot->scope.keyspace, to, std::move(notice));
   }
 }
 
-void LeaseTables::Propose(const SharedLeaseSlot& slot, const state::LeaseSession& command) {
-  const auto logged = [this, slot, session = command.id](std::optional<uint64_t> version) {
-    Update(slot, [&](lease::Table& table) { table.Logged(session, version); });
-  };
-  const bool posted = parts_.loop.Post([slot, command, logged](strong::Engine& engine) {
-    if (!slot->IsLedBy(engine)) return logged(std::nullopt);
-    // A full disk must not keep a dead session in everybody's way.
-    const auto use = command.term_ms == 0 ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
-    engine.Propose(slot->group, state::EncodeCommand(slot->scope, 0, command), use,
-                   [logged](const Result<state::Applied>& applied) {
-                     logged(applied ? std::optional(applied->version) : std::nullopt);
-                   });
+void LeaseTables::RefuseCommands(const SharedLeaseSlot& slot) {
+  Update(slot, [](lease::Table& table) {
+    for (const auto& command : table.TakeCommands()) table.Logged(command, std::nullopt);
   });
-  if (!posted) logged(std::nullopt);
+}
+
+void LeaseTables::ProposeCommands(const SharedLeaseSlot& slot, strong::Engine& engine) {
+  if (!slot->IsLedBy(engine)) return RefuseCommands(slot);
+  std::vector<lease::Table::Command> commands;
+  {
+    const MutexLock lock(slot->mutex);
+    commands = slot->table.TakeCommands();
+  }
+  for (lease::Table::Command& each : commands) {
+    // A full disk admits no new session. It must not end a live one, or keep a dead one.
+    const bool joins = each.record.term_ms != 0 && !each.record.is_update;
+    Bytes raw = state::EncodeCommand(slot->scope, 0, each.record);
+    engine.Propose(
+        slot->group, std::move(raw), joins ? log::SpaceUse::kNormal : log::SpaceUse::kReserve,
+        [this, slot, command = std::move(each)](const Result<state::Applied>& applied) {
+          Update(slot, [&](lease::Table& table) {
+            table.Logged(command, applied ? std::optional(applied->version) : std::nullopt);
+          });
+        });
+  }
 }
 
 void LeaseTables::Tend() {

@@ -77,6 +77,8 @@ class LeaseTables {
   void Update(const SharedLeaseSlot& slot, const Change& change);
   // Sends what a table has put out. No lock is held.
   void Publish(const SharedLeaseSlot& slot, lease::Table::Output&& output);
+  // On the engine's loop, which keeps the table's commands in order. No lock is held.
+  void ProposeCommands(const SharedLeaseSlot& slot, strong::Engine& engine);
 
   // Call it about ten times per second. It ends expired sessions, and tells sessions when this node
   // stops leading their slot.
@@ -101,7 +103,7 @@ class LeaseTables {
   SharedLeaseSlot Known(GroupId group, KeyspaceId keyspace);
   // The store has everything that was committed before `term`.
   Result<SharedLeaseSlot> Load(GroupId group, KeyspaceId keyspace, raft::Term term);
-  void Propose(const SharedLeaseSlot& slot, const state::LeaseSession& command);
+  void RefuseCommands(const SharedLeaseSlot& slot);
   void TendSlot(const SharedLeaseSlot& slot, int64_t now_ns);
   void LoadSlotsWithSessions();
 

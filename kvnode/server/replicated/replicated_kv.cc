@@ -344,8 +344,11 @@ Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(home)));
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(home, transaction, parts, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
-  if (slot) return TransactIn(*slot, transaction, leases.proof());
-  return TransactAcross(std::move(parts), transaction.else_reads);
+  Result<TransactReply> reply = slot ? TransactIn(*slot, transaction, leases.proof())
+                                     : TransactAcross(std::move(parts), transaction.else_reads);
+  if (claim != nullptr && reply && reply->succeeded)
+    claim->granted = parts_.leases.LoggedGrant(leases);
+  return reply;
 }
 
 Result<TransactReply> ReplicatedKv::TransactAcross(std::vector<TransactionPart> parts,

@@ -81,7 +81,6 @@ Result<LeasePass> ReplicatedKv::PassLeases(SlotId slot, const state::Transaction
   const state::Transaction& here = parts.empty() ? transaction : parts.front().part;
   ASSIGN_OR_RETURN(LeasePass pass, parts_.leases.Enter(GroupOf(slot), info_.id,
                                                        lease::AccessOf(here, std::move(whole))));
-  if (claim != nullptr) claim->granted = pass.granted();
   if (!parts.empty()) parts.front().proof = pass.proof();
   return pass;
 }

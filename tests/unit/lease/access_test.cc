@@ -72,5 +72,46 @@ TEST(LeaseSessionCommand, KeepsItsBytes) {
   EXPECT_FALSE(state::DecodeCommand(raw.substr(0, 30) + '\x02'));
 }
 
+TEST(LeaseSessionCommand, AnUpdateKeepsItsBytes) {
+  using std::string_literals::operator""s;
+  const Bytes raw =
+      "\x01\x0b\x02\x03\0\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\x06\0\0\0\0\0\0\0\x07\x0f\x03\x09"
+      "\x01w\x02x/\x01r\x02y/"s;
+  const state::LeaseSession update{
+      4, 5, 6, 7, true, 9, true, 3, true, {{"y/", false}}, {{"x/", true}}};
+  EXPECT_EQ(state::EncodeCommand({SlotId(2), KeyspaceId(3)}, 0, update), raw);
+  const auto command = state::DecodeCommand(raw);
+  ASSERT_TRUE(command);
+  EXPECT_EQ(state::EncodeCommand(command->scope, 0, std::get<state::LeaseSession>(command->body)),
+            raw);
+  for (size_t size = 0; size < raw.size(); ++size) {
+    EXPECT_FALSE(state::DecodeCommand(raw.substr(0, size))) << size;
+  }
+}
+
+// These bytes are in stores.
+TEST(LeaseSessionRecord, IsReadWithAndWithoutMarks) {
+  using std::string_literals::operator""s;
+  const state::Scope scope{SlotId(2), KeyspaceId(3)};
+  const auto key_of = [&](char session, ByteView mark) {
+    return state::StoreKey(scope, state::KeyKind::kLeaseSession,
+                           Bytes(7, 0) + session + Bytes(mark));
+  };
+  const auto store = store::NewMemoryStore();
+  const auto txn = store->Begin().value();
+  state::PutSealed(*txn, key_of(1, ""), "\x09\x05\x06\0\0\0\0\0\0\0\x07\x01"s);
+  for (const char session : {'\2', '\3'}) {
+    state::PutSealed(*txn, key_of(session, ""), "\x09\x05\x06\0\0\0\0\0\0\0\x07\x07\x03"s);
+    state::PutSealed(*txn, key_of(session, "wd/"), "");
+  }
+  txn->Put(key_of(3, "re/"), "damaged");
+  const auto sessions = state::ReadLeaseSessions(*txn, scope).value();
+  ASSERT_EQ(sessions.size(), 3U);
+  EXPECT_TRUE(sessions[0].token == 9 && sessions[0].may_write && !sessions[0].has_marks);
+  EXPECT_TRUE(sessions[1].token == 9 && sessions[1].remaining_ms == 3 && sessions[1].has_marks);
+  EXPECT_EQ(sessions[1].marks, (std::vector<state::LeaseMark>{{"d/", true}}));
+  EXPECT_FALSE(sessions[2].has_marks);
+}
+
 }  // namespace
 }  // namespace metaring::lease

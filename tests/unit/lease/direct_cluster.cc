@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/lease/direct_cluster.h"
 
+#include <utility>
+
+#include "kvnode/state/machine.h"
+
 namespace metaring::lease {
 
 DirectCluster::Client& DirectCluster::AddClient(bool may_write, const HolderOptions& options) {
@@ -12,21 +16,27 @@ DirectCluster::Client& DirectCluster::AddClient(bool may_write, const HolderOpti
 Table& DirectCluster::TableOf(SlotId slot) {
   std::unique_ptr<Table>& table = tables_[slot];
   if (table != nullptr) return *table;
-  std::vector<state::LeaseSession> sessions;
-  for (const auto& [id, session] : logged_[slot]) sessions.push_back(session);
-  table = std::make_unique<Table>(slot, raft_term_, sessions, now_ns, usage);
+  table = std::make_unique<Table>(slot, raft_term_, LoggedSessions(slot), now_ns, usage);
   return *table;
 }
 
 LeasePtr DirectCluster::Acquire(Client& client, ByteView key, const Want& want, SlotId slot) {
   if (client.holder.Join(slot, now_ns)) Exchange(client);
-  const Holder::Ticket ticket = client.holder.Begin(slot, std::span(&want, 1));
+  const Holder::Ticket ticket =
+      client.holder.Begin(slot, std::span(&want, 1), Holder::Request::kRead, now_ns);
   Access access = ReadOf(key);
   access.claim = {client.applicant.caller, client.holder.epoch(), ticket.raft_term, ticket.asks};
   Table& table = TableOf(slot);
   uint64_t granted = 0;
   if (table.Check(access, now_ns) == Table::Verdict::kGo || Try(access) == Table::Verdict::kGo) {
     granted = table.Grant(access.claim, now_ns, [](ByteView /*prefix*/) { return false; });
+  }
+  if (granted != 0 && want.mode == Mode::kWrite) {
+    table.Log(access.claim.caller, granted, Reach::kDirectory, now_ns);  // as for a create
+    Drain(slot);
+    if (table.LogStateOf(access.claim.caller, granted) != LogState::kLogged) {
+      table.Withdraw(access.claim.caller, std::exchange(granted, 0), now_ns);
+    }
   }
   LeasePtr lease = client.holder.End(ticket, granted, now_ns);
   if (client.holder.wake_at_ns() <= now_ns) Exchange(client);
@@ -50,15 +60,25 @@ Table::Verdict DirectCluster::Try(const Access& access) {
   return first == Table::Verdict::kWait ? TableOf({}).Check(access, now_ns) : first;
 }
 
+uint64_t DirectCluster::Apply(SlotId slot, const state::LeaseSession& command) {
+  const Bytes raw = state::EncodeCommand({slot, KeyspaceId(1)}, 0, command);
+  const auto txn = store_->Begin().value();
+  state::Machine().Apply(*txn, ++version_, state::DecodeCommand(raw).value()).value();
+  txn->Commit(version_);
+  return version_;
+}
+
+std::vector<state::LeaseSession> DirectCluster::LoggedSessions(SlotId slot) const {
+  return state::ReadLeaseSessions(*store_->NewView().value(), {slot, KeyspaceId(1)}).value();
+}
+
 void DirectCluster::Drain(SlotId slot) {
   Table& table = TableOf(slot);
-  for (Table::Output output = table.Take(); !output.commands.empty() || !output.notices.empty();
+  for (Table::Output output = table.Take(); output.has_commands || !output.notices.empty();
        output = table.Take()) {
-    for (state::LeaseSession& command : output.commands) {
-      command.token = ++version_;
-      logged_[slot][command.id] = command;
-      if (command.term_ms == 0) logged_[slot].erase(command.id);
-      table.Logged(command.id, version_);
+    for (const Table::Command& command : table.TakeCommands()) {
+      table.Logged(command,
+                   refuses_commands ? std::nullopt : std::optional(Apply(slot, command.record)));
     }
     for (const auto& [to, notice] : output.notices) {
       Client& client = *clients_.at(to.session - 1);
@@ -101,8 +121,10 @@ void DirectCluster::Advance(int64_t ms) {
 
 void DirectCluster::ChangeLeader() {
   ++raft_term_;
-  tables_.clear();
-  for (const auto& [slot, sessions] : logged_) TableOf(slot);
+  for (auto& [slot, table] : tables_) {
+    table = nullptr;
+    TableOf(slot);
+  }
 }
 
 }  // namespace metaring::lease

@@ -15,6 +15,7 @@
 
 #include "kvnode/lease/holder.h"
 #include "kvnode/lease/table.h"
+#include "kvnode/store/store.h"
 
 namespace metaring::lease {
 
@@ -55,7 +56,13 @@ class DirectCluster : private Routes {
   // Commits the commands and delivers the notices of a table.
   void Drain(SlotId slot);
 
+  // Runs the command through its codec and the state machine, and returns its version.
+  uint64_t Apply(SlotId slot, const state::LeaseSession& command);
+  std::vector<state::LeaseSession> LoggedSessions(SlotId slot) const;
+  uint64_t commands() const { return version_; }
+
   int64_t now_ns = 1;
+  bool refuses_commands = false;
   Usage usage;
 
  private:
@@ -64,7 +71,7 @@ class DirectCluster : private Routes {
 
   uint64_t raft_term_ = 1;
   uint64_t version_ = 0;
-  std::map<SlotId, std::map<uint64_t, state::LeaseSession>> logged_;
+  const std::unique_ptr<store::Store> store_ = store::NewMemoryStore();
   std::map<SlotId, std::unique_ptr<Table>> tables_;
   std::vector<std::unique_ptr<Client>> clients_;  // session N is at N - 1
 };

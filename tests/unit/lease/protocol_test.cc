@@ -117,6 +117,7 @@ TEST_F(LeaseProtocol, AFlushNeverWaitsForAnotherWriteLease) {
 TEST_F(LeaseProtocol, ANewLeaderWaitsForReclaimsAndNotForATerm) {
   const LeasePtr read = Reading(first_, "d/");
   const LeasePtr write = Writing(second_, "e/f");
+  while (read->is_provisional()) Advance(100);
   second_.paused = true;
   ChangeLeader();
   EXPECT_EQ(Try(ReadOf("e/f")), kWait);
@@ -170,6 +171,7 @@ TEST_F(LeaseProtocol, ALeaderOverItsLimitRecallsWhatIsReclaimed) {
   for (int i = 0; i < 100; ++i) ASSERT_NE(Reading(first_, fmt::format("d{}/", i)), nullptr);
   usage.bytes_max = usage.bytes / 2;
   EXPECT_EQ(Reading(first_, "more/"), nullptr);
+  Advance(ProvisionalMs(kTermMs));
   ChangeLeader();
   Advance(100);
   EXPECT_LE(usage.bytes, usage.bytes_max);

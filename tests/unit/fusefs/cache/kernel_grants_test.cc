@@ -64,6 +64,13 @@ TEST_F(KernelGrantsTest, ARenamedEntryIsRecalledUnderItsNewName) {
   EXPECT_TRUE(grants_.MoveEntry({kHome, "never cached"}, {Ino{6}, "new"}, Now()));
 }
 
+TEST_F(KernelGrantsTest, ARenamedEntryMustNotOutlastTheLeaseOfItsNewName) {
+  grants_.GrantEntry({kHome, "old"}, For(10));
+  lease_.End();
+  lease_.Hold(Now(), Now() + kOneSecond);
+  EXPECT_FALSE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
+}
+
 TEST_F(KernelGrantsTest, EntryTimeoutsGrowAfterARecall) {
   grants_.NoteRecall(kHome);
   EXPECT_EQ(grants_.GrantEntry({kHome, "f"}, For(1)), 0);

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// SimLeaseKv: a lease session on the simulated network, in the role of
+// client/remote/lease_session.h. Its process can be paused or killed.
+#ifndef METARING_TESTS_SIM_SIM_LEASE_KV_H_
+#define METARING_TESTS_SIM_SIM_LEASE_KV_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "kvnode/client/lease_kv.h"
+#include "tests/sim/invariants.h"
+#include "tests/sim/sim_kv.h"
+#include "tests/sim/sim_lease_link.h"
+
+namespace metaring::sim {
+
+// One thread; callers are on fibers that go by the cluster's time. It outlives its requests that
+// are in the network.
+class SimLeaseKv final : public client::LeaseKv {
+ public:
+  // `address`: not of a node, and different for each session.
+  SimLeaseKv(SimKeyspace& keyspace, Invariants& invariants, NodeId address,
+             client::LeaseOptions options, uint64_t seed);
+
+  Result<std::optional<client::Record>> Get(ByteView key) override;
+  Result<std::vector<std::optional<client::Record>>> MultiGet(std::span<const Bytes> keys) override;
+  Result<client::ScanPage> Scan(const client::ScanRequest& request) override;
+  Result<uint64_t> Put(ByteView key, ByteView value) override;
+  Result<bool> Delete(ByteView key) override;
+  Result<client::TransactReply> Transact(const client::Transaction& transaction) override;
+  client::KeySlots slots() override;
+
+  Result<std::optional<client::Record>> Get(ByteView key, client::LeaseUse& use) override;
+  Result<std::vector<std::optional<client::Record>>> MultiGet(std::span<const Bytes> keys,
+                                                              client::LeaseUse& use) override;
+  Result<client::ScanPage> Scan(const client::ScanRequest& request, client::LeaseUse& use) override;
+  Result<client::TransactReply> Transact(const client::Transaction& transaction,
+                                         client::LeaseUse& use) override;
+  lease::LeasePtr Find(ByteView key, lease::Mode mode) override;
+  void Release(const lease::LeasePtr& lease) override;
+  void Close() override;
+  uint64_t session_id() const override { return link_->caller().session; }
+  client::LeaseStats stats() const override;
+
+  // The clock that its leases go by.
+  const Clock& clock() const { return link_->clock(); }
+  // Until then, in true time, no request is sent and no reply or recall is seen.
+  void PauseUntil(int64_t at_ns);
+  void AwaitResume() const;
+  // Nothing is sent any more, and all calls fail with kCancelled.
+  void Kill();
+  bool is_killed() const { return is_killed_; }
+  void Heal() { link_->Heal(); }
+
+ private:
+  // `first_key`: nothing if the request goes to several leaders.
+  lease::Holder::Ticket Begin(std::optional<ByteView> first_key, const client::LeaseUse& use,
+                              lease::Holder::Request request);
+  // `send(const lease::Claim&) -> Result<SimKv::Granted<T>>`
+  template <typename T, typename Send>
+  Result<T> Run(std::optional<ByteView> first_key, client::LeaseUse& use, const Send& send);
+
+  SimKeyspace& keyspace_;
+  Invariants& invariants_;
+  const client::LeaseOptions options_;
+  SimKv kv_;
+  const std::shared_ptr<SimLeaseLink> link_;
+  int64_t paused_until_ns_ = 0;
+  bool is_killed_ = false;
+};
+
+}  // namespace metaring::sim
+
+#endif  // METARING_TESTS_SIM_SIM_LEASE_KV_H_
