@@ -120,10 +120,11 @@ bool InodeTable::ExchangeDigest(Ino ino, uint32_t digest) {
   return before != 0 && before != digest;
 }
 
-void InodeTable::TrackPages(Ino ino, const Observation& first) {
+void InodeTable::TrackPages(Ino ino, const Observation& first, uint32_t digest) {
   Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
-  if (s.entries.contains(ino)) s.pages.try_emplace(ino, first);
+  const auto it = s.entries.find(ino);
+  if (it != s.entries.end()) s.pages.try_emplace(ino, first, it->second.digest == digest);
 }
 
 size_t InodeTable::size() const {

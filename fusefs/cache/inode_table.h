@@ -58,8 +58,9 @@ class InodeTable {
 
   // Stores a nonzero digest of the attributes that go to the kernel. True if it had another.
   bool ExchangeDigest(Ino ino, uint32_t digest);
-  // The kernel may cache pages of this file from now on. Does nothing if that is known.
-  void TrackPages(Ino ino, const Observation& first);
+  // The kernel may cache pages of this file from now on. Does nothing if that is known. `digest`
+  // is that of `first`.
+  void TrackPages(Ino ino, const Observation& first, uint32_t digest);
   // Calls `use(PageState&)` under a mutex, if the file's pages are tracked.
   template <typename Use>
   void WithPages(Ino ino, const Use& use) {

@@ -151,16 +151,24 @@ Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mo
     flush_first = IsUnderPressure(data.size()) || (!append_.data.empty() && !may_join);
   }
   if (flush_first) RETURN_IF_ERROR(WriteBackInTurn());
+  std::optional<Time> own_mtime;  // if nothing else was pending
   {
     MutexLock lock(mutex_);
+    const bool was_clean = !HasWaitingChanges();
     append_.data.append(data);
     NoteWrite(std::nullopt, clear_suid_sgid);
+    if (was_clean) own_mtime = pending_.mtime;
   }
   if (mode == AppendMode::kBuffered) return {};
   Status stored = WriteBackInTurn();
   if (!stored) {
     MutexLock lock(mutex_);
     append_ = {};
+    // Stored later, its times would replace those of a newer write.
+    if (own_mtime && pending_.ctime == own_mtime) {
+      pending_ = {};
+      pending_since_.reset();
+    }
     AccountDirty();
   }
   return stored;

@@ -70,6 +70,9 @@ class OpenFile {
   // At `offset` >= 0. `clear_suid_sgid`: the writer may not keep those bits. kFileTooBig; kNoSpace
   // only after a write-back found none. On error nothing is changed.
   Status Write(int64_t offset, ByteView data, bool clear_suid_sgid);
+  // Stores what is pending, and then this write. After kNoSpace `data` may stay pending. After any
+  // other error it is never sent again, although a transaction in flight may still commit.
+  Status WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid);
   // Adds at most kAppendBytesMax in one piece, at the end that the file has when they are stored.
   // On error `data` is not kept and never sent again; after kUnknownOutcome it may be in the file.
   Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode);
@@ -125,9 +128,16 @@ class OpenFile {
   // Blocks and attributes that are being stored now.
   using Leaving = std::shared_ptr<WriteBackRequest>;
 
+  struct NewWrite {
+    int64_t offset = 0;
+    ByteView data;
+    bool clear_suid_sgid = false;
+  };
+
   Status TakeTurn();
   void EndTurn();
-  Status WriteBackInTurn();
+  Status WriteBackInTurn(const NewWrite* write = nullptr);
+  Result<bool> IsBasisCurrent();
   Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode);
   Leaving PrepareLeaving() REQUIRES(mutex_);
   Status PinAppend();

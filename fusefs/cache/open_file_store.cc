@@ -60,12 +60,19 @@ OpenFile::Leaving OpenFile::PrepareLeaving() {
   return request;
 }
 
-Status OpenFile::WriteBackInTurn() {
+Status OpenFile::WriteBackInTurn(const NewWrite* write) {
+  const bool has_write = write != nullptr;
+  bool is_unacknowledged = false;  // all of the request
   Leaving request;
   PendingAppend append;
   WriteBasis basis;
   {
     MutexLock lock(mutex_);
+    is_unacknowledged = has_write && !HasWaitingChanges();
+    if (has_write) {
+      dirty_.Write(write->offset, write->data);
+      NoteWrite(write->offset + std::ssize(write->data), write->clear_suid_sgid);
+    }
     if (!HasWaitingChanges()) return {};
     request = PrepareLeaving();
     append = std::exchange(append_, {});
@@ -85,6 +92,8 @@ Status OpenFile::WriteBackInTurn() {
     node_ = std::move(*stored);
     basis_ = {ContentStamp::Of(node_.inode)};
     context_.no_space = false;
+  } else if (is_unacknowledged && stored.error().code != ErrorCode::kNoSpace) {
+    basis_ = {basis.stored, basis.sent};
   } else {
     basis_ = basis;
     dirty_.PutBack(request->ranges);
@@ -104,6 +113,15 @@ Status OpenFile::WriteBackInTurn() {
 Status OpenFile::WriteBack() {
   if (!HasPending()) return {};
   return InTurn([this] { return WriteBackInTurn(); });
+}
+
+Status OpenFile::WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid) {
+  if (data.empty()) return {};
+  const NewWrite write{offset, data, clear_suid_sgid};
+  return InTurn([&]() -> Status {
+    RETURN_IF_ERROR(WriteBackInTurn());
+    return WriteBackInTurn(&write);
+  });
 }
 
 void OpenFile::WriteBackForLater() {
@@ -149,6 +167,17 @@ void OpenFile::NoteAltered(const PendingAttributes& stored, bool cuts) {
   AccountDirty();
 }
 
+// False if changes are pending and another client has changed the file since they were made.
+Result<bool> OpenFile::IsBasisCurrent() {
+  if (!HasPending()) return true;
+  ASSIGN_OR_RETURN(const Node node, context_.store.Load(ino_));
+  MutexLock lock(mutex_);
+  WriteBasis strict = basis_;
+  strict.is_required = true;
+  strict.covers_ctime = basis_.covers_ctime || !basis_.is_required;
+  return strict.Admits(node.inode);
+}
+
 Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& stored,
                              const std::function<Result<Node>()>& change) {
   RETURN_IF_ERROR(TakeTurn());
@@ -157,9 +186,10 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
   // A full volume must take a cut: what is cut off need not be stored before.
   const bool cuts = !written && written.error().code == ErrorCode::kNoSpace && stored.size;
   if (cuts) written = PinAppend();
-  if (!written) {
+  Result<bool> is_current = written ? IsBasisCurrent() : Result<bool>(Fail(written.error()));
+  if (!is_current) {
     EndTurn();
-    return Fail(std::move(written).error());
+    return Fail(std::move(is_current).error());
   }
   Result<Node> changed = change();
   {
@@ -170,8 +200,9 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
     if (changed) {
       node_ = *changed;
       NoteAltered(stored, cuts);
-      basis_.stored = ContentStamp::Of(node_.inode);
-      basis_.is_required = basis_.is_required && (!dirty_.empty() || !append_.data.empty());
+      const bool keeps_content = !dirty_.empty() || !append_.data.empty();
+      if (*is_current || !keeps_content) basis_.stored = ContentStamp::Of(node_.inode);
+      basis_.is_required = basis_.is_required && keeps_content;
     }
   }
   EndTurn();

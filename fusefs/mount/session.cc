@@ -205,6 +205,22 @@ bool Session::DropAttributes(Ino ino) {
   return fuse_lowlevel_notify_inval_inode(session_, ino.value(), /*off=*/-1, 0) != -ENOENT;
 }
 
+// Stores the last byte of the file, from a null address. The kernel raises the size first and then
+// fails to copy the byte. A real byte could overwrite a concurrent write in the cached page.
+void Session::RaiseSize(Ino ino, int64_t size) {
+  if (size <= 0) return;
+  fuse_notify_store_out store{};
+  store.nodeid = ino.value();
+  store.offset = static_cast<uint64_t>(size - 1);
+  store.size = 1;
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(store) + store.size);
+  header.error = FUSE_NOTIFY_STORE;
+  std::array<iovec, 3> parts{
+      {{&header, sizeof(header)}, {&store, sizeof(store)}, {nullptr, store.size}}};
+  WriteReply(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()), &filesystem_);
+}
+
 // Built by hand, because libfuse's function for it differs between versions.
 void Session::ExpireEntry(const Place& name) {
   struct {

@@ -41,6 +41,8 @@ class Session final : public Notifier {
   // Makes the kernel ask for what is stale of an inode again. Not from a request handler.
   void Invalidate(Ino ino, Stale what);
   bool DropAttributes(Ino ino) override;
+  void DropPages(Ino ino) override { Invalidate(ino, Stale::kContent); }
+  void RaiseSize(Ino ino, int64_t size) override;
   void ExpireEntry(const Place& name) override;
   // For each thread that sends notifications. Such a thread can be blocked by a request, where no
   // signal ends it. It gives up the workers' descriptors, so that the kernel fails their requests

@@ -1,25 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// WriteBasis: the stored content on which a file's unflushed changes were made. A flush that comes
+// WriteBasis: the stored state on which a file's unflushed changes were made. A flush that comes
 // late requires it, and so cannot overwrite what another client has written since.
 #ifndef METARING_FUSEFS_OPS_WRITE_BASIS_H_
 #define METARING_FUSEFS_OPS_WRITE_BASIS_H_
 
 #include <cstdint>
 #include <optional>
+#include <tuple>
 
 #include "fusefs/meta/inode.h"
 
 namespace metaring::fusefs {
 
-// Every write changes it. Renames and access times, which change the record's version, do not.
+// Every write changes it. Access times, which change the record's version, do not.
 struct ContentStamp {
   Time mtime = {};
   int64_t size = 0;
   uint64_t generation = 0;
+  std::tuple<uint32_t, uint32_t, uint32_t> permissions = {};  // mode, uid, gid
+  Time ctime = {};
 
-  static ContentStamp Of(const Inode& inode) { return {inode.mtime, inode.size, inode.generation}; }
-  bool operator==(const ContentStamp&) const = default;
+  static ContentStamp Of(const Inode& inode) {
+    return {
+        inode.mtime, inode.size, inode.generation, {inode.mode, inode.uid, inode.gid}, inode.ctime};
+  }
 };
 
 // One caller.
@@ -29,13 +34,22 @@ struct WriteBasis {
   bool is_leased = false;                 // if not, a first attempt builds on what it finds
   bool is_required = false;
   bool was_rejected = false;
+  bool covers_permissions = false;  // the changes include a mode or an owner
+  // Any change counts, also a rename, or a write whose mtime was restored.
+  bool covers_ctime = false;
 
   // Whether a transaction may change the file, which it has loaded as `inode`.
   bool Admits(const Inode& inode) {
     const ContentStamp found = ContentStamp::Of(inode);
-    if (found == sent || (!is_leased && !is_required)) stored = found;
-    was_rejected = is_required && found != stored;
+    if ((sent && Matches(found, *sent)) || (!is_leased && !is_required)) stored = found;
+    was_rejected = is_required && !Matches(found, stored);
     return !was_rejected;
+  }
+
+  bool Matches(const ContentStamp& a, const ContentStamp& b) const {
+    return a.mtime == b.mtime && a.size == b.size && a.generation == b.generation &&
+           (!covers_permissions || a.permissions == b.permissions) &&
+           (!covers_ctime || a.ctime == b.ctime);
   }
 };
 

@@ -7,6 +7,7 @@ delegation=off stands in for one: it takes no leases either.
 
 import contextlib
 import errno
+import functools
 import mmap
 import os
 import shutil
@@ -53,6 +54,16 @@ class Sharing(MountTest):
         return run(KVCTL, *arguments, '-e', self.kvnode.address, f'--ca={pki}/ca.crt',
                    f'--cert={pki}/root.crt', f'--key={pki}/root.key', **options)
 
+    def client(self):
+        pki = self.kvnode.pki
+        return metaring.Client(self.kvnode.address, ca=f'{pki}/ca.crt', cert=f'{pki}/root.crt',
+                               key=f'{pki}/root.key')
+
+    def stored(self, name):
+        """Starts no process, which would close its copies of a paused mount's descriptors."""
+        with self.client() as client:
+            return client.volume('vol').read_bytes(name)
+
     def run_cases(self, one, two, *cases):
         for case in cases:
             with self.subTest(case.__name__):
@@ -67,7 +78,9 @@ class TwoMounts(Sharing):
             self.open_reader_follows, self.same_size_and_mtime, self.attributes_and_xattrs,
             self.buffered_writes_follow_their_file, self.names, self.renamed_ancestor,
             self.removed_while_open, self.replaced_file_is_never_missing, self.mapping_is_refreshed,
-            self.creates_in_one_directory, self.reads_beside_other_threads)
+            self.creates_in_one_directory, self.reads_beside_other_threads,
+            self.growth_beside_other_threads, self.seeks_to_the_current_end,
+            self.own_writes_beside_readers)
 
     def test_long_timeouts_stay_within_the_lease(self):
         options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
@@ -120,6 +133,48 @@ class TwoMounts(Sharing):
                     os.pwrite(there.fileno(), b'%08d' % number, 5000)
                     self.assertEqual(os.pread(here.fileno(), 8, 5000), b'%08d' % number)
                 other.join()
+
+    def growth_beside_other_threads(self, a, b):
+        """The kernel discards a reply with the new size if another thread's request ends first."""
+        (a / 'f').write_bytes(b'0' * 4000)
+        with open(a / 'f', 'r+b', 0) as here, opened(b / 'f', APPEND) as there:
+            expected = b''
+            for use in (lambda _: os.fstat(here.fileno()), lambda _: read_at_start(here),
+                        lambda _: os.pwrite(here.fileno(), b'x', 0)):
+                others = [Worker(self, 'other thread', use) for _ in range(2)]
+                try:
+                    for number in range(25):
+                        there.write(b'%08d' % number)
+                        expected += b'%08d' % number
+                        self.assertEqual(os.pread(here.fileno(), 4096, 4000), expected)
+                finally:
+                    for other in others:
+                        other.join()
+
+    def seeks_to_the_current_end(self, a, b):
+        with open(a / 'f', 'w+b', 0) as here, open(b / 'f', 'r+b', 0) as there:
+            for size in (0, 50, 9000, 100, 4097, 1, 0):
+                os.pwrite(here.fileno(), b'x' * 100, 0)
+                there.truncate(size)
+                self.assertEqual(here.seek(0, os.SEEK_END), size)
+                self.assertEqual(read_at_start(here), (b'x' * 100).ljust(size, b'\0')[:size])
+
+    def own_writes_beside_readers(self, a, _):
+        """A read can fill a page with the old bytes while a write to it is on its way."""
+        (a / 'f').write_bytes(b'0' * 8192)
+        with open(a / 'f', 'r+b', 0) as file:
+            def write_and_read(offset, number):
+                os.pwrite(file.fileno(), b'%08d' % number, offset)
+                self.assertEqual(os.pread(file.fileno(), 8, offset), b'%08d' % number)
+            workers = [Worker(self, 'writer', functools.partial(write_and_read, offset))
+                       for offset in (0, 100, 5000)]
+            workers.append(Worker(self, 'reader', lambda _: read_at_start(file)))
+            wait_until(lambda: workers[0].done > 500 or any(each.error for each in workers),
+                       'the writers have finished')
+            for worker in workers:
+                worker.end()
+            for worker in workers:
+                worker.join()
 
     def attributes_and_xattrs(self, a, b):
         with opened(a / 'f', os.O_WRONLY | os.O_CREAT) as writer, open(b / 'f', 'rb') as reader:
@@ -325,16 +380,6 @@ class FailedMounts(Sharing):
             one.resume()
             writer.close()
         raise AssertionError('the mount never buffered a write')
-
-    def client(self):
-        pki = self.kvnode.pki
-        return metaring.Client(self.kvnode.address, ca=f'{pki}/ca.crt', cert=f'{pki}/root.crt',
-                               key=f'{pki}/root.key')
-
-    def stored(self, name):
-        """Starts no process, which would close its copies of a paused mount's descriptors."""
-        with self.client() as client:
-            return client.volume('vol').read_bytes(name)
 
     def test_a_sole_mount_keeps_its_writes_through_an_outage(self):
         one = self.sharing('one', SHORT_LEASE)

@@ -64,8 +64,13 @@ std::optional<Place> Coherence::RecordOf(Ino ino) const {
 }
 
 Observation Coherence::Observe(const Inode& inode, const Place& record) const {
-  return {inode.mtime, inode.ctime, inode.size, RequestBegan(),
-          leases_->Of(keys::PlaceOf(HomeOfRecord(inode.ino, inode.IsDirectory(), record)))};
+  return {inode.mtime,
+          inode.ctime,
+          inode.size,
+          RequestBegan(),
+          leases_->Of(keys::PlaceOf(HomeOfRecord(inode.ino, inode.IsDirectory(), record))),
+          Now(),
+          CurrentRequestExtras().thread};
 }
 
 Coherence::Compared Coherence::Compare(const Inode& inode, const Place& record) {
@@ -75,11 +80,34 @@ Coherence::Compared Coherence::Compare(const Inode& inode, const Place& record) 
   if (!is_tracked) return compared;
   const Observation now = Observe(inode, record);
   filesystem_.inodes.WithPages(inode.ino, [&](PageState& pages) {
-    compared.kernel_has_size = pages.NoteReply(now);
+    compared.may_notify = pages.NoteReply(now);
+    compared.shrunk_ns = pages.ShrunkForOther(now.thread);
     compared.suspect = pages.suspect();
     compared.suspicions = pages.suspicions();
   });
+  compared.suspect = compared.suspect && filesystem_.opens.handles(inode.ino) > 0;
   return compared;
+}
+
+// Pages go first: the old last page has zeros where the file has grown.
+void Coherence::RefreshPages(const Inode& inode, const Compared& compared) {
+  if (compared.shrunk_ns) {
+    const int64_t left_ns = *compared.shrunk_ns + PageState::kAppliedWithinNanos - Now();
+    if (left_ns > 0) fiber::SleepFor(std::chrono::nanoseconds(left_ns));
+  }
+  const auto refresh = [this, ino = inode.ino, size = inode.size, seen = compared.suspicions] {
+    bool is_needed = false;  // not if another reader has had it done
+    filesystem_.inodes.WithPages(ino, [&, now = Now()](PageState& pages) {
+      is_needed = pages.suspect();
+      if (is_needed) pages.NoteNotifying(now);
+    });
+    if (is_needed) kernel_->DropPages(ino);
+    int64_t size_max = 0;  // lower if the file was truncated meanwhile
+    filesystem_.inodes.WithPages(ino, [&](const PageState& pages) { size_max = pages.size_max(); });
+    kernel_->RaiseSize(ino, std::min(size, size_max));
+    filesystem_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteDropped(seen); });
+  };
+  filesystem_.invalidator.Await(filesystem_.invalidator.Queue(refresh), Invalidator::kWaitMax);
 }
 
 double Coherence::GrantAttributes(const Inode& inode, const Place& record) {
@@ -106,13 +134,7 @@ double Coherence::GetattrTimeout(const Inode& inode, bool before_read) {
   if (!record) return 0;
   const Compared compared = Compare(inode, *record);
   if (!compared.suspect) return GrantAttributes(inode, *record);
-  // Dropping pages makes the kernel discard this reply, so it is done only if the reply has no new
-  // size. If it has one, the kernel drops the pages itself.
-  if (before_read && compared.kernel_has_size &&
-      filesystem_.invalidator.ContentChanged(inode.ino)) {
-    filesystem_.inodes.WithPages(inode.ino,
-                                 [&](PageState& pages) { pages.NoteDropped(compared.suspicions); });
-  }
+  if (before_read && compared.may_notify) RefreshPages(inode, compared);
   return 0;
 }
 
@@ -168,18 +190,34 @@ void Coherence::NoteRenamed(const Place& from, const Place& to, const Node& move
 // --- pages ---------------------------------------------------------------------------------------
 
 void Coherence::TrackPages(const Node& node) {
-  if (has_leases()) filesystem_.inodes.TrackPages(node.inode.ino, Observe(node.inode, node.place));
+  if (!has_leases()) return;
+  filesystem_.inodes.TrackPages(node.inode.ino, Observe(node.inode, node.place),
+                                DigestOf(node.inode));
 }
 
 bool Coherence::KeepsPages(const Inode& inode, const Place& record) {
   const Observation now = Observe(inode, record);
-  filesystem_.inodes.TrackPages(inode.ino, now);
+  filesystem_.inodes.TrackPages(inode.ino, now, DigestOf(inode));
+  const bool is_only_handle = filesystem_.opens.handles(inode.ino) <= 1;
   bool keep = false;
   filesystem_.inodes.WithPages(inode.ino, [&](PageState& pages) {
-    keep = pages.KeepAtOpen(now);
+    keep = pages.KeepAtOpen(now, is_only_handle);
     if (keep && now.lease) pages.NoteLeasedPages();
   });
   return keep;
+}
+
+void Coherence::NoteReadBegins(Ino ino) {
+  if (!has_leases()) return;
+  const uint32_t thread = CurrentRequestExtras().thread;
+  filesystem_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteRead(thread); });
+}
+
+void Coherence::NoteWrite(Ino ino, int64_t end) {
+  if (!has_leases()) return;
+  const uint32_t thread = CurrentRequestExtras().thread;
+  const int64_t now = Now();
+  filesystem_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteWrite(end, thread, now); });
 }
 
 void Coherence::NotePagesRead(Ino ino) {

@@ -65,8 +65,11 @@ class Coherence {
   bool KeepsPages(const Inode& inode, const Place& record);
   // At any other open.
   void TrackPages(const Node& node);
-  // At a READ.
+  // Before and after a READ.
+  void NoteReadBegins(Ino ino);
   void NotePagesRead(Ino ino);
+  // After a request that changes content, and makes the kernel raise the size to `end`.
+  void NoteWrite(Ino ino, int64_t end);
 
   // The kernel would carry the cached entry `from` into a directory that has no lease.
   bool WouldEscapeLease(const Place& from, const Place& to);
@@ -75,14 +78,16 @@ class Coherence {
 
  private:
   struct Compared {
-    bool kernel_has_size = false;
-    bool suspect = false;
+    bool may_notify = false;
+    bool suspect = false;  // and open: the next open drops the pages of a closed file
     uint32_t suspicions = 0;
+    std::optional<int64_t> shrunk_ns = {};
   };
 
   Observation Observe(const Inode& inode, const Place& record) const;
   std::optional<Place> RecordOf(Ino ino) const;
   Compared Compare(const Inode& inode, const Place& record);
+  void RefreshPages(const Inode& inode, const Compared& compared);
   double GrantAttributes(const Inode& inode, const Place& record);
   double GrantEntry(const Place& name, double timeout_seconds);
   int64_t RequestBegan() const;

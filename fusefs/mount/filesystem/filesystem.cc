@@ -235,7 +235,8 @@ Result<Node> Filesystem::WriteBack(WriteBackRequest& request, PendingAppend& app
     request.ref = inodes.Find(given.ino) ? ref : given;
     return Append(context, request, append);
   };
-  return write_leases.Fenced(request, [&] { return WithRef(given.ino, store); });
+  return write_leases.Fenced(request, !append.data.empty(),
+                             [&] { return WithRef(given.ino, store); });
 }
 
 }  // namespace metaring::fusefs::mount

@@ -123,7 +123,7 @@ Status WriteLeases::Publish(OpenFile& file) {
   return file.WriteBack();
 }
 
-Result<Node> WriteLeases::Fenced(const WriteBackRequest& request,
+Result<Node> WriteLeases::Fenced(const WriteBackRequest& request, bool has_append,
                                  const std::function<Result<Node>()>& flush) {
   const Ino ino = request.ref.ino;
   if (leases_ == nullptr) return fences_ > 0 && IsLost(ino) ? FencedError() : flush();
@@ -136,11 +136,14 @@ Result<Node> WriteLeases::Fenced(const WriteBackRequest& request,
   WriteBasis& basis = *request.basis;
   basis.is_leased = state.lease != nullptr;
   basis.was_rejected = false;
+  basis.covers_permissions = request.mode || request.uid || request.gid;
   const auto conclude = [&](Result<Node> node) {
     if (node) return node;
     if (basis.was_rejected && node.error().code == ErrorCode::kIo) return Lose(ino);
-    // The changes stay, but the lease will not. Appends overwrite nothing.
-    if (!MayFlushLater(node.error().code) && !request.ranges.empty()) basis.is_required = true;
+    // The changes stay. The lease stays only while the cluster does not answer. Appends overwrite
+    // nothing.
+    const bool keeps_lease = state.lease && MayFlushLater(node.error().code);
+    if (!keeps_lease && (!request.ranges.empty() || !has_append)) basis.is_required = true;
     return node;
   };
   if (!state.lease) return conclude(Acquiring(ino, flush));
@@ -151,7 +154,7 @@ Result<Node> WriteLeases::Fenced(const WriteBackRequest& request,
     if (!scope.was_fenced()) return conclude(std::move(node));
   }
   basis.is_required = true;
-  ASSIGN_OR_RETURN(const bool may_flush, MayFlushWithoutLease(state));
+  ASSIGN_OR_RETURN(const bool may_flush, MayFlushWithoutLease(state, basis));
   return may_flush ? conclude(flush()) : Lose(ino);
 }
 
@@ -164,7 +167,7 @@ void WriteLeases::NoteRenewal(SessionId session, std::chrono::nanoseconds period
   session_ = session;
 }
 
-Result<bool> WriteLeases::MayFlushWithoutLease(const State& state) {
+Result<bool> WriteLeases::MayFlushWithoutLease(const State& state, WriteBasis& basis) {
   {
     // An eviction ends the leases first, so a mount that is in contact may still find its session.
     const int64_t now = Now();
@@ -172,7 +175,8 @@ Result<bool> WriteLeases::MayFlushWithoutLease(const State& state) {
     if (now <= renewal_overdue_ns_ && outage_ended_ns_ < state.granted_ns) return false;
   }
   ASSIGN_OR_RETURN(const Sessions sessions, ListSessions(filesystem_.context.kv));
-  return sessions.size() == 1 && sessions.contains(state.session);
+  basis.covers_ctime = sessions.size() > 1;
+  return sessions.contains(state.session);
 }
 
 Result<Node> WriteLeases::Lose(Ino ino) {

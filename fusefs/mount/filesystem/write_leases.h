@@ -14,7 +14,7 @@
 // discarded, and the descriptors that were open for writing fail with EIO from then on.
 //
 // Two kinds of changes are kept without a lease, and are fenced by their WriteBasis instead: those
-// whose flush was refused, as on a full volume, and those of a sole mount after an outage.
+// whose flush failed, as on a full volume, and those of a mount whose session survived an outage.
 //
 // Without leases, files are buffered until they are closed, and nothing is fenced.
 //
@@ -57,7 +57,8 @@ class WriteLeases {
   Status Publish(OpenFile& file);
   // Runs the flush of `request`, which has a basis, under the file's fence. The caller holds the
   // file's turn.
-  Result<Node> Fenced(const WriteBackRequest& request, const std::function<Result<Node>()>& flush);
+  Result<Node> Fenced(const WriteBackRequest& request, bool has_append,
+                      const std::function<Result<Node>()>& flush);
   // Completes the discard of the file's fenced changes, so that a new change does not join them.
   void SettleLoss(Ino ino);
   // The mount's volume session was renewed. That is due every `period`.
@@ -101,8 +102,9 @@ class WriteLeases {
   Result<Node> AskWith(Bytes key, const Place* record, const std::function<Result<Node>()>& change);
   // False if the lease has ended, or the file's record has moved away from `record`.
   bool Adopt(Ino ino, const lease::LeasePtr& lease, const Place* record);
-  // Whether an outage cost the lease, and the volume has no other mount.
-  Result<bool> MayFlushWithoutLease(const State& state);
+  // Whether an outage cost the lease but not the session, so that the mount was not evicted and
+  // has lost no lock.
+  Result<bool> MayFlushWithoutLease(const State& state, WriteBasis& basis);
   // Marks the file's pending changes for discarding. Returns the error for the flush.
   Result<Node> Lose(Ino ino);
   // Flushes or discards, and releases. False if the cluster did not answer; the lease then stays.

@@ -63,6 +63,7 @@ void HandleRead(fuse_req_t request, fuse_ino_t ino, size_t size, off_t offset,
     reply.Errno(EINVAL);
     return;
   }
+  filesystem.coherence.NoteReadBegins(ToIno(ino));
   const auto bytes = ReadContent(filesystem, ToIno(ino), offset, size, /*note_access=*/true);
   if (bytes) {
     filesystem.coherence.NotePagesRead(ToIno(ino));
@@ -194,8 +195,12 @@ Status WriteContent(Filesystem& filesystem, Ino ino, int64_t offset, ByteView da
     return PublishAppend(filesystem, *writer, handle);
   }
   const bool is_durable = MustBeDurable(filesystem, handle);
-  if (!is_durable) filesystem.write_leases.MayBuffer(ino);
-  RETURN_IF_ERROR(writer->Write(offset, data, clear));
+  const bool may_buffer = !is_durable && filesystem.write_leases.MayBuffer(ino);
+  // Nobody would repeat the write of a mapped page, so that is kept even if it fails.
+  const bool may_time_out = filesystem.options.shared || filesystem.writeback.is_on();
+  const bool is_through = !may_buffer && may_time_out && handle.writepage == 0;
+  RETURN_IF_ERROR(is_through ? writer->WriteThrough(offset, data, clear)
+                             : writer->Write(offset, data, clear));
   // Direct I/O stays in effect when fcntl(2) removes O_APPEND.
   if ((handle.fh & kHandleDirect) != 0 && handle.writepage == 0) {
     filesystem.invalidator.ContentChanged(ino);
@@ -216,6 +221,7 @@ void HandleWrite(fuse_req_t request, fuse_ino_t ino, const char* data, size_t si
     return;
   }
   Status status = WriteContent(filesystem, ToIno(ino), offset, {data, size}, *file, reply);
+  filesystem.coherence.NoteWrite(ToIno(ino), offset + static_cast<off_t>(size));
   // A flush also succeeds if a fence has just discarded the change.
   if (status) status = CheckNotFenced(filesystem, ToIno(ino), file);
   filesystem.background.Wake();
@@ -332,6 +338,7 @@ void HandleFallocate(fuse_req_t request, fuse_ino_t ino, int mode, off_t offset,
     reply.Fail(node.error());
     return;
   }
+  filesystem.coherence.NoteWrite(ToIno(ino), fallocate->keep_size ? 0 : offset + length);
   reply.Ok();
 }
 
@@ -384,6 +391,7 @@ void HandleCopyFileRange(fuse_req_t request, fuse_ino_t from, off_t from_offset,
     reply.Fail(copied.error());
     return;
   }
+  filesystem.coherence.NoteWrite(ToIno(to), to_offset + static_cast<off_t>(*copied));
   Status stored = MustBeDurable(filesystem, *to_file) ? filesystem.Sync(ToIno(to)) : Status{};
   if (stored) stored = CheckNotFenced(filesystem, ToIno(to), to_file);
   if (stored) {

@@ -9,10 +9,13 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-// A pending chmod must reach the store before an ACL changes the mode.
-Status StoreBeforeXattr(Filesystem& filesystem, Ino ino) {
+// A pending chmod must reach the store before an ACL changes the mode. Later writes then build on
+// the changed record.
+template <typename Change>
+Result<Node> ChangeXattr(Filesystem& filesystem, Ino ino, const Change& change) {
+  const auto store = [&] { return filesystem.WithRef(ino, change); };
   const auto file = filesystem.files.Find(ino);
-  return file ? file->WriteBack() : Status{};
+  return file ? file->Alter(/*write_back_first=*/true, {}, store) : store();
 }
 
 void HandleSetxattr(fuse_req_t request, fuse_ino_t ino, const char* name, const char* value,
@@ -24,17 +27,13 @@ void HandleSetxattr(fuse_req_t request, fuse_ino_t ino, const char* name, const 
     reply.Errno(EINVAL);
     return;
   }
-  if (const Status status = StoreBeforeXattr(filesystem, ToIno(ino)); !status) {
-    reply.Fail(status.error());
-    return;
-  }
   SetXattrRequest set;
   set.name = name;
   set.value.assign(value, size);
   set.create = (flags & XATTR_CREATE) != 0;
   set.replace = (flags & XATTR_REPLACE) != 0;
   set.clear_sgid = CurrentRequestExtras().acl_kill_sgid;
-  const auto node = filesystem.WithRef(ToIno(ino), [&](const InodeRef& ref) {
+  const auto node = ChangeXattr(filesystem, ToIno(ino), [&](const InodeRef& ref) {
     set.ref = ref;
     return SetXattr(filesystem.context, set);
   });
@@ -102,12 +101,9 @@ void HandleListxattr(fuse_req_t request, fuse_ino_t ino, size_t size) {
 void HandleRemovexattr(fuse_req_t request, fuse_ino_t ino, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
-  if (const Status status = StoreBeforeXattr(filesystem, ToIno(ino)); !status) {
-    reply.Fail(status.error());
-    return;
-  }
-  const auto node = filesystem.WithRef(
-      ToIno(ino), [&](const InodeRef& ref) { return RemoveXattr(filesystem.context, ref, name); });
+  const auto node = ChangeXattr(filesystem, ToIno(ino), [&](const InodeRef& ref) {
+    return RemoveXattr(filesystem.context, ref, name);
+  });
   if (node) {
     reply.Ok();
   } else {
