@@ -15,7 +15,7 @@ Without arguments it installs every group. Each group includes `build`.
   lint      run the linters
   sanitize  build with sanitizers and libFuzzer
   package   build the Debian packages
-  machines  check those packages and install them on clean machines
+  machines  check those packages, install them on clean machines, and test on Debian's kernel
 USAGE
 }
 
@@ -30,7 +30,7 @@ readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev thrift-compiler libsp
   libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev
   libtcmalloc-minimal4 prometheus-cpp-dev)
 readonly PACKAGING=(build-essential debhelper dh-python mandoc)
-readonly MACHINES=(lintian mmdebstrap)
+readonly MACHINES=(lintian mmdebstrap user-mode-linux)
 # What the Python client runs on; the last two for the ring and volumes, and for compressed values.
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
 # Programs that the tests run on mounts, and tools for their networks and disks.

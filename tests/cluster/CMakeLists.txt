@@ -37,6 +37,8 @@ endforeach()
 
 # Too slow for the default run. `packaging/test.sh full` runs them.
 set_tests_properties(cluster_packages PROPERTIES LABELS full)
+metaring_cluster_test(full_old_kernel old_kernel.py full)
+set_tests_properties(full_old_kernel PROPERTIES SKIP_RETURN_CODE 77)
 
 # Long fault loops: the same files with more rounds. `packaging/test.sh full` runs them.
 metaring_cluster_test(soak_cluster_faults test_cluster_faults.py soak METARING_FAULT_ROUNDS=30)
