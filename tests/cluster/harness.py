@@ -25,6 +25,8 @@ FUSEFS = os.environ.get('METARING_FUSEFS', str(ROOT / 'build/release/bin/fusefs'
 COMMAND_SECONDS = 300
 READY_SECONDS = 120
 POLL_SECONDS = 0.02
+# Added to the options of every mount, as in METARING_MOUNT_OPTIONS=writeback.
+MOUNT_OPTIONS = os.environ.get('METARING_MOUNT_OPTIONS', '')
 IS_ROOT = os.geteuid() == 0
 
 needs_root = unittest.skipUnless(IS_ROOT, 'only root can do this')
@@ -84,6 +86,14 @@ def held_port():
     return number
 
 
+def sync_directory(path):
+    descriptor = os.open(path, os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
 def is_mountpoint(path):
     """Also of a mount whose process is gone, which cannot be asked."""
     with open('/proc/self/mountinfo', encoding='utf-8') as mounts:
@@ -113,6 +123,7 @@ class Mount:
         """Mounts in the foreground and returns when the mount answers."""
         self.path.mkdir(exist_ok=True)
         chosen = self.options if options is None else options
+        chosen = ','.join(filter(None, [MOUNT_OPTIONS, chosen]))
         words = [self.program, '-f', *(['-o', chosen] if chosen else []), self.source, self.path]
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
