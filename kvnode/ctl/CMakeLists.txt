@@ -20,7 +20,7 @@ metaring_library(metaring_ctl_store
           copy/eventual_sink.cc copy/part_reader.cc copy/record_sink.cc
           data/eventual_access.cc data/session_file.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
-          data/keyspace_alter.cc
+          data/keyspace_alter.cc data/history.cc copy/version_sink.cc
           files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc
           observe/status.cc files/fs_search.cc
           cluster/cluster_nodes.cc cluster/compact.cc

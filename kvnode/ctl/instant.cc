@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/ctl/instant.h"
 
+#include <algorithm>
+#include <future>
 #include <random>
 #include <utility>
 #include <vector>
 
 #include "kvnode/client/scan_pages.h"
 #include "kvnode/client/wire/withheld.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -22,6 +25,13 @@ class DirectoryInstant : public Instant {
   size_t parts() const override { return 1; }
   Result<client::ScanPage> Scan(size_t /*part*/, const client::ScanRequest& request) override {
     return kv_->Scan(request);
+  }
+  Result<state::ExportPage> Export(size_t /*part*/, state::VersionCursor start) override {
+    return kv_->ExportVersions({0, std::move(start), false});
+  }
+  Result<bool> NeedsExport() override {
+    ASSIGN_OR_RETURN(const state::ExportPage page, kv_->ExportVersions({.probe = true}));
+    return page.uses_ttl || info().options.history.IsOn();
   }
   std::optional<CheckpointId> id() const override { return std::nullopt; }
   Status Renew() override { return {}; }
@@ -45,6 +55,23 @@ class ClusterInstant : public Instant {
   Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) override {
     return kv_.ScanSlot(slots_.at(part), request);
   }
+  Result<state::ExportPage> Export(size_t part, state::VersionCursor start) override {
+    return kv_.ExportVersions({slots_.at(part).value(), std::move(start), false});
+  }
+  Result<bool> NeedsExport() override {
+    if (info().options.history.IsOn()) return true;
+    const auto routes = cluster_.router().routes();
+    if (routes != nullptr && routes->map.version < placement::kClusterVersion2) return false;
+    std::vector<std::future<Result<bool>>> probes;
+    for (size_t first = 0; first < std::min(kProbeThreads, slots_.size()); ++first) {
+      probes.push_back(std::async(std::launch::async, [this, first] { return Probe(first); }));
+    }
+    for (std::future<Result<bool>>& probe : probes) {
+      Result<bool> uses_ttl = probe.get();
+      if (!uses_ttl || *uses_ttl) return uses_ttl;
+    }
+    return false;
+  }
   std::optional<CheckpointId> id() const override { return id_; }
   Status Renew() override {
     return client::RemoteAdmin(cluster_).RenewCheckpoint(info(), id_, cluster_.DefaultDeadline());
@@ -54,6 +81,18 @@ class ClusterInstant : public Instant {
   }
 
  private:
+  static constexpr size_t kProbeThreads = 8;
+
+  // Whether one of a thread's share of the slots has had a TTL.
+  Result<bool> Probe(size_t first) {
+    for (size_t part = first; part < slots_.size(); part += kProbeThreads) {
+      ASSIGN_OR_RETURN(const state::ExportPage page,
+                       kv_.ExportVersions({slots_[part].value(), {}, true}));
+      if (page.uses_ttl) return true;
+    }
+    return false;
+  }
+
   client::RemoteCluster& cluster_;
   const std::vector<SlotId> slots_;
   const CheckpointId id_;
@@ -94,6 +133,10 @@ class EventualInstant : public Instant {
       next.cursor = client::EncodeScanCursor({Kind::kFrom, *step.rest, {}});
     }
   }
+  Result<state::ExportPage> Export(size_t part, state::VersionCursor start) override {
+    return kv_.ExportVersions({slots_.at(part).value(), std::move(start), false});
+  }
+  Result<bool> NeedsExport() override { return info().options.history.IsOn(); }
   std::optional<CheckpointId> id() const override { return id_; }
   Status Renew() override { return {}; }
   Status End() override { return {}; }

@@ -27,6 +27,10 @@ class Instant {
   // One page of a part, values as they are stored. Behind key K it goes on with the cursor K '\0'.
   // kNotFound: the instant is over.
   virtual Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) = 0;
+  // One page of the versions in a part, with their times and deadlines.
+  virtual Result<state::ExportPage> Export(size_t part, state::VersionCursor start) = 0;
+  // Whether Scan would lose something that Export has: history or a TTL.
+  virtual Result<bool> NeedsExport() = 0;
 
   // What another process can have the same instant by, while it lasts; nothing: it cannot.
   virtual std::optional<client::CheckpointId> id() const = 0;

@@ -7,6 +7,7 @@
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/client/remote/remote_kv.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::ctl {
 namespace {
@@ -41,6 +42,9 @@ class EmbeddedStore : public Store {
   }
   Result<std::vector<KeyspaceInfo>> List() override { return embedded_->List(); }
   Status Finish(const std::string& keyspace) override { return embedded_->Finish(keyspace); }
+  Status Alter(const std::string& keyspace, const placement::HistoryChange& change) override {
+    return embedded_->Alter(keyspace, change);
+  }
   Status Drop(const std::string& keyspace) override { return embedded_->Drop(keyspace); }
 
  private:
@@ -92,6 +96,13 @@ class RemoteStore : public Store {
   }
   Status Finish(const std::string& keyspace) override {
     return admin_.FinishKeyspace(keyspace, cluster_->DefaultDeadline());
+  }
+  Status Alter(const std::string& keyspace, const placement::HistoryChange& change) override {
+    ASSIGN_OR_RETURN(const client::ClusterMap map,
+                     admin_.GetClusterMap(cluster_->DefaultDeadline()));
+    RETURN_IF_ERROR(
+        placement::RequireClusterVersion(map, placement::kClusterVersion2, "keeping history"));
+    return admin_.AlterKeyspace(keyspace, std::nullopt, change, cluster_->DefaultDeadline());
   }
   Status Drop(const std::string& keyspace) override {
     return admin_.DropKeyspace(keyspace, cluster_->DefaultDeadline());

@@ -34,6 +34,7 @@ class Store {
                                               const client::KeyspaceOptions& options) = 0;
   virtual Result<std::vector<client::KeyspaceInfo>> List() = 0;
   virtual Status Finish(const std::string& keyspace) = 0;
+  virtual Status Alter(const std::string& keyspace, const placement::HistoryChange& change) = 0;
   virtual Status Drop(const std::string& keyspace) = 0;
   // Null for a directory, which has no eventual keyspaces.
   virtual client::RemoteCluster* cluster() { return nullptr; }

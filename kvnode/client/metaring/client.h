@@ -110,6 +110,8 @@ class Client {
   // Up to 100 replicas. kUnsupported unless the cluster version is at least 2.
   Status CreateEventualKeyspace(const std::string& name, const EventualProperties& eventual = {},
                                 const KeyspaceProperties& properties = {});
+  // Changes what a strong or lww keyspace retains. Versions beyond the new limits are deleted.
+  Status SetHistory(const std::string& name, const HistorySettings& settings);
   Status DropKeyspace(const std::string& name);
   Result<std::vector<std::string>> ListKeyspaces();
 

@@ -6,6 +6,7 @@
 #define METARING_KVNODE_CLIENT_METARING_KEYSPACE_H_
 
 #include <metaring/eventual.h>
+#include <metaring/history.h>
 #include <metaring/result.h>
 #include <metaring/transaction.h>
 
@@ -170,6 +171,22 @@ class Keyspace {
   // Other reads fail with kTooBig if the siblings exceed 16 MiB together. This one returns the
   // oldest that fit, and a context that covers only those.
   Result<Siblings> GetPartialSiblings(std::string_view key, const CallOptions& options = {});
+
+  // The retained versions of a key, newest first, at most `limit`. Without history, that is the
+  // current value alone. Neither this nor GetAtVersion uses a session or the read cache.
+  Result<std::vector<KeyVersion>> History(std::string_view key, size_t limit = 1000,
+                                          const CallOptions& options = {});
+  // The record that the key had as of that version; nothing if it had none. kTrimmed: the version
+  // is not retained. kNotFound: it is in the future.
+  Result<MaybeRecord> GetAtVersion(std::string_view key, uint64_t version,
+                                   const CallOptions& options = {});
+
+  // Strong keyspaces: a Put whose key is deleted `ttl` later. A plain Put removes the TTL.
+  Result<uint64_t> PutWithTtl(std::string_view key, std::string_view value,
+                              std::chrono::milliseconds ttl, const CallOptions& options = {});
+  // The time until the key expires; nothing if it has no TTL. kNotFound: there is no such key.
+  Result<std::optional<std::chrono::milliseconds>> GetTtl(std::string_view key,
+                                                          const CallOptions& options = {});
 
   explicit Keyspace(std::shared_ptr<KeyspaceCore> core) : core_(std::move(core)) {}
 

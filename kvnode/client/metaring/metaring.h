@@ -24,6 +24,7 @@
 
 #include <metaring/client.h>
 #include <metaring/eventual.h>
+#include <metaring/history.h>
 #include <metaring/keyspace.h>
 #include <metaring/result.h>
 #include <metaring/transaction.h>

@@ -72,6 +72,14 @@ Transaction& Transaction::Put(std::string key, std::string value) {
   return *this;
 }
 
+Transaction& Transaction::PutWithTtl(std::string key, std::string value,
+                                     std::chrono::milliseconds ttl) {
+  Op& op = AddOp(*this, Op::Kind::kPut, std::move(key));
+  op.value = std::move(value);
+  op.ttl_ms = ttl.count() == 0 ? -1 : ttl.count();  // Commit refuses it, where 0 would mean no TTL
+  return *this;
+}
+
 Transaction& Transaction::Delete(std::string key) {
   AddOp(*this, Op::Kind::kDelete, std::move(key));
   return *this;

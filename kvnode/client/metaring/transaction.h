@@ -4,6 +4,7 @@
 #ifndef METARING_KVNODE_CLIENT_METARING_TRANSACTION_H_
 #define METARING_KVNODE_CLIENT_METARING_TRANSACTION_H_
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -50,6 +51,8 @@ class Transaction {
 
   // ... these are done, in order, all or none ...
   Transaction& Put(std::string key, std::string value);
+  // The key is deleted `ttl` later. Add and Max keep the TTL of a key.
+  Transaction& PutWithTtl(std::string key, std::string value, std::chrono::milliseconds ttl);
   Transaction& Delete(std::string key);  // of a missing key: nothing
   // The value is a little-endian signed number of 8 bytes; missing: 0. It wraps around.
   Transaction& Add(std::string key, int64_t summand);

@@ -18,6 +18,7 @@
 #include "kvnode/ctl/copy/eventual_sink.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
+#include "kvnode/ctl/copy/version_sink.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/files/fs_show.h"
@@ -81,8 +82,9 @@ Status CheckIsVolume(Store& store, const std::string& name) {
   return {};
 }
 
-BackupHead HeadOf(const BackupArguments& args, const Instant& instant) {
+Result<BackupHead> HeadOf(const BackupArguments& args, Instant& instant) {
   BackupHead head;
+  ASSIGN_OR_RETURN(head.has_versions, instant.NeedsExport());
   head.keyspace = instant.info();
   head.is_volume = !args.volume.empty();
   head.created_seconds = SystemClock().WallNanos() / 1'000'000'000;
@@ -96,7 +98,7 @@ struct Saved {
   int exit_status = kExitOk;
   uint64_t records = 0;
 };
-Result<Saved> SaveParts(const BackupArguments& args, Instant& instant,
+Result<Saved> SaveParts(const BackupArguments& args, const BackupHead& head, Instant& instant,
                         const std::vector<PartStart>& starts, uint64_t records_before,
                         BackupWriter& writer) {
   std::atomic<uint64_t> records{records_before};
@@ -104,15 +106,19 @@ Result<Saved> SaveParts(const BackupArguments& args, Instant& instant,
   Mutex mutex;
   const ProgressLine line;
   const auto take = [&](const PartPage& page) -> Status {
-    const Bytes payload = EncodeRecords(page.part, page.ends_part, page.items);
+    const Bytes payload = head.has_versions
+                              ? EncodeVersions(page.part, page.ends_part, page.versions)
+                              : EncodeRecords(page.part, page.ends_part, page.items);
     const MutexLock lock(mutex);
     RETURN_IF_ERROR(writer.Append(BackupKind::kRecords, payload));
-    records += page.items.size();
+    records += page.items.size() + page.versions.size();
     bytes = writer.bytes();
     return {};
   };
-  ASSIGN_OR_RETURN(const int exit_status, ReadParts(instant, starts, args.idle(), take,
-                                                    [&] { line.Show(records, bytes); }));
+  ASSIGN_OR_RETURN(const int exit_status,
+                   ReadParts(
+                       instant, starts, args.idle(), take, [&] { line.Show(records, bytes); },
+                       head.has_versions));
   if (exit_status == kExitOk) RETURN_IF_ERROR(writer.End(records));
   return Saved{exit_status, records};
 }
@@ -163,7 +169,9 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
                     info.name));
   }
   ASSIGN_OR_RETURN(const auto instant, store.OpenInstant(args.name(), {std::nullopt, args.idle()}));
-  auto writer = BackupWriter::Create(args.file, HeadOf(args, *instant));
+  const Result<BackupHead> head = HeadOf(args, *instant);
+  auto writer =
+      head ? BackupWriter::Create(args.file, *head) : Result<BackupWriter>(Fail(head.error()));
   if (!writer) {
     (void)instant->End();
     return Fail(std::move(writer).error());
@@ -175,7 +183,7 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
                     info.name));
   }
   return Finish(store, args, *instant, *writer,
-                SaveParts(args, *instant, FromTheBeginning(*instant), 0, *writer));
+                SaveParts(args, *head, *instant, FromTheBeginning(*instant), 0, *writer));
 }
 
 Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
@@ -215,11 +223,13 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
   for (const BackupProgress::Part& part : progress.parts) {
     PartStart& start = starts.emplace_back();
     if (part.ended) continue;
-    start.cursor = part.last_key ? *part.last_key + '\0' : Bytes();
+    start.cursor = part.last_key.value_or(Bytes());
+    // The last key may have more versions, so it is read again.
+    if (part.last_key && !head.has_versions) start.cursor->push_back('\0');
   }
   ASSIGN_OR_RETURN(BackupWriter writer, BackupWriter::Resume(args.file, progress));
   return Finish(store, args, **instant, writer,
-                SaveParts(args, **instant, starts, progress.records, writer));
+                SaveParts(args, head, **instant, starts, progress.records, writer));
 }
 
 Result<int> Backup(Store& store, const BackupArguments& args) {
@@ -230,7 +240,7 @@ Result<int> Backup(Store& store, const BackupArguments& args) {
 // --- reading one ---------------------------------------------------------------------------------
 
 // `take` is called by several threads. The exit status as ReadParts has it.
-using TakeItems = std::function<Status(std::vector<client::ScanItem> items)>;
+using TakeItems = std::function<Status(BackupContent content)>;
 Result<int> ReadBackup(BackupSource& source, const TakeItems& take) {
   const auto body = [&](Lane& lane) -> Status {
     while (!lane.Stopping()) {
@@ -275,9 +285,21 @@ Result<int> Verify(const BackupArguments& args) {
 Result<int> FillEventual(BackupSource& source, Store& store, const client::KeyspaceInfo& target,
                          const BackupArguments& args) {
   EventualSink sink(*store.cluster(), target, args.resumes ? Sink::kResumed : Sink::kEmpty);
-  const auto take = [&](std::vector<client::ScanItem> items) { return sink.Add(std::move(items)); };
+  const auto take = [&](BackupContent content) { return sink.Add(std::move(content.items)); };
   ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
   if (exit_status != kExitOk) return exit_status;
+  RETURN_IF_ERROR(store.Finish(args.name()));
+  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
+  return kExitOk;
+}
+
+Result<int> FillVersions(BackupSource& source, Store& store, const client::OpenedKeyspace& target,
+                         uint32_t ring_size, const BackupArguments& args) {
+  VersionSink sink(target, ring_size);
+  const auto take = [&](BackupContent content) { return sink.Add(std::move(content.versions)); };
+  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
+  if (exit_status != kExitOk) return exit_status;
+  RETURN_IF_ERROR(sink.End());
   RETURN_IF_ERROR(store.Finish(args.name()));
   RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
   return kExitOk;
@@ -287,11 +309,11 @@ Result<int> FillEventual(BackupSource& source, Store& store, const client::Keysp
 Result<int> FillFrom(BackupSource& source, Store& store, const BackupArguments& args) {
   ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
   ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
+  if (source.head().has_versions) return FillVersions(source, store, target, ring_size, args);
   if (target.info.options.IsEventual()) return FillEventual(source, store, target.info, args);
   RecordSink sink(target, ring_size, args.resumes ? Sink::kResumed : Sink::kEmpty);
-  ASSIGN_OR_RETURN(const int exit_status,
-                   ReadBackup(source, [&](std::vector<client::ScanItem> items) {
-                     return sink.Add(std::move(items));
+  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, [&](BackupContent content) {
+                     return sink.Add(std::move(content.items));
                    }));
   if (exit_status != kExitOk) return exit_status;
   RETURN_IF_ERROR(sink.End());

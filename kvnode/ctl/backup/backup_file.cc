@@ -19,10 +19,12 @@ namespace {
 
 constexpr ByteView kMagic = "METARING BACKUP 1\n";
 constexpr ByteView kMagicOfEventual = "METARING BACKUP 2\n";
+constexpr ByteView kMagicOfVersions = "METARING BACKUP 3\n";
 constexpr size_t kFrameBytes = 13;  // of a block, before its payload
 constexpr int kPackLevel = 1;
 constexpr uint8_t kVolumeFlag = 1;
 constexpr uint8_t kEventualFlag = 2;
+constexpr uint8_t kVersionsFlag = 4;
 constexpr uint8_t kSiblingFlag = 128;
 constexpr uint8_t kEndsPartFlag = 1;
 constexpr size_t kUnpackedBytesMax = 64 << 20;
@@ -45,11 +47,13 @@ Error BadBackup(const char* what) {
 }
 
 ByteView MagicOf(const BackupHead& head) {
+  if (head.has_versions) return kMagicOfVersions;
   return head.keyspace.options.IsEventual() ? kMagicOfEventual : kMagic;
 }
 
 // The record of an embedded store's catalog, which has only strong keyspaces.
 Bytes EncodeStrongPart(client::KeyspaceInfo keyspace) {
+  if (!keyspace.options.history.IsOn()) keyspace.options.history = {};
   if (keyspace.options.IsEventual()) {
     keyspace.options.mode = client::Mode::kStrong;
     keyspace.options.replicas = 1;
@@ -67,6 +71,31 @@ Status DecodeEventualPart(ByteView raw, client::KeyspaceOptions& options) {
   return Fail(BadBackup("its header is invalid"));
 }
 
+Bytes PackBlock(uint32_t part, bool ends_part, size_t count, ByteView last_key, ByteView plain) {
+  Bytes raw;
+  AppendVarint(raw, part);
+  AppendU8(raw, ends_part ? kEndsPartFlag : 0);
+  AppendVarint(raw, count);
+  AppendLengthPrefixed(raw, last_key);
+  const size_t head_bytes = raw.size();
+  raw.resize(head_bytes + ZSTD_compressBound(plain.size()));
+  const size_t packed = ZSTD_compress(raw.data() + head_bytes, raw.size() - head_bytes,
+                                      plain.data(), plain.size(), kPackLevel);
+  raw.resize(head_bytes + packed);  // with that much room it cannot fail
+  return raw;
+}
+
+Result<Bytes> PlainOfBlock(const BackupRecords& records) {
+  const auto size = ZSTD_getFrameContentSize(records.packed.data(), records.packed.size());
+  if (size > kUnpackedBytesMax) return Fail(BadBackup("a block exceeds the size limit"));
+  Bytes plain(size, '\0');
+  const size_t done =
+      ZSTD_decompress(plain.data(), plain.size(), records.packed.data(), records.packed.size());
+  if (ZSTD_isError(done) != 0 || done != size)
+    return Fail(BadBackup("a block cannot be decompressed"));
+  return plain;
+}
+
 }  // namespace
 
 // --- payloads ------------------------------------------------------------------------------------
@@ -74,7 +103,8 @@ Status DecodeEventualPart(ByteView raw, client::KeyspaceOptions& options) {
 Bytes EncodeHead(const BackupHead& head) {
   Bytes raw;
   const client::KeyspaceOptions& options = head.keyspace.options;
-  AppendU8(raw, (head.is_volume ? kVolumeFlag : 0) | (options.IsEventual() ? kEventualFlag : 0));
+  AppendU8(raw, (head.is_volume ? kVolumeFlag : 0) | (options.IsEventual() ? kEventualFlag : 0) |
+                    (head.has_versions ? kVersionsFlag : 0));
   AppendVarint(raw, static_cast<uint64_t>(head.created_seconds));
   AppendLittleU64(raw, head.checkpoint);
   AppendVarint(raw, head.parts);
@@ -97,6 +127,7 @@ Result<BackupHead> DecodeHead(ByteView payload) {
   BackupHead head;
   const uint8_t flags = reader.U8();
   head.is_volume = (flags & kVolumeFlag) != 0;
+  head.has_versions = (flags & kVersionsFlag) != 0;
   head.created_seconds = static_cast<int64_t>(reader.Varint());
   head.checkpoint = reader.LittleU64();
   const uint64_t parts = reader.Varint();
@@ -124,17 +155,24 @@ Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::Sca
       AppendLengthPrefixed(plain, sibling.value);
     }
   }
-  Bytes raw;
-  AppendVarint(raw, part);
-  AppendU8(raw, ends_part ? kEndsPartFlag : 0);
-  AppendVarint(raw, items.size());
-  AppendLengthPrefixed(raw, items.empty() ? ByteView() : ByteView(items.back().key));
-  const size_t head_bytes = raw.size();
-  raw.resize(head_bytes + ZSTD_compressBound(plain.size()));
-  const size_t packed = ZSTD_compress(raw.data() + head_bytes, raw.size() - head_bytes,
-                                      plain.data(), plain.size(), kPackLevel);
-  raw.resize(head_bytes + packed);  // with that much room it cannot fail
-  return raw;
+  return PackBlock(part, ends_part, items.size(),
+                   items.empty() ? ByteView() : ByteView(items.back().key), plain);
+}
+
+Bytes EncodeVersions(uint32_t part, bool ends_part,
+                     const std::vector<client::KeyVersion>& versions) {
+  Bytes plain;
+  for (const client::KeyVersion& each : versions) {
+    AppendLengthPrefixed(plain, each.key);
+    AppendU8(plain, static_cast<uint8_t>(each.kind));
+    AppendVarint(plain, each.version);
+    AppendVarint(plain, static_cast<uint64_t>(each.time_ms));
+    AppendVarint(plain, static_cast<uint64_t>(each.expires_at_ms));
+    AppendU8(plain, static_cast<uint8_t>(each.codec));
+    AppendLengthPrefixed(plain, each.value);
+  }
+  return PackBlock(part, ends_part, versions.size(),
+                   versions.empty() ? ByteView() : ByteView(versions.back().key), plain);
 }
 
 Result<BackupRecords> DecodeRecords(ByteView payload) {
@@ -151,13 +189,7 @@ Result<BackupRecords> DecodeRecords(ByteView payload) {
 }
 
 Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records) {
-  const auto size = ZSTD_getFrameContentSize(records.packed.data(), records.packed.size());
-  if (size > kUnpackedBytesMax) return Fail(BadBackup("a block exceeds the size limit"));
-  Bytes plain(size, '\0');
-  const size_t done =
-      ZSTD_decompress(plain.data(), plain.size(), records.packed.data(), records.packed.size());
-  if (ZSTD_isError(done) != 0 || done != size)
-    return Fail(BadBackup("a block cannot be decompressed"));
+  ASSIGN_OR_RETURN(const Bytes plain, PlainOfBlock(records));
   std::vector<client::ScanItem> items;
   Reader reader(plain);
   std::shared_ptr<state::Versions> siblings;  // of the last item
@@ -180,6 +212,29 @@ Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records) {
   return items;
 }
 
+Result<std::vector<client::KeyVersion>> UnpackVersions(const BackupRecords& records) {
+  ASSIGN_OR_RETURN(const Bytes plain, PlainOfBlock(records));
+  std::vector<client::KeyVersion> versions;
+  Reader reader(plain);
+  while (reader.ok() && !reader.Done() && versions.size() < state::kScanLimitMax) {
+    client::KeyVersion& each = versions.emplace_back();
+    each.key = reader.LengthPrefixed();
+    each.kind = static_cast<client::ChangeKind>(reader.U8());
+    each.version = reader.Varint();
+    each.time_ms = static_cast<int64_t>(reader.Varint());
+    each.expires_at_ms = static_cast<int64_t>(reader.Varint());
+    each.codec = static_cast<state::Codec>(reader.U8());
+    each.value = reader.LengthPrefixed();
+    if (each.kind < client::ChangeKind::kPut || each.kind > client::ChangeKind::kExpire ||
+        each.codec > state::Codec::kZstd) {
+      return Fail(BadBackup("a version is invalid"));
+    }
+  }
+  if (!reader.Done() || versions.size() != records.count)
+    return Fail(BadBackup("records are missing"));
+  return versions;
+}
+
 // --- reading -------------------------------------------------------------------------------------
 
 Error BackupReader::Damaged(const std::string& what) const {
@@ -196,7 +251,7 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
   if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() ||
-      (magic != kMagic && magic != kMagicOfEventual)) {
+      (magic != kMagic && magic != kMagicOfEventual && magic != kMagicOfVersions)) {
     return Fail(ErrorCode::kFormatMismatch,
                 path + ": not a backup, or a backup format that this kvctl cannot read");
   }

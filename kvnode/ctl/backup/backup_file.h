@@ -25,6 +25,14 @@
 //            replicas(u8) conflict(u8) consistency(u8), numbered as in kv.thrift
 //   record   may be followed by its siblings, newest first, which `count` leaves out:
 //            key(empty) codec(u8, plus 128) value(length-prefixed)
+//
+// Format 3 is written only for a keyspace that keeps history or has had a key with a TTL. It begins
+// with "METARING BACKUP 3\n". Its head has flag 4, and flag 2 as above for an lww keyspace.
+//
+//   record   = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
+//
+// A record is one version, with a kind as in history.thrift. Those of a key are adjacent and newest
+// first. After a resumed backup, some may appear twice.
 #ifndef METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 #define METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 
@@ -49,6 +57,7 @@ struct BackupHead {
   int64_t created_seconds = 0;
   uint64_t checkpoint = 0;
   uint32_t parts = 1;
+  bool has_versions = false;  // format 3
 };
 
 struct BackupRecords {
@@ -73,6 +82,10 @@ Result<BackupHead> DecodeHead(ByteView payload);  // kCorrupt, kFormatMismatch
 Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items);
 Result<BackupRecords> DecodeRecords(ByteView payload);  // kCorrupt
 Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records);
+// The same two for format 3.
+Bytes EncodeVersions(uint32_t part, bool ends_part,
+                     const std::vector<client::KeyVersion>& versions);
+Result<std::vector<client::KeyVersion>> UnpackVersions(const BackupRecords& records);
 
 // One caller.
 class BackupReader {

@@ -13,7 +13,7 @@ Error WrongRecords(const char* what) {
 
 }  // namespace
 
-Result<std::optional<std::vector<client::ScanItem>>> BackupSource::Next() {
+Result<std::optional<BackupContent>> BackupSource::Next() {
   BackupBlock block;
   {
     const MutexLock lock(mutex_);
@@ -30,7 +30,13 @@ Result<std::optional<std::vector<client::ScanItem>>> BackupSource::Next() {
     RETURN_IF_ERROR(Note(records));
   }
   ASSIGN_OR_RETURN(const BackupRecords records, DecodeRecords(block.payload));
-  return Unpack(records);
+  BackupContent content;
+  if (head_.has_versions) {
+    ASSIGN_OR_RETURN(content.versions, UnpackVersions(records));
+  } else {
+    ASSIGN_OR_RETURN(content.items, Unpack(records));
+  }
+  return content;
 }
 
 Status BackupSource::Note(const BackupRecords& records) {

@@ -16,6 +16,12 @@
 
 namespace metaring::ctl {
 
+// Of one block: items, or in format 3 versions.
+struct BackupContent {
+  std::vector<client::ScanItem> items = {};
+  std::vector<client::KeyVersion> versions = {};
+};
+
 // Thread-safe.
 class BackupSource {
  public:
@@ -23,7 +29,7 @@ class BackupSource {
       : head_(reader.head()), reader_(std::move(reader)), ended_(head_.parts) {}
 
   // Nothing: it was the last, and nothing is missing. kCorrupt.
-  Result<std::optional<std::vector<client::ScanItem>>> Next();
+  Result<std::optional<BackupContent>> Next();
   const BackupHead& head() const { return head_; }
   // Of what was taken.
   uint64_t records() const { return records_; }

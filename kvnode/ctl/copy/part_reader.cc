@@ -26,6 +26,17 @@ Status ReadPart(Instant& instant, uint32_t part, Bytes cursor, const Lane& lane,
   return {};
 }
 
+Status ExportPart(Instant& instant, uint32_t part, Bytes first_key, const Lane& lane,
+                  const std::function<Status(PartPage page)>& take) {
+  std::optional<state::VersionCursor> next = state::VersionCursor{std::move(first_key), 0};
+  while (next && !lane.Stopping()) {
+    ASSIGN_OR_RETURN(state::ExportPage page, instant.Export(part, *std::move(next)));
+    next = std::move(page.next);
+    RETURN_IF_ERROR(take({part, !next, {}, std::move(page.versions)}));
+  }
+  return {};
+}
+
 }  // namespace
 
 std::vector<PartStart> FromTheBeginning(const Instant& instant) {
@@ -34,12 +45,13 @@ std::vector<PartStart> FromTheBeginning(const Instant& instant) {
 
 Result<int> ReadParts(Instant& instant, const std::vector<PartStart>& starts,
                       std::chrono::seconds idle, const std::function<Status(PartPage page)>& take,
-                      const std::function<void()>& progress) {
+                      const std::function<void()>& progress, bool exports) {
   std::atomic<uint32_t> next{0};
   const auto body = [&](Lane& lane) -> Status {
     for (uint32_t part = next++; part < starts.size() && !lane.Stopping(); part = next++) {
       if (!starts[part].cursor) continue;
-      RETURN_IF_ERROR(ReadPart(instant, part, *starts[part].cursor, lane, take));
+      RETURN_IF_ERROR(
+          (exports ? ExportPart : ReadPart)(instant, part, *starts[part].cursor, lane, take));
     }
     return {};
   };

@@ -20,7 +20,8 @@ inline constexpr unsigned kCopyLanes = 8;
 struct PartPage {
   uint32_t part = 0;
   bool ends_part = false;
-  std::vector<client::ScanItem> items;  // of the part's keys the next
+  std::vector<client::ScanItem> items;            // of the part's keys the next
+  std::vector<client::KeyVersion> versions = {};  // in their place, with `exports`
 };
 // Where a part goes on; nothing: it is over.
 struct PartStart {
@@ -29,10 +30,10 @@ struct PartStart {
 
 // `take` is called by the threads, one at a time for a part. `starts`: one for each part. The
 // instant is renewed meanwhile, and `progress` called about ten times a second. The exit status:
-// kExitOk, or that of a signal which ended it before its time.
+// kExitOk, or that of a signal which ended it before its time. `exports`: use Instant::Export.
 Result<int> ReadParts(Instant& instant, const std::vector<PartStart>& starts,
                       std::chrono::seconds idle, const std::function<Status(PartPage page)>& take,
-                      const std::function<void()>& progress);
+                      const std::function<void()>& progress, bool exports = false);
 
 // The start of everything.
 std::vector<PartStart> FromTheBeginning(const Instant& instant);

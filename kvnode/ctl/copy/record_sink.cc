@@ -75,6 +75,7 @@ Status RecordSink::Add(std::vector<client::ScanItem> items) {
     op.key = std::move(item.key);
     op.value = std::move(item.record.value);
     op.codec = item.record.codec;
+    op.ttl_ms = item.record.ttl_ms;
   }
   return Write(batch);
 }

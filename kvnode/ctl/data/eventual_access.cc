@@ -9,6 +9,7 @@
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/eventual_kv.h"
+#include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/client/wire/withheld.h"
 #include "kvnode/ctl/bytes_argument.h"
@@ -84,6 +85,16 @@ class CommandKv final : public client::Kv {
       return kv_->Delete(Bytes(key), context_, options_, cluster_.DefaultDeadline(),
                          client::ExistedTo(std::move(done)));
     });
+  }
+  Result<uint64_t> PutExpiring(ByteView /*key*/, ByteView /*value*/, int64_t /*ttl_ms*/) override {
+    return Fail(client::NeedsStrong(kv_->keyspace().name, "TTLs"));
+  }
+  Result<client::HistoryPage> History(const client::HistoryRequest& request) override {
+    if (options_.session) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  "--session does not apply to history; choose a level with --consistency");
+    }
+    return client::DecodeHistory(client::RemoteKv(cluster_, kv_->keyspace()).History(request));
   }
   Result<client::TransactReply> Transact(const client::Transaction& /*transaction*/) override {
     return Fail(client::NeedsStrong(kv_->keyspace().name, "transactions"));

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "fusefs/meta/keys.h"
+#include "kvnode/ctl/data/history.h"
 #include "kvnode/ctl/data/keyspace_alter.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -25,6 +26,7 @@ struct KeyspaceArguments {
   std::string placement = "key";
   std::string compression = "none";
   client::KeyspaceOptions options;
+  HistoryArguments history;
   bool may_be_volume = false;
 };
 
@@ -63,7 +65,10 @@ client::KeyspaceOptions OptionsOf(const KeyspaceArguments& args) {
 }
 
 Result<int> Create(Store& store, const KeyspaceArguments& args) {
-  RETURN_IF_ERROR(store.Create(args.name, OptionsOf(args)));
+  client::KeyspaceOptions options = OptionsOf(args);
+  ASSIGN_OR_RETURN(const placement::HistoryChange history, HistoryChangeOf(args.history));
+  options.history = {history.keep_versions.value_or(0), history.keep_for_ms.value_or(0), 0};
+  RETURN_IF_ERROR(store.Create(args.name, options));
   return kExitOk;
 }
 
@@ -86,7 +91,8 @@ Result<int> List(Store& store, const KeyspaceArguments& args) {
         options.IsEventual() ? ConsistencyName(options.consistency) : NameOf(options.write_ack),
         NameOf(options.placement), NameOf(options.compression),
         compressed ? std::to_string(options.compression_bytes_min) : "-",
-        options.filled_from == 0 ? "" : "  unfinished"));
+        (options.history.IsOn() ? "  keeps " + HistoryText(options.history) : std::string()) +
+            (options.filled_from == 0 ? "" : "  unfinished")));
   }
   return kExitOk;
 }
@@ -184,6 +190,7 @@ void DeclareCreateOptions(const Declared& create) {
             "Store smaller values uncompressed")
       ->transform(Size())
       ->capture_default_str();
+  DeclareHistoryOptions(*create.app, args.history);
 }
 
 }  // namespace
@@ -197,6 +204,10 @@ nlohmann::json KeyspaceJson(const client::KeyspaceInfo& info) {
                        {"compression", NameOf(info.options.compression)},
                        {"compression_bytes_min", info.options.compression_bytes_min},
                        {"unfinished", info.options.filled_from != 0}};
+  if (const HistoryPolicy& history = info.options.history; history.IsOn()) {
+    to["keep_versions"] = history.keep_versions;
+    if (history.keep_for_ms != 0) to["keep_for_ms"] = history.keep_for_ms;
+  }
   if (info.options.IsEventual()) {
     to.erase("write_ack");
     to["conflict"] = ConflictName(info.options.conflict);

@@ -14,10 +14,12 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/meta/keys.h"
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/movement_wait.h"
+#include "kvnode/ctl/data/history.h"
 #include "kvnode/ctl/data/keyspace.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -36,7 +38,8 @@ constexpr std::chrono::milliseconds kAlterPoll{500};
 struct AlterArguments {
   StoreOptions store;
   std::string name;
-  uint32_t replicas = 0;
+  uint32_t replicas = 0;  // 0: unchanged
+  HistoryArguments history;
   bool wait = false;
 };
 
@@ -104,7 +107,26 @@ Status AwaitAltered(client::RemoteCluster& cluster, const AlterArguments& args, 
   }
 }
 
-Result<int> AlterKeyspace(client::RemoteCluster& cluster, const AlterArguments& args) {
+void PrintHistorySettings(const client::KeyspaceInfo& info) {
+  Print(fmt::format("keyspace {}: history is {}\n", Shown(info.name),
+                    HistoryText(info.options.history)));
+}
+
+// Versions of a volume's records are not versions of its files, and removed files would keep their
+// space.
+Status RefuseHistoryOfVolume(Store& store, const std::string& name) {
+  ASSIGN_OR_RETURN(const client::OpenedKeyspace opened, store.OpenEncoded(name));
+  if (opened.info.options.IsEventual()) return {};
+  ASSIGN_OR_RETURN(const auto volume, opened.kv->Get(fusefs::keys::Volume()));
+  if (!volume) return {};
+  return Fail(ErrorCode::kUnsupported,
+              fmt::format("\"{0}\" is a volume, and volumes keep no history; use `kvctl backup "
+                          "--volume {0}` to keep an earlier state",
+                          Escaped(name)));
+}
+
+Result<int> AlterReplicas(client::RemoteCluster& cluster, const AlterArguments& args,
+                          const placement::HistoryChange& history) {
   client::RemoteAdmin admin(cluster);
   ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
   RETURN_IF_ERROR(
@@ -115,7 +137,10 @@ Result<int> AlterKeyspace(client::RemoteCluster& cluster, const AlterArguments& 
     PrintNote("--replicas: a strong keyspace has 1 to 9 replicas");
     return kExitUsage;
   }
-  RETURN_IF_ERROR(admin.AlterKeyspace(args.name, args.replicas, cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(
+      admin.AlterKeyspace(args.name, args.replicas, history, cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(placement::ChangeHistory(info.options, history));
+  if (!history.empty() && !args.store.json()) PrintHistorySettings(info);
   const uint32_t before = std::exchange(info.options.replicas, args.replicas);
   if (!args.store.json()) {
     Print(before == args.replicas
@@ -134,23 +159,52 @@ Result<int> AlterKeyspace(client::RemoteCluster& cluster, const AlterArguments& 
   return kExitOk;
 }
 
+Result<int> AlterKeyspace(Store& store, const AlterArguments& args) {
+  ASSIGN_OR_RETURN(const placement::HistoryChange history, HistoryChangeOf(args.history));
+  if (history.keep_versions.value_or(0) > 0)
+    RETURN_IF_ERROR(RefuseHistoryOfVolume(store, args.name));
+  if (args.replicas != 0) return AlterReplicas(*store.cluster(), args, history);
+  ASSIGN_OR_RETURN(client::KeyspaceInfo info, store.Find(args.name));
+  RETURN_IF_ERROR(store.Alter(args.name, history));
+  RETURN_IF_ERROR(placement::ChangeHistory(info.options, history));
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson(KeyspaceJson(info)));
+  } else {
+    PrintHistorySettings(info);
+  }
+  return kExitOk;
+}
+
+int RunAlter(const AlterArguments& args) {
+  const HistoryArguments& history = args.history;
+  if (history.keep_versions_option->count() == 0 && history.keep_for_option->count() == 0) {
+    if (args.replicas == 0) {
+      return ExitStatusOf(Fail(ErrorCode::kInvalidArgument,
+                               "--replicas, --keep-versions or --keep-for is required"));
+    }
+    return RunOnCluster(args.store, [&](client::RemoteCluster& cluster) {
+      return AlterReplicas(cluster, args, {});
+    });
+  }
+  return RunOnStore(args.store, store::IfMissing::kFail, [&](Store& opened) -> Result<int> {
+    if (args.replicas == 0 || opened.cluster() != nullptr) return AlterKeyspace(opened, args);
+    return Fail(ErrorCode::kInvalidArgument, "--replicas: an embedded store has only one replica");
+  });
+}
+
 }  // namespace
 
 Command DeclareKeyspaceAlter(CLI::App& group) {
-  CLI::App* app =
-      AddCommand(group, "alter", "Change the replication factor of a keyspace or volume, online");
+  CLI::App* app = AddCommand(group, "alter",
+                             "Change the replication factor or the history of a keyspace, online");
   auto args = std::make_shared<AlterArguments>();
-  DeclareClusterOptions(*app, args->store);
+  DeclareStoreOptions(*app, args->store);
   AddOption(*app, "NAME", args->name, "The keyspace or volume")->required();
   AddOption(*app, "--replicas", args->replicas, "Replication factor, capped at the number of nodes")
-      ->check(InRange(1U, placement::kEventualReplicasMax))
-      ->required();
+      ->check(InRange(1U, placement::kEventualReplicasMax));
   AddFlag(*app, "--wait", args->wait, "Wait until every slot has its new replicas");
-  return {app, [args] {
-            return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
-              return AlterKeyspace(cluster, *args);
-            });
-          }};
+  DeclareHistoryOptions(*app, args->history);
+  return {app, [args] { return RunAlter(*args); }};
 }
 
 }  // namespace metaring::ctl

@@ -5,11 +5,13 @@
 
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <vector>
 
 #include "kvnode/client/kv.h"
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/data/eventual_access.h"
+#include "kvnode/ctl/data/history.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
@@ -31,6 +33,9 @@ struct KvArguments {
   uint64_t limit = 0;  // 0: all
   bool keys_only = false;
   bool hex = false;
+  uint64_t at_version = 0;  // 0: the current one
+  std::string ttl;
+  const CLI::Option* ttl_option = nullptr;  // owned by the parser
 };
 
 std::string Spelled(ByteView bytes, bool hex) {
@@ -48,6 +53,10 @@ std::vector<ByteView> ValuesOf(const client::Record& record) {
 nlohmann::json ToJson(ByteView key, const client::Record& record, const KvArguments& args) {
   nlohmann::json item = {{"key", Spelled(key, args.hex)}, {"version", record.version}};
   if (!args.keys_only) item["value"] = Spelled(record.value, args.hex);
+  if (record.expires_at_ms != 0) {
+    item["expires_at"] = WallTimeText(record.expires_at_ms);
+    item["ttl_ms"] = record.ttl_ms;
+  }
   if (args.keys_only || !record.versions || record.versions->context.empty()) return item;
   for (const ByteView value : ValuesOf(record)) item["values"].push_back(Spelled(value, args.hex));
   item["context"] = ToHex(record.versions->context);
@@ -64,13 +73,40 @@ Result<int> ShowSiblings(const client::Record& record, const KvArguments& args) 
                           values.size(), ToHex(record.versions->context)));
 }
 
+Result<client::Record> Find(client::Kv& kv, ByteView key, const KvArguments& args) {
+  if (args.at_version != 0) return GetAtVersion(kv, key, args.at_version);
+  ASSIGN_OR_RETURN(std::optional<client::Record> record, kv.Get(key));
+  if (record) return *std::move(record);
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("key '{}' does not exist in keyspace {}", Shown(key), args.keyspace));
+}
+
+Result<int> Ttl(client::Kv& kv, const KvArguments& args) {
+  ASSIGN_OR_RETURN(const Bytes key, ParseBytes(args.key, args.hex));
+  ASSIGN_OR_RETURN(const client::Record record, Find(kv, key, args));
+  const bool expires = record.expires_at_ms != 0;
+  if (!args.store.json()) {
+    Print(expires ? fmt::format("{}.{:03}s\n", record.ttl_ms / 1000, record.ttl_ms % 1000)
+                  : "none\n");
+  } else if (expires) {
+    RETURN_IF_ERROR(
+        PrintJson({{"ttl_ms", record.ttl_ms}, {"expires_at", WallTimeText(record.expires_at_ms)}}));
+  } else {
+    RETURN_IF_ERROR(PrintJson({{"ttl_ms", nullptr}, {"expires_at", nullptr}}));
+  }
+  return kExitOk;
+}
+
+Result<int> History(client::Kv& kv, const KvArguments& args) {
+  ASSIGN_OR_RETURN(const Bytes key, ParseBytes(args.key, args.hex));
+  RETURN_IF_ERROR(PrintHistory(kv, key, {args.store.json(), args.hex, args.keys_only, args.limit}));
+  return kExitOk;
+}
+
 Result<int> Get(client::Kv& kv, const KvArguments& args) {
   ASSIGN_OR_RETURN(const Bytes key, ParseBytes(args.key, args.hex));
-  ASSIGN_OR_RETURN(const auto record, kv.Get(key));
-  if (!record) {
-    return Fail(ErrorCode::kNotFound,
-                fmt::format("key '{}' does not exist in keyspace {}", Shown(key), args.keyspace));
-  }
+  const Result<client::Record> record = Find(kv, key, args);
+  if (!record) return Fail(record.error());
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(ToJson(key, *record, args)));
   } else if (ValuesOf(*record).size() > 1) {
@@ -91,7 +127,12 @@ Result<int> Put(client::Kv& kv, const KvArguments& args) {
   } else {
     ASSIGN_OR_RETURN(value, ReadBytes(args.value_file, state::kValueBytesMax));
   }
-  ASSIGN_OR_RETURN(const uint64_t version, kv.Put(key, value));
+  int64_t ttl_ms = 0;
+  if (args.ttl_option->count() > 0) {
+    ASSIGN_OR_RETURN(ttl_ms, ParseLifetimeMs("--ttl", args.ttl));
+  }
+  ASSIGN_OR_RETURN(const uint64_t version,
+                   ttl_ms == 0 ? kv.Put(key, value) : kv.PutExpiring(key, value, ttl_ms));
   if (args.store.json()) RETURN_IF_ERROR(PrintJson({{"version", version}}));
   return kExitOk;
 }
@@ -179,6 +220,9 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   AddOption(*get.app, "KEY", get.args->key, "Key")->required();
   AddFlag(*get.app, "--partial", get.args->eventual.partial,
           "If the key's siblings exceed 16 MiB together, return the oldest that fit");
+  AddOption(*get.app, "--at-version", get.args->at_version,
+            "Print the value that the key had at this version")
+      ->check(InRange(1U, INT64_MAX));
   get.app->footer(
       "A key with siblings prints one value on each line and fails. With -o json, it\n"
       "succeeds and prints the values and their context.\n"
@@ -187,6 +231,10 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   const Declared put = Declare(root, "put", "Set the value of a key");
   AddOption(*put.app, "KEY", put.args->key, "Key, up to 1 MiB")->required();
   DeclareContext(*put.app, put.args->eventual);
+  put.args->ttl_option =
+      AddOption(*put.app, "--ttl", put.args->ttl,
+                "Strong keyspaces: delete the key after this time, such as 500ms, 30s or 2h")
+          ->type_name("DURATION");
   auto* value = AddGroup(*put.app, "value")->require_option(1);
   AddOption(*value, "VALUE", put.args->value, "Value");
   AddOption(*value, "--value-file", put.args->value_file,
@@ -209,7 +257,20 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   scan.app->footer(
       "Each line has the key, a tab and the value. Unprintable bytes appear as \\xHH.\n"
       "Siblings follow, each after another tab. With -o json, each line is a JSON object.");
-  return {get.Runs(Get), put.Runs(Put), remove.Runs(Delete), scan.Runs(Scan)};
+
+  const Declared history =
+      Declare(root, "history", "Print the retained versions of a key, newest first");
+  AddOption(*history.app, "KEY", history.args->key, "Key")->required();
+  AddOption(*history.app, "--limit", history.args->limit, "Maximum number of versions");
+  AddFlag(*history.app, "--no-values", history.args->keys_only, "Omit the values");
+  history.app->footer(
+      "A keyspace keeps only the current value unless it was created or altered with\n"
+      "--keep-versions. With -o json, each line is a JSON object.");
+
+  const Declared ttl = Declare(root, "ttl", "Print the time until a key expires, or none");
+  AddOption(*ttl.app, "KEY", ttl.args->key, "Key")->required();
+  return {get.Runs(Get),   put.Runs(Put),         remove.Runs(Delete),
+          scan.Runs(Scan), history.Runs(History), ttl.Runs(Ttl)};
 }
 
 }  // namespace metaring::ctl

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "kvnode/ctl/bytes_argument.h"
+#include "kvnode/ctl/data/history.h"
 #include "kvnode/ctl/data/strict_json.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -111,13 +112,24 @@ Result<client::Op> ToOp(const Clause& clause) {
     ASSIGN_OR_RETURN(op.value, clause.SecondBytes());
     return op;
   }
+  if (clause.name == "put_ttl") {
+    const json& all = clause.argument;
+    if (!all.is_array() || all.size() != 3 || !all[2].is_string()) {
+      return Wrong(clause.where,
+                   "must be an array of a key, a value and a duration such as \"30s\"");
+    }
+    ASSIGN_OR_RETURN(op.key, clause.Key(all[0]));
+    ASSIGN_OR_RETURN(op.value, clause.SecondBytes());
+    ASSIGN_OR_RETURN(op.ttl_ms, ParseLifetimeMs(clause.where.c_str(), all[2].get<std::string>()));
+    return op;
+  }
   if (clause.name == "add" || clause.name == "max") {
     op.kind = clause.name == "add" ? Kind::kAdd : Kind::kMax;
     ASSIGN_OR_RETURN(op.key, clause.KeyOfPair());
     ASSIGN_OR_RETURN(op.delta, clause.SecondNumber());
     return op;
   }
-  return Wrong(clause.where, "unknown operation; expected put, delete, add or max");
+  return Wrong(clause.where, "unknown operation; expected put, delete, add or max, or put_ttl");
 }
 
 // A list of {"name": argument}.
@@ -214,7 +226,7 @@ std::vector<Command> AddTxnCommand(CLI::App& root) {
               {"value": [KEY, VALUE]}, {"range_empty": [KEY, END]},
               {"prefix_empty": KEY}],
  "then": [{"put": [KEY, VALUE]}, {"delete": KEY}, {"add": [KEY, NUMBER]},
-          {"max": [KEY, NUMBER]}],
+          {"max": [KEY, NUMBER]}, {"put_ttl": [KEY, VALUE, DURATION]}],
  "else": [KEY, ...]}
 
 If all compares hold, the operations in "then" are applied atomically. Otherwise

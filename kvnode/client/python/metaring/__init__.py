@@ -16,6 +16,8 @@ from .errors import (Busy, Cancelled, Conflict, Corrupt, DeadlineExceeded, Error
                      NameTooLong, NoData, NoSpace, NotDirectory, NotEmpty, NotFound, NotPermitted,
                      OutOfRange, PermissionDenied, ReadOnly, Stale, TooBig, TooManyLinks,
                      Unavailable, UnknownOutcome, Unsupported)
+from .errors import Trimmed
+from .history import Version
 from .keyspace import Item
 from .node_list import Endpoint
 from .session import Session
@@ -36,5 +38,7 @@ __all__ = [
     'Unavailable', 'UnknownOutcome', 'Unsupported', 'Volume', 'WriteAck', '__version__',
     'Consistency', 'Resolution', 'Session', 'Siblings', 'SiblingsConflict',
     'Match', 'Usage',
+    'Trimmed',
+    'Version',
     'decode_i64', 'encode_i64', 'load_config',
 ]

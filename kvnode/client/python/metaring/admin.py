@@ -118,6 +118,8 @@ class KeyspaceInfo:
     compression_bytes_min: int
     conflict: Resolution = Resolution.LWW          # of an eventual keyspace
     consistency: Consistency = Consistency.QUORUM  # its default level
+    keep_versions: int = 0                         # of each key; 0: no history
+    keep_for: float | None = None                  # seconds; None: no age limit
 
 
 @dataclasses.dataclass(frozen=True)
@@ -170,7 +172,8 @@ def to_keyspace(keyspace: Any) -> KeyspaceInfo:
         _known(Compression, keyspace.compression, Compression.NONE),
         512 if bytes_min is None else bytes_min,
         _known(Resolution, keyspace.conflict, Resolution.LWW),
-        _known(Consistency, keyspace.consistency, Consistency.QUORUM))
+        _known(Consistency, keyspace.consistency, Consistency.QUORUM),
+        keyspace.keep_versions or 0, keyspace.keep_for_ms / 1000 if keyspace.keep_for_ms else None)
 
 
 def to_grant(grant: Any) -> Grant:

@@ -15,14 +15,15 @@ from typing import Any, TypeVar
 from . import keyspace
 from .admin import Consistency, KeyspaceInfo, Mode, parse_choice
 from .bulk import BulkWriter, Write
-from .errors import InvalidArgument, Stale
+from .errors import InvalidArgument, NotFound, Stale, Unsupported
 from .eventual import EventualCall, EventualCaller, to_record
+from .history import Ask, Version, read_at_version, read_history
 from .keyspace import Item
 from .parallel import run_parts
 from .scan_pages import Scan
 from .session import Session
 from .siblings import Merge, Siblings, merged_value, siblings_of
-from .transaction import Record, Text, to_bytes
+from .transaction import Duration, Record, Text, to_bytes
 from .wire.kv import ttypes
 
 Value = TypeVar('Value')
@@ -65,18 +66,37 @@ class Keyspace(keyspace.Keyspace):
         self._options = options
         self._eventual_only = eventual_only
 
-    def get(self, key: Text, *, timeout: float | None = None, consistency: Level = None
-            ) -> bytes | None:
-        """The value; None for a missing key."""
-        record = self.get_record(key, timeout=timeout, consistency=consistency)
+    def get(self, key: Text, *, timeout: float | None = None, consistency: Level = None,
+            at_version: int | None = None) -> bytes | None:
+        """The value; None for a missing key. `at_version` is as in get_record."""
+        record = self.get_record(key, timeout=timeout, consistency=consistency,
+                                 at_version=at_version)
         return None if record is None else record.value
 
-    def get_record(self, key: Text, *, timeout: float | None = None, consistency: Level = None
-                   ) -> Record | None:
-        """The value with its version, which Transaction.require_version compares."""
+    def get_record(self, key: Text, *, timeout: float | None = None, consistency: Level = None,
+                   at_version: int | None = None) -> Record | None:
+        """The value with its version, which Transaction.require_version compares. With
+        `at_version`, the record that the key had as of that version: Trimmed if that is not
+        retained, NotFound if it is in the future."""
+        if at_version is not None:
+            return read_at_version(self._history_asker(consistency, timeout), to_bytes(key, 'key'),
+                                   at_version)
         return self._run(functools.partial(super().get_record, key, timeout=timeout),
                          lambda call: call.get(to_bytes(key, 'key'), self._options.merge),
                          consistency, timeout)
+
+    def history(self, key: Text, *, limit: int | None = None, timeout: float | None = None,
+                consistency: Level = None) -> list[Version]:
+        """The retained versions of the key, newest first. Without keep_versions, that is the
+        current value alone. It uses neither a session nor the read cache."""
+        return read_history(self._history_asker(consistency, timeout), to_bytes(key, 'key'), limit)
+
+    def ttl(self, key: Text, *, timeout: float | None = None) -> float | None:
+        """The seconds until the key expires; None if it has no TTL. NotFound for a missing key."""
+        record = self.get_record(key, timeout=timeout)
+        if record is None:
+            raise NotFound(f'key {key!r} does not exist')
+        return record.ttl
 
     def multi_get(self, keys: Sequence[Text], *, timeout: float | None = None,
                   consistency: Level = None) -> list[bytes | None]:
@@ -111,15 +131,19 @@ class Keyspace(keyspace.Keyspace):
         return keyspace.Keyspace.scan(view, prefix, **options)
 
     def put(self, key: Text, value: Text, *, timeout: float | None = None,
-            consistency: Level = None, context: bytes | None = None) -> int:
+            consistency: Level = None, context: bytes | None = None,
+            ttl: Duration | None = None) -> int:
         """The version that the record has now. With siblings, the value replaces those that
-        `context` was read with, and joins the others."""
+        `context` was read with, and joins the others. In a strong keyspace, `ttl` deletes the key
+        that many seconds later."""
         def eventual(call: EventualCall) -> int:
+            if ttl is not None:
+                raise Unsupported(f'keyspace "{self.name}" is eventual, and TTLs need a strong one')
             encoded, codec = self._encode(keyspace.bounded(to_bytes(value, 'value')), timeout)
             request = ttypes.PutRequest(key=to_bytes(key, 'key'), value=encoded, codec=codec)
             return call.put(request, _checked(context))
 
-        strong = functools.partial(super().put, key, value, timeout=timeout)
+        strong = functools.partial(super().put, key, value, timeout=timeout, ttl=ttl)
         return self._run(strong if context is None else None, eventual, consistency, timeout)
 
     def delete(self, key: Text, *, timeout: float | None = None, consistency: Level = None,
@@ -130,6 +154,16 @@ class Keyspace(keyspace.Keyspace):
         return self._run(strong if context is None else None,
                          lambda call: call.delete(to_bytes(key, 'key'), _checked(context)),
                          consistency, timeout)
+
+    def _history_asker(self, consistency: Level, timeout: float | None) -> Ask:
+        def ask(request: Any) -> Any:
+            def strong() -> Any:
+                request.target = self._target(True)
+                return self._read('history', request, timeout, request.key)
+
+            return self._run(strong, lambda call: call.history(request), consistency, timeout)
+
+        return ask
 
     def _write_batch(self, writer: BulkWriter, batch: list[Write], timeout: float | None) -> None:
         """Eventual writes have their own retry rules, so they run on threads, one at a time."""

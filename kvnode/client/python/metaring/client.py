@@ -21,6 +21,7 @@ from .bulk import BulkWriter
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
 from .errors import InvalidArgument, Unsupported
 from .eventual import EventualState
+from .history import Version
 from .keyspace import Item
 from .node_list import Endpoint, parse_entries
 from .node_set import Node, NodeSet, NodeSource, Route
@@ -33,7 +34,7 @@ from .scan_pages import Scan
 from .session import Session
 from .siblings import Merge
 from .slot_reads import SlotReads, multi_get, scan_page, scan_request
-from .transaction import Text, Transaction, TransactReply
+from .transaction import Duration, Text, Transaction, TransactReply, to_millis
 from .volume import Volume
 from .wire.kv import ttypes
 
@@ -132,9 +133,14 @@ class Client:
                         options=self._eventual_options.override(consistency, session, merge))
 
     def get(self, keyspace: str, key: Text, *, timeout: float | None = None,
-            consistency: Level = None) -> bytes | None:
+            consistency: Level = None, at_version: int | None = None) -> bytes | None:
         """The value; None for a missing key."""
-        return self.keyspace(keyspace).get(key, timeout=timeout, consistency=consistency)
+        return self.keyspace(keyspace).get(key, timeout=timeout, consistency=consistency,
+                                           at_version=at_version)
+
+    def history(self, keyspace: str, key: Text, **options: Any) -> list[Version]:
+        """As Keyspace.history."""
+        return self.keyspace(keyspace).history(key, **options)
 
     def multi_get(self, keyspace: str, keys: Sequence[Text], *, timeout: float | None = None,
                   consistency: Level = None) -> list[bytes | None]:
@@ -146,10 +152,11 @@ class Client:
         return self.keyspace(keyspace).scan(prefix, **options)
 
     def put(self, keyspace: str, key: Text, value: Text, *, timeout: float | None = None,
-            consistency: Level = None, context: bytes | None = None) -> int:
+            consistency: Level = None, context: bytes | None = None,
+            ttl: Duration | None = None) -> int:
         """The version that the record has now."""
         return self.keyspace(keyspace).put(key, value, timeout=timeout, consistency=consistency,
-                                           context=context)
+                                           context=context, ttl=ttl)
 
     def delete(self, keyspace: str, key: Text, *, timeout: float | None = None,
                consistency: Level = None, context: bytes | None = None) -> bool:
@@ -204,6 +211,7 @@ class Client:
                         compression: admin.Compression | None = None,
                         compression_bytes_min: int | None = None,
                         conflict: admin.Resolution | str | None = None, consistency: Level = None,
+                        keep_versions: int | None = None, keep_for: Duration | None = None,
                         timeout: float | None = None) -> admin.KeyspaceInfo:
         """None: the default of thrift/kv.thrift. Exists. Without a request id: when the answer is
         lost this is UnknownOutcome; keyspace_list tells."""
@@ -218,6 +226,10 @@ class Client:
             raise InvalidArgument("conflict and consistency need mode='eventual'")
         if wanted.mode == admin.Mode.EVENTUAL and (replicas or 0) > REPLICAS_MAX:
             wanted.replicas, wanted.many_replicas = REPLICAS_MAX, replicas
+        if keep_versions or keep_for is not None:
+            wanted.keep_versions = keep_versions
+            wanted.keep_for_ms = None if keep_for is None else to_millis(keep_for, 'keep_for')
+            self._require_history(timeout)
         request = ttypes.KeyspaceCreateRequest(keyspace=wanted)
         try:
             reply = self.call('keyspace_create', request, Repeatable.IF_NOT_BEGUN, timeout)
@@ -227,6 +239,26 @@ class Client:
             raise Unsupported('eventual keyspaces need cluster version 2; upgrade all nodes, then '
                               'run `kvctl cluster upgrade`') from error
         return admin.to_keyspace(reply.keyspace or ttypes.Keyspace())
+
+    def keyspace_set_history(self, name: str, keep_versions: int,
+                             keep_for: Duration | None = None, *, timeout: float | None = None
+                             ) -> None:
+        """Keeps that many versions of each key, each for at most `keep_for` seconds after it was
+        replaced. Versions beyond the new limits are deleted; 0 turns history off."""
+        if not isinstance(keep_versions, int):
+            raise InvalidArgument(f'keep_versions must be an integer, not {keep_versions!r}')
+        request = ttypes.KeyspaceAlterRequest(
+            name=name, keep_versions=keep_versions,
+            keep_for_ms=0 if keep_for is None else to_millis(keep_for, 'keep_for'))
+        self._require_history(timeout)
+        self.call('keyspace_alter', request, Repeatable.ALWAYS, timeout)
+
+    def _require_history(self, timeout: float | None) -> None:
+        """An older node would ignore the settings."""
+        reply = self._read('cluster_map', ttypes.ClusterMapRequest(), timeout)
+        if (reply.cluster_version or 1) < 2:
+            raise Unsupported('keeping history needs cluster version 2; upgrade all nodes, then '
+                              'run `kvctl cluster upgrade`')
 
     def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:
         """By name; a client sees those that it has a grant for."""

@@ -111,6 +111,11 @@ class EventualCall:
                 raise _behind_session(error) from None
         return self._scan_at(request, scan, Consistency.QUORUM)
 
+    def history(self, request: Any) -> Any:
+        request.target = self._target(self._level)
+        return self._caller.call_by_key('history', request, Repeatable.ALWAYS, self._left(),
+                                        request.key)
+
     def put(self, request: Any, context: bytes | None) -> int:
         version: int = self._write('put', request, context).version
         return version

@@ -14,12 +14,13 @@ from typing import Any, NamedTuple, Protocol
 from . import compression
 from .admin import ReadMode
 from .bulk import BulkWriter, Write, batches
-from .errors import Corrupt, InvalidArgument, ReadOnly
+from .errors import Corrupt, InvalidArgument, ReadOnly, Unsupported
 from .read_cache import ReadCache
 from .request_ids import RequestIds
 from .retry import Repeatable
 from .scan_pages import Scan
-from .transaction import Record, Text, Transaction, TransactReply, to_bytes
+from .transaction import Duration, Record, Text, Transaction, TransactReply, to_bytes, to_millis
+from .wire.history.ttypes import PutExpiringRequest
 from .wire.kv import ttypes
 
 SCAN_LIMIT_MAX = 10_000
@@ -126,13 +127,20 @@ class Keyspace:
             keys_only=keys_only or None, keep_damaged=keep_damaged or None)
         return self._pages(request, Scan(start, end, one_place), limit, timeout)
 
-    def put(self, key: Text, value: Text, *, timeout: float | None = None) -> int:
-        """The version that the record has now."""
+    def put(self, key: Text, value: Text, *, timeout: float | None = None,
+            ttl: Duration | None = None) -> int:
+        """The version that the record has now. With `ttl`, the key is deleted that many seconds
+        later; without, it loses any TTL that it had."""
         plain = bounded(to_bytes(value, 'value'))
         encoded, codec = self._encode(plain, timeout)
-        request = ttypes.PutRequest(target=self._target(), key=to_bytes(key, 'key'),
-                                    value=encoded, codec=codec)
-        version: int = self._write('put', request, timeout, request.key).version or 0
+        fields = {'target': self._target(), 'key': to_bytes(key, 'key'), 'value': encoded,
+                  'codec': codec}
+        if ttl is None:
+            method, request = 'put', ttypes.PutRequest(**fields)
+        else:
+            method = 'put_expiring'
+            request = PutExpiringRequest(ttl_ms=to_millis(ttl, 'ttl'), **fields)
+        version: int = self._write(method, request, timeout, request.key).version or 0
         return version
 
     def delete(self, key: Text, *, timeout: float | None = None) -> bool:
@@ -173,7 +181,13 @@ class Keyspace:
             then_ops=[self._encode_op(op, timeout) for op in transaction.then_ops()],
             else_reads=transaction.else_reads(),
             frees_space=transaction.is_freeing_space() or None)
-        reply = self._write('transact', request, timeout, _first_key(request))
+        try:
+            reply = self._write('transact', request, timeout, _first_key(request))
+        except InvalidArgument as error:
+            if not error.message.endswith(f'kind: unknown value {ttypes.OpKind.PUT_EXPIRING}'):
+                raise
+            raise Unsupported('a TTL needs cluster version 2; upgrade all nodes, then run '
+                              '`kvctl cluster upgrade`') from error
         reads = [_record(each.record) for each in reply.reads or []]
         return TransactReply(bool(reply.succeeded), reply.version, reply.failed_compare, reads)
 
@@ -269,10 +283,10 @@ class Keyspace:
         return compression.compress(value)
 
     def _encode_op(self, op: Any, timeout: float | None) -> Any:
-        if op.kind != ttypes.OpKind.PUT:
+        if op.kind not in (ttypes.OpKind.PUT, ttypes.OpKind.PUT_EXPIRING):
             return op
         value, codec = self._encode(bounded(op.value), timeout)
-        return ttypes.Op(kind=op.kind, key=op.key, value=value, codec=codec)
+        return ttypes.Op(kind=op.kind, key=op.key, value=value, codec=codec, ttl_ms=op.ttl_ms)
 
 
 def _first_key(request: Any) -> bytes:
@@ -303,4 +317,5 @@ def _item(item: Any, request: Any) -> Item:
 def _record(record: Any) -> Record | None:
     if record is None:
         return None
-    return Record(compression.decode_value(record), record.version or 0)
+    return Record(compression.decode_value(record), record.version or 0,
+                  (record.ttl_ms or 0) / 1000 if record.expires_at_ms else None)

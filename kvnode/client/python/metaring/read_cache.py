@@ -65,7 +65,7 @@ class ReadCache:
         record = read()
         cost = _ENTRY_BYTES + len(key) + (0 if record is None else len(record.value))
         with self._lock:
-            if writes == self._writes[share]:
+            if writes == self._writes[share] and (record is None or record.ttl is None):
                 self._keep(name, _Entry(record, began + self._ttl, cost))
         return record
 

@@ -5,6 +5,7 @@
 """
 
 import dataclasses
+import datetime
 from typing import Any
 
 from .errors import InvalidArgument
@@ -12,6 +13,8 @@ from .wire.kv.ttypes import Compare, CompareKind, Op, OpKind
 
 Text = str | bytes  # a str stands for its UTF-8 bytes
 _I64_MIN, _I64_MAX = -(1 << 63), (1 << 63) - 1
+Duration = float | datetime.timedelta  # a number is seconds
+_LIFETIME_SECONDS_MAX = 3650 * 86_400
 
 
 def to_bytes(given: Text, what: str) -> bytes:
@@ -21,6 +24,15 @@ def to_bytes(given: Text, what: str) -> bytes:
     if isinstance(given, (bytes, bytearray, memoryview)):
         return bytes(given)
     raise InvalidArgument(f'{what} must be str or bytes, not {type(given).__name__}')
+
+
+def to_millis(given: Duration, what: str) -> int:
+    """InvalidArgument unless it is 1 ms to 3650 days."""
+    seconds = given.total_seconds() if isinstance(given, datetime.timedelta) else given
+    if (isinstance(seconds, bool) or not isinstance(seconds, (int, float))
+            or not 0.001 <= seconds <= _LIFETIME_SECONDS_MAX):
+        raise InvalidArgument(f'{what} must be from 0.001 seconds to 3650 days, not {given!r}')
+    return round(seconds * 1000)
 
 
 def encode_i64(number: int) -> bytes:
@@ -71,8 +83,12 @@ class Transaction:
 
     # --- what is done when all of them hold, in this order ---
 
-    def put(self, key: Text, value: Text) -> 'Transaction':
-        return self._then(OpKind.PUT, key, value=to_bytes(value, 'value'))
+    def put(self, key: Text, value: Text, *, ttl: Duration | None = None) -> 'Transaction':
+        """With `ttl`, the key is deleted that many seconds later. `add` and `max` keep a TTL."""
+        if ttl is None:
+            return self._then(OpKind.PUT, key, value=to_bytes(value, 'value'))
+        return self._then(OpKind.PUT_EXPIRING, key, value=to_bytes(value, 'value'),
+                          ttl_ms=to_millis(ttl, 'ttl'))
 
     def delete(self, key: Text) -> 'Transaction':
         """Of a missing key: nothing."""
@@ -122,6 +138,8 @@ class Transaction:
 class Record:
     value: bytes
     version: int  # at which it was last written: grows with every write of its slot
+    # The seconds that were left when it was read; None: the key does not expire.
+    ttl: float | None = dataclasses.field(default=None, compare=False, repr=False)
 
 
 @dataclasses.dataclass(frozen=True)

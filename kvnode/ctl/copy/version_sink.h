@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// VersionSink writes the versions of a backup into a keyspace that is being restored, strong or
+// lww. They keep their numbers, times and deadlines. Order and repetition do not matter, so a
+// resumed restore simply writes everything again.
+//
+// As in RecordSink, a volume's own record is written last.
+#ifndef METARING_KVNODE_CTL_COPY_VERSION_SINK_H_
+#define METARING_KVNODE_CTL_COPY_VERSION_SINK_H_
+
+#include <atomic>
+#include <cstdint>
+#include <vector>
+
+#include "kvnode/ctl/copy/record_sink.h"
+
+namespace metaring::ctl {
+
+// Thread-safe.
+class VersionSink {
+ public:
+  // `target` outlives it. `ring_size`: Store::RingSize of its store.
+  VersionSink(const client::OpenedKeyspace& target, uint32_t ring_size)
+      : target_(target), ring_size_(ring_size) {}
+
+  Status Add(std::vector<client::KeyVersion> versions);
+  // After all others.
+  Status End();
+  Copied copied() const { return {records_, bytes_}; }
+
+ private:
+  Status Import(std::vector<client::KeyVersion> versions) const;
+
+  const client::OpenedKeyspace& target_;
+  const uint32_t ring_size_;
+  std::atomic<uint64_t> records_{0};
+  std::atomic<uint64_t> bytes_{0};
+  Mutex mutex_;
+  std::vector<client::KeyVersion> volume_ GUARDED_BY(mutex_);
+};
+
+}  // namespace metaring::ctl
+
+#endif  // METARING_KVNODE_CTL_COPY_VERSION_SINK_H_
