@@ -63,10 +63,35 @@ Result<json> Read(Keyspace& keyspace, const std::string& op, const json& request
   return Result<json>(tl::in_place, std::move(value));
 }
 
+Result<json> Versioned(Keyspace& keyspace, const std::string& op, const json& request) {
+  const std::string key = request.value("key", "");
+  const std::string text = request.value("value", "");
+  const std::chrono::milliseconds ttl(request.value("ttl_ms", 0));
+  json value;
+  if (op == "put_ttl") return AsJson(keyspace.PutWithTtl(key, text, ttl));
+  if (op == "commit_ttl") {
+    RETURN_IF_ERROR(keyspace.Commit(Transaction().PutWithTtl(key, text, ttl)));
+  } else if (op == "get_ttl") {
+    ASSIGN_OR_RETURN(const auto left, keyspace.GetTtl(key));
+    if (left) value = left->count();
+  } else if (request.contains("at_version")) {
+    ASSIGN_OR_RETURN(const auto record,
+                     keyspace.GetAtVersion(key, request["at_version"].get<uint64_t>()));
+    value = ValueOrNull(record);
+  } else {
+    ASSIGN_OR_RETURN(const std::vector<KeyVersion> versions, keyspace.History(key));
+    for (const KeyVersion& each : versions) {
+      value.push_back(json::array({static_cast<int>(each.kind), each.version, each.value}));
+    }
+  }
+  return Result<json>(tl::in_place, std::move(value));
+}
+
 Result<json> Apply(Keyspace& keyspace, const json& request) {
   const std::string op = request.value("op", "");
   const std::string key = request.value("key", "");
   const std::string value = request.value("value", "");
+  if (op == "history" || op.ends_with("_ttl")) return Versioned(keyspace, op, request);
   if (request.contains("context")) {
     ASSIGN_OR_RETURN(const Bytes context, ctl::ParseHex(request.value("context", "")));
     if (op == "put") return AsJson(keyspace.PutWithContext(key, value, context));
@@ -97,6 +122,10 @@ class LibraryDriver {
     }
     if (op == "create") {
       RETURN_IF_ERROR(client_.CreateEventualKeyspace(name, {.siblings = true}));
+      return Result<json>();
+    }
+    if (op == "set_history") {
+      RETURN_IF_ERROR(client_.SetHistory(name, {.keep_versions = request.value("versions", 0U)}));
       return Result<json>();
     }
     if (!keyspaces_.contains(name)) {

@@ -70,6 +70,9 @@ std::vector<Bytes> Seeds() {
   for (const eventual::Message& message : messages) {
     seeds.push_back(eventual::kWholePacket + EncodeEnvelopes({{1, message}}));
   }
+  quorum::Record with_history = record;
+  with_history.history = {1, 3, 1, {{4, 1, true, 0, ""}, {2, 1, false, 0, "old"}}};
+  quorum::AppendRecord(seeds.emplace_back(), with_history);
   record.seen.Raise(2, 6);
   quorum::AppendRecord(seeds.emplace_back(), record);
   return seeds;

@@ -135,9 +135,20 @@ void TryLocks(ByteView raw) {
   if (locks) CHECK(fusefs::DecodeLocks(fusefs::EncodeLocks(*locks)) == *locks);
 }
 
-constexpr std::array kDecoders = {TryStored,   TryPayload, TryCommand,   TryOutcomes, TryZstd,
-                                  TryInode,    TryEntry,   TryDirectory, TryVolume,   TryKeys,
-                                  TryLeftover, TrySession, TryLocks};
+// As a row of each kind that has a checksum which a fuzzer could not guess.
+void TryHistoryRows(ByteView raw) {
+  const state::Scope scope{SlotId(0), KeyspaceId(1)};
+  const auto store = store::NewMemoryStore();
+  const auto txn = store->Begin();
+  state::PutSealed(**txn, state::StoreKey(scope, state::KeyKind::kHistory, "k"), Bytes(raw));
+  state::PutSealed(**txn, state::StoreKey(scope, state::KeyKind::kRetention, ""), Bytes(raw));
+  Ended(state::ReadVersionList(**txn, scope, "k"));
+  Ended(state::ReadRetention(**txn, scope));
+}
+
+constexpr std::array kDecoders = {TryStored,   TryPayload, TryCommand,   TryOutcomes,   TryZstd,
+                                  TryInode,    TryEntry,   TryDirectory, TryVolume,     TryKeys,
+                                  TryLeftover, TrySession, TryLocks,     TryHistoryRows};
 
 Bytes For(char decoder, ByteView raw) {
   return Bytes(1, decoder) + Bytes(raw);
@@ -215,6 +226,18 @@ std::vector<Bytes> Seeds() {
                             For(2, state::EncodeCommand(scope, 5, publish)),
                             For(3, state::EncodeOutcomes(outcomes)),
                             For(4, state::Compress(Bytes(3000, 'q')).value)};
+  const state::WriteTerms terms{1000, {3, 500, 1}};
+  transaction.terms = publish.terms = terms;
+  transaction.then_ops[0].ttl_ms = publish.ttl_ms = 30;
+  const state::Restore restore{terms, {{.key = "k", .version = 9}}, publish.head};
+  all.insert(all.end(),
+             {For(0, state::EncodeStored(kKey, 7, Codec::kNone, "hi", 1030)),
+              For(2, state::EncodeCommand(scope, 5, transaction)),
+              For(2, state::EncodeCommand(scope, 5, publish)),
+              For(2, state::EncodeCommand(scope, 5, state::Expire{terms, {"k", ""}})),
+              For(2, state::EncodeCommand(scope, 5, state::Trim{terms})),
+              For(2, state::EncodeCommand(scope, 5, restore)),
+              For(13, Bytes("\0\2\7\x78\1\5\x64", 7)), For(13, Bytes("\0\1\2\0\3k", 6))});
   const std::vector<Bytes> more = FilesystemSeeds();
   all.insert(all.end(), more.begin(), more.end());
   return all;

@@ -10,7 +10,9 @@
 
 #include <Kv.tcc>
 #include <Node.tcc>
+#include <Versions.tcc>
 #include <future>
+#include <history_types.tcc>
 #include <kv_types.tcc>
 #include <map>
 #include <memory>
@@ -230,12 +232,28 @@ std::vector<Bytes> DataSeeds() {
   wire::DeleteRequest erase;
   erase.__set_target(TargetOf());
   erase.__set_key("k");
+  wire::PutExpiringRequest expiring;
+  expiring.__set_target(TargetOf());
+  expiring.__set_ttl_ms(1);
+  wire::HistoryRequest history;
+  history.__set_target(TargetOf());
+  history.__set_at_version(1);
+  wire::HistoryExportRequest exported;
+  exported.__set_target(TargetOf());
+  exported.__set_slot(0);
+  wire::HistoryImportRequest imported;
+  imported.__set_target(TargetOf());
+  imported.__set_versions({wire::KeyVersion()});
+  imported.versions[0].__set_kind(wire::VersionKind::PUT);
+  imported.versions[0].__set_version(9);
   const Bytes put = RequestOf<Rpc::kPut>(PutOf("k"));
   return {put + RequestOf<Rpc::kGet>(get),
           put + RequestOf<Rpc::kMultiGet>(many),
           put + RequestOf<Rpc::kPut>(PutOf("l")) + RequestOf<Rpc::kScan>(scan),
           put + RequestOf<Rpc::kDeleteKey>(erase),
           put + RequestOf<Rpc::kTransact>(TransactOf()),
+          RequestOf<Rpc::kPutExpiring>(expiring) + RequestOf<Rpc::kHistory>(history),
+          RequestOf<Rpc::kHistoryExport>(exported) + RequestOf<Rpc::kHistoryImport>(imported),
           RequestOf<Rpc::kGet>(get, 0xff)};
 }
 

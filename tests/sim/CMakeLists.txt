@@ -22,7 +22,7 @@ metaring_library(metaring_sim_cluster
 metaring_library(metaring_simulation
   SOURCES faults.cc invariants.cc key_load.cc sim_client.cc sim_kv.cc sim_mount.cc sim_read.cc
           sim_server.cc simulation.cc tree_load.cc tree_order.cc txn_client.cc txn_load.cc
-          churn.cc sim_members.cc
+          churn.cc sim_members.cc history_load.cc
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_model_tree)
@@ -44,12 +44,15 @@ metaring_test(thousand_nodes_test ONE_THREAD
 if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   set(seeds_keys 250)
   set(seeds_transactions 100)
+  set(seeds_history 24)
+  set(seeds_churn-history 4)
   set(seeds_files 150)
   set(seeds_churn-keys 50)
   set(seeds_churn-transactions 20)
   set(seeds_leases 40)
   set(seeds_churn-leases 4)
-  foreach(load keys transactions files churn-keys churn-transactions leases churn-leases)
+  foreach(load history churn-history
+               keys transactions files churn-keys churn-transactions leases churn-leases)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()

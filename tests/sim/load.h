@@ -53,6 +53,8 @@ class Load {
 std::unique_ptr<Load> NewKeyLoad(LoadParts parts, Random& random);
 // Clients whose transactions are over several slots (txn_client.h), and strictly serializable.
 std::unique_ptr<Load> NewTxnLoad(LoadParts parts, Random& random);
+// Clients of a keyspace with history and TTLs, whose history must be what they were told.
+std::unique_ptr<Load> NewHistoryLoad(LoadParts parts, Random& random);
 // Mounts of one volume (sim_mount.h), whose operations are to be those of one tree.
 std::unique_ptr<Load> NewTreeLoad(LoadParts parts, Random& random);
 // Lease sessions (lease_client.h), whose counters must never go back or lose an increment.

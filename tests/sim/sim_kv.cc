@@ -111,6 +111,13 @@ Result<SimKv::Granted<state::ScanPage>> SimKv::Scan(const state::ScanRequest& re
   return all;
 }
 
+Result<state::HistoryPage> SimKv::History(const state::HistoryRequest& request) {
+  return Call<state::HistoryPage>(keyspace_.GroupOf(request.key), client::Repeatable::kAlways,
+                                  [request](const server::ReplicatedKv& kv) {
+                                    return kv.History(request, strong::ReadMode::kLease);
+                                  });
+}
+
 Result<state::TransactReply> SimKv::Transact(state::Transaction transaction) {
   ASSIGN_OR_RETURN(auto reply, Transact(std::move(transaction), lease::Claim()));
   return std::move(reply.value);

@@ -30,6 +30,7 @@ class SimKv {
   Result<MaybeRecord> Get(const Bytes& key, strong::ReadMode mode);
   Result<std::vector<MaybeRecord>> MultiGet(std::span<const Bytes> keys, strong::ReadMode mode);
   Result<state::ScanPage> Scan(const state::ScanRequest& request, strong::ReadMode mode);
+  Result<state::HistoryPage> History(const state::HistoryRequest& request);
   // It has compares or ops.
   Result<state::TransactReply> Transact(state::Transaction transaction);
 

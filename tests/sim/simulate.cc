@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// simulate keys|transactions|files|leases [FIRST [COUNT]]: lives of a simulated cluster, one for
-// each seed from FIRST on (1, and 1), under one of the loads of load.h. With "churn-" before the
-// load, nodes also join, leave, die and return (churn.h).
+// simulate keys|transactions|history|files|leases [FIRST [COUNT]]: lives of a simulated cluster,
+// one for each seed from FIRST on (1, and 1), under one of the loads of load.h. With "churn-"
+// before the load, nodes also join, leave, die and return (churn.h).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -38,6 +38,7 @@ bool Parse(const char* text, uint64_t& number) {
 std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "keys") return metaring::sim::LoadKind::kKeys;
   if (name == "transactions") return metaring::sim::LoadKind::kTransactions;
+  if (name == "history") return metaring::sim::LoadKind::kHistory;
   if (name == "files") return metaring::sim::LoadKind::kFiles;
   if (name == "leases") return metaring::sim::LoadKind::kLeases;
   return std::nullopt;

@@ -75,8 +75,10 @@ class Simulation {
   std::unique_ptr<Load> load_;
 };
 
-placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load) {
+placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load, uint64_t seed) {
   placement::KeyspaceOptions options;
+  if (load == LoadKind::kHistory) options.history.keep_versions = seed % 3 == 0 ? 4 : 1000;
+  if (load == LoadKind::kHistory && seed % 4 < 2) options.placement = placement::Placement::kParent;
   if (load == LoadKind::kFiles || load == LoadKind::kLeases) {
     options.placement = placement::Placement::kParent;
   }
@@ -109,7 +111,7 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
       checks_(seed > 500),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
-      keyspace_(KeyspaceOf(write_ack_, load)),
+      keyspace_(KeyspaceOf(write_ack_, load, seed)),
       groups_(SomeGroups(keyspace_, load, nodes, random_)),
       cluster_(changes_ ? kMachines : static_cast<int>(3 + random_.Below(3)), random_.Next(),
                [this](NodeId) { return OptionsOf(random_); }),
@@ -147,6 +149,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
     case LoadKind::kKeys:
       load_ = NewKeyLoad(std::move(parts), random_);
       break;
+    case LoadKind::kHistory:
+      load_ = NewHistoryLoad(std::move(parts), random_);
+      break;
     case LoadKind::kTransactions:
       load_ = NewTxnLoad(std::move(parts), random_);
       break;
@@ -181,6 +186,7 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   options.clock_rate_ppm = Lag{-drift_ppm_, drift_ppm_}.Draw(random);
   if (random.OneIn(2)) options.clock_rate_ppm = random.OneIn(2) ? drift_ppm_ : -drift_ppm_;
   options.wall_error_ns = Lag{-60'000, 60'000}.Draw(random) * kMillisecond;
+  if (keyspace_.history.IsOn()) options.wall_error_ns /= 200;  // so that keys expire within a run
   options.seed = random.Next();
   options.lmdb = lmdb_;
   if (checks_) {

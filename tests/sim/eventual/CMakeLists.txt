@@ -20,7 +20,7 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE)
 endif()
 
 metaring_test(eventual_sim_test ONE_THREAD
-  SOURCES plants_test.cc random_test.cc repair_test.cc requests_test.cc
+  SOURCES history_test.cc plants_test.cc random_test.cc repair_test.cc requests_test.cc
   DEPS metaring_eventual_world ${driver}
   LABEL sim)
 if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)

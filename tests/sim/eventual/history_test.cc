@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "kvnode/placement/keyspace_history.h"
+#include "tests/sim/eventual/world.h"
+
+namespace metaring::sim::eventual_world {
+namespace {
+
+constexpr NodeId kHistoryNode{1};
+
+void KeepHistory(World& world, uint32_t versions, int64_t for_ms = 0) {
+  world.EditMap([&](placement::ClusterMap& map) {
+    EXPECT_TRUE(placement::AlterHistory(map, "data", {versions, for_ms}));
+  });
+  world.Run(100);
+}
+
+// The values, with "-" for a delete, or the name of the error.
+std::string HistoryVia(World& world, NodeId via, Level level,
+                       std::optional<uint64_t> at = std::nullopt) {
+  std::optional<Result<state::HistoryPage>> page;
+  world.node(via).driver().History(
+      {kKeyspace, level}, {.key = "key", .at_version = at},
+      [&page](Result<state::HistoryPage> answer) { page = std::move(answer); });
+  world.node(via).Wake();
+  EXPECT_TRUE(world.RunUntil([&page] { return page.has_value(); }));
+  if (!*page) return std::string(ErrorCodeName(page->error().code));
+  std::string text;
+  for (const state::KeyVersion& each : (*page)->versions) {
+    text += (each.kind == state::ChangeKind::kPut ? each.value : "-") + " ";
+  }
+  return text;
+}
+
+TEST(EventualHistory, ReplicasAgreeOnTheHighestStampsAfterPartitionsAWipeAndAMove) {
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    SCOPED_TRACE(seed);
+    World world({.seed = seed});
+    KeepHistory(world, 6);
+    std::map<uint64_t, std::string, std::greater<>> written;
+    for (int round = 0; round < 4; ++round) {
+      world.Isolate(NodeId(1 + world.random().Below(3)));
+      world.Run(200);
+      for (int i = 0; i < 4; ++i) {
+        const NodeId via(1 + world.random().Below(3));
+        const Bytes value = world.random().OneIn(4) ? "-" : fmt::format("{}.{}", round, i);
+        const auto done = value == "-" ? world.Delete(via, "key", Level::kOne)
+                                       : world.Put(via, "key", value, Level::kOne);
+        ASSERT_TRUE(done);
+        written[done->stamp] = value;
+        world.Run(2);
+      }
+      world.Heal();
+      world.Run(200);
+    }
+    std::string expected;
+    for (auto each = written.begin(); each != std::next(written.begin(), 6); ++each)
+      expected += each->second + " ";
+    ASSERT_TRUE(world.RunUntil([&] { return world.Totals().hints == 0; }));
+    world.Wipe(NodeId(2));
+    ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+    world.Join();
+    ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+    for (const NodeId node : world.ReplicasOf("key")) {
+      EXPECT_EQ(HistoryVia(world, node, Level::kOne), expected);
+    }
+    EXPECT_TRUE(world.Agree(kHistoryNode, "key"));
+    EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll, written.rbegin()->first), "trimmed");
+  }
+}
+
+TEST(EventualHistory, AGetReturnsOneValue) {
+  World world({});
+  KeepHistory(world, 3);
+  for (const char* value : {"1", "2"})
+    ASSERT_TRUE(world.Put(kHistoryNode, "key", value, Level::kAll));
+  for (const Level level : {Level::kOne, Level::kAll}) {
+    EXPECT_EQ(ValuesOf(*world.Get(kHistoryNode, "key", level)), std::vector<Bytes>{"2"});
+  }
+}
+
+TEST(EventualHistory, ATombstoneIsPurgedOnlyWhenItsHistoryHasAged) {
+  World world({});
+  KeepHistory(world, 3);
+  ASSERT_TRUE(world.Put(kHistoryNode, "key", "1", Level::kAll));
+  ASSERT_TRUE(world.Delete(kHistoryNode, "key", Level::kAll));
+  world.Run(20'000);
+  EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll), "- 1 ");
+  KeepHistory(world, 3, 40'000);
+  world.Run(10'000);
+  EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll), "- 1 ");
+  ASSERT_TRUE(world.RunUntil([&] { return world.Totals().records == 0; }));
+  EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll), "");
+}
+
+}  // namespace
+}  // namespace metaring::sim::eventual_world
