@@ -112,6 +112,13 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
   return builder.Take();
 }
 
+Result<bool> IsOrphan(const store::View& view, Scope scope, const Timer& timer) {
+  ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, timer.key)));
+  if (!raw) return true;
+  ASSIGN_OR_RETURN(const int64_t due_ms, DeadlineOf(view, scope, timer.key, *raw));
+  return due_ms != timer.due_ms;
+}
+
 Result<DueWork> FindDueWork(const store::View& view, Scope scope, const WriteTerms& terms) {
   DueWork work;
   ASSIGN_OR_RETURN(const Retention retention, ReadRetention(view, scope));
@@ -122,7 +129,11 @@ Result<DueWork> FindDueWork(const store::View& view, Scope scope, const WriteTer
   ASSIGN_OR_RETURN(DueTimers timers, ReadDueTimers(view, scope, terms.now_ms));
   work.next_ms = timers.next_ms;
   for (Timer& timer : timers.due) {
-    if (timer.purpose == TimerPurpose::kTrim) {
+    bool trims = timer.purpose == TimerPurpose::kTrim;
+    if (!trims) {
+      ASSIGN_OR_RETURN(trims, IsOrphan(view, scope, timer));
+    }
+    if (trims) {
       work.trim = Trim{terms};
       continue;
     }

@@ -23,6 +23,9 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
                                   const ExportRequest& request, const WriteTerms& terms,
                                   std::optional<CheckpointId> at = std::nullopt);
 
+// Whether an expiry timer belongs to no record, as after the loss of records with a damaged page.
+Result<bool> IsOrphan(const store::View& view, Scope scope, const Timer& timer);
+
 // The commands that the scope needs now. After applying them, look again.
 struct DueWork {
   std::optional<Expire> expire = std::nullopt;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/state/history_read.h"
 #include "kvnode/state/machine.h"
 
 namespace metaring::state {
@@ -166,7 +167,12 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   if (retention->sweep) RETURN_IF_ERROR(Sweep(txn, scope, now_ms));
   size_t rows = 0;
   for (const Timer& timer : timers.due) {
-    if (timer.purpose != TimerPurpose::kTrim || rows >= kTrimmedRowsMax) continue;
+    if (timer.purpose != TimerPurpose::kTrim) {
+      ASSIGN_OR_RETURN(const bool is_orphan, IsOrphan(txn, scope, timer));
+      if (is_orphan) txn.Delete(TimerKey(scope, timer.due_ms, timer.purpose, timer.key));
+      continue;
+    }
+    if (rows >= kTrimmedRowsMax) continue;
     ASSIGN_OR_RETURN(VersionList list, VersionsOf(txn, scope, timer.key));
     txn.Delete(TimerKey(scope, timer.due_ms, timer.purpose, timer.key));
     if (list.timer_ms != timer.due_ms) continue;

@@ -74,7 +74,8 @@ class Embedded(ClusterTest):
         self.assertEqual(self.kvctl('get', 'ks', 'k', '--at-version', second), 'two')
         self.assertIn('was deleted', self.kvctl('get', 'ks', 'k', '--at-version',
                                                 history[1]['version'], status=1))
-        self.assertIn('not exist yet', self.kvctl('get', 'ks', 'k', '--at-version', 10**9, status=1))
+        self.assertIn('not exist yet', self.kvctl('get', 'ks', 'k', '--at-version', 10**9,
+                                                  status=1))
         self.assertIn('no retained versions', self.kvctl('history', 'ks', 'none', status=1))
 
         self.assertEqual(self.magic_of_backup('ks'), b'METARING BACKUP 3')
@@ -313,6 +314,10 @@ class OnNodes(EventualTest):
         self.kvctl('restore', self.directory / 'ttl.backup', '--keyspace', 'ttl-copy')
         self.assertTrue(0 < self.client.keyspace('ttl-copy').ttl('k') < HOUR)
 
+    def replicas_are_equal(self):
+        return ' 0 damaged, 0 diverged, 0 not compared' in self.kvctl('cluster', 'verify',
+                                                                      status=None)
+
     def check_failover_and_moves(self):
         keys = ('k', 'key-3', 'long', 'raw')
         before = [self.ks.history(key) for key in keys]
@@ -327,7 +332,7 @@ class OnNodes(EventualTest):
         self.assertTrue(0 < self.ks.ttl('long') < HOUR)
         for key in timed:
             wait_until(lambda: self.has_expired_unread(key), f'{key} expires')
-        self.assertNotIn('diverged', self.kvctl('cluster', 'verify', status=None).lower())
+        wait_until(self.replicas_are_equal, 'the replicas are verified')
 
 
 if __name__ == '__main__':

@@ -19,6 +19,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 OPTIONS = 'OPTIONS'
 # Which page has the commands of kvctl that are no group of their own name.
 PAGE_OF = {'get': 'kv', 'put': 'kv', 'delete': 'kv', 'scan': 'kv', 'txn': 'kv',
+           'history': 'kv', 'ttl': 'kv',
            'repair': 'keyspace',
            'restore': 'backup', 'health': 'status', 'stats': 'status', 'ring': 'status',
            'transfer-leader': 'status'}

@@ -89,7 +89,7 @@ Result<int64_t> ParseLifetimeMs(const char* option, const std::string& text) {
 }
 
 std::string WallTimeText(int64_t ms) {
-  std::string text = TimeText({ms / 1000, static_cast<uint32_t>(ms % 1000) * 1'000'000});
+  std::string text = TimeText({ms / 1000, static_cast<int32_t>(ms % 1000) * 1'000'000});
   if (text.ends_with("000000Z")) text.erase(text.size() - 7, 6);
   return text;
 }

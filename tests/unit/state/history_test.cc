@@ -335,6 +335,18 @@ TEST_F(HistoryTest, OverwritingADamagedRecordRemovesItsTimer) {
   EXPECT_EQ(Rows(KeyKind::kTimer), 0U);
 }
 
+TEST_F(HistoryTest, ATimerWhoseRecordWasLostIsDropped) {
+  Set("k", "1", 50);
+  {
+    const auto txn = store_->Begin();
+    (*txn)->Delete(StoreKey(kScope, KeyKind::kData, "k"));
+    (*txn)->Commit(++version_);
+  }
+  terms_.now_ms = 150;
+  DoDueWork();
+  EXPECT_EQ(Rows(KeyKind::kTimer), 0U);
+}
+
 TEST_F(HistoryTest, NoCommandReadsAKeyPastItsDeadline) {
   Set("k", EncodeI64(1), 50);
   terms_.now_ms = 150;
