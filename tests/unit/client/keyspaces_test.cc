@@ -108,7 +108,7 @@ TEST_F(Keyspaces, OfTheFirstFormatHaveTheDefaults) {
 }
 
 TEST_F(Keyspaces, OfAnotherFormatAreToldFromDamagedOnes) {
-  ASSERT_TRUE(system_->Put("keyspace/newer", "\x04\x07\x01"));
+  ASSERT_TRUE(system_->Put("keyspace/newer", "\x05\x07\x01"));
   EXPECT_EQ(FindKeyspace(*system_, "newer").error().code, ErrorCode::kFormatMismatch);
   ASSERT_TRUE(system_->Put("keyspace/cut", "\x02\x07\x01"));
   EXPECT_EQ(FindKeyspace(*system_, "cut").error().code, ErrorCode::kCorrupt);

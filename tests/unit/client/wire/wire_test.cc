@@ -25,7 +25,7 @@ TEST(WireError, CodesKeepTheirNumbersBothWays) {
 
 TEST(WireError, UnknownCodesAreInternal) {
   EXPECT_EQ(FromWire(wire::KvError()).error.code, ErrorCode::kInternal);
-  for (const int32_t number : {0, -1, 5, 14, 29, 1 << 30}) {
+  for (const int32_t number : {0, -1, 5, 14, 99, 1 << 30}) {
     wire::KvError odd;
     odd.code = Unknown<wire::ErrorCode::type>(number);
     odd.__isset.code = true;

@@ -32,7 +32,7 @@ TEST(ErrnoTable, XattrErrorsAreThoseOfTheManual) {
 }
 
 TEST(ErrnoTable, EveryCodeHasAnErrno) {
-  for (int code = 1; code <= static_cast<int>(ErrorCode::kInternal); ++code) {
+  for (int code = 1; code <= static_cast<int>(ErrorCode::kTrimmed); ++code) {
     EXPECT_GT(ToErrno(static_cast<ErrorCode>(code)), 0);
   }
 }
