@@ -33,7 +33,7 @@ def patiently(action):
     def succeeds():
         try:
             results.append(action())
-        except metaring.Unavailable:
+        except (metaring.Unavailable, metaring.UnknownOutcome):
             pass
         return results
     wait_until(succeeds, 'enough replicas answer')
@@ -156,7 +156,7 @@ class OnNodes(EventualTest):
         self.client = self.connect(read_cache_bytes=1 << 20, read_cache_ttl=HOUR)
         self.client.keyspace_create('ks', keep_versions=4, compression=metaring.Compression.ZSTD)
         self.ks = self.client.keyspace('ks')
-        self.create('lww', '--keep-versions', 3)
+        self.create('lww', '--keep-versions', 10)  # with room for writes that are retried
         self.lww = self.client.keyspace('lww', consistency='all')
         for part in (self.check_writes, self.check_expiry, self.check_plain_thrift,
                      self.check_library, self.check_lww, self.check_backups,
@@ -285,7 +285,7 @@ class OnNodes(EventualTest):
         patiently(lambda: self.lww.delete('k'))
         self.assertEqual(shape_of(patiently(lambda: self.lww.history('k')))[0], 'delete')
         self.assertEqual(patiently(lambda: self.lww.get('k', at_version=second)), b'two')
-        for _ in range(2):
+        for _ in range(10):
             patiently(lambda: self.lww.put('k', 'more'))
         with self.assertRaises(metaring.Trimmed):
             patiently(lambda: self.lww.get('k', at_version=second))
@@ -295,12 +295,24 @@ class OnNodes(EventualTest):
             'keyspace', 'create', 'siblings', '--mode', 'eventual', '--conflict', 'siblings',
             '--keep-versions', 2, status=2))
 
+    def complete(self, *arguments):
+        """A backup or restore, resumed if an lww replica seems unreachable for a moment."""
+        said = [self.kvctl(*arguments, status=None)]
+
+        def is_done():
+            if '--resume' not in said[-1]:
+                return True
+            said.append(self.kvctl(*arguments, '--resume', status=None))
+            return False
+        wait_until(is_done, f'the {arguments[0]} is complete')
+        self.assertRegex(said[-1], r'records (saved|restored)')
+
     def check_backups(self):
         for name, keys in (('ks', ('k', 'key-3', 'long', 'unread')), ('lww', ('k',)),
                            ('large', ('k',))):
             file = self.directory / f'{name}.backup'
-            self.kvctl('backup', '--keyspace', name, file)
-            self.kvctl('restore', file, '--keyspace', f'{name}-copy')
+            self.complete('backup', '--keyspace', name, file)
+            self.complete('restore', file, '--keyspace', f'{name}-copy')
             for key in keys:
                 self.assertEqual(patiently(lambda: self.client.history(f'{name}-copy', key)),
                                  patiently(lambda: self.client.history(name, key)))
