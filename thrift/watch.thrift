@@ -47,11 +47,11 @@ struct WatchRequest {
   3: optional string cursor
   // How long to wait for an event, 0 to 60,000; absent: 20,000. The wait ends before the deadline.
   4: optional i32 wait_ms
-  5: optional i32 limit             // events, 1 to 10,000; absent: 1000
+  5: optional i32 limit             // events, 1 to 10,000; absent: 1000. A reply ends at 1 MiB.
   6: optional bool event_cursors    // absent: false
 }
 struct WatchReply {
-  1: optional list<WatchEvent> events  // values are decoded; it may be empty before wait_ms is over
+  1: optional list<WatchEvent> events  // may be empty before wait_ms is over
   2: optional string cursor            // resumes after these events
 }
 
@@ -76,6 +76,8 @@ struct WatchSlotsRequest {
   7: optional bool all_parts
   // Make sure that the slots are current, and report the progress of each; absent: false.
   8: optional bool linearizable
+  // About the size of the reply, which has at least one commit. At most, and if absent, 1 MiB.
+  9: optional i32 bytes_max
 }
 // One slot's part of a committed cross-slot transaction.
 struct WatchPart {
@@ -84,7 +86,7 @@ struct WatchPart {
   3: optional i32 home              // the slot that decided it
   4: optional list<i32> others      // in the home slot: all other participants
 }
-// The matching events of one command. They have no `version` of their own.
+// The matching events of one command.
 struct WatchCommit {
   1: optional i32 slot
   2: optional i64 position

@@ -56,7 +56,7 @@ install(TARGETS metaring EXPORT metaring COMPONENT libmetaring
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a COMPONENT libmetaring
   DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES ${api}/client.h ${api}/keyspace.h ${api}/metaring.h ${api}/transaction.h
-              ${api}/eventual.h ${api}/history.h ${api}/version.h ${api}/volume.h
+              ${api}/eventual.h ${api}/history.h ${api}/version.h ${api}/volume.h ${api}/watch.h
   COMPONENT libmetaring DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/metaring)
 install(FILES ${CMAKE_SOURCE_DIR}/kvnode/base/outcome.h RENAME result.h
   COMPONENT libmetaring DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/metaring)

@@ -52,6 +52,7 @@ struct CheckBody {
     if (expire.keys.size() <= state::kDueKeysMax) return {};
     return Fail(ErrorCode::kInvalidArgument, "command: too many keys to expire");
   }
+  Status operator()(const state::EditChangeList& /*edit*/) const { return {}; }
   template <typename Body>
   Status operator()(const Body& /*body*/) const {
     return Fail(ErrorCode::kInvalidArgument, "command: not a step of a cross-slot transaction");

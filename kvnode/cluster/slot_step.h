@@ -34,7 +34,7 @@ inline constexpr std::chrono::milliseconds kHoldMax{4'000};
 struct SlotStep {
   GroupId group;
   KeyspaceId keyspace;
-  Bytes command;  // Prepare, Settle, Resolve, Forget, Expire, Trim, or one of a checkpoint
+  Bytes command;  // of a transaction, a checkpoint or a change list; or an Expire or a Trim
   std::optional<state::TxnId> inquired;  // Applied::state is what it has come to
   std::vector<Bytes> keys;               // Applied::reads are their records
   std::optional<CheckpointStep> checkpoint;

@@ -21,6 +21,7 @@ metaring_library(metaring_ctl_store
           data/eventual_access.cc data/session_file.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           data/keyspace_alter.cc data/history.cc copy/version_sink.cc
+          data/watch.cc
           files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc
           observe/status.cc files/fs_search.cc
           cluster/cluster_nodes.cc cluster/compact.cc

@@ -21,6 +21,7 @@
 #include "kvnode/ctl/data/keyspace.h"
 #include "kvnode/ctl/data/kv.h"
 #include "kvnode/ctl/data/txn.h"
+#include "kvnode/ctl/data/watch.h"
 #include "kvnode/ctl/dev/dev.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/files/fs.h"
@@ -42,10 +43,11 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   using namespace metaring::ctl;  // NOLINT(google-build-using-namespace)
   std::vector<Command> all;
   for (const auto& add :
-       {AddKvCommands, AddTxnCommand, AddKeyspaceCommands, AddVolumeCommands, AddFsCommands,
-        AddBackupCommands, AddStatusCommand, AddTopCommand, AddDoctorCommand, AddDebugCommands,
-        AddRingCommands, AddRepairCommand, AddClusterCommands, AddGrantCommands, AddCertCommands,
-        AddDevCommands, AddBenchCommands, AddBenchKvCommand, AddCompletionCommand}) {
+       {AddKvCommands,     AddTxnCommand,      AddWatchCommand,   AddKeyspaceCommands,
+        AddVolumeCommands, AddFsCommands,      AddBackupCommands, AddStatusCommand,
+        AddTopCommand,     AddDoctorCommand,   AddDebugCommands,  AddRingCommands,
+        AddRepairCommand,  AddClusterCommands, AddGrantCommands,  AddCertCommands,
+        AddDevCommands,    AddBenchCommands,   AddBenchKvCommand, AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

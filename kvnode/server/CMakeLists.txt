@@ -8,7 +8,8 @@ metaring_library(metaring_replicated
           replicated/settled_reads.cc replicated/slot_steps.cc replicated/transactions.cc
           replicated/transaction_budget.cc replicated/write_gate.cc
           replicated/expirer.cc replicated/replicated_kv_history.cc
-  DEPS metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
+          replicated/change_lists.cc replicated/watch_poll.cc replicated/watched_keyspaces.cc
+  DEPS metaring_watch metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.
 set(PAGE_FILES index.html status.css status.js format.js load.js nodes.js ring.js icon.svg)
@@ -28,6 +29,7 @@ metaring_library(metaring_server
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc
           api/lifecycle_service.cc api/lease_service.cc api/history_service.cc
+          api/watch_service.cc
           api/cluster_client.cc api/data_check.cc api/forwarded_scan.cc api/forwarder.cc
           eventual/eventual_files.cc eventual/eventual_links.cc eventual/eventual_metrics.cc
           eventual/eventual_node.cc api/eventual_service.cc eventual/eventual_summary.cc

@@ -95,6 +95,7 @@ Status Node::Start() {
   node_fibers_.Start("node-fibers");
   reads_.Start(static_cast<unsigned>(config_.read_threads), "read");
   admins_.Start(kAdminThreads, "admin");
+  watches_.Start();
   files_.Start();
   search_.threads().Start(static_cast<unsigned>(config_.read_threads), "search");
   started_ = true;
@@ -170,6 +171,7 @@ void Node::AddMethods() {
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);
+  watches_.AddMethods(*front_, client_methods_);
   files_.AddMethods(*front_, client_methods_);
   search_.AddMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
@@ -208,11 +210,13 @@ void Node::Stop(std::chrono::milliseconds drain) {
   if (Member* const member = membership_.Get()) {
     member->replicated().lease_tables.mailboxes().Close();
   }
+  watches_.Close();
   if (clients_) clients_->Stop(drain);
   // Volumes that the last requests reopened would leave this node registered as their writer.
   files_.CloseVolumes();
   cluster_client_.Close();
   stale_client_.Close();
+  watches_.Stop();
   files_.Stop();
   search_.threads().Stop();
   reads_.Stop();
@@ -240,6 +244,7 @@ Status Node::ReloadCertificates() {
   RETURN_IF_ERROR(operators_->Reload());
   RETURN_IF_ERROR(cluster_client_.ReloadCertificates());
   RETURN_IF_ERROR(stale_client_.ReloadCertificates());
+  RETURN_IF_ERROR(watches_.ReloadCertificates());
   Member* const member = membership_.Get();
   return member == nullptr ? Status() : member->ReloadCertificates();
 }

@@ -22,6 +22,7 @@
 #include "kvnode/server/api/expiry.h"
 #include "kvnode/server/api/front.h"
 #include "kvnode/server/api/node_service.h"
+#include "kvnode/server/api/watch_service.h"
 #include "kvnode/server/config/config.h"
 #include "kvnode/server/node_files.h"
 #include "kvnode/server/node_search.h"
@@ -103,6 +104,7 @@ class Node {
   Forwarder forwarder_{cluster_client_, membership_};
   DataCheck data_check_{cluster_client_, membership_, clock_};
   ClusterClient stale_client_{config_, membership_, ClusterClient::Reads::kStale};
+  WatchService watches_{config_, membership_, grants_};
   NodeFiles files_{clock_, [this](const client::KeyspaceInfo& keyspace, bool stale) {
                      return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace);
                    }};

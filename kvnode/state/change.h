@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Change: one applied write, deletion or expiry of a key, as Machine::Report gets it.
+// Change: one applied write, deletion or expiry of a key, as Machine::Write gets it.
 #ifndef METARING_KVNODE_STATE_CHANGE_H_
 #define METARING_KVNODE_STATE_CHANGE_H_
 

@@ -23,6 +23,7 @@
 //   kind 13  = trim: terms
 //   kind 14  = restore: terms count(varint) version* [upload(u64 LE) chunks(varint) bytes(varint)]
 //   kind 15  = publish with terms: terms ttl_ms(varint), then as kind 3
+//   kind 20  = edit change list: action(u8) number(varint); cluster version 2
 //   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
 //   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
@@ -56,6 +57,7 @@ enum class CommandKind : uint8_t {
   kTrim = 13,
   kRestore = 14,
   kPublishWithTerms = 15,
+  kEditChangeList = 20,
 };
 constexpr uint8_t kHasRequestId = 1;
 constexpr uint8_t kFreesSpace = 2;
@@ -334,6 +336,14 @@ Restore TakeRestore(Reader& reader) {
   return restore;
 }
 
+EditChangeList TakeEditChangeList(Reader& reader) {
+  using Action = EditChangeList::Action;
+  const EditChangeList edit{static_cast<Action>(reader.U8()), reader.Varint()};
+  Expect(reader, edit.action >= Action::kStart && edit.action <= Action::kStop);
+  Expect(reader, edit.action != Action::kStart || edit.number != 0);
+  return edit;
+}
+
 Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
   switch (kind) {
     case CommandKind::kTransaction:
@@ -365,6 +375,8 @@ Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
       return Trim{TakeTerms(reader)};
     case CommandKind::kRestore:
       return TakeRestore(reader);
+    case CommandKind::kEditChangeList:
+      return TakeEditChangeList(reader);
     default:
       return Fail(ErrorCode::kCorrupt,
                   fmt::format("unknown command kind {}", static_cast<int>(kind)));
@@ -516,6 +528,13 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore)
     AppendLengthPrefixed(raw, each.value);
   }
   if (restore.staged) AppendChunkedHead(raw, *restore.staged);
+  return raw;
+}
+
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& edit) {
+  Bytes raw = Begin(CommandKind::kEditChangeList, scope, log_time_nanos, 11);
+  AppendU8(raw, static_cast<uint8_t>(edit.action));
+  AppendVarint(raw, edit.number);
   return raw;
 }
 

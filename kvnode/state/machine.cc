@@ -265,11 +265,14 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
 }
 
 Result<Applied> Machine::Apply(store::Txn& txn, uint64_t version, const Command& command) {
-  return std::visit(
+  RETURN_IF_ERROR(changes_.Begin(txn, command.scope, version));
+  Result<Applied> applied = std::visit(
       [&](const auto& body) {
         return Apply(txn, command.scope, command.log_time_nanos, version, body);
       },
       command.body);
+  RETURN_IF_ERROR(changes_.End(txn));
+  return applied;
 }
 
 }  // namespace metaring::state

@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "kvnode/state/change_recorder.h"
 #include "kvnode/state/checkpoint.h"
 #include "kvnode/state/history_rows.h"
 #include "kvnode/state/layout.h"
@@ -74,7 +75,7 @@ struct Command {
   Scope scope;
   int64_t log_time_nanos = 0;  // in the log: the step of log_time.h; when it is applied: the sum
   std::variant<Transaction, StageChunk, Publish, Prepare, Decide, Settle, Resolve, Forget,
-               BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore>
+               BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore, EditChangeList>
       body;
 };
 
@@ -93,6 +94,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const LeaseSession& ses
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Expire& expire);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Trim& trim);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& edit);
 Result<Command> DecodeCommand(ByteView raw);  // kCorrupt
 
 // One caller. Holds nothing but what it may forget at any time.
@@ -134,7 +136,9 @@ class Machine {
                         const Trim& trim);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Restore& restore);
+  // Only this form writes change lists.
   Result<Applied> Apply(store::Txn& txn, uint64_t version, const Command& command);
+  ChangeRecorder& changes() { return changes_; }
 
   // The earliest timer that commands have set in each scope since the last call.
   std::vector<DueScope> TakeDue();
@@ -177,10 +181,8 @@ class Machine {
   Result<Retention*> RetentionOf(const store::View& view, Scope scope);
   Result<uint64_t> VersionOf(const store::View& view, Scope scope, uint64_t index);
   Status Adopt(store::Txn& txn, Scope scope, const HistoryPolicy& policy);
-  // The one way in which a key changes: its record, history and timer, and then Report.
+  // The one way in which a key changes: its record, history, timer and change list.
   Status Write(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms);
-  // Called once for each change, after it is written.
-  Status Report(store::Txn& txn, Scope scope, const Change& change);
   Status MoveDeadline(store::Txn& txn, Scope scope, const Change& change);
   void SetTimer(store::Txn& txn, Scope scope, const Timer& timer);
   void NoteDue(Scope scope, int64_t due_ms);
@@ -198,6 +200,11 @@ class Machine {
   // False: the key has this version already, or no use for it.
   Result<bool> RestoreVersion(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms);
 
+  // In change_recorder.cc.
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                        const EditChangeList& edit);
+
+  ChangeRecorder changes_;
   std::vector<Known> known_;
   std::vector<DueScope> due_;
 };

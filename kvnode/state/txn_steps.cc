@@ -211,6 +211,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
   // With this it is applied once, however often it is said.
   if (!IsPlanted(Plant::kSettledTwice)) txn.Delete(key);
   if (settle.commit) RETURN_IF_ERROR(ApplyOps(txn, scope, index, part, 0));
+  if (settle.commit) changes_.NotePart(version, settle.id, prepared.home, {});
   RETURN_IF_ERROR(PutMark(txn, scope, settle.id, mark));
   KnownOf(scope).locks.reset();
   reply.version = version;
@@ -262,6 +263,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
     RETURN_IF_ERROR(PutMark(txn, scope, decide.id, aborted));
   } else {
     RETURN_IF_ERROR(ApplyOps(txn, scope, index, decide.part, now_ms));
+    changes_.NotePart(version, decide.id, scope.slot, decide.others);
     PutSealed(txn, TxnKey(scope, KeyKind::kOwed, decide.id), EncodeOwed(decide.others));
   }
   if (request_id) Remember(txn, scope, log_time_nanos, version, *request_id, repetition, reply);

@@ -125,6 +125,7 @@ void Applier::Run() {
     if (!group->incomplete) shared_.table.PublishApplied(group->id(), group->applied);
     shared_.applied_in_round.push_back(group);
     if (!group->cache) continue;
+    if (shared_.on_list_grown) group->cache->machine.changes().TakeGrown(shared_.on_list_grown);
     for (const state::DueScope& due : group->cache->machine.TakeDue()) {
       shared_.table.dues().Note(due.scope, due.due_ms);
     }
@@ -234,6 +235,7 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index,
     group.stuck = true;
     return false;
   }
+  if (const auto damage = cache->machine.changes().TakeDamage()) Distrust(shared_, group, *damage);
   if (kind == EntryKind::kNoOp && !payload->empty()) {
     shared_.markers.emplace_back(group.id(), payload);
   }

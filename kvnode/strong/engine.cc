@@ -306,6 +306,10 @@ Status Engine::SetVoters(GroupId id, std::vector<NodeId> voters) {
   return {};
 }
 
+void Engine::OnChangeListGrown(std::function<void(state::Scope, uint64_t)> listener) {
+  parts_->shared.on_list_grown = std::move(listener);
+}
+
 void Engine::SetMoveRate(uint64_t bytes_per_second) {
   parts_->shared.moves.SetRate(bytes_per_second);
 }

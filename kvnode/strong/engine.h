@@ -129,6 +129,10 @@ class Engine {
   // as in force.h.
   Status Force(GroupId id, const ForceOrder& order);
 
+  // Reports each change list that has grown, with its last position, once that can be read. It is
+  // called on the loop and must not call the engine.
+  void OnChangeListGrown(std::function<void(state::Scope, uint64_t)> listener);
+
   // --- Splits (group/split.h) ---
 
   // Proposes the split on the parent's leader, unless that proposal is in flight. Repeat the call

@@ -1,4 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_watch
-  SOURCES cursor.cc
-  DEPS metaring_base metaring_state)
+  SOURCES cursor.cc events.cc page.cc polling_watcher.cc
+  DEPS metaring_base metaring_fiber metaring_state)

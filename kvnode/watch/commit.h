@@ -14,8 +14,8 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
+#include "kvnode/state/change_list.h"
 #include "kvnode/state/codec.h"
-#include "kvnode/state/txn.h"
 
 namespace metaring::watch {
 
@@ -29,30 +29,27 @@ struct Filter {
   bool previous_values = false;
   // Deliver every part of a cross-slot transaction, even one without a matching change.
   bool all_parts = false;
+  // A Watcher decompresses the values of a batch. If not, they stay in their codec.
+  bool decoded = true;
 };
 
-enum class ChangeType : uint8_t { kPut = 1, kDelete = 2, kExpire = 3 };
+using ChangeType = state::ChangeKind;
 
 // The net effect of one command on one key. Deleting a missing key is no change.
 struct Change {
   ChangeType type = ChangeType::kPut;
   uint32_t index = 0;  // among all changes of the commit, including those that do not match
   Bytes key{};
+  uint64_t version = 0;
   // Of a put. It is absent if the filter left it out. A value over 8 KiB is also absent if the key
-  // has changed again, in which case a later change follows. A Watcher returns values decoded.
+  // has changed again, in which case a later change follows.
   std::optional<state::Encoded> value{};
   uint64_t previous_version = 0;  // 0: the key did not exist
   // With Filter::previous_values. Absent over 8 KiB, and past 4 MiB of them in one commit.
   std::optional<state::Encoded> previous_value{};
 };
 
-// Marks a commit as one slot's part of a committed cross-slot transaction. Every participant has
-// such a commit, even if it only compared. The home slot applies its part first.
-struct Part {
-  state::TxnId id{};
-  SlotId home{};
-  std::vector<SlotId> others{};  // in the home slot's part only: all other participants
-};
+using Part = state::TxnPart;
 
 // The matching changes of one command. A commit is never split across batches.
 struct Commit {

@@ -4,7 +4,7 @@
 //
 //   cursor  = 'w' keyspace(32 bits) number(recovery) number(slots - 1) partial order(6 bits) run*
 //             padding check(30 bits)
-//   partial = number(index), then number(slot) if the index is not 0
+//   partial = number(count), then that many times number(slot) number(index - 1)
 //   run     = number(zigzag(position - previous position)) in a code of that order,
 //             then, if the difference is 0, number(further slots with the same position)
 //   number  = an exponential Golomb code, of order 0 unless stated
@@ -125,6 +125,17 @@ int OrderFor(const std::vector<uint64_t>& positions) {
   return differences == 0 ? 0 : widths / differences - 1;
 }
 
+bool ReadPartial(BitReader& reader, size_t slots, std::map<SlotId, uint32_t>& partial) {
+  for (uint64_t left = reader.Number(); left > 0; --left) {
+    const uint64_t slot = reader.Number();
+    const uint64_t index = reader.Number() + 1;
+    if (!reader.ok() || slot >= slots || index > UINT32_MAX) return false;
+    const SlotId id(static_cast<uint16_t>(slot));
+    if (!partial.emplace(id, static_cast<uint32_t>(index)).second) return false;
+  }
+  return true;
+}
+
 bool ReadPositions(BitReader& reader, size_t slots, std::vector<uint64_t>& positions) {
   const auto order = static_cast<int>(reader.Bits(kDigitBits));
   positions.reserve(slots);
@@ -156,10 +167,7 @@ tl::unexpected<Error> NotACursor() {
 }  // namespace
 
 void Cursor::Advance(SlotId slot, uint64_t position) {
-  if (slot == partial_slot && position != positions[slot.value()]) {
-    partial_slot = SlotId();
-    partial_index = 0;
-  }
+  if (position != positions[slot.value()]) partial.erase(slot);
   positions[slot.value()] = position;
 }
 
@@ -169,8 +177,11 @@ std::string FormatCursor(const Cursor& cursor) {
   writer.Bits(cursor.origin.keyspace, 32);
   writer.Number(cursor.origin.recovery);
   writer.Number(positions.size() - 1);
-  writer.Number(cursor.partial_index);
-  if (cursor.partial_index != 0) writer.Number(cursor.partial_slot.value());
+  writer.Number(cursor.partial.size());
+  for (const auto& [slot, index] : cursor.partial) {
+    writer.Number(slot.value());
+    writer.Number(index - 1);
+  }
   const int order = OrderFor(positions);
   writer.Bits(static_cast<uint64_t>(order), kDigitBits);
   uint64_t previous = 0;
@@ -195,14 +206,10 @@ Result<Cursor> ParseCursor(std::string_view text) {
   cursor.origin.keyspace = static_cast<uint32_t>(reader.Bits(32));
   cursor.origin.recovery = reader.Number();
   const uint64_t slots = reader.Number() + 1;
-  const uint64_t partial_index = reader.Number();
-  const uint64_t partial_slot = partial_index == 0 ? 0 : reader.Number();
-  if (slots > kCursorSlotsMax || partial_index > UINT32_MAX || partial_slot >= slots ||
+  if (slots > kCursorSlotsMax || !ReadPartial(reader, slots, cursor.partial) ||
       !ReadPositions(reader, slots, cursor.positions) || reader.bits_left() >= kDigitBits) {
     return NotACursor();
   }
-  cursor.partial_index = static_cast<uint32_t>(partial_index);
-  cursor.partial_slot = SlotId(static_cast<uint16_t>(partial_slot));
   return cursor;
 }
 

@@ -6,6 +6,7 @@
 #define METARING_KVNODE_WATCH_CURSOR_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,10 +32,9 @@ struct Cursor {
   // By slot: the position of the last commit that was consumed. One entry for each slot of the
   // ring.
   std::vector<uint64_t> positions{};
-  // A cursor between two events of one commit: in `partial_slot`, the changes of the next commit
-  // with an index below `partial_index` were consumed too. 0: none were.
-  SlotId partial_slot{};
-  uint32_t partial_index = 0;
+  // Slots that stand between two events of their next commit: its changes with an index below this
+  // one were consumed too. Never 0.
+  std::map<SlotId, uint32_t> partial{};
 
   // Moves one slot to the end of the commit at `position`.
   void Advance(SlotId slot, uint64_t position);

@@ -36,7 +36,7 @@ class Watcher {
   // client's whole deadline. The watcher stays usable after that error.
   virtual Result<Batch> Next(std::chrono::milliseconds wait) = 0;
 
-  // The cursor after everything that Next has returned.
+  // The cursor after everything that Next has returned. Not valid once the watcher has failed.
   virtual const Cursor& cursor() const = 0;
 
   // One page of the commits of `slot` after `position`, without waiting for changes and without

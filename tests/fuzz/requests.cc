@@ -27,6 +27,7 @@
 #include "kvnode/server/api/recovery_service.h"
 #include "kvnode/server/api/repair_service.h"
 #include "kvnode/server/api/status_service.h"
+#include "kvnode/server/api/watch_service.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/unit/server/alone_replicas.h"
 
@@ -84,6 +85,8 @@ class Node {
     facts_.counters = [] { return std::map<std::string, int64_t>(); };
     AddKvMethods(front_, clients_);
     AddLeaseMethods(front_, clients_, membership_, grants_);
+    watches_.Start();
+    watches_.AddMethods(front_, clients_);
     AddAdminMethods(front_, clients_, keyspaces_, grants_, membership_);
     AddStatusMethods(front_, clients_, membership_, facts_, clock_);
     AddLifecycleMethods(front_, clients_, membership_, clock_);
@@ -93,6 +96,9 @@ class Node {
     AddNodeMethods(front_, nodes_, facts_, membership_);
     AddMethodsElsewhere(front_, clients_, nodes_);
   }
+  ~Node() { watches_.Stop(); }
+  Node(const Node&) = delete;
+  Node& operator=(const Node&) = delete;
 
   rpc::Dispatcher& clients() { return clients_; }
   rpc::Dispatcher& nodes() { return nodes_; }
@@ -108,6 +114,7 @@ class Node {
   server::Readiness readiness_{membership_, clock_, false};
   server::Counters counters_;
   server::NodeFacts facts_;
+  server::WatchService watches_{config_, membership_, grants_};
   server::Front front_;
   rpc::Dispatcher clients_{server::EncodeRefusal};
   rpc::Dispatcher nodes_{server::EncodeRefusal};

@@ -27,7 +27,8 @@ ALLOWED = {
     # lease -> state: the sessions of a slot are records of the state machine.
     'kvnode/lease': ['kvnode/state'],
     # watch -> state: the change lists are records of the state machine.
-    'kvnode/watch': ['kvnode/state'],
+    # watch -> fiber: a watcher waits for replies as a fiber or a thread does.
+    'kvnode/watch': ['kvnode/state', 'kvnode/fiber'],
     'kvnode/quorum': [],
     'kvnode/strong': ['kvnode/raft', 'kvnode/log', 'kvnode/state', 'kvnode/store',
                       'kvnode/placement', 'kvnode/rpc', 'thrift'],

@@ -22,6 +22,7 @@ metaring_library(metaring_sim_cluster
 metaring_library(metaring_simulation
   SOURCES faults.cc invariants.cc key_load.cc sim_client.cc sim_kv.cc sim_mount.cc sim_read.cc
           sim_server.cc simulation.cc tree_load.cc tree_order.cc txn_client.cc txn_load.cc
+          sim_poll_link.cc watch_load.cc watch_replayer.cc
           churn.cc sim_members.cc history_load.cc
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
@@ -49,9 +50,11 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   set(seeds_files 150)
   set(seeds_churn-keys 50)
   set(seeds_churn-transactions 20)
+  set(seeds_watches 30)
+  set(seeds_churn-watches 4)
   set(seeds_leases 40)
   set(seeds_churn-leases 4)
-  foreach(load history churn-history
+  foreach(load history churn-history watches churn-watches
                keys transactions files churn-keys churn-transactions leases churn-leases)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
@@ -80,7 +83,7 @@ if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
   return()
 endif()
 set(planted)
-foreach(folder strong txn state raft store log fs_session controller lease)
+foreach(folder watch strong txn state raft store log fs_session controller lease)
   get_target_property(sources metaring_${folder} SOURCES)
   get_target_property(directory metaring_${folder} SOURCE_DIR)
   list(TRANSFORM sources PREPEND ${directory}/)

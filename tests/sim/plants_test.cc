@@ -69,6 +69,12 @@ INSTANTIATE_TEST_SUITE_P(
                     Bug{"SettledTwice", Plant::kSettledTwice, kTransactions}),
     [](const auto& bug) { return std::string(bug.param.name); });
 
+INSTANTIATE_TEST_SUITE_P(
+    Watches, PlantTest,
+    testing::Values(Bug{"SettleNotListed", Plant::kSettleNotListed, sim::LoadKind::kWatches},
+                    Bug{"TrimmedGapHidden", Plant::kTrimmedGapHidden, sim::LoadKind::kWatches}),
+    [](const auto& bug) { return std::string(bug.param.name); });
+
 Bug InController(const char* name, Plant plant) {
   return {name, plant, sim::LoadKind::kKeys, sim::Nodes::kChanging};
 }

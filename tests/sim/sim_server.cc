@@ -35,7 +35,7 @@ SimServer::SimServer(SimKeyspace& keyspace, SimNode& node, uint64_t seed)
       parts_(
           {node.id(), *this, node.store(), keyspace.map(), fibers_, node.clock(),
            [this](NodeId to, const SharedStep& step, Done done) { Ask(to, step, std::move(done)); },
-           random_.Next()}),
+           random_.Next(), keyspace.parts().change_lists}),
       kv_(parts_, keyspace.info()) {}
 
 void SimServer::End() {

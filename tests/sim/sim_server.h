@@ -46,6 +46,7 @@ class SimServer : public server::EngineQueue,
   const server::ReplicatedKv& kv() const { return kv_; }
   const server::SlotSteps& steps() const { return parts_.steps; }
   server::LeaseTables& lease_tables() { return parts_.lease_tables; }
+  server::ChangeLists& change_lists() { return parts_.change_lists; }
   SimNode& node() { return node_; }
 
   bool Post(Task task) override;
@@ -88,6 +89,7 @@ class SimKeyspace {
     std::function<void(SimNode&)> on_step;
     // With the keyspace "ks" of those options. Null: a fixed map of all nodes.
     const cluster::CurrentMap* map = nullptr;
+    server::ChangeListLimits change_lists = {};
   };
   SimKeyspace(Parts parts, uint64_t seed);
   ~SimKeyspace();  // AllOver

@@ -37,6 +37,7 @@ bool Parse(const char* text, uint64_t& number) {
 
 std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "keys") return metaring::sim::LoadKind::kKeys;
+  if (name == "watches") return metaring::sim::LoadKind::kWatches;
   if (name == "transactions") return metaring::sim::LoadKind::kTransactions;
   if (name == "history") return metaring::sim::LoadKind::kHistory;
   if (name == "files") return metaring::sim::LoadKind::kFiles;
@@ -56,7 +57,8 @@ int main(int argc, char** argv) {
   uint64_t count = 1;
   if (!load || argc > 4 || (argc > 2 && !Parse(argv[2], first)) ||
       (argc > 3 && !Parse(argv[3], count))) {
-    fmt::print(stderr, "usage: simulate [churn-]keys|transactions|files|leases [FIRST [COUNT]]\n");
+    fmt::print(stderr,
+               "usage: simulate [churn-]keys|transactions|watches|files|leases [FIRST [COUNT]]\n");
     return 2;
   }
   // What nodes have to say is for who looks at one seed.

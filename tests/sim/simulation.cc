@@ -152,6 +152,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
     case LoadKind::kHistory:
       load_ = NewHistoryLoad(std::move(parts), random_);
       break;
+    case LoadKind::kWatches:
+      load_ = NewWatchLoad(std::move(parts), random_);
+      break;
     case LoadKind::kTransactions:
       load_ = NewTxnLoad(std::move(parts), random_);
       break;

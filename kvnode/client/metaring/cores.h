@@ -66,6 +66,7 @@ class KeyspaceCore {
   std::shared_ptr<KeyspaceCore> CopyFor(std::string_view what) const;
   client::RemoteKv& kv() { return *kv_; }
   client::EventualKv* eventual() const { return kv_->eventual().get(); }
+  const client::KeyspaceInfo& info() const { return info_; }
   const client::KeyspaceOptions& options() const { return info_.options; }
   client::RemoteKv::TimePoint DeadlineOf(const CallOptions& options) const {
     if (options.deadline.count() <= 0) return owner_->cluster().DefaultDeadline();

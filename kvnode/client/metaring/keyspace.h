@@ -9,6 +9,7 @@
 #include <metaring/history.h>
 #include <metaring/result.h>
 #include <metaring/transaction.h>
+#include <metaring/watch.h>
 
 #include <chrono>
 #include <cstddef>
@@ -130,6 +131,9 @@ class Keyspace {
   Result<std::vector<MaybeRecord>> MultiGet(std::vector<std::string> keys,
                                             const CallOptions& options = {});
   ScanRange Scan(ScanOptions options = {});
+  // Strong keyspaces only. It fixes its starting point before it returns, so a Scan that follows
+  // leaves no gap. The watcher keeps the client open.
+  Result<Watcher> Watch(const WatchOptions& options = {});
   // All or nothing; a compare that does not hold is a value, not an error.
   Result<CommitReply> Commit(Transaction transaction, const CallOptions& options = {});
 

@@ -30,5 +30,6 @@
 #include <metaring/transaction.h>
 #include <metaring/version.h>
 #include <metaring/volume.h>
+#include <metaring/watch.h>
 
 #endif  // METARING_KVNODE_CLIENT_METARING_METARING_H_

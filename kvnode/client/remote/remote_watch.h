@@ -4,6 +4,8 @@
 #ifndef METARING_KVNODE_CLIENT_REMOTE_REMOTE_WATCH_H_
 #define METARING_KVNODE_CLIENT_REMOTE_REMOTE_WATCH_H_
 
+#include <cstddef>
+
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/watch/watcher.h"
 
@@ -12,8 +14,10 @@ namespace metaring::client {
 class RemoteCluster;
 
 // `cluster` outlives the result and the watchers that it opens. Inside a node, pass
-// ClusterClient::Remote() and check the caller's grant first.
-watch::OpenWatcher WatchersOf(RemoteCluster& cluster, KeyspaceInfo keyspace);
+// ClusterClient::Remote() and check the caller's grant first. `batch_bytes`: about the
+// size limit of one batch.
+watch::OpenWatcher WatchersOf(RemoteCluster& cluster, KeyspaceInfo keyspace,
+                              size_t batch_bytes = size_t{4} << 20);
 
 }  // namespace metaring::client
 

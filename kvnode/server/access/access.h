@@ -58,6 +58,8 @@ enum class Rpc : uint8_t {
   kFileLink,
   kFileRename,
   kFileRemove,
+  kWatch,
+  kWatchSlots,
   kLeaseRenew,
   kLeaseWait,
   kLeaseEvict,
@@ -167,6 +169,8 @@ inline constexpr std::array<AccessRow, kRpcCount> kAccessTable = [] {
       {Rpc::kFileLink, "file_link", kClients, kByGrant, kAllowed, kDenied, Access::kWrite},
       {Rpc::kFileRename, "file_rename", kClients, kByGrant, kAllowed, kDenied, Access::kWrite},
       {Rpc::kFileRemove, "file_remove", kClients, kByGrant, kAllowed, kDenied, Access::kWrite},
+      {Rpc::kWatch, "watch", kClients, kByGrant, kAllowed, kDenied, Access::kRead},
+      {Rpc::kWatchSlots, "watch_slots", kClients, kByGrant, kAllowed, kDenied, Access::kRead},
       // Write leases also need a write grant (lease_service.cc).
       {Rpc::kLeaseRenew, "lease_renew", kClients, kByGrant, kAllowed, kDenied, Access::kRead},
       {Rpc::kLeaseWait, "lease_wait", kClients, kByGrant, kAllowed, kDenied, Access::kRead},

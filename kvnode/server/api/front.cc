@@ -172,6 +172,7 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
     if (exchange.rpc == Rpc::kTransact) return Fail(client::NeedsStrong(name, "transactions"));
     if (exchange.rpc == Rpc::kPutExpiring) return Fail(client::NeedsStrong(name, "TTLs"));
     if (method.starts_with("file_")) return Fail(client::NeedsStrong(name, "volumes"));
+    if (method.starts_with("watch")) return Fail(client::NeedsStrong(name, "watches"));
     return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
   }
   if (expects_strong) {

@@ -11,6 +11,7 @@
 #include <Leases.h>
 #include <Node.h>
 #include <Versions.h>
+#include <Watches.h>
 
 #include <type_traits>
 
@@ -86,6 +87,9 @@ namespace metaring::server {
   X(Leases, kLeaseRenew, lease_renew) \
   X(Leases, kLeaseWait, lease_wait)   \
   X(Leases, kLeaseEvict, lease_evict)
+#define METARING_WATCH_METHODS(X) \
+  X(Watches, kWatch, watch)       \
+  X(Watches, kWatchSlots, watch_slots)
 #define METARING_NODE_METHODS(X)              \
   X(Node, kIdentify, identify)                \
   X(Node, kHeartbeat, heartbeat)              \
@@ -111,6 +115,7 @@ METARING_FILE_METHODS(METARING_METHOD_OF)
 METARING_KV_METHODS(METARING_METHOD_OF)
 METARING_HISTORY_METHODS(METARING_METHOD_OF)
 METARING_LEASE_METHODS(METARING_METHOD_OF)
+METARING_WATCH_METHODS(METARING_METHOD_OF)
 METARING_NODE_METHODS(METARING_METHOD_OF)
 
 // Nobody makes one: that these are not abstract says that no method was forgotten.
@@ -128,11 +133,14 @@ static_assert(!std::is_abstract_v<EveryHistoryMethod>, "a method of history.thri
 struct EveryLeaseMethod : wire::LeasesIf {
   METARING_LEASE_METHODS(METARING_OVERRIDES)
 };
+struct EveryWatchMethod : wire::WatchesIf {
+  METARING_WATCH_METHODS(METARING_OVERRIDES)
+};
 struct EveryNodeMethod : wire::NodeIf {
   METARING_NODE_METHODS(METARING_OVERRIDES)
 };
 static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryLeaseMethod> &&
-                  !std::is_abstract_v<EveryNodeMethod>,
+                  !std::is_abstract_v<EveryWatchMethod> && !std::is_abstract_v<EveryNodeMethod>,
               "a method of the IDL has no Rpc, and so no row in kAccessTable");
 
 #undef METARING_OVERRIDES
@@ -141,6 +149,7 @@ static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryLea
 #undef METARING_KV_METHODS
 #undef METARING_HISTORY_METHODS
 #undef METARING_LEASE_METHODS
+#undef METARING_WATCH_METHODS
 #undef METARING_NODE_METHODS
 
 }  // namespace metaring::server

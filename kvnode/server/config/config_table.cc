@@ -215,6 +215,14 @@ std::vector<ConfigOption> StorageOptions() {
        "Minimum time for which the record of a delete is kept in an eventual keyspace. It is never "
        "purged before every replica has it, whatever this value is.",
        kFixed, 0, kHourMs * 24 * 365},
+      {"store.watch_bytes_max", Kind::kBytes, &Config::watch_bytes_max,
+       "Maximum size of the changes that each slot of a watched keyspace keeps for its watchers. A "
+       "watcher that falls further behind gets the error \"trimmed\".",
+       kFixed, 4 * kKiB, kTiB},
+      {"store.watch_age_ms", Kind::kNumber, &Config::watch_age_ms,
+       "How long the changes of a watched keyspace are kept, within watch_bytes_max. A keyspace "
+       "that nobody has watched for so long stops keeping them.",
+       kFixed, 2000, kHourMs * 24 * 365},
       {"commit_log.segment_bytes", Kind::kBytes, &Config::segment_bytes,
        "Size of each preallocated commit log segment.", kFixed, 4 * kMiB, kGiB},
       {"commit_log.queued_bytes_max", Kind::kBytes, &Config::queued_bytes_max,

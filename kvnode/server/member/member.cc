@@ -52,8 +52,11 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
     return started;
   }
   const NodeId self(store_->identity().node_id);
-  replicated_ = std::make_unique<ReplicatedParts>(ReplicatedParts::World{
-      self, loop(), store_->store(), map_, parts_.fibers, parts_.clock, StepsFunction(), seed});
+  const ChangeListLimits change_lists{static_cast<uint64_t>(parts_.config.watch_bytes_max),
+                                      parts_.config.watch_age_ms * 1'000'000};
+  replicated_ = std::make_unique<ReplicatedParts>(
+      ReplicatedParts::World{self, loop(), store_->store(), map_, parts_.fibers, parts_.clock,
+                             StepsFunction(), seed, change_lists});
   keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{self, store_->disk(), map_,
                                                          parts_.keyspaces, parts_.grants,
                                                          *replicated_, [this] { Wake(); }});

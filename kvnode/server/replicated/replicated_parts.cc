@@ -22,6 +22,8 @@ ReplicatedParts::ReplicatedParts(const World& world)
              checkpoint_uses, leases}),
       transactions({steps, world.fibers, world.clock, world.seed}),
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
+      change_lists({world.loop, world.store, world.map, reads, steps, world.fibers, world.clock,
+                    world.change_lists}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
                  transactions, checkpoints}),
       expirer({world.loop, world.store, world.map, reads, steps, transactions, world.fibers,
@@ -42,6 +44,7 @@ void ReplicatedParts::Tend() {
   tend_at_ns_ = now_ns + kTendEveryNs;
   transactions.FlushForgotten();
   leftovers.Look();
+  change_lists.Sweep();
 }
 
 }  // namespace metaring::server

@@ -10,6 +10,7 @@
 #include <cstdint>
 
 #include "kvnode/base/mutex.h"
+#include "kvnode/server/replicated/change_lists.h"
 #include "kvnode/server/replicated/checkpoints.h"
 #include "kvnode/server/replicated/expirer.h"
 #include "kvnode/server/replicated/leftovers.h"
@@ -29,6 +30,7 @@ class ReplicatedParts {
     const Clock& clock;
     SlotSteps::Send send;
     uint64_t seed = 0;  // random, of this life of the node: names are made of it
+    ChangeListLimits change_lists = {};
   };
   explicit ReplicatedParts(const World& world);
 
@@ -50,6 +52,7 @@ class ReplicatedParts {
   SlotSteps steps;
   Transactions transactions;
   Checkpoints checkpoints;
+  ChangeLists change_lists;
   LeftoverSweep leftovers;
   Expirer expirer;
 

@@ -100,7 +100,8 @@ struct Shared {
   // Groups whose last applied entry is a scrub marker, with its payload. Of this round.
   std::vector<std::pair<GroupId, std::shared_ptr<const Bytes>>> markers;
 
-  std::function<void()> run_round;  // set by the engine
+  std::function<void(state::Scope, uint64_t)> on_list_grown;  // may be null
+  std::function<void()> run_round;                            // set by the engine
   std::vector<std::function<void()>> answers;
 
  private:

@@ -26,6 +26,7 @@ from .transaction import Record, Transaction, TransactReply, decode_i64, encode_
 from .volume import DirectoryEntry, Volume
 from .volume_search import Match, Usage
 from .volume_stat import Stat
+from .watch import Event, Watcher
 
 __all__ = [
     'Access', 'Busy', 'Cancelled', 'Client', 'ClusterMap', 'Compression', 'Config', 'Conflict',
@@ -36,6 +37,7 @@ __all__ = [
     'NotPermitted', 'OutOfRange', 'PermissionDenied', 'Placement', 'ReadMode', 'ReadOnly',
     'Record', 'Stale', 'Stat', 'TooBig', 'TooManyLinks', 'TransactReply', 'Transaction',
     'Unavailable', 'UnknownOutcome', 'Unsupported', 'Volume', 'WriteAck', '__version__',
+    'Event', 'Watcher',
     'Consistency', 'Resolution', 'Session', 'Siblings', 'SiblingsConflict',
     'Match', 'Usage',
     'Trimmed',

@@ -36,6 +36,7 @@ from .siblings import Merge
 from .slot_reads import SlotReads, multi_get, scan_page, scan_request
 from .transaction import Duration, Text, Transaction, TransactReply, to_millis
 from .volume import Volume
+from .watch import Watcher
 from .wire.kv import ttypes
 
 VERSION = '0.2.0'
@@ -150,6 +151,10 @@ class Client:
     def scan(self, keyspace: str, prefix: Text = b'', **options: Any) -> Iterator[Item]:
         """As Keyspace.scan."""
         return self.keyspace(keyspace).scan(prefix, **options)
+
+    def watch(self, keyspace: str, prefix: Text = b'', **options: Any) -> Watcher:
+        """Keyspace.watch."""
+        return self.keyspace(keyspace).watch(prefix, **options)
 
     def put(self, keyspace: str, key: Text, value: Text, *, timeout: float | None = None,
             consistency: Level = None, context: bytes | None = None,
@@ -296,15 +301,26 @@ class Client:
     def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
         """Any node can answer. Each client keeps to a random one, which spreads the load."""
         began, seconds = time.monotonic(), self.seconds(None)
+        node = self._own_node(seconds)
+        seconds = max(seconds - (time.monotonic() - began), 0.001)
+        return self._nodes.call(method, request, repeatable, seconds,
+                                Route(keyspace=True, node=node))
+
+    def call_long_poll(self, method: str, request: Any) -> Any:
+        """A read that the node may hold for `request.wait_ms`, beyond the client's timeout."""
+        seconds = self.seconds(None)
+        route = Route(node=self._own_node(seconds), long_poll=True)
+        return self._nodes.call(method, request, Repeatable.ALWAYS,
+                                seconds + request.wait_ms / 1000, route)
+
+    def _own_node(self, seconds: float) -> Endpoint:
         self._nodes.refresh_map(seconds, at_once=True)
         nodes = self._nodes.nodes()
         chosen_from, node = self._file_node
         if node is None or chosen_from != len(nodes) or self._nodes.is_down(node):
             node = random.choice([each for each in nodes if not self._nodes.is_down(each)] or nodes)
             self._file_node = len(nodes), node
-        seconds = max(seconds - (time.monotonic() - began), 0.001)
-        return self._nodes.call(method, request, repeatable, seconds,
-                                Route(keyspace=True, node=node))
+        return node
 
     def call_by_key(self, method: str, request: Any, repeatable: Repeatable,
                     timeout: float | None, key: bytes) -> Any:

@@ -30,6 +30,7 @@ from .retry import AttemptFailed
 from .wire.files import Files
 from .wire.history import Versions
 from .wire.kv import Kv, constants, ttypes
+from .wire.watch import Watches
 
 CONNECT_SECONDS_MAX = 5.0  # with handshake and greeting
 _CHUNK_BYTES = 64 << 10
@@ -304,6 +305,8 @@ class Connection:
 def _service_of(method: str) -> Any:
     if method in ('put_expiring', 'history'):
         return Versions
+    if method == 'watch':
+        return Watches
     return Files if method.startswith('file_') else Kv
 
 

@@ -20,8 +20,10 @@ from .request_ids import RequestIds
 from .retry import Repeatable
 from .scan_pages import Scan
 from .transaction import Duration, Record, Text, Transaction, TransactReply, to_bytes, to_millis
+from .watch import Watcher
 from .wire.history.ttypes import PutExpiringRequest
 from .wire.kv import ttypes
+from .wire.watch.ttypes import WatchFilter
 
 SCAN_LIMIT_MAX = 10_000
 _SCAN_PAGE = 1000
@@ -51,6 +53,9 @@ class Caller(Protocol):
 
     def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
         """The reply of a request of thrift/files.thrift."""
+
+    def call_long_poll(self, method: str, request: Any) -> Any:
+        """The reply of a read that waits for `request.wait_ms`."""
 
     def multi_get_records(self, request: Any, timeout: float | None) -> list[Any]:
         """The records, one MaybeRecord for each of its keys."""
@@ -126,6 +131,18 @@ class Keyspace:
             target=self._target(True), start_key=start, limit=page_size,
             keys_only=keys_only or None, keep_damaged=keep_damaged or None)
         return self._pages(request, Scan(start, end, one_place), limit, timeout)
+
+    def watch(self, prefix: Text = b'', *, cursor: str | None = None, keys_only: bool = False,
+              previous_values: bool = False) -> Watcher:
+        """The changes of the keys that start with `prefix`: those after `cursor`, or else those
+        after this call, so a scan that follows leaves no gap. Strong keyspaces only."""
+        if self._checkpoint is not None:
+            raise InvalidArgument('a checkpoint never changes; watch its keyspace')
+        wanted = WatchFilter(prefixes=[to_bytes(prefix, 'prefix')],
+                             value_bytes_max=-1 if keys_only else None,
+                             previous_values=previous_values)
+        return Watcher(lambda request: self._caller.call_long_poll('watch', request), self.name,
+                       wanted, cursor)
 
     def put(self, key: Text, value: Text, *, timeout: float | None = None,
             ttl: Duration | None = None) -> int:

@@ -63,6 +63,7 @@ class Route:
     asked: Endpoint | None = None  # that the last node has named
     patience: float | None = None  # seconds for one node, while others have not been silent
     silences: int = 0  # attempts that timed out
+    long_poll: bool = False  # its connection does not count against CONNECTIONS_MAX
 
 
 class Elsewhere(Exception):
@@ -213,7 +214,8 @@ class NodeSet:
         if not self._looked_up:
             self._looked_up = True
             self._ask_source()
-        if not self._slots.acquire(timeout=max(deadline - time.monotonic(), 0)):
+        slots = threading.Semaphore() if route.long_poll else self._slots
+        if not slots.acquire(timeout=max(deadline - time.monotonic(), 0)):
             raise AttemptFailed(DeadlineExceeded('timed out waiting for a free connection'))
         try:
             endpoint, first_choice = self._choose(route)
@@ -237,7 +239,7 @@ class NodeSet:
             finally:
                 self._give_back(connection)
         finally:
-            self._slots.release()
+            slots.release()
         self._down.pop(connection.endpoint, None)
         self._silent.discard(connection.endpoint)
         if route.place is not None and not first_choice and not route.any_replica:
