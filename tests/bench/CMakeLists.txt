@@ -15,6 +15,9 @@ metaring_binary(rpc_echo
 metaring_binary(placement_report
   SOURCES placement_report.cc
   DEPS metaring_placement)
+metaring_binary(watch_bench
+  SOURCES watch_bench.cc
+  DEPS metaring_api)
 metaring_binary(lmdb_bench
   SOURCES lmdb_bench.cc
   DEPS metaring_base PkgConfig::LMDB CLI11::CLI11)

@@ -78,8 +78,8 @@ def start_zookeeper(stack, scratch):
     return clients
 
 
-def build_load(scratch):
-    source = pathlib.Path(__file__).resolve().with_name("peer_load.go")
+def build_load(scratch, name="peer_load.go"):
+    source = pathlib.Path(__file__).resolve().with_name(name)
     environment = {**os.environ, "GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
     subprocess.run(["go", "build", "-o", scratch / "load", source], env=environment, check=True)
     return scratch / "load"

@@ -87,6 +87,22 @@ Result<json> Versioned(Keyspace& keyspace, const std::string& op, const json& re
   return Result<json>(tl::in_place, std::move(value));
 }
 
+// `count` events, and the cursor after them.
+Result<json> Watch(Keyspace& keyspace, const json& request) {
+  WatchOptions options;
+  options.prefix = request.value("key", "");
+  options.cursor = request.value("cursor", "");
+  ASSIGN_OR_RETURN(Watcher watcher, keyspace.Watch(options));
+  json events = json::array();
+  while (events.size() < request.value("count", size_t{0})) {
+    ASSIGN_OR_RETURN(const auto event, watcher.Next(std::chrono::seconds(1)));
+    if (!event) continue;
+    events.push_back(json::array(
+        {static_cast<int>(event->type), event->key, event->value ? json(*event->value) : json()}));
+  }
+  return Result<json>(tl::in_place, json::array({events, json(watcher.Cursor())}));
+}
+
 Result<json> Apply(Keyspace& keyspace, const json& request) {
   const std::string op = request.value("op", "");
   const std::string key = request.value("key", "");
@@ -99,6 +115,7 @@ Result<json> Apply(Keyspace& keyspace, const json& request) {
   }
   if (op == "put") return AsJson(keyspace.Put(key, value));
   if (op == "delete") return AsJson(keyspace.Delete(key));
+  if (op == "watch") return Watch(keyspace, request);
   if (op != "transact") return Read(keyspace, op, request);
   RETURN_IF_ERROR(keyspace.Commit(Transaction().Put(key, value)));
   return Result<json>();

@@ -58,9 +58,10 @@ Result<watch::PollReply> PollReplyOf(RemoteCluster& cluster, size_t node,
   cluster.nodes().NoteUp(node);
   rpc::Decoded<wire::Watches_watch_slots_result> result(*raw);
   RETURN_IF_ERROR(result.status());
-  if (result->__isset.error) return Fail(AsPollError(FromWire(std::move(result->error)).error));
+  if (result->__isset.error)
+    return Fail(AsPollError(client::FromWire(std::move(result->error)).error));
   if (!result->__isset.success) return Nonsense("the reply is empty");
-  return FromWire(std::move(result->success));
+  return client::FromWire(std::move(result->success));
 }
 
 class RemotePollLink final : public watch::PollLink {
@@ -92,9 +93,10 @@ class RemotePollLink final : public watch::PollLink {
     if (pick.channel == nullptr) return done(Fail(ErrorCode::kCancelled, "the client is closed"));
     const std::chrono::milliseconds deadline = request.wait + kWatchReplyTime;
     wire::Watches_watch_slots_args arguments;
-    arguments.request = ToWire(request);
+    arguments.request = client::ToWire(request);
     arguments.__isset.request = true;
-    arguments.request.__set_target(ToWire(RequestTarget{keyspace_.name, keyspace_.id, deadline}));
+    arguments.request.__set_target(
+        client::ToWire(RequestTarget{keyspace_.name, keyspace_.id, deadline}));
     if (const std::optional<NodeId>& own = cluster_.nodes().own_node()) {
       arguments.request.target.caller.__set_node(static_cast<int64_t>(own->value()));
       arguments.request.target.__isset.caller = true;

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Watches while nodes die, slots move and the cluster is recovered."""
+
+import threading
+import time
+
+from cluster_harness import metaring
+from harness import Worker, main, wait_until
+from lifecycle_harness import LifecycleTest
+from watch_harness import KvctlWatch, replayed
+
+
+class WatchFaults(LifecycleTest):
+    def watch(self, *arguments):
+        return KvctlWatch(self, 'ks', *arguments, *self.connection_options())
+
+    def write(self, number):
+        """Every third write spans slots. Each adds one to a counter."""
+        change = metaring.Transaction().add(f'counter-{number % 7}', 1)
+        if number % 3 == 0:
+            change.put(f'key-{number % 20}', str(number)).delete(f'key-{(number + 9) % 20}')
+        self.keyspace.transact(change)
+
+    def versions(self):
+        return {item.key.decode(): item.version for item in self.keyspace.scan()}
+
+    def start_python_watcher(self):
+        watcher, events = self.keyspace.watch(), []
+
+        def follow():
+            for event in watcher:
+                events.append({**event._asdict(), 'key': event.key.decode()})
+        thread = threading.Thread(target=follow, daemon=True)
+        thread.start()
+        self.addCleanup(watcher.close)
+        return events
+
+    def test_no_event_is_missed_or_repeated_through_kills_moves_and_a_split(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(0)
+        steady, resumed, relayed = self.watch(), self.watch(), self.start_python_watcher()
+        writer = Worker(self, 'writer', self.write)
+        earlier = []
+
+        def go_on():
+            nonlocal resumed
+            for _ in range(10):
+                writer.goes_on()
+            resumed.kill()
+            earlier.extend(resumed.events)
+            resumed = self.watch('--from', resumed.lines[-1]['cursor'])
+
+        for number in (1, 2):
+            self.node(number).kill()
+            go_on()
+            self.node(number).start()
+            self.cluster.await_whole()
+        self.kvctl('cluster', 'add', self.start_new_node().node_address)
+        go_on()
+        self.kvctl('cluster', 'remove', 3, '--yes', '--wait')
+        go_on()
+        self.kvctl('keyspace', 'alter', 'ks', '--replicas', 2, '--wait')
+        go_on()
+        writer.join()
+
+        wanted = self.versions()
+        steady.wait(lambda: replayed(steady.events) == wanted, 'the steady watch has all')
+        resumed.wait(lambda: replayed(earlier + resumed.events) == wanted, 'the resumed one has')
+        wait_until(lambda: replayed(list(relayed)) == wanted, 'the relayed one has')
+        for events in (steady.events, earlier + resumed.events, relayed):
+            self.assertEqual(sum(each['key'].startswith('counter') for each in events), writer.done)
+        self.kvctl('cluster', 'verify')
+
+    def test_a_forced_recovery_invalidates_cursors(self):
+        self.start_cluster(3, ring_size=4)
+        self.fill(0)
+        self.cluster.await_whole()
+        before = self.watch()
+        self.node(1).kill()
+        self.node(2).kill()
+        self.kvctl('cluster', 'recover', '--lost', '1,2', '--yes')
+        self.assertRegex(before.error()[1], r'cluster recover.*\(trimmed\)')
+        after = self.watch()
+        self.put('k', b'v')
+        self.assertEqual(after.await_events(1)[0]['key'], 'k')
+
+    def test_old_changes_are_dropped_and_an_unwatched_keyspace_keeps_none(self):
+        self.start_cluster(1, ring_size=2, store={'watch_age_ms': 2000})
+        self.fill(0)
+        self.client.keyspace_create('idle')
+        old, idle = self.keyspace.watch().cursor, self.client.watch('idle').cursor
+        self.put('k', b'v')
+
+        def is_trimmed(name, cursor):
+            try:
+                self.client.watch(name, cursor=cursor)
+            except metaring.Trimmed:
+                return True
+            return False
+        wait_until(lambda: is_trimmed('ks', old), 'the change is dropped')
+        # Asking counts as watching, so each pause is longer than the one before.
+        pauses = iter(range(2, 100, 2))
+        wait_until(lambda: time.sleep(next(pauses)) or is_trimmed('idle', idle), 'it has lapsed')
+
+    def test_a_cluster_at_version_1_says_what_to_do(self):
+        self.start_cluster(1, ring_size=2, version=1)
+        self.fill(0)
+        self.assertIn('kvctl cluster upgrade', self.kvctl('watch', 'ks', status=1))
+        self.assertRaisesRegex(metaring.Unsupported, 'kvctl cluster upgrade', self.keyspace.watch)
+        self.kvctl('cluster', 'upgrade', '--yes')
+        watch = self.watch()
+        self.put('k', b'v')
+        watch.await_events(1)
+        self.node(1).stop()
+
+
+if __name__ == '__main__':
+    main()
