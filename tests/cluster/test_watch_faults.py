@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Watches while nodes die, slots move and the cluster is recovered."""
 
-import threading
 import time
 
 from cluster_harness import metaring
@@ -25,20 +24,18 @@ class WatchFaults(LifecycleTest):
         return {item.key.decode(): item.version for item in self.keyspace.scan()}
 
     def start_python_watcher(self):
+        """Its events, and the worker that collects them."""
         watcher, events = self.keyspace.watch(), []
 
-        def follow():
-            for event in watcher:
-                events.append({**event._asdict(), 'key': event.key.decode()})
-        thread = threading.Thread(target=follow, daemon=True)
-        thread.start()
-        self.addCleanup(watcher.close)
-        return events
+        def follow(_):
+            events.extend({**each._asdict(), 'key': each.key.decode()} for each in watcher.poll(1))
+        return events, Worker(self, 'watcher', follow)
 
     def test_no_event_is_missed_or_repeated_through_kills_moves_and_a_split(self):
         self.start_cluster(3, ring_size=8)
         self.fill(0)
-        steady, resumed, relayed = self.watch(), self.watch(), self.start_python_watcher()
+        steady, resumed = self.watch(), self.watch()
+        relayed, follower = self.start_python_watcher()
         writer = Worker(self, 'writer', self.write)
         earlier = []
 
@@ -66,7 +63,8 @@ class WatchFaults(LifecycleTest):
         wanted = self.versions()
         steady.wait(lambda: replayed(steady.events) == wanted, 'the steady watch has all')
         resumed.wait(lambda: replayed(earlier + resumed.events) == wanted, 'the resumed one has')
-        wait_until(lambda: replayed(list(relayed)) == wanted, 'the relayed one has')
+        wait_until(lambda: follower.error or replayed(list(relayed)) == wanted, 'the relay has')
+        follower.join()
         for events in (steady.events, earlier + resumed.events, relayed):
             self.assertEqual(sum(each['key'].startswith('counter') for each in events), writer.done)
         self.kvctl('cluster', 'verify')

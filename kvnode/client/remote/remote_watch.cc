@@ -28,8 +28,11 @@ constexpr std::chrono::milliseconds kWatchReplyTime{15'000};
 constexpr std::chrono::milliseconds kWatchMapPause{100};
 
 // Every failure that another attempt may overcome becomes kUnavailable.
-Error AsPollError(Error error) {
+Error AsPollError(Error error, bool is_node) {
   switch (error.code) {
+    case ErrorCode::kPermissionDenied:  // of a node that was removed, and not of its client
+      if (is_node) error.code = ErrorCode::kUnavailable;
+      break;
     case ErrorCode::kBusy:
     case ErrorCode::kDeadlineExceeded:
     case ErrorCode::kCancelled:
@@ -58,8 +61,10 @@ Result<watch::PollReply> PollReplyOf(RemoteCluster& cluster, size_t node,
   cluster.nodes().NoteUp(node);
   rpc::Decoded<wire::Watches_watch_slots_result> result(*raw);
   RETURN_IF_ERROR(result.status());
-  if (result->__isset.error)
-    return Fail(AsPollError(client::FromWire(std::move(result->error)).error));
+  if (result->__isset.error) {
+    const bool is_node = cluster.nodes().own_node().has_value();
+    return Fail(AsPollError(client::FromWire(std::move(result->error)).error, is_node));
+  }
   if (!result->__isset.success) return Nonsense("the reply is empty");
   return client::FromWire(std::move(result->success));
 }

@@ -9,6 +9,7 @@
 #include <kv_types.tcc>
 #include <watch_types.tcc>
 
+#include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/client/remote/remote_watch.h"
 #include "kvnode/client/wire/wire_watch.h"
 #include "kvnode/placement/cluster_version.h"
@@ -27,6 +28,8 @@ constexpr int32_t kWatchWaitDefaultMs = 20'000;
 constexpr size_t kTypicalEventBytes = 256;
 // A relay whose cursor has passed changes that do not match returns it after this time.
 constexpr std::chrono::milliseconds kRelayProgressTime{1'000};
+// For a slot that it cannot reach. Its client then tries another node, which may not be cut off.
+constexpr std::chrono::milliseconds kRelayPatience{3'000};
 
 std::chrono::milliseconds MillisUntil(std::chrono::steady_clock::time_point end) {
   const auto left = end - std::chrono::steady_clock::now();
@@ -91,6 +94,7 @@ Result<watch::OpenWatcher> WatchService::WatchersOf(const client::KeyspaceInfo& 
   RETURN_IF_ERROR(
       placement::RequireClusterVersion(view->map(), placement::kClusterVersion2, "a watch"));
   ASSIGN_OR_RETURN(client::RemoteCluster* const remote, client_.Remote());
+  remote->SetDeadline(kRelayPatience);
   return client::WatchersOf(*remote, keyspace, batch_bytes);
 }
 

@@ -10,6 +10,7 @@
 #define METARING_KVNODE_SERVER_API_WATCH_SERVICE_H_
 
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <utility>
@@ -68,6 +69,8 @@ void WatchService::AddPoll(Front& front, rpc::Dispatcher& dispatcher, Body body)
     // `answer` keeps the exchange alive.
     fibers_.Spawn(
         [this, &body, &exchange, own = std::move(request), answer = std::move(done)]() mutable {
+          // Only watch_slots is cheap enough to begin on the connection's thread.
+          if (kRpc != Rpc::kWatchSlots) fiber::SleepFor(std::chrono::nanoseconds(1));
           Reply reply = body(exchange, own);
           if (const Status granted = CheckStillGranted(exchange); !granted) {
             reply = Fail(granted.error());

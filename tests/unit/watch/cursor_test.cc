@@ -34,7 +34,7 @@ TEST(WatchCursor, AnyCursorSurvivesItsText) {
 
 TEST(WatchCursor, TheTextOfAStoredCursorKeepsItsMeaning) {
   const Cursor cursor{{7, 1000}, {0, 0, 9, 12, 12, 3}, {{SlotId(2), 4}}};
-  EXPECT_EQ(FormatCursor(cursor), "GOLDEN");
+  EXPECT_EQ(FormatCursor(cursor), "wAAAABwB9JkyBwmuiyTJkkc");
 }
 
 TEST(WatchCursor, ItIsCompactWithThousandsOfSlots) {
