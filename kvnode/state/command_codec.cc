@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
+// Why so long: every command's encoder and decoder stand next to the one grammar of the log.
+//
 // Commands as bytes in the log. A command is at most kTransactionBytesMax plus its framing.
 //
 //   command  = format(u8 = 1) kind(u8) slot(varint) keyspace(varint) log_time(u64 LE) body
