@@ -74,7 +74,7 @@ def _rates_by_size(setup: sides.Setup, side: sides.Side,
     files, seconds = 0, 0.0
     for size in args.growth:
         while files < size:
-            print(f"{side.name}: {files:,} of {size:,} files", file=sys.stderr)
+            print(f"{files:,} of {size:,} files", file=sys.stderr)
             each = max(1, min(size - files, FILL_FILES_MAX) // args.threads)
             rate = fs_steps.phase_rates(setup, side, args.threads, each, "create")["create"]
             files += each * args.threads

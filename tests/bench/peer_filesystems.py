@@ -6,6 +6,7 @@ function yields a MountCommand.
 """
 
 import contextlib
+import http.client
 import pathlib
 import random
 import shutil
@@ -80,6 +81,19 @@ def moosefs(directory: pathlib.Path, attributes_s: float, entries_s: float,
         yield lambda _: ["mfsmount", "-f", "-H", network.ADDRESS, "-o", options]
 
 
+def _await_seaweedfs_volumes(master_port: int) -> None:
+    """A new master creates no volume in its first 20 seconds, which must not be timed."""
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while time.monotonic() < deadline:
+        master = http.client.HTTPConnection(network.ADDRESS, master_port, timeout=START_TIMEOUT_S)
+        with contextlib.closing(master):
+            master.request("GET", "/dir/assign")
+            if b'"fid"' in master.getresponse().read():
+                return
+        time.sleep(0.5)
+    raise TimeoutError("SeaweedFS has created no volume; check the free space of --scratch")
+
+
 @contextlib.contextmanager
 def seaweedfs(directory: pathlib.Path) -> Iterator[MountCommand]:
     """A master, a volume server and a filer with LevelDB, in one process."""
@@ -97,6 +111,7 @@ def seaweedfs(directory: pathlib.Path) -> Iterator[MountCommand]:
 
     try:
         with _server(server, ports["filer"] + SEAWEEDFS_GRPC_OFFSET, directory):
+            _await_seaweedfs_volumes(ports["master"])
             yield mount_command
     finally:
         for role, port in ports.items():

@@ -260,7 +260,7 @@ def _peer(setup: Setup, name: str) -> Iterator[Side]:
         else:
             servers = peer_filesystems.seaweedfs(scratch)
         with servers as command, _network_mount(name, scratch, command, subprocess.DEVNULL) as side:
-            # This waits until the server that stores content has registered.
+            # This waits until the chunk server of MooseFS has registered.
             (side.directory / "probe").write_bytes(bytes(1 << 16))
             yield side
 
