@@ -55,7 +55,9 @@ Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare,
     cursor->Seek(StoreKey(scope, KeyKind::kData, compare.key),
                  RangeEnd(scope, compare.key, compare.end));
     RETURN_IF_ERROR(cursor->status());
-    return !cursor->Valid();
+    if (!cursor->Valid()) return true;
+    RETURN_IF_ERROR(CheckDeadline(cursor->key(), cursor->value(), now_ms));
+    return false;
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, compare.key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(key));

@@ -113,6 +113,18 @@ class Leases(SharedClusterTest):
         with self.assertRaises(BLOCKED):
             request(*arguments, timeout=0.5)
 
+    def test_an_expiry_recalls_read_leases(self):
+        holder = self.holder()
+        leases = []
+
+        def is_leased_in_time():
+            self.keys.put('d/f', 'v', ttl=len(leases) + 1)
+            leases.append(holder.lease('list', 'd/'))
+            return self.keys.get('d/f') is not None
+        wait_until(is_leased_in_time, 'the key is leased before it expires')
+        wait_until(lambda: holder('state', leases[-1]) == 'released', 'the lease is recalled')
+        self.assertIsNone(self.keys.get('d/f'))
+
     def test_any_write_recalls_read_leases(self):
         holder = self.holder()
         other = holder.lease('read', 'd/other', 'd/other')

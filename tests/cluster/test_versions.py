@@ -214,6 +214,11 @@ class OnNodes(EventualTest):
             time.sleep(0.002)  # the deadline has surely passed then
             self.assertTrue(is_gone())
         self.assertEqual(shape_of(self.ks.history('brief', limit=2)), ['expire', b'v'])
+        self.client.keyspace_create('parent', placement=metaring.Placement.PARENT)
+        self.client.put('parent', 'd/brief', 'v', ttl=0.001)
+        time.sleep(0.002)
+        self.assertTrue(self.client.transact('parent',
+                                             metaring.Transaction().require_range_empty('d/')))
         self.ks.put('cached', 'v', ttl=0.3)
         wait_until(lambda: self.ks.get('cached') is None, 'the read cache does not keep the key')
 

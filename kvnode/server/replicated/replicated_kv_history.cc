@@ -8,8 +8,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
+#include "kvnode/fiber/fiber.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/replicated/replicated_kv.h"
 #include "kvnode/state/history_read.h"
@@ -65,6 +67,8 @@ class ReplicatedKv::Deadlines {
     for (int round = 0; round < kRoundsMax; ++round) {
       auto outcome = attempt();
       if (!MustExpire()) return outcome;
+      // A comparison of a range does not say which key it met, so that one is left to the Expirer.
+      if (round > 0) fiber::SleepFor(round * kRoundPause);
       RETURN_IF_ERROR(Expire());
     }
     return Fail(ErrorCode::kBusy, "the request kept meeting keys that are expiring; try again");
@@ -77,6 +81,7 @@ class ReplicatedKv::Deadlines {
 
  private:
   static constexpr int kRoundsMax = 16;
+  static constexpr std::chrono::milliseconds kRoundPause{20};
 
   const ReplicatedKv& kv_;
   const bool hides_;    // a stale read may be served by a follower, and waits for nobody

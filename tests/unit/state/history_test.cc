@@ -353,6 +353,7 @@ TEST_F(HistoryTest, NoCommandReadsAKeyPastItsDeadline) {
   const Transaction compares = Of({MakePut("other", "o")}, {MakeCompare(kExists, "k")});
   EXPECT_TRUE(IsPastDeadline(Log(compares).error()));
   EXPECT_TRUE(IsPastDeadline(Log(Prepare{{1, 1}, SlotId(9), compares}).error()));
+  EXPECT_TRUE(IsPastDeadline(Log(Of({}, {MakeCompare(Compare::Kind::kRangeEmpty, "")})).error()));
   EXPECT_TRUE(IsPastDeadline(Log(Of({MakeOp(Op::Kind::kAdd, "k", 1)})).error()));
   EXPECT_FALSE(Get("other"));
 }
