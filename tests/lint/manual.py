@@ -84,7 +84,7 @@ def check_kvctl(programs, pages):
     store = page.flags(OPTIONS, 'Connection options')
     own = page.flags(OPTIONS, '')
     yield from differences(page, 'kvctl', said.flags, own)
-    shared = programs.help('kvctl', 'get').flags - {'--hex', '--partial'}
+    shared = programs.help('kvctl', 'get').flags - {'--hex', '--partial', '--at-version'}
     yield from differences(page, 'get', shared - own, store)
     yield from differences(page, 'exit status', said.statuses(), page.statuses())
     for name in said.subcommands:

@@ -14,9 +14,8 @@ from .distributed_kv_store import DistributedKVStore
 from .errors import (Busy, Cancelled, Conflict, Corrupt, DeadlineExceeded, Error, ErrorCode, Exists,
                      FileTooBig, FormatMismatch, Internal, InvalidArgument, Io, IsDirectory,
                      NameTooLong, NoData, NoSpace, NotDirectory, NotEmpty, NotFound, NotPermitted,
-                     OutOfRange, PermissionDenied, ReadOnly, Stale, TooBig, TooManyLinks,
+                     OutOfRange, PermissionDenied, ReadOnly, Stale, TooBig, TooManyLinks, Trimmed,
                      Unavailable, UnknownOutcome, Unsupported)
-from .errors import Trimmed
 from .history import Version
 from .keyspace import Item
 from .node_list import Endpoint
