@@ -73,6 +73,7 @@ BufferStats Buffer::stats() const {
   BufferStats current = stats_;
   current.dirty_bytes = queue_.memory_bytes();
   current.places = owned_.size();
+  current.is_retiring = owned_.is_retiring();
   return current;
 }
 

@@ -58,7 +58,8 @@ struct BufferEvents {
 struct BufferStats {
   uint64_t dirty_bytes = 0;
   uint64_t places = 0;
-  uint64_t buffered = 0;  // transactions; this and the following count since the start
+  bool is_retiring = false;  // places are being given up
+  uint64_t buffered = 0;     // transactions; this and the following count since the start
   uint64_t written_through = 0;
   uint64_t batches = 0;
   uint64_t failures = 0;  // of a batch; each discards all that is buffered
@@ -157,6 +158,7 @@ class Buffer {
               std::vector<MaybeRecord>& records);
   Status ReadAhead(const Miss& miss, ByteView key);
   OwnedPlace* LearningPlace(const Miss& miss) REQUIRES(mutex_);
+  void LearnItems(const Miss& miss, const client::ScanPage& page);
   void LimitImages() REQUIRES(mutex_);
   void DropUsage() REQUIRES(mutex_);
   Status RefreshUsage();

@@ -258,6 +258,7 @@ Result<client::ScanPage> Buffer::ScanOnce(const client::ScanRequest& request, co
   const bool is_of_header = request.end.empty() && keys::HeaderOf(request.begin) == request.begin;
   Overlay overlay;
   bool is_owned = false;
+  Miss miss{.home = of.home};
   {
     const MutexLock lock(mutex_);
     if (of.kind == KeyKind::kBlock) {
@@ -265,8 +266,11 @@ Result<client::ScanPage> Buffer::ScanOnce(const client::ScanRequest& request, co
     } else {
       ASSIGN_OR_RETURN(const OwnedPlace* const place, AwaitPlace(of.home));
       is_owned = place != nullptr;
-      if (is_owned) overlay = Overlay(place->image.entries(), request.begin, end, request.limit);
-      if (is_owned && place->image.KnowsAll(request.begin, end)) return overlay.Apply({}, request);
+      if (is_owned) {
+        miss.epoch = place->epoch;
+        overlay = Overlay(place->image.entries(), request.begin, end, request.limit);
+        if (place->image.KnowsAll(request.begin, end)) return overlay.Apply({}, request);
+      }
     }
   }
   if (is_owned && is_of_header && !request.keys_only) return ScanHeader(request, of.home);
@@ -274,7 +278,19 @@ Result<client::ScanPage> Buffer::ScanOnce(const client::ScanRequest& request, co
   widened.limit = std::min(request.limit + overlay.deletions(), state::kScanLimitMax);
   ASSIGN_OR_RETURN(client::ScanPage stored,
                    ScanForItems(is_owned ? store_.direct() : store_.cached(), std::move(widened)));
+  if (is_owned && !request.keys_only) LearnItems(miss, stored);
   return overlay.Apply(std::move(stored), request);
+}
+
+// What is listed is often changed next, as by `rm -r`.
+void Buffer::LearnItems(const Miss& miss, const client::ScanPage& page) {
+  const MutexLock lock(mutex_);
+  LimitImages();
+  OwnedPlace* const place = LearningPlace(miss);
+  if (place == nullptr) return;
+  for (const client::ScanItem& item : page.items) {
+    if (!item.damaged) place->image.Learn(item.key, item.record);
+  }
 }
 
 // The kernel asks for a directory's attributes after every create. Single keys stay known when the

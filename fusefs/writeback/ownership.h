@@ -93,7 +93,8 @@ class Ownership {
   // The last retirement with inherited places.
   uint64_t last_inherited_retirement() const { return last_inherited_retirement_; }
   uint64_t released_retirement() const { return released_retirement_; }
-  bool is_idle() const { return places_.empty() && released_retirement_ == last_retirement_; }
+  bool is_retiring() const { return released_retirement_ != last_retirement_; }
+  bool is_idle() const { return places_.empty() && !is_retiring(); }
   size_t size() const { return places_.size(); }
   size_t inherited() const { return inherited_.size(); }
   size_t image_bytes() const { return image_bytes_; }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/writeback/place_image.h"
 
+#include <algorithm>
 #include <iterator>
 #include <memory>
 #include <utility>
@@ -30,9 +31,10 @@ std::optional<client::Record> Entry::ToRecord() const {
 
 // Read-ahead starts at the directory entries, which skips the content of small files.
 PlaceImage::PlaceImage(const Bytes& prefix, bool is_new, size_t& total_bytes)
-    : end_(PrefixEnd(prefix)),
+    : first_entry_(prefix + 'e'),
+      end_(PrefixEnd(prefix)),
       total_bytes_(total_bytes),
-      known_begin_(is_new ? prefix : prefix + 'e'),
+      known_begin_(is_new ? prefix : first_entry_),
       known_end_(is_new ? end_ : known_begin_) {}
 
 bool PlaceImage::IsKnownAbsent(ByteView key) const {
@@ -96,6 +98,7 @@ std::optional<client::ScanRequest> PlaceImage::NoteMiss(ByteView key) {
 
 void PlaceImage::LearnPage(const client::ScanRequest& request, const client::ScanPage& page) {
   if (request.begin != known_end_) return;
+  has_read_ahead_ = true;
   for (const client::ScanItem& item : page.items) {
     if (item.damaged) {
       NoteForgotten(item.key);
@@ -128,6 +131,17 @@ void PlaceImage::Forget(const Bytes& key) {
 }
 
 void PlaceImage::Evict(uint64_t done_number) {
+  // One read brings a small directory back, which is cheaper than one for each forgotten key.
+  const auto is_stored = [done_number](const auto& each) {
+    return each.second.value && each.second.written.batch <= done_number;
+  };
+  const bool is_small = forgotten_.size() == 0 && entries_.size() <= kPageRecords;
+  const bool is_in_use = std::exchange(has_read_ahead_, false);
+  if (is_small && !is_in_use && known_begin_ != end_ && std::ranges::any_of(entries_, is_stored)) {
+    known_begin_ = first_entry_;
+    known_end_ = first_entry_;
+    misses_until_page_ = 0;
+  }
   for (auto entry = entries_.begin(); entry != entries_.end();) {
     const bool is_clean = entry->second.written.batch <= done_number;
     if (is_clean && entry->second.value && entry->first < known_end_) NoteForgotten(entry->first);

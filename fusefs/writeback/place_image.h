@@ -67,6 +67,7 @@ class PlaceImage {
   void Account(size_t added, size_t removed);
   void NoteForgotten(ByteView key);
 
+  const Bytes first_entry_;
   const Bytes end_;  // of the place
   size_t& total_bytes_;
   size_t bytes_ = 0;
@@ -77,6 +78,7 @@ class PlaceImage {
   Bytes known_end_;
   HashBag forgotten_;
   size_t misses_until_page_ = 0;
+  bool has_read_ahead_ = false;  // since the last eviction
 };
 
 }  // namespace metaring::fusefs::writeback

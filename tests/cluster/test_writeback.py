@@ -147,7 +147,8 @@ class Writeback(Sharing):
         self.assertIn('writeback has no effect', mount.said())
         for options, message in (('writeback_size=8M', 'only with writeback'),
                                  ('writeback,writeback_size=1K', '1M to 4G')):
-            refused = run(FUSEFS, '-o', options, self.directory / 'store', self.directory, status=1)
+            source = f'embedded:{self.directory}/store'
+            refused = run(FUSEFS, '-o', options, source, self.directory, status=1)
             self.assertIn(message, refused)
 
 

@@ -13,4 +13,4 @@ metaring_test(fs_ops_test
   DEPS metaring_fs_test_volume)
 metaring_test(fs_ops_model_test
   SOURCES model_compare.cc model_test.cc
-  DEPS metaring_fs_model_tree metaring_fs_test_volume)
+  DEPS metaring_fs_model_tree metaring_fs_test_buffer metaring_fs_test_volume)

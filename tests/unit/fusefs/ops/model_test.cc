@@ -13,6 +13,7 @@
 #include "tests/unit/fusefs/ops/model_tree.h"
 #include "tests/unit/fusefs/ops/spread_kv.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
+#include "tests/unit/fusefs/writeback/test_buffer.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -39,6 +40,7 @@ class Walk {
       fs_.clock().Advance(static_cast<int64_t>(1 + random_.Below(2'000'000'000)));
       now_ = TimeFromNanos(fs_.clock().WallNanos());
       Step();
+      if (buffer_) DisturbBuffer();
       if (step % 1000 == 999) CompareTree(fs_.ctx(), model_, refs_, 1 + random_.Below(200));
       if (step % 500 == 499) {
         EXPECT_OK(SweepVolume(fs_.ctx(), false));
@@ -57,6 +59,17 @@ class Walk {
   void Remember() { fs_.Remember(); }
   void Delegate() { fs_.Delegate(); }
   void Spread(const client::KeySlots& slots) { fs_.Spread(slots); }
+  void Buffer(const writeback::TestBufferOptions& options) { buffer_.emplace(fs_, options); }
+  // Also compares the model with what is stored.
+  void EndBuffering() {
+    ASSERT_OK(buffer_->buffer().Flush());
+    const writeback::BufferStats stats = buffer_->buffer().stats();
+    EXPECT_GT(stats.buffered, stats.written_through);
+    EXPECT_GT(stats.buffered, stats.batches);
+    EXPECT_TRUE(buffer_->StoredOnlyPrefixes());
+    buffer_.reset();
+    CompareTree(fs_.ctx(), model_, refs_, 100);
+  }
 
   // Removes everything and expects an empty volume's keys.
   void RemoveAll() {
@@ -107,6 +120,14 @@ class Walk {
         return StepXattr();
       default:
         return StepReclaim();
+    }
+  }
+
+  void DisturbBuffer() {
+    if (random_.OneIn(50)) buffer_->Refuse(keys::PlaceOf(AnyDirectory()), random_.OneIn(4));
+    if (random_.OneIn(100)) buffer_->Recall(keys::PlaceOf(AnyDirectory()));
+    if (random_.OneIn(100)) {
+      EXPECT_OK(fs_.ctx().usage.Settle(fs_.ctx().kv));
     }
   }
 
@@ -338,6 +359,7 @@ class Walk {
   }
 
   TestVolume fs_;
+  std::optional<writeback::TestBuffer> buffer_;
   ModelTree model_;
   Random random_;
   Time now_;
@@ -384,6 +406,23 @@ TEST_P(OpsModelOnMemory, AndWhenDirectoriesAreWhereTheirParentsAre) {
   Walk walk(TestStore::kMemory, 300 + GetParam());
   walk.Spread(SlotsOfVolume(4));
   walk.Run(3000);
+  if (!HasFailure()) walk.RemoveAll();
+}
+
+TEST_P(OpsModelOnMemory, AndThroughAWritebackBufferWhoseStoreHoldsPrefixes) {
+  const uint64_t seed = GetParam();
+  writeback::TestBufferOptions options;
+  options.has_leases = seed % 3 != 0;
+  options.slots = seed % 2 == 0 ? 64 : 1;
+  if (seed <= 4) {
+    options.buffer.clean_bytes_max = 4000 * seed * seed;
+    options.buffer.batch_ops_max = 25 * seed;
+    options.buffer.inherited_max = 4 * seed;
+  }
+  Walk walk(TestStore::kMemory, 500 + seed);
+  walk.Buffer(options);
+  walk.Run(3000);
+  if (!HasFailure()) walk.EndBuffering();
   if (!HasFailure()) walk.RemoveAll();
 }
 

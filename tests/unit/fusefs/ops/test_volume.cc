@@ -56,6 +56,10 @@ void TestVolume::Remember() {
       std::make_unique<Context>(Context{*recent_, volume_, *inos_, usage_, clock_, recent_.get()});
 }
 
+void TestVolume::Use(client::Kv& kv) {
+  ctx_ = std::make_unique<Context>(Context{kv, volume_, *inos_, usage_, clock_});
+}
+
 void TestVolume::Delegate() {
   Remember();
   delegation_.Hold(clock_.MonotonicNanos(), INT64_MAX);

@@ -30,6 +30,8 @@ class TestVolume {
   void Delegate();
   // As Remember, and its keys lie in slots as it says.
   void Spread(const client::KeySlots& slots);
+  // From now on ctx() uses `kv`, which leads to kv(), and remembers nothing.
+  void Use(client::Kv& kv);
   ~TestVolume();
   TestVolume(const TestVolume&) = delete;
   TestVolume& operator=(const TestVolume&) = delete;
