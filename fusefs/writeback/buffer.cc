@@ -12,6 +12,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/append_ids.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::writeback {
 namespace {
@@ -91,7 +92,11 @@ Status Buffer::Wait(int64_t began_ns, nanoseconds step) {
   if (fiber::Cancelled()) {
     return Fail(ErrorCode::kCancelled, "interrupted while waiting for buffered changes to commit");
   }
-  const nanoseconds left = options_.wait_max - nanoseconds(Now() - began_ns);
+  nanoseconds left = options_.wait_max - nanoseconds(Now() - began_ns);
+  // All waits of one request share its deadline.
+  if (const fiber::Task* const task = fiber::CurrentTask()) {
+    left = std::min<nanoseconds>(left, task->deadline() - fiber::Now());
+  }
   if (left <= nanoseconds::zero()) {
     return Fail(ErrorCode::kDeadlineExceeded,
                 "timed out waiting for buffered changes to commit; they stay buffered");
