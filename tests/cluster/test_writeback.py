@@ -6,7 +6,9 @@ import os
 import shutil
 import signal
 
-from harness import FUSEFS, main, run, wait_until
+from cluster_harness import Cluster
+from harness import FUSEFS, ClusterTest, Worker, main, run, wait_until
+from sharing_harness import SharingMount
 from test_mount_coherence import Sharing
 from test_mount_races import at_once
 
@@ -126,11 +128,13 @@ class Writeback(Sharing):
 
     def test_a_quota_fails_the_operation(self):
         mount = self.sharing('one', 'writeback,max_inodes=11')
-        for number in range(10):
-            (mount.path / f'{number}').touch()
         with self.assertRaisesRegex(OSError, 'No space'):
-            (mount.path / 'more').touch()
+            for number in range(20):
+                (mount.path / f'{number}').touch()
         run('sync', mount.path)
+        # A check that overlaps the update of the counters can count a file twice, or not at all.
+        self.assertGreaterEqual(len(os.listdir(mount.path)), 5)
+        self.assertEqual(mount.metric(LOST), 0)
 
     def test_an_embedded_volume(self):
         mount = self.mount('writeback,writeback_size=1M')
@@ -150,6 +154,42 @@ class Writeback(Sharing):
             source = f'embedded:{self.directory}/store'
             refused = run(FUSEFS, '-o', options, source, self.directory, status=1)
             self.assertIn(message, refused)
+
+
+class Clusters(ClusterTest):
+    def mounted(self, cluster):
+        return SharingMount(self, cluster.nodes[0], 'one', 'writeback',
+                            endpoints=cluster.endpoints).start()
+
+    def test_batches_survive_the_loss_of_their_leaders(self):
+        cluster = Cluster(self)
+        mount = self.mounted(cluster)
+        cluster.await_whole()
+        expected = {}
+
+        def unpack(number):
+            files = fill(mount.path / f'{number}', directories=2, files=5)
+            expected.update({f'{number}/{name}': content for name, content in files.items()})
+            os.link(mount.path / f'{number}/d0/sub/f0', mount.path / f'{number}/link')
+            expected[f'{number}/link'] = files['d0/sub/f0']
+            run('sync', mount.path)
+        worker = Worker(self, 'unpacking', unpack)
+        for node in cluster.nodes[:2]:
+            worker.goes_on()
+            node.kill()
+            worker.goes_on()
+            node.start()
+            cluster.await_whole()
+        worker.join()
+        self.assertEqual(mount.metric(LOST), 0)
+        self.assertEqual(files_of(mount.remount().path), expected)
+
+    def test_cluster_version_1_runs_in_the_default_mode(self):
+        mount = self.mounted(Cluster(self, count=1, version=1))
+        self.assertIn('writeback has no effect', mount.said())
+        (mount.path / 'f').write_bytes(b'durable')
+        mount.kill()
+        self.assertEqual((mount.start().path / 'f').read_bytes(), b'durable')
 
 
 if __name__ == '__main__':
