@@ -318,15 +318,6 @@ std::optional<Content> ParseReclaim(ByteView key) {
   return Content{Ino{(*numbers)[0]}, (*numbers)[1]};
 }
 
-Bytes Beacon(uint64_t mount) {
-  Bytes key = BeaconPrefix();
-  AppendBase32Fixed(key, mount);
-  return key;
-}
-Bytes BeaconPrefix() {
-  return PlaceOf(Ino{});
-}
-
 Bytes Locks(Ino file) {
   Bytes key = LocksPrefix();
   AppendBase32Fixed(key, file.value());

@@ -33,7 +33,6 @@
 //   /~/0/r<ino13><gen13>   content to erase in the background; empty
 //   /~/k<ino13>/l          the flock and fcntl locks of a file, LocksRecord; in a place of its own
 //   /~/k<ino13>/s<session13>  the session holds one of them; empty
-//   /0/0/<mount13>         no record: the prefix of a write-back mount's beacon lease
 //
 // Worked example: the directory 1 with the name "a" of hash 6: "/1/0/e0000000000006a".
 //
@@ -180,11 +179,6 @@ struct Content {
 Bytes Reclaim(Content content);
 Bytes ReclaimPrefix();
 std::optional<Content> ParseReclaim(ByteView key);
-
-// A write-back mount holds a write lease on its beacon while it has new directories without leases
-// of their own. A scan of BeaconPrefix in one place therefore makes all such mounts flush.
-Bytes Beacon(uint64_t mount);
-Bytes BeaconPrefix();
 
 Bytes Locks(Ino file);
 Bytes LockFence(Ino file, SessionId session);

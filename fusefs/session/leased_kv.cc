@@ -123,10 +123,8 @@ void LeasedKv::SetRecallHandler(RecallHandler handler) {
 }
 
 void LeasedKv::OnRecall(const lease::LeasePtr& lease) {
-  const bool is_of_place =
-      lease->prefix().ends_with('/') || lease->prefix().starts_with(keys::BeaconPrefix());
   PlaceOwner* const owner = owner_;
-  if (owner != nullptr && is_of_place && lease->mode() == lease::Mode::kWrite) {
+  if (owner != nullptr && lease->prefix().ends_with('/') && lease->mode() == lease::Mode::kWrite) {
     return owner->Recall(lease);
   }
   if (const auto home = HomeOf(lease->prefix())) {

@@ -150,7 +150,7 @@ Buffer::Need Buffer::NeedOfPlaces(const Footprint& footprint, Role role, int64_t
     Advance();
     return NeedOfPlaces(footprint, role, now_ns);
   }
-  return store_.has_leases() ? NeedOfPlace(kBeaconHome, role, now_ns) : Need{};
+  return {};
 }
 
 // Whether it may make an inherited place reachable from its other places.
@@ -217,8 +217,7 @@ Status Buffer::Satisfy(const Need& need, const client::Transaction& transaction,
 }
 
 Status Buffer::Acquire(Ino home) {
-  const Bytes prefix = home == kBeaconHome ? keys::Beacon(options_.client_id) : keys::PlaceOf(home);
-  ASSIGN_OR_RETURN(const lease::LeasePtr granted, store_.Acquire(prefix));
+  ASSIGN_OR_RETURN(const lease::LeasePtr granted, store_.Acquire(keys::PlaceOf(home)));
   const MutexLock lock(mutex_);
   if (granted && phase_ == Phase::kBuffering && Install(home, granted)) return {};
   // Concurrent requests get the same lease. None may install it while another releases it.

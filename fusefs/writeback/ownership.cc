@@ -90,16 +90,14 @@ bool Ownership::HasRoomForParents(const std::vector<Ino>& homes) {
     const OwnedPlace& place = *Find(home);
     if (place.lease && !place.is_parent) ++count;
   }
-  return count < kParentsMax;  // one is for the beacon
+  return count <= kParentsMax;
 }
 
 void Ownership::AddParents(const std::vector<Ino>& homes) {
-  const auto add = [this](OwnedPlace* place) {
-    if (place == nullptr || !place->lease || std::exchange(place->is_parent, true)) return;
-    parents_.push_back(place);
-  };
-  add(Find(kBeaconHome));
-  for (const Ino home : homes) add(Find(home));
+  for (const Ino home : homes) {
+    OwnedPlace& place = *Find(home);
+    if (place.lease && !std::exchange(place.is_parent, true)) parents_.push_back(&place);
+  }
 }
 
 OwnedPlace& Ownership::Inherit(Ino home, uint64_t batch) {
@@ -114,8 +112,7 @@ void Ownership::Fence(OwnedPlace& place, BatchQueue& queue) {
   const auto fence = [&queue](OwnedPlace& by) {
     const uint64_t open = queue.newest_number();
     const bool is_first = std::exchange(by.last_batch, open) != open;
-    // The beacon guards no record, and would add a slot to every batch.
-    if (is_first && by.lease && by.home != kBeaconHome) queue.AddFence(by.lease);
+    if (is_first && by.lease) queue.AddFence(by.lease);
   };
   fence(place);
   if (!place.is_inherited) return;

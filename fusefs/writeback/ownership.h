@@ -22,10 +22,6 @@
 
 namespace metaring::fusefs::writeback {
 
-// The home of the beacon: a lease that is a parent of all inherited places and covers no record.
-// A client that scans the whole volume recalls it first (keys::BeaconPrefix).
-inline constexpr Ino kBeaconHome{};
-
 struct OwnedPlace {
   OwnedPlace(Ino place_home, bool is_new, size_t& image_bytes);
 
@@ -69,7 +65,7 @@ class Ownership {
 
   // Whether `homes` can all be parents or inherited places. If not, EndInherited makes room.
   bool HasRoomForParents(const std::vector<Ino>& homes);
-  // Makes the leased ones among `homes`, and the beacon, parents.
+  // Makes the leased ones among `homes` parents.
   void AddParents(const std::vector<Ino>& homes);
   OwnedPlace& Inherit(Ino home, uint64_t batch);
   // A change of the place goes into the open batch, which gets the leases that guard it as fences.
