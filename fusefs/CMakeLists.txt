@@ -2,6 +2,7 @@
 add_subdirectory(meta)
 add_subdirectory(ops)
 add_subdirectory(session)
+add_subdirectory(events)
 add_subdirectory(locks)
 add_subdirectory(writeback)
 add_subdirectory(search)

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "fusefs/ops/link.h"
+
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/content.h"
@@ -6,9 +8,15 @@
 #include "fusefs/ops/retry.h"
 
 namespace metaring::fusefs {
-namespace {
 
-// Moves the record and what lies beside it to a place of its own, with one more link.
+Status CheckLinkable(const Stored& target) {
+  if (target.header)
+    return Fail(ErrorCode::kNotPermitted, "cannot create a hard link to a directory");
+  if (target.inode.nlink >= kLinksMax)
+    return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
+  return {};
+}
+
 Result<Node> MoveToOwnPlace(const Context& ctx, Batch& batch, const Stored& target, Time now) {
   const Inode& inode = target.inode;
   Node linked{inode, {}};
@@ -35,14 +43,13 @@ Result<Node> MoveToOwnPlace(const Context& ctx, Batch& batch, const Stored& targ
   return linked;
 }
 
+namespace {
+
 Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& request) {
   ASSIGN_OR_RETURN(const Stored target, LoadByRef(ctx, request.target));
-  if (target.header)
-    return Fail(ErrorCode::kNotPermitted, "cannot create a hard link to a directory");
+  RETURN_IF_ERROR(CheckLinkable(target));
   if (target.inode.nlink == 0 && !(request.unnamed && target.place.nameless()))
     return Fail(ErrorCode::kNotFound, "cannot link a file that has been unlinked");
-  if (target.inode.nlink >= kLinksMax)
-    return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
 
   const int64_t now = ctx.clock.WallNanos();
   Batch batch;

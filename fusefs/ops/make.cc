@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "fusefs/ops/make.h"
+
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/content.h"
@@ -10,38 +12,6 @@
 
 namespace metaring::fusefs {
 namespace {
-
-Status CheckRequest(const MakeRequest& request) {
-  RETURN_IF_ERROR(CheckName(request.name));
-  switch (request.mode & S_IFMT) {
-    case S_IFREG:
-    case S_IFDIR:
-    case S_IFCHR:
-    case S_IFBLK:
-    case S_IFIFO:
-    case S_IFSOCK:
-      break;
-    case S_IFLNK:
-      if (request.symlink_target.empty()) {
-        return Fail(ErrorCode::kNotFound, "the target of a symbolic link must not be empty");
-      }
-      if (request.symlink_target.size() > kSymlinkBytesMax) {
-        return Fail(ErrorCode::kNameTooLong,
-                    "the target of a symbolic link must not exceed 4095 bytes");
-      }
-      if (request.symlink_target.find('\0') != Bytes::npos) {
-        return Fail(ErrorCode::kInvalidArgument,
-                    "the target of a symbolic link must not contain NUL");
-      }
-      break;
-    default:
-      return Fail(ErrorCode::kInvalidArgument, "mode has an unknown file type");
-  }
-  if ((request.mode & ~uint32_t{S_IFMT | 07777}) != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "mode has bits other than file type and permissions");
-  }
-  return {};
-}
 
 // Others may have made so many subdirectories since they were counted.
 constexpr uint32_t kLinksUnseenMax = 10'000;
@@ -100,30 +70,6 @@ Status Inherit(const Context& ctx, const Stored& parent, const MakeRequest& requ
   return {};
 }
 
-DirectoryHeader NewHeader(const Inode& inode, const MakeRequest& request) {
-  DirectoryHeader header;
-  header.parent = request.parent;
-  header.name = request.name;
-  header.mode = inode.mode;
-  header.uid = inode.uid;
-  header.gid = inode.gid;
-  header.ctime = header.mtime = header.atime = inode.ctime;
-  header.xattrs = inode.xattrs;
-  header.has_large_xattrs = inode.has_large_xattrs;
-  return header;
-}
-
-// A directory is where its number says, so its number says where its parent is: what then happens
-// to both of them, or moves from one to the other, is one command. Not where that would gather too
-// much in one place (fusefs/README.md).
-Result<Ino> NumberDirectory(const Context& ctx, Ino parent) {
-  const client::KeySlots slots = ctx.kv.slots();
-  if (parent == kRootIno || slots.count <= 1 || !slots.few_nodes) return ctx.inos.Next();
-  const SlotId slot = slots.Of(keys::Header(parent));
-  if (ctx.usage.directories().In(ctx.kv, slot) >= kDirectoriesInSlotMax) return ctx.inos.Next();
-  return ctx.inos.NextIn(slots, slot);
-}
-
 Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& request) {
   const bool is_directory = S_ISDIR(request.mode);
   ASSIGN_OR_RETURN(const Stored parent, LoadParent(ctx, request.parent, is_directory));
@@ -154,7 +100,7 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   xattrs.Store(batch, is_directory ? inode.ino : request.parent, inode);
   if (is_directory) {
     inode.nlink = 2;
-    batch.Put(keys::Header(inode.ino), EncodeDirectory(NewHeader(inode, request)));
+    batch.Put(keys::Header(inode.ino), EncodeDirectory(NewHeader(inode, made.place)));
     batch.Put(std::move(key), EncodeReference(inode.ino, S_IFDIR));
     batch.CountDirectory(inode.ino, 1);
   } else {
@@ -192,6 +138,63 @@ Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequ
 
 }  // namespace
 
+Status CheckMode(uint32_t mode, std::string_view symlink_target) {
+  switch (mode & S_IFMT) {
+    case S_IFREG:
+    case S_IFDIR:
+    case S_IFCHR:
+    case S_IFBLK:
+    case S_IFIFO:
+    case S_IFSOCK:
+      break;
+    case S_IFLNK:
+      if (symlink_target.empty()) {
+        return Fail(ErrorCode::kNotFound, "the target of a symbolic link must not be empty");
+      }
+      if (symlink_target.size() > kSymlinkBytesMax) {
+        return Fail(ErrorCode::kNameTooLong,
+                    "the target of a symbolic link must not exceed 4095 bytes");
+      }
+      if (symlink_target.find('\0') != Bytes::npos) {
+        return Fail(ErrorCode::kInvalidArgument,
+                    "the target of a symbolic link must not contain NUL");
+      }
+      break;
+    default:
+      return Fail(ErrorCode::kInvalidArgument, "mode has an unknown file type");
+  }
+  if ((mode & ~uint32_t{S_IFMT | 07777}) != 0) {
+    return Fail(ErrorCode::kInvalidArgument, "mode has bits other than file type and permissions");
+  }
+  return {};
+}
+
+DirectoryHeader NewHeader(const Inode& inode, const Place& place) {
+  DirectoryHeader header;
+  header.parent = place.parent;
+  header.name = place.name;
+  header.mode = inode.mode;
+  header.uid = inode.uid;
+  header.gid = inode.gid;
+  header.ctime = inode.ctime;
+  header.mtime = inode.mtime;
+  header.atime = inode.atime;
+  header.xattrs = inode.xattrs;
+  header.has_large_xattrs = inode.has_large_xattrs;
+  return header;
+}
+
+// A directory is where its number says, so its number says where its parent is: what then happens
+// to both of them, or moves from one to the other, is one command. Not where that would gather too
+// much in one place (fusefs/README.md).
+Result<Ino> NumberDirectory(const Context& ctx, Ino parent) {
+  const client::KeySlots slots = ctx.kv.slots();
+  if (parent == kRootIno || slots.count <= 1 || !slots.few_nodes) return ctx.inos.Next();
+  const SlotId slot = slots.Of(keys::Header(parent));
+  if (ctx.usage.directories().In(ctx.kv, slot) >= kDirectoriesInSlotMax) return ctx.inos.Next();
+  return ctx.inos.NextIn(slots, slot);
+}
+
 Result<Unnamed> MakeUnnamed(const Context& ctx, const MakeRequest& request) {
   if ((request.mode & ~uint32_t{07777}) != S_IFREG) {
     return Fail(ErrorCode::kInvalidArgument, "only a regular file can be created without a name");
@@ -201,7 +204,8 @@ Result<Unnamed> MakeUnnamed(const Context& ctx, const MakeRequest& request) {
 }
 
 Result<Node> Make(const Context& ctx, const MakeRequest& request) {
-  RETURN_IF_ERROR(CheckRequest(request));
+  RETURN_IF_ERROR(CheckName(request.name));
+  RETURN_IF_ERROR(CheckMode(request.mode, request.symlink_target));
   return Change<Node>(ctx, "make", [&](const Context& now) { return TryMake(now, request); });
 }
 

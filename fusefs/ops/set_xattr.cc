@@ -63,11 +63,7 @@ Result<std::optional<Node>> TrySetXattr(const Context& ctx, const SetXattrReques
   const bool there = xattrs.Find(request.name) != nullptr;
   if (request.create && there) return Fail(ErrorCode::kExists, "the xattr already exists");
   if (request.replace && !there) return Fail(ErrorCode::kNoData, "no such xattr");
-  if (request.name == kAccessAclName || request.name == kDefaultAclName) {
-    RETURN_IF_ERROR(SetAcl(request, stored, xattrs));
-  } else {
-    RETURN_IF_ERROR(xattrs.Set(request.name, request.value));
-  }
+  RETURN_IF_ERROR(ApplyXattr(request, stored, xattrs));
   Batch batch;
   xattrs.Store(batch, stored.home(), stored.inode);
   SetChangeTime(stored, TimeFromNanos(ctx.clock.WallNanos()));
@@ -78,6 +74,15 @@ Result<std::optional<Node>> TrySetXattr(const Context& ctx, const SetXattrReques
 }
 
 }  // namespace
+
+Status ApplyXattr(const SetXattrRequest& request, Stored& stored, XattrSet& xattrs) {
+  RETURN_IF_ERROR(CheckRequest(request));
+  RETURN_IF_ERROR(CheckObject(stored.inode, request.name));
+  if (request.name == kAccessAclName || request.name == kDefaultAclName) {
+    return SetAcl(request, stored, xattrs);
+  }
+  return xattrs.Set(request.name, request.value);
+}
 
 Result<Node> SetXattr(const Context& ctx, const SetXattrRequest& request) {
   RETURN_IF_ERROR(CheckRequest(request));

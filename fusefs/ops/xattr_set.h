@@ -45,6 +45,9 @@ class XattrSet {
   std::set<std::string> changed_large_;  // put or removed since Load
 };
 
+// Checks the request and sets its xattr in `xattrs`. An access ACL also sets the object's mode.
+Status ApplyXattr(const SetXattrRequest& request, Stored& stored, XattrSet& xattrs);
+
 // The value of one name, with no more reads than it needs.
 Result<std::optional<Bytes>> LoadXattr(const Context& ctx, const Stored& stored,
                                        std::string_view name);

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_path
   SOURCES files.cc files_update.cc path_resolver.cc remote_volume.cc update_kv.cc
+          files_import.cc import_sender.cc local_tree.cc tree_import.cc
   DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base
-       metaring_fs_search)
+       metaring_fs_events metaring_fs_search)
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
@@ -33,7 +34,7 @@ set_target_properties(metaring PROPERTIES
 
 set(parts metaring_api metaring_fs_path metaring_fs_session metaring_fs_ops metaring_fs_meta
   metaring_records metaring_client metaring_placement metaring_rpc metaring_wire metaring_fiber
-  metaring_watch metaring_wire_watch
+  metaring_fs_events metaring_watch metaring_wire_watch
   metaring_wire_history
   metaring_lease metaring_wire_lease metaring_state metaring_store metaring_log metaring_base)
 list(APPEND parts metaring_fs_search metaring_wire_files)

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "fusefs/ops/import.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/path/path_resolver.h"
 #include "fusefs/path/update_kv.h"
@@ -105,6 +106,13 @@ class Files {
                 const UpdateOptions& options = {});
   Result<Node> Rename(std::string_view from, std::string_view to, bool no_replace,
                       const UpdateOptions& options = {});
+
+  // ops/import.h, below an existing directory.
+  Result<std::vector<ImportResult>> Import(std::string_view directory,
+                                           std::span<const ImportEntry> entries);
+  // Writes to the staging file of an import. kStale if it was removed.
+  Status WriteStaged(const InodeRef& staged, int64_t offset, ByteView data);
+  const Volume& volume() const { return volume_; }
 
   // Deletes the content that updates have released, and updates the usage counters. A failure is
   // logged, and a later call or a mount finishes the work.

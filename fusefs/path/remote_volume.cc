@@ -6,11 +6,14 @@
 
 #include <utility>
 
+#include "fusefs/events/file_watcher.h"
 #include "fusefs/path/files.h"
+#include "fusefs/path/tree_import.h"
 #include "fusefs/search/searcher.h"
 #include "kvnode/client/metaring/cores.h"
 #include "kvnode/client/metaring/volume.h"
 #include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/client/remote/remote_watch.h"
 
 namespace metaring {
 
@@ -29,6 +32,9 @@ class VolumeCore {
   Status CheckProcess() const { return owner_->CheckProcess(); }
   fusefs::Files& files() { return *files_; }
   fusefs::search::Searcher searcher() { return {*kv_, &owner_->cluster(), name_, clock_}; }
+  fusefs::FileWatcher::Parts WatcherParts() {
+    return {*kv_, client::WatchersOf(owner_->cluster(), kv_->slots().keyspace), hints_, clock_};
+  }
 
  private:
   std::string name_;
@@ -37,6 +43,13 @@ class VolumeCore {
   std::unique_ptr<client::Kv> kv_;
   const SystemClock clock_{};
   std::unique_ptr<fusefs::Files> files_;
+  fusefs::PlaceHints hints_;
+};
+
+class Volume::Watcher::Core {
+ public:
+  std::shared_ptr<VolumeCore> volume;  // outlives the watcher
+  std::unique_ptr<fusefs::FileWatcher> watcher;
 };
 
 namespace {
@@ -67,7 +80,7 @@ FileStat StatOf(const fusefs::Inode& inode) {
 }
 
 VersionedStat VersionedOf(const fusefs::Node& node) {
-  return {StatOf(node.inode), fusefs::FileVersion(node)};
+  return {StatOf(node.inode), fusefs::FileVersion(node), node.inode.content_absent};
 }
 
 Result<VersionedStat> VersionedResult(const Result<fusefs::Node>& node) {
@@ -160,6 +173,47 @@ Result<VersionedStat> Volume::RemoveXattr(std::string_view path, std::string_vie
       core_->files().RemoveXattr(path, name, FollowOf(last), UpdateOptionsOf(condition)));
 }
 
+Result<ImportSummary> Volume::Import(const std::string& local_directory, const std::string& path,
+                                     const ImportOptions& options) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  const auto summary_of = [](const fusefs::ImportCounts& each) {
+    return ImportSummary{each.created, each.updated, each.unchanged, each.errors, each.bytes};
+  };
+  const auto on_progress = [&](const fusefs::ImportCounts& so_far) {
+    return !options.on_progress || options.on_progress(summary_of(so_far));
+  };
+  ASSIGN_OR_RETURN(const fusefs::ImportCounts counts,
+                   fusefs::ImportTree(core_->files(), local_directory, path,
+                                      {options.metadata_only, options.on_error, on_progress}));
+  return summary_of(counts);
+}
+
+Result<Volume::Watcher> Volume::Watch(std::string_view path, std::string_view cursor) {
+  RETURN_IF_ERROR(core_->CheckProcess());
+  auto core = OwnedByThisProcess(std::make_unique<Watcher::Core>());
+  core->volume = core_;
+  ASSIGN_OR_RETURN(core->watcher, fusefs::FileWatcher::Open(core_->WatcherParts(), path, cursor));
+  return Watcher(std::move(core));
+}
+
+Result<std::vector<FileEvent>> Volume::Watcher::Poll(std::chrono::milliseconds wait) {
+  RETURN_IF_ERROR(core_->volume->CheckProcess());
+  ASSIGN_OR_RETURN(auto found, core_->watcher->Poll(wait, fusefs::kWatchEventsMax));
+  std::vector<FileEvent> events;
+  events.reserve(found.size());
+  for (fusefs::FileEvent& each : found) {
+    events.push_back({static_cast<FileEventType>(each.type), each.ino.value(), each.file_type,
+                      each.place.parent.value(), std::move(each.place.name), std::move(each.path),
+                      each.old_place.parent.value(), std::move(each.old_place.name),
+                      std::move(each.old_path), std::move(each.changed), std::move(each.cursor)});
+  }
+  return events;
+}
+
+std::string Volume::Watcher::cursor() const {
+  return core_->watcher->cursor();
+}
+
 Result<FileStat> Volume::Create(std::string_view path, uint32_t mode) {
   RETURN_IF_ERROR(core_->CheckProcess());
   return MakeOne(core_->files(), path, S_IFREG, mode);
@@ -247,7 +301,8 @@ Status Volume::Find(std::string_view path, const FindOptions& options,
     for (auto& [found, attributes] : matches) {
       page.push_back({std::move(found), std::nullopt});
       if (!attributes) continue;
-      page.back().attributes = VersionedStat{StatOf(attributes->inode), attributes->version};
+      page.back().attributes = VersionedStat{StatOf(attributes->inode), attributes->version,
+                                             attributes->inode.content_absent};
     }
     return take(page);
   };

@@ -24,6 +24,7 @@ metaring_library(metaring_ctl_store
           data/watch.cc
           files/fs.cc files/fs_show.cc files/volume.cc files/volume_locks.cc
           observe/status.cc files/fs_search.cc
+          files/fs_import.cc files/fs_watch.cc
           cluster/cluster_nodes.cc cluster/compact.cc
           cluster/eventual_key.cc cluster/eventual_repair.cc cluster/eventual_status.cc
           cluster/resolve.cc cluster/verify.cc

@@ -172,7 +172,7 @@ void Node::AddMethods() {
   AddKvMethods(*front_, client_methods_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);
   watches_.AddMethods(*front_, client_methods_);
-  files_.AddMethods(*front_, client_methods_);
+  files_.AddMethods(*front_, client_methods_, watches_);
   search_.AddMethods(*front_, client_methods_);
   AddAdminMethods(*front_, client_methods_, keyspaces_, grants_, membership_);
   AddStatusMethods(*front_, client_methods_, membership_, facts_, clock_);

@@ -6,8 +6,11 @@
 #include <utility>
 
 #include "fusefs/service/file_methods.h"
+#include "fusefs/service/import_method.h"
 #include "fusefs/service/open_volumes.h"
+#include "fusefs/service/watch_method.h"
 #include "kvnode/server/api/front.h"
+#include "kvnode/server/api/watch_service.h"
 
 namespace metaring::server {
 namespace {
@@ -15,6 +18,7 @@ namespace {
 using fusefs::service::OpenVolumes;
 
 constexpr std::chrono::seconds kCloseVolumesMax{1};
+constexpr size_t kFileWatchBatchBytes = 1 << 20;
 
 }  // namespace
 
@@ -58,7 +62,8 @@ class VolumesTask final : public fiber::Task {
 
 class NodeFiles::Core {
  public:
-  Core(const Clock& clock, OpenKv open_kv) : open_kv_(std::move(open_kv)), volumes_(clock) {}
+  Core(const Clock& clock, OpenKv open_kv)
+      : clock_(clock), open_kv_(std::move(open_kv)), volumes_(clock) {}
 
   fiber::Pool& fibers() { return fibers_; }
 
@@ -72,6 +77,15 @@ class NodeFiles::Core {
       return reply;
     };
     front.Add<kRpc>(dispatcher, Runs::kOnFileFiber, serve);
+  }
+
+  void AddWatch(Front& front, rpc::Dispatcher& dispatcher, WatchService& watches) {
+    const auto serve = [this, &watches](const Exchange& exchange, wire::FileWatchRequest& request) {
+      Result<wire::FileWatchReply> reply = Watch(watches, exchange, request);
+      if (!reply) AdaptForClient(reply.error());
+      return reply;
+    };
+    watches.AddRelay<Rpc::kFileWatch>(front, dispatcher, serve);
   }
 
   void Start() {
@@ -109,7 +123,22 @@ class NodeFiles::Core {
     });
   }
 
+  Result<wire::FileWatchReply> Watch(WatchService& watches, const Exchange& exchange,
+                                     const wire::FileWatchRequest& request) {
+    if (exchange.checkpoint) {
+      return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
+    }
+    const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
+    ASSIGN_OR_RETURN(const auto kv, open_kv_(keyspace, /*stale=*/false));
+    ASSIGN_OR_RETURN(watch::OpenWatcher open_watcher,
+                     watches.WatchersOf(keyspace, kFileWatchBatchBytes));
+    return fusefs::service::Watch({*kv, std::move(open_watcher), hints_, clock_}, request,
+                                  exchange.call.deadline());
+  }
+
+  const Clock& clock_;
   const OpenKv open_kv_;
+  fusefs::PlaceHints hints_;
   fiber::Pool fibers_;
   OpenVolumes volumes_;
   bool maintenance_ended_ = false;
@@ -126,7 +155,7 @@ fiber::Pool& NodeFiles::fibers() {
   return core_->fibers();
 }
 
-void NodeFiles::AddMethods(Front& front, rpc::Dispatcher& dispatcher) {
+void NodeFiles::AddMethods(Front& front, rpc::Dispatcher& dispatcher, WatchService& watches) {
   namespace service = fusefs::service;
   core_->Add<Rpc::kFileStat>(front, dispatcher, service::Stat);
   core_->Add<Rpc::kFileStatMany>(front, dispatcher, service::StatMany);
@@ -135,6 +164,8 @@ void NodeFiles::AddMethods(Front& front, rpc::Dispatcher& dispatcher) {
   core_->Add<Rpc::kFileReadlink>(front, dispatcher, service::Readlink);
   core_->Add<Rpc::kFileGetXattr>(front, dispatcher, service::GetXattr);
   core_->Add<Rpc::kFileListXattr>(front, dispatcher, service::ListXattr);
+  core_->Add<Rpc::kFileImport>(front, dispatcher, service::Import);
+  core_->AddWatch(front, dispatcher, watches);
   core_->Add<Rpc::kFileMkdir>(front, dispatcher, service::Mkdir);
   core_->Add<Rpc::kFileCreate>(front, dispatcher, service::Create);
   core_->Add<Rpc::kFileSymlink>(front, dispatcher, service::Symlink);

@@ -17,6 +17,7 @@
 namespace metaring::server {
 
 class Front;
+class WatchService;
 
 // Turns the error of a request that this node made for a file method into the client's answer.
 void AdaptForClient(Error& error);
@@ -35,7 +36,8 @@ class NodeFiles {
   NodeFiles& operator=(const NodeFiles&) = delete;
 
   fiber::Pool& fibers();
-  void AddMethods(Front& front, rpc::Dispatcher& dispatcher);
+  // file_watch runs on `watches`, which must be stopped first.
+  void AddMethods(Front& front, rpc::Dispatcher& dispatcher, WatchService& watches);
 
   void Start();
   // Closes the open volumes, which takes at most about a second. Call it while the node can

@@ -6,6 +6,7 @@ metaring_binary(library_driver
   SOURCES library_driver.cc ../../kvnode/ctl/bytes_argument.cc
   DEPS metaring_api nlohmann_json::nlohmann_json)
 metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client)
+metaring_binary(volume_driver SOURCES volume_driver.cc DEPS metaring_fs_path)
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()

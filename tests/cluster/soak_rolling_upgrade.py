@@ -176,6 +176,32 @@ class RollingUpgrade(ClusterTest):
         newcomer.stop()
         self.assert_nothing_lost()
 
+    def test_released_clients_refuse_a_catalog_and_are_seen_by_a_watch(self):
+        self.start_old_clients()
+        for at in range(3):
+            self.restart(at, KVNODE)
+        self.nodes.kvctl('cluster', 'upgrade', '--yes')
+        source = self.directory / 'source'
+        source.mkdir()
+        (source / 'f').write_text('content')
+        self.nodes.kvctl('volume', 'create', 'catalog', '--catalog')
+        self.nodes.kvctl('fs', 'import', 'catalog', source, '/', '--metadata-only')
+        self.assertIn('format_mismatch', run(previous('kvctl'), 'fs', 'cat', 'catalog', '/f',
+                                             *self.nodes.target, status=1))
+        with self.assertRaises(previous_python_client().FormatMismatch):
+            self.client.volume('catalog').stat('/f')
+        self.assertIn('features', run(previous('fusefs'), '-f', '-o', self.old_mount.identity,
+                                      f'{self.nodes.endpoints}/catalog', source, status=None))
+
+        # Any six events of the mount's loop include a rename.
+        self.assertRegex(self.nodes.kvctl('fs', 'watch', 'vol', '/', '--count', 6),
+                         r'rename /temporary -> /file-\d+')
+        self.nodes.kvctl('fs', 'import', 'vol', source, '/')
+        wait_until((self.old_mount.path / 'f').exists, 'the released mount sees the import')
+        self.assertEqual((self.old_mount.path / 'f').read_text(), 'content')
+        (self.old_mount.path / 'f').unlink()
+        self.assert_nothing_lost()
+
     def test_a_node_that_missed_the_upgrade_is_refused_until_it_is_upgraded(self):
         self.start_old_clients()
         self.restart(0, KVNODE)

@@ -33,6 +33,7 @@ function(metaring_fuzz name bytes)
 endfunction()
 
 metaring_fuzz(config 4096 DEPS metaring_server)
+metaring_fuzz(file_events 1024 DEPS metaring_fs_events)
 metaring_fuzz(files 2048 DEPS metaring_fs_service metaring_fs_test_volume metaring_rpc)
 metaring_fuzz(eventual 1024 DEPS metaring_eventual_world metaring_eventual)
 metaring_fuzz(frames 16384 DEPS metaring_rpc)

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fusefs/service/file_methods.h"
+#include "fusefs/service/import_method.h"
 #include "kvnode/base/check.h"
 #include "kvnode/rpc/codec.h"
 #include "tests/fuzz/fuzz_target.h"
@@ -38,12 +39,12 @@ void Serve(Files& files, ByteView raw) {
 }
 
 constexpr std::array kMethods{
-    &Serve<service::Mkdir>,    &Serve<service::Create>,   &Serve<service::Write>,
-    &Serve<service::Rename>,   &Serve<service::Symlink>,  &Serve<service::Link>,
-    &Serve<service::Setattr>,  &Serve<service::SetXattr>, &Serve<service::RemoveXattr>,
-    &Serve<service::Remove>,   &Serve<service::Stat>,     &Serve<service::StatMany>,
-    &Serve<service::List>,     &Serve<service::Read>,     &Serve<service::Readlink>,
-    &Serve<service::GetXattr>, &Serve<service::ListXattr>};
+    &Serve<service::Mkdir>,    &Serve<service::Create>,    &Serve<service::Write>,
+    &Serve<service::Rename>,   &Serve<service::Symlink>,   &Serve<service::Link>,
+    &Serve<service::Setattr>,  &Serve<service::SetXattr>,  &Serve<service::RemoveXattr>,
+    &Serve<service::Remove>,   &Serve<service::Stat>,      &Serve<service::StatMany>,
+    &Serve<service::List>,     &Serve<service::Read>,      &Serve<service::Readlink>,
+    &Serve<service::GetXattr>, &Serve<service::ListXattr>, &Serve<service::Import>};
 
 template <typename Request>
 Bytes Encoded(size_t method, const Request& request) {
@@ -90,6 +91,13 @@ std::vector<Bytes> Seeds() {
   for (size_t method = 0; method < kMethods.size(); ++method) {
     seeds.push_back(tree + Encoded(method, write));
   }
+  wire::FileImportEntry entry;
+  entry.__set_path("d/f");
+  entry.stat.__set_mode(S_IFREG);
+  entry.__isset.stat = true;
+  wire::FileImportRequest import;
+  import.__set_entries({entry, entry});
+  seeds.back() = tree + Encoded(kMethods.size() - 1, import);
   return seeds;
 }
 

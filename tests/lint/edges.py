@@ -89,6 +89,10 @@ ALLOWED['fusefs/search'] = ['fusefs/ops', 'fusefs/meta', 'kvnode/client', 'thrif
                             'kvnode/placement/cluster_version.h']
 for _user in ('fusefs/path', 'fusefs/service', 'kvnode/ctl'):
     ALLOWED[_user].append('fusefs/search')
+# events -> watch: file events are derived from the changes of the volume's keyspace.
+ALLOWED['fusefs/events'] = ['fusefs/ops', 'fusefs/meta', 'kvnode/watch', 'kvnode/fiber']
+for _user in ('fusefs/path', 'fusefs/service', 'kvnode/ctl'):
+    ALLOWED[_user].append('fusefs/events')
 EVERYBODY = ['kvnode/base']
 # Composition roots, and what they may include besides.
 ROOTS = {'kvnode/server/node_files.cc': ['fusefs/service']}

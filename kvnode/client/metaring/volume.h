@@ -15,6 +15,7 @@
 #include <metaring/client.h>
 #include <metaring/result.h>
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -54,7 +55,8 @@ struct ListEntry {
 // equality.
 struct VersionedStat {
   FileStat stat;
-  uint64_t version = 0;  // 0: the object has already changed again; this matches no version
+  uint64_t version = 0;         // 0: the object has already changed again; this matches no version
+  bool content_absent = false;  // imported without its content, so reading it is kNoData
 };
 // Makes an update conditional: kStale unless the object has this version.
 struct IfVersion {
@@ -99,6 +101,39 @@ struct FoundFile {
 struct TreeSize {
   std::string path;
   int64_t bytes = 0;  // apparent size of the directory and everything below it
+};
+
+struct ImportSummary {
+  uint64_t created = 0;
+  uint64_t updated = 0;
+  uint64_t unchanged = 0;
+  uint64_t errors = 0;  // calls of on_error
+  uint64_t bytes = 0;   // of content that was sent
+};
+// Both functions are optional. They are called on the calling thread and must not throw.
+struct ImportOptions {
+  bool metadata_only = false;  // store sizes but no content; only in a catalog volume
+  // An entry, or an xattr of it, was not imported. The import goes on.
+  std::function<void(const std::string& local_path, const Error& error)> on_error = {};
+  // Called often. False stops the import with kCancelled.
+  std::function<bool(const ImportSummary& so_far)> on_progress = {};
+};
+
+enum class FileEventType { kCreate = 1, kChange = 2, kRename = 3, kRemove = 4 };
+// Inode, parent and name are those at the time of the event. Paths use the location of the parent
+// at delivery. Parent, name and path are empty if no name of a hard-linked file was found.
+struct FileEvent {
+  FileEventType type = FileEventType::kCreate;
+  uint64_t ino = 0;
+  uint32_t file_type = 0;  // the S_IFMT bits of its mode
+  uint64_t parent = 0;
+  std::string name;
+  std::string path;
+  uint64_t old_parent = 0;  // these three for kRename
+  std::string old_name;
+  std::string old_path;
+  std::vector<std::string> changed;  // for kChange: "content", "mode", "owner", "mtime", "xattrs"
+  std::string cursor;                // resumes after this event
 };
 
 enum class LastLink { kFollow, kKeep };  // when the last name is a symbolic link
@@ -160,6 +195,30 @@ class Volume {
                                  IfVersion condition);
   Result<VersionedStat> RemoveXattr(std::string_view path, std::string_view name, LastLink last,
                                     IfVersion condition);
+
+  // Makes `path`, which is created if it is missing, a copy of a local directory. A second call
+  // resumes and updates. Files that the source no longer has are kept.
+  Result<ImportSummary> Import(const std::string& local_directory, const std::string& path,
+                               const ImportOptions& options = {});
+
+  // The changes below one directory. One caller.
+  class Watcher {
+   public:
+    class Core;
+    // Up to 1000 events, as soon as there are any; none after `wait`. kTrimmed: the watcher has
+    // fallen too far behind. kNotFound: the directory was removed. After other errors, call again.
+    Result<std::vector<FileEvent>> Poll(std::chrono::milliseconds wait);
+    // Resumes after everything that Poll has returned.
+    std::string cursor() const;
+
+   private:
+    friend class Volume;
+    explicit Watcher(std::shared_ptr<Core> core) : core_(std::move(core)) {}
+
+    std::shared_ptr<Core> core_;
+  };
+  // Without a cursor it reports every change that begins after the call has returned.
+  Result<Watcher> Watch(std::string_view path, std::string_view cursor = {});
 
   // An empty file, a directory; owned by this process's user and group. kExists.
   Result<FileStat> Create(std::string_view path, uint32_t mode = 0644);

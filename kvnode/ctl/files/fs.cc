@@ -22,8 +22,10 @@
 #include "kvnode/ctl/bytes_argument.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/files/fs_import.h"
 #include "kvnode/ctl/files/fs_search.h"
 #include "kvnode/ctl/files/fs_show.h"
+#include "kvnode/ctl/files/fs_watch.h"
 #include "kvnode/ctl/store_access.h"
 
 namespace metaring::ctl {
@@ -451,6 +453,7 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
        {AddContentCommands, AddLinkCommands, AddXattrCommands, AddSearchCommands}) {
     for (Command& command : add(group)) all.push_back(std::move(command));
   }
+  all.insert(all.end(), {AddFsImport(group), AddFsWatch(group)});
   return all;
 }
 

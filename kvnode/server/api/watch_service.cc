@@ -75,6 +75,10 @@ void WatchService::Close() {
   client_.Close();
 }
 
+size_t WatchService::RelaysMax() const {
+  return std::clamp<size_t>(polls_max_ / 4, 1, kWatchRelaysMax);
+}
+
 Status WatchService::CheckStillGranted(const Exchange& exchange) const {
   const rpc::Identity& peer = exchange.call.peer();
   const std::string& name = exchange.keyspace->info().name;
@@ -144,17 +148,10 @@ void WatchService::AddMethods(Front& front, rpc::Dispatcher& dispatcher) {
                             [this](const Exchange& exchange, wire::WatchSlotsRequest& request) {
                               return PollSlots(exchange, request);
                             });
-  AddPoll<Rpc::kWatch>(
-      front, dispatcher, [this](const Exchange& exchange, wire::WatchRequest& request) {
-        // Relays need polls on this node too, so they must not take all of them.
-        Result<wire::WatchReply> reply =
-            Fail(ErrorCode::kBusy, "too many watches wait on this node; retry, or use another one");
-        if (++relays_ <= std::clamp<size_t>(polls_max_ / 4, 1, kWatchRelaysMax)) {
-          reply = Relay(exchange, request);
-        }
-        --relays_;
-        return reply;
-      });
+  AddRelay<Rpc::kWatch>(front, dispatcher,
+                        [this](const Exchange& exchange, wire::WatchRequest& request) {
+                          return Relay(exchange, request);
+                        });
 }
 
 }  // namespace metaring::server

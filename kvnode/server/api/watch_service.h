@@ -38,6 +38,10 @@ class WatchService {
   // `body(const Exchange&, Request&) -> Result<Reply>`.
   template <Rpc kRpc, typename Body>
   void AddPoll(Front& front, rpc::Dispatcher& dispatcher, Body body);
+  // The same for a poll that opens watchers. Those need polls on this node too, so relays must not
+  // take all of them.
+  template <Rpc kRpc, typename Body>
+  void AddRelay(Front& front, rpc::Dispatcher& dispatcher, Body body);
   // Opens watchers of the whole keyspace, with the rights of an admin.
   Result<watch::OpenWatcher> WatchersOf(const client::KeyspaceInfo& keyspace, size_t batch_bytes);
 
@@ -47,6 +51,7 @@ class WatchService {
   Result<wire::WatchReply> Relay(const Exchange& exchange, wire::WatchRequest& request);
   // The caller's grant may have been revoked while it waited.
   Status CheckStillGranted(const Exchange& exchange) const;
+  size_t RelaysMax() const;
 
   Membership& membership_;
   const Grants& grants_;
@@ -81,6 +86,18 @@ void WatchService::AddPoll(Front& front, rpc::Dispatcher& dispatcher, Body body)
         });
   };
   front.AddLongPoll<kRpc>(dispatcher, begin);
+}
+
+template <Rpc kRpc, typename Body>
+void WatchService::AddRelay(Front& front, rpc::Dispatcher& dispatcher, Body body) {
+  using Request = typename MethodOf<kRpc>::Request;
+  AddPoll<kRpc>(front, dispatcher, [this, body](const Exchange& exchange, Request& request) {
+    Result<typename MethodOf<kRpc>::Reply> reply =
+        Fail(ErrorCode::kBusy, "too many watches wait on this node; retry, or use another one");
+    if (++relays_ <= RelaysMax()) reply = body(exchange, request);
+    --relays_;
+    return reply;
+  });
 }
 
 }  // namespace metaring::server

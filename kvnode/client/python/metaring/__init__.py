@@ -25,6 +25,8 @@ from .transaction import Record, Transaction, TransactReply, decode_i64, encode_
 from .volume import DirectoryEntry, Volume
 from .volume_search import Match, Usage
 from .volume_stat import Stat
+from .volume_import import ImportSummary
+from .volume_watch import DirectoryWatcher, FileEvent
 from .watch import Event, Watcher
 
 __all__ = [
@@ -42,4 +44,5 @@ __all__ = [
     'Trimmed',
     'Version',
     'decode_i64', 'encode_i64', 'load_config',
+    'DirectoryWatcher', 'FileEvent', 'ImportSummary',
 ]

@@ -234,6 +234,8 @@ class Keyspace:
         reads = repeatable is Repeatable.ALWAYS
         request.target = ttypes.Target(keyspace=self.name, checkpoint=self._checkpoint,
                                        read_mode=self._caller.read_mode if reads else None)
+        if hasattr(request, 'wait_ms'):
+            return self._caller.call_long_poll(method, request)
         if reads:
             return self._caller.call_file_service(method, request, repeatable)
         with self._caller.request_ids.one() as request.request_id:

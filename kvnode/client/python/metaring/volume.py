@@ -6,6 +6,8 @@ all its files. No umask is applied.
 """
 
 import io
+import logging
+import os
 import posixpath
 import stat
 import time
@@ -19,8 +21,10 @@ from .transaction import Text, to_bytes
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, encoded, owner
 from .volume_errors import about_path
 from .volume_file import VolumeFile, write_or_create
+from .volume_import import ImportSummary, OnError, OnProgress, TreeImport
 from .volume_search import VolumeSearch
 from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, stat_of, text
+from .volume_watch import DirectoryWatcher
 from .wire.files import constants, ttypes
 
 __all__ = ['DirectoryEntry', 'PATH_BYTES_MAX', 'Path', 'SYMLINKS_MAX', 'Stat', 'Volume']
@@ -288,6 +292,27 @@ class Volume(VolumeSearch):
         opened: IO[Any] = file
         return opened
 
+    # --- whole trees ---
+
+    def import_tree(self, local_dir: Path, path: Path, *, metadata_only: bool = False,
+                    on_error: OnError | None = None,
+                    on_progress: OnProgress | None = None) -> ImportSummary:
+        """Makes `path`, which is created if it is missing, a copy of a local directory. A second
+        call resumes and updates; files that the source no longer has are kept. `metadata_only`
+        stores sizes but no content, and needs a catalog volume.
+
+        An entry that cannot be imported is counted in `errors` and passed to `on_error` with its
+        local path, or else logged. An exception of either callback stops the import."""
+        source = os.fsencode(local_dir)
+        os.scandir(source).close()
+        self.makedirs(path, exist_ok=True)
+        return TreeImport(self._calls, source, encoded(path), on_error or _log_import_error,
+                          on_progress).run(metadata_only)
+
+    def watch(self, path: Path = '/', cursor: str | None = None) -> DirectoryWatcher:
+        """The changes below a directory: those after `cursor`, or after this call."""
+        return DirectoryWatcher(self._calls, encoded(path), cursor)
+
     # --- xattrs ---
 
     def get_xattr(self, path: Path, name: str, *, follow_symlinks: bool = True) -> bytes:
@@ -360,6 +385,10 @@ class Volume(VolumeSearch):
 
 def _version(status: Stat | None) -> int:
     return 0 if status is None else status.version
+
+
+def _log_import_error(local_path: str, error: Exception) -> None:
+    logging.getLogger('metaring').warning('cannot import %a: %s', local_path, error)
 
 
 def _nanos(seconds: float) -> int:

@@ -28,6 +28,7 @@ class Stat:
     # For `if_version`. It changes with the attributes, xattrs, content and name, but not with the
     # entries of a directory. Versions can only be compared for equality.
     version: int = dataclasses.field(default=0, compare=False)
+    content_absent: bool = False  # imported without its content, so reading it raises NoData
 
     def is_dir(self) -> bool:
         return stat.S_ISDIR(self.mode)
@@ -59,7 +60,7 @@ def stat_of(sent: Any) -> Stat:
                 (sent.atime_seconds or 0) * NANOS + (sent.atime_nanos or 0),
                 (sent.mtime_seconds or 0) * NANOS + (sent.mtime_nanos or 0),
                 (sent.ctime_seconds or 0) * NANOS + (sent.ctime_nanos or 0),
-                text(sent.symlink_target), sent.version or 0)
+                text(sent.symlink_target), sent.version or 0, bool(sent.content_absent))
 
 
 def entry_of(sent: Any) -> DirectoryEntry:

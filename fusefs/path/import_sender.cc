@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/path/import_sender.h"
+
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
+#include "fusefs/meta/batch.h"
+
+namespace metaring::fusefs {
+namespace {
+
+// Each attempt already waits for a leader until the client's deadline.
+constexpr int kSendAttemptsMax = 3;
+constexpr std::chrono::milliseconds kSendPause{200};
+
+// Every request of an import may be repeated, also one with an unknown outcome.
+template <typename Request>
+auto Repeat(const std::atomic<bool>& stopped, const Request& request) -> decltype(request()) {
+  for (int attempt = 1; !stopped; ++attempt) {
+    auto reply = request();
+    if (reply || attempt == kSendAttemptsMax) return reply;
+    const ErrorCode code = reply.error().code;
+    if (code != ErrorCode::kUnavailable && code != ErrorCode::kBusy &&
+        code != ErrorCode::kDeadlineExceeded && code != ErrorCode::kUnknownOutcome) {
+      return reply;
+    }
+    std::this_thread::sleep_for(kSendPause);
+  }
+  return Fail(ErrorCode::kCancelled, "the import was stopped");
+}
+
+}  // namespace
+
+void ImportBatch::Add(LocalEntry local) {
+  bytes += local.entry.Size();
+  entries.push_back(std::move(local.entry));
+  ids.push_back(local.id);
+}
+
+void ImportSender::NoteError(const std::string& path, const Error& error) {
+  const MutexLock lock(mutex_);
+  ++counts_.errors;
+  errors_.emplace_back(LocalPath(local_root_, path), error);
+}
+
+ImportSender::Errors ImportSender::TakeErrors() {
+  const MutexLock lock(mutex_);
+  return std::exchange(errors_, {});
+}
+
+ImportCounts ImportSender::counts() const {
+  const MutexLock lock(mutex_);
+  return counts_;
+}
+
+Result<std::vector<ImportResult>> ImportSender::Call(std::span<const ImportEntry> entries) {
+  if (entries.empty()) return std::vector<ImportResult>();
+  return Repeat(stopped_, [&] { return files_.Import(path_, entries); });
+}
+
+Result<std::vector<ImportResult>> ImportSender::CallAndCount(std::span<const ImportEntry> entries) {
+  ASSIGN_OR_RETURN(std::vector<ImportResult> results, Call(entries));
+  for (size_t i = 0; i < results.size(); ++i) {
+    const ImportResult& result = results[i];
+    if (result.outcome == ImportOutcome::kFailed && result.error->code == ErrorCode::kNoSpace) {
+      return Fail(*result.error);
+    }
+    if (result.error) NoteError(entries[i].path, *result.error);
+    const MutexLock lock(mutex_);
+    if (result.outcome == ImportOutcome::kCreated) ++counts_.created;
+    if (result.outcome == ImportOutcome::kUpdated) ++counts_.updated;
+    if (result.outcome == ImportOutcome::kUnchanged) ++counts_.unchanged;
+    counts_.bytes += entries[i].data.size();
+  }
+  return results;
+}
+
+// Returns the error if only this file cannot be imported.
+Result<std::optional<Error>> ImportSender::FillStaged(const InodeRef& staged, int64_t size,
+                                                      const LocalFile& file) {
+  for (auto range = file.NextData(0); range.first < size;) {
+    // Aligned pieces never share a block.
+    constexpr auto kPiece = static_cast<int64_t>(kBatchBytesMax);
+    const int64_t end = std::min(range.second, (range.first / kPiece + 1) * kPiece);
+    const Result<Bytes> data = file.Read(range.first, static_cast<size_t>(end - range.first));
+    if (!data) return std::optional(data.error());
+    const Status written =
+        Repeat(stopped_, [&] { return files_.WriteStaged(staged, range.first, *data); });
+    if (!written && written.error().code != ErrorCode::kStale) return Fail(written.error());
+    if (!written) return std::optional(written.error());
+    range = end < range.second ? std::pair(end, range.second) : file.NextData(end);
+    const MutexLock lock(mutex_);
+    counts_.bytes += data->size();
+  }
+  const Status unchanged = file.CheckUnchanged();
+  return unchanged ? std::nullopt : std::optional(unchanged.error());
+}
+
+Status ImportSender::SendStaged(ImportEntry entry, const LocalFile& file) {
+  entry.content = ImportContent::kStage;
+  ASSIGN_OR_RETURN(const std::vector<ImportResult> staged, CallAndCount({&entry, 1}));
+  if (staged.front().outcome == ImportOutcome::kFailed) return {};
+  entry.staged = staged.front().object.ino;
+  const Result<std::optional<Error>> problem = FillStaged(staged.front().object, entry.size, file);
+  if (problem && !*problem) {
+    entry.content = ImportContent::kPublish;
+    ASSIGN_OR_RETURN(const std::vector<ImportResult> published, CallAndCount({&entry, 1}));
+    if (published.front().outcome != ImportOutcome::kFailed) return {};
+  }
+  entry.content = ImportContent::kDiscard;
+  (void)files_.Import(path_, {&entry, 1});  // if this fails, the next import replaces the file
+  if (!problem) return Fail(problem.error());
+  if (*problem) NoteError(entry.path, **problem);
+  return {};
+}
+
+Status ImportSender::SendContent(LocalEntry local, ImportBatch& small_files) {
+  ImportEntry& entry = local.entry;
+  const Result<std::unique_ptr<LocalFile>> file = LocalFile::Open(local_root_, local);
+  if (!file) {
+    if (file.error().code != ErrorCode::kNotFound) NoteError(entry.path, file.error());
+    return {};
+  }
+  const auto size = static_cast<size_t>(entry.size);
+  if (size > kImportDataBytesMax) return SendStaged(std::move(entry), **file);
+  Result<Bytes> data = (*file)->Read(0, size);
+  const Status complete = data ? (*file)->CheckUnchanged() : Status(Fail(data.error()));
+  if (!complete) {
+    NoteError(entry.path, complete.error());
+    return {};
+  }
+  entry.content = ImportContent::kData;
+  entry.data = *std::move(data);
+  small_files.Add(std::move(local));
+  return {};
+}
+
+Status ImportSender::Send(const ImportBatch& batch) {
+  ASSIGN_OR_RETURN(const std::vector<ImportResult> results, CallAndCount(batch.entries));
+  ImportBatch small_files;
+  for (size_t i = 0; i < results.size(); ++i) {
+    if (results[i].outcome != ImportOutcome::kNeedsContent) continue;
+    RETURN_IF_ERROR(SendContent({batch.entries[i], batch.ids[i]}, small_files));
+    if (small_files.IsFull()) RETURN_IF_ERROR(CallAndCount(std::exchange(small_files, {}).entries));
+  }
+  RETURN_IF_ERROR(CallAndCount(small_files.entries));
+  return {};
+}
+
+}  // namespace metaring::fusefs

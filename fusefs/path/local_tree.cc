@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/path/local_tree.h"
+
+#include <fcntl.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <string_view>
+
+namespace metaring::fusefs {
+namespace {
+
+Time TimeOfLocal(const timespec& time) {
+  return {time.tv_sec, static_cast<int32_t>(time.tv_nsec)};
+}
+
+// Leaves the access time alone if the caller owns the file.
+int OpenQuietly(int parent, const char* name, int flags) {
+  flags |= O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
+  const int descriptor = ::openat(parent, name, flags | O_NOATIME);
+  return descriptor >= 0 || errno != EPERM ? descriptor : ::openat(parent, name, flags);
+}
+
+tl::unexpected<Error> ChangedMeanwhile() {
+  return Fail(ErrorCode::kConflict, "the file changed while it was read; run the import again");
+}
+
+}  // namespace
+
+std::string LocalPath(const std::string& root, const std::string& relative) {
+  if (relative.empty()) return root;
+  return root.ends_with('/') ? root + relative : root + "/" + relative;
+}
+
+// --- listing -------------------------------------------------------------------------------------
+
+Result<LocalTree> LocalTree::Open(const std::string& root, OnError on_error) {
+  if (root.empty() || root.find('\0') != std::string::npos) {
+    return Fail(ErrorCode::kInvalidArgument, "the local path must not be empty or contain NUL");
+  }
+  // The final slash makes every call follow a root that is a symbolic link.
+  LocalTree tree(root.ends_with('/') ? root : root + "/", std::move(on_error));
+  if (Status opened = tree.Descend(AT_FDCWD, tree.root_.c_str(), ""); !opened) {
+    opened.error().message.insert(0, Escaped(root, kPathBytesMax) + ": ");
+    return Fail(opened.error());
+  }
+  tree.top_ = tree.Describe(::dirfd(tree.levels_.back().directory.get()), ".", "");
+  return tree;
+}
+
+Status LocalTree::Descend(int parent, const char* name, const std::string& path) {
+  const int descriptor = OpenQuietly(parent, name, O_DIRECTORY);
+  DIR* const directory = descriptor < 0 ? nullptr : ::fdopendir(descriptor);
+  if (directory == nullptr) {
+    Error error = ErrnoError(errno, "cannot open the directory");
+    if (descriptor >= 0) ::close(descriptor);
+    return Fail(std::move(error));
+  }
+  levels_.push_back({std::unique_ptr<DIR, CloseDirectory>(directory), path});
+  return {};
+}
+
+Status LocalTree::ReadXattrs(ImportEntry& entry) {
+  const std::string path = root_ + entry.path;
+  // Most files have none, and asking for the size saves the kernel a large buffer.
+  ssize_t size = ::llistxattr(path.c_str(), nullptr, 0);
+  if (size > 0) size = ::llistxattr(path.c_str(), names_.data(), names_.size());
+  if (size < 0 && errno != ENOTSUP && errno != ENOENT) {
+    return Fail(ErrnoError(errno, "imported without xattrs: cannot list them"));
+  }
+  Status all;
+  size_t total = 0;
+  for (ssize_t at = 0; at < size; at += static_cast<ssize_t>(std::strlen(&names_[at])) + 1) {
+    const char* const name = &names_[at];
+    const ssize_t length = ::lgetxattr(path.c_str(), name, value_.data(), value_.size());
+    if (length < 0) {
+      const int error = errno;
+      if (error != ENODATA)
+        all = Fail(ErrnoError(error, "imported without xattr " + Escaped(name)));
+      continue;
+    }
+    total += std::strlen(name) + static_cast<size_t>(length);
+    if (total > kXattrTotalBytesMax || entry.xattrs.size() == kXattrCountMax) {
+      return Fail(ErrorCode::kTooBig, "imported without the xattrs beyond 1024 or 256 KiB");
+    }
+    entry.xattrs.emplace_back(name, Bytes(value_.data(), static_cast<size_t>(length)));
+  }
+  return all;
+}
+
+std::optional<LocalEntry> LocalTree::Describe(int parent, const char* name,
+                                              const std::string& path) {
+  const auto failed = [&](const char* what) {
+    if (errno != ENOENT) on_error_(path, ErrnoError(errno, what));
+    return std::nullopt;
+  };
+  struct stat status {};
+  if (::fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return failed("cannot stat");
+  LocalEntry local{{.path = path,
+                    .mode = status.st_mode,
+                    .uid = status.st_uid,
+                    .gid = status.st_gid,
+                    .nlink = static_cast<uint32_t>(status.st_nlink),
+                    .rdev = status.st_rdev,
+                    .size = status.st_size,
+                    .atime = TimeOfLocal(status.st_atim),
+                    .mtime = TimeOfLocal(status.st_mtim)},
+                   {status.st_dev, status.st_ino}};
+  if (S_ISLNK(status.st_mode)) {
+    const ssize_t length = ::readlinkat(parent, name, value_.data(), value_.size());
+    if (length < 0) return failed("cannot read the symbolic link");
+    local.entry.symlink_target.assign(value_.data(), static_cast<size_t>(length));
+  }
+  if (const Status read = ReadXattrs(local.entry); !read) on_error_(path, read.error());
+  return local;
+}
+
+std::optional<LocalEntry> LocalTree::Next() {
+  if (top_) return std::exchange(top_, std::nullopt);
+  while (!levels_.empty()) {
+    const Level& level = levels_.back();
+    errno = 0;
+    const dirent* const found = ::readdir(level.directory.get());
+    if (found == nullptr) {
+      if (errno != 0) on_error_(level.path, ErrnoError(errno, "cannot list the directory"));
+      levels_.pop_back();
+      continue;
+    }
+    const std::string_view name = found->d_name;
+    if (name == "." || name == "..") continue;
+    const std::string path =
+        level.path.empty() ? std::string(name) : level.path + "/" + name.data();
+    if (path.size() > kPathBytesMax) {
+      on_error_(path, {ErrorCode::kNameTooLong, "a path must not exceed 4095 bytes"});
+      continue;
+    }
+    const int parent = ::dirfd(level.directory.get());
+    std::optional<LocalEntry> local = Describe(parent, name.data(), path);
+    if (!local) continue;
+    if (S_ISDIR(local->entry.mode)) {
+      const Status opened = Descend(parent, name.data(), path);
+      if (!opened && opened.error().code != ErrorCode::kNotFound) on_error_(path, opened.error());
+    }
+    return local;
+  }
+  return std::nullopt;
+}
+
+// --- content -------------------------------------------------------------------------------------
+
+Result<std::unique_ptr<LocalFile>> LocalFile::Open(const std::string& root, LocalEntry& local) {
+  const std::string path = LocalPath(root, local.entry.path);
+  const int descriptor = OpenQuietly(AT_FDCWD, path.c_str(), 0);
+  if (descriptor < 0) return Fail(ErrnoError(errno, "cannot open the file"));
+  std::unique_ptr<LocalFile> file(new LocalFile(descriptor));
+  struct stat& status = file->opened_;
+  if (::fstat(descriptor, &status) != 0) return Fail(ErrnoError(errno, "cannot stat"));
+  // Otherwise a user could swap a directory for a link and receive somebody else's content.
+  if (LocalId{status.st_dev, status.st_ino} != local.id || status.st_mode != local.entry.mode ||
+      status.st_uid != local.entry.uid) {
+    return ChangedMeanwhile();
+  }
+  local.entry.size = status.st_size;
+  local.entry.mtime = TimeOfLocal(status.st_mtim);
+  return file;
+}
+
+LocalFile::~LocalFile() {
+  ::close(descriptor_);
+}
+
+Result<Bytes> LocalFile::Read(int64_t offset, size_t length) const {
+  Bytes data(length, '\0');
+  for (size_t done = 0; done < length;) {
+    const ssize_t count =
+        ::pread(descriptor_, data.data() + done, length - done, offset + static_cast<off_t>(done));
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) return Fail(ErrnoError(errno, "cannot read the file"));
+    if (count == 0) return ChangedMeanwhile();
+    done += static_cast<size_t>(count);
+  }
+  return data;
+}
+
+std::pair<int64_t, int64_t> LocalFile::NextData(int64_t offset) const {
+  const int64_t size = opened_.st_size;
+  const int64_t begin = ::lseek(descriptor_, offset, SEEK_DATA);
+  if (begin < 0) return {errno == ENXIO ? size : offset, size};
+  const int64_t end = ::lseek(descriptor_, begin, SEEK_HOLE);
+  return {std::min(begin, size), end <= begin ? size : std::min(end, size)};
+}
+
+Status LocalFile::CheckUnchanged() const {
+  struct stat now {};
+  if (::fstat(descriptor_, &now) != 0) return Fail(ErrnoError(errno, "cannot stat"));
+  if (now.st_size != opened_.st_size || TimeOfLocal(now.st_mtim) != TimeOfLocal(opened_.st_mtim)) {
+    return ChangedMeanwhile();
+  }
+  return {};
+}
+
+}  // namespace metaring::fusefs
