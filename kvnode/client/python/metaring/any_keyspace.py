@@ -161,7 +161,10 @@ class Keyspace(keyspace.Keyspace):
                 request.target = self._target(True)
                 return self._read('history', request, timeout, request.key)
 
-            return self._run(strong, lambda call: call.history(request), consistency, timeout)
+            def eventual(call: EventualCall) -> Any:
+                return call.history(request)
+
+            return self._run(strong, eventual, consistency, timeout)
 
         return ask
 
