@@ -263,6 +263,7 @@ TEST_F(SearchWalk, ForeignAndDamagedCursorsAreRefused) {
 
 TEST_F(SearchWalk, ASearcherReadsNothingAfterItIsToldToStop) {
   std::vector<std::pair<std::string, Ino>> entries;
+  entries.reserve(kPageResultsMax);
   for (uint64_t i = 0; i < kPageResultsMax; ++i)
     entries.emplace_back(std::to_string(i), Ino(i + 2));
   PutEntries(kRootIno, entries);
