@@ -48,6 +48,8 @@ metaring_cluster_test(soak_cluster_mount_faults test_mount_faults.py soak METARI
                       METARING_FAULT_SECONDS=10)
 metaring_cluster_test(soak_mount_locks test_mount_locks.py soak METARING_FAULT_ROUNDS=12)
 metaring_cluster_test(soak_mount_model test_mount_model.py soak METARING_MODEL_ROUNDS=300)
+metaring_cluster_test(soak_catalog_tutorial test_catalog_tutorial.py soak
+                      METARING_CATALOG_TREE=/usr)
 metaring_cluster_test(soak_crash test_crash.py soak METARING_CRASH_ROUNDS=300)
 metaring_cluster_test(soak_rolling_upgrade soak_rolling_upgrade.py soak)
 metaring_cluster_test(soak_eventual_lifecycle test_eventual_lifecycle.py soak METARING_SOAK=1)

@@ -87,8 +87,11 @@ def _usage(pages: Iterable[Any]) -> Iterator[Usage]:
 def _each(tests: Tests) -> list[bytes]:
     if tests is None:
         return []
-    several = tests if isinstance(tests, Iterable) and not isinstance(tests, Text) else [tests]
-    return [encoded(test if isinstance(test, Text) else str(test)) for test in several]
+    if isinstance(tests, (str, bytes)):
+        return [encoded(tests)]
+    if isinstance(tests, Iterable):
+        return [test if isinstance(test, bytes) else encoded(str(test)) for test in tests]
+    return [encoded(str(tests))]
 
 
 def _ascii(tests: Tests) -> list[str]:
