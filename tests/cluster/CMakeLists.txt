@@ -53,3 +53,15 @@ metaring_cluster_test(soak_catalog_tutorial test_catalog_tutorial.py soak
 metaring_cluster_test(soak_crash test_crash.py soak METARING_CRASH_ROUNDS=300)
 metaring_cluster_test(soak_rolling_upgrade soak_rolling_upgrade.py soak)
 metaring_cluster_test(soak_eventual_lifecycle test_eventual_lifecycle.py soak METARING_SOAK=1)
+metaring_cluster_test(soak_writeback_crash test_writeback_crash.py soak METARING_CRASH_ROUNDS=40)
+
+# The same tests with every mount in write-back mode.
+set(writeback METARING_MOUNT_OPTIONS=writeback)
+metaring_cluster_test(cluster_writeback_model test_mount_model.py cluster ${writeback}
+                      METARING_MODEL_ROUNDS=3)
+metaring_cluster_test(soak_writeback_model test_mount_model.py soak ${writeback}
+                      METARING_MODEL_ROUNDS=100)
+foreach(name content directories git links programs users mount_coherence mount_extras mount_locks
+             mount_permissions mount_races mount_sessions mount_size_races mount_writers)
+  metaring_cluster_test(soak_writeback_${name} test_${name}.py soak ${writeback})
+endforeach()

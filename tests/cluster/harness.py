@@ -30,6 +30,8 @@ MOUNT_OPTIONS = os.environ.get('METARING_MOUNT_OPTIONS', '')
 IS_ROOT = os.geteuid() == 0
 
 needs_root = unittest.skipUnless(IS_ROOT, 'only root can do this')
+needs_default_mode = unittest.skipIf('writeback' in MOUNT_OPTIONS,
+                                     'test_writeback_*.py cover this for write-back mode')
 
 
 def needs(program):

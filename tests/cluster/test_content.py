@@ -11,7 +11,7 @@ import struct
 import subprocess
 import sys
 
-from harness import ClusterTest, main, run
+from harness import ClusterTest, main, run, sync_directory
 
 SIZE = 3_000_000
 
@@ -161,6 +161,7 @@ class Writing(ClusterTest):
         path.write_bytes(b'x' * 300_000)
         os.truncate(path, 100)
         os.truncate(path, 300_000)
+        sync_directory(mount.path)
         mount.kill()
         mount.start()
         self.assertEqual(path.read_bytes(), b'x' * 100 + bytes(299_900))

@@ -5,7 +5,7 @@ import ctypes
 import errno
 import os
 
-from harness import ClusterTest, main
+from harness import ClusterTest, main, sync_directory
 
 AT_FDCWD = -100
 AT_SYMLINK_FOLLOW = 0x400
@@ -145,6 +145,7 @@ class OpenUnlinked(Space):
                 os.unlink(mount.path / 'second name')
             os.unlink(path)
         self.assertGreater(self.usage(mount)[0], before[0] + 9_000_000)
+        sync_directory(mount.path)
         mount.kill()
         for file in files:
             self.assert_errno(errno.ENOTCONN, os.close, file)

@@ -14,7 +14,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster_harness import Cluster
-from harness import ClusterTest, Worker, main, run, wait_until
+from harness import ClusterTest, Worker, main, needs_default_mode, run, wait_until
 from mount_harness import MountTest
 from node_harness import KVCTL
 from sharing_harness import FENCED, READS, SharingMount
@@ -338,6 +338,7 @@ class Caching(Sharing):
 
 
 class FailedMounts(Sharing):
+    @needs_default_mode
     def test_a_paused_mount_is_fenced(self):
         one, two = self.sharing('one', SHORT_LEASE), self.sharing('two')
         (one.path / 'd').mkdir()
@@ -381,6 +382,7 @@ class FailedMounts(Sharing):
             writer.close()
         raise AssertionError('the mount never buffered a write')
 
+    @needs_default_mode
     def test_a_sole_mount_keeps_its_writes_through_an_outage(self):
         one = self.sharing('one', SHORT_LEASE)
         for prefix, flags in (('written', os.O_WRONLY), ('appended', APPEND)):
@@ -397,6 +399,7 @@ class FailedMounts(Sharing):
         self.assert_errno(errno.EIO, writer.close)
         self.assertEqual(self.stored(writer.name), b'theirs')
 
+    @needs_default_mode
     def test_writes_that_found_no_space_never_replace_newer_ones(self):
         one, two = self.sharing('one', 'max_bytes=1M'), self.sharing('two')
         data = b'x' * (600 << 10)

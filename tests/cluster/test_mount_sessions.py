@@ -12,7 +12,7 @@ import signal
 import subprocess
 import sys
 
-from harness import main, run, started, wait_until
+from harness import main, run, started, sync_directory, wait_until
 from mount_harness import MountTest
 from node_harness import KVCTL, NodeTest
 
@@ -132,6 +132,7 @@ class Silence(SessionTest):
                        for name in ('removed here', 'removed there')]
         os.unlink(one.path / 'removed here')
         os.unlink(two.path / 'removed there')
+        sync_directory(one.path)
         self.kill(one, descriptors)
         self.await_mounts(1)
         self.await_inodes(1)
@@ -144,6 +145,7 @@ class Silence(SessionTest):
         os.write(descriptor, bytes(5000))
         os.fsync(descriptor)
         os.unlink(mount.path / 'f')
+        sync_directory(mount.path)
         self.kill(mount, [descriptor])
         mount.start()
         self.await_inodes(1)
@@ -154,6 +156,7 @@ class Silence(SessionTest):
         files = [two.path / name for name in ('removed', 'kept')]
         for file in files:
             file.write_text('before')
+        sync_directory(two.path)
         # Not in this process: each program that it starts would close its copies of them first.
         with started(sys.executable, '-c', HOLDER, *files, stdin=subprocess.PIPE,
                      stdout=subprocess.PIPE, text=True) as holder:

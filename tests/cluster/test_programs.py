@@ -8,7 +8,7 @@ import sqlite3
 import subprocess
 import sys
 
-from harness import ClusterTest, main, needs, run
+from harness import ClusterTest, main, needs, needs_default_mode, run
 
 WRITER = '''
 import sqlite3, sys
@@ -73,6 +73,7 @@ class Sqlite(ClusterTest):
     def test_write_ahead_log(self):
         self.several_writers('wal')
 
+    @needs_default_mode
     def test_commits_survive_a_kill_with_rollback_journal(self):
         self.killed_while_writing('delete')
 

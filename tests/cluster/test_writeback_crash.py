@@ -96,6 +96,8 @@ class Crashes:
         self.mounted_volume = mount = self.victim()
         for seed in range(SEED, SEED + ROUNDS):
             print(f'METARING_SEED={seed}', flush=True)
+            # A small buffer makes batches leave more often.
+            self.next_options = mount.options + (',writeback_size=1M' if seed % 2 else '')
             (mount.path / str(seed)).mkdir()
             sync_directory(mount.path)
             yield mount.path / str(seed), random.Random(f'{seed} {self.id()}')
@@ -110,7 +112,7 @@ class Crashes:
         mount.kill()
         self.after_kill(mount)
         mount.check()
-        mount.start()
+        mount.start(self.next_options)
 
     def crash_program(self, directory, chance, steps, *command):
         """Returns the last step before a barrier that has returned."""

@@ -13,7 +13,12 @@ if(NOT METARING_ANALYSIS_ONLY)
     add_test(NAME posix_on_fusefs COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>)
     add_test(NAME posix_on_three_nodes COMMAND ${driver} --fusefs $<TARGET_FILE:fusefs>
              --kvctl $<TARGET_FILE:kvctl>)
-    list(APPEND tests posix_on_fusefs posix_on_three_nodes)
+    set(writeback --fusefs $<TARGET_FILE:fusefs> --mount-options writeback)
+    add_test(NAME posix_with_writeback COMMAND ${driver} ${writeback})
+    add_test(NAME soak_writeback_posix COMMAND ${driver} ${writeback} --kvctl $<TARGET_FILE:kvctl>)
+    set_tests_properties(soak_writeback_posix
+                         PROPERTIES LABELS soak TIMEOUT 1200 SKIP_RETURN_CODE 77)
+    list(APPEND tests posix_on_fusefs posix_on_three_nodes posix_with_writeback)
   endif()
   # 77: this machine cannot (not root, no /dev/fuse, or a host filesystem that is no reference).
   set_tests_properties(${tests} PROPERTIES LABELS cluster TIMEOUT 1200 SKIP_RETURN_CODE 77)
