@@ -23,7 +23,11 @@ import tempfile
 SKIPPED = 77
 SECONDS_MAX = 1100
 HERE = pathlib.Path(__file__).resolve()
-TESTS = ('coherence', 'model', 'writers', 'size_races', 'extras', 'locks')
+# Files test_mount_NAME.py, with their cases if not all. System calls are slow in the guest.
+TESTS = {
+    'coherence': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
+    'writers': ['-k', 'test_append_handles', '-k', 'test_appends_in_turns'],
+}
 # In the guest: a directory of the host that holds the job and receives the result.
 SHARED = pathlib.Path('/run/job')
 INIT = '''#!/bin/sh -e
@@ -95,7 +99,8 @@ def host(commands):
 def main(arguments):
     if arguments == ['--guest']:
         return guest()
-    tests = [[sys.executable, '-B', str(HERE.with_name(f'test_mount_{name}.py'))] for name in TESTS]
+    tests = [[sys.executable, '-B', str(HERE.with_name(f'test_mount_{name}.py')), *cases]
+             for name, cases in TESTS.items()]
     return host([arguments] if arguments else tests)
 
 

@@ -75,8 +75,9 @@ class Outage(Sharing):
         raise AssertionError('the mount never buffered its writes')
 
     def test_unchanged_files_keep_their_writes_beside_another_mount(self):
-        one, two = self.sharing('one', SHORT_LEASE), self.sharing('two', SHORT_LEASE)
-        two.pause()  # the outage is that of all mounts
+        one = self.sharing('one', SHORT_LEASE)
+        # The outage is that of all mounts. This one blocks nobody, and keeps its session.
+        self.sharing('two', 'delegation=off,lease=300').pause()
         files = self.lose_leases(one, ('written', 'appended', 'changed'))
         changed = files.pop('changed')
         with self.client() as client:

@@ -103,16 +103,20 @@ class Crashes:
             yield mount.path / str(seed), random.Random(f'{seed} {self.id()}')
 
     def crash(self, program=None):
+        """Returns the rest of the program's output."""
         mount = self.mounted_volume
         mount.process.kill()
+        rest = []
         if program:
-            # Its working directory is on the dead mount, so it cannot write anywhere else.
             program.kill()
             program.wait()
+            # The output ends when its children have ended too. None may outlive the dead mount.
+            rest = program.stdout.readlines() if program.stdout else []
         mount.kill()
         self.after_kill(mount)
         mount.check()
         mount.start(self.next_options)
+        return rest
 
     def crash_program(self, directory, chance, steps, *command):
         """Returns the last step before a barrier that has returned."""
@@ -124,8 +128,7 @@ class Crashes:
                 self.assertTrue(lines[-1], f'the program has failed: {"".join(lines[-20:])}')
             # The time decides only the moment of the crash. Batches leave once per second.
             time.sleep(chance.uniform(0, 1.3))
-            self.crash(program)
-            lines += program.stdout.readlines()
+            lines += self.crash(program)
         return max(int(step) for step, line in zip(lines, lines[1:]) if line == 'barrier\n')
 
     def test_tar(self):

@@ -4,6 +4,7 @@
 import contextlib
 import errno
 import os
+import socket
 
 from harness import ClusterTest, main, needs_root, sync_directory, wait_until
 from test_full import IMAGE_BYTES, Filling, mount_image
@@ -14,6 +15,9 @@ FILES = 8  # between two barriers
 
 
 class Overfilling(Filling):
+    def after_kill(self, mount):
+        pass
+
     def write_group(self, directory):
         """False: a call or the barrier has reported the full disk."""
         errors = []
@@ -42,6 +46,7 @@ class Overfilling(Filling):
         names = (f'again-{number}' for number in range(1 << 30))
         wait_until(lambda: self.write_group(mount.path / next(names)), 'writes work again')
         mount.kill()
+        self.after_kill(mount)
         mount.start()
         for group in range(stored):
             for number in range(FILES):
@@ -56,6 +61,10 @@ class FullEmbedded(Overfilling, ClusterTest):
 
 
 class OnNode(Overfilling, Sharing):
+    def after_kill(self, mount):
+        """Saves the wait for its lease."""
+        self.kvctl('volume', 'evict', 'vol', f'{socket.gethostname()}:{mount.path}')
+
     @needs_root
     def test_a_full_disk_fails_the_barrier(self):
         self.kvnode.stop()
@@ -65,7 +74,7 @@ class OnNode(Overfilling, Sharing):
                                       'nodes': self.kvnode.node_address})
         self.kvnode.start()
         self.addCleanup(self.kvnode.kill)  # before the disk goes
-        self.overfill(self.mounted(options='writeback,lease=6'), disk)
+        self.overfill(self.mounted(options='writeback'), disk)
 
     def pause_with_buffered_content(self, one, two):
         """Returns a directory in which `one` has stored the file `next`, but lost its content. On a
