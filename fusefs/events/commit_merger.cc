@@ -64,6 +64,7 @@ size_t MemoryOf(const watch::Commit& commit) {
 void MergedCommits::Advance(FileCursor& cursor) const {
   cursor.partial_slot = {};
   cursor.partial_events = 0;
+  cursor.has_split = has_split;
   for (size_t i = 0; i < commits.size(); ++i) {
     const watch::Commit& commit = commits[i];
     if (is_ahead[i]) {
@@ -88,6 +89,7 @@ std::vector<SlotId> CommitMerger::Transaction::Missing() const {
 CommitMerger::CommitMerger(const FileCursor& cursor, const Clock& clock)
     : clock_(clock),
       started_ms_(cursor.started_ms),
+      has_split_(cursor.has_split),
       read_to_(cursor.keyspace.positions),
       ahead_(cursor.ahead) {
   if (cursor.partial_events != 0) first_ = cursor.partial_slot;
@@ -253,6 +255,7 @@ void CommitMerger::SplitOne() {
   std::optional<watch::Part>& part = queue->second.front().commit.part;
   if (!part) return;
   const auto transaction = transactions_.find(part->id);
+  has_split_ = true;
   transaction->second.is_abandoned = true;
   transaction->second.parts.erase(queue->first);
   if (transaction->second.parts.empty()) transactions_.erase(transaction);
@@ -264,10 +267,18 @@ CommitMerger::Step CommitMerger::Deliver(SlotId lead) {
   Queued& front = queues_.at(lead).front();
   std::map<SlotId, Queued*> parts = {{lead, &front}};
   if (front.commit.part) {
-    parts = std::move(transactions_.extract(front.commit.part->id).mapped().parts);
+    Transaction transaction = std::move(transactions_.extract(front.commit.part->id).mapped());
+    parts = std::move(transaction.parts);
+    if (!transaction.others && !has_split_) {
+      // Its home part precedes the watch, so its client may have had the reply by then.
+      for (const auto& [slot, part] : parts) part->commit.changes.clear();
+    } else if (transaction.is_abandoned) {
+      has_split_ = true;
+    }
   }
   Step step{.kind = Step::Kind::kDeliver};
   step.merged.lead = lead;
+  step.merged.has_split = has_split_;
   for (const auto& [slot, part] : parts) {
     Queue& queue = queues_.at(slot);
     const std::pair<SlotId, uint64_t> where{slot, part->commit.position};

@@ -31,6 +31,7 @@ struct MergedCommits {
   std::vector<watch::Commit> commits;
   std::vector<bool> is_ahead;  // for each commit: earlier ones of its slot are still to come
   SlotId lead;                 // of a commit that is not ahead
+  bool has_split = false;      // as FileCursor::has_split, after this transaction
 
   void Advance(FileCursor& cursor) const;
 };
@@ -98,6 +99,7 @@ class CommitMerger {
   const Clock& clock_;
   const uint64_t started_ms_;
   std::optional<SlotId> first_;  // its next commit must be delivered before any other
+  bool has_split_;
   std::vector<uint64_t> read_to_;
   std::set<std::pair<SlotId, uint64_t>> ahead_;
   std::map<SlotId, Queue> queues_;  // none is empty

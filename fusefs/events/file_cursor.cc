@@ -10,7 +10,7 @@
 namespace metaring::fusefs {
 namespace {
 
-constexpr size_t kCursorFixedNumbers = 6;  // five before the pairs, and the check
+constexpr size_t kCursorFixedNumbers = 7;  // six before the pairs, and the check
 
 uint32_t ShortHash(std::string_view text) {
   return static_cast<uint32_t>(Xxh3(text));
@@ -47,9 +47,9 @@ uint32_t HashWatchedPath(std::string_view path) {
 }
 
 std::string FormatFileCursor(const FileCursor& cursor) {
-  std::string text =
-      fmt::format("f{:x}.{:x}.{:x}.{:x}.{:x}", cursor.root.value(), cursor.path_hash,
-                  cursor.started_ms, cursor.partial_slot.value(), cursor.partial_events);
+  std::string text = fmt::format("f{:x}.{:x}.{:x}.{:x}.{:x}.{:d}", cursor.root.value(),
+                                 cursor.path_hash, cursor.started_ms, cursor.partial_slot.value(),
+                                 cursor.partial_events, cursor.has_split);
   for (const auto& [slot, position] : cursor.ahead) {
     text += fmt::format(".{:x}.{:x}", slot.value(), position);
   }
@@ -60,7 +60,8 @@ Result<FileCursor> ParseFileCursor(std::string_view text) {
   const size_t colon = text.find(':');
   if (!text.starts_with('f') || colon == std::string_view::npos) return NotAFileCursor();
   const std::optional<std::vector<uint64_t>> parsed = ParseCursorNumbers(text.substr(1, colon - 1));
-  if (!parsed || parsed->size() < kCursorFixedNumbers || parsed->size() % 2 != 0 ||
+  if (!parsed || parsed->size() < kCursorFixedNumbers ||
+      (parsed->size() - kCursorFixedNumbers) % 2 != 0 ||
       parsed->back() != ShortHash(text.substr(0, text.rfind('.', colon)))) {
     return NotAFileCursor();
   }
@@ -70,6 +71,7 @@ Result<FileCursor> ParseFileCursor(std::string_view text) {
   if (numbers[3] >= cursor.keyspace.positions.size()) return NotAFileCursor();
   cursor.partial_slot = SlotId(static_cast<uint16_t>(numbers[3]));
   cursor.partial_events = static_cast<uint32_t>(numbers[4]);
+  cursor.has_split = numbers[5] != 0;
   for (size_t i = kCursorFixedNumbers - 1; i + 1 < numbers.size(); i += 2) {
     if (numbers[i] >= cursor.keyspace.positions.size()) return NotAFileCursor();
     cursor.ahead.emplace(SlotId(static_cast<uint16_t>(numbers[i])), numbers[i + 1]);

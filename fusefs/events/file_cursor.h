@@ -3,7 +3,7 @@
 // FileCursor: which directory is watched, and which commits have been delivered. Its text is
 //
 //   cursor = 'f' root '.' path_hash '.' started_ms '.' partial_slot '.' partial_events
-//            ('.' slot '.' position)* '.' check ':' keyspace
+//            '.' has_split ('.' slot '.' position)* '.' check ':' keyspace
 //
 // with hexadecimal numbers. The pairs are `ahead`, `check` is 32 bits of xxh3 of the text before
 // it, and `keyspace` is a cursor of kvnode/watch.
@@ -35,6 +35,7 @@ struct FileCursor {
   // So many events of the transaction that is next in that slot have been delivered.
   SlotId partial_slot = {};
   uint32_t partial_events = 0;
+  bool has_split = false;  // some transaction was delivered without all its parts
   // Commits after `keyspace` that have been delivered too, by slot and position.
   std::set<std::pair<SlotId, uint64_t>> ahead = {};
 };

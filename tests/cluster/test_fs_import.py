@@ -163,6 +163,13 @@ class ImportTest(FilesTest):
         self.assertEqual(self.usage(), (1100, 0))
         self.check()
 
+    def test_an_embedded_volume_can_be_imported_into(self):
+        source = make_rich_tree(self.source)
+        mount = self.unmounted()
+        mount.start().end()
+        run(KVCTL, 'fs', 'import', 'default', source, '/', '-e', mount.source)
+        self.assertEqual(differences(picture(source), picture(mount.start().path)), [])
+
     def test_a_generated_client_needs_a_write_grant(self):
         entry = wire.FileImportEntry(path=b'f', stat=wire.FileStat(mode=stat.S_IFREG, size=2),
                                      content=wire.FileImportContent.DATA, data=b'hi')

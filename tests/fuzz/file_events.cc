@@ -63,9 +63,9 @@ void RunInput(ByteView input) {
 
 std::vector<Bytes> Seeds() {
   const Bytes entry = fusefs::EncodeReference(fusefs::Ino{2}, S_IFDIR);
-  return {"f1.2.3.0.0.1.7", Field(fusefs::keys::Entry(fusefs::kRootIno, 6, "a")) + Field(entry) +
-                                Field("") + Field(fusefs::keys::Entry(fusefs::kRootIno, 8, "b")) +
-                                Field("") + Field(entry)};
+  return {"f1.2.3.0.0.0.1.7", Field(fusefs::keys::Entry(fusefs::kRootIno, 6, "a")) + Field(entry) +
+                                  Field("") + Field(fusefs::keys::Entry(fusefs::kRootIno, 8, "b")) +
+                                  Field("") + Field(entry)};
 }
 
 }  // namespace metaring::fuzz

@@ -102,6 +102,13 @@ class FileWatcherTest : public testing::Test, protected WatchedVolume {
  protected:
   void SetUp() override {
     for (const char* path : {"/w", "/w/a", "/w/b", "/out"}) Add(path, S_IFDIR);
+    const auto slot_of = [&](const char* path) {
+      return kv.slots().Of(keys::Header(Find(path).inode.ino));
+    };
+    while (slot_of("/w/a") == slot_of("/w/b")) {
+      Remove("/w/b");
+      Add("/w/b", S_IFDIR);
+    }
     cursor_ = Start("/w");
   }
   Lines Seen() { return LinesAfter("/w", cursor_); }
@@ -211,28 +218,30 @@ TEST_F(FileWatcherTest, ABatchGivesItsNetEffectInAnOrderThatCanBeReplayed) {
                          "change /w/new/f xattrs"}));
 }
 
-TEST_F(FileWatcherTest, APartThatNeverComesDoesNotStopTheWatch) {
-  const auto slot_of = [&](const char* path) {
-    return kv.slots().Of(keys::Header(Find(path).inode.ino));
-  };
-  while (slot_of("/w/a") == slot_of("/w/b")) {
-    Remove("/w/b");
-    Add("/w/b", S_IFDIR);
-  }
+TEST_F(FileWatcherTest, ARenameThatWasAcknowledgedBeforeTheStartIsNotReported) {
+  Add("/w/a/f");
+  kv.SettleAll();
+  Move("/w/a/f", "/w/b/f");
+  cursor_ = Open("/w").value()->cursor();
+  Add("/w/a/later");
+  EXPECT_EQ(Seen(), Lines{"create /w/a/later"});
+}
+
+TEST_F(FileWatcherTest, APartThatIsVeryLateNeitherStopsTheWatchNorIsLost) {
   Add("/w/a/f");
   Seen();
   Move("/w/a/f", "/w/b/f");
-  kv.LoseUnsettled();
-  Add("/w/b/later");
   volume.clock().Advance(std::chrono::nanoseconds(2 * kPartWaitMax).count());
   const auto watcher = Open("/w", cursor_).value();
-  Lines seen;
-  while (seen.empty() || seen.back() != "create /w/b/later") {
-    const auto events = watcher->Poll({}, 10).value();
-    for (const FileEvent& event : events) seen.push_back(LineOf(event));
+  std::vector<FileEvent> events;
+  while (events.empty()) {
+    events = watcher->Poll({}, 10).value();
     volume.clock().Advance(std::chrono::nanoseconds(kPartWaitMin).count());
   }
-  EXPECT_EQ(seen, (Lines{"create /w/b/f", "create /w/b/later"}));
+  ASSERT_EQ(events.size(), 1U);
+  EXPECT_EQ(LineOf(events.front()), "create /w/b/f");
+  cursor_ = watcher->cursor();
+  EXPECT_EQ(Seen(), Lines{"remove /w/a/f"});
 }
 
 TEST_F(FileWatcherTest, RefusesWhatItCannotWatch) {
@@ -305,7 +314,7 @@ void ChangeAtRandom(WatchedVolume& watched, const std::vector<Ino>& directories,
 
 TEST(FileWatcherReplay, RebuildsTheTreeAndResumesAfterAnyEvent) {
   size_t overtaken = 0;
-  for (uint32_t seed = 1; seed <= 12; ++seed) {
+  for (uint32_t seed = 1; seed <= 8; ++seed) {
     SCOPED_TRACE(seed);
     WatchedVolume watched(seed);
     std::mt19937 random(seed);

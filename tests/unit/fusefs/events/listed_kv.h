@@ -31,8 +31,6 @@ class ListedKv final : public client::PassingKv {
   void BeginBatch() { is_batching_ = true; }
   void EndBatch();
   void SettleAll();
-  // The parts that are not listed yet never will be.
-  void LoseUnsettled() { unsettled_.clear(); }
 
   watch::OpenWatcher Watchers();
   watch::Batch Page(SlotId slot, uint64_t position, const watch::Filter& filter) const;
