@@ -133,7 +133,10 @@ class OnThreeNodes(FilesTest):
         self.assertEqual(
             sorted(b'%s %d %d %d' % (unescaped(each['path']), each['ino'], each['size'],
                                      each['nlink']) for each in map(json.loads, lines)), expected)
-        for path, status in self.volume.find('tree/links', attributes=True):
+        # Not directories: the mount may still be storing their access times.
+        matches = list(self.volume.find('tree', type='f', attributes=True))
+        self.assertIn('tree/links/in/link2', dict(matches))
+        for path, status in matches:
             direct = self.volume.lstat(path)
             self.assertEqual((status, status.version), (direct, direct.version))
 
@@ -262,6 +265,7 @@ class WhileTheClusterChanges(LifecycleTest):
             if not found:
                 self.cluster.add(self.start_new_node())
                 self.kvctl('cluster', 'remove', 1, '--yes', '--wait')
+                self.node(1).process.wait(COMMAND_SECONDS)
             found += [match.path for match in reply.matches]
             request.cursor = reply.cursor
         self.assertEqual(sorted(found), expected)
