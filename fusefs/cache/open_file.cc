@@ -242,6 +242,11 @@ bool OpenFile::HasPending() const {
   return HasWaitingChanges() || leaving_ != nullptr;
 }
 
+bool OpenFile::HasAcceptedChanges() const {
+  MutexLock lock(mutex_);
+  return HasWaitingChanges() || (leaving_ != nullptr && is_leaving_accepted_);
+}
+
 bool OpenFile::HasPendingAppend() const {
   MutexLock lock(mutex_);
   return !append_.data.empty() || append_leaving_;

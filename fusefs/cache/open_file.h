@@ -120,6 +120,8 @@ class OpenFile {
   bool ModeIsPending() const;
   // Monotonic nanoseconds when the oldest pending change was made; nothing when none is pending.
   std::optional<int64_t> PendingSince() const;
+  // Whether accepted changes are pending or on their way. A WriteThrough is not accepted yet.
+  bool HasAcceptedChanges() const;
 
   // Appends in progress that bypass the kernel's page cache, and have not invalidated it yet.
   std::atomic<uint32_t>& direct_appends() { return direct_appends_; }
@@ -172,6 +174,7 @@ class OpenFile {
   Leaving leaving_ GUARDED_BY(mutex_);                       // null: nothing is on its way
   PendingAttributes leaving_attributes_ GUARDED_BY(mutex_);  // the attributes in leaving_
   uint64_t leaving_bytes_ GUARDED_BY(mutex_) = 0;            // of content, in leaving_
+  bool is_leaving_accepted_ GUARDED_BY(mutex_) = false;
   // Moves whenever the store's content of this file may have changed.
   uint64_t epoch_ GUARDED_BY(mutex_) = 0;
   uint64_t accounted_bytes_ GUARDED_BY(mutex_) = 0;  // this file's part of context_.dirty_bytes

@@ -75,6 +75,7 @@ Status OpenFile::WriteBackInTurn(const NewWrite* write) {
     }
     if (!HasWaitingChanges()) return {};
     request = PrepareLeaving();
+    is_leaving_accepted_ = !is_unacknowledged;
     append = std::exchange(append_, {});
     basis = basis_;
     request->basis = &basis;

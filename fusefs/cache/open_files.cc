@@ -57,6 +57,17 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::PendingBefore(int64_t monotoni
   return found;
 }
 
+std::vector<std::shared_ptr<OpenFile>> OpenFiles::WithAcceptedChanges() const {
+  std::vector<std::shared_ptr<OpenFile>> found;
+  for (const Shard& s : shards_) {
+    MutexLock lock(s.mutex);
+    for (const auto& [ino, entry] : s.entries) {
+      if (entry.file->HasAcceptedChanges()) found.push_back(entry.file);
+    }
+  }
+  return found;
+}
+
 void OpenFiles::DropSettled() {
   for (Shard& s : shards_) {
     MutexLock lock(s.mutex);

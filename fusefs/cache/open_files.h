@@ -37,6 +37,8 @@ class OpenFiles {
 
   // Those with changes made before this moment (of the monotonic clock).
   std::vector<std::shared_ptr<OpenFile>> PendingBefore(int64_t monotonic_nanos) const;
+  // Unlike PendingBefore, this includes files whose flush is under way.
+  std::vector<std::shared_ptr<OpenFile>> WithAcceptedChanges() const;
   // Lets go of files that have no writer and nothing pending.
   void DropSettled();
   bool AnyPending() const;

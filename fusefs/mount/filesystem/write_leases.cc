@@ -112,6 +112,12 @@ bool WriteLeases::IsValid(Ino ino) const {
   return state.lease && !state.is_ending && state.lease->ValidAt(now);
 }
 
+bool WriteLeases::HasLease(Ino ino) const {
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  return found != states_.end() && found->second.lease;
+}
+
 int64_t WriteLeases::Now() const {
   return filesystem_.context.clock.MonotonicNanos();
 }
@@ -180,17 +186,19 @@ Result<bool> WriteLeases::MayFlushWithoutLease(const State& state, WriteBasis& b
 }
 
 Result<Node> WriteLeases::Lose(Ino ino) {
+  FenceHandles(ino);
+  Result<Node> lost = FencedError();
+  filesystem_.writeback.NoteFileLoss(ino, lost.error());
+  return lost;
+}
+
+void WriteLeases::FenceHandles(Ino ino) {
   const MutexLock lock(mutex_);
   State& state = states_[ino];
   count_ = states_.size();
   state.is_ending = true;
   state.is_lost = true;
   state.fenced_as = ++fences_;
-  return FencedError();
-}
-
-void WriteLeases::FenceHandles(Ino ino) {
-  static_cast<void>(Lose(ino));
 }
 
 void WriteLeases::SettleLoss(Ino ino) {

@@ -51,6 +51,8 @@ class WriteLeases {
   bool MayBuffer(Ino ino);
   // Whether the file has a lease under which it may buffer now.
   bool IsValid(Ino ino) const;
+  // The same, or one that is ending.
+  bool HasLease(Ino ino) const;
   // Runs such a transaction. The caller holds the file's turn.
   Result<Node> Acquiring(Ino ino, const std::function<Result<Node>()>& change);
   // Makes the file's pending changes visible to other clients.

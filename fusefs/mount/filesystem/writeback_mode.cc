@@ -81,15 +81,59 @@ Status WritebackMode::Barrier(Ino ino) {
 
 Status WritebackMode::FlushMount(Ino ino) {
   if (!is_on()) return {};
-  for (const auto& file : filesystem_.files.PendingBefore(INT64_MAX)) file->WriteBackForLater();
+  for (const auto& file : filesystem_.files.WithAcceptedChanges()) file->WriteBackForLater();
+  return FlushBuffer(ino);
+}
+
+Status WritebackMode::FlushDirectory(Ino ino) {
+  Status stored;
+  for (const auto& file : filesystem_.files.WithAcceptedChanges()) {
+    if (Status status = StoreFile(*file); stored && !status) stored = std::move(status);
+  }
+  RETURN_IF_ERROR(FlushBuffer(ino));
+  return stored;
+}
+
+Status WritebackMode::FlushBuffer(Ino ino) {
   Status flushed = buffer_->Flush();
   const bool gave_up = !flushed && (flushed.error().code == ErrorCode::kCancelled ||
                                     flushed.error().code == ErrorCode::kDeadlineExceeded);
-  if (!gave_up) RETURN_IF_ERROR(CheckComplete(ino));
+  if (!gave_up) RETURN_IF_ERROR(ConsumeLoss(ino));
   return flushed;
 }
 
-Status WritebackMode::CheckComplete(Ino ino) {
+Status WritebackMode::StoreFile(OpenFile& file) {
+  filesystem_.write_leases.SettleLoss(file.ino());
+  Status stored = file.WriteBack();
+  // kStale: another client has removed the file.
+  return !stored && stored.error().code == ErrorCode::kStale ? Status{} : stored;
+}
+
+// --- order ---------------------------------------------------------------------------------------
+
+void WritebackMode::StoreKeptData() {
+  if (!is_on() || filesystem_.files.dirty_bytes() == 0) return;
+  for (const auto& file : filesystem_.files.WithAcceptedChanges()) {
+    // Without a lease, the write has either not returned yet or has failed.
+    if (filesystem_.write_leases.HasLease(file->ino())) file->WriteBackForLater();
+  }
+}
+
+bool WritebackMode::MayBeIncomplete() const {
+  return is_on() && (has_unreported_ || filesystem_.files.dirty_bytes() > 0);
+}
+
+Status WritebackMode::MakeComplete(Ino ino) {
+  if (!MayBeIncomplete()) return {};
+  const auto file = filesystem_.files.Find(ino);
+  Status stored = file ? StoreFile(*file) : Status{};
+  RETURN_IF_ERROR(ConsumeLoss(ino));
+  return stored;
+}
+
+// --- losses --------------------------------------------------------------------------------------
+
+Status WritebackMode::ConsumeLoss(Ino ino) {
   // While the buffer is halted the change fails anyway, and its repeat must still be checked.
   if (!has_unreported_ || buffer_->stats().is_halted) return {};
   const MutexLock lock(mutex_);
@@ -98,7 +142,27 @@ Status WritebackMode::CheckComplete(Ino ino) {
   return Fail(*loss_);
 }
 
-// --- losses --------------------------------------------------------------------------------------
+// Also marks the directories above them, because `sync DIRECTORY` stands for all that is below.
+void WritebackMode::MarkUnreported(std::unordered_set<Ino> inodes, const Error& why) {
+  std::vector<Ino> next(inodes.begin(), inodes.end());
+  while (!next.empty()) {
+    const auto ref = filesystem_.inodes.Find(next.back());
+    next.pop_back();
+    if (ref && !ref->place.own() && inodes.insert(ref->place.parent).second) {
+      next.push_back(ref->place.parent);
+    }
+  }
+  inodes.insert(filesystem_.kernel_io.root.ino());
+  const MutexLock lock(mutex_);
+  loss_ = why;
+  if (unreported_.size() > kUnreportedMax) unreported_.clear();
+  unreported_.merge(inodes);
+  has_unreported_ = true;
+}
+
+void WritebackMode::NoteFileLoss(Ino ino, const Error& why) {
+  if (is_on()) MarkUnreported({ino}, why);
+}
 
 WritebackMode::Affected WritebackMode::AffectedBy(const writeback::Loss& loss) {
   Affected affected;
@@ -119,13 +183,7 @@ WritebackMode::Affected WritebackMode::AffectedBy(const writeback::Loss& loss) {
 
 void WritebackMode::NoteLoss(const writeback::Loss& loss) {
   const auto affected = std::make_shared<const Affected>(AffectedBy(loss));
-  {
-    const MutexLock lock(mutex_);
-    loss_ = loss.error;
-    if (unreported_.size() > kUnreportedMax) unreported_.clear();
-    unreported_.insert(affected->inodes.begin(), affected->inodes.end());
-    has_unreported_ = true;
-  }
+  MarkUnreported(affected->inodes, loss.error);
   for (const Ino ino : affected->inodes) {
     filesystem_.inodes.Distrust(ino);
     // A later write would leave a hole where the lost ones were.

@@ -14,6 +14,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "fusefs/cache/open_file.h"
 #include "fusefs/mount/kernel/notifier.h"
 #include "fusefs/ops/ops.h"
 #include "kvnode/base/mutex.h"
@@ -51,12 +52,20 @@ class WritebackMode {
   // O_SYNC and unlock: makes all buffered changes durable. Reports a loss without consuming it.
   Status Barrier(Ino ino);
   // fsync: the same, including what files keep under leases of their own. It consumes a loss once
-  // for the mount, which ends the halt, and once for each file and directory that lost changes. One
-  // process therefore cannot consume another's error.
+  // for the mount, which ends the halt, and once for each object that lost changes and each
+  // directory above it. One process therefore cannot consume another's error.
   Status FlushMount(Ino ino);
-  // Before an object gets a new name: fails once if it has lost changes, and so may be incomplete.
-  Status CheckComplete(Ino ino);
-  bool has_unreported() const { return has_unreported_; }
+  // fsync of a directory: the same, but it also fails if the data of any file cannot be stored.
+  Status FlushDirectory(Ino ino);
+
+  // Before an unlink or rename, which must not overtake data that files keep under their leases.
+  void StoreKeptData();
+  // Before an object gets a new name: stores its data, and fails once if it has lost changes.
+  Status MakeComplete(Ino ino);
+  // False if MakeComplete has nothing to do for any object.
+  bool MayBeIncomplete() const;
+  // The file's unflushed writes were discarded before they reached the buffer.
+  void NoteFileLoss(Ino ino, const Error& why);
 
   void AddTo(metrics::Families& families) const;
 
@@ -66,6 +75,10 @@ class WritebackMode {
     std::vector<Place> names;
   };
 
+  Status FlushBuffer(Ino ino);
+  Status StoreFile(OpenFile& file);
+  Status ConsumeLoss(Ino ino);
+  void MarkUnreported(std::unordered_set<Ino> inodes, const Error& why);
   static Affected AffectedBy(const writeback::Loss& loss);
   void NoteLoss(const writeback::Loss& loss);
   void Invalidate(const Affected& affected);

@@ -195,7 +195,7 @@ void HandleFsyncdir(fuse_req_t request, fuse_ino_t ino, int /*datasync*/,
   Reply reply(request);
   if (!mode.is_on()) {
     reply.Errno(ENOSYS);
-  } else if (const Status flushed = mode.FlushMount(ToIno(ino)); flushed) {
+  } else if (const Status flushed = mode.FlushDirectory(ToIno(ino)); flushed) {
     reply.Ok();
   } else {
     reply.Fail(flushed.error());

@@ -53,7 +53,7 @@ void HandleLink(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const
     reply.Fail(stored.error());
     return;
   }
-  if (const Status whole = filesystem.writeback.CheckComplete(ToIno(ino)); !whole) {
+  if (const Status whole = filesystem.writeback.MakeComplete(ToIno(ino)); !whole) {
     reply.Fail(whole.error());
     return;
   }

@@ -63,6 +63,7 @@ void HandleUnlink(fuse_req_t request, fuse_ino_t parent, const char* name) {
   Filesystem& filesystem = FilesystemOf(request);
   Reply reply(request);
   const EntryCheck check = EntryCheckFor(filesystem, reply);
+  filesystem.writeback.StoreKeptData();
   for (int attempt = 1;; ++attempt) {
     const Result<Removed> removed = UnlinkOnce(filesystem, ToIno(parent), name, check);
     if (removed) {
@@ -136,18 +137,19 @@ bool NeedsFreshLookup(Filesystem& filesystem, const RenameRequest& rename) {
   return false;
 }
 
-// A file that has lost buffered content must not replace one that is whole.
-Status CheckComplete(Filesystem& filesystem, Ino parent, const std::string& name) {
-  if (!filesystem.writeback.has_unreported()) return {};
+// A file whose content is lost or cannot be stored must not replace one that is whole.
+Status MakeComplete(Filesystem& filesystem, Ino parent, const std::string& name) {
+  if (!filesystem.writeback.MayBeIncomplete()) return {};
   ASSIGN_OR_RETURN(const auto ino, Recall(filesystem.context, parent, name));
-  return ino ? filesystem.writeback.CheckComplete(*ino) : Status{};
+  return ino ? filesystem.writeback.MakeComplete(*ino) : Status{};
 }
 
 Status RenameOnce(Filesystem& filesystem, RenameRequest rename) {
-  RETURN_IF_ERROR(CheckComplete(filesystem, rename.old_parent, rename.old_name));
+  RETURN_IF_ERROR(MakeComplete(filesystem, rename.old_parent, rename.old_name));
   if (rename.exchange) {
-    RETURN_IF_ERROR(CheckComplete(filesystem, rename.new_parent, rename.new_name));
+    RETURN_IF_ERROR(MakeComplete(filesystem, rename.new_parent, rename.new_name));
   }
+  filesystem.writeback.StoreKeptData();
   SurrenderByName(filesystem, rename.old_parent, rename.old_name);
   SurrenderByName(filesystem, rename.new_parent, rename.new_name);
   // The inode that is about to be replaced, if there is one.

@@ -20,6 +20,8 @@ class RootMapping {
   RootMapping() = default;
   explicit RootMapping(Ino root) : root_(root) {}
 
+  Ino ino() const { return root_; }
+
   // Each changes a message in place, and leaves one alone that is too short.
   void AmendRequest(char* buffer, size_t length) const;
   void AmendLookupReply(const iovec* parts, int count) const;

@@ -54,6 +54,16 @@ TEST_F(OpenFileTest, HolesReadAsZeros) {
   EXPECT_EQ(ReadAll(), std::string(20, '\0') + "z");
 }
 
+TEST_F(OpenFileTest, ABarrierFindsAcceptedChangesThatAreOnTheirWay) {
+  std::vector<bool> seen;
+  store_.during_store = [&] { seen.push_back(file_.HasAcceptedChanges()); };
+  ASSERT_TRUE(file_.Write(0, "accepted", false));
+  ASSERT_TRUE(file_.WriteBack());
+  ASSERT_TRUE(file_.WriteThrough(0, "not yet", false));
+  EXPECT_EQ(seen, (std::vector<bool>{true, false}));
+  EXPECT_FALSE(file_.HasAcceptedChanges());
+}
+
 TEST_F(OpenFileTest, ReadersSeeBlocksThatAreOnTheirWay) {
   ASSERT_TRUE(file_.Write(0, "leaving", false));
   std::string seen;
