@@ -357,6 +357,7 @@ int Main(int argc, char** argv) {
   app.add_option("-o", wish.options, "Comma-separated mount options")
       ->type_name("OPTIONS")
       ->expected(1)
+      ->allow_extra_args(false)
       ->take_all();
   app.add_option("SOURCE", wish.source, kSourceHelp)->required();
   app.add_option("MOUNTPOINT", wish.mountpoint, "An existing directory")->required();

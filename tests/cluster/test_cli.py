@@ -125,6 +125,15 @@ class CommandLine(ClusterTest):
         mount.start()
         self.assertEqual((mount.path / 'file').read_text(), 'at once')
 
+    def test_options_stand_before_and_after_the_paths(self):
+        log = self.directory / 'fusefs.log'
+        self.unmounted(data=self.directory / 'data')
+        run(FUSEFS, '-o', f'log_file={log}', self.source, self.path, '-o', 'noexec')
+        self.addCleanup(run, 'umount', '-l', self.path, status=None)
+        self.assertTrue(os.statvfs(self.path).f_flag & os.ST_NOEXEC)
+        run('fusermount3', '-u', self.path)
+        wait_until(lambda: 'unmounted' in log.read_text(), 'the log says unmounted')
+
     def test_it_mounts_in_the_process_group_of_its_caller(self):
         """Whoever makes the mount of an automount is known by that; a daemon of its own session
         would wait for itself."""
