@@ -261,7 +261,9 @@ void Buffer::Discard(const Error& cause) {
     owned_.RetireUnusedSince(INT64_MAX);
     Advance();
   }
-  LogError("writeback", "{} changes are lost: {}", loss.transactions, loss.error.message);
+  LogError("writeback",
+           "{} changes are lost: {}; further changes fail until you run `sync MOUNTPOINT`",
+           loss.transactions, loss.error.message);
   events_.lost(loss);
   const MutexLock lock(mutex_);
   is_recovering_ = false;

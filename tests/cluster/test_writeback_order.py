@@ -80,8 +80,10 @@ class Losses(Sharing):
                 with contextlib.suppress(OSError):
                     sync_directory(directory)
         self.assertTrue(is_lost, 'the mount never buffered a change')
-        self.assert_errno(errno.EIO, sync_directory, top / 'other')
-        for directory in (top / 'middle', top, one.path):
+        for _ in range(2):  # the halt outlasts this fsync
+            self.assert_errno(errno.EIO, sync_directory, top / 'other')
+            self.assert_errno(errno.EIO, os.rmdir, top / 'other')
+        for directory in (one.path, top / 'middle', top):
             self.assert_errno(errno.EIO, sync_directory, directory)
             sync_directory(directory)
 

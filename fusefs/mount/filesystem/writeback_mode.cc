@@ -95,7 +95,10 @@ Status WritebackMode::FlushDirectory(Ino ino) {
 }
 
 Status WritebackMode::FlushBuffer(Ino ino) {
-  Status flushed = buffer_->Flush();
+  // Only the root ends a halt. Otherwise one program's fsync would let another continue that has
+  // not seen the error, and that may be about to delete the original of a lost copy.
+  const bool is_root = ino == filesystem_.kernel_io.root.ino();
+  Status flushed = is_root ? buffer_->Flush() : buffer_->AwaitDurable();
   const bool gave_up = !flushed && (flushed.error().code == ErrorCode::kCancelled ||
                                     flushed.error().code == ErrorCode::kDeadlineExceeded);
   if (!gave_up) RETURN_IF_ERROR(ConsumeLoss(ino));
@@ -243,7 +246,7 @@ void WritebackMode::AddTo(metrics::Families& families) const {
       .Add(static_cast<double>(stats.lost));
   families
       .Gauge("metaring_mount_writeback_halted",
-             "1 if changes fail because no fsync has reported a lost batch yet, otherwise 0.")
+             "1 if changes fail after a lost batch until sync MOUNTPOINT is run, otherwise 0.")
       .Add(stats.is_halted ? 1 : 0);
 }
 

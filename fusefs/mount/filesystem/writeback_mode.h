@@ -51,8 +51,8 @@ class WritebackMode {
 
   // O_SYNC and unlock: makes all buffered changes durable. Reports a loss without consuming it.
   Status Barrier(Ino ino);
-  // fsync: the same, including what files keep under leases of their own. It consumes a loss once
-  // for the mount, which ends the halt, and once for each object that lost changes and each
+  // fsync: the same, including what files keep under leases of their own. On the mount's root it
+  // ends a halt. After that it reports the loss once for each object that lost changes and each
   // directory above it. One process therefore cannot consume another's error.
   Status FlushMount(Ino ino);
   // fsync of a directory: the same, but it also fails if the data of any file cannot be stored.
