@@ -31,11 +31,11 @@ constexpr int kDigitBits = 6;
 constexpr size_t kCheckDigits = 5;
 constexpr int kNumberBitsMax = 63;
 
-constexpr std::array<int8_t, 256> kDigitOf = [] {
-  std::array<int8_t, 256> digits{};
+constexpr std::array<int, 256> kDigitOf = [] {
+  std::array<int, 256> digits{};
   digits.fill(-1);
   for (size_t i = 0; i < kAlphabet.size(); ++i) {
-    digits[static_cast<uint8_t>(kAlphabet[i])] = static_cast<int8_t>(i);
+    digits[static_cast<uint8_t>(kAlphabet[i])] = static_cast<int>(i);
   }
   return digits;
 }();

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
+#include <iterator>
 #include <string>
 #include <thread>
 #include <utility>
@@ -73,18 +74,20 @@ int main(int argc, char** argv) {
   const auto number = [argv](int at) { return std::strtoll(argv[at], nullptr, 10); };
   const Keyspace keyspace = Connect(argv[1], argv[2]);
   std::vector<metaring::Watcher> watchers;
-  for (int64_t i = 0; i < number(3); ++i)
+  while (std::ssize(watchers) < number(3)) {
     watchers.push_back(Must(Connect(argv[1], argv[2]).Watch()));
+  }
 
   Run run;
   std::vector<std::vector<int64_t>> delays(watchers.size());
   std::vector<std::jthread> readers;
+  readers.reserve(watchers.size());
   for (size_t i = 0; i < watchers.size(); ++i) {
     readers.emplace_back([&, i] { Follow(watchers[i], run, delays[i]); });
   }
   const Clock::time_point began = Clock::now();
   std::vector<std::jthread> writers;
-  for (int64_t i = 0; i < number(4); ++i) {
+  while (std::ssize(writers) < number(4)) {
     writers.emplace_back(
         [&] { Write(keyspace, run, number(5), began + std::chrono::seconds(number(6))); });
   }

@@ -104,7 +104,7 @@ std::vector<Bytes> Seeds() {
   reply.batch.commits = {{SlotId(1), 301, 9, part, {{.key = "a", .value = state::Encoded{"v"}}}}};
   reply.batch.progress = {{SlotId(1), 301, false}};
   reply.moves = {{{SlotId(9)}, "node-2:7400"}};
-  return {Bytes(1, 0) + cursor, Bytes(1, 1) + cursor.substr(0, cursor.size() - kCheckDigits),
+  return {Bytes(1, '\0') + cursor, Bytes(1, 1) + cursor.substr(0, cursor.size() - kCheckDigits),
           Bytes(1, 2) + state::EncodeListedCommit({9, part, {listed}}),
           SeedOf(3, client::ToWire(request)), SeedOf(4, client::ToWire(std::move(reply)))};
 }

@@ -112,7 +112,7 @@ wire::WatchCommit CommitToWire(watch::Commit&& commit) {
   to.events.reserve(commit.changes.size());
   for (watch::Change& change : commit.changes) {
     const auto index = static_cast<int32_t>(change.index);
-    to.events.push_back(ToWire(std::move(change)));
+    to.events.push_back(client::ToWire(std::move(change)));
     if (index != 0) to.events.back().__set_index(index);
   }
   to.__isset.events = true;
@@ -191,10 +191,10 @@ wire::WatchSlotsRequest ToWire(const watch::PollRequest& request) {
   to.__isset.filter = true;
   if (filter.all_parts) to.__set_all_parts(true);
   if (request.origin) to.__set_origin(OriginToWire(*request.origin));
-  uint16_t previous = 0;
+  uint64_t previous = 0;
   to.positions.reserve(request.slots.size() * 3);
   for (const watch::SlotPosition& each : request.slots) {
-    AppendVarint(to.positions, static_cast<uint64_t>(each.slot.value() - previous));
+    AppendVarint(to.positions, each.slot.value() - previous);
     AppendVarint(to.positions, each.position);
     previous = each.slot.value();
   }
