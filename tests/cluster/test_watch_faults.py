@@ -47,10 +47,10 @@ class WatchFaults(LifecycleTest):
             earlier.extend(resumed.events)
             resumed = self.watch('--from', resumed.lines[-1]['cursor'])
 
-        for number in (1, 2):
-            self.node(number).kill()
+        for node, fail, heal in ((self.node(1), 'kill', 'start'), (self.node(2), 'freeze', 'thaw')):
+            getattr(node, fail)()
             go_on()
-            self.node(number).start()
+            getattr(node, heal)()
             self.cluster.await_whole()
         self.kvctl('cluster', 'add', self.start_new_node().node_address)
         go_on()
@@ -99,6 +99,25 @@ class WatchFaults(LifecycleTest):
         # Asking counts as watching, so each pause is longer than the one before.
         pauses = iter(range(2, 100, 2))
         wait_until(lambda: time.sleep(next(pauses)) or is_trimmed('idle', idle), 'it has lapsed')
+
+    def test_a_full_store_gives_up_old_changes(self):
+        self.start_cluster(1, ring_size=1, store={
+            'quota_bytes': '24M', 'reserve_bytes': '8M', 'watch_bytes_max': '1G',
+            'overlay_age_ms': 100})
+        self.fill(0)
+        cursor = self.keyspace.watch().cursor
+        rewrite = metaring.Transaction()
+        for number in range(20):
+            rewrite.put(f'key-{number}', bytes(8000))
+
+        def is_written():
+            try:
+                return self.keyspace.transact(rewrite).succeeded
+            except metaring.NoSpace:
+                return False
+        for _ in range(80):  # the changes take 25 MB
+            wait_until(is_written, 'there is space again')
+        self.assertRaises(metaring.Trimmed, self.keyspace.watch, cursor=cursor)
 
     def test_a_cluster_at_version_1_says_what_to_do(self):
         self.start_cluster(1, ring_size=2, version=1)
