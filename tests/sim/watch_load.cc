@@ -19,10 +19,11 @@ constexpr uint64_t kWatchedWriters = 3;
 constexpr size_t kWatchedKeysMin = 12;
 constexpr int64_t kCatchUpLeases = 80;  // within which every copy is exact, once nothing is written
 
-// In every other run, the lists are so short and young that watchers fall behind them.
+// In every other run, the lists are so short and young that watchers fall behind them. In the
+// rest, not even a full disk drops a change, so a watch must never fail.
 server::ChangeListLimits SomeListLimits(Random& random) {
-  if (random.OneIn(2)) return {};
-  return {uint64_t{512} << random.Below(5), int64_t{2'000'000'000} << random.Below(2)};
+  if (random.OneIn(2)) return {.full_ns = INT64_MAX};
+  return {uint64_t{512} << random.Below(5), int64_t{2'000'000'000} << random.Below(2), 0};
 }
 
 class WatchLoad : public Load {

@@ -68,6 +68,15 @@ std::optional<state::EditChangeList> ChangeLists::Judge(KeyspaceId keyspace,
   return state::EditChangeList{ListAction::kTrim, through};
 }
 
+bool ChangeLists::StaysFull(int64_t now_ns) {
+  if (!parts_.store.usage().Full()) {
+    full_since_ns_.reset();
+    return false;
+  }
+  if (!full_since_ns_) full_since_ns_ = now_ns;
+  return now_ns - *full_since_ns_ >= parts_.limits.full_ns;
+}
+
 std::vector<cluster::SlotStep> ChangeLists::FindEdits() {
   std::vector<cluster::SlotStep> steps;
   const auto map = parts_.map.Get();
@@ -81,7 +90,7 @@ std::vector<cluster::SlotStep> ChangeLists::FindEdits() {
   if (!view) return steps;
   const uint64_t ring_size = map->ring().ring_size();
   const int64_t now_ns = parts_.clock.MonotonicNanos();
-  const bool is_full = parts_.store.usage().Full();  // then it lets others lead
+  const bool is_full = StaysFull(now_ns);  // then it lets others lead
   for (uint64_t i = 0; i < std::min(keyspaces.size() * ring_size, kSlotsPerSweep); ++i, ++next_) {
     const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
     if (keyspace.options.IsEventual()) continue;

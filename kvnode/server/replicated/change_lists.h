@@ -28,6 +28,8 @@ namespace metaring::server {
 struct ChangeListLimits {
   uint64_t bytes_max = 16 << 20;  // of one keyspace in one slot
   int64_t age_ns = int64_t{3600} * 1'000'000'000;
+  // A store that is full for so long gives up old commits. A brief shortage costs no cursor.
+  int64_t full_ns = 3'000'000'000;
 };
 
 // Thread-safe, but Sweep has one caller. It outlives the tasks that it gives the pool.
@@ -69,6 +71,7 @@ class ChangeLists {
   };
   std::optional<state::EditChangeList> Judge(KeyspaceId keyspace, const state::ChangeList& list,
                                              bool leads, bool is_full, Seen& seen) const;
+  bool StaysFull(int64_t now_ns);
   std::vector<cluster::SlotStep> FindEdits();
 
   const Parts parts_;
@@ -77,6 +80,7 @@ class ChangeLists {
   std::atomic<bool> listens_{false};
   std::atomic<bool> editing_{false};
   // Of Sweep.
+  std::optional<int64_t> full_since_ns_;
   uint64_t next_ = 0;  // of all slots of all keyspaces
   std::map<std::pair<KeyspaceId, SlotId>, Seen> seen_;
 };
