@@ -54,7 +54,7 @@ struct HistoryReply {
 }
 
 // For backups: the retained versions in one slot, by key and then newest first. A strong keyspace
-// is read at target.checkpoint, if that is given. The request is not forwarded.
+// is read at target.checkpoint, if that is given.
 struct HistoryExportRequest {
   1: optional kv.Target target
   2: optional i32 slot
@@ -70,8 +70,8 @@ struct HistoryExportReply {
 }
 
 // For restores: stores exported versions under their own numbers, in any order. It may be repeated.
-// The keyspace must have `filled_from`, and the keys must be in one slot, which the node leads if
-// the keyspace is strong. At most 1000 versions, with 1 MiB of keys and values unless there is one.
+// The keyspace must have `filled_from`, and the keys must be in one slot. At most 1000 versions,
+// with 1 MiB of keys and values unless there is one.
 struct HistoryImportRequest {
   1: optional kv.Target target
   2: optional list<KeyVersion> versions

@@ -11,6 +11,9 @@
 namespace metaring::state {
 namespace {
 
+// Of the values that one Expire may copy into the history, which it does in memory.
+constexpr size_t kExpiredBytesMax = 16 << 20;
+
 // The versions of one key that a reader sees.
 class KeyReader {
  public:
@@ -128,7 +131,9 @@ Result<DueWork> FindDueWork(const store::View& view, Scope scope, const WriteTer
   }
   ASSIGN_OR_RETURN(DueTimers timers, ReadDueTimers(view, scope, terms.now_ms));
   work.next_ms = timers.next_ms;
+  size_t bytes = 0;
   for (Timer& timer : timers.due) {
+    if (bytes >= kExpiredBytesMax) break;
     bool trims = timer.purpose == TimerPurpose::kTrim;
     if (!trims) {
       ASSIGN_OR_RETURN(trims, IsOrphan(view, scope, timer));
@@ -136,6 +141,10 @@ Result<DueWork> FindDueWork(const store::View& view, Scope scope, const WriteTer
     if (trims) {
       work.trim = Trim{terms};
       continue;
+    }
+    if (retention.HasHistory()) {
+      ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, timer.key)));
+      bytes += raw.value_or(ByteView()).size();
     }
     if (!work.expire) work.expire = Expire{terms, {}};
     work.expire->keys.push_back(std::move(timer.key));

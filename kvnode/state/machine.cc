@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/state/machine.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -10,6 +12,23 @@
 
 namespace metaring::state {
 namespace {
+
+// Of the values that one command copies into the history. Every replica holds them in memory until
+// the command is stored.
+constexpr size_t kReplacedBytesMax = 128 << 20;
+
+Status CheckReplacedBytes(const store::View& view, Scope scope, const std::vector<Op>& ops) {
+  size_t bytes = 0;
+  for (const Op& op : ops) {
+    ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, op.key)));
+    if (raw) bytes += raw->size();
+  }
+  if (bytes <= kReplacedBytesMax) return {};
+  return Fail(ErrorCode::kTooBig,
+              fmt::format("the transaction would move {} bytes of one slot into the history; the "
+                          "limit is {}, so write or delete fewer keys at a time",
+                          bytes, kReplacedBytesMax));
+}
 
 struct StoredNumber {
   int64_t value = 0;
@@ -155,7 +174,9 @@ Status Machine::CheckOps(const store::View& view, Scope scope, const std::vector
   ASSIGN_OR_RETURN(const Retention* const retention, RetentionOf(view, scope));
   if (!retention->policy.IsOn()) return {};
   for (const Op& op : ops) RETURN_IF_ERROR(ReadVersionList(view, scope, op.key));
-  return {};
+  // A Settle has no time. Its transaction is decided, so it must not be refused.
+  if (now_ms == 0 || retention->policy.keep_versions == 1) return {};
+  return CheckReplacedBytes(view, scope, ops);
 }
 
 Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t index,

@@ -159,6 +159,7 @@ class OnNodes(EventualTest):
         self.create('lww', '--keep-versions', 10)  # with room for writes that are retried
         self.lww = self.client.keyspace('lww', consistency='all')
         for part in (self.check_writes, self.check_expiry, self.check_plain_thrift,
+                     self.check_forwarded_copy, self.check_volume,
                      self.check_library, self.check_lww, self.check_backups,
                      self.check_failover_and_moves):
             part()
@@ -240,6 +241,28 @@ class OnNodes(EventualTest):
             self.client.grant_set('alice', 'ks', metaring.Access.READ)
             wait_until(lambda: self.is_served(alice, 'history', {1: ks, 2: 'k'}), 'alice may read')
             self.assert_refused(PERMISSION_DENIED, alice, 'put_expiring', {1: ks, 6: I64(5)})
+
+    def check_forwarded_copy(self):
+        """Each node exports and imports a key whose slot only one of them leads."""
+        def call(node, method, request):
+            with node.connect() as raw:
+                return when_available(lambda: raw.call(method, request))
+        self.client.keyspace_create('source', keep_versions=9)
+        call(self.node(1), 'keyspace_create', {1: {1: 'target', 10: I64(1), 200: I32(9)}})
+        for node in self.running():
+            self.client.put('source', 'k', node.name)
+            pages = [call(node, 'history_export', {1: {1: 'source'}, 2: I32(slot)})
+                     for slot in range(self.cluster.ring_size)]
+            newest = next(page[1][0] for page in pages if page.get(1))
+            version = {1: 'k', 2: I32(1), 3: I64(newest[3]), 4: I64(newest[4]), 5: newest[5]}
+            call(node, 'history_import', {1: {1: 'target'}, 2: [version]})
+        call(self.node(1), 'keyspace_finish', {1: 'target'})
+        self.assertEqual(self.client.history('target', 'k'), self.client.history('source', 'k'))
+
+    def check_volume(self):
+        self.kvctl('volume', 'create', 'files')
+        self.assertRaisesRegex(metaring.Unsupported, 'volumes keep no history',
+                               self.client.keyspace_set_history, 'files', 2)
 
     @staticmethod
     def is_served(connection, method, request):

@@ -7,6 +7,7 @@
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/embedded/embedded_kv.h"
 #include "kvnode/client/keyspaces.h"
+#include "kvnode/client/volume_key.h"
 #include "kvnode/state/log_time.h"
 
 namespace metaring::client {
@@ -134,6 +135,11 @@ class EmbeddedForm : public Embedded {
     ASSIGN_OR_RETURN(KeyspaceInfo found, Find(keyspace));
     ASSIGN_OR_RETURN(const bool changes, placement::ChangeHistory(found.options, change));
     if (!changes) return {};
+    if (found.options.history.IsOn()) {
+      ASSIGN_OR_RETURN(const OpenedKeyspace opened, OpenEncoded(keyspace));
+      ASSIGN_OR_RETURN(const auto volume, opened.kv->Get(kVolumeRecordKey));
+      if (volume) return VolumeKeepsNoHistory(keyspace);
+    }
     RETURN_IF_ERROR(core_.Extend());
     RETURN_IF_ERROR(AlterKeyspace(system_, keyspace, change));
     RETURN_IF_ERROR(OpenEncoded(keyspace));

@@ -14,7 +14,6 @@
 #include <utility>
 #include <vector>
 
-#include "fusefs/meta/keys.h"
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
@@ -112,19 +111,6 @@ void PrintHistorySettings(const client::KeyspaceInfo& info) {
                     HistoryText(info.options.history)));
 }
 
-// Versions of a volume's records are not versions of its files, and removed files would keep their
-// space.
-Status RefuseHistoryOfVolume(Store& store, const std::string& name) {
-  ASSIGN_OR_RETURN(const client::OpenedKeyspace opened, store.OpenEncoded(name));
-  if (opened.info.options.IsEventual()) return {};
-  ASSIGN_OR_RETURN(const auto volume, opened.kv->Get(fusefs::keys::Volume()));
-  if (!volume) return {};
-  return Fail(ErrorCode::kUnsupported,
-              fmt::format("\"{0}\" is a volume, and volumes keep no history; use `kvctl backup "
-                          "--volume {0}` to keep an earlier state",
-                          Escaped(name)));
-}
-
 Result<int> AlterReplicas(client::RemoteCluster& cluster, const AlterArguments& args,
                           const placement::HistoryChange& history) {
   client::RemoteAdmin admin(cluster);
@@ -161,8 +147,6 @@ Result<int> AlterReplicas(client::RemoteCluster& cluster, const AlterArguments& 
 
 Result<int> AlterKeyspace(Store& store, const AlterArguments& args) {
   ASSIGN_OR_RETURN(const placement::HistoryChange history, HistoryChangeOf(args.history));
-  if (history.keep_versions.value_or(0) > 0)
-    RETURN_IF_ERROR(RefuseHistoryOfVolume(store, args.name));
   if (args.replicas != 0) return AlterReplicas(*store.cluster(), args, history);
   ASSIGN_OR_RETURN(client::KeyspaceInfo info, store.Find(args.name));
   RETURN_IF_ERROR(store.Alter(args.name, history));

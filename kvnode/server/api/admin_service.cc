@@ -6,8 +6,12 @@
 #include <Kv.tcc>
 #include <algorithm>
 #include <kv_types.tcc>
+#include <optional>
 #include <set>
+#include <string>
+#include <utility>
 
+#include "kvnode/client/volume_key.h"
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_history.h"
 #include "kvnode/cluster/map_edit.h"
@@ -87,11 +91,29 @@ Result<wire::KeyspaceFinishReply> FinishFilling(const Exchange& exchange, Member
   return wire::KeyspaceFinishReply();
 }
 
+Status RefuseHistoryOfVolume(Member& member, const std::string& name) {
+  const auto kv = member.keyspaces().Find(name, std::nullopt);
+  if (!kv || (*kv)->info().options.IsEventual()) return {};
+  ASSIGN_OR_RETURN(const SlotId slot, (*kv)->SlotOf(client::kVolumeRecordKey));
+  cluster::SlotStep step;
+  step.group = (*kv)->GroupOf(slot);
+  step.keyspace = (*kv)->info().id;
+  step.keys = {client::kVolumeRecordKey};
+  const Result<state::Applied> answer = member.steps().DoOne(std::move(step));
+  // Without Error::ask, which names the slot's leader and not that of the cluster map.
+  if (!answer) return Fail(answer.error().code, answer.error().message);
+  if (answer->reads.empty() || !answer->reads.front()) return {};
+  return client::VolumeKeepsNoHistory(name);
+}
+
 Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& membership,
                                        const wire::KeyspaceAlterRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   const auto replicas = static_cast<uint32_t>(std::max(request.replicas, 0));
   ASSIGN_OR_RETURN(const placement::HistoryChange history, client::HistoryChangeOf(request));
+  if (history.keep_versions.value_or(0) > 0) {
+    RETURN_IF_ERROR(RefuseHistoryOfVolume(*member, request.name));
+  }
   const MapKeeper::Edit alter = [&](ClusterState& state) -> Result<bool> {
     if (history.empty()) return placement::AlterReplicas(state.map, request.name, replicas);
     ASSIGN_OR_RETURN(const bool first, placement::AlterHistory(state.map, request.name, history));

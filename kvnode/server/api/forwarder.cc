@@ -44,6 +44,10 @@ ByteView RoutingKeyOf(const wire::TransactRequest& request) {
   return request.else_reads.empty() ? ByteView() : ByteView(request.else_reads.front());
 }
 
+ByteView RoutingKeyOf(const wire::HistoryImportRequest& request) {
+  return request.versions.empty() ? ByteView() : ByteView(request.versions.front().key);
+}
+
 }  // namespace
 
 template <Rpc kRpc>
@@ -102,6 +106,8 @@ class ForwardableRequest final : public Forwardable {
   static constexpr bool kHasTarget = requires(Request request) { request.target; };
   static constexpr bool kHasId = requires(Request request) { request.request_id; };
   static constexpr bool kReadsKey = kRpc == Rpc::kGet || kRpc == Rpc::kHistory;
+  static constexpr bool kIsRepeatable =
+      kReadsKey || kRpc == Rpc::kHistoryExport || kRpc == Rpc::kHistoryImport;
   static constexpr bool kIsSplit = kRpc == Rpc::kMultiGet || kRpc == Rpc::kScan;
 
   bool IsLedElsewhere([[maybe_unused]] const Exchange& exchange) const {
@@ -134,11 +140,18 @@ class ForwardableRequest final : public Forwardable {
     } else {
       client::Route route;
       route.router = &remote.router();
-      route.place = remote.router().PlaceOf(keyspace, RoutingKeyOf(request_));
+      if constexpr (kRpc == Rpc::kHistoryExport) {
+        const auto slot = static_cast<uint32_t>(request_.slot);
+        if (slot < forwarder_.membership_.Get()->map().Get()->ring().ring_size()) {
+          route.place = client::PlaceIn(keyspace, SlotId(static_cast<uint16_t>(slot)));
+        }
+      } else {
+        route.place = remote.router().PlaceOf(keyspace, RoutingKeyOf(request_));
+      }
       if constexpr (kHasId) {
         Write(remote, route, std::move(done));
       } else {
-        Call(remote, kReadsKey ? client::Repeatable::kAlways : client::Repeatable::kIfNotBegun,
+        Call(remote, kIsRepeatable ? client::Repeatable::kAlways : client::Repeatable::kIfNotBegun,
              route, std::move(done));
       }
     }

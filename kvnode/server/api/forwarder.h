@@ -41,6 +41,8 @@ struct Exchange;
   X(kTransact)                        \
   X(kPutExpiring)                     \
   X(kHistory)                         \
+  X(kHistoryExport)                   \
+  X(kHistoryImport)                   \
   X(kTransferLeader)                  \
   X(kKeyspaceCreate)                  \
   X(kKeyspaceDrop)                    \

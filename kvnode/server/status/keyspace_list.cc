@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "kvnode/client/volume_key.h"
+
 namespace metaring::server {
 
 nlohmann::json KeyspaceList::ToJson(Member& member, int64_t now_ns) {
@@ -46,15 +48,13 @@ nlohmann::json KeyspaceList::ToJson(Member& member, int64_t now_ns) {
 }
 
 void KeyspaceList::Ask(Member& member, const placement::KeyspaceInfo& keyspace) {
-  // fusefs::keys::Volume(), which is part of the released volume format.
-  constexpr char kVolumeKey[] = "/~/0/v";
   const auto kv = member.keyspaces().Find(keyspace.name, keyspace.id);
-  const Result<SlotId> slot = kv ? (*kv)->SlotOf(kVolumeKey) : Fail(kv.error());
+  const Result<SlotId> slot = kv ? (*kv)->SlotOf(client::kVolumeRecordKey) : Fail(kv.error());
   if (!slot) return;
   cluster::SlotStep step;
   step.group = (*kv)->GroupOf(*slot);
   step.keyspace = keyspace.id;
-  step.keys = {kVolumeKey};
+  step.keys = {client::kVolumeRecordKey};
   member.steps().Do(std::move(step), [self = shared_from_this(),
                                       id = keyspace.id](const Result<state::Applied>& answer) {
     if (!answer || answer->reads.size() != 1) return;

@@ -290,6 +290,25 @@ TEST_F(HistoryTest, ADamagedListFailsItsKeyAloneUntilHistoryIsTurnedOff) {
   EXPECT_EQ(Rows(KeyKind::kHistory) + Rows(KeyKind::kOldVersion), 0U);
 }
 
+TEST_F(HistoryTest, OneCommandMovesABoundedAmountIntoTheHistory) {
+  Keep(2);
+  const Bytes value(1 << 20, 'v');
+  std::vector<Op> deletes;
+  for (int i = 0; i < 129; ++i) {
+    Set(std::to_string(i), value, 50);
+    deletes.push_back(MakeOp(Op::Kind::kDelete, std::to_string(i)));
+  }
+  for (const auto& reply : {Log(Of(deletes)), Log(Prepare{{1, 1}, SlotId(9), Of(deletes)})}) {
+    ASSERT_FALSE(reply);
+    EXPECT_EQ(reply.error().code, ErrorCode::kTooBig);
+  }
+  EXPECT_EQ(Rows(KeyKind::kOldVersion), 0U);
+  deletes.resize(2);
+  EXPECT_TRUE(Log(Of(deletes)));
+  terms_.now_ms = 150;
+  EXPECT_EQ(FindDueWork(**store_->NewView(), kScope, terms_)->expire->keys.size(), 16U);
+}
+
 TEST_F(HistoryTest, ADamagedOldVersionIsFound) {
   Keep(3);
   const Bytes row = OldVersionKey(kScope, Set("k", "1"), "k");

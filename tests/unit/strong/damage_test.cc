@@ -192,6 +192,19 @@ TEST_F(Damage, WhatCannotBeReadIsNotApplied) {
   ExpectEqualData();
 }
 
+TEST_F(Damage, AListOfVersionsIsRepairedAndItsKeyStaysWritable) {
+  state::Transaction put;
+  put.terms = {'!', {.keep_versions = 3, .epoch = 2}};  // the time is one byte of the list
+  put.then_ops.push_back({.key = KeyOf(7), .value = "second"});
+  Do(put);
+  FlipBit(follower, state::StoreKey(kScope, state::KeyKind::kHistory, KeyOf(7)), "!");
+  put.then_ops.front().value = "third";
+  Do(put);
+  EXPECT_TRUE(cluster.RunUntil([&] { return IsRenewed(); }));
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(follower, KeyOf(7)) == "third"; }));
+  ExpectEqualData();
+}
+
 TEST_F(Damage, OfWhatIsPreparedDoesNotBecomeAValue) {
   state::Prepare prepare{{1, 1}, SlotId(1), {}};
   prepare.part.then_ops.push_back({.key = "new", .value = "prepared"});

@@ -336,6 +336,34 @@ TEST_F(Integrity, VerifyLetsNoMajorityOverwriteAnIntactReplica) {
   EXPECT_EQ(cluster.Stored(leader, "key-3"), "old");
 }
 
+class IntegrityOfHistory : public Integrity, public testing::WithParamInterface<state::KeyKind> {};
+
+TEST_P(IntegrityOfHistory, VerifyFindsALostRow) {
+  state::Transaction put;
+  put.terms = {100, {.keep_versions = 3, .epoch = 2}};
+  put.then_ops.push_back({.key = "key-3", .value = "new", .ttl_ms = 50});
+  cluster.engine(leader).Propose(kGroup, state::EncodeCommand(kScope, 1, put),
+                                 log::SpaceUse::kNormal, [](const Result<state::Applied>&) {});
+  cluster.Run(1'000);
+  ASSERT_EQ(Verify().outcome, CheckOutcome::kEqual);
+  const Bytes prefix = state::StoreKey(kScope, GetParam(), "");
+  Stop(second);
+  const NodeImage image = ImageOf(second);
+  const auto row = image.pairs.lower_bound(prefix);
+  ASSERT_TRUE(row != image.pairs.end() && row->first.starts_with(prefix));
+  EditStore(second, [&](store::Txn& txn) { txn.Delete(row->first); });
+  cluster.node(second).Start();
+  cluster.Run(5'000);
+  EXPECT_EQ(Verify().outcome, CheckOutcome::kDiverged);
+}
+
+INSTANTIATE_TEST_SUITE_P(Kinds, IntegrityOfHistory,
+                         testing::Values(state::KeyKind::kRetention, state::KeyKind::kHistory,
+                                         state::KeyKind::kOldVersion, state::KeyKind::kTimer),
+                         [](const testing::TestParamInfo<state::KeyKind>& each) {
+                           return std::string(1, static_cast<char>(each.param));
+                         });
+
 TEST_F(Integrity, AnIncompleteReplicaServesNothingUntilItIsRebuilt) {
   Stop(leader);
   EditStore(leader, [](store::Txn& txn) { txn.Delete(DataKey("key-3")); });
