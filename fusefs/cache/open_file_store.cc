@@ -175,7 +175,7 @@ Result<bool> OpenFile::IsBasisCurrent() {
   MutexLock lock(mutex_);
   WriteBasis strict = basis_;
   strict.is_required = true;
-  strict.covers_ctime = basis_.covers_ctime || !basis_.is_required;
+  strict.covers_ctime = !basis_.is_required;
   return strict.Admits(node.inode);
 }
 

@@ -9,11 +9,24 @@ import errno
 import os
 import socket
 import subprocess
+import sys
+import time
 
-from harness import main, started
+from harness import main, started, wait_until
 from mount_harness import patiently
 from node_harness import KVCTL
 from test_mount_coherence import APPEND, SHORT_LEASE, Sharing, opened
+
+WRITER = """
+import os, sys
+file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+os.write(file, b'stored')
+os.fsync(file)
+os.write(file, b', buffered')
+print('buffered')
+input()
+os.fsync(file)
+"""
 
 
 class Outage(Sharing):
@@ -74,21 +87,28 @@ class Outage(Sharing):
             mount.resume()
         raise AssertionError('the mount never buffered its writes')
 
-    def test_unchanged_files_keep_their_writes_beside_another_mount(self):
+    def test_late_writes_do_not_land_beside_another_mount(self):
         one = self.sharing('one', SHORT_LEASE)
-        # The outage is that of all mounts. This one blocks nobody, and keeps its session.
+        # Paused, so that it does not end the session of the first.
         self.sharing('two', 'delegation=off,lease=300').pause()
-        files = self.lose_leases(one, ('written', 'appended', 'changed'))
-        changed = files.pop('changed')
-        with self.client() as client:
-            client.volume('vol').set_xattr(changed.name, 'user.checked', b'yes')
+        files = self.lose_leases(one, ('written', 'appended'))
         one.resume()
         for file in files.values():
-            file.write(b' and more')
-            file.close()
-            self.assertEqual(self.stored(file.name), b'stored, buffered and more')
-        self.assert_errno(errno.EIO, changed.close)
-        self.assertEqual(self.stored(changed.name), b'stored')
+            self.assert_errno(errno.EIO, file.close)
+            self.assertEqual(self.stored(file.name), b'stored')
+
+    def test_buffered_writes_outlast_a_node_that_is_down_for_longer_than_the_lease(self):
+        one, _ = self.sharing('one', 'lease=8'), self.sharing('two')
+        with started(sys.executable, '-uc', WRITER, one.path / 'file',
+                     stdin=subprocess.PIPE, stdout=subprocess.PIPE) as writer:
+            self.assertEqual(writer.stdout.readline(), b'buffered\n')
+            self.kvnode.kill()
+            deadline = time.monotonic() + 9
+            wait_until(lambda: time.monotonic() > deadline, 'the lease has run out')
+            self.kvnode.start()
+            writer.communicate(b'\n')
+            self.assertEqual(writer.returncode, 0)
+        self.assertEqual(self.stored('file'), b'stored, buffered')
 
     def test_an_evicted_mount_stores_nothing(self):
         one, pki = self.sharing('one', SHORT_LEASE), self.kvnode.pki

@@ -160,7 +160,7 @@ Result<Node> WriteLeases::Fenced(const WriteBackRequest& request, bool has_appen
     if (!scope.was_fenced()) return conclude(std::move(node));
   }
   basis.is_required = true;
-  ASSIGN_OR_RETURN(const bool may_flush, MayFlushWithoutLease(state, basis));
+  ASSIGN_OR_RETURN(const bool may_flush, MayFlushWithoutLease(state));
   return may_flush ? conclude(flush()) : Lose(ino);
 }
 
@@ -173,7 +173,7 @@ void WriteLeases::NoteRenewal(SessionId session, std::chrono::nanoseconds period
   session_ = session;
 }
 
-Result<bool> WriteLeases::MayFlushWithoutLease(const State& state, WriteBasis& basis) {
+Result<bool> WriteLeases::MayFlushWithoutLease(const State& state) {
   {
     // An eviction ends the leases first, so a mount that is in contact may still find its session.
     const int64_t now = Now();
@@ -181,8 +181,7 @@ Result<bool> WriteLeases::MayFlushWithoutLease(const State& state, WriteBasis& b
     if (now <= renewal_overdue_ns_ && outage_ended_ns_ < state.granted_ns) return false;
   }
   ASSIGN_OR_RETURN(const Sessions sessions, ListSessions(filesystem_.context.kv));
-  basis.covers_ctime = sessions.size() > 1;
-  return sessions.contains(state.session);
+  return sessions.size() == 1 && sessions.contains(state.session);
 }
 
 Result<Node> WriteLeases::Lose(Ino ino) {

@@ -14,7 +14,7 @@
 // discarded, and the descriptors that were open for writing fail with EIO from then on.
 //
 // Two kinds of changes are kept without a lease, and are fenced by their WriteBasis instead: those
-// whose flush failed, as on a full volume, and those of a mount whose session survived an outage.
+// whose flush failed, as on a full volume, and those of a sole mount after an outage.
 //
 // Without leases, files are buffered until they are closed, and nothing is fenced.
 //
@@ -104,9 +104,9 @@ class WriteLeases {
   Result<Node> AskWith(Bytes key, const Place* record, const std::function<Result<Node>()>& change);
   // False if the lease has ended, or the file's record has moved away from `record`.
   bool Adopt(Ino ino, const lease::LeasePtr& lease, const Place* record);
-  // Whether an outage cost the lease but not the session, so that the mount was not evicted and
-  // has lost no lock.
-  Result<bool> MayFlushWithoutLease(const State& state, WriteBasis& basis);
+  // Whether an outage cost the lease, and the volume has no other mount, which could have read the
+  // file without the changes.
+  Result<bool> MayFlushWithoutLease(const State& state);
   // Marks the file's pending changes for discarding. Returns the error for the flush.
   Result<Node> Lose(Ino ino);
   // Flushes or discards, and releases. False if the cluster did not answer; the lease then stays.
