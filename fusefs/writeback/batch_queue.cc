@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <set>
 
+#include "kvnode/base/plant.h"
+
 namespace metaring::fusefs::writeback {
 namespace {
 
@@ -108,6 +110,7 @@ void BatchQueue::Add(Write write, Position& position) {
 }
 
 void BatchQueue::AddFence(const lease::LeasePtr& lease) {
+  if (IsPlanted(Plant::kBatchUnfenced)) return;
   batches_.back().fences.push_back(lease);
   batches_.back().slots.try_emplace(lease->slot());
 }

@@ -12,6 +12,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/append_ids.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/base/plant.h"
 #include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::writeback {
@@ -132,11 +133,12 @@ Status Buffer::AwaitBatch(uint64_t number) {
 
 Status Buffer::Flush() {
   const MutexLock lock(mutex_);
-  Status flushed = AwaitBatch(queue_.newest_number());
+  Status flushed = AwaitBatch(IsPlanted(Plant::kBarrierNotAwaited) ? 0 : queue_.newest_number());
   if (!stats_.is_halted || is_recovering_) return flushed;
   // A caller that has been interrupted may never see its result.
   if (!flushed && flushed.error().code == ErrorCode::kCancelled) return flushed;
   stats_.is_halted = false;
+  if (IsPlanted(Plant::kLossNotReported)) return {};
   return Fail(last_loss_);
 }
 
@@ -276,6 +278,7 @@ void Buffer::Recall(const lease::LeasePtr& lease) {
   const Ino home = keys::ParseUnder(lease->prefix())->ino;
   const MutexLock lock(mutex_);
   owned_.HoldOff(home, kRecalledHoldOffNanos, Now());
+  if (IsPlanted(Plant::kReleasedUnflushed)) store_.Release(lease);
   if (!owned_.Has(home, lease)) return store_.Release(lease);
   if (OwnedPlace* const place = owned_.Find(home)) owned_.Retire(*place);
   Advance();

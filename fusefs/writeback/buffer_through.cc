@@ -8,6 +8,7 @@
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/writeback/buffer.h"
+#include "kvnode/base/plant.h"
 
 namespace metaring::fusefs::writeback {
 
@@ -55,7 +56,7 @@ Result<client::TransactReply> Buffer::FlushAndSend(const client::Transaction& tr
       for (const client::Op& op : transaction.then_ops) {
         RETURN_IF_ERROR(AwaitSharedKeys(op.key, op.key + '\0'));
       }
-    } else {
+    } else if (!IsPlanted(Plant::kWriteThroughOvertakes)) {
       RETURN_IF_ERROR(AwaitBatch(queue_.newest_number()));
     }
   }
@@ -66,7 +67,8 @@ Result<client::TransactReply> Buffer::FlushAndSend(const client::Transaction& tr
   {
     const MutexLock lock(mutex_);
     const bool is_change = !footprint.is_independent && !transaction.then_ops.empty();
-    if (stats_.is_halted && is_change && role == Role::kRequest) return Fail(last_loss_);
+    const bool is_halted = stats_.is_halted && !IsPlanted(Plant::kLostFileRenamed);
+    if (is_halted && is_change && role == Role::kRequest) return Fail(last_loss_);
     if (const auto outdated = ForgetKeysOf(transaction)) {
       client::TransactReply reply;
       reply.failed_compare = *outdated;

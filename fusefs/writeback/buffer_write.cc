@@ -8,6 +8,7 @@
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/writeback/buffer.h"
+#include "kvnode/base/plant.h"
 
 namespace metaring::fusefs::writeback {
 namespace {
@@ -80,7 +81,9 @@ Result<Buffer::Need> Buffer::AwaitTurn(const Footprint& footprint, Role role) {
   std::optional<int64_t> passing_since_ns;
   for (int64_t now = began_ns;; now = Now()) {
     // It may build on changes that are lost.
-    const bool is_halted = role == Role::kRequest ? stats_.is_halted : is_recovering_;
+    const bool is_halted = role == Role::kRequest && !IsPlanted(Plant::kLostFileRenamed)
+                               ? stats_.is_halted
+                               : is_recovering_;
     if (stats_.failures != failures || is_halted) return Fail(last_loss_);
     if (phase_ != Phase::kBuffering || full_until_ns_) return Need{Need::Kind::kWriteThrough};
     Need need = NeedOfPlaces(footprint, role, now);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fusefs/meta/keys.h"
+#include "kvnode/base/plant.h"
 
 namespace metaring::fusefs::writeback {
 namespace {
@@ -159,6 +160,9 @@ void Ownership::Push(Retirement retirement) {
 void Ownership::Retire(OwnedPlace& place) {
   if (place.is_ending) return;
   Retirement retirement;
+  if (IsPlanted(Plant::kInheritedKept) && std::exchange(place.is_parent, false)) {
+    std::erase(parents_, &place);
+  }
   if (place.is_parent || place.is_inherited) EndInherited(retirement);
   if (!place.is_ending) End(place, retirement);
   Push(std::move(retirement));

@@ -25,8 +25,9 @@ metaring_library(metaring_simulation
           sim_poll_link.cc watch_load.cc watch_replayer.cc
           churn.cc sim_members.cc history_load.cc
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
+          writeback_jobs.cc writeback_judge.cc writeback_load.cc writeback_mount.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
-       metaring_fs_session metaring_fs_model_tree)
+       metaring_fs_session metaring_fs_writeback metaring_fs_model_tree)
 
 metaring_binary(simulate SOURCES simulate.cc DEPS metaring_simulation)
 
@@ -54,7 +55,8 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
   set(seeds_churn-watches 4)
   set(seeds_leases 40)
   set(seeds_churn-leases 4)
-  foreach(load history churn-history watches churn-watches
+  set(seeds_writeback 12)
+  foreach(load history churn-history watches churn-watches writeback
                keys transactions files churn-keys churn-transactions leases churn-leases)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
@@ -83,7 +85,7 @@ if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
   return()
 endif()
 set(planted)
-foreach(folder watch strong txn state raft store log fs_session controller lease)
+foreach(folder watch strong txn state raft store log fs_session fs_writeback controller lease)
   get_target_property(sources metaring_${folder} SOURCES)
   get_target_property(directory metaring_${folder} SOURCE_DIR)
   list(TRANSFORM sources PREPEND ${directory}/)

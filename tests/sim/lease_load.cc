@@ -54,7 +54,7 @@ class LeaseLoad : public Load {
         world_{parts_.invariants, keyspace_, fibers_,
                static_cast<int64_t>(800 + random_.Below(300)), parts_.crash},
         outage_(keyspace_, parts_.invariants, kOutageClient, random_.Next()),
-        outage_is_due_(parts_.map == nullptr && random_.OneIn(4)) {
+        outage_is_due_(parts_.map == nullptr && random_.OneIn(2)) {
     using enum LeaseClient::Kind;
     time_.Attach(fibers_);
     MakeKeys();

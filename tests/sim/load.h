@@ -61,6 +61,8 @@ std::unique_ptr<Load> NewWatchLoad(LoadParts parts, Random& random);
 std::unique_ptr<Load> NewTreeLoad(LoadParts parts, Random& random);
 // Lease sessions (lease_client.h), whose counters must never go back or lose an increment.
 std::unique_ptr<Load> NewLeaseLoad(LoadParts parts, Random& random);
+// Write-back mounts (writeback_mount.h), which must leave a prefix of each job behind.
+std::unique_ptr<Load> NewWritebackLoad(LoadParts parts, Random& random);
 
 }  // namespace metaring::sim
 

@@ -114,6 +114,21 @@ INSTANTIATE_TEST_SUITE_P(
                     InLeases("WholeSlotAwaited", Plant::kWholeSlotAwaited)),
     [](const auto& bug) { return std::string(bug.param.name); });
 
+Bug InWriteback(const char* name, Plant plant) {
+  return {name, plant, sim::LoadKind::kWriteback};
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    Writeback, PlantTest,
+    testing::Values(InWriteback("BarrierNotAwaited", Plant::kBarrierNotAwaited),
+                    InWriteback("LossNotReported", Plant::kLossNotReported),
+                    InWriteback("BatchUnfenced", Plant::kBatchUnfenced),
+                    InWriteback("WriteThroughOvertakes", Plant::kWriteThroughOvertakes),
+                    InWriteback("InheritedKept", Plant::kInheritedKept),
+                    InWriteback("ReleasedUnflushed", Plant::kReleasedUnflushed),
+                    InWriteback("LostFileRenamed", Plant::kLostFileRenamed)),
+    [](const auto& bug) { return std::string(bug.param.name); });
+
 }  // namespace
 
 bool IsPlanted(Plant plant) {

@@ -12,6 +12,7 @@ namespace {
 using MaybeSimRecords = std::vector<std::optional<client::Record>>;
 
 constexpr std::chrono::milliseconds kJoinPolledEvery{5};
+constexpr int64_t kFailedWriteLingersNs = 5'000 * lease::kNanosPerMs;
 
 tl::unexpected<Error> ProcessIsKilled() {
   return Fail(ErrorCode::kCancelled, "the process was killed");
@@ -83,7 +84,14 @@ Result<T> SimLeaseKv::Run(std::optional<ByteView> first_key, client::LeaseUse& u
   }
   AwaitResume();
   if (is_killed_) return ProcessIsKilled();
+  if constexpr (kWrites) ++writes_;
   Result<SimKv::Granted<T>> reply = send(claim);
+  if constexpr (kWrites) {
+    --writes_;
+    const int64_t now_ns = keyspace_.parts().cluster.time.now_ns();
+    written_ns_ = std::max(written_ns_, now_ns + (reply ? 0 : kFailedWriteLingersNs));
+  }
+  if (reply_delay_.count() > 0) fiber::SleepFor(reply_delay_);
   AwaitResume();
   if (is_killed_) return ProcessIsKilled();
   bool succeeded = reply.has_value();

@@ -5,6 +5,7 @@
 #ifndef METARING_TESTS_SIM_SIM_LEASE_KV_H_
 #define METARING_TESTS_SIM_SIM_LEASE_KV_H_
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -50,13 +51,17 @@ class SimLeaseKv final : public client::LeaseKv {
   const Clock& clock() const { return link_->clock(); }
   // Until then, in true time, no request is sent and no reply or recall is seen.
   void PauseUntil(int64_t at_ns);
-  void AwaitResume() const;
+  // The calling thread is slower than the one that renews.
+  void DelayRepliesBy(std::chrono::nanoseconds delay) { reply_delay_ = delay; }
   // Nothing is sent any more, and all calls fail with kCancelled.
   void Kill();
   bool is_killed() const { return is_killed_; }
+  // Whether a transaction of it may have been on its way at any time since then.
+  bool WasWritingSince(int64_t at_ns) const { return writes_ > 0 || written_ns_ >= at_ns; }
   void Heal() { link_->Heal(); }
 
  private:
+  void AwaitResume() const;
   // `first_key`: nothing if the request goes to several leaders.
   lease::Holder::Ticket Begin(std::optional<ByteView> first_key, const client::LeaseUse& use,
                               lease::Holder::Request request);
@@ -70,6 +75,9 @@ class SimLeaseKv final : public client::LeaseKv {
   SimKv kv_;
   const std::shared_ptr<SimLeaseLink> link_;
   int64_t paused_until_ns_ = 0;
+  std::chrono::nanoseconds reply_delay_{0};
+  int writes_ = 0;  // in flight
+  int64_t written_ns_ = 0;
   bool is_killed_ = false;
 };
 

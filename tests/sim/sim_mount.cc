@@ -5,6 +5,9 @@
 
 #include <utility>
 
+#include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
+
 namespace metaring::sim {
 namespace {
 
@@ -32,6 +35,16 @@ const Bytes& FirstKey(const Transaction& transaction) {
 }
 
 }  // namespace
+
+Result<fusefs::Volume> FormatSimVolume(client::Kv& kv, const fusefs::VolumeOptions& options,
+                                       const Clock& clock, uint64_t hash_seed) {
+  (void)fusefs::FormatVolume(kv, options, clock);
+  ASSIGN_OR_RETURN(fusefs::Volume volume, fusefs::LoadVolume(kv));
+  volume.id = "0123456789abcdef0123456789abcdef";
+  volume.hash_seed = hash_seed;
+  RETURN_IF_ERROR(kv.Put(fusefs::keys::Volume(), fusefs::EncodeVolume(volume)));
+  return volume;
+}
 
 Ino NameOf(const Inode& inode) {
   return inode.uid == 0 ? fusefs::kRootIno : Ino(inode.uid);

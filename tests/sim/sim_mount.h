@@ -45,6 +45,10 @@ class SimVolumeKv final : public client::Kv {
   SimKv kv_;
 };
 
+// With a fixed id and hash seed, so that a run depends on its own seed alone.
+Result<fusefs::Volume> FormatSimVolume(client::Kv& kv, const fusefs::VolumeOptions& options,
+                                       const Clock& clock, uint64_t hash_seed);
+
 // What all mounts share.
 struct TreeWorld {
   Invariants& invariants;

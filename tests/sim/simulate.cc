@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// simulate keys|transactions|history|files|leases [FIRST [COUNT]]: lives of a simulated cluster,
-// one for each seed from FIRST on (1, and 1), under one of the loads of load.h. With "churn-"
-// before the load, nodes also join, leave, die and return (churn.h).
+// simulate keys|transactions|history|files|leases|writeback [FIRST [COUNT]]: lives of a simulated
+// cluster, one for each seed from FIRST on (1, and 1), under one of the loads of load.h. With
+// "churn-" before the load, nodes also join, leave, die and return (churn.h).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -42,6 +42,7 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "history") return metaring::sim::LoadKind::kHistory;
   if (name == "files") return metaring::sim::LoadKind::kFiles;
   if (name == "leases") return metaring::sim::LoadKind::kLeases;
+  if (name == "writeback") return metaring::sim::LoadKind::kWriteback;
   return std::nullopt;
 }
 
@@ -58,7 +59,8 @@ int main(int argc, char** argv) {
   if (!load || argc > 4 || (argc > 2 && !Parse(argv[2], first)) ||
       (argc > 3 && !Parse(argv[3], count))) {
     fmt::print(stderr,
-               "usage: simulate [churn-]keys|transactions|watches|files|leases [FIRST [COUNT]]\n");
+               "usage: simulate [churn-]keys|transactions|watches|files|leases|writeback [FIRST "
+               "[COUNT]]\n");
     return 2;
   }
   // What nodes have to say is for who looks at one seed.

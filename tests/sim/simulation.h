@@ -12,7 +12,15 @@
 namespace metaring::sim {
 
 // What clients do: load.h.
-enum class LoadKind : uint8_t { kKeys, kTransactions, kHistory, kWatches, kFiles, kLeases };
+enum class LoadKind : uint8_t {
+  kKeys,
+  kTransactions,
+  kHistory,
+  kWatches,
+  kFiles,
+  kLeases,
+  kWriteback
+};
 
 enum class Nodes : uint8_t {
   kFixed,     // faults move replicas at random

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "fusefs/check/check.h"
-#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/check.h"
 #include "tests/sim/load.h"
@@ -89,16 +88,6 @@ class TreeLoad : public Load {
   bool knows_ = false;
 };
 
-// Names lie by a hash that the volume has drawn: the same for the same seed.
-Result<fusefs::Volume> Format(client::Kv& kv, const Clock& clock, uint64_t hash_seed) {
-  (void)fusefs::FormatVolume(kv, {}, clock);
-  ASSIGN_OR_RETURN(fusefs::Volume volume, fusefs::LoadVolume(kv));
-  volume.id = "0123456789abcdef0123456789abcdef";
-  volume.hash_seed = hash_seed;
-  RETURN_IF_ERROR(kv.Put(fusefs::keys::Volume(), fusefs::EncodeVolume(volume)));
-  return volume;
-}
-
 // In each slot is a directory that nobody takes away.
 bool TreeLoad::HasHomes() const {
   return std::ranges::all_of(parts_.groups, [this](GroupId group) {
@@ -113,7 +102,7 @@ void TreeLoad::Found() {
   SimVolumeKv kv(keyspace_, parts_.invariants, kFirstMount, random_.Next());
   const uint64_t hash_seed = random_.Next();
   for (;;) {
-    auto volume = Format(kv, clock, hash_seed);
+    auto volume = FormatSimVolume(kv, {}, clock, hash_seed);
     if (volume) {
       world_.volume = *std::move(volume);
       break;
