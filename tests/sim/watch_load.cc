@@ -65,6 +65,9 @@ class WatchLoad : public Load {
     }
     for (const auto& each : replayers_) fibers_.Spawn([&replayer = *each] { replayer.Run(); });
   }
+  void Heal() override {
+    for (const auto& each : replayers_) each->Hurry();
+  }
   void Stop() override { stopped_ = true; }
   bool IsOver() override {
     if (writing_ > 0) return false;

@@ -92,7 +92,7 @@ Status WatchReplayer::Follow() {
   RETURN_IF_ERROR(stream_->Fill(std::chrono::milliseconds(lease_ns / 1'000'000)));
   while (stream_->Peek() != nullptr) {
     Apply(stream_->Take());
-    if (!random_.OneIn(kResumesOneIn)) continue;
+    if (hurries_ || !random_.OneIn(kResumesOneIn)) continue;
     cursor_ = watch::FormatCursor(stream_->cursor());
     stream_.reset();
     const auto leases = static_cast<int64_t>(random_.Below(kPauseLeasesMax));

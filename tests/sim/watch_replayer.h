@@ -31,6 +31,8 @@ class WatchReplayer {
 
   // On a fiber, until Stop.
   void Run();
+  // It no longer pauses or resumes, so that it catches up in a bounded time.
+  void Hurry() { hurries_ = true; }
   void Stop() { stopped_ = true; }
   // How the copy differs from the part of `all` that it watches; empty: it does not.
   std::string DifferenceTo(const KeyspaceCopy& all) const;
@@ -48,6 +50,7 @@ class WatchReplayer {
   const bool may_be_trimmed_;
   Random random_;
   SimKv kv_;
+  bool hurries_ = false;
   bool stopped_ = false;
   uint64_t events_ = 0;
   std::optional<watch::EventStream> stream_;
