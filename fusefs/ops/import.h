@@ -8,6 +8,7 @@
 // Usage is counted in the volume's own counters, which therefore stay exact if the importer dies.
 //
 // An import removes only what is in the way: an object of another type, or an empty directory.
+// An entry of any type with kOmit is refused if it would replace a file that has content.
 // Xattrs that the source lacks are kept, except for ACLs and file capabilities.
 #ifndef METARING_FUSEFS_OPS_IMPORT_H_
 #define METARING_FUSEFS_OPS_IMPORT_H_
@@ -53,7 +54,7 @@ struct ImportEntry {
   std::vector<std::pair<std::string, Bytes>> xattrs = {};
   ImportContent content = ImportContent::kCompare;
   Bytes data = {};
-  std::string link_to = {};  // not empty: a hard link to that path; only `path` counts besides
+  std::string link_to = {};  // not empty: a hard link to that path; attributes are ignored
   Ino staged = {};           // for kPublish and kDiscard: the file that kStage created
 
   // The bytes of its strings.

@@ -52,6 +52,17 @@ bool IsContentCurrent(const std::optional<Stored>& object, const ImportEntry& en
          (!inode.content_absent || entry.content == ImportContent::kOmit);
 }
 
+// An entry without content must not replace stored content, which may be the only copy.
+Status CheckKeepsContent(const std::optional<Stored>& old, const ImportEntry& entry) {
+  if (entry.content != ImportContent::kOmit || !old || !old->inode.IsRegular() ||
+      old->inode.content_absent || old->inode.size == 0) {
+    return {};
+  }
+  return Fail(ErrorCode::kExists,
+              "the volume has a different file of this name, with content; remove or rename it, "
+              "or import with content");
+}
+
 bool AreEqual(const XattrSet& a, const XattrSet& b) {
   const std::vector<std::string> names = a.Names();
   return names.size() == b.Names().size() &&
@@ -288,13 +299,20 @@ Result<ImportResult> ImportPlan::AddObject(const ImportEntry& entry, ImportName&
     if (Status free = CheckReplaceable(name); !free) return Refused(free.error());
   }
   const bool is_current = IsContentCurrent(name.object, entry);
+  if (!is_same || !is_current) {
+    if (Status kept = CheckKeepsContent(name.object, entry); !kept) return Refused(kept.error());
+  }
   if (!is_current && entry.content == ImportContent::kCompare && entry.size > 0) {
     return ImportResult{.outcome = ImportOutcome::kNeedsContent};
   }
-  return is_same ? Update(entry, name, !is_current) : Create(entry, name);
+  // The other names of a hard-linked file may be other files in the source, so new content gets a
+  // new inode. The names that still belong to it follow as links.
+  const bool in_place = is_same && (is_current || name.object->inode.nlink == 1);
+  return in_place ? Update(entry, name, !is_current) : Create(entry, name);
 }
 
-Result<ImportResult> ImportPlan::AddLink(ImportName& name, ImportName& target) {
+Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& name,
+                                         ImportName& target) {
   if (!target.object) {
     return Refused({ErrorCode::kNotFound, "the first name of this hard link was not imported"});
   }
@@ -304,6 +322,7 @@ Result<ImportResult> ImportPlan::AddLink(ImportName& name, ImportName& target) {
   }
   Status allowed = CheckLinkable(file);
   if (allowed) allowed = CheckReplaceable(name);
+  if (allowed) allowed = CheckKeepsContent(name.object, entry);
   if (!allowed) return Refused(allowed.error());
   RETURN_IF_ERROR(Vacate(name));
   RETURN_IF_ERROR(MoveToOwnPlace(ctx_, batch_, file, now_));
@@ -372,7 +391,7 @@ Result<ImportResult> ImportPlan::Add(const ImportStep& step) {
     return Refused({ErrorCode::kNotDirectory, "the parent is not a directory in the volume"});
   }
   if (step.source == nullptr) return AddObject(step.entry, step.name);
-  if (!step.entry.link_to.empty()) return AddLink(step.name, *step.source);
+  if (!step.entry.link_to.empty()) return AddLink(step.entry, step.name, *step.source);
   if (step.entry.content == ImportContent::kStage) return Stage(step);
   return step.entry.content == ImportContent::kPublish ? Publish(step) : Discard(step);
 }

@@ -51,7 +51,7 @@ class ImportPlan {
   Status CheckSubdirectories(const ImportName& parent) const;
 
   Result<ImportResult> AddObject(const ImportEntry& entry, ImportName& name);
-  Result<ImportResult> AddLink(ImportName& name, ImportName& target);
+  Result<ImportResult> AddLink(const ImportEntry& entry, ImportName& name, ImportName& target);
   Result<ImportResult> Stage(const ImportStep& step);
   Result<ImportResult> Publish(const ImportStep& step);
   Result<ImportResult> Discard(const ImportStep& step);

@@ -128,19 +128,19 @@ class ImportScheduler {
 
   void Add(LocalEntry local) {
     ImportEntry& entry = local.entry;
+    if (options_.metadata_only) entry.content = ImportContent::kOmit;
     if (S_ISDIR(entry.mode)) return directories_.Add(std::move(local));
     if (entry.nlink > 1) {
       const auto [first, is_new] =
           first_names_.try_emplace(local.id, FirstName{entry.path, entry.nlink - 1});
       if (!is_new) {
-        links_.Add({{.path = entry.path, .link_to = first->second.path}, local.id});
+        links_.Add({{.path = entry.path, .content = entry.content, .link_to = first->second.path},
+                    local.id});
         if (--first->second.names_left == 0) first_names_.erase(first);
         return;
       }
     }
-    if (options_.metadata_only) {
-      entry.content = ImportContent::kOmit;
-    } else if (S_ISREG(entry.mode)) {
+    if (!options_.metadata_only && S_ISREG(entry.mode)) {
       content_bytes_ += std::min(entry.size, kImportBatchContentBytes);
     }
     files_.Add(std::move(local));

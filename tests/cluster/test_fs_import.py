@@ -239,6 +239,26 @@ class ImportTest(FilesTest):
         self.assertEqual((copy / 'small').read_text(), 'now longer.')
         self.assertEqual(os.getxattr(copy / 'small', 'user.tag'), b'kept')
 
+    def test_a_second_catalogue_run_keeps_what_a_write_back_mount_has_written(self):
+        self.catalogue()
+        copy = self.mounted('writeback').path / 'in/copy'
+        self.assert_unreadable(copy / 'small', 10)
+        names = ('small', 'empty', 'directory', 'link')
+        for name in names:
+            with open(copy / name, 'w') as file:
+                file.write('only copy')
+                file.flush()
+                os.fsync(file.fileno())
+        (self.source / 'directory').mkdir()
+        os.link(self.source / 'empty', self.source / 'link')
+        self.assertEqual(self.by_kvctl('--metadata-only', status=1).errors, len(names))
+        self.assertIn('small: the volume has a different file of this name', self.said)
+        summary = self.volume.import_tree(self.source, '/in/copy', metadata_only=True,
+                                          on_error=lambda path, error: None)
+        self.assertEqual(summary.errors, len(names))
+        for name in names:
+            self.assertEqual((copy / name).read_text(), 'only copy')
+
     def test_a_catalogued_file_cannot_be_read_by_path_or_from_a_copy(self):
         self.catalogue()
         path, backup = '/in/copy/small', self.directory / 'backup'

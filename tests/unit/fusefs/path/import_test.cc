@@ -204,6 +204,7 @@ TEST_F(ImportTest, ACataloguedFileHasNoContentUntilItIsReplaced) {
     }
     ASSERT_OK(files_->Write("f", WriteMode::kReplace, 0, "real"));
     EXPECT_EQ(Content("f"), "real");
+    ASSERT_OK(files_->Write("f", WriteMode::kReplace, 0, ""));
   }
 }
 
@@ -211,8 +212,31 @@ TEST_F(ImportTest, AReaderOfContentThatWasJustCataloguedGetsNoZeros) {
   Run({DataAt("f", "old")});
   const Node before = files_->Stat("f", Follow::kAll).value();
   EXPECT_EQ(Run({CataloguedAt("f", 3)}), "=");
+  ASSERT_OK(files_->Write("f", WriteMode::kReplace, 0, ""));
   EXPECT_EQ(Run({CataloguedAt("f", 4)}), "U");
   EXPECT_CODE(ReadBlocks(volume_.ctx(), before, 0, 1), ErrorCode::kStale);
+}
+
+TEST_F(ImportTest, AnEntryWithoutContentNeverReplacesContent) {
+  Run({DataAt("f", "only copy"), CataloguedAt("other", 5)});
+  ImportEntry directory = DirectoryAt("f");
+  directory.content = ImportContent::kOmit;
+  EXPECT_EQ(Run({CataloguedAt("f", 4),
+                 CataloguedAt("f", 0),
+                 directory,
+                 {.path = "f", .content = ImportContent::kOmit, .link_to = "other"}}),
+            "F(exists)F(exists)F(exists)F(exists)");
+  EXPECT_EQ(Content("f"), "only copy");
+}
+
+TEST_F(ImportTest, NewContentDoesNotReachNamesThatAreNoLongerLinked) {
+  Run({DataAt("a", "old"), {.path = "b", .link_to = "a"}, {.path = "gone", .link_to = "a"}});
+  std::vector<ImportEntry> entries = {DataAt("a", "new a"), DataAt("b", "newer b")};
+  for (ImportEntry& entry : entries) entry.nlink = 3;  // with names outside the imported tree
+  EXPECT_EQ(Run(entries), "UU");
+  EXPECT_EQ(Content("a"), "new a");
+  EXPECT_EQ(Content("b"), "newer b");
+  EXPECT_EQ(Content("gone"), "old");
 }
 
 TEST(CatalogFormat, HasFixedBytes) {
