@@ -12,7 +12,7 @@ import subprocess
 import time
 
 from files_harness import FilesTest, kv
-from harness import COMMAND_SECONDS, IS_ROOT, ClusterTest, main, run, started
+from harness import COMMAND_SECONDS, IS_ROOT, ClusterTest, main, run, started, wait_until
 from lifecycle_harness import LifecycleTest
 from node_harness import KVCTL
 
@@ -215,8 +215,16 @@ class OnThreeNodes(FilesTest):
                 method(request)
             self.assertEqual(caught.exception.error_number, errno.EACCES)
         self.client.grant_set('alice', self.name, metaring.Access.READ)
-        self.assertEqual(alice.file_find(wire.FileFindRequest(self.target)).matches,
-                         [wire.FileMatch(b'/')])
+        matches = []
+
+        def finds():
+            try:
+                matches.extend(alice.file_find(wire.FileFindRequest(self.target)).matches)
+            except kv.KvError as error:
+                self.assertEqual(error.error_number, errno.EACCES)
+            return matches
+        wait_until(finds, 'the node has the grant')
+        self.assertEqual(matches, [wire.FileMatch(b'/')])
 
     def test_mistakes_are_explained(self):
         self.volume.touch('/file')
