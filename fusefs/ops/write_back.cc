@@ -286,9 +286,10 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
     if (!settled) return Fail(settled.error());
     if (*settled) data = {};
   }
-  PendingAppend::Attempt attempt{stored.inode.size, stored.inode.generation,
-                                 ctx.clock.MonotonicNanos()};
-  const int64_t end = attempt.offset + static_cast<int64_t>(data.size());
+  const int64_t offset = stored.inode.size;
+  const uint64_t generation = stored.inode.generation;
+  const int64_t began_nanos = ctx.clock.MonotonicNanos();
+  const int64_t end = offset + static_cast<int64_t>(data.size());
   if (end > kFileBytesMax)
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   const Time now = TimeFromNanos(ctx.clock.WallNanos());
@@ -297,7 +298,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   change.ctime = changes.ctime.value_or(now);
   // The kernel removes file capabilities before a write, but not before one with direct I/O.
   change.drop_capability = true;
-  const auto ranges = RangesOf(attempt.offset, data, ctx.volume.options.block_bytes);
+  const auto ranges = RangesOf(offset, data, ctx.volume.options.block_bytes);
   Batch batch;
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
   auto outcome = CommitShare(ctx, stored, {ranges, end, change, true, changes.basis}, batch);
@@ -308,8 +309,12 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
     if (changes.basis != nullptr && !append.unconfirmed) changes.basis->sent.reset();
   } else if (!data.empty()) {
     // Of two attempts with unknown outcomes either may commit, so one query cannot settle both.
-    if (sent.request_id && !append.unconfirmed) attempt.query = OutcomeQuery(sent);
-    append.unconfirmed = std::move(attempt);
+    const bool can_query = sent.request_id && !append.unconfirmed;
+    PendingAppend::Attempt& attempt = append.unconfirmed.emplace();
+    attempt.offset = offset;
+    attempt.generation = generation;
+    attempt.began_nanos = began_nanos;
+    if (can_query) attempt.query = OutcomeQuery(sent);
   }
   return outcome;
 }

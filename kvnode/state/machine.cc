@@ -95,7 +95,9 @@ Machine::Known& Machine::KnownOf(Scope scope) {
   for (Known& known : known_) {
     if (known.scope.slot == scope.slot && known.scope.keyspace == scope.keyspace) return known;
   }
-  return known_.emplace_back(Known{scope, std::nullopt, std::nullopt, std::nullopt});
+  Known& known = known_.emplace_back();
+  known.scope = scope;
+  return known;
 }
 
 Result<bool> Machine::MayHaveChunks(const store::View& view, Scope scope) {
