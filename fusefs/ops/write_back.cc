@@ -310,10 +310,12 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   } else if (!data.empty()) {
     // Of two attempts with unknown outcomes either may commit, so one query cannot settle both.
     const bool can_query = sent.request_id && !append.unconfirmed;
-    PendingAppend::Attempt& attempt = append.unconfirmed.emplace();
+    if (!append.unconfirmed) append.unconfirmed = PendingAppend::Attempt{};
+    PendingAppend::Attempt& attempt = *append.unconfirmed;
     attempt.offset = offset;
     attempt.generation = generation;
     attempt.began_nanos = began_nanos;
+    attempt.query.reset();
     if (can_query) attempt.query = OutcomeQuery(sent);
   }
   return outcome;

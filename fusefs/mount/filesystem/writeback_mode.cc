@@ -114,7 +114,7 @@ Status WritebackMode::StoreFile(OpenFile& file) {
 
 // --- order ---------------------------------------------------------------------------------------
 
-void WritebackMode::StoreKeptData() {
+void WritebackMode::StoreKeptData() const {
   if (!is_on() || filesystem_.files.dirty_bytes() == 0) return;
   for (const auto& file : filesystem_.files.WithAcceptedChanges()) {
     // Without a lease, the write has either not returned yet or has failed.

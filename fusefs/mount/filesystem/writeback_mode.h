@@ -59,7 +59,7 @@ class WritebackMode {
   Status FlushDirectory(Ino ino);
 
   // Before an unlink or rename, which must not overtake data that files keep under their leases.
-  void StoreKeptData();
+  void StoreKeptData() const;
   // Before an object gets a new name: stores its data, and fails once if it has lost changes.
   Status MakeComplete(Ino ino);
   // False if MakeComplete has nothing to do for any object.
