@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
+// Why so long: clients in other languages generate their stubs from this one file.
+//
 // The public API of a node: what any Thrift client can ask over TLS. Binary protocol in frames of
 // at most 20 MiB, one connection with as many requests in flight as the client likes: they are
 // answered in any order, matched by seqid.
+//
+// Any node answers any request: it forwards what another node leads, with the caller's identity,
+// request id and deadline. A client that calls `hello` routes requests itself, and is told which
+// node to ask instead (KvError.ask). Before cluster version 2 every client is.
 //
 // The rule of evolution (README.md beside this file): one request and one reply struct for each
 // method; every field optional, so "absent" always has a stated meaning; ids are never used again;
@@ -20,7 +26,17 @@ enum ErrorCode {
   NOT_FOUND = 2,          // a thing that the request names does not exist (not: a missing key)
   EXISTS = 3,             // a thing that must not exist does
   PERMISSION_DENIED = 4,  // the caller's role and grants do not allow this
+  // 5 to 12 and 14 come only from the methods of files.thrift.
+  NOT_PERMITTED = 5,
+  NOT_DIRECTORY = 6,
+  IS_DIRECTORY = 7,
+  NOT_EMPTY = 8,
+  NAME_TOO_LONG = 9,
+  TOO_MANY_LINKS = 10,
+  NO_XATTR = 11,          // there is no such xattr
+  OUT_OF_RANGE = 12,
   TOO_BIG = 13,           // over a fixed limit
+  FILE_TOO_BIG = 14,
   NO_SPACE = 15,          // quota or disk is full; deletes and reads go on
   READ_ONLY = 16,
   STALE = 17,             // keyspace_id was given and the keyspace is another one by now
@@ -36,6 +52,7 @@ enum ErrorCode {
   IO = 26,
   FORMAT_MISMATCH = 27,
   INTERNAL = 28,
+  TRIMMED = 29,           // the version or cursor that was asked for is no longer retained
 }
 
 exception KvError {
@@ -47,6 +64,11 @@ exception KvError {
   // UNAVAILABLE: HOST:PORT of the node that can answer, as far as this one knows (it leads what the
   // request is about); ask it at once. Absent: any other node.
   4: optional string ask
+  130: optional i32 error_number  // the errno of Linux; absent: not a method of files.thrift
+  // Present when a consistency level could not be met. UNAVAILABLE: nothing was written.
+  // UNKNOWN_OUTCOME: some replicas may have the write. Waiting helps only if a node returns.
+  100: optional i32 replicas_needed
+  101: optional i32 replicas_alive
 }
 
 // How a value is encoded. The writer chooses and the reader decodes, so that compressed values also
@@ -65,11 +87,48 @@ struct RequestId {
   3: optional i64 lowest_outstanding  // the client retries nothing below it any more; default 0
 }
 
+// How many replicas of an EVENTUAL keyspace must answer a request.
+enum Consistency {
+  ONE = 1,
+  QUORUM = 2,  // more than half
+  ALL = 3,
+}
+
 // How far a read may be behind.
 enum ReadMode {
   LEASE = 1,       // linearizable, by the leader's lease; without one as READ_INDEX
   READ_INDEX = 2,  // linearizable, a majority confirms the leader for each round of reads
   STALE = 3,       // whatever the asked node has, if it has a replica: nothing newer is promised
+}
+
+// Set by a node that forwards a request; clients leave it out. PERMISSION_DENIED unless the
+// connection has the certificate of that node.
+struct Caller {
+  1: optional i64 node     // the id of the forwarding node
+  2: optional string role  // of the client, as in HelloReply; absent: the node acts as an admin
+  3: optional string name  // the CN of the client's certificate
+}
+
+// One lease of a session (lease.thrift).
+struct LeaseTerms {
+  1: optional i64 id         // chosen by the session, never used again; not 0
+  2: optional binary prefix  // at most 512 B
+  3: optional bool exclusive // a write lease; absent: a read lease
+  4: optional i64 epoch      // the session's epoch when it first asked for the lease
+}
+struct LeaseFence {
+  1: optional i32 slot
+  2: optional i64 id
+}
+// What a read or write of a lease session says about its leases. Requests without it wait for the
+// leases of all sessions, and fail with BUSY if that takes too long.
+struct LeaseClaim {
+  1: optional i64 session
+  2: optional i64 epoch      // a write recalls the session's own leases of later epochs
+  3: optional i64 raft_term  // only the leader of this term grants
+  // At most 4 alternatives, in the slot of the first key. The reply names the one that was granted.
+  4: optional list<LeaseTerms> asks
+  5: optional list<LeaseFence> fences  // transact: STALE if one of these leases has ended
 }
 
 // What a request to a keyspace is about; the first field of each of them.
@@ -82,12 +141,43 @@ struct Target {
   4: optional ReadMode read_mode   // of reads; absent: LEASE or READ_INDEX, as the node is set
   // Of reads: the keyspace as it was at that checkpoint. NOT_FOUND when it is over.
   5: optional i64 checkpoint
+  // Eventual keyspaces only; absent: the keyspace's default.
+  100: optional Consistency consistency
+  // STALE, and nothing is done, if the keyspace is eventual. A client that has not looked up the
+  // keyspace sets it, because the two modes differ in how a write is retried. Absent: false.
+  101: optional bool expects_strong
+  140: optional Caller caller
+  120: optional LeaseClaim lease
+}
+
+// In an eventual keyspace a version is a stamp: a reading of a hybrid logical clock, in
+// microseconds since 1970. A keyspace with siblings also keeps a version vector for each key.
+
+// One entry of a version vector: the writes of a key that `actor` coordinated, up to `counter`.
+struct Dot {
+  1: optional i64 actor
+  2: optional i64 counter
+}
+// An empty Sibling stands for a value that was withheld because the values exceed 16 MiB together.
+// The Record then has the oldest values, and its context covers only those.
+struct Sibling {
+  1: optional binary value
+  2: optional Codec codec    // of `value`; absent: NONE
+  3: optional i64 version
 }
 
 struct Record {
   1: optional binary value
   2: optional Codec codec    // of `value`; absent: NONE
   3: optional i64 version    // at which it was last written: grows with every write of its slot
+  // Siblings: `value` is the newest of the concurrent values. These are the rest, newest first.
+  100: optional list<Sibling> others
+  101: optional binary context   // siblings: a write with it replaces all of these values; opaque
+  102: optional list<Dot> dots   // siblings: the version vector
+  // Eventual: the replicas that answered hold every write of the key up to this stamp; absent: 0.
+  103: optional i64 settled
+  200: optional i64 expires_at_ms  // wall clock, in ms since 1970; absent: the key does not expire
+  201: optional i64 ttl_ms         // with expires_at_ms: the time left, by the node's clock
 }
 
 // --- hello ---------------------------------------------------------------------------------------
@@ -100,6 +190,8 @@ struct HelloRequest {
   2: optional i32 version_max
   3: optional string cluster_id   // when given, it must be the node's, else FORMAT_MISMATCH
   4: optional string client_name  // program and version, for the node's log; at most 128 B
+  // Keep forwarding this connection's requests, as without `hello`; absent: false.
+  140: optional bool forward
 }
 struct HelloReply {
   1: optional i32 version         // the highest that both speak; none in common: UNSUPPORTED
@@ -112,6 +204,11 @@ struct HelloReply {
   8: optional i64 frame_bytes_max
   9: optional string peer_name    // who the node takes the caller for
   10: optional string peer_role   // "client", "admin", "node"; "none" in plain text
+  // Which features the cluster allows. Absent: version 1, or the node is in no cluster yet.
+  20: optional i32 cluster_version
+  21: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
+  100: optional i64 stamp         // the node's clock (WriteOrder); absent: no eventual keyspaces
+  120: optional bool leases  // the node serves lease.thrift, and the cluster version allows it
 }
 
 // --- reads ---------------------------------------------------------------------------------------
@@ -122,6 +219,9 @@ struct GetRequest {
 }
 struct GetReply {
   1: optional Record record       // absent: there is no such key
+  // Eventual, in place of `record`: no value, and the version of the delete, or 0 if none is kept.
+  100: optional Record tombstone
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 struct MultiGetRequest {
@@ -130,9 +230,11 @@ struct MultiGetRequest {
 }
 struct MaybeRecord {
   1: optional Record record       // absent: there is no such key
+  100: optional Record tombstone  // as in GetReply
 }
 struct MultiGetReply {
-  1: optional list<MaybeRecord> records  // one for each key, in their order, from one snapshot
+  1: optional list<MaybeRecord> records  // one for each key, in order; one snapshot of each slot
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 struct ScanRequest {
@@ -145,8 +247,8 @@ struct ScanRequest {
   // A record with a wrong checksum is an item that says so; absent: it ends the scan with CORRUPT.
   7: optional bool keep_damaged
   // The slots of the ring that are looked in, ascending; absent: all in which there can be such
-  // keys. The node must lead each of them, else UNAVAILABLE: who scans a cluster asks each node for
-  // the slots that it leads and merges the answers.
+  // keys. After `hello` the node must lead each of them, else UNAVAILABLE: such a client asks each
+  // node for the slots that it leads and merges the answers.
   8: optional list<i32> slots
 }
 struct ScanItem {
@@ -155,13 +257,31 @@ struct ScanItem {
   3: optional bool damaged        // with keep_damaged; absent: false
 }
 // A page ends at `limit` records or 4 MiB of values. It is one snapshot of each slot; several pages
-// are not.
+// are not. A forwarded page may end earlier: only an absent cursor ends the scan.
 struct ScanReply {
   1: optional list<ScanItem> items  // in byte order of the keys
   2: optional binary cursor         // where the next page begins; absent: there is none
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 // --- writes --------------------------------------------------------------------------------------
+
+// Orders a write in an eventual keyspace, which does not use request ids. The coordinator stamps
+// the write with its clock or with `stamp_min`, whichever is higher.
+struct WriteOrder {
+  // Above every version that the client has seen, so that its writes stay in order across
+  // coordinators. INVALID_ARGUMENT if it is beyond the skew limit. Absent: 0.
+  1: optional i64 stamp_min
+  // CONFLICT, and nothing is written, if the stamp would be higher. This stops a delayed request
+  // from overwriting later writes. Absent: no limit.
+  2: optional i64 stamp_max
+  // This is a retry after a lost reply. Its stamp is exactly `stamp_min`, which is that of the
+  // first attempt, so it cannot overwrite a later write. Absent: false.
+  3: optional bool replay
+  // Siblings: from a read of the key, at most 64 KiB. The write replaces the values that the read
+  // returned. Absent: it replaces none.
+  4: optional binary context
+}
 
 struct PutRequest {
   1: optional Target target
@@ -169,18 +289,25 @@ struct PutRequest {
   3: optional binary value        // absent: empty
   4: optional Codec codec         // of `value`; absent: NONE
   5: optional RequestId request_id
+  100: optional WriteOrder order
 }
 struct PutReply {
   1: optional i64 version
+  100: optional binary context    // siblings: covers this write and the context that it had
+  101: optional Dot dot           // siblings: identifies this write
 }
 
 struct DeleteRequest {
   1: optional Target target
   2: optional binary key
   3: optional RequestId request_id
+  100: optional WriteOrder order
 }
 struct DeleteReply {
-  1: optional bool existed
+  1: optional bool existed        // eventual: as far as the coordinator knows
+  100: optional binary context    // as in PutReply
+  101: optional Dot dot
+  102: optional i64 version       // eventual: the stamp of the delete
 }
 
 enum CompareKind {
@@ -203,6 +330,7 @@ enum OpKind {
   DELETE = 2,  // of a missing key: nothing
   ADD = 3,     // the value is a little-endian i64 (missing: 0); wraps around
   MAX = 4,     // the value is a little-endian i64 (missing: set)
+  PUT_EXPIRING = 5,  // see history.thrift. PUT removes the TTL of a key; ADD and MAX keep it.
 }
 struct Op {
   1: optional OpKind kind
@@ -210,12 +338,13 @@ struct Op {
   3: optional binary value   // PUT
   4: optional Codec codec    // PUT: of `value`; absent: NONE
   5: optional i64 delta      // ADD: the summand; MAX: the candidate
+  200: optional i64 ttl_ms   // PUT_EXPIRING only
 }
 
 // If every compare holds all ops are applied in their order, else none is and the reads are done.
 // At most 2 MiB of keys and values together, and 8192 compares, ops and reads. The keys may be
-// anywhere in the keyspace, in 64 slots at most; the node that leads the first one's, in the order
-// of the fields, is to be asked. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
+// anywhere in the keyspace, in 128 slots at most; the node that leads the first one's, in the order
+// of the fields, coordinates. A RANGE_EMPTY needs placement PARENT (of one directory) or WHOLE.
 // INVALID_ARGUMENT: two compares of one key cannot both hold.
 // BUSY: others had their locks in the way all the time.
 struct TransactRequest {
@@ -233,6 +362,7 @@ struct TransactReply {
   3: optional i32 failed_compare  // not succeeded: index of the first compare that does not hold
   // Not succeeded: the else_reads, in their order; one snapshot, if all keys are in one slot.
   4: optional list<MaybeRecord> reads
+  120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------
@@ -271,6 +401,9 @@ enum Health {
   DRAINING = 3,   // it is about to stop: go elsewhere
 }
 struct HealthCheckRequest {
+  // Also check the data of the whole cluster. This asks every node; absent: false.
+  140: optional bool check_data
+  141: optional i32 deadline_ms   // the check takes at most half of it, and at most 5 s
 }
 struct HealthCheckReply {
   1: optional Health health
@@ -279,11 +412,15 @@ struct HealthCheckReply {
   // What is well and will not stay so, for a person: a certificate or a revocation list that
   // expires soon. One sentence each; absent: none.
   4: optional list<string> warnings
+  // With check_data. Absent: not checked, as by an older node.
+  140: optional bool readable     // every slot has a leader that a majority follows
+  141: optional bool writable     // besides, a majority of each slot's replicas has free space
+  142: optional string data_message  // why not, for a person
 }
 
 enum Mode {
   STRONG = 1,    // linearizable
-  EVENTUAL = 2,  // not served yet: UNSUPPORTED
+  EVENTUAL = 2,  // available without a majority; needs cluster version 2
 }
 enum WriteAck {
   MAJORITY = 1,
@@ -317,6 +454,15 @@ struct Keyspace {
   // A restore or copy is filling it, or was interrupted; a mark of what it is filled from, not 0.
   // Absent: it is whole.
   10: optional i64 filled_from
+  110: optional Consistency consistency  // EVENTUAL: of requests that name none; default QUORUM
+  // Mode EVENTUAL with 10 to 100 replicas: this field has the number, and `replicas` is 9.
+  111: optional i32 many_replicas
+  // Versions kept of each key, the newest included; at most 1000. Absent or 0: no history. Needs
+  // cluster version 2. An older node ignores it, so check the reply of keyspace_create.
+  200: optional i32 keep_versions
+  // With keep_versions: a version is also dropped this long after it was replaced. Absent: never.
+  201: optional i64 keep_for_ms
+  202: optional i32 history_epoch        // set by the cluster; grows when those two change
 }
 enum NodeState {
   JOINING = 1,  // it has slots, and is still being filled
@@ -337,6 +483,10 @@ struct NodeInfo {
   // The epoch of the map that first had this directory in the place of another one, with which all
   // that the node had promised was lost; absent: it is the node's first.
   9: optional i64 directory_since
+  // It was down for longer than heal_after_ms, so it has no slots until it returns; absent: false.
+  30: optional bool is_out
+  // The tokens that it gave up when it became out or LEAVING. It gets them back if it returns.
+  31: optional list<i32> former_slots
 }
 // Strong keyspaces of equal replicas and write_ack: they share a replicated log for each slot.
 struct ReplicaClass {
@@ -346,6 +496,39 @@ struct ReplicaClass {
   4: optional bool founded        // they are made; absent: false
   5: optional list<i64> founders  // the nodes that make its logs, together
   6: optional i64 since           // epoch of the map that first had it; absent: 0
+  30: optional list<i64> absent_founders  // were down when it became founded
+  150: optional i32 id  // 256 to 65535, never reused; absent: it follows from the first two fields
+}
+// Cluster-wide settings for healing and data movement.
+struct ClusterPolicy {
+  // How long a node may be down before its replicas are rebuilt; 0: never; absent: 10 minutes.
+  1: optional i64 heal_after_ms
+  // Healing is suspended until this wall-clock time, in ms since 1970; absent: 0.
+  2: optional i64 maintenance_until_ms
+  // What each node may send to new replicas; 0: unlimited; absent: 64 MiB.
+  3: optional i64 move_bytes_per_second
+}
+// The Raft groups of one keyspace whose replication factor was altered.
+struct DedicatedClass {
+  1: optional i32 id              // 256 to 65535, never reused
+  2: optional i32 keyspace_id
+  3: optional i32 replicas
+  4: optional WriteAck write_ack  // absent: MAJORITY
+  5: optional i32 parent          // id of the shared class that the keyspace was split from
+  6: optional bool splitting      // some slots may still be in the shared class; absent: false
+  7: optional i64 since           // epoch of the map that first had it
+}
+// A copy of the ring that determines the replicas of EVENTUAL keyspaces.
+struct EventualLayout {
+  1: optional list<i32> token_slots  // as in ClusterMapReply; both absent: the map's own tokens
+  2: optional list<i64> token_nodes
+  3: optional map<i64, string> racks  // by node; nodes without a rack are left out
+  4: optional map<i32, i32> replicas  // by keyspace id
+}
+struct EventualPlacement {
+  1: optional i64 epoch              // of the map in which a move last began or ended
+  2: optional EventualLayout current_layout  // holds the data
+  3: optional EventualLayout next_layout     // the data is being copied to it; absent: no move
 }
 struct ClusterMapRequest {
 }
@@ -360,11 +543,19 @@ struct ClusterMapReply {
   7: optional list<Keyspace> keyspaces
   8: optional list<ReplicaClass> classes
   9: optional i32 keyspace_id_next  // all ids below were given out; absent: 1
+  20: optional i32 cluster_version  // never decreases; every node supports it; absent: 1
+  30: optional ClusterPolicy policy
+  31: optional list<i64> full_nodes  // nearly out of space, so they get no new replicas
+  40: optional list<DedicatedClass> dedicated_classes
+  41: optional i32 class_id_next    // the next class id to assign; absent: 256
+  210: optional i64 recovery_epoch  // of the last forced recovery; absent: there was none
+  110: optional EventualPlacement eventual  // absent: there is no EVENTUAL keyspace
 }
 
 struct KeyspaceCreateRequest {
   1: optional Keyspace keyspace          // without id
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceCreateReply {
   1: optional Keyspace keyspace          // with all defaults and the id
@@ -377,6 +568,7 @@ struct KeyspaceListReply {
 struct KeyspaceDropRequest {
   1: optional string name
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceDropReply {
 }
@@ -385,8 +577,21 @@ struct KeyspaceDropReply {
 struct KeyspaceFinishRequest {
   1: optional string name
   2: optional i32 deadline_ms
+  140: optional Caller caller
 }
 struct KeyspaceFinishReply {
+}
+// Changes the settings that are present. The reply comes when the cluster map has the new values;
+// replicas are added or removed, and history is trimmed, in the background. Cluster version 2.
+struct KeyspaceAlterRequest {
+  1: optional string name
+  2: optional i32 replicas        // 1 to 9; mode EVENTUAL: up to the number of nodes, at most 100
+  3: optional i32 deadline_ms
+  140: optional Caller caller
+  200: optional i32 keep_versions // 0 turns history off and deletes it
+  201: optional i64 keep_for_ms   // 0: no age limit
+}
+struct KeyspaceAlterReply {
 }
 
 // What a client may do in a keyspace; each level has those before it. Admins need no grant.
@@ -402,6 +607,7 @@ struct Grant {
 }
 struct GrantSetRequest {
   1: optional Grant grant
+  140: optional Caller caller
 }
 struct GrantSetReply {
 }
@@ -424,6 +630,7 @@ struct StatsReply {
 struct ClusterInitRequest {
   // Slots, 1 to 16384, fixed for ever: at least 16 for each node ever expected; absent: 1024.
   1: optional i32 ring_size
+  20: optional i32 cluster_version  // absent: the highest that the node supports
 }
 struct ClusterInitReply {
   1: optional string cluster_id
@@ -435,9 +642,59 @@ struct NodeAddRequest {
   2: optional i32 weight           // its share of the slots, as to the others'; absent: 100, or
                                    // what it has
   3: optional i32 deadline_ms
+  // The new node takes over the slots and the weight of this node, whose removal begins. Needs
+  // cluster version 2.
+  30: optional i64 replaces
+  140: optional Caller caller
 }
 struct NodeAddReply {
   1: optional NodeInfo node
+}
+
+// Raises the cluster version. This cannot be undone: older nodes are refused from then on.
+// CONFLICT, naming the nodes: some do not support the version or do not answer; nothing changed.
+struct ClusterUpgradeRequest {
+  1: optional i32 cluster_version  // absent: the highest that the answering node supports
+  2: optional list<i64> without    // nodes that need not answer; absent: none
+  3: optional i32 deadline_ms
+  140: optional Caller caller
+}
+struct ClusterUpgradeReply {
+  1: optional i32 cluster_version  // now in force
+}
+
+// Begins to remove a node: it is LEAVING until other nodes have its replicas, and then REMOVED. May
+// be repeated. This and the next two requests need cluster version 2.
+struct NodeRemoveRequest {
+  1: optional i64 node
+  2: optional bool force           // even if fewer nodes remain than a keyspace has replicas
+  3: optional bool cancel          // keep a LEAVING node instead
+  4: optional i32 deadline_ms
+  140: optional Caller caller
+}
+struct NodeRemoveReply {
+}
+// Changes the fields that are present.
+struct NodeUpdateRequest {
+  1: optional i64 node
+  2: optional i32 weight           // 0 to 10,000; 0: it holds no slots
+  3: optional string rack
+  4: optional bool force           // as in NodeRemoveRequest, for weight 0
+  5: optional i32 deadline_ms
+  140: optional Caller caller
+}
+struct NodeUpdateReply {
+}
+// Changes the settings that are present (ClusterPolicy).
+struct ClusterConfigureRequest {
+  1: optional i64 heal_after_ms    // 0, or 5 s to a year
+  2: optional i64 maintenance_ms   // from now; 0: end it; negative: until it is ended
+  3: optional i64 move_bytes_per_second  // 0, or at least 1 MiB
+  4: optional i32 deadline_ms
+  140: optional Caller caller
+}
+struct ClusterConfigureReply {
+  1: optional ClusterPolicy policy  // after the change
 }
 
 enum Liveness {
@@ -456,6 +713,22 @@ struct Setting {
   1: optional string name         // "limits.writes_max"
   2: optional string value        // as TOML has it
   3: optional bool shared         // all nodes of a cluster should have the same; absent: false
+}
+// A replica that its node no longer runs, because going on could make it diverge. Its data is kept.
+struct StoppedReplica {
+  1: optional i32 group            // 32 bits
+  2: optional string reason        // one sentence for a person
+}
+// A node's part in the EVENTUAL keyspaces.
+struct EventualStatus {
+  1: optional i64 hints            // writes that it keeps for replicas that were unreachable
+  2: optional i64 hint_bytes
+  // It has every write that the other replicas had at this time, in ms since 1970. Absent: it has
+  // not compared with all of them since it started or since slots last moved.
+  3: optional i64 agreed_at_ms
+  4: optional i64 incoming         // slots that are being refilled after it lost its data
+  5: optional i64 outgoing         // slots that it still has to copy to other nodes, or to erase
+  6: optional string failure       // why it does not serve these keyspaces; absent: it does
 }
 struct NodeStatusRequest {
   1: optional bool settings       // the reply is to have them; absent: false
@@ -477,6 +750,86 @@ struct NodeStatusReply {
   11: optional list<PeerView> peers
   12: optional bool leads_map      // it leads the cluster map
   13: optional list<Setting> settings
+  20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
+  21: optional string software     // as in HelloReply; absent: not reported
+  22: optional i64 stopped         // replicas that this node has stopped; absent: 0
+  23: optional list<StoppedReplica> stopped_replicas  // the first 16 of them
+  30: optional i64 moving          // groups that it leads whose members differ from the ring's
+  // Of the map's leader: groups of the whole cluster that are not known to match the ring.
+  31: optional i64 cluster_moving
+  110: optional EventualStatus eventual  // absent: there is no EVENTUAL keyspace
+}
+
+// Compares the answering node's slots of an EVENTUAL keyspace with their other replicas, and
+// exchanges the records that differ.
+struct KeyspaceRepairRequest {
+  1: optional string name
+  2: optional bool start           // absent: only report progress
+}
+struct KeyspaceRepairReply {
+  1: optional bool running
+  // Of the last pass: pairs of a slot and a peer. Absent: there was none since the node started.
+  2: optional i64 slots
+  3: optional i64 slots_done       // the failed ones included
+  4: optional i64 slots_failed     // the peer did not answer, or the slot moved
+  5: optional i64 records          // that the node sent
+  6: optional i64 bytes            // the same, digests included
+}
+
+// Compares the replicas of the groups that the node leads, at the same log index. A group is one
+// slot of one replica class: its id is the class times 65536 plus the slot. Cluster version 2.
+struct ReplicaVerifyRequest {
+  1: optional bool start           // absent: only report progress
+  2: optional list<i32> groups     // with start; absent or empty: all
+}
+enum CheckOutcome {
+  EQUAL = 1,
+  INCOMPLETE = 2,  // some replicas were not compared
+  DAMAGED = 3,     // a replica has a wrong checksum, and is rebuilt if there is another
+  DIVERGED = 4,    // intact replicas differ, and the group is stopped
+}
+struct GroupCheck {
+  1: optional i32 group
+  2: optional CheckOutcome outcome
+  3: optional list<i64> damaged    // nodes
+  4: optional list<i64> missing    // nodes that were not compared
+  5: optional i64 records
+}
+struct ReplicaVerifyReply {
+  1: optional i64 pending          // groups without a result yet
+  2: optional list<GroupCheck> checks  // once nothing is pending
+  3: optional list<i32> held       // with start: every group that has a replica on this node
+}
+
+// Without a group: lists the node's replicas that are diverged or incomplete. With a group: saves
+// the replica's records in a file on the node, unless `keep` is set.
+struct ReplicaResolveRequest {
+  1: optional i32 group
+  2: optional bool discard         // then replace the diverged replica by an empty one
+  3: optional bool keep            // the group continues from this replica
+}
+struct HeldCopy {
+  1: optional i32 group
+  2: optional bool diverged
+  3: optional bool incomplete      // it lost records with a damaged page
+  4: optional i64 applied
+  5: optional i32 voters           // of its group
+  6: optional list<i32> keyspaces  // ids
+}
+struct ReplicaResolveReply {
+  1: optional list<HeldCopy> copies
+  2: optional string file          // empty: the replica has no records
+}
+
+// Rewrites the node's data file without free pages, and trims its log. Cluster version 2.
+struct StoreCompactRequest {
+  1: optional bool start           // absent: only report progress
+}
+struct StoreCompactReply {
+  1: optional bool running
+  2: optional i64 finished         // compactions since the node started, failed ones included
+  3: optional string error         // why the last one failed
+  4: optional i64 disk_bytes       // taken by the data file and the log
 }
 
 // What the answering node has of the slot of a key.
@@ -495,6 +848,17 @@ struct ReplicaView {
   2: optional bool voter           // else a learner
   3: optional i64 match            // the last entry that it is known to have; by the leader alone
 }
+// One replica's copy of a key of an EVENTUAL keyspace.
+struct KeyCopy {
+  1: optional i64 node
+  2: optional bool answered        // absent: it is unreachable, and so are the fields from 4 on
+  3: optional bool incoming        // the slot is still being copied to it
+  4: optional bool damaged         // its record has a wrong checksum
+  5: optional i64 version          // of the newest write or delete; absent: it has no record
+  6: optional i32 values           // 0: a tombstone; more than 1: siblings
+  7: optional i64 digest           // equal on replicas that agree; 64 bits
+  8: optional list<i64> hints_for  // nodes that it still has to send the key to
+}
 struct SlotStatusReply {
   1: optional i32 slot
   2: optional list<i64> replicas   // where the ring wants them, the preferred leader first
@@ -504,6 +868,7 @@ struct SlotStatusReply {
   6: optional i64 applied          // entry up to which the answering replica has everything
   7: optional list<ReplicaView> members  // as the answering replica knows them
   8: optional i64 version          // of the key's record in the answering replica; absent: none
+  110: optional list<KeyCopy> copies  // mode EVENTUAL, where `role` is NONE: of every replica
 }
 
 // Hands the leadership of a slot on; asked of its leader. Done when the reply comes.
@@ -513,6 +878,61 @@ struct TransferLeaderRequest {
   3: optional i64 node             // that is to lead: a voter of the slot
 }
 struct TransferLeaderReply {
+}
+
+// --- recovery from the loss of a majority --------------------------------------------------------
+// A group id is the class id times 65536 plus the slot. Group 0 holds the cluster map.
+
+// Lists the replicas on the answering node, in the order of their group ids. Needs no majority.
+struct ReplicaListRequest {
+  1: optional i64 first_group     // absent: 0
+}
+struct ReplicaReport {
+  1: optional i64 group
+  2: optional i64 term
+  3: optional i64 last_index      // of its log
+  4: optional i64 last_term
+  5: optional list<i64> voters    // of the latest configuration in its log
+  6: optional list<i64> in_sync   // the voters that all_in_sync waits for
+  7: optional bool leads          // and has committed an entry in its term
+  8: optional bool damaged        // it cannot vote until a leader has repaired it
+  9: optional bool left           // it knows that it was removed from the group
+  10: optional list<i32> unsplit  // dedicated classes whose data is still in this replica
+  11: optional bool stopped       // it takes no part in the group until an operator intervenes
+}
+struct ReplicaListReply {
+  1: optional list<ReplicaReport> replicas  // at most 2048
+  2: optional i64 next_group      // first_group of the next page; absent: this is the last page
+  3: optional i64 map_epoch
+  4: optional list<i64> alive     // the peers that the node has heard from recently
+}
+
+enum RecoveryAction {
+  FORCE = 1,          // make this replica the only voter of the group
+  SPLIT_KEEP = 2,     // the leader of the parent group creates the group from the data that it has
+  SPLIT_DISCARD = 3,  // the leader of the parent group drops its outdated data of the group
+}
+struct RecoveryOrder {
+  1: optional i64 group
+  2: optional RecoveryAction action
+  3: optional i64 last_index      // FORCE: the order is skipped unless the log still ends here
+  4: optional i64 last_term
+  5: optional i64 term            // FORCE: the highest term of any surviving replica
+  6: optional list<i64> learners  // FORCE: the other surviving replicas
+}
+// One step of `kvctl cluster recover`, on the answering node. It can lose acknowledged writes.
+// Orders that do not apply are skipped: list the replicas again to see the result. CONFLICT: a lost
+// node is alive, or an order for a slot came before the lost nodes were fenced.
+struct ClusterRecoverRequest {
+  1: optional list<i64> lost      // node ids; at least one
+  2: optional list<RecoveryOrder> orders  // at most 2048
+  3: optional bool fence          // after the orders, mark the lost nodes as removed in the map
+  4: optional bool settle         // then resolve prepared transactions in the slots led here
+  5: optional i32 deadline_ms
+}
+struct ClusterRecoverReply {
+  1: optional i64 settled         // transactions resolved
+  2: optional bool unsettled      // some could not be resolved yet; ask again
 }
 
 service Kv {
@@ -541,14 +961,26 @@ service Kv {
   KeyspaceListReply keyspace_list(1: KeyspaceListRequest request) throws (1: KvError error)
   KeyspaceDropReply keyspace_drop(1: KeyspaceDropRequest request) throws (1: KvError error)
   KeyspaceFinishReply keyspace_finish(1: KeyspaceFinishRequest request) throws (1: KvError error)
+  KeyspaceAlterReply keyspace_alter(1: KeyspaceAlterRequest request) throws (1: KvError error)
+  KeyspaceRepairReply keyspace_repair(1: KeyspaceRepairRequest request) throws (1: KvError error)
 
   GrantSetReply grant_set(1: GrantSetRequest request) throws (1: KvError error)
   GrantListReply grant_list(1: GrantListRequest request) throws (1: KvError error)
 
   ClusterInitReply cluster_init(1: ClusterInitRequest request) throws (1: KvError error)
+  ClusterUpgradeReply cluster_upgrade(1: ClusterUpgradeRequest request) throws (1: KvError error)
   NodeAddReply node_add(1: NodeAddRequest request) throws (1: KvError error)
+  NodeRemoveReply node_remove(1: NodeRemoveRequest request) throws (1: KvError error)
+  NodeUpdateReply node_update(1: NodeUpdateRequest request) throws (1: KvError error)
+  ClusterConfigureReply cluster_configure(1: ClusterConfigureRequest request)
+      throws (1: KvError error)
   NodeStatusReply node_status(1: NodeStatusRequest request) throws (1: KvError error)
+  ReplicaVerifyReply replica_verify(1: ReplicaVerifyRequest request) throws (1: KvError error)
+  ReplicaResolveReply replica_resolve(1: ReplicaResolveRequest request) throws (1: KvError error)
+  StoreCompactReply store_compact(1: StoreCompactRequest request) throws (1: KvError error)
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
+  ReplicaListReply replica_list(1: ReplicaListRequest request) throws (1: KvError error)
+  ClusterRecoverReply cluster_recover(1: ClusterRecoverRequest request) throws (1: KvError error)
   TransferLeaderReply transfer_leader(1: TransferLeaderRequest request)
       throws (1: KvError error)
 }

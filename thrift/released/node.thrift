@@ -26,8 +26,25 @@ struct IdentifyReply {
   8: optional i64 clock_ms        // as in HeartbeatReply
   9: optional map<string, string> settings
   10: optional i64 directory      // kv.NodeInfo.directory; of one that waits: that it will have
+  20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
 }
 
+// The state of a node's replicas, for the controller (kvnode/cluster/node_report.h).
+struct NodeReport {
+  1: optional i64 map_epoch       // of the map that the counts refer to
+  2: optional i64 replicas
+  3: optional i64 incoming        // replicas that the ring assigns to it and that do not vote yet
+  4: optional i64 placed          // groups that it leads whose members match the ring
+  5: optional i64 drained         // groups that it leads without a LEAVING member
+  6: optional i64 drained_digest  // of those groups; 64 bits
+  7: optional bool nearly_full
+  8: optional i64 moving          // groups that it leads whose members differ from the ring
+  // Eventual keyspaces.
+  110: optional i64 eventual_epoch    // of the map that the next three refer to
+  111: optional i64 eventual_moving   // slots that it is refilling, copying or erasing
+  112: optional bool eventual_copied  // it has done its part of the move
+  113: optional bool eventual_stray   // it holds slots that it is no replica of
+}
 struct HeartbeatRequest {
   1: optional string cluster_id
   2: optional i64 node_id
@@ -42,6 +59,8 @@ struct HeartbeatRequest {
   // Replica classes (kvnode/cluster/groups.h) of which the sender has made all that it founds,
   // while its map does not call them founded.
   10: optional list<i32> founded
+  20: optional i32 cluster_version_max  // as in DeliverRequest
+  30: optional NodeReport report  // from cluster version 2 on
 }
 struct HeartbeatReply {
   1: optional i64 sequence        // of the request
@@ -51,7 +70,8 @@ struct HeartbeatReply {
 }
 
 // --- what the engines of two nodes say to each other ---------------------------------------------
-// kvnode/strong/peer_message.h says what it means, kvnode/cluster/peer_wire.h what is refused.
+// kvnode/strong/group/peer_message.h says what it means, kvnode/cluster/peer_wire.h what is
+// refused.
 // Numbers are unsigned: a negative one is refused, but for checksums, which are 64 bits. Absent is
 // zero, false or empty. Terms and log indexes are at most 2^62. Lists have at most 65,536 elements;
 // lists that belong together have equal lengths, and stand for a list of structs, whose elements
@@ -86,6 +106,7 @@ enum EntryKind {
   NO_OP = 1,
   COMMAND = 2,
   CONFIGURATION = 3,
+  SPLIT = 4,                      // cluster version 2
 }
 struct AppendRequest {
   // Terms of the entries: from run_firsts[i] on they have run_terms[i]. The first run begins at the
@@ -111,8 +132,8 @@ struct AppendReply {
 struct SnapshotHead {
   1: optional i64 last_index      // that it covers
   2: optional i64 last_term
-  3: optional binary configuration  // as an entry has it (kvnode/strong/record_codec.h); absent:
-                                    // of nobody
+  3: optional binary configuration  // as an entry has it (kvnode/strong/group/record_codec.h);
+                                    // absent: of nobody
 }
 
 // Exactly one of the fields from 3 on is there.
@@ -126,6 +147,7 @@ struct GroupMessage {
   7: optional SnapshotHead install_snapshot
   8: optional bool timeout_now    // true
   9: optional bool leadership_ended  // true
+  270: optional binary history    // kvnode/strong/group/history.h; from cluster version 2 on
 }
 
 // A round of reads: groups whose leader asks whether it is followed; or those where it is.
@@ -160,6 +182,32 @@ struct SnapshotReply {
   5: optional i64 offset          // of CONTINUE: what is wanted next
 }
 
+// How far the sender's log has come (kvnode/strong/integrity/rollback.h).
+struct LogMark {
+  1: optional i64 era             // at most 2^37
+  2: optional i64 process
+  3: optional i64 opened
+  4: optional i64 durable
+}
+// The receiver runs on an old copy of its data directory.
+struct RollbackNotice {
+  1: optional LogMark about
+  2: optional i64 era_heard
+}
+enum ReportKind {
+  DIVERGED = 2,
+  DIGEST = 3,
+  DAMAGED = 4,
+  SKIPPED = 5,
+}
+struct CheckReport {
+  1: optional i32 group
+  2: optional ReportKind kind
+  3: optional i64 log_index
+  4: optional i64 checksum
+  5: optional i64 scope           // a checksum too
+}
+
 struct DeliverRequest {
   1: optional string cluster_id   // another cluster's is FORMAT_MISMATCH
   2: optional i64 from_node       // whose certificate is shown; else PERMISSION_DENIED
@@ -177,6 +225,11 @@ struct DeliverRequest {
   // The last epoch in which the sender's map had a directory replaced; absent: none was. Who has
   // not heard of it yet takes nothing before it has that map: UNAVAILABLE.
   13: optional i64 replaced_epoch
+  // The highest that the sender supports; absent: 1. Below the cluster version: FORMAT_MISMATCH.
+  20: optional i32 cluster_version_max
+  50: optional LogMark mark       // these three from cluster version 2 on
+  51: optional RollbackNotice rollback
+  52: optional list<CheckReport> reports
 }
 // The message waits for the engine; what comes of it is said in messages of the other way.
 struct DeliverReply {
@@ -187,6 +240,7 @@ struct FetchMapRequest {
   1: optional string cluster_id
   2: optional i64 node_id         // of the asking node; absent: it has no id yet
   3: optional i64 epoch           // of the map that it has; absent: none
+  20: optional i32 cluster_version_max  // as in DeliverRequest
 }
 struct FetchMapReply {
   // Both in full; absent: this node has none newer. They change together.
@@ -220,7 +274,7 @@ struct LockHolder {
   1: optional TransactionId id
   2: optional i32 home            // slot
 }
-// About a checkpoint of the keyspace (kvnode/server/checkpoints.h).
+// About a checkpoint of the keyspace (kvnode/server/replicated/checkpoints.h).
 struct CheckpointStep {
   1: optional i64 id
   // Said to any node: somebody uses it, and new writes of clients wait for so long; 0: not any
@@ -243,12 +297,33 @@ struct SlotStepRequest {
   9: optional CheckpointStep checkpoint
   10: optional i64 directory      // as in DeliverRequest, with the next
   11: optional i64 replaced_epoch
+  20: optional i32 cluster_version_max  // as in DeliverRequest
+  // From cluster version 2 on. The sender cannot reach the step's destination, and the receiver
+  // passes it on: to the group's leader if this is 0, or to this node if the step has hold_ms.
+  60: optional i64 relay_to
+  // Of a prepare or of keys, in a keyspace that can have leases: the step waits for them.
+  120: optional kv.LeaseClaim lease
+  121: optional i64 lease_owner   // hash of the identity of the client that sent `lease`
 }
 struct SlotStepReply {
   1: optional kv.TransactReply reply
   2: optional list<LockHolder> held_by  // whose locks were in the way of the command; at most 16
   3: optional TransactionState state    // absent: undecided
   4: optional TransactionId floor
+}
+
+// --- eventual keyspaces --------------------------------------------------------------------------
+
+// From cluster version 2 on. Fields 1 to 6 are as in DeliverRequest.
+struct EventualDeliverRequest {
+  1: optional string cluster_id
+  2: optional i64 from_node
+  3: optional i64 to_node
+  4: optional i64 map_epoch
+  5: optional i64 directory
+  6: optional i64 replaced_epoch
+  7: optional list<binary> messages  // as kvnode/eventual encodes them; none: only a sign of life
+  20: optional i32 cluster_version_max
 }
 
 service Node {
@@ -258,6 +333,8 @@ service Node {
   // BUSY: too much waits for this node's engine; it is lost, as if the network had lost it.
   // Sent as a oneway message it is not answered: the answer to a later one stands for it.
   DeliverReply deliver(1: DeliverRequest request) throws (1: kv.KvError error)
+  // The same for the drivers of eventual keyspaces, on a connection of their own.
+  DeliverReply eventual_deliver(1: EventualDeliverRequest request) throws (1: kv.KvError error)
   FetchMapReply fetch_map(1: FetchMapRequest request) throws (1: kv.KvError error)
   AdoptReply adopt(1: AdoptRequest request) throws (1: kv.KvError error)
   // May be sent again, whatever came of it. UNAVAILABLE: this node does not lead the group.

@@ -36,6 +36,7 @@ struct InodeRecord {
   18: optional binary symlink_target
   19: optional map<string, binary> xattrs  // the small ones, by full name
   20: optional bool has_large_xattrs       // default false
+  230: optional bool content_absent        // default false; only in a catalog volume
 }
 
 // A name in a directory: with the inode in it, or with a reference to a directory or to an inode
@@ -81,7 +82,7 @@ struct VolumeRecord {
   // consequence, `ro_compat` allows only reading, `incompat` forbids to open.
   9: optional i64 features_compat     // default 0
   10: optional i64 features_ro_compat // default 0; bit 0: who changes it is in its WritersRecord
-  11: optional i64 features_incompat  // default 0
+  11: optional i64 features_incompat  // default 0; bit 0: a catalog volume
 }
 
 // What a file leaves beside the entries of a directory that it was in, while others may have it
@@ -102,6 +103,7 @@ struct SessionRecord {
   4: optional i32 since_nanos    // default 0
   5: optional i64 lease_ms       // unchanged for so long, the record may be removed by others
   6: optional i64 renewals       // grows with each
+  160: optional i64 lease_session  // its session on the nodes (unsigned); default 0: none
 }
 
 // One of those who may change a volume now.
@@ -116,4 +118,24 @@ struct WritersRecord {
   1: optional list<WriterRecord> writers
   2: optional i32 delegation  // default 0: nobody's; 1: the only writer's; 2: it is being ended
   3: optional i64 last_doubt  // default 0
+}
+
+// One advisory lock, or a request that waits for one.
+struct LockRecord {
+  1: optional i64 session     // the mount (unsigned)
+  2: optional i64 owner       // a process or open file description there (unsigned)
+  3: optional bool is_flock   // default false: an fcntl lock
+  4: optional bool exclusive  // default false: shared
+  5: optional i64 first_byte  // default 0
+  6: optional i64 last_byte   // inclusive; default: no end
+  7: optional i32 pid         // default 0: unknown
+  8: optional i64 ticket      // identifies a waiting request (unsigned); default 0: it is held
+}
+
+// The advisory locks of one file; missing: none. How it is used: fusefs/locks/README.md.
+struct LocksRecord {
+  1: optional list<LockRecord> locks  // waiting requests in the order of their arrival
+  2: optional i64 keyspace            // id; in any other keyspace the record counts as empty
+  3: optional i64 parent              // the file at its last lock; default: unknown
+  4: optional binary name
 }
