@@ -2,12 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Search and metadata import on three nodes, with a tenth of --files and with all of them.
 
-Search is compared with find(1) on a new mount (target: 10 times as fast) and on the scratch
-filesystem, which should be ext4 (target: faster). The kernel's caches are dropped before each of
-the three; the nodes keep running. Import is compared with `cp -a --attributes-only` through a mount
-(target: 20 times as fast), by files per second, because cp copies only --copy-files. From the small
-tree to the large one, times should grow tenfold and heaps not at all. Heap is the highest anonymous
-RSS during a command.
+Search is compared with find(1) on a new mount and on the scratch filesystem, which should be ext4.
+The kernel's caches are dropped before each of the three; the nodes keep running. Import is compared
+with `cp -a --attributes-only` through a mount, by files per second, because cp copies only
+--copy-files. From the small tree to the large one, times should grow tenfold and heaps not at all.
+Heap is the highest anonymous RSS during a command.
 """
 
 import argparse
@@ -116,8 +115,8 @@ def compare_search(bench: Bench, tree: pathlib.Path, what: str) -> Run:
     if ours.lines != mount.lines or ours.lines != local.lines:
         raise sides.BenchError(f"{what}: {ours.lines}, {mount.lines} and {local.lines} matches")
     print(f"  search {what}: {ours.seconds:.2f} s, {ours.lines:,} matches; find on a mount "
-          f"{mount.seconds:.2f} s, ratio {mount.seconds / ours.seconds:.1f} (target 10); local "
-          f"find {local.seconds:.2f} s, ratio {local.seconds / ours.seconds:.1f} (target 1)",
+          f"{mount.seconds:.2f} s, ratio {mount.seconds / ours.seconds:.1f}; local "
+          f"find {local.seconds:.2f} s, ratio {local.seconds / ours.seconds:.1f}",
           flush=True)
     return ours
 
@@ -133,7 +132,7 @@ def measure(bench: Bench, scratch: pathlib.Path, args: argparse.Namespace, files
     copy = bench.on_new_mount(["cp", "-a", "--attributes-only", sample, bench.mountpoint / "copy"])
     rate, copy_rate = files / runs["import"].seconds, copied / copy.seconds
     print(f"  import: {rate:,.0f} files/s; cp {copy_rate:,.0f} files/s, ratio "
-          f"{rate / copy_rate:.1f} (target 20)", flush=True)
+          f"{rate / copy_rate:.1f}", flush=True)
     for what in SEARCHES:
         runs[f"search {what}"] = compare_search(bench, tree, what)
     runs["search for all"] = bench.timed(bench.kvctl("fs", "find", "files", "/tree"))

@@ -12,7 +12,7 @@ machine, the second none: on a busy machine only the second is of use.
 With one thread it also measures one fdatasync between the rounds and prints the budget of a durable
 operation: the first side's median latency + 1.3 times that.
 
---overview and --growth produce the filesystem tables of docs/performance.md instead. They keep a
+--overview, which docs/performance.md reports, and --growth run a fixed survey instead. They keep a
 second mount busy, and need root for cold caches, MooseFS, SeaweedFS and --delay-ms.
 """
 
@@ -20,11 +20,9 @@ import argparse
 import contextlib
 import json
 import os
-import pathlib
 import statistics
 import sys
 
-import fs_report
 import fs_steps
 import fs_surveys
 import network
@@ -36,7 +34,6 @@ DURABLE = {
 }  # fmt: skip
 FDATASYNC_SHARE = 1.3
 OVERVIEW_SIDES = ["fusefs-three", "writeback", "previous", "moosefs", "seaweedfs", "ceiling"]
-CHART = "filesystems.svg"
 SIDES_HELP = """nullfs, nullfs-flush (told of each close, as fusefs is), nullfs-durable (and each
 change on disk before its answer), fusefs (embedded), fusefs-writeback, ceiling (embedded on tmpfs),
 fusefs-tls (on one node), fusefs-three (on three), writeback (on three, with -o writeback), previous
@@ -170,13 +167,9 @@ def parse_arguments() -> argparse.Namespace:
                         "writeback)")
     parser.add_argument("--large-mib", type=int, default=128, metavar="N",
                         help="size of the large file (default: %(default)s)")
-    parser.add_argument("--publish", type=pathlib.Path, metavar="PAGE",
-                        help="also replace the survey's section of docs/performance.md")
     sides.add_setup_arguments(parser)
     args = parser.parse_args()
     is_survey = args.overview or args.growth
-    if args.publish and not is_survey:
-        parser.error("--publish needs --overview or --growth")
     if is_survey and (args.shared or args.phases or args.json or "+" in "".join(args.sides)):
         parser.error("--overview and --growth take no --shared, --phases, --json or +fsync")
     if args.overview:
@@ -187,28 +180,14 @@ def parse_arguments() -> argparse.Namespace:
     return args
 
 
-def run_survey(setup: sides.Setup, args: argparse.Namespace) -> None:
-    section = "growth" if args.growth else "delay" if args.delay_ms else "overview"
-    if args.publish:
-        fs_report.check_section(args.publish, section)
-    if args.growth:
-        markdown = fs_surveys.growth(setup, args)
-    else:
-        markdown, rates = fs_surveys.overview(setup, args)
-    print(markdown)
-    if args.publish and section == "overview":
-        args.publish.with_name(CHART).write_text(fs_report.chart(rates))
-        markdown += f"\n\n![The same figures as bars]({CHART})"
-    if args.publish:
-        fs_report.publish(args.publish, section, markdown)
-
-
 def main():
     args = parse_arguments()
     setup = sides.setup_from(args)
     with network.delayed(args.delay_ms) if args.delay_ms else contextlib.nullcontext():
-        if args.overview or args.growth:
-            run_survey(setup, args)
+        if args.overview:
+            print(fs_surveys.overview(setup, args))
+        elif args.growth:
+            print(fs_surveys.growth(setup, args))
         elif args.json:
             print(json.dumps(summary(*measure(setup, args), args), indent=2))
         else:

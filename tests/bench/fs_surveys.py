@@ -43,7 +43,7 @@ def _large_file_summary(rates: dict[str, list[float]], copies: list[float]) -> s
     return text
 
 
-def overview(setup: sides.Setup, args: argparse.Namespace) -> tuple[str, fs_report.Rates]:
+def overview(setup: sides.Setup, args: argparse.Namespace) -> str:
     rates: fs_report.Rates = {}
     copies = []
     content = os.urandom(args.large_mib << 20)
@@ -65,7 +65,7 @@ def overview(setup: sides.Setup, args: argparse.Namespace) -> tuple[str, fs_repo
         conditions += f" A network round trip took {network.round_trip_ms():.1f} ms."
     parts = [fs_report.paragraph(conditions), fs_report.rates_table(rates, args.sides),
              fs_report.paragraph(_large_file_summary(rates["write-large"], copies))]
-    return "\n\n".join(parts), rates
+    return "\n\n".join(parts)
 
 
 def _rates_by_size(setup: sides.Setup, side: sides.Side,

@@ -41,10 +41,10 @@ class Side:
         return float(json.loads(report)['results'][0]['ops_per_second'])
 
 
-def print_row(name: str, before: list[float], after: list[float], target: str) -> None:
+def print_row(name: str, before: list[float], after: list[float]) -> None:
     ratio = statistics.median(b / a for a, b in zip(before, after))
     print(f'| {name} | {statistics.median(before):,.0f} | {statistics.median(after):,.0f} | '
-          f'{ratio:.2f} | {target} |')
+          f'{ratio:.2f} |')
 
 
 def main() -> None:
@@ -76,13 +76,11 @@ def main() -> None:
         for _ in range(args.rounds):
             for name, side in measured.items():
                 rates[name].append(side.puts_per_second(args.keys, '--seconds', args.put_seconds))
-    print('| puts/s | first | second | ratio | target |\n|---|---:|---:|---:|---|')
+    print('| puts/s | first | second | ratio |\n|---|---:|---:|---:|')
     if args.baseline:
-        print_row('strong, baseline and unused', rates['baseline'], rates['strong'],
-                  'at least 0.95')
+        print_row('strong, baseline and unused', rates['baseline'], rates['strong'])
     for mode in ('strong', 'lww'):
-        print_row(f'{mode}, history off and on', rates[mode], rates[f'{mode}-history'],
-                  'at least 0.70')
+        print_row(f'{mode}, history off and on', rates[mode], rates[f'{mode}-history'])
 
 
 if __name__ == '__main__':

@@ -20,7 +20,7 @@ import replication
 import sides
 from harness import held_port, wait_until  # on the path that sides has added
 
-LOADS = [(in_flight, phase) for phase in ("put", "create", "get") for in_flight in (1, 16, 64, 256)]
+PHASES = ["put", "create", "get"]
 ZOOKEEPER = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 QUIETLY = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 
@@ -99,8 +99,12 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
+    parser.add_argument("--phases", nargs="+", choices=PHASES, default=PHASES)
+    parser.add_argument("--in-flight", nargs="+", type=int, default=[1, 16, 64, 256], metavar="N",
+                        help="(default: %(default)s)")
     replication.add_arguments(parser)
     args = parser.parse_args()
+    loads = [(in_flight, phase) for phase in args.phases for in_flight in args.in_flight]
     setup = sides.setup_from(args)
     rows = {}
     with sides.dev_cluster(setup, 3) as config, contextlib.ExitStack() as stack:
@@ -112,7 +116,7 @@ def main():
             run_load(program, peer, (64, "fill"), args)
         for number in range(args.rounds + 1):
             print(f"round {number} of {args.rounds}", file=sys.stderr)
-            for load in LOADS:
+            for load in loads:
                 ((name, own),) = replication.measure(setup, config, (*load, "lease"), args).items()
                 reports = [run_load(program, peer, load, args) for peer in peers]
                 theirs = [replication.figures_of(each, load[0], "lease")[name] for each in reports]
