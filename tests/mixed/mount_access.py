@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The files of the volume through a mount. No system call is ever repeated after an error.
+
+A namespace change that fails with EIO may have been applied, and one that fails otherwise was not.
+Written data is acknowledged when `close` succeeds.
+
+A write-back mount that loses a batch halts. `resume` follows docs/writeback.md: it stops the
+writers, syncs the mountpoint, and collects the error that each affected file reports once.
+"""
+
+import contextlib
+import errno
+import os
+import pathlib
+import re
+import threading
+import time
+from collections.abc import Iterator
+
+from client import Failed
+from file_access import Access
+from outcome import LossLedger, Outcome
+from tree_model import Change
+
+_LOSS = re.compile(r'lost (the write|its) lease|changes are lost|locks on inode \d+ are lost')
+_OPEN_FLAGS = {'create': os.O_CREAT | os.O_EXCL, 'append': os.O_CREAT | os.O_APPEND, 'write': 0}
+
+
+@contextlib.contextmanager
+def system_call(name: str, outcome: Outcome | None = None) -> Iterator[None]:
+    """Turns an OSError into Failed. Without `outcome`, the errno decides it."""
+    try:
+        yield
+    except OSError as error:
+        by_errno = Outcome.UNKNOWN if error.errno == errno.EIO else Outcome.REFUSED
+        raise Failed(name, errno.errorcode[error.errno], outcome or by_errno,
+                     os.strerror(error.errno)) from error
+
+
+class MountAccess(Access):
+    def __init__(self, name: str, path: pathlib.Path, log: pathlib.Path | None = None,
+                 is_writeback: bool = False) -> None:
+        super().__init__('mount-writeback' if is_writeback else 'mount-default', name)
+        self.ledger = LossLedger() if is_writeback else None
+        self._path = path
+        self._log = log
+        self._log_offset = 0
+        self._gate = threading.Condition()  # guards what follows
+        self._writers = 0
+        self._resumers = 0
+
+    @contextlib.contextmanager
+    def opened(self, path: str, flags: int) -> Iterator[int]:
+        with system_call('open'):
+            descriptor = os.open(self._path / path, flags, 0o644)
+        try:
+            yield descriptor
+        except BaseException:
+            with contextlib.suppress(OSError):  # the first error is the one to judge
+                os.close(descriptor)
+            raise
+        with system_call('close', Outcome.UNKNOWN):
+            os.close(descriptor)
+
+    def apply(self, change: Change) -> None:
+        path = self._path / change.path
+        if change.kind in _OPEN_FLAGS:
+            self._write(change)
+            return
+        calls = {'mkdir': path.mkdir, 'rmdir': path.rmdir, 'unlink': path.unlink,
+                 'truncate': lambda: os.truncate(path, change.offset),
+                 'rename': lambda: path.rename(self._path / change.target)}
+        with system_call(change.kind):
+            calls[change.kind]()
+
+    def read(self, path: str) -> bytes | None:
+        try:
+            with self.opened(path, os.O_RDONLY) as descriptor, system_call('read'):
+                return b''.join(iter(lambda: os.read(descriptor, 1 << 20), b''))
+        except Failed as failed:
+            if (failed.operation, failed.error) != ('open', 'ENOENT'):
+                raise
+        return None
+
+    def entries(self, path: str) -> dict[str, bool] | None:
+        with system_call('readdir'), contextlib.suppress(FileNotFoundError):
+            with os.scandir(self._path / path) as entries:
+                return {entry.name: entry.is_dir() for entry in entries}
+        return None
+
+    def sync(self, directory: str) -> None:
+        with self.opened(directory, os.O_RDONLY) as descriptor:
+            self._fsync(descriptor)
+
+    @contextlib.contextmanager
+    def changing(self) -> Iterator[None]:
+        with self._gate:
+            self._gate.wait_for(lambda: not self._resumers)
+            self._writers += 1
+        try:
+            yield
+        finally:
+            with self._gate:
+                self._writers -= 1
+                self._gate.notify_all()
+
+    def resume(self) -> str:
+        if self.ledger is None:
+            return ''
+        with self._gate:
+            self._resumers += 1
+            try:
+                self._gate.wait_for(lambda: not self._writers)
+                return self._end_halt(self.ledger)
+            finally:
+                self._resumers -= 1
+                self._gate.notify_all()
+
+    def logged_loss(self) -> str:
+        if self._log is None:
+            return ''
+        with open(self._log, 'rb') as log:
+            log.seek(self._log_offset)
+            lines = log.read().decode(errors='replace').splitlines()
+            self._log_offset = log.tell()
+        return next((line for line in lines if _LOSS.search(line)), '')
+
+    def _write(self, change: Change) -> None:
+        with self.opened(change.path, os.O_WRONLY | _OPEN_FLAGS[change.kind]) as descriptor:
+            # Only an append is atomic. Any other write can fail after a part of it.
+            with system_call(change.kind, None if change.kind == 'append' else Outcome.UNKNOWN):
+                written = (os.write(descriptor, change.data) if change.kind == 'append'
+                           else os.pwrite(descriptor, change.data, change.offset))
+            if written != len(change.data):
+                raise Failed(change.kind, 'EIO', Outcome.UNKNOWN, 'the write was short')
+            if change.sync:
+                self._fsync(descriptor)
+
+    def _fsync(self, descriptor: int) -> None:
+        call = time.monotonic()
+        with system_call('fsync', Outcome.UNKNOWN):
+            os.fsync(descriptor)
+        if self.ledger:
+            self.ledger.note_barrier(call)
+
+    def _end_halt(self, ledger: LossLedger) -> str:
+        try:
+            self.sync('.')
+        except Failed as failed:
+            if failed.error not in ('ENOSPC', 'EIO'):
+                return ''  # the changes are still buffered
+            ledger.note_loss(time.monotonic())
+            self._collect_errors()
+            return failed.error
+        return ''
+
+    def _collect_errors(self) -> None:
+        """Only of what the clients will sync or rename again. They abandon their private trees."""
+        shared = [os.path.join(directory, name)
+                  for directory, _, files in os.walk(self._path / 'shared')
+                  for name in ('.', *files)]
+        for path in (*shared, f'private/{self.name}', 'private', '.'):
+            with contextlib.suppress(Failed):
+                self.sync(path)
