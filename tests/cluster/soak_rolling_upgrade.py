@@ -1,106 +1,51 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Upgrades three nodes of the previous release one by one, under a mount and a Python client of
-that release. Builds the release from git, unless METARING_PREVIOUS_BUILD names its build directory
-(with bin/ and python/)."""
+"""Upgrades three nodes of a release one by one and rolls them back, while clients of that release
+keep working. releases.py says where the release's programs come from.
 
-import functools
-import importlib
-import os
-import pathlib
+usage: soak_rolling_upgrade.py RELEASE [unittest arguments]
+
+The exit status is 77 if the release's commit is missing."""
+
 import shutil
-import subprocess
 import sys
 
-from harness import ROOT, ClusterTest, Worker, main, run, wait_until
-from mount_harness import ClusterMount
-from node_harness import KVCTL, KVNODE
-from upgrade_harness import Nodes
+from harness import ClusterTest, Worker, main, run, wait_until
+from node_harness import KVNODE
+from releases import RELEASES, MissingCommit
+from upgrade_harness import Nodes, newest_cluster_version
+from upgrade_loads import LOADS, Files, OldClients
 
-PREVIOUS_RELEASE = '30762f6'
-TIMEOUT_SECONDS = 120
-
-
-@functools.cache
-def previous_build():
-    if 'METARING_PREVIOUS_BUILD' in os.environ:
-        return pathlib.Path(os.environ['METARING_PREVIOUS_BUILD'])
-    builds = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build'))
-    source = builds / f'release-{PREVIOUS_RELEASE}'
-    if not source.exists():
-        unpacked = source.with_suffix('.new')
-        unpacked.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.run(['git', '-C', ROOT, 'archive', PREVIOUS_RELEASE], check=True,
-                                 stdout=subprocess.PIPE).stdout
-        subprocess.run(['tar', '-x', '-C', unpacked], input=archive, check=True)
-        unpacked.rename(source)
-    subprocess.run(['cmake', '--preset', 'release'], cwd=source, check=True)
-    subprocess.run(['cmake', '--build', '--preset', 'release', '--target', 'kvnode', 'kvctl',
-                    'fusefs', 'python_client'], cwd=source, check=True)
-    return source / 'build/release'
-
-
-def previous(program):
-    return previous_build() / 'bin' / program
-
-
-def previous_python_client():
-    sys.path.insert(0, str(previous_build() / 'python'))
-    metaring = importlib.import_module('metaring')
-    assert pathlib.Path(metaring.__file__).is_relative_to(previous_build())
-    return metaring
-
-
-def content_of(number):
-    return f'{number} '.encode() * (1 + number % 7 * 3000)
+SKIPPED = 77
 
 
 class RollingUpgrade(ClusterTest):
+    release = None  # from the command line
+
     def setUp(self):
         super().setUp()
+        self.old_version, self.new_version = self.release.cluster_version, newest_cluster_version()
+        self.old_kvnode = self.release.program('kvnode')
+
+    def tearDown(self):
+        if self.failed() and hasattr(self, 'nodes'):
+            self.nodes.print_logs()
+        super().tearDown()
+
+    def start_release(self):
+        """Its nodes, and its clients with every load that it supports."""
         self.nodes = Nodes(self.directory, self.addCleanup)
-        self.nodes.kvctl_program = previous('kvctl')
         for node in self.nodes.all:
-            node.program = [previous('kvnode')]
-        self.nodes.init()
-        self.nodes.kvctl('keyspace', 'create', 'ks')
-        self.nodes.kvctl('volume', 'create', 'vol')
-        self.nodes.kvctl_program = KVCTL
-        self.workers = []
-
-    def mounted(self, name, program=None):
-        mount = ClusterMount(self.nodes[0], self.directory / name, endpoints=self.nodes.endpoints,
-                             options=f'op_timeout={TIMEOUT_SECONDS}')
-        mount.program = program or mount.program
-        self.addCleanup(mount.destroy)
-        return mount.start()
-
-    def start_old_clients(self):
-        metaring = previous_python_client()
-        pki = self.nodes[0].pki
-        self.client = metaring.Client(self.nodes.endpoints, ca=str(pki / 'ca.crt'),
-                                      cert=str(pki / 'root.crt'), key=str(pki / 'root.key'),
-                                      timeout=TIMEOUT_SECONDS)
-        self.addCleanup(self.client.close)
-        self.old_mount = self.mounted('old', previous('fusefs'))
-
-        def write_records(number):
-            transaction = metaring.Transaction().put(f'key-{number}', str(number)).add('count', 1)
-            self.assertTrue(self.client.transact('ks', transaction).succeeded)
-            self.assertEqual(self.client.get('ks', f'key-{number}'), str(number).encode())
-
-        def write_files(number):
-            temporary = self.old_mount.path / 'temporary'
-            with open(temporary, 'wb') as file:
-                file.write(content_of(number))
-                file.flush()
-                os.fsync(file.fileno())
-            temporary.rename(self.old_mount.path / f'file-{number}')
-
-        self.workers = [Worker(self, 'the Python client', write_records),
-                        Worker(self, 'the mount', write_files)]
+            node.program = [self.old_kvnode]
+        self.nodes.init(program=self.release.program('kvctl'))
+        self.old = OldClients(self, self.release, self.nodes)
+        self.loads = {kind: kind(self.old) for kind in LOADS
+                      if kind.cluster_version <= self.old_version}
+        self.workers = {kind: Worker(self, kind.__name__, load.step)
+                        for kind, load in self.loads.items()}
+        self.clients_go_on()
 
     def clients_go_on(self):
-        for worker in self.workers:
+        for worker in self.workers.values():
             worker.goes_on()
 
     def restart(self, at, program, kill=False):
@@ -112,72 +57,97 @@ class RollingUpgrade(ClusterTest):
         wait_until(lambda: not self.nodes.status()['problems'], 'the cluster is healthy')
         self.clients_go_on()
 
-    def supported_versions(self):
-        return [node['cluster_version_max'] for node in self.nodes.status()['nodes']]
+    def assert_supported_versions(self, *versions):
+        status = self.nodes.status()
+        self.assertEqual(tuple(node['cluster_version_max'] for node in status['nodes']), versions)
+        self.assertEqual(status['cluster_version'], self.old_version)
 
     def assert_new_features_are_refused(self):
-        for command in (['set', 'heal-after', '1h'], ['remove', '3', '--yes']):
-            self.assertIn('`kvctl cluster upgrade`',
-                          self.nodes.kvctl('cluster', *command, status=1))
+        if self.old_version == 1:
+            for command in (['set', 'heal-after', '1h'], ['remove', '3', '--yes']):
+                self.assertIn('`kvctl cluster upgrade`',
+                              self.nodes.kvctl('cluster', *command, status=1))
 
     def assert_nothing_lost(self):
-        for worker in self.workers:
+        for worker in self.workers.values():
             worker.join()
-        records, files = (worker.done for worker in self.workers)
-        print(f'{records} transactions, {files} files', flush=True)
-        self.assertEqual(int.from_bytes(self.client.get('ks', 'count'), 'little'), records)
-        self.assertEqual({item.key: item.value for item in self.client.scan('ks', 'key-')},
-                         {f'key-{n}'.encode(): str(n).encode() for n in range(records)})
-        self.old_mount.end()
-        mount = self.mounted('new')
-        self.assertEqual(len(os.listdir(mount.path)), files)
-        for number in range(files):
-            self.assertEqual((mount.path / f'file-{number}').read_bytes(), content_of(number))
-        mount.end()
-        mount.check()
+        print(', '.join(f'{worker.name}: {worker.done} steps' for worker in self.workers.values()),
+              flush=True)
+        for kind, load in self.loads.items():
+            load.verify(self.workers[kind].done)
 
-    def test_upgrade_roll_back_and_upgrade_again(self):
-        self.start_old_clients()
-        self.assert_new_features_are_refused()
-        self.restart(0, KVNODE)
-        self.restart(1, KVNODE, kill=True)
-        self.assert_new_features_are_refused()
-        self.assertEqual(self.supported_versions(), [2, 2, 1])
-        self.assertIn('node 3 supports only version 1',
-                      self.nodes.kvctl('cluster', 'upgrade', '--yes', status=1))
-        self.restart(2, KVNODE)
-        self.nodes.kvctl('keyspace', 'create', 'by-new-nodes', '--write-ack', 'all_in_sync')
-        self.nodes.kvctl('put', 'by-new-nodes', 'key', 'value')
+    def write_with_new_nodes(self):
+        """Returns the names of the keyspaces. The release must be able to read each of them."""
+        kinds = {'by-new-nodes': ['--write-ack', 'all_in_sync']}
+        if self.old_version >= 2:
+            kinds['new-history'] = ['--keep-versions', 2]
+            kinds['new-eventual'] = ['--mode', 'eventual']
+        for name, options in kinds.items():
+            self.nodes.kvctl('keyspace', 'create', name, *options)
+            self.nodes.kvctl('put', name, 'key', 'value')
+        return list(kinds)
 
-        for at in range(3):
-            self.restart(at, previous('kvnode'), kill=at != 1)
-        self.assertEqual(self.supported_versions(), [1, 1, 1])
-        self.assertEqual(self.client.get('by-new-nodes', 'key'), b'value')
-
-        for at in range(3):
-            self.restart(at, KVNODE)
-        self.nodes.kvctl('cluster', 'upgrade', '--yes')
-        self.assertEqual(self.nodes.map_formats(), [2, 2, 2])
-        self.clients_go_on()
-        run(previous('kvctl'), 'keyspace', 'list', *self.nodes.target)
-
+    def assert_old_nodes_are_refused(self):
         self.nodes[0].stop()
-        self.nodes[0].program = [previous('kvnode')]
-        self.assertIn('has format 2', self.nodes[0].refuse())
+        self.nodes[0].program = [self.old_kvnode]
+        self.assertIn(f'has format {self.new_version}', self.nodes[0].refuse())
         self.nodes[0].program = [KVNODE]
         self.nodes[0].start()
         self.restart(0, KVNODE, kill=True)
 
         newcomer = self.nodes.append()
-        newcomer.program = [previous('kvnode')]
+        newcomer.program = [self.old_kvnode]
         newcomer.start()
-        self.assertIn('node-4 supports cluster versions up to 1',
+        self.assertIn(f'node-4 supports cluster versions up to {self.old_version}',
                       self.nodes.kvctl('cluster', 'add', newcomer.node_address, status=1))
         newcomer.stop()
+
+    def test_upgrade_roll_back_and_upgrade_again(self):
+        old, new = self.old_version, self.new_version
+        self.start_release()
+        self.assert_new_features_are_refused()
+        self.restart(0, KVNODE)
+        self.restart(1, KVNODE, kill=True)
+        self.assert_new_features_are_refused()
+        self.assert_supported_versions(new, new, old)
+        if new > old:
+            self.assertIn(f'node 3 supports only version {old}',
+                          self.nodes.kvctl('cluster', 'upgrade', '--yes', status=1))
+        self.restart(2, KVNODE)
+        written = self.write_with_new_nodes()
+
+        for at in range(3):
+            self.restart(at, self.old_kvnode, kill=at != 1)
+        self.assert_supported_versions(old, old, old)
+        for keyspace in written:
+            self.assertEqual(self.old.client.get(keyspace, 'key'), b'value')
+
+        for at in range(3):
+            self.restart(at, KVNODE)
+        self.nodes.kvctl('cluster', 'upgrade', '--yes')
+        self.assertEqual(self.nodes.map_formats(), [new] * 3)
+        self.clients_go_on()
+        self.old.kvctl('keyspace', 'list')
+        if new > old:
+            self.assert_old_nodes_are_refused()
         self.assert_nothing_lost()
 
-    def test_released_clients_refuse_a_catalog_and_are_seen_by_a_watch(self):
-        self.start_old_clients()
+    def assert_catalog_is_refused(self, mountpoint):
+        self.assertIn('format_mismatch', self.old.kvctl('fs', 'cat', 'catalog', '/f', status=1))
+        with self.assertRaises(self.old.metaring.FormatMismatch):
+            self.old.client.volume('catalog').stat('/f')
+        self.assertIn('features', run(
+            self.release.program('fusefs'), '-f', '-o', self.loads[Files].mount.identity,
+            f'{self.nodes.endpoints}/catalog', mountpoint, status=None))
+
+    def assert_catalog_is_readable(self):
+        self.assertTrue(self.old.client.volume('catalog').stat('/f').content_absent)
+        mount = self.old.mount('catalog', 'catalog')
+        self.assertEqual((mount.path / 'f').stat().st_size, len('content'))
+        mount.end()
+
+    def test_released_clients_meet_a_catalog_a_watch_and_an_import(self):
+        self.start_release()
         for at in range(3):
             self.restart(at, KVNODE)
         self.nodes.kvctl('cluster', 'upgrade', '--yes')
@@ -186,49 +156,60 @@ class RollingUpgrade(ClusterTest):
         (source / 'f').write_text('content')
         self.nodes.kvctl('volume', 'create', 'catalog', '--catalog')
         self.nodes.kvctl('fs', 'import', 'catalog', source, '/', '--metadata-only')
-        self.assertIn('format_mismatch', run(previous('kvctl'), 'fs', 'cat', 'catalog', '/f',
-                                             *self.nodes.target, status=1))
-        with self.assertRaises(previous_python_client().FormatMismatch):
-            self.client.volume('catalog').stat('/f')
-        self.assertIn('features', run(previous('fusefs'), '-f', '-o', self.old_mount.identity,
-                                      f'{self.nodes.endpoints}/catalog', source, status=None))
+        if self.old_version == 1:
+            self.assert_catalog_is_refused(source)
+        else:
+            self.assert_catalog_is_readable()
 
         # Any six events of the mount's loop include a rename.
         self.assertRegex(self.nodes.kvctl('fs', 'watch', 'vol', '/', '--count', 6),
                          r'rename /temporary -> /file-\d+')
         self.nodes.kvctl('fs', 'import', 'vol', source, '/')
-        wait_until((self.old_mount.path / 'f').exists, 'the released mount sees the import')
-        self.assertEqual((self.old_mount.path / 'f').read_text(), 'content')
-        (self.old_mount.path / 'f').unlink()
+        imported = self.loads[Files].mount.path / 'f'
+        wait_until(imported.exists, 'the released mount sees the import')
+        self.assertEqual(imported.read_text(), 'content')
+        imported.unlink()
         self.assert_nothing_lost()
 
     def test_a_node_that_missed_the_upgrade_is_refused_until_it_is_upgraded(self):
-        self.start_old_clients()
+        old, new = self.old_version, self.new_version
+        if new == old:
+            self.skipTest(f'release {self.release.name} supports the newest cluster version')
+        self.start_release()
         self.restart(0, KVNODE)
         self.restart(1, KVNODE)
         late = self.nodes[2]
         late.freeze()  # its connections stay open
         self.nodes.kvctl('cluster', 'upgrade', '--yes', '--without', 3)
         late.thaw()
-        late.await_said('node 3 supports cluster versions up to 1')
-        wait_until(lambda: 'node 3 supports cluster versions up to 1' in self.nodes.kvctl(
-            'status', status=None), 'status gives the reason')
+        reason = f'supports cluster versions up to {old}'
+        late.await_said(f'node 3 {reason}')
+        wait_until(lambda: f'node 3 {reason}' in self.nodes.kvctl('status', status=None),
+                   'status gives the reason')
         self.clients_go_on()
-        self.assertEqual(self.nodes.map_formats(), [2, 2, 1])
+        self.assertEqual(self.nodes.map_formats(), [new, new, old])
 
         late.stop()  # with an empty directory it is not taken back either
         shutil.move(late.directory / 'data', late.directory / 'kept')
         late.start()
-        wait_until(lambda: any('it supports cluster versions up to 1' in node.said()
-                               for node in self.nodes.all), 'it is refused')
+        wait_until(lambda: any(f'it {reason}' in node.said() for node in self.nodes.all),
+                   'it is refused')
         late.stop()
         shutil.move(late.directory / 'kept', late.directory / 'data')
 
         late.start()
         self.restart(2, KVNODE)
-        self.assertEqual(self.nodes.map_formats(), [2, 2, 2])
+        self.assertEqual(self.nodes.map_formats(), [new] * 3)
         self.assert_nothing_lost()
 
 
 if __name__ == '__main__':
+    if len(sys.argv) < 2 or sys.argv[1] not in RELEASES:
+        sys.exit(f'{__doc__}\nReleases: {", ".join(RELEASES)}')
+    RollingUpgrade.release = RELEASES[sys.argv.pop(1)]
+    try:
+        RollingUpgrade.release.provide()
+    except MissingCommit as missing:
+        print(f'skipped: {missing}')
+        sys.exit(SKIPPED)
     main()

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cluster version, `kvctl cluster upgrade`, and log entries that a node cannot decode. Older
-nodes are imitated on the wire here; soak_rolling_upgrade.py runs the real previous release."""
+nodes are imitated on the wire here; soak_rolling_upgrade.py runs the real releases."""
 
 import json
 import os
@@ -16,10 +16,11 @@ import xxhash
 from harness import COMMAND_SECONDS, ClusterTest, main, run, wait_until
 from kv_wire import I32, I64, REPLY, UNSUPPORTED, Connection, Refused, frame, tls_context
 from node_harness import KVCTL
-from upgrade_harness import MAP_VERSION, Nodes
+from upgrade_harness import (HELLO_VERSION, HELLO_VERSION_MAX, MAP_VERSION, Nodes,
+                             newest_cluster_version)
 
 CONFLICT, FORMAT_MISMATCH, PERMISSION_DENIED = 19, 27, 4
-HELLO_VERSION, HELLO_VERSION_MAX, PEER_VERSION_MAX = 20, 21, 20
+PEER_VERSION_MAX = 20
 SEGMENT_HEADER_BYTES, RECORD_HEADER_BYTES = 4096, 32
 
 
@@ -67,16 +68,21 @@ def answer_as_old_node(test, node, identity):
 
 
 class ClusterVersion(UpgradeTest):
+    def setUp(self):
+        super().setUp()
+        self.newest = newest_cluster_version()
+        self.assertGreaterEqual(self.newest, 2)
+
     def test_a_new_cluster_starts_at_the_newest_version(self):
         nodes = self.cluster(count=1)
         hello, = nodes.ask_all('hello')
-        self.assertEqual((hello[HELLO_VERSION], hello[HELLO_VERSION_MAX]), (2, 2))
-        self.assertEqual(nodes.map_formats(), [2])
-        self.assertIn('already at version 2', nodes.kvctl('cluster', 'upgrade'))
+        self.assertEqual((hello[HELLO_VERSION], hello[HELLO_VERSION_MAX]), (self.newest,) * 2)
+        self.assertEqual(nodes.map_formats(), [self.newest])
+        self.assertIn(f'already at version {self.newest}', nodes.kvctl('cluster', 'upgrade'))
         with nodes[0].connect() as admin:
             self.assert_refused(UNSUPPORTED, 'needs a newer kvnode', admin.call, 'cluster_upgrade',
-                                {1: I32(3)})
-            self.assertEqual(admin.call('cluster_upgrade', {1: I32(1)}), {1: 2})
+                                {1: I32(self.newest + 1)})
+            self.assertEqual(admin.call('cluster_upgrade', {1: I32(1)}), {1: self.newest})
         with nodes[0].connect('alice') as client:
             self.assert_refused(PERMISSION_DENIED, 'cluster_upgrade', client.call,
                                 'cluster_upgrade', {})
@@ -85,17 +91,19 @@ class ClusterVersion(UpgradeTest):
         nodes = self.cluster('--cluster-version', 1)
         self.assertTrue(all(MAP_VERSION not in each for each in nodes.ask_all('cluster_map')))
         shown = nodes.kvctl('status')
-        self.assertIn('cluster version 1; `kvctl cluster upgrade` raises it to 2', shown)
-        self.assertIn('supports cluster version 2: nodes 1-3\n', shown)
+        self.assertIn(
+            f'cluster version 1; `kvctl cluster upgrade` raises it to {self.newest}', shown)
+        self.assertIn(f'supports cluster version {self.newest}: nodes 1-3\n', shown)
         self.assertIn('pass --yes', nodes.kvctl('cluster', 'upgrade', status=2))
         self.assertEqual(upgrade_at_a_terminal(nodes, b'n\n'), 1)
         self.assertEqual(nodes.map_formats(), [1, 1, 1])
 
         self.assertEqual(upgrade_at_a_terminal(nodes, b'y\n'), 0)
-        self.assertEqual(nodes.map_formats(), [2, 2, 2])
+        self.assertEqual(nodes.map_formats(), [self.newest] * 3)
         status = nodes.status()
-        self.assertEqual(status['cluster_version'], 2)
-        self.assertEqual([node['cluster_version_max'] for node in status['nodes']], [2, 2, 2])
+        self.assertEqual(status['cluster_version'], self.newest)
+        self.assertEqual([node['cluster_version_max'] for node in status['nodes']],
+                         [self.newest] * 3)
 
     def test_a_node_that_is_down_blocks_the_upgrade_unless_it_is_named(self):
         nodes = self.cluster('--cluster-version', 1)
@@ -112,9 +120,10 @@ class ClusterVersion(UpgradeTest):
         self.assertEqual(nodes.map_formats(), [1, 1, 1])
 
         done = nodes.kvctl('cluster', 'upgrade', '--yes', '--without', 3, '-o', 'json')
-        self.assertEqual(json.loads(done), {'previous_cluster_version': 1, 'cluster_version': 2})
+        self.assertEqual(json.loads(done),
+                         {'previous_cluster_version': 1, 'cluster_version': self.newest})
         nodes[2].start()
-        wait_until(lambda: nodes.map_formats() == [2, 2, 2], 'node 3 has the new version')
+        wait_until(lambda: nodes.map_formats() == [self.newest] * 3, 'node 3 has the new version')
 
     def test_older_nodes_are_refused_after_the_upgrade(self):
         nodes = self.cluster('--cluster-version', 1, count=2)
@@ -129,7 +138,7 @@ class ClusterVersion(UpgradeTest):
                 peer.call(method, request)
             nodes.kvctl('cluster', 'upgrade', '--yes')
             for method, request in requests.items():
-                peer.call(method, {**request, PEER_VERSION_MAX: I32(2)})
+                peer.call(method, {**request, PEER_VERSION_MAX: I32(self.newest)})
             requests['slot_step'] = requests['deliver']
             for method, request in requests.items():
                 self.assert_refused(FORMAT_MISMATCH, 'node 2 supports cluster versions up to 1',
@@ -139,7 +148,8 @@ class ClusterVersion(UpgradeTest):
         nodes = self.cluster(count=1)
         address = answer_as_old_node(self, nodes.append(), {
             1: I32(1), 3: I64(2), 4: 'node-2', 5: nodes.ports[1]['clients'], 10: I64(7)})
-        self.assertIn('node-2 supports cluster versions up to 1, but the cluster is at version 2',
+        self.assertIn('node-2 supports cluster versions up to 1, '
+                      f'but the cluster is at version {self.newest}',
                       nodes.kvctl('cluster', 'add', address, status=1))
         self.assertEqual(len(nodes.status()['nodes']), 1)
 
@@ -147,7 +157,7 @@ class ClusterVersion(UpgradeTest):
         nodes = self.cluster(count=1)
         nodes[0].stop()
         path = nodes[0].directory / 'data/MAP'
-        path.write_bytes(b'\3' + path.read_bytes()[1:])
+        path.write_bytes(bytes([self.newest + 1]) + path.read_bytes()[1:])
         self.assertIn('run a newer kvnode', nodes[0].refuse())
 
 

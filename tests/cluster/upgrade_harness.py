@@ -2,15 +2,19 @@
 """Nodes for tests of upgrades and stored formats, driven through kvctl and the raw wire alone, so
 that the same code works with the programs of any release."""
 
+import functools
 import hashlib
 import json
+import pathlib
 import subprocess
+import tempfile
 
 from harness import COMMAND_SECONDS, run, wait_until
 from kv_wire import UNAVAILABLE, Refused
 from node_harness import KVCTL, Kvnode
 
 RING_SIZE = 16
+HELLO_VERSION, HELLO_VERSION_MAX = 20, 21
 MAP_VERSION, MAP_NODES, NODE_ADDRESS, NODE_PEER_ADDRESS = 20, 4, 3, 5
 STATUS_REPLICAS, STATUS_LEADERS, STATUS_UNDER_REPLICATED, STATUS_LAG = 3, 4, 5, 6
 
@@ -22,7 +26,6 @@ class Nodes:
         self.directory, self.cleanup, self.options = directory, cleanup, options
         self.all = []
         self.ports = []
-        self.kvctl_program = KVCTL
         for at in range(count):
             self.append(hosts[at] if hosts else None)
         self.all[0].context('root')
@@ -48,10 +51,10 @@ class Nodes:
         for node in self.all:
             node.start()
 
-    def init(self, *arguments, ring_size=RING_SIZE):
+    def init(self, *arguments, ring_size=RING_SIZE, program=KVCTL):
         self.start()
         self.kvctl('cluster', 'init', '--ring-size', ring_size, *arguments,
-                   '--nodes', ','.join(node.node_address for node in self.all))
+                   '--nodes', ','.join(node.node_address for node in self.all), program=program)
         self.await_settled()
 
     @property
@@ -65,8 +68,8 @@ class Nodes:
         return ['-e', self.endpoints, '--ca', pki / 'ca.crt', '--cert', pki / 'root.crt',
                 '--key', pki / 'root.key']
 
-    def kvctl(self, *arguments, status=0):
-        return run(self.kvctl_program, *arguments, *self.target, status=status)
+    def kvctl(self, *arguments, status=0, program=KVCTL):
+        return run(program, *arguments, *self.target, status=status)
 
     def status(self):
         """`kvctl status` as JSON, healthy or not."""
@@ -103,6 +106,22 @@ class Nodes:
     def map_formats(self):
         """The format byte of each node's MAP file."""
         return [(node.directory / 'data/MAP').read_bytes()[0] for node in self.all]
+
+    def print_logs(self):
+        for node in self.all:
+            print(f'--- {node.log}\n{node.said()[-3000:]}', flush=True)
+
+
+@functools.cache
+def newest_cluster_version():
+    """The highest cluster version that the current kvnode supports."""
+    with tempfile.TemporaryDirectory(prefix='metaring-') as directory:
+        node = Kvnode(pathlib.Path(directory, 'node'))
+        try:
+            with node.start().connect() as connection:
+                return connection.call('hello', {})[HELLO_VERSION_MAX]
+        finally:
+            node.kill()
 
 
 def kvctl_json(*arguments):
