@@ -1,120 +1,41 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes a fixture for test_fixtures.py with the programs that METARING_KVNODE, METARING_KVCTL and
+"""Writes a release's fixture with the programs that METARING_KVNODE, METARING_KVCTL and
 METARING_FUSEFS name. Usage: write_fixture.py OUT.tar.xz (see fixtures/README.md)."""
 
 import contextlib
-import hashlib
 import json
-import os
 import pathlib
-import random
 import shutil
 import sys
 import tarfile
 import tempfile
+import time
 import types
 
-from harness import Mount, run
-from kv_wire import I32
+import fixture_clients as clients
+import fixture_content as content
+from fixture_reads import (CATALOG, LOCKED, UNFLUSHED, VOLUME, catalog_of, history_of, metric_of,
+                           seconds_of, tree_of, values_of)
+from harness import Mount, run, wait_until
 from mount_harness import ClusterMount
 from node_harness import KVCTL
-from tree import picture
-from upgrade_harness import MAP_VERSION, Nodes, kvctl_json, records_of
+from upgrade_harness import Nodes, kvctl_json, records_of
 
-# A value that is in the logs alone when the programs are killed.
-UNFLUSHED = 'written-after-the-last-flush'
-KEYSPACES = {'plain': [],
-             'packed': ['--compression', 'zstd', '--placement', 'parent',
-                        '--write-ack', 'all_in_sync']}
-VOLUME = 'files'
-EVENTUAL = ('lww', 'siblings')  # keyspaces of cluster version 2, named after their conflict mode
-# The map keeps these addresses. Other tests do not use them, so test_fixtures.py can hold them.
+# The map keeps these addresses. Other tests do not use them, so the fixture's tests can hold them.
 HOSTS = [types.SimpleNamespace(address=f'127.77.0.{number}', within=[]) for number in (1, 2, 3)]
 NODE_OPTIONS = {'store': {'overlay_age_ms': 600_000, 'overlay_bytes_max': '64M'},
                 'commit_log': {'segment_bytes': '4M'}}
-
-
-def create_keyspaces(target):
-    for name, options in {**KEYSPACES, 'dropped': []}.items():
-        run(KVCTL, 'keyspace', 'create', name, *options, *target)
-    run(KVCTL, 'put', 'dropped', 'key', 'value', *target)
-    run(KVCTL, 'keyspace', 'drop', 'dropped', *target)
-    run(KVCTL, 'volume', 'create', VOLUME, *target)
-
-
-def write_records(target, scratch, phase):
-    """Every kind of write. The second phase overwrites and deletes records of the first."""
-    chance = random.Random(phase)
-    values = {'': b'the empty key', 'empty': b'', 'k' * 2000: b'a long key',
-              f'binary/{phase}': chance.randbytes(300), f'text/{phase}': b'compressible ' * 200,
-              f'chunked/{phase}': bytes(range(phase, 251)) * 10_000}
-    operations = [{'put': [f'dir-{number % 5}/key-{number}', f'value {number} of phase {phase}']}
-                  for number in range(10 * phase, 10 * phase + 30)]
-    operations += [{'add': ['counter', 5]}, {'max': ['highest', 100 * phase]},
-                   {'delete': 'dir-0/key-10' if phase == 2 else 'never-written'}]
-    for keyspace in KEYSPACES:
-        for key, value in values.items():
-            scratch.write_bytes(value)
-            run(KVCTL, 'put', keyspace, key, '--value-file', scratch, *target)
-        scratch.write_text(json.dumps({'compares': [{'absent': 'absent'}], 'then': operations}))
-        run(KVCTL, 'txn', keyspace, scratch, *target)
-
-
-def write_eventual(nodes, scratch, phase):
-    """Values, a value of several rows, tombstones and, from the second phase on, siblings."""
-    scratch.write_bytes(bytes(range(phase, 251)) * 10_000)
-    for name in EVENTUAL:
-        if phase == 1:
-            nodes.kvctl('keyspace', 'create', name, '--mode', 'eventual', '--conflict', name,
-                        '--consistency', 'all')
-        for key in ('', 'both phases', f'key/{phase}', f'deleted/{phase}'):
-            nodes.kvctl('put', name, key, f'value of phase {phase}')
-        nodes.kvctl('put', name, f'large/{phase}', '--value-file', scratch)
-        nodes.kvctl('delete', name, f'deleted/{phase}')
-
-
-def eventual_records(target):
-    """By keyspace and key: the SHA-256 of each value, and the version."""
-    return {name: {item['key']: [*(hashlib.sha256(value.encode()).hexdigest()
-                                   for value in item.get('values', [item['value']])),
-                                 item['version']]
-                   for item in kvctl_json('scan', name, '--hex', '--consistency', 'one', *target)}
-            for name in EVENTUAL}
-
-
-def write_files(root, phase):
-    """Every layout of a file. Returns with all of it acknowledged."""
-    folder = root / f'phase-{phase}'
-    (folder / 'nested').mkdir(parents=True)
-    contents = {'empty': b'', 'small': UNFLUSHED.encode() if phase == 2 else b'small',
-                'nested/blocks': bytes(range(251)) * 600, 'ünïcödé': b'name'}
-    for name, content in contents.items():
-        (folder / name).write_bytes(content)
-    with open(folder / 'sparse', 'wb') as file:
-        file.seek(300_000)
-        file.write(b'after a hole')
-    os.link(folder / 'small', folder / 'nested/hard link')
-    os.symlink('nested/blocks', folder / 'symlink')
-    os.mkfifo(folder / 'fifo', 0o640)
-    os.setxattr(folder / 'small', 'user.short', b'value')
-    os.setxattr(folder / 'nested', 'user.long', b'long value ' * 300)
-    os.utime(folder / 'empty', ns=(1, 1_234_567_890_123_456_789))
-    if phase == 2:
-        os.rename(root / 'phase-1/nested/blocks', folder / 'moved')
-        os.unlink(root / 'phase-1/ünïcödé')
-    for name in (*contents, 'sparse'):
-        with open(folder / name, 'rb') as file:
-            os.fsync(file.fileno())
-
-
-def tree_of(root):
-    """tree.picture, as JSON can hold it."""
-    return json.loads(json.dumps(picture(root), default=bytes.hex))
+LWW_HISTORY = 'lww-history'
 
 
 def describe(target):
+    """What embedded stores and clusters have in common."""
     return {'keyspaces': kvctl_json('keyspace', 'list', *target),
-            'records': {name: records_of(target, name) for name in (*KEYSPACES, VOLUME)}}
+            'records': {name: records_of(target, name) for name in (*content.KEYSPACES, VOLUME)},
+            'values': {name: values_of(target, name) for name in content.EXPIRING},
+            'history': {'history': history_of(target, 'history',
+                                              (*content.HISTORY_KEYS, *content.TTLS))},
+            'catalog': catalog_of(target, CATALOG)}
 
 
 def check_unflushed(data):
@@ -122,16 +43,24 @@ def check_unflushed(data):
         raise AssertionError(f'{data} was flushed before the kill; run this again')
 
 
+def deadline_of(expected):
+    """The earliest deadline of a key "due"."""
+    return min(seconds_of(expected['values'][name][b'due'.hex()]['expires_at'])
+               for name in content.EXPIRING)
+
+
 def write_embedded(work, out, stack):
     data = out / 'embedded'
     target = ['-e', f'embedded:{data}']
-    create_keyspaces(target)
+    content.create_keyspaces(target)
+    content.write_catalog(target, work / 'embedded-tapes')
     for phase in (1, 2):
-        write_records(target, work / 'scratch', phase)
+        content.write_records(target, work / 'scratch', phase)
+        content.write_expiring(target, phase)
     mount = Mount(data, work / 'embedded', f'volume={VOLUME},noatime', work / 'embedded.log')
     stack.callback(mount.destroy)
-    write_files(mount.start().path, 1)
-    write_files(mount.remount().path, 2)
+    content.write_files(mount.start().path, 1)
+    content.write_files(mount.remount().path, 2)
     tree = tree_of(mount.path)
     mount.kill()
     check_unflushed(data)
@@ -141,54 +70,101 @@ def write_embedded(work, out, stack):
 
 
 def write_cluster_phase(nodes, work, stack, phase):
-    write_records(nodes.target, work / 'scratch', phase)
+    content.write_records(nodes.target, work / 'scratch', phase)
+    content.write_eventual(nodes.target, work / 'scratch', phase)
+    content.write_history(nodes.target, LWW_HISTORY, phase)
     mount = ClusterMount(nodes[0], work / 'mount', VOLUME, options='noatime',
                          endpoints=nodes.endpoints)
     stack.callback(mount.destroy)
-    write_files(mount.start().path, phase)
+    content.write_files(mount.start().path, phase)
     tree = tree_of(mount.path)
     mount.end()
+    content.write_expiring(nodes.target, phase)
     nodes.await_settled()
     return tree
 
 
-def write_cluster(work, out, stack):
+def create_cluster(work, stack):
     nodes = Nodes(work, stack.callback, hosts=HOSTS, **NODE_OPTIONS)
     nodes.init()
-    create_keyspaces(nodes.target)
-    with nodes[0].connect() as connection:
-        version = connection.call('cluster_map', {}).get(MAP_VERSION, I32(1))
+    content.create_keyspaces(nodes.target)
+    content.write_catalog(nodes.target, work / 'tapes')
+    nodes.kvctl('keyspace', 'create', LWW_HISTORY, '--mode', 'eventual', '--consistency', 'all',
+                '--keep-versions', 4)
+    # It stays empty, because what it would retain depends on the date.
+    nodes.kvctl('keyspace', 'create', 'aging', '--keep-versions', 2, '--keep-for', '30d')
     nodes.kvctl('grant', 'set', 'alice', 'plain', 'read')
-    if version >= 2:
-        for command in (['set', 'heal-after', '45m'], ['set', 'move-rate', '32M'],
-                        ['maintenance', 'on']):
-            nodes.kvctl('cluster', *command)
-    write_cluster_phase(nodes, work, stack, 1)
-    if version >= 2:  # a split that reaches the store
-        write_eventual(nodes, work / 'scratch', 1)
-        nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')
+    for command in (['set', 'heal-after', '45m'], ['set', 'move-rate', '32M'],
+                    ['maintenance', 'on']):
+        nodes.kvctl('cluster', *command)
+    return nodes
+
+
+def flush(nodes):
     for at, node in enumerate(nodes.all):  # a clean stop flushes
         nodes.ports[at] = {'clients': node.address, 'nodes': node.node_address}
         nodes.configure(at)
         node.stop()
         node.start()
         nodes.await_settled()
-    if version >= 2:  # a split and scrub markers that stay in the logs
-        nodes.kvctl('keyspace', 'alter', 'packed', '--replicas', '4', '--wait')
-        nodes.kvctl('cluster', 'verify')
-        write_eventual(nodes, work / 'scratch', 2)
-    tree = write_cluster_phase(nodes, work, stack, 2)
-    expected = {**describe(nodes.target), 'tree': tree, 'cluster_version': version,
+    wait_until(lambda: not nodes.status()['problems'], 'the cluster is healthy')
+
+
+def write_backups(nodes, out, kind, names):
+    """Returns the format of each file."""
+    for name in names:
+        nodes.kvctl('backup', f'--{kind}', name, out / f'{name}.backup')
+    return {name: int((out / f'{name}.backup').read_bytes().split(b'\n')[0].split()[-1])
+            for name in names}
+
+
+def write_hints(nodes, work):
+    """Kills node 3 and writes what it misses: a new key, an overwrite and a delete."""
+    before = {name: values_of(nodes.target, name) for name in content.EVENTUAL}
+    nodes[2].kill()
+    tokens = {}
+    for name in content.EVENTUAL:
+        tokens[name] = clients.write_in_session(nodes, name, work / f'{name}.token')
+        nodes.kvctl('put', name, 'key/1', 'node 3 is down', '--consistency', 'quorum')
+        nodes.kvctl('delete', name, 'key/2', '--consistency', 'quorum')
+
+    def hints():
+        return [metric_of(node, 'eventual_hints') for node in nodes.all[:2]]
+    wait_until(lambda: sum(hints()) == 3 * len(content.EVENTUAL), 'every write has left a hint')
+    return {'hints': hints(), 'tokens': tokens, 'eventual_before_hints': before,
+            'eventual': {name: values_of(nodes.target, name, '--consistency', 'quorum')
+                         for name in content.EVENTUAL}}
+
+
+def write_cluster(work, out, stack):
+    nodes = create_cluster(work, stack)
+    cursors = clients.start_watches(nodes)
+    write_cluster_phase(nodes, work, stack, 1)
+    nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')  # a flushed split
+    flush(nodes)
+    # A split and scrub markers that stay in the logs.
+    nodes.kvctl('keyspace', 'alter', 'packed', '--replicas', '4', '--wait')
+    nodes.kvctl('cluster', 'verify')
+    expected = {'watches': clients.finish_watches(nodes, work / 'scratch', cursors),
+                'searches': clients.start_searches(nodes),
+                'tree': write_cluster_phase(nodes, work, stack, 2),
+                'context': clients.read_context(nodes), **describe(nodes.target),
+                'cluster_version': nodes.status()['cluster_version'],
+                'policy': kvctl_json('cluster', 'set', *nodes.target),
                 'grants': kvctl_json('grant', 'list', *nodes.target),
                 'addresses': [address for ports in nodes.ports for address in ports.values()]}
-    if version >= 2:
-        expected['eventual'] = eventual_records(nodes.target)
-        expected['policy'] = kvctl_json('cluster', 'set', *nodes.target)
-    for name in KEYSPACES:
-        nodes.kvctl('backup', '--keyspace', name, out / f'{name}.backup')
-    nodes.kvctl('backup', '--volume', VOLUME, out / f'{VOLUME}.backup')
-    for node in nodes.all:
+    expected['values'][LWW_HISTORY] = values_of(nodes.target, LWW_HISTORY)
+    expected['history'][LWW_HISTORY] = history_of(nodes.target, LWW_HISTORY, content.HISTORY_KEYS)
+    backups = write_backups(nodes, out, 'keyspace', (*content.KEYSPACES, *content.EVENTUAL,
+                                                     *content.EXPIRING, LWW_HISTORY))
+    expected.update(write_hints(nodes, work))
+    expected.update(clients.hold_locks(nodes, work / 'locked', stack))
+    expected['keyspaces'] = kvctl_json('keyspace', 'list', *nodes.target)
+    expected['backups'] = backups | write_backups(nodes, out, 'volume', (VOLUME, CATALOG, LOCKED))
+    for node in nodes.all[:2]:
         node.process.kill()
+    if time.time() >= deadline_of(expected):
+        raise AssertionError('a key expired before the kill; run this again')
     for node in nodes.all:
         node.kill()
         check_unflushed(node.directory / 'data')
@@ -207,8 +183,10 @@ def write_fixture(path):
         work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
         out = work / 'fixture'
         out.mkdir()
-        expected = {'embedded': write_embedded(work, out, stack),
+        expected = {'written_by': run(KVCTL, '--version').strip(),
+                    'embedded': write_embedded(work, out, stack),
                     'cluster': write_cluster(work, out, stack)}
+        wait_until(lambda: time.time() > deadline_of(expected['cluster']), 'the key "due" is due')
         (out / 'expected.json').write_text(json.dumps(expected, indent=1, sort_keys=True))
         with tarfile.open(path, 'w:xz') as archive:
             for entry in sorted(out.iterdir()):
