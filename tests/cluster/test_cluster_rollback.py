@@ -60,8 +60,9 @@ class OldCopy(RepairTest):
         lagging.freeze()
         wait_until(lambda: sum(self.cluster.status(node)[LEADERS] for node in (current, restored))
                    == self.cluster.ring_size + 1, 'the others lead every group')
-        wait_until(lambda: self.kvctl('put', 'ks', 'key-0', 'new', status=None).returncode == 0,
-                   'a write is acknowledged without the lagging node')
+        with self.cluster.client(timeout=15) as client:  # it waits a third of that for a node
+            for number in range(FEW):
+                client.put('ks', f'key-{number}', value_of(number))
         current.kill()
         restored.kill()
         restore_directory(restored)
@@ -72,7 +73,7 @@ class OldCopy(RepairTest):
             with self.assertRaises(metaring.Error):
                 client.get('ks', 'key-0')
         current.start()
-        self.assertEqual(self.keyspace.get('key-0'), b'new')
+        self.assert_all(count=FEW)
         self.await_verified()
 
 
