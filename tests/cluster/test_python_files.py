@@ -16,6 +16,7 @@ from harness import ROOT, main, run
 
 import metaring
 import metaring.fsspec_filesystem
+from metaring.wire.files import ttypes as files_wire
 
 LARGE = random.Random(1).randbytes(1_200_000)
 INSTALLED = """
@@ -116,18 +117,37 @@ class PythonFiles(FilesTest):
         updates = (lambda when: volume.pwrite('/f', b'x', 1, if_version=when),
                    lambda when: volume.append('/f', b'y', if_version=when),
                    lambda when: volume.truncate('/f', 2, if_version=when),
-                   lambda when: volume.set_xattr('/f', 'user.a', b'', if_version=when),
-                   lambda when: volume.remove_xattr('/f', 'user.a', if_version=when),
                    lambda when: volume.link('/f', '/g', if_version=when),
                    lambda when: volume.rename('/g', '/h', if_version=when),
                    lambda when: volume.unlink('/h', if_version=when))
-        # An update that the client had to repeat returns 0.
-        version = volume.chmod('/f', 0o600, if_version=version) or volume.stat('/f').version
+        version = volume.chmod('/f', 0o600, if_version=version)
         for update in updates:
             self.assertRaises(metaring.Stale, update, first)
             self.assertEqual(volume.stat('/f').version, version)
-            version = update(version) or volume.stat('/f').version
+            version = update(version)
         self.assertEqual((volume.listdir(), volume.read_bytes('/f')), (['f'], b'\0x'))
+
+    def test_conditional_updates_of_xattrs(self):
+        volume = self.volume
+        volume.touch('/f')
+        first = volume.stat('/f').version
+        version = volume.chmod('/f', 0o600, if_version=first)
+        # These two return None in every release.
+        for update in (lambda when: volume.set_xattr('/f', 'user.a', b'', if_version=when),
+                       lambda when: volume.remove_xattr('/f', 'user.a', if_version=when)):
+            self.assertRaises(metaring.Stale, update, first)
+            self.assertEqual(volume.stat('/f').version, version)
+            self.assertIsNone(update(version))
+            self.assertRaises(metaring.Stale, update, version)
+            version = volume.stat('/f').version
+        # The node's reply does have the new version.
+        service = self.stock_client(self.nodes[0])
+        for call, request in ((service.file_set_xattr, files_wire.FileSetXattrRequest),
+                              (service.file_remove_xattr, files_wire.FileRemoveXattrRequest)):
+            version = call(request(target=self.target, path=b'/f', name=b'user.a',
+                                   if_version=version)).stat.version
+            self.assertEqual(volume.stat('/f').version, version)
+        self.assertEqual(volume.list_xattr('/f'), [])
 
     def filesystem(self, **options):
         return fsspec.filesystem('metaring', client=self.client, skip_instance_cache=True,
