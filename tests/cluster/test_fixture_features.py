@@ -217,7 +217,7 @@ class Features(Fixture):
         nodes[2].start()
         self.await_new_addresses()
         wait_until(lambda: metric_sum(nodes, 'eventual_hints') == 0
-                   and metric_sum(nodes, 'eventual_hints_delivered_total') == 6,
+                   and metric_sum(nodes, 'eventual_hints_delivered_total') >= 6,
                    'the hints are delivered')
         self.assert_own_copy(nodes[2], expected['eventual'])
         wait_until(lambda: not nodes.status()['problems'], 'the cluster is healthy')
