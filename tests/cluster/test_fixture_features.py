@@ -216,8 +216,10 @@ class Features(Fixture):
 
         nodes[2].start()
         self.await_new_addresses()
+        # The hints of the two deletes are dropped instead if the nodes, which compare their slots
+        # once at startup, purge those tombstones first.
         wait_until(lambda: metric_sum(nodes, 'eventual_hints') == 0
-                   and metric_sum(nodes, 'eventual_hints_delivered_total') >= 6,
+                   and metric_sum(nodes, 'eventual_hints_delivered_total') >= 4,
                    'the hints are delivered')
         self.assert_own_copy(nodes[2], expected['eventual'])
         wait_until(lambda: not nodes.status()['problems'], 'the cluster is healthy')
