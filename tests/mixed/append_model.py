@@ -19,9 +19,14 @@ class AppendModel:
         self._writes: dict[bytes | None, Write] = {}
         self._seen: list[bytes] = []  # the longest correct read so far
         self._seen_at = -math.inf     # when it returned
+        self._is_abandoned = False
 
-    def __len__(self) -> int:
-        return len(self._writes)
+    def has_room(self, lines_max: int) -> bool:
+        return len(self._writes) < lines_max and not self._is_abandoned
+
+    def abandon(self) -> None:
+        """After a finding, which would otherwise be repeated by every read."""
+        self._is_abandoned = True
 
     def begin(self, write: Write) -> Write:
         with self._lock:
@@ -29,6 +34,8 @@ class AppendModel:
         return write
 
     def check(self, content: bytes, read: Span) -> Violation | None:
+        if self._is_abandoned:
+            return None
         lines = content.splitlines(keepends=True)
         with self._lock:
             if lines and self._is_being_appended(lines[-1], read):

@@ -15,6 +15,7 @@ from client import Client
 from client_process import ClientProcess
 from faults import Faults
 from harness import READY_SECONDS
+from node_harness import Kvnode
 from rig import Rig
 from schedule import FIRST_QUIET_SECONDS, Step
 
@@ -25,14 +26,11 @@ _RECOVERY_SECONDS_MAX = 60.0
 _PROGRESS_SECONDS_MAX = 60.0
 
 
-class MountDied(Exception):
-    """The models cannot continue, because they assume that mounts do not crash."""
-
-
 class Conductor:
     def __init__(self, rig: Rig, board: Board, clients: list[Client],
                  processes: list[ClientProcess]) -> None:
         self.injected: collections.Counter[str] = collections.Counter()
+        self.has_lost_mount = False
         self._rig = rig
         self._board = board
         self._clients = clients
@@ -42,10 +40,12 @@ class Conductor:
         self._stuck: set[Client] = set()  # reported already, and not waited for again
 
     def run(self, schedule: Iterable[Step], deadline: float) -> None:
-        """Returns at about the deadline, or earlier if the cluster does not heal."""
+        """Returns at about the deadline, or earlier if a mount dies or a fault persists."""
         self._stay_quiet(FIRST_QUIET_SECONDS)
         for step in schedule:
             began = time.monotonic()
+            if self.has_lost_mount:
+                return
             if began + step.hold_seconds + self._overhead_seconds > deadline:
                 break
             if not self._survives(step):
@@ -53,7 +53,7 @@ class Conductor:
             self._overhead_seconds = max(0.7 * self._overhead_seconds,
                                          time.monotonic() - began - step.hold_seconds)
             self._stay_quiet(min(step.quiet_seconds, max(deadline - time.monotonic(), 0)))
-        if deadline > time.monotonic() + 1:
+        if deadline > time.monotonic() + 1 and not self.has_lost_mount:
             self._stay_quiet(deadline - time.monotonic())
 
     def wait_for(self, condition: Callable[[], bool], seconds: float, pause: float = 0.1) -> bool:
@@ -67,7 +67,7 @@ class Conductor:
             time.sleep(pause)
 
     def check_daemons(self) -> None:
-        """Restarts a node that has died."""
+        """Restarts a dead node. A dead mount ends the clients, whose models assume it lives."""
         if self._board.shared.is_broken:
             raise RuntimeError('a client raised an exception')
         phase = self._board.phase().name
@@ -75,18 +75,28 @@ class Conductor:
             if node.process and node.process.poll() is not None:
                 self._board.report('node', phase, f'exited with status {node.process.returncode}: '
                                    f'{last_words(node.said())}', tail(node.said()))
-                node.process = None
-                node.start()
+                self._restart(node)
         for mount in self._rig.mounts:
             if mount.process and mount.process.poll() is not None:
                 self._board.report('mount', phase, f'exited with status {mount.process.returncode}'
                                    f': {last_words(mount.said())}', tail(mount.said()))
+                self.has_lost_mount = True
+                self._stuck = set(self._clients)
+                for process in self._processes:
+                    process.kill()
                 mount.destroy()
-                raise MountDied()
+
+    def _restart(self, node: Kvnode) -> None:
+        try:
+            node.start()
+        except HARNESS_FAILURES:
+            node.kill()
+            self._board.report('node', self._board.phase().name,
+                               f'does not start: {last_words(node.said())}', tail(node.said()))
 
     def _hold(self, seconds: float) -> None:
         self.wait_for(lambda: False, seconds)
-        if any(process.has_ended() for process in self._processes):
+        if not self.has_lost_mount and any(each.has_ended() for each in self._processes):
             raise RuntimeError('a client process has died')
 
     def _survives(self, step: Step) -> bool:

@@ -54,8 +54,8 @@ class LwwClient(Client):
         call = time.monotonic()
         with calling('scan'):
             found = {item.key.decode(): item.value for item in keyspace.scan(consistency='all')}
-        for key, model in self._models.items():
-            self.report(model.check(found.get(key), Span(call, time.monotonic())), 'final scan')
+        for key in _KEYS:
+            self._check(key, found.get(key), call, 'final scan')
 
     def _write(self, key: str, value: bytes | None, level: str) -> None:
         write = self._models[key].begin(Write(value, time.monotonic()))
@@ -69,14 +69,20 @@ class LwwClient(Client):
         call = time.monotonic()
         with calling(operation):
             value = keyspace.get(key, consistency=level, timeout=self.timeout())
-        self.report(self._models[key].check(value, Span(call, time.monotonic())), operation)
+        self._check(key, value, call, operation)
+
+    def _check(self, key: str, value: bytes | None, call: float, operation: str) -> None:
+        read = Span(call, time.monotonic())
+        violation = self._models[key].check(value, read)
+        if violation:
+            self._models[key].resynchronise(value, read)
+            self.report(violation, operation)
 
     def _read_history(self, key: str, level: str) -> None:
         call = time.monotonic()
         with calling(f'history at {level}'):
             versions = self._reader.history(key, consistency=level, timeout=self.timeout())
-        newest = versions[0].value if versions else None
-        self.report(self._models[key].check(newest, Span(call, time.monotonic())), 'history')
+        self._check(key, versions[0].value if versions else None, call, 'history')
         stamps = [each.version for each in versions]
         if stamps != sorted(stamps, reverse=True):
             self.report(Violation('the stamps do not decrease', str(versions)), 'history')

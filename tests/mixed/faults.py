@@ -102,6 +102,9 @@ class Faults:
                 ballast.delete_many(keys, timeout=READY_SECONDS)
             except metaring.Error as error:
                 raise AssertionError(f'cannot delete after a full disk: {error}') from error
+        # The freed pages would otherwise absorb the ballast of the next fault.
+        self._rig.kvctl('cluster', 'wait')
+        self._rig.kvctl('cluster', 'compact')
 
     def _write_ballast(self, ballast: metaring.Keyspace, count: int) -> list[str]:
         """Writes until the cluster refuses several values in a row. Returns the keys it tried."""

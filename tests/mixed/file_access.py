@@ -52,8 +52,8 @@ class Access:
     def set_timeout(self, seconds: float) -> None:
         """For the following calls. A mount keeps its op_timeout."""
 
-    def logged_loss(self) -> str:
-        """What a mount has logged about lost leases or changes since the last call."""
+    def logged_loss(self, seconds: float) -> str:
+        """The first loss of a lease or of changes that a mount has logged in the last seconds."""
         return ''
 
     def read_tree(self, path: str) -> Tree:

@@ -15,7 +15,7 @@ from client import Client, Failed, Setting
 from file_access import Access
 from outcome import Violation, Write
 
-_LOG_PREFIX = re.compile(r'^.*? mount\W+')
+_LOG_MARGIN_SECONDS = 1.5
 
 
 class FileClient(Client):
@@ -34,11 +34,13 @@ class FileClient(Client):
         """Afterwards the ledger of a write-back mount has every loss so far."""
         error = access.resume()
         if error and self.phase() != 'fill-all':
-            self.board.report(access.kind, self.phase(), f'the mount halted with {error} and '
-                              f'discarded its buffered changes{_cause(access.logged_loss())}')
+            self.board.report(access.kind, self.phase(),
+                              f'fsync of the mountpoint reported a loss with {error}'
+                              f'{self._cause(access)}')
 
     def judge_read(self, reader: Access, path: str, check: Callable[[], Violation | None],
-                   writers: list[Access]) -> None:
+                   writers: list[Access]) -> bool:
+        """Returns false after a finding."""
         violation = check()
         if violation and self.board.shared.stage != Stage.READ_BACK:
             # A write-back mount may have lost changes that no client has noticed yet.
@@ -48,13 +50,14 @@ class FileClient(Client):
         if violation:
             details = f'{path}, read through {reader.name}\n{violation.details}'
             self.report(Violation(violation.summary, details), self.subject)
+        return violation is None
 
     def judge(self, failed: Failed) -> None:
         self.resume(self.access)
-        logged = self.access.logged_loss()
-        is_unexcused_loss = bool(logged) and self.phase() != 'fill-all'
+        cause = self._cause(self.access) if failed.error == 'EIO' else ''
+        is_unexcused_loss = bool(cause) and self.phase() != 'fill-all'
         if is_unexcused_loss or not self.is_expected(failed):
-            self.report(Violation(f'{failed}{_cause(logged)}', logged), self.subject)
+            self.report(Violation(f'{failed}{cause}'), self.subject)
 
     def is_expected(self, failed: Failed) -> bool:
         # A file vanishes in the middle of a step if the batch that created it is lost.
@@ -63,8 +66,8 @@ class FileClient(Client):
                         and ledger.covers(self.step_began, now))
         return has_vanished or super().is_expected(failed)
 
-
-def _cause(logged: str) -> str:
-    """The line of the log without its time, inode number and file name."""
-    text = re.sub(r'inode \d+( "[^"]*")?', 'a file', _LOG_PREFIX.sub('', logged))
-    return f'; the mount logged: {text[:160]}' if logged else ''
+    def _cause(self, access: Access) -> str:
+        """A loss that the mount logged during this step, without inode numbers and file names."""
+        logged = access.logged_loss(time.monotonic() - self.step_began + _LOG_MARGIN_SECONDS)
+        text = re.sub(r'inode \d+( "[^"]*")?', 'a file', logged).partition(';')[0]
+        return f'; the mount logged: {text[:200]}' if logged else ''

@@ -17,6 +17,7 @@ from file_access import Access
 from file_client import FileClient
 from mount_access import MountAccess, system_call
 from outcome import Outcome, Span
+from tree_model import Change
 
 _LINES_PER_LOG = 400
 _LOGS_MAX = 4  # that are still checked
@@ -27,21 +28,25 @@ class LogClient(FileClient):
     def __init__(self, setting: Setting, mount: MountAccess, number: int, keeps_open: bool,
                  accesses: list[Access]) -> None:
         super().__init__(setting, mount, f'log{number}')
-        self.subject = 'open log' if keeps_open else 'reopened log'
+        self._title = 'open log' if keeps_open else 'reopened log'
         self._mount = mount
         self._keeps_open = keeps_open
         self._accesses = accesses
         self._directory = f'logs/{mount.name}'
-        self._logs: collections.deque[tuple[str, AppendModel]] = collections.deque(maxlen=_LOGS_MAX)
+        self._logs: collections.deque[tuple[str, AppendModel]] = collections.deque()
         self._began: float | None = None  # of the last log; None: it takes no more lines
+        self._got_eio: set[str] = set()  # tells a reported loss from a silent one
         self._file = contextlib.ExitStack()
         self._descriptor: int | None = None
 
     def step(self) -> None:
+        self.subject = self._title
         with self._mount.changing():
             try:
                 self._append_some()
-            except Failed:
+            except Failed as failed:
+                if failed.error == 'EIO' and self._began is not None:
+                    self._got_eio.add(self._logs[-1][0])
                 self._abandon_log()
                 raise
         self._mount.entries(self._directory)
@@ -63,10 +68,8 @@ class LogClient(FileClient):
         ledger = self._mount.ledger
         if self._began is not None and ledger and ledger.covers(self._began, time.monotonic()):
             self._abandon_log()
-        if self._began is None or len(self._logs[-1][1]) >= _LINES_PER_LOG:
-            self._close()
-            self._began = time.monotonic()
-            self._logs.append((f'{self._directory}/{self.new_value().decode()}', AppendModel()))
+        if self._began is None or not self._logs[-1][1].has_room(_LINES_PER_LOG):
+            self._start_log()
         path, model = self._logs[-1]
         for _ in range(self.chance.randint(1, 6)):
             if self._descriptor is None:
@@ -77,6 +80,15 @@ class LogClient(FileClient):
                     raise Failed('append', 'short write', Outcome.UNKNOWN, path)
             if not self._keeps_open:
                 self._close()
+
+    def _start_log(self) -> None:
+        self._close()
+        if len(self._logs) == _LOGS_MAX:
+            oldest, _ = self._logs.popleft()
+            if os.path.basename(oldest) in (self._mount.entries(self._directory) or ()):
+                self._mount.apply(Change('unlink', oldest))
+        self._began = time.monotonic()
+        self._logs.append((f'{self._directory}/{self.new_value().decode()}', AppendModel()))
 
     def _close(self) -> None:
         self._descriptor = None
@@ -93,4 +105,6 @@ class LogClient(FileClient):
         call = time.monotonic()
         content = reader.read(path) or b''
         read = Span(call, time.monotonic())
-        self.judge_read(reader, path, lambda: model.check(content, read), [self._mount])
+        self.subject = f'{self._title} after EIO' if path in self._got_eio else self._title
+        if not self.judge_read(reader, path, lambda: model.check(content, read), [self._mount]):
+            model.abandon()

@@ -70,6 +70,12 @@ class Register(ModelTest):
         self.assertIsNone(model.check(b'a', Span(3.5, 5)))
         self.assert_finds('stale', model.check(b'a', Span(4.5, 5)))
 
+    def test_a_wrong_value_is_accepted_after_resynchronising(self) -> None:
+        model = self.model(write(b'a', 0), write(b'b', 2))
+        model.resynchronise(b'a', Span(10, 11))
+        self.assertIsNone(model.check(b'a', LATER))
+        self.assert_finds('lost', model.check(None, LATER))
+
     def test_only_replaced_values_are_forgotten(self) -> None:
         late = 10 * MEMORY_SECONDS
         model = self.model(write(b'a', 0), write(b'b', 2), write(b'c', late, REFUSED))

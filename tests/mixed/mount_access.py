@@ -9,6 +9,7 @@ writers, syncs the mountpoint, and collects the error that each affected file re
 """
 
 import contextlib
+import datetime
 import errno
 import os
 import pathlib
@@ -22,6 +23,8 @@ from file_access import Access
 from outcome import LossLedger, Outcome
 from tree_model import Change
 
+_LOG_TAIL_BYTES = 16 << 10
+_LOG_ENTRY = re.compile(r'^(\d{4}-\S+) \w+ (.*)$', re.M)
 _LOSS = re.compile(r'lost (the write|its) lease|changes are lost|locks on inode \d+ are lost')
 _OPEN_FLAGS = {'create': os.O_CREAT | os.O_EXCL, 'append': os.O_CREAT | os.O_APPEND, 'write': 0}
 
@@ -44,7 +47,6 @@ class MountAccess(Access):
         self.ledger = LossLedger() if is_writeback else None
         self._path = path
         self._log = log
-        self._log_offset = 0
         self._gate = threading.Condition()  # guards what follows
         self._writers = 0
         self._resumers = 0
@@ -116,14 +118,15 @@ class MountAccess(Access):
                 self._resumers -= 1
                 self._gate.notify_all()
 
-    def logged_loss(self) -> str:
+    def logged_loss(self, seconds: float) -> str:
         if self._log is None:
             return ''
         with open(self._log, 'rb') as log:
-            log.seek(self._log_offset)
-            lines = log.read().decode(errors='replace').splitlines()
-            self._log_offset = log.tell()
-        return next((line for line in lines if _LOSS.search(line)), '')
+            log.seek(max(self._log.stat().st_size - _LOG_TAIL_BYTES, 0))
+            entries = _LOG_ENTRY.findall(log.read().decode(errors='replace'))
+        since = time.time() - seconds
+        return next((text for when, text in entries if _LOSS.search(text)
+                     and datetime.datetime.fromisoformat(when).timestamp() > since), '')
 
     def _write(self, change: Change) -> None:
         with self.opened(change.path, os.O_WRONLY | _OPEN_FLAGS[change.kind]) as descriptor:

@@ -48,6 +48,10 @@ class RegisterModel:
                        *(f'recent write: {each}' for each in self._writes[-5:])]
             return Violation(self._summary(value, matching, possible, newest), '\n'.join(details))
 
+    def resynchronise(self, value: bytes | None, read: Span) -> None:
+        """After a finding: accepts this value from now on, as if its write were unknown."""
+        self.begin(Write(value, read.call))
+
     def _newest_call(self, moment: float) -> float:
         """Writes that ended before the returned time are surely replaced at `moment`."""
         return max((each.call for each in self._writes if each.is_certain_at(moment)),

@@ -64,7 +64,7 @@ class SharedFiles:
     def logs(self) -> list[tuple[str, AppendModel]]:
         """The last one takes the appends."""
         with self._lock:
-            if not self._logs or len(self._logs[-1][1]) >= _LINES_PER_LOG:
+            if not self._logs or not self._logs[-1][1].has_room(_LINES_PER_LOG):
                 self._log_count += 1
                 self._logs.append((f'shared/logs/{self._log_count}', AppendModel()))
                 del self._logs[:-_LOGS_MAX]
@@ -75,6 +75,7 @@ class SharedClient(FileClient):
     def __init__(self, setting: Setting, access: Access, files: SharedFiles) -> None:
         super().__init__(setting, access, 'shared')
         self._files = files
+        self._writers = files.accesses
 
     def step(self) -> None:
         self.access.set_timeout(self.timeout())
@@ -92,9 +93,9 @@ class SharedClient(FileClient):
             self._update_under_lock(self.access, self.chance.choice(list(_LOCKS)))
 
     def read_back(self) -> None:
-        reader: Access = ApiAccess('api', self.addresses)
-        if self.access is not self._files.accesses[0]:
-            reader = MountAccess('fresh', self.addresses.fresh_mount)
+        reader: Access = MountAccess('fresh', self.addresses.fresh_mount)
+        if isinstance(self.access, ApiAccess):
+            reader = ApiAccess('api', self.addresses)
         for path, log in self._files.logs():
             self._read_log(reader, path, log)
         for path, model in (self._files.replaced | self._files.locked).items():
@@ -112,7 +113,8 @@ class SharedClient(FileClient):
         call = time.monotonic()
         content = reader.read(path) or b''
         read = Span(call, time.monotonic())
-        self.judge_read(reader, path, lambda: model.check(content, read), self._files.accesses)
+        if not self.judge_read(reader, path, lambda: model.check(content, read), self._writers):
+            model.abandon()
 
     def _replace(self, path: str, model: RegisterModel) -> None:
         self.subject = 'replaced file'
@@ -130,7 +132,8 @@ class SharedClient(FileClient):
         call = time.monotonic()
         value = reader.read(path)
         read = Span(call, time.monotonic())
-        self.judge_read(reader, path, lambda: model.check(value, read), self._files.accesses)
+        if not self.judge_read(reader, path, lambda: model.check(value, read), self._writers):
+            model.resynchronise(value, read)
 
     def _update_under_lock(self, mount: MountAccess, path: str) -> None:
         """The unlock flushes the file in both modes, so it acknowledges the write."""

@@ -50,20 +50,24 @@ class SiblingModel:
             self._siblings[value].may_be_duplicated = False
 
     def check(self, values: list[bytes], read: Span) -> Violation | None:
+        """Each wrong sibling is reported once."""
         with self._lock:
             for value in values:
                 sibling = self._siblings.get(value)
                 if sibling is None:
+                    self._siblings[value] = _Sibling(Write(value, read.call))
                     return Violation('read a sibling that was never written or was replaced long '
                                      'ago', shown(value))
                 if not sibling.put.is_possible_at(read.end):
+                    self._siblings[value] = _Sibling(Write(value, read.call))
                     return Violation('read the sibling of a refused put', str(sibling))
                 if sibling.is_replaced_at(read.call) and not sibling.may_be_duplicated:
+                    sibling.may_be_duplicated = True
                     return Violation('a replaced sibling came back', str(sibling))
             for value, sibling in self._siblings.items():
                 if (value not in values and sibling.put.is_certain_at(read.call)
                         and not any(w.is_possible_at(read.end) for w in sibling.replacements)):
-                    del self._siblings[value]  # report it once
+                    del self._siblings[value]
                     return Violation('an acknowledged sibling is lost', str(sibling))
         return None
 

@@ -36,11 +36,13 @@ class Histories:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._open: dict[int, list[Record]] = {}
+        self._taken = -1
         self.judged: list[Record] = []  # the result of each judged history, for the final read
 
     def add(self, generation: int, record: Record) -> None:
         with self._lock:
-            self._open.setdefault(generation, []).append(record)
+            if generation > self._taken:  # a slow read can return after its history was judged
+                self._open.setdefault(generation, []).append(record)
 
     def oldest(self) -> int | None:
         with self._lock:
@@ -52,6 +54,7 @@ class Histories:
 
     def take(self, generation: int) -> list[Record]:
         with self._lock:
+            self._taken = generation
             return self._open.pop(generation)
 
 
@@ -151,12 +154,7 @@ class StrongClient(Client):
         records = self._histories.take(generation)
         self._judge(records + reads)
         # What the final read may find: the last value, or that of a write that is still unknown.
-        last = {read['key']: read for read in reads}
-        self._histories.judged += [{**read, 'op': 'put'} for read in last.values()
-                                   if read['value'] is not None]
-        self._histories.judged += [{'key': key, 'op': 'delete', 'call': read['call'],
-                                    'return': read['return']}
-                                   for key, read in last.items() if read['value'] is None]
+        self._histories.judged += {read['key']: _as_write(read) for read in reads}.values()
         self._histories.judged += [each for each in records if each['return'] is None]
 
     def _judge(self, records: list[Record]) -> None:
@@ -176,6 +174,12 @@ class StrongClient(Client):
             else:
                 self.board.say(f'not judged: {done.stderr.strip()}')
             copies = [each for each in copies if each['key'] != named[1]]
+
+
+def _as_write(read: Record) -> Record:
+    if read['value'] is not None:
+        return {**read, 'op': 'put'}
+    return {'key': read['key'], 'op': 'delete', 'call': read['call'], 'return': read['return']}
 
 
 def strong_clients(setting: Setting) -> list[Client]:

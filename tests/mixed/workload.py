@@ -12,8 +12,7 @@ import schedule
 from board import Board
 from client import Client, Setting
 from client_process import ClientProcess
-from cluster_harness import metaring
-from conductor import Conductor, MountDied
+from conductor import Conductor
 from eventual_clients import LWW, SIBLINGS, eventual_clients
 from faults import BALLAST
 from file_access import Access, ApiAccess
@@ -45,13 +44,11 @@ def run(directory: pathlib.Path, cleanup: contextlib.ExitStack, board: Board, se
         cleanup.callback(processes[-1].kill)
     conductor = Conductor(rig, board, clients, processes)
     # The set-up shows how slow the programs are, and so how long the final checks will take.
-    final_seconds = min(3 + time.monotonic() - board.began, seconds / 4)
+    final_seconds = min((time.monotonic() - board.began) * (1.5 + seconds / 1800), seconds / 4)
     try:
-        try:
-            conductor.run(schedule.steps(seed, kinds), board.began + seconds - final_seconds)
+        conductor.run(schedule.steps(seed, kinds), board.began + seconds - final_seconds)
+        if not conductor.has_lost_mount:
             final_checks.read_back(rig, board, conductor, clients, processes)
-        except MountDied:
-            board.say('ending early, because a mount has died')
         for process in processes:
             process.kill()
         final_checks.unmount(rig, board)
@@ -65,7 +62,7 @@ def run(directory: pathlib.Path, cleanup: contextlib.ExitStack, board: Board, se
 def _create_keyspaces(rig: Rig) -> None:
     rig.kvctl('volume', 'create', VOLUME)
     with rig.addresses.client() as client:
-        client.keyspace_create(STRONG, placement=metaring.Placement.KEY)
+        client.keyspace_create(STRONG)
         client.keyspace_create(VERSIONS, keep_versions=KEEP_VERSIONS)
         client.keyspace_create(BALLAST)
         client.keyspace_create(LWW, mode='eventual', keep_versions=KEEP_VERSIONS)
