@@ -6,6 +6,7 @@
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <cstdint>
+#include <string_view>
 
 namespace metaring::http {
 
@@ -16,6 +17,8 @@ struct RequestParser::Partial {
 };
 
 namespace {
+
+constexpr std::string_view kShortestChunkedBody = "0\r\n\r\n";
 
 std::string Text(beast::string_view view) {
   return {view.data(), view.size()};
@@ -46,7 +49,9 @@ RequestParser::Outcome RequestParser::Next() {
   }
   auto& parser = partial_->parser;
   while (!parser.is_done()) {
-    if (pending_.empty()) return Incomplete{};
+    // Beast 1.74 fails an assertion if it resumes a last chunk with fewer bytes than a whole one.
+    const bool is_chunked = parser.is_header_done() && parser.chunked();
+    if (pending_.size() < (is_chunked ? kShortestChunkedBody.size() : 1)) return Incomplete{};
     beast::error_code error;
     pending_.erase(0, parser.put({pending_.data(), pending_.size()}, error));
     if (error == beast::http::error::need_more) {

@@ -40,6 +40,17 @@ TEST(HttpMessage, BodiesAndEndlessChunkHeadersAreRefused) {
             431);
 }
 
+TEST(HttpMessage, AnEmptyChunkedBodyMayArriveByteByByte) {
+  RequestParser parser(256);
+  const std::string request = "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n";
+  for (const char byte : request.substr(0, request.size() - 1)) {
+    parser.Append({&byte, 1});
+    ASSERT_TRUE(std::holds_alternative<RequestParser::Incomplete>(parser.Next()));
+  }
+  parser.Append("\n");
+  EXPECT_TRUE(std::holds_alternative<ParsedRequest>(parser.Next()));
+}
+
 TEST(HttpMessage, APageReplacesADefaultHeader) {
   const Response response{404, "abc", "text/html", {{"cache-control", "max-age=1"}}};
   const std::string bytes = EncodeResponse(response, false, false);
