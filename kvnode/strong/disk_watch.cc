@@ -82,14 +82,22 @@ void DiskWatch::Run() {
 bool DiskWatch::Yield(Group& group) {
   raft::Core& core = group.core;
   if (core.HandsOver()) return true;
-  const raft::Progress* heir = nullptr;  // of those who have most, whom clients ask next
-  size_t well = 0;
+  // A disk that has hung is distrusted for a while after it has recovered. It still has free space,
+  // so it is better than a full one: a full leader that stayed would refuse every write.
+  const bool is_full = shared_.DiskOf(shared_.host.self) == DiskState::kFull;
+  const auto rank = [this](const raft::Progress& member) {
+    return std::pair(!shared_.IsBlocked(member.node()), member.match());
+  };
+  const raft::Progress* heir = nullptr;  // the first of the best, which clients try next
+  size_t better = 0;
   for (const raft::Progress& member : core.progress()) {
-    if (!core.Serves(member) || shared_.IsBlocked(member.node())) continue;
-    ++well;
-    if (heir == nullptr || member.match() > heir->match()) heir = &member;
+    const DiskState disk = shared_.DiskOf(member.node());
+    const bool is_better = is_full ? disk != DiskState::kFull : disk == DiskState::kWell;
+    if (!core.Serves(member) || !is_better) continue;
+    ++better;
+    if (heir == nullptr || rank(member) > rank(*heir)) heir = &member;
   }
-  if (heir == nullptr || well < core.configuration().majority()) return false;
+  if (heir == nullptr || better < core.configuration().majority()) return false;
   if (!core.TransferLeadership(heir->node())) return false;
   shared_.Touch(group);
   return true;

@@ -38,7 +38,7 @@ class DiskWatch {
   void Probe(int64_t now_ns, bool stands_still);
   // Brings this node's DiskState up to date.
   void LookAtSpace();
-  // Begins to hand over, if a majority is well. True: it hands over.
+  // Transfers leadership if a majority is better off than this node. True if that is under way.
   bool Yield(Group& group);
 
   Shared& shared_;

@@ -86,6 +86,20 @@ TEST_F(DiskWatchTest, ADiskThatTakesASecondEachTimeIsNotTrustedAgainAtOnce) {
   EXPECT_TRUE(cluster_.RunUntil([&] { return !At(2).members[0].disk_blocked; }));
 }
 
+TEST_F(DiskWatchTest, ADiskThatHungRecentlyCountsAsHavingRoom) {
+  Found();
+  const sim::Lag good = std::exchange(cluster_.node(1).sync_lag, {1'200'000'000, 1'200'000'000});
+  for (int i = 0; i < 10 && cluster_.Leader() == 1; ++i) RefusalOfPut(1);
+  ASSERT_EQ(cluster_.Leader(), 2u);
+  cluster_.node(1).sync_lag = good;
+  cluster_.Run(3'000);
+  ASSERT_TRUE(At(2).members[0].disk_blocked);
+  cluster_.node(2).store().full = true;
+  EXPECT_EQ(RefusalOfPut(2), ErrorCode::kUnavailable);
+  ASSERT_EQ(cluster_.Leader(), 3u);
+  EXPECT_EQ(RefusalOfPut(3), std::nullopt);
+}
+
 TEST_F(DiskWatchTest, ALeaderWhoseDiskHangsHandsOver) {
   Found();
   cluster_.node(1).syncs_held = true;
