@@ -28,6 +28,8 @@ POLL_SECONDS = 0.02
 # Added to the options of every mount, as in METARING_MOUNT_OPTIONS=writeback.
 MOUNT_OPTIONS = os.environ.get('METARING_MOUNT_OPTIONS', '')
 IS_ROOT = os.geteuid() == 0
+# The programs are built with a sanitizer, which makes them several times slower and larger.
+IS_SANITIZED = bool(os.environ.get('METARING_SANITIZE'))
 
 needs_root = unittest.skipUnless(IS_ROOT, 'only root can do this')
 needs_default_mode = unittest.skipIf('writeback' in MOUNT_OPTIONS,

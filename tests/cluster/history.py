@@ -24,8 +24,6 @@ KEY_SECONDS = 2.0
 KEYSPACE = 'ks'
 # An attempt on a node that does not answer takes a third of it.
 TIMEOUT_SECONDS = 9
-# Of faults in each test; the soak tests have more.
-ROUNDS = int(os.environ.get('METARING_FAULT_ROUNDS', '1'))
 
 
 def clients_of(test, cluster):

@@ -30,8 +30,8 @@ class ClusterMount(Mount):
 
 
 def patiently(action, *arguments):
-    """What it returns, on a mount whose operations have little time: on a busy machine it may have
-    to be done again."""
+    """Repeats an action on a mount with a short op_timeout while it fails with ETIMEDOUT, which
+    means that nothing was changed. EIO is never retried, because it can report lost writes."""
     returned = []
 
     def is_done():
@@ -39,7 +39,7 @@ def patiently(action, *arguments):
             returned.append(action(*arguments))
             return True
         except OSError as error:
-            if error.errno not in (errno.ETIMEDOUT, errno.EIO):
+            if error.errno != errno.ETIMEDOUT:
                 raise
             return False
     wait_until(is_done, 'it is done in time')

@@ -4,8 +4,9 @@ killed and stopped: what was acknowledged stays, what is read is never old, and 
 
 from cluster_harness import LEADERS, RING_SIZE, Cluster, metaring
 from harness import ClusterTest, main, wait_until
-from history import ROUNDS, Workload, clients_of
+from history import Workload, clients_of
 from kv_wire import I32, UNAVAILABLE, Refused
+from rounds import rounds
 
 STALE = 3  # ReadMode
 
@@ -24,7 +25,7 @@ class Faults(ClusterTest):
         self.workload.judge()
 
     def test_killed_in_turn_and_at_once(self):
-        for _ in range(ROUNDS):
+        for _ in rounds(1, share=1 / 2):
             for node in self.nodes:
                 node.kill()
                 self.workload.goes_on()
@@ -38,7 +39,7 @@ class Faults(ClusterTest):
         self.check()
 
     def test_leaders_that_stood_still_serve_nothing_old(self):
-        for _ in range(2 * ROUNDS):
+        for _ in rounds(2, share=1 / 2):
             leader = self.cluster.leaders()[0]
             leader.freeze()
             self.workload.goes_on()

@@ -5,8 +5,9 @@ that nobody else reaches: that is where something old could be read."""
 
 from cluster_harness import Cluster
 from harness import ClusterTest, main, needs_root
-from history import ROUNDS, Workload, clients_of
+from history import Workload, clients_of
 from network import Network, enter_own_network
+from rounds import rounds
 
 
 @needs_root
@@ -27,14 +28,14 @@ class NetworkFaults(ClusterTest):
         self.workload.judge()
 
     def test_leaders_are_cut_off(self):
-        for _ in range(2 * ROUNDS):
+        for _ in rounds(2, share=1 / 3):
             self.network.isolate(self.cluster.leaders()[0].host)
             self.workload.goes_on()
             self.heal()
         self.check()
 
     def test_one_direction_is_cut(self):
-        for _ in range(ROUNDS):
+        for _ in rounds(1, share=1 / 3):
             leader = self.cluster.leaders()[0].host
             others = [host for host in self.network.hosts if host is not leader]
             for other in others:
@@ -53,7 +54,7 @@ class NetworkFaults(ClusterTest):
         self.check()
 
     def test_packets_are_lost_and_late(self):
-        for _ in range(ROUNDS):
+        for _ in rounds(1, share=1 / 3):
             self.network.lose(percent=10)
             self.workload.goes_on()
             self.network.heal()

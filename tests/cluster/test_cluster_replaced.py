@@ -6,8 +6,9 @@ import shutil
 
 from cluster_harness import RING_SIZE, Cluster, metaring
 from harness import ClusterTest, main
-from history import ROUNDS, Workload, clients_of
+from history import Workload, clients_of
 from node_harness import Kvnode
+from rounds import rounds
 
 KEYS = 100
 
@@ -27,7 +28,7 @@ class Replaced(ClusterTest):
             keyspace = client.keyspace('ks')
             for number in range(KEYS):
                 keyspace.put(f'kept-{number}', 'x')
-            for _ in range(ROUNDS):
+            for _ in rounds(1):
                 for node in self.nodes:
                     node.kill()
                     shutil.rmtree(self.directory_of(node))

@@ -9,8 +9,8 @@ import time
 
 from harness import ClusterTest, main, started, wait_until
 from manifest import actual_tree, expected_trees, read_notes
+from rounds import rounds
 
-ROUNDS = int(os.environ.get('METARING_CRASH_ROUNDS', '15'))
 WORKERS = 4
 WORKER = pathlib.Path(__file__).with_name('manifest.py')
 
@@ -24,7 +24,8 @@ def first_difference(expected, actual):
 
 
 class Crash(ClusterTest):
-    rounds = ROUNDS
+    rounds_min = 15
+    soak_share = 1
 
     def victim(self):
         return self.mount()
@@ -35,7 +36,7 @@ class Crash(ClusterTest):
         chance = random.Random(seed)
         mount = self.victim()
         verified = 0
-        for number in range(self.rounds):
+        for number in rounds(self.rounds_min, self.soak_share):
             directories = self.crash_while_working(mount, number, chance)
             mount.check()
             mount.start()
@@ -44,8 +45,8 @@ class Crash(ClusterTest):
             if number % 5 == 4:  # old rounds stay for a while, then make room
                 for folder in os.listdir(mount.path):
                     self.remove(mount.path / folder)
-        print(f'{verified} acknowledged changes verified in {self.rounds} rounds', flush=True)
-        self.assertGreater(verified, self.rounds * 10)
+        print(f'{verified} acknowledged changes verified in {number + 1} rounds', flush=True)
+        self.assertGreater(verified, (number + 1) * 10)
 
     def crash_while_working(self, mount, number, chance):
         names = [f'{number}-{who}' for who in range(WORKERS)]

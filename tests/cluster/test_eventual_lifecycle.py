@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Eventual keyspaces while nodes join, leave, die and lose their disks. The cases that wait for
-the failure detector or for a purge run only with METARING_SOAK=1."""
+the failure detector or for a purge run only in the soak test."""
 
-import os
 import shutil
 import unittest
 
 from eventual_harness import ALL, ONE, QUORUM, EventualTest, records
 from harness import Worker, main, wait_until
+from rounds import SOAK_SECONDS
 
-slow = unittest.skipUnless(os.environ.get('METARING_SOAK'), 'part of the soak tests')
+slow = unittest.skipUnless(SOAK_SECONDS, 'part of the soak tests')
 
 
 class Lifecycle(EventualTest):

@@ -13,6 +13,7 @@ import kv_wire
 from harness import ROOT, main, needs, run, wait_until
 from kv_wire import I32, Connection, Refused
 from node_harness import KVNODE, NodeTest
+from rounds import rounds
 
 
 def rss_anon_kib(node):
@@ -422,7 +423,7 @@ class Crashes(NodeTest):
         for thread in threads:
             thread.start()
         try:
-            for _ in range(int(os.environ.get('METARING_CRASH_ROUNDS', '5'))):
+            for _ in rounds(5):
                 before = sum(acknowledged)
                 wait_until(lambda floor=before: sum(acknowledged) >= floor + 40 or errors,
                            'the workers get on')

@@ -4,7 +4,6 @@
 # started again below them.
 """A volume of a cluster, mounted."""
 
-import contextlib
 import errno
 import fcntl
 import os
@@ -210,19 +209,17 @@ class Faults(MountTest):
         mount.end()
 
     def test_without_its_node_an_operation_ends_and_the_mount_heals(self):
-        mount = self.mounted(options='op_timeout=1,attr_timeout=0,entry_timeout=0')
-        patiently((mount.path / 'f').write_text, 'content')
+        mount = self.mounted()
+        (mount.path / 'f').write_text('content')
+        mount.remount(mount.options + ',op_timeout=1,attr_timeout=0,entry_timeout=0')
+        patiently((mount.path / 'f').read_text)
         self.kvnode.kill()
         # What is known here may be answered without the node for a second; a change is not.
         with self.assertRaises(OSError) as caught:
             os.mkdir(mount.path / 'd')
         self.assertIn(caught.exception.errno, (errno.ETIMEDOUT, errno.EIO))
         self.kvnode.start()
-
-        def reads():
-            with contextlib.suppress(OSError):
-                return (mount.path / 'f').read_text() == 'content'
-        wait_until(reads, 'the mount heals')
+        self.assertEqual(patiently((mount.path / 'f').read_text), 'content')
         mount.end()
 
     def test_a_mount_without_its_node_can_be_ended(self):

@@ -13,13 +13,13 @@ from harness import IS_ROOT, READY_SECONDS, Worker, main, run, started, wait_unt
 from mount_cluster_harness import ThreeNodesTest
 from mount_harness import patiently
 from network import enter_own_network
+from rounds import SOAK_SECONDS, rounds
 from test_mount_waits import is_blocked
 
-ROUNDS = int(os.environ.get('METARING_FAULT_ROUNDS', '1'))
 # No operation may take longer than op_timeout, by far; only to tell waiting from hanging.
 OPERATION_SECONDS = 60
-# At least so long: a fault of one node, and the loss of two.
-FAULT_SECONDS = float(os.environ.get('METARING_FAULT_SECONDS', '0'))
+# The minimum duration of a fault of one node, and of the loss of two.
+FAULT_SECONDS = 10 if SOAK_SECONDS else 0
 OUTAGE_SECONDS = 6 * FAULT_SECONDS
 
 
@@ -118,7 +118,7 @@ class Faults(ThreeNodesTest):
         workers = [Worker(self, task.__name__, task)
                    for task in (self.untar, self.copy, self.commit, self.rename,
                                 *(fuzzer.step for fuzzer in fuzzers))]
-        for number in range(4 * ROUNDS):
+        for number in rounds(4, share=1 / 2):
             faults = self.faults_of(self.nodes[number % len(self.nodes)])
             fail, heal = faults[number % len(faults)]
             end = time.monotonic() + FAULT_SECONDS
@@ -146,9 +146,10 @@ class Faults(ThreeNodesTest):
 
     def test_without_a_majority_callers_get_their_error_and_it_heals(self):
         mount = self.one
-        mount.remount(mount.options + ',op_timeout=2,attr_timeout=0,entry_timeout=0')
+        (mount.path / 'before').write_text('x')
+        mount.remount(mount.options + ',op_timeout=4,attr_timeout=0,entry_timeout=0')
         self.two.remount(self.two.options + ',hard')
-        patiently((mount.path / 'before').write_text, 'x')
+        self.assertEqual(patiently((mount.path / 'before').read_text), 'x')
         for node in self.nodes[1:]:
             node.kill()
         end = time.monotonic() + OUTAGE_SECONDS
@@ -188,7 +189,8 @@ class Crash(ThreeNodesTest, test_crash.Crash):
 
     on_hosts = IS_ROOT
     options = 'lease=2'
-    rounds = 4 * ROUNDS
+    rounds_min = 4
+    soak_share = 1 / 4
 
     def victim(self):
         return self.one

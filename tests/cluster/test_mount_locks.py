@@ -14,10 +14,9 @@ from harness import READY_SECONDS, Worker, main, needs, run, wait_until
 from lifecycle_harness import LifecycleTest
 from lock_harness import Locker, LockTest
 from mount_harness import ClusterMount
+from rounds import SOAK_SECONDS, rounds
 from runbooks import kvctl_commands
 
-# Node kills; the soak test has more.
-ROUNDS = int(os.environ.get('METARING_FAULT_ROUNDS', '1'))
 TRY = 'flock(fd, LOCK_EX | LOCK_NB)'
 TAKE = 'flock(fd, LOCK_EX)'
 GIT = ['git', '-c', 'user.name=n', '-c', 'user.email=e@x']
@@ -241,12 +240,14 @@ class Locks(LockTest):
     # --- nodes that fail ---
 
     def kill_nodes_in_turn(self, writers, pushers):
-        for node in (self.cluster.leaders() * ROUNDS)[:ROUNDS]:
+        nodes = self.cluster.leaders()
+        for number in rounds(len(nodes) if SOAK_SECONDS else 1):
+            node = nodes[number % len(nodes)]
             node.kill()
             try:
                 writers.goes_on()
                 # A round of pushes is long. The first one spans the kill.
-                if ROUNDS > 1:
+                if SOAK_SECONDS:
                     pushers.goes_on()
             finally:
                 node.start()
@@ -329,7 +330,7 @@ class Locks(LockTest):
             self.assertCountEqual(run(*git, 'log', '--format=%s').split(), ['first', *commits])
 
 
-@unittest.skipIf(ROUNDS == 1, 'only in the soak test')
+@unittest.skipUnless(SOAK_SECONDS, 'only in the soak test')
 class SlotMoves(LifecycleTest):
     def test_a_lock_stays_while_every_slot_moves_to_another_node(self):
         self.start_cluster(1)

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random operations on three mounts in turn. Each result must equal that of a local directory.
 
-METARING_MODEL_SEED and METARING_MODEL_ROUNDS select other and more rounds. Each round has its own
-directory, because nodes stop granting leases on one that is recalled again and again.
+METARING_SEED selects the first round. Each round has its own directory, because nodes stop granting
+leases on one that is recalled again and again.
 """
 
 import errno
@@ -12,10 +12,10 @@ import stat
 
 from harness import main
 from mount_harness import MountTest
+from rounds import rounds
 from sharing_harness import RECALLED, SharingMount
 
-FIRST_SEED = int(os.environ.get('METARING_MODEL_SEED', 1))
-ROUNDS = int(os.environ.get('METARING_MODEL_ROUNDS', 5))
+FIRST_SEED = int(os.environ.get('METARING_SEED', 1))
 STEPS = 80
 DIRECTORIES = ('a', 'b', 'a/a', 'a/b', 'b/a')
 FILES = ('f', 'g', 'a/f', 'a/g', 'b/f', 'a/a/f', 'a/b/f', 'b/a/f')
@@ -199,7 +199,8 @@ class Round:
 class Model(MountTest):
     def test_three_mounts_behave_like_one_local_directory(self):
         mounts = [SharingMount(self, self.kvnode, name).start() for name in ('one', 'two', 'three')]
-        for seed in range(FIRST_SEED, FIRST_SEED + ROUNDS):
+        for number in rounds(5):
+            seed = FIRST_SEED + number
             name = f'round-{seed}'
             for parent in (mounts[0].path, self.directory):
                 (parent / name).mkdir()

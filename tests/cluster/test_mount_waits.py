@@ -325,8 +325,10 @@ print(sorted(failed))
 @needs_root
 class Patience(WaitTest):
     def test_a_soft_mount_gives_up_after_op_timeout(self):
-        mount = self.mounted(options='soft,op_timeout=0.5,attr_timeout=0,entry_timeout=0')
-        patiently((mount.path / 'f').touch)
+        mount = self.mounted()
+        (mount.path / 'f').touch()
+        mount.remount(mount.options + ',soft,op_timeout=0.5,attr_timeout=0,entry_timeout=0')
+        patiently(os.stat, mount.path / 'f')
         with self.stopped():
             self.assert_errno(errno.ETIMEDOUT, os.stat, mount.path / 'f')
             self.assert_errno(errno.ETIMEDOUT, os.mkdir, mount.path / 'd')
@@ -392,7 +394,7 @@ class Patience(WaitTest):
             process.wait(timeout=PROMPT_SECONDS)
 
     def test_what_cannot_be_stored_at_the_end_is_told(self):
-        mount = self.mounted(options='op_timeout=1')
+        mount = self.mounted(options='op_timeout=4')
         file = patiently(os.open, mount.path / 'lost', os.O_CREAT | os.O_WRONLY)
         os.write(file, b'content')
         with self.stopped():

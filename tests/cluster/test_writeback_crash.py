@@ -2,7 +2,7 @@
 """kill -9 of a mount with -o writeback: the volume keeps everything before the last barrier, and a
 prefix of the rest.
 
-The seed, METARING_SEED, selects the work and how far it gets. METARING_CRASH_ROUNDS repeats it.
+The seed, METARING_SEED, selects the work and how far it gets.
 Each program runs alone, because any fsync is a barrier for the whole mount.
 """
 
@@ -19,10 +19,11 @@ import time
 
 from harness import ClusterTest, main, needs, run, started, sync_directory
 from manifest import Model, actual_tree, choose, describe, perform, write_content
+from rounds import rounds
 from test_mount_coherence import Sharing
 
 SEED = int(os.environ.get('METARING_SEED', 1))
-ROUNDS = int(os.environ.get('METARING_CRASH_ROUNDS', 1))
+CASES = 10  # five programs on two kinds of volume
 GIT = ('git -c user.name=A -c user.email=a@example.org -c core.fsync=none -c gc.auto=0 '
        '-c commit.gpgsign=false')
 
@@ -94,7 +95,8 @@ class Crashes:
     def rounds(self):
         """Yields a new directory that is on disk, and the round's random numbers."""
         self.mounted_volume = mount = self.victim()
-        for seed in range(SEED, SEED + ROUNDS):
+        for number in rounds(1, share=1 / CASES):
+            seed = SEED + number
             print(f'METARING_SEED={seed}', flush=True)
             # A small buffer makes batches leave more often.
             self.next_options = mount.options + (',writeback_size=1M' if seed % 2 else '')

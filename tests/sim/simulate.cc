@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// simulate keys|transactions|history|files|leases|writeback [FIRST [COUNT]]: lives of a simulated
-// cluster, one for each seed from FIRST on (1, and 1), under one of the loads of load.h. With
-// "churn-" before the load, nodes also join, leave, die and return (churn.h).
+// Runs a simulated cluster under one of the loads of load.h, once for each of COUNT seeds from
+// FIRST on. With "churn-" before the load, nodes also join, leave, die and return (churn.h). With
+// SECONDS it starts no further seed after that time, and names each seed first, in case it crashes.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <chrono>
 #include <cstdio>
 #include <cstring>
 #include <optional>
@@ -46,6 +47,20 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   return std::nullopt;
 }
 
+void Add(const metaring::sim::Report& report, metaring::sim::Report& sum) {
+  sum.steps += report.steps;
+  sum.operations += report.operations;
+  sum.entries += report.entries;
+  sum.terms += report.terms;
+  sum.snapshots += report.snapshots;
+  sum.rotted += report.rotted;
+  sum.nodes_removed += report.nodes_removed;
+  sum.nodes_marked_out += report.nodes_marked_out;
+  sum.nodes_taken_back += report.nodes_taken_back;
+  sum.trace ^= report.trace;
+  sum.longest_call_ns = std::max(sum.longest_call_ns, report.longest_call_ns);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -56,32 +71,31 @@ int main(int argc, char** argv) {
   const auto load = LoadOf(name.substr(churns ? kChurn.size() : 0));
   uint64_t first = 1;
   uint64_t count = 1;
-  if (!load || argc > 4 || (argc > 2 && !Parse(argv[2], first)) ||
-      (argc > 3 && !Parse(argv[3], count))) {
+  uint64_t seconds = 0;
+  if (!load || argc > 5 || (argc > 2 && !Parse(argv[2], first)) ||
+      (argc > 3 && !Parse(argv[3], count)) || (argc > 4 && !Parse(argv[4], seconds))) {
     fmt::print(stderr,
-               "usage: simulate [churn-]keys|transactions|watches|files|leases|writeback [FIRST "
-               "[COUNT]]\n");
+               "usage: simulate [churn-]LOAD [FIRST [COUNT [SECONDS]]]\n"
+               "LOAD: keys, transactions, history, watches, files, leases or writeback\n");
     return 2;
   }
-  // What nodes have to say is for who looks at one seed.
+  // The nodes' log is useful only for a single seed.
   if (count > 1 && !metaring::InitLogging("/dev/null", metaring::LogLevel::kError)) return 2;
   fmt::print("commit {}, seeds {} to {}\n", Commit(), first, first + count - 1);
   std::fflush(stdout);
   uint64_t failures = 0;
   metaring::sim::Report sum;
-  for (uint64_t seed = first; seed < first + count; ++seed) {
+  const auto begun = std::chrono::steady_clock::now();
+  uint64_t seed = first;
+  for (; seed < first + count; ++seed) {
+    if (seconds > 0) {
+      const std::chrono::duration<double> spent = std::chrono::steady_clock::now() - begun;
+      if (spent.count() >= static_cast<double>(seconds)) break;
+      fmt::print("running {} {} {}\n", argv[0], argv[1], seed);
+      std::fflush(stdout);
+    }
     const metaring::sim::Report report = metaring::sim::Simulate(seed, *load, nodes);
-    sum.steps += report.steps;
-    sum.operations += report.operations;
-    sum.entries += report.entries;
-    sum.terms += report.terms;
-    sum.snapshots += report.snapshots;
-    sum.rotted += report.rotted;
-    sum.nodes_removed += report.nodes_removed;
-    sum.nodes_marked_out += report.nodes_marked_out;
-    sum.nodes_taken_back += report.nodes_taken_back;
-    sum.trace ^= report.trace;
-    sum.longest_call_ns = std::max(sum.longest_call_ns, report.longest_call_ns);
+    Add(report, sum);
     if (report.failure.empty()) continue;
     ++failures;
     fmt::print("seed {}: {}\n  alone: {} {} {}\n", seed, report.failure, argv[0], argv[1], seed);
@@ -94,6 +108,6 @@ int main(int argc, char** argv) {
     fmt::print("{} nodes removed, {} marked out, {} taken back\n", sum.nodes_removed,
                sum.nodes_marked_out, sum.nodes_taken_back);
   }
-  fmt::print("{} of {} seeds failed\n", failures, count);
+  fmt::print("{} of {} seeds failed\n", failures, seed - first);
   return failures == 0 ? 0 : 1;
 }

@@ -29,5 +29,5 @@ endif()
 target_compile_definitions(eventual_sim_test PRIVATE METARING_PLANTS)
 add_test(NAME soak_eventual_sim COMMAND eventual_sim_test --gtest_also_run_disabled_tests
          --gtest_filter=*Random*)
-set_tests_properties(soak_eventual_sim PROPERTIES LABELS soak TIMEOUT 7200
-                     ENVIRONMENT "METARING_SEEDS=2000")
+set_tests_properties(soak_eventual_sim PROPERTIES LABELS soak TIMEOUT 1800 PROCESSORS 2
+                     ENVIRONMENT METARING_SECONDS=120)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <cstdlib>
 #include <iostream>
 
@@ -23,12 +24,15 @@ uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
 }
 
-// METARING_SEED and METARING_SEEDS choose other seeds.
+// METARING_SEED is the first seed. After 20 seeds, more follow until METARING_SECONDS are over.
 TEST(EventualRandom, GuaranteesHoldUnderFaults) {
   const uint64_t first = FromEnvironment("METARING_SEED", 1);
-  const uint64_t count = FromEnvironment("METARING_SEEDS", 20);
+  const auto end = std::chrono::steady_clock::now() +
+                   std::chrono::seconds(FromEnvironment("METARING_SECONDS", 0));
   RunReport totals;
-  for (uint64_t seed = first; seed < first + count; ++seed) {
+  uint64_t count = 0;
+  for (; count < 20 || std::chrono::steady_clock::now() < end; ++count) {
+    const uint64_t seed = first + count;
     const RunReport report = RunRandomly(seed);
     EXPECT_EQ(report.failure, "") << "seed " << seed;
     totals.writes_acknowledged += report.writes_acknowledged;
@@ -36,9 +40,9 @@ TEST(EventualRandom, GuaranteesHoldUnderFaults) {
     totals.tombstones_purged += report.tombstones_purged;
     totals.map_epochs += report.map_epochs;
   }
-  std::cout << totals.writes_acknowledged << " writes, " << totals.reads_checked << " reads, "
-            << totals.tombstones_purged << " purges, " << totals.map_epochs << " maps\n";
-  if (count < 10) return;
+  std::cout << count << " seeds, " << totals.writes_acknowledged << " writes, "
+            << totals.reads_checked << " reads, " << totals.tombstones_purged << " purges, "
+            << totals.map_epochs << " maps\n";
   EXPECT_GT(totals.writes_acknowledged, 50 * count);
   EXPECT_GT(totals.reads_checked, 100 * count);
   EXPECT_GT(totals.tombstones_purged, count);

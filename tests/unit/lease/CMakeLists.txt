@@ -5,5 +5,5 @@ metaring_test(lease_test ONE_THREAD
 if(TARGET lease_test AND NOT METARING_SANITIZE)
   add_test(NAME soak_lease_memory COMMAND lease_test --gtest_also_run_disabled_tests
            --gtest_filter=*AMillionFiles*)
-  set_tests_properties(soak_lease_memory PROPERTIES LABELS soak TIMEOUT 7200)
+  set_tests_properties(soak_lease_memory PROPERTIES LABELS soak TIMEOUT 1800 PROCESSORS 2)
 endif()
