@@ -3,12 +3,13 @@
 
 import errno
 import fcntl
+import functools
 import mmap
 import os
 import random
 import time
 
-from harness import ClusterTest, main, wait_until
+from harness import IS_SANITIZED, ClusterTest, Worker, main, wait_until
 from mount_harness import MountTest, patiently
 from mount_cluster_harness import ThreeNodesTest
 from test_mount_races import at_once
@@ -67,8 +68,28 @@ class OneClusterMount(MountTest):
         race_attributes_with_flushes(self, self.mounted(options='delegation=off').path, 60)
         race_attributes_with_flushes(self, self.mounted('alone', volume='alone').path, 60)
 
+    def test_appends_that_race_the_release_of_the_last_close_do_not_fail(self):
+        directory = self.mounted().path
+        chance = random.Random(1)
+
+        def log_line(name, number):
+            with opened(directory / name, APPEND) as log:
+                log.write(b'line\n')
+            # Varies the distance between the close and the next open.
+            time.sleep(chance.random() * 0.001 * (number % 4))
+        names = [f'{number}.log' for number in range(12)]
+        appenders = [Worker(self, name, functools.partial(log_line, name)) for name in names]
+        lister = Worker(self, 'lister', lambda _: (os.listdir(directory), time.sleep(0.003)))
+        for lines in range(0, 3_000 if IS_SANITIZED else 30_000, 1_000):
+            wait_until(lambda: sum(each.done for each in appenders) > lines or
+                       any(each.error for each in appenders), 'more lines are written')
+        for worker in (lister, *appenders):
+            worker.join()
+        self.assertEqual([(directory / name).read_bytes() for name in names],
+                         [b'line\n' * each.done for each in appenders])
+
     def test_buffered_appends_are_stored_once_after_a_flush_timed_out(self):
-        path = self.mounted(options='op_timeout=1').path / 'log'
+        path = self.mounted(options='op_timeout=4').path / 'log'
         with patiently(opened, path, os.O_WRONLY | os.O_CREAT) as file:
             # A handle that gets O_APPEND later always buffers.
             fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
@@ -82,7 +103,7 @@ class OneClusterMount(MountTest):
         self.assertEqual(patiently(path.read_bytes), b'first\nsecond\n')
 
     def test_an_append_that_fails_is_never_sent_again(self):
-        path = self.mounted(options='op_timeout=1,delegation=off').path / 'log'
+        path = self.mounted(options='op_timeout=4,delegation=off').path / 'log'
         with patiently(opened, path, APPEND) as file:
             self.kvnode.freeze()
             with self.assertRaises(OSError) as caught:

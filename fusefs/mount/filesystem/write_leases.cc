@@ -133,11 +133,31 @@ Result<Node> WriteLeases::Fenced(const WriteBackRequest& request, bool has_appen
                                  const std::function<Result<Node>()>& flush) {
   const Ino ino = request.ref.ino;
   if (leases_ == nullptr) return fences_ > 0 && IsLost(ino) ? FencedError() : flush();
-  State state;
-  if (!empty()) {
-    const MutexLock lock(mutex_);
-    if (const auto found = states_.find(ino); found != states_.end()) state = found->second;
-  }
+  const State state = BeginFlush(ino);
+  Result<Node> node = FlushUnder(state, request, has_append, flush);
+  if (state.lease) EndFlush(ino);
+  return node;
+}
+
+WriteLeases::State WriteLeases::BeginFlush(Ino ino) {
+  if (empty()) return {};
+  const MutexLock lock(mutex_);
+  const auto found = states_.find(ino);
+  if (found == states_.end()) return {};
+  State state = found->second;
+  if (state.is_releasing) state.lease = nullptr;
+  if (state.lease) ++found->second.fenced_flushes;
+  return state;
+}
+
+void WriteLeases::EndFlush(Ino ino) {
+  const MutexLock lock(mutex_);
+  --states_.at(ino).fenced_flushes;
+}
+
+Result<Node> WriteLeases::FlushUnder(const State& state, const WriteBackRequest& request,
+                                     bool has_append, const std::function<Result<Node>()>& flush) {
+  const Ino ino = request.ref.ino;
   if (state.is_lost) return FencedError();
   WriteBasis& basis = *request.basis;
   basis.is_leased = state.lease != nullptr;
@@ -277,23 +297,22 @@ void WriteLeases::Recall(const lease::LeasePtr& lease) {
 
 bool WriteLeases::End(Ino ino, const lease::LeasePtr& lease) {
   const auto file = filesystem_.files.Find(ino);
-  if (!file) {
-    Release(ino, lease);
-    return true;
-  }
+  // A writer may open it again right now. Release then leaves the lease to that writer's flush.
+  if (!file) return Release(ino, lease);
   const Status flushed = file->WriteBack();
   if (!flushed && MayFlushLater(flushed.error().code)) return false;
   // In the file's turn, so that no flush is in flight with this lease as its fence.
   bool is_discarded = false;
+  bool is_released = false;
   const auto release = [&]() -> Status {
     is_discarded = IsLost(ino);
     if (is_discarded) file->DiscardInTurn();
-    Release(ino, lease);
+    is_released = Release(ino, lease);
     return {};
   };
   if (!file->InTurn(release)) return false;
   if (is_discarded) NoteDiscarded(ino);
-  return true;
+  return is_released;
 }
 
 bool WriteLeases::IsLost(Ino ino) const {
@@ -310,16 +329,26 @@ void WriteLeases::NoteDiscarded(Ino ino) {
   filesystem_.invalidator.ContentChanged(ino);
 }
 
-void WriteLeases::Release(Ino ino, const lease::LeasePtr& lease) {
-  // First, so that the next request cannot get the same lease back.
+bool WriteLeases::Release(Ino ino, const lease::LeasePtr& lease) {
+  if (lease) {
+    const MutexLock lock(mutex_);
+    const auto found = states_.find(ino);
+    if (found != states_.end() && found->second.lease == lease) {
+      if (found->second.fenced_flushes > 0) return false;
+      found->second.is_releasing = true;
+    }
+  }
+  // Before the state forgets the lease, so that the next request cannot get the same one back.
   if (lease) leases_->session().Release(lease);
   const MutexLock lock(mutex_);
   const auto found = states_.find(ino);
-  if (found == states_.end() || found->second.lease != lease) return;
+  if (found == states_.end() || found->second.lease != lease) return true;
   holders_.erase(lease.get());
   found->second.lease = nullptr;
   found->second.is_ending = false;
+  found->second.is_releasing = false;
   found->second.is_lost = false;
+  return true;
 }
 
 }  // namespace metaring::fusefs::mount

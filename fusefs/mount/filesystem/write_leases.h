@@ -94,6 +94,9 @@ class WriteLeases {
     bool is_wanted = false;
     bool is_ending = false;  // no further change may be buffered under `lease`
     bool is_lost = false;    // a flush was fenced
+    // `lease` is released only while no flush names it as its fence, and none does afterwards.
+    uint32_t fenced_flushes = 0;
+    bool is_releasing = false;
     int64_t used_ns = 0;
     int64_t granted_ns = 0;
     SessionId session;       // of the mount when `lease` was granted
@@ -104,16 +107,23 @@ class WriteLeases {
   Result<Node> AskWith(Bytes key, const Place* record, const std::function<Result<Node>()>& change);
   // False if the lease has ended, or the file's record has moved away from `record`.
   bool Adopt(Ino ino, const lease::LeasePtr& lease, const Place* record);
+  // The file's state for one flush. If that has a lease, EndFlush must follow.
+  State BeginFlush(Ino ino);
+  void EndFlush(Ino ino);
+  Result<Node> FlushUnder(const State& state, const WriteBackRequest& request, bool has_append,
+                          const std::function<Result<Node>()>& flush);
   // Whether an outage cost the lease, and the volume has no other mount, which could have read the
   // file without the changes.
   Result<bool> MayFlushWithoutLease(const State& state);
   // Marks the file's pending changes for discarding. Returns the error for the flush.
   Result<Node> Lose(Ino ino);
-  // Flushes or discards, and releases. False if the cluster did not answer; the lease then stays.
+  // Flushes or discards, and releases. False if the cluster did not answer or a new flush has
+  // begun; the lease then stays.
   bool End(Ino ino, const lease::LeasePtr& lease);
   bool IsLost(Ino ino) const;
   void NoteDiscarded(Ino ino);
-  void Release(Ino ino, const lease::LeasePtr& lease);
+  // False, and nothing is done, while a flush names the lease.
+  bool Release(Ino ino, const lease::LeasePtr& lease);
   int64_t Now() const;
 
   Filesystem& filesystem_;
