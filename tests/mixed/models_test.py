@@ -155,6 +155,13 @@ class Trees(ModelTest):
         self.assert_finds('lost', self.model.check({'d': None}))
         self.assert_finds('content', self.model.check({'d': None, 'd/a': b''}))
 
+    def test_a_failed_write_must_not_overtake_lost_changes(self) -> None:
+        self.model.begin(Change('write', 'd/a', b'LATE', 3), write(None, 8, UNKNOWN, self.ledger))
+        self.ledger.note_barrier(3.5)
+        self.ledger.note_loss(10)
+        self.assert_finds('a failed write', self.model.check({'d': None, 'd/a': b'oldLA'}))
+        self.assert_finds('content', self.model.check({'d': None, 'd/a': b'badLA'}))
+
 
 class Siblings(ModelTest):
     def setUp(self) -> None:

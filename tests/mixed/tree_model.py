@@ -87,13 +87,19 @@ class TreeModel:
             if (not self._atomic_writes and change.kind in ('create', 'write')
                     and _is_partly_written(seen, trees[at], trees[at + 1], change.path)):
                 return None
-        return self._violation(seen, trees[required], seen in trees)
+        return self._violation(seen, trees[required:], seen in trees)
 
-    def _violation(self, seen: Tree, expected: Tree, is_earlier: bool) -> Violation:
+    def _violation(self, seen: Tree, allowed: list[Tree], is_earlier: bool) -> Violation:
+        expected = allowed[0]
         last_change, last_write = self._changes[-1] if self._changes else (None, None)
         if (last_change and last_write and last_write.outcome is Outcome.REFUSED
                 and seen == applied(expected, last_change)):
             summary = f'a refused {last_change.kind} was applied'
+        elif (last_change and last_write and last_write.outcome is Outcome.UNKNOWN
+              and last_change.kind == 'write' and self.may_have_lost()
+              and any(_is_partly_written(seen, tree, applied(tree, last_change), last_change.path)
+                      for tree in allowed)):
+            summary = 'a failed write was stored although earlier changes are lost'
         elif is_earlier:
             summary = 'the last acknowledged changes are lost'
         elif expected.keys() - seen.keys():
