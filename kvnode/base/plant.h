@@ -32,6 +32,7 @@ enum class Plant : uint8_t {
   kSettledTwice,          // adds and maxes are applied each time that it is said
   kTermNotWaitedFor,      // a volume is changed while its only mount may answer from memory
   kRemovedUndrained,      // a leaving node is removed while groups still count on it
+  kLateFounderBelieved,   // a founder that creates its replica again votes with an empty log
   kMemberErased,          // a replica that the ring does not want is erased while it still votes
   kTargetNotRenewed,      // a change of voters keeps waiting for a node that the ring has dropped
   kRecallNotAwaited,      // a write goes ahead before read leases are released

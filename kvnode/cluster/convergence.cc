@@ -140,8 +140,10 @@ class Planner {
   }
 
   void Create(GroupId group, raft::WriteAck ack) {
-    // One that returns may be what it was before: then the log has no other voters.
-    const bool has_voters = founding_ || returns_;
+    // Once the class is founded, a founder's new replica waits for the leader like any other: the
+    // group may have other voters by now. A replica that replaces a lost one needs the founders,
+    // because the log may name no other voters.
+    const bool has_voters = founding_ || returns_ || IsPlanted(Plant::kLateFounderBelieved);
     work_.create.push_back({group, ack, has_voters ? founders_ : std::vector<NodeId>(), returns_});
     work_.settled = false;
   }

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/node_changes.h"
 
@@ -13,6 +14,8 @@ namespace {
 constexpr size_t kHoldersMin = 3;
 constexpr int64_t kHealAfterLeases = 8;
 constexpr int kPollsPerLease = 50;
+// A majority of the first configuration of every slot's group.
+constexpr std::array kTwoFounders = {NodeId(1), NodeId(2)};
 
 }  // namespace
 
@@ -46,14 +49,16 @@ void Churn::Stop() {
   if (random_.OneIn(2)) return;
   const placement::ClusterNode node = Newcomer();
   Change([node](auto& state) { return PutNode(state, node); });
-  KillOnceLearner(node.id, 10 * kPollsPerLease);
+  When(
+      10 * kPollsPerLease, [this, id = node.id] { return IsLearner(id); },
+      [this, id = node.id] { KillIfSurvivable(id); });
 }
 
 void Churn::Next() {
   if (stopped_) return;
-  static constexpr std::array kChanges = {&Churn::Join,   &Churn::Remove,  &Churn::Remove,
-                                          &Churn::Cancel, &Churn::Replace, &Churn::Update,
-                                          &Churn::Kill,   &Churn::Kill,    &Churn::Return};
+  static constexpr std::array kChanges = {
+      &Churn::Join,   &Churn::Remove, &Churn::Remove, &Churn::Cancel, &Churn::Replace,
+      &Churn::Update, &Churn::Kill,   &Churn::Kill,   &Churn::Return, &Churn::DrainFounders};
   (this->*kChanges[random_.Below(kChanges.size())])();
   Start();
 }
@@ -122,17 +127,21 @@ void Churn::Kill() {
   KillIfSurvivable(AnyMember());
 }
 
-void Churn::KillOnceLearner(NodeId id, int polls) {
+bool Churn::IsLearner(NodeId id) const {
   const auto is_learner = [id](const strong::MemberStatus& each) {
     return each.node == id && each.role != raft::MemberRole::kVoter;
   };
-  for (const GroupId group : parts_.members.Groups()) {
-    if (std::ranges::any_of(parts_.members.MembersOf(group), is_learner))
-      return KillIfSurvivable(id);
-  }
+  return std::ranges::any_of(parts_.members.Groups(), [&](GroupId group) {
+    return std::ranges::any_of(parts_.members.MembersOf(group), is_learner);
+  });
+}
+
+void Churn::When(int polls, const std::function<bool()>& condition,
+                 const std::function<void()>& action) {
+  if (condition()) return action();
   if (polls == 0) return;
   parts_.cluster.time.In(parts_.lease_ns / kPollsPerLease,
-                         [this, id, polls] { KillOnceLearner(id, polls - 1); });
+                         [this, polls, condition, action] { When(polls - 1, condition, action); });
 }
 
 void Churn::KillIfSurvivable(NodeId id) {
@@ -157,6 +166,43 @@ void Churn::Return() {
       std::next(dead_.begin(), static_cast<ptrdiff_t>(random_.Below(dead_.size())));
   parts_.faults.Revive(parts_.cluster.At(*returns));
   dead_.erase(returns);
+}
+
+void Churn::DrainFounders() {
+  SetWeightOfFounders(0);
+  When(
+      60 * kPollsPerLease, [this] { return !FoundersHoldSlots(); }, [this] { RefillFounders(); });
+}
+
+// They create empty replicas while they hear only each other, and must not elect a leader.
+void Churn::RefillFounders() {
+  if (stopped_) return;
+  SetWeightOfFounders(2 * placement::kWeightDefault);
+  When(
+      10 * kPollsPerLease, [this] { return FoundersHoldSlots(); },
+      [this] {
+        parts_.faults.Partition({kTwoFounders.begin(), kTwoFounders.end()});
+      });
+}
+
+void Churn::SetWeightOfFounders(uint32_t weight) {
+  Change([weight](cluster::ClusterState& state) -> Result<bool> {
+    bool changed = false;
+    for (const NodeId id : kTwoFounders) {
+      ASSIGN_OR_RETURN(const bool updated,
+                       UpdateNode(state.map, placement::NodeUpdate{id, weight}));
+      changed = changed || updated;
+    }
+    return changed;
+  });
+}
+
+bool Churn::FoundersHoldSlots() const {
+  const auto is_slot = [](GroupId group) { return group != cluster::kMapGroup; };
+  return std::ranges::any_of(kTwoFounders, [&](NodeId id) {
+    SimNode& node = parts_.cluster.At(id);
+    return node.up() && std::ranges::any_of(node.engine().Groups(), is_slot);
+  });
 }
 
 }  // namespace metaring::sim

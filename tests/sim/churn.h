@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Churn changes the nodes of a simulated cluster at random: joins, removals, cancelled removals,
-// replacements, new weights and racks, deaths that last, and returns. It stays within what the
-// cluster promises to survive: at least three nodes hold data, and a node dies only when no group
-// counts on another dead one.
+// replacements, new weights and racks, founders that lose their slots and get them back, deaths
+// that last, and returns. It stays within what the cluster promises to survive: at least three
+// nodes hold data, and a node dies only when no group counts on another dead one.
 #ifndef METARING_TESTS_SIM_CHURN_H_
 #define METARING_TESTS_SIM_CHURN_H_
 
 #include <cstdint>
+#include <functional>
 #include <set>
 
 #include "tests/sim/faults.h"
@@ -44,8 +45,14 @@ class Churn {
   void Update();
   void Kill();
   void KillIfSurvivable(NodeId id);
-  void KillOnceLearner(NodeId id, int polls);
   void Return();
+  void DrainFounders();
+  void RefillFounders();
+  void SetWeightOfFounders(uint32_t weight);
+  bool FoundersHoldSlots() const;
+  bool IsLearner(NodeId id) const;
+  // Runs `action` as soon as `condition` holds, unless that takes more than `polls` polls.
+  void When(int polls, const std::function<bool()>& condition, const std::function<void()>& action);
   // Applies `edit` unless fewer than three running nodes would hold data.
   void Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit);
   size_t RunningHolders(const placement::ClusterMap& map) const;

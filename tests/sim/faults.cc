@@ -170,6 +170,18 @@ void Faults::CutOff(SimNode& node) {
   After(While(), [this] { parts_.cluster.network.MendAll(); });
 }
 
+void Faults::Partition(const std::set<NodeId>& nodes) {
+  if (over_) return;
+  for (const NodeId inside : nodes) {
+    for (const auto& [other, node] : parts_.cluster.nodes) {
+      if (nodes.contains(other)) continue;
+      parts_.cluster.network.Cut(inside, other);
+      parts_.cluster.network.Cut(other, inside);
+    }
+  }
+  After(2 * parts_.lease_ns + While(), [this] { parts_.cluster.network.MendAll(); });
+}
+
 void Faults::CutOneWay(SimNode& node) {
   NodeId from = node.id();
   NodeId to = AnyNode();

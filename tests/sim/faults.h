@@ -41,6 +41,8 @@ class Faults {
   // It stays down, also after EndAll, until it is revived.
   void Kill(SimNode& node);
   void Revive(SimNode& node);
+  // For a few leases, `nodes` reach only each other.
+  void Partition(const std::set<NodeId>& nodes);
 
  private:
   using Fault = void (Faults::*)(SimNode& node);

@@ -79,12 +79,13 @@ Bug InController(const char* name, Plant plant) {
   return {name, plant, sim::LoadKind::kKeys, sim::Nodes::kChanging};
 }
 
-INSTANTIATE_TEST_SUITE_P(Controller, PlantTest,
-                         testing::Values(InController("RemovedUndrained", Plant::kRemovedUndrained),
-                                         InController("MemberErased", Plant::kMemberErased),
-                                         InController("TargetNotRenewed",
-                                                      Plant::kTargetNotRenewed)),
-                         [](const auto& bug) { return std::string(bug.param.name); });
+INSTANTIATE_TEST_SUITE_P(
+    Controller, PlantTest,
+    testing::Values(InController("RemovedUndrained", Plant::kRemovedUndrained),
+                    InController("LateFounderBelieved", Plant::kLateFounderBelieved),
+                    InController("MemberErased", Plant::kMemberErased),
+                    InController("TargetNotRenewed", Plant::kTargetNotRenewed)),
+    [](const auto& bug) { return std::string(bug.param.name); });
 
 INSTANTIATE_TEST_SUITE_P(Files, PlantTest,
                          testing::Values(Bug{"TermNotWaitedFor", Plant::kTermNotWaitedFor,
