@@ -23,7 +23,8 @@ readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3
 # Mounting, and the commands that quickstart.sh suggests.
 readonly MOUNT=(fuse3 mount util-linux attr git)
 readonly LINT=(clang clang-tidy clang-format shellcheck mandoc flake8 mypy)
-readonly SANITIZE=(clang libclang-rt-dev)
+# llvm has the symbolizer, without which reports name no functions.
+readonly SANITIZE=(clang libclang-rt-dev llvm)
 # What is linked or generated.
 readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev thrift-compiler libspdlog-dev libfmt-dev
   libcli11-dev nlohmann-json3-dev libxxhash-dev libzstd-dev libasio-dev libssl-dev libexpected-dev
@@ -35,7 +36,7 @@ readonly MACHINES=(lintian mmdebstrap user-mode-linux)
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
 # Programs that the tests run on mounts, and tools for their networks and disks.
 readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlite3
-  lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs)
+  lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs zsh fish)
 # The tests of discovery run a ZooKeeper, which brings a Java runtime but starts no service.
 readonly DISCOVERY=(zookeeper python3-kazoo)
 # The clients' tests: pip, fsspec, and the example in Perl.

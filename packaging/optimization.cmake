@@ -1,9 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 # In optimized builds, code that is not performance-critical ("cold") is compiled with -Og, which
-# takes about half as long as -O2. Everything else is "hot". Other builds are not affected.
+# takes about half as long as -O2. Everything else is "hot". With a sanitizer, cold code is compiled
+# with -O0, which takes a third as long as -O1. Other builds are not affected.
 set(METARING_OPTIMIZED OFF)
-if(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT METARING_SANITIZE AND NOT METARING_ANALYSIS_ONLY)
+if(METARING_SANITIZE)
   set(METARING_OPTIMIZED ON)
+  set(METARING_COLD_OPTIONS -O0)
+  set(METARING_HOT_OPTIONS -O1)
+elseif(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT METARING_ANALYSIS_ONLY)
+  set(METARING_OPTIMIZED ON)
+  # At -Og, g++ reports initialized std::optional and std::variant values as uninitialized.
+  set(METARING_COLD_OPTIONS -Og $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+  set(METARING_HOT_OPTIONS -O2)
 endif()
 
 # metaring_cold(TARGET...)
@@ -12,9 +20,7 @@ function(metaring_cold)
     return()
   endif()
   foreach(target ${ARGN})
-    # At -Og, g++ reports initialized std::optional and std::variant values as uninitialized.
-    target_compile_options(${target} PRIVATE
-      -Og $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+    target_compile_options(${target} PRIVATE ${METARING_COLD_OPTIONS})
     set_target_properties(${target} PROPERTIES METARING_COLD ON)
   endforeach()
 endfunction()
@@ -22,7 +28,7 @@ endfunction()
 # metaring_hot_sources(SOURCE...): exceptions within a cold target of the current folder.
 function(metaring_hot_sources)
   if(METARING_OPTIMIZED)
-    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS -O2)
+    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS ${METARING_HOT_OPTIONS})
   endif()
 endfunction()
 

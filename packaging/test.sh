@@ -7,92 +7,108 @@ set -euo pipefail
 
 usage() {
   cat <<'USAGE'
-usage: packaging/test.sh [full | PART...]
+usage: packaging/test.sh [full | PART...] [OPTION...]
 
 Without arguments it runs the part `release`, as CI does. `full` runs every part.
 
 Parts, in the order in which they run:
-  tidy     clang-tidy and clang's thread-safety analysis on the whole tree
-  asan     unit and simulation tests under AddressSanitizer and UBSan; each fuzz target for 10 s
-  tsan     unit and simulation tests under ThreadSanitizer
-  soak     long fault loops, many more simulation seeds, each fuzz target for two minutes
-  slow     Debian packages installed on three clean machines; every header compiled alone
-  release  lint, clang-tidy on changed code, unit tests, simulation, tests on real mounts
+  release    lint, clang-tidy on changed code, unit tests, simulation, tests on real mounts
+  tidy       clang-tidy and clang's thread-safety analysis on the whole tree
+  slow       Debian packages, Linux 6.1, rolling upgrades, every header compiled alone
+  deep       the following parts, side by side; name some of them to run only those
+    asan       unit and simulation tests under AddressSanitizer and UBSan
+    tsan       unit and simulation tests under ThreadSanitizer
+    real-asan  real nodes and mounts under AddressSanitizer and UBSan
+    real-tsan  real nodes and mounts under ThreadSanitizer
+    fuzz       every fuzz target
+    sim        every simulator load with fresh seeds
+    soak       long fault loops
+    mixed      all kinds of clients at once, under a schedule of faults
+
+Options of `deep` and its parts:
+  --minutes N        time after the builds (default: 60, or the share of the named parts)
+  --seed N           the seed from which every test's seed is derived (default: random)
+  --job PRESET/TEST  run only this test, with exactly that seed
+  --seconds N        the duration of that test, if it takes one
+  --no-build         use the builds as they are
 
 METARING_JOBS sets the number of parallel jobs (default: the number of processors).
 USAGE
 }
 
-readonly PARTS=(tidy asan tsan soak slow release)
+readonly PARTS=(release tidy slow deep)
 wanted=()
-for argument in "$@"; do
-  case $argument in
-    -h | --help) usage; exit 0 ;;
+deep_parts=()
+while (($# > 0)) && [[ $1 != -* ]]; do
+  case $1 in
     full) wanted+=("${PARTS[@]}") ;;
-    tidy | asan | tsan | soak | slow | release) wanted+=("$argument") ;;
+    release | tidy | slow | deep) wanted+=("$1") ;;
+    asan | tsan | real-asan | real-tsan | fuzz | sim | soak | mixed)
+      wanted+=(deep)
+      deep_parts+=("$1")
+      ;;
     *) usage >&2; exit 2 ;;
   esac
+  shift
 done
 ((${#wanted[@]} > 0)) || wanted=(release)
+is_wanted() { [[ " ${wanted[*]} " == *" $1 "* ]]; }
+if [[ " $* " == *" -h "* || " $* " == *" --help "* ]]; then
+  usage
+  exit 0
+elif (($# > 0)) && ! is_wanted deep; then
+  usage >&2
+  exit 2
+fi
+readonly DEEP=(/usr/bin/python3 -B tests/deep/deep.py "${deep_parts[@]}" "$@")
 
 cd "$(dirname -- "$0")/.."
 readonly JOBS=${METARING_JOBS:-$(nproc)}
-# Tests on mounts and nodes wait most of the time; the others count twice (metaring_test).
-readonly TESTS=$((2 * JOBS))
 failed=()
+results=()
 
 heading() { printf '\n== %s (%s)\n' "$*" "$(date -u +%H:%M:%S)"; }
 
-build() {  # PRESET [TARGET...]
-  local preset=$1
-  shift
-  heading "build $preset"
-  cmake --preset "$preset" -Wno-dev >/dev/null &&
-    cmake --build --preset "$preset" -j "$JOBS" ${1:+--target "$@"}
-}
-
-# The test programs of some labels: by metaring_test, each is a target of its test's name.
-test_targets() {  # PRESET LABELS
-  ctest --preset "$1" -L "$2" -N | sed -n 's/^ *Test *#[0-9]*: *//p'
-}
-
-run_sanitizer() {  # PRESET
-  local targets
-  cmake --preset "$1" -Wno-dev >/dev/null || return 1
-  mapfile -t targets < <(test_targets "$1" '^(unit|sim|fuzz)$')
-  build "$1" "${targets[@]}" && ctest --preset "$1" -j "$TESTS" -L '^(unit|sim|fuzz)$'
+run_ctest() {  # PRESET JOBS
+  local junit=$PWD/build/release/$1.xml status=0
+  heading "build release"
+  cmake --preset release -Wno-dev >/dev/null && cmake --build --preset release -j "$JOBS" || return
+  heading tests
+  rm -f "$junit"
+  ctest --preset "$1" -j "$2" --output-junit "$junit" || status=$?
+  [[ ! -f $junit ]] || results+=("$junit")
+  return "$status"
 }
 
 run_part() {
   case $1 in
+    # Tests on mounts and nodes wait most of the time; the others count twice (metaring_test).
+    release) run_ctest release $((2 * JOBS)) ;;
     tidy) /usr/bin/python3 -B tests/lint/tidy.py -j "$JOBS" ;;
-    asan | tsan) run_sanitizer "$1" ;;
-    soak)
-      build release && build asan fuzz_targets &&
-        ctest --preset soak && ctest --preset fuzz-soak -j "$TESTS"
-      ;;
-    slow) build release && ctest --preset full ;;
-    release) build release && heading tests && ctest --preset release -j "$TESTS" ;;
+    slow) run_ctest full "$JOBS" ;;
+    deep) "${DEEP[@]}" ;;
   esac
 }
 
 groups=()
 for part in "${wanted[@]}"; do
   case $part in
-    tidy) groups+=(lint) ;;
-    asan | tsan) groups+=(sanitize) ;;
-    soak) groups+=(test sanitize) ;;
-    slow) groups+=(test package machines) ;;
     release) groups+=(test lint) ;;
+    tidy) groups+=(lint) ;;
+    slow) groups+=(test package machines) ;;
+    deep) groups+=(test sanitize) ;;
   esac
 done
 packaging/deps.sh "${groups[@]}"
+# A mistyped option fails now, and not after the other parts.
+! is_wanted deep || "${DEEP[@]}" --check-arguments
 
 for part in "${PARTS[@]}"; do
-  [[ " ${wanted[*]} " == *" $part "* ]] || continue
+  is_wanted "$part" || continue
   heading "$part"
   run_part "$part" || failed+=("$part")
 done
+((${#results[@]} == 0)) || /usr/bin/python3 -B tests/deep/unfinished.py "${results[@]}"
 if ((${#failed[@]} > 0)); then
   echo "test.sh: failed: ${failed[*]}" >&2
   exit 1

@@ -4,7 +4,7 @@ foreach(folder unit/base unit/fiber unit/rpc unit/metrics unit/http unit/log uni
         unit/store unit/state unit/txn unit/lease unit/watch unit/strong unit/placement
         unit/quorum unit/cluster unit/client
         unit/client/python unit/findings unit/server unit/ctl unit/fusefs sim fuzz cluster bench
-        lint)
+        deep lint)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

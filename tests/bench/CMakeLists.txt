@@ -1,4 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
+if(METARING_SANITIZE)
+  return()
+endif()
 add_subdirectory(nullfs)
 metaring_binary(log_bench
   SOURCES log_bench.cc

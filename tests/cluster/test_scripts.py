@@ -15,8 +15,12 @@ STAND_IN = """#!/bin/bash
 state=unmounted
 grep -q " $MOUNTPOINT " /proc/self/mountinfo && state=mounted
 echo "$state ${0##*/} $*" >>"$CALLS"
+[[ $* != *--output-junit* ]] || echo "$JUNIT" >"${!#}"
 [[ "${0##*/} $*" != "${FAILING:-none}"* ]]
 """
+JUNIT = """<testsuite><testcase name="lint_tidy" status="notrun"><system-out>...
+out of time
+</system-out></testcase></testsuite>"""
 
 
 @needs_root
@@ -26,6 +30,8 @@ class Scripts(ClusterTest):
         self.tree = self.directory / 'tree'
         shutil.copytree(ROOT / 'packaging', self.tree / 'packaging')
         (self.tree / 'tests/lint').mkdir(parents=True)
+        shutil.copytree(ROOT / 'tests/deep', self.tree / 'tests/deep')
+        (self.tree / 'tests/deep/deep.py').write_text('import sys; print("deep:", *sys.argv[1:])\n')
         (self.tree / 'tests/lint/tidy.py').write_text('print("tidy on the whole tree")\n')
         self.programs = self.tree / 'build/release/bin'
         self.programs.mkdir(parents=True)
@@ -40,7 +46,7 @@ class Scripts(ClusterTest):
         self.calls.write_text('')
         environment = dict(os.environ, PATH=f'{self.programs}:{os.environ["PATH"]}',
                            CALLS=str(self.calls), MOUNTPOINT=str(self.mountpoint),
-                           FAILING=failing, METARING_JOBS='2')
+                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT)
         return run(self.tree / 'packaging' / name, *arguments, status=status, env=environment)
 
     def quickstart(self, *arguments, **options):
@@ -82,17 +88,30 @@ class Scripts(ClusterTest):
 
     def test_the_default_test_run_has_linters_but_no_packaging_tools(self):
         self.script('test.sh')
-        self.assertLessEqual({'flake8', 'mypy', 'clang-tidy', 'shellcheck'}, self.installed())
+        self.assertLessEqual({'flake8', 'mypy', 'clang-tidy', 'shellcheck', 'zsh', 'fish'},
+                             self.installed())
         self.assertFalse({'lintian', 'mmdebstrap'} & self.installed())
-        self.assertEqual(self.called('ctest'), ['unmounted ctest --preset release -j 4'])
+        self.assertEqual([line.partition(' --output')[0] for line in self.called('ctest')],
+                         ['unmounted ctest --preset release -j 4'])
+
+    def test_the_last_lines_name_what_was_not_checked(self):
+        self.assertEqual(self.script('test.sh').splitlines()[-2:],
+                         ['NOT CHECKED, because skipped or out of time:',
+                          '  lint_tidy: out of time'])
+
+    def test_parts_and_options_reach_the_deep_checks(self):
+        self.assertIn('deep: fuzz sim --minutes 5\n',
+                      self.script('test.sh', 'fuzz', 'sim', '--minutes', '5'))
+        self.assertEqual(self.called('ctest'), [])
+        self.assertIn('usage:', self.script('test.sh', 'tidy', '--minutes', '5', status=2))
 
     def test_the_full_run_goes_on_after_a_failed_part(self):
-        said = self.script('test.sh', 'full', status=1, failing='ctest --preset tsan -j')
+        said = self.script('test.sh', 'full', status=1, failing='ctest --preset release -j')
         self.assertIn('tidy on the whole tree', said)
-        self.assertIn('failed: tsan\n', said)
+        self.assertIn('failed: release\n', said)
+        self.assertIn('\ndeep:\n', said)
         self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-dev'}, self.installed())
-        self.assertEqual({line.split()[3] for line in self.called('ctest')},
-                         {'asan', 'tsan', 'soak', 'fuzz-soak', 'full', 'release'})
+        self.assertEqual([line.split()[3] for line in self.called('ctest')], ['release', 'full'])
 
     def test_an_unknown_part_or_group_installs_nothing(self):
         for script in ('test.sh', 'deps.sh'):

@@ -1,34 +1,38 @@
 # SPDX-License-Identifier: Apache-2.0
-# libFuzzer's targets, of the preset `asan`: each is a program and two tests, `fuzz_NAME` of
-# ten seconds (label fuzz) and `soak_fuzz_NAME` of two minutes (label soak).
-if(NOT METARING_FUZZ)
+# Each target is a program and a test, both named fuzz_NAME. With METARING_FUZZ (the preset `asan`)
+# the test runs libFuzzer for ten seconds. In a build without sanitizers it replays the corpus.
+if(METARING_ANALYSIS_ONLY OR (METARING_SANITIZE AND NOT METARING_FUZZ))
   return()
 endif()
+
+if(METARING_FUZZ)
+  add_library(metaring_fuzz_main OBJECT fuzz_main.cc)
+  target_link_options(metaring_fuzz_main INTERFACE -fsanitize=fuzzer)
+else()
+  add_library(metaring_fuzz_main OBJECT replay_main.cc)
+endif()
+target_link_libraries(metaring_fuzz_main PUBLIC metaring_base)
 
 # metaring_fuzz(NAME BYTES SOURCES more... DEPS targets...): NAME.cc, with inputs of at most BYTES.
 function(metaring_fuzz name bytes)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   set(target fuzz_${name})
-  add_executable(${target} ${name}.cc fuzz_main.cc ${ARG_SOURCES})
-  target_link_libraries(${target} PRIVATE ${ARG_DEPS} metaring_base)
-  target_link_options(${target} PRIVATE -fsanitize=fuzzer)
-  # What is found goes to the first directory, which a build keeps; the second is only read.
-  set(found ${CMAKE_BINARY_DIR}/corpus/${name})
-  file(MAKE_DIRECTORY ${found})
-  foreach(test fuzz soak_fuzz)
-    set(seconds 10)
-    set(label fuzz)
-    if(test STREQUAL soak_fuzz)
-      set(seconds 120)
-      set(label soak)
-    endif()
-    add_test(NAME ${test}_${name}
-             COMMAND ${target} -max_total_time=${seconds} -max_len=${bytes} -timeout=20
+  set(corpus ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
+  add_executable(${target} ${name}.cc ${ARG_SOURCES})
+  target_link_libraries(${target} PRIVATE metaring_fuzz_main ${ARG_DEPS})
+  if(METARING_FUZZ)
+    # libFuzzer adds its discoveries to the first directory, and only reads the second.
+    set(found ${CMAKE_BINARY_DIR}/corpus/${name})
+    file(MAKE_DIRECTORY ${found})
+    add_test(NAME ${target}
+             COMMAND ${target} -max_total_time=10 -max_len=${bytes} -timeout=60
                      -rss_limit_mb=2048 -print_final_stats=1
-                     -artifact_prefix=${CMAKE_BINARY_DIR}/found-${name}-
-                     ${found} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
-    set_tests_properties(${test}_${name} PROPERTIES LABELS ${label} TIMEOUT 600 PROCESSORS 2)
-  endforeach()
+                     -artifact_prefix=${CMAKE_BINARY_DIR}/found-${name}- ${found} ${corpus})
+  else()
+    metaring_cold(${target})
+    add_test(NAME ${target} COMMAND ${target} ${corpus})
+  endif()
+  set_tests_properties(${target} PROPERTIES LABELS fuzz TIMEOUT 600 PROCESSORS 2)
   set_property(GLOBAL APPEND PROPERTY METARING_FUZZ_TARGETS ${target})
 endfunction()
 
@@ -41,7 +45,7 @@ metaring_fuzz(http 1024 DEPS metaring_http)
 metaring_fuzz(leases 2048 DEPS metaring_client)
 metaring_fuzz(log 1024 DEPS metaring_log metaring_sim)
 metaring_fuzz(peers 8192 SOURCES ../unit/cluster/messages.cc DEPS metaring_cluster)
-metaring_fuzz(records 8192 DEPS metaring_state metaring_fs_meta)
+metaring_fuzz(records 8192 DEPS metaring_state metaring_store metaring_fs_meta)
 metaring_fuzz(replies 8192 DEPS metaring_client metaring_rpc)
 metaring_fuzz(requests 8192 SOURCES ../unit/server/alone_replicas.cc
               DEPS metaring_server metaring_sim)

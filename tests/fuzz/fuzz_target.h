@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What a fuzz target defines: one function that must bear any bytes, and real encodings to begin
-// with. libFuzzer calls RunInput (fuzz_main.cc); `fuzz_NAME --seed DIR` writes the seeds.
+// with. fuzz_main.cc connects it to libFuzzer, and replay_main.cc runs a corpus without it.
 #ifndef METARING_TESTS_FUZZ_FUZZ_TARGET_H_
 #define METARING_TESTS_FUZZ_FUZZ_TARGET_H_
 

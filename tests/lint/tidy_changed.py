@@ -124,7 +124,8 @@ def main() -> int:
     print(f'clang-tidy: {sum(map(len, batches))} sources in {len(batches)} units, '
           f'{failed} with findings, {cpu_minutes_used():.1f} CPU minutes')
     if unchecked:
-        print('The time limit was reached. Run this again to check:', *unchecked, sep='\n  ')
+        print('Not checked:', *unchecked, sep='\n  ')
+        print(f'out of time, {len(unchecked)} sources were not checked; run it again to continue')
     return 1 if failed else EXIT_INCOMPLETE if unchecked else 0
 
 

@@ -41,9 +41,9 @@ metaring_test(thousand_nodes_test ONE_THREAD
   DEPS metaring_simulation
   LABEL sim)
 
-# The same seeds in each run of CI, so that what fails there fails everywhere.
-# Soak has others. There is one thread, which ThreadSanitizer need not see.
-if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
+# CI always runs the same seeds, so that what fails there fails everywhere. The deep checks run
+# every load with fresh seeds. ThreadSanitizer sees the fibers, and LMDB's flusher thread.
+if(NOT METARING_ANALYSIS_ONLY)
   set(seeds_keys 250)
   set(seeds_transactions 100)
   set(seeds_history 24)
@@ -61,20 +61,17 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE MATCHES "thread")
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()
-    add_custom_target(simulate_${load} DEPENDS simulate)  # as each test has a target of its name
     add_test(NAME simulate_${load} COMMAND simulate ${load} 1 ${seeds_${load}})
-    set_tests_properties(simulate_${load} PROPERTIES LABELS sim TIMEOUT 1200
-                         PROCESSORS 2)
-    add_test(NAME soak_simulate_${load} COMMAND simulate ${load} 1000 20000)
-    set_tests_properties(soak_simulate_${load} PROPERTIES LABELS soak TIMEOUT 7200)
+    set_tests_properties(simulate_${load} PROPERTIES LABELS sim TIMEOUT 1200 PROCESSORS 2)
   endforeach()
-  add_test(NAME soak_thousand_nodes COMMAND thousand_nodes_test --gtest_also_run_disabled_tests
-           --gtest_filter=*AThousandNodesHealAndDrain)
-  set_tests_properties(soak_thousand_nodes PROPERTIES LABELS soak TIMEOUT 7200)
   # Seeds above 500 run with the scrub, which must never take a group for diverged.
-  add_custom_target(simulate_scrub DEPENDS simulate)
   add_test(NAME simulate_scrub COMMAND simulate keys 501 20)
   set_tests_properties(simulate_scrub PROPERTIES LABELS sim TIMEOUT 1200)
+endif()
+if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE)
+  add_test(NAME soak_thousand_nodes COMMAND thousand_nodes_test --gtest_also_run_disabled_tests
+           --gtest_filter=*AThousandNodesHealAndDrain)
+  set_tests_properties(soak_thousand_nodes PROPERTIES LABELS soak TIMEOUT 3600 PROCESSORS 2)
 endif()
 
 # The engine, transactions and what is below them, and what mounts owe each other, once more, with

@@ -17,7 +17,7 @@ if(NOT METARING_ANALYSIS_ONLY)
     add_test(NAME posix_with_writeback COMMAND ${driver} ${writeback})
     add_test(NAME soak_writeback_posix COMMAND ${driver} ${writeback} --kvctl $<TARGET_FILE:kvctl>)
     set_tests_properties(soak_writeback_posix
-                         PROPERTIES LABELS soak TIMEOUT 1200 SKIP_RETURN_CODE 77)
+                         PROPERTIES LABELS "soak;writeback" TIMEOUT 1200 SKIP_RETURN_CODE 77)
     list(APPEND tests posix_on_fusefs posix_on_three_nodes posix_with_writeback)
   endif()
   # 77: this machine cannot (not root, no /dev/fuse, or a host filesystem that is no reference).
