@@ -95,9 +95,12 @@ void SnapshotSender::Discard(const Transfer& transfer) {
   shared_.world.spool_worker.Work([copy = transfer.copy] { copy->Discard(); }, [] {});
 }
 
-// Whose disk is blocked may never come to an end. But it is tried: what it lacks may be deletions.
+// A transfer to a peer that is silent or has a blocked disk may never end, so all others go first.
+// Such peers still take turns among themselves: what a full one lacks may be deletions.
 std::optional<SnapshotSender::Key> SnapshotSender::TakeNext() {
-  const auto is_blocked = [this](const Key& key) { return shared_.IsBlocked(key.second); };
+  const auto is_blocked = [this](const Key& key) {
+    return shared_.IsBlocked(key.second) || silent_.contains(key.second);
+  };
   const bool has_place = transfers_.size() < shared_.options.snapshots_max;
   const auto yields = std::find_if(transfers_.begin(), transfers_.end(),
                                    [&](const auto& each) { return is_blocked(each.first); });
@@ -148,6 +151,7 @@ std::set<NodeId> SnapshotSender::Receivers() const {
 
 void SnapshotSender::Receive(NodeId from, const SnapshotReply& reply) {
   const Key key{reply.group, from};
+  silent_.erase(from);
   if (reply.answer == SnapshotAnswer::kWanted) return Renew(key);
   const auto at = transfers_.find(key);
   if (at == transfers_.end() || at->second.id != reply.transfer || !at->second.copied.whole) return;
@@ -176,7 +180,10 @@ void SnapshotSender::Tick() {
     if (++transfer.silent_ticks >= kGiveUpTicks) lost.push_back(key);
     if (transfer.silent_ticks % kResendTicks == 0) transfer.due = true;
   }
-  for (const Key& key : lost) End(key, false);
+  for (const Key& key : lost) {
+    silent_.insert(key.second);
+    End(key, false);
+  }
   for (const Key& key : std::exchange(failed_, {})) Tell(key, raft::LogIndex(), false);
   if (!transfers_.empty() || !queue_.empty()) shared_.Schedule();
 }
@@ -210,6 +217,7 @@ void SnapshotSender::Tell(const Key& key, raft::LogIndex index, bool delivered) 
 }
 
 void SnapshotSender::Drop(NodeId peer) {
+  silent_.erase(peer);
   std::vector<Key> keys;
   for (const Key& key : queue_) {
     if (key.second == peer) keys.push_back(key);

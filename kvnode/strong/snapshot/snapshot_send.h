@@ -78,6 +78,7 @@ class SnapshotSender {
   std::deque<Key> queue_;
   std::vector<Key> failed_;
   std::map<Key, Transfer> transfers_;  // at most EngineOptions::snapshots_max
+  std::set<NodeId> silent_;  // from a transfer that timed out until the peer's next reply or Drop
   uint64_t number_ = 0;
   int64_t rest_until_ns_ = 0;
 };

@@ -277,6 +277,25 @@ TEST(Snapshot, WhoCannotStoreOneMakesRoomForWhoCan) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(4, "key99").has_value(); }));
 }
 
+TEST(Snapshot, APeerThatNeverRepliesDoesNotStarveAFullOne) {
+  EngineOptions options = SmallLog();
+  options.snapshots_max = 1;
+  Cluster cluster(4, options);
+  bool is_offered = false;
+  cluster.network.filter = [&](NodeId, NodeId to, PeerMessage& message) {
+    if (to == NodeId(4) && !message.chunks.empty()) is_offered = true;
+    if (to == NodeId(3)) message.chunks.clear();
+    return true;
+  };
+  MissMuch(cluster);
+  cluster.Run(3'000);
+  cluster.engine(4).CreateGroup(kGroup, raft::WriteAck::kMajority, {}, [](const Status&) {});
+  cluster.node(4).store().full = true;
+  cluster.Run(1'000);
+  ASSERT_TRUE(cluster.engine(1).SetVoters(kGroup, {NodeId(1), NodeId(2), NodeId(4)}));
+  EXPECT_TRUE(cluster.RunUntil([&] { return is_offered; }, 120'000));
+}
+
 TEST(Snapshot, WhoHasNoRoomForOneIsSeldomOfferedAnother) {
   Cluster cluster(3, SmallLog());
   cluster.node(3).spool().SetCapacity(0);
