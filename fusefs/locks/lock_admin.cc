@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/locks/lock_admin.h"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 
@@ -137,10 +138,20 @@ Result<std::map<SessionId, uint64_t>> SweepLocks(client::Kv& kv) {
 }
 
 Result<uint64_t> EvictSession(client::Kv& kv, SessionId session) {
+  // Counted beforehand, because a waiter may delete a lock as soon as its session is gone.
+  uint64_t held = 0;
+  const VisitLocks count = [&](Ino, const client::Record& raw) -> Status {
+    for (const FileLock& lock : DecodeLocks(raw.value).value_or(LocksRecord{}).held) {
+      if (lock.owner.session == session) ++held;
+    }
+    return {};
+  };
+  // A slot that cannot be read must not prevent the eviction. The sweep reports it.
+  static_cast<void>(ForEachLockRecord(kv, count));
   // The session goes first: a mount that misses a fence key looks for the reason there.
   RETURN_IF_ERROR(kv.Delete(keys::Session(session)));
   ASSIGN_OR_RETURN(auto counts, SweepLocks(kv));
-  return counts[session];
+  return std::max(held, counts[session]);
 }
 
 }  // namespace metaring::fusefs
