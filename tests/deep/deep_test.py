@@ -180,7 +180,7 @@ class Verdicts(InDirectory):
 class Parsing(unittest.TestCase):
     def test_googletest(self):
         self.assertEqual(output.failures(GTEST), ['[  FAILED  ] All/Plant.IsFound/One'])
-        self.assertEqual(output.skips(GTEST), ['Disk.Fills: needs root'])
+        self.assertEqual(output.skips(GTEST), ['a_test.cc:7: needs root'])
         self.assertEqual(output.amounts(GTEST), {'cases': 12})
 
     def test_the_seed_that_crashed_the_simulator_is_named(self):
@@ -207,7 +207,7 @@ class Parsing(unittest.TestCase):
         junit = ('<testsuite><testcase name="a" status="run"><system-out>fine</system-out>'
                  f'</testcase><testcase name="b" status="run"><system-out>{GTEST}</system-out>'
                  '</testcase><testcase name="c" status="notrun"/></testsuite>')
-        self.assertEqual(unfinished(junit), ['  b: Disk.Fills: needs root', '  c: not run'])
+        self.assertEqual(unfinished(junit), ['  b: a_test.cc:7: needs root', '  c: not run'])
 
     def test_mangled_output_is_parsed_without_an_error(self):
         chance = random.Random(1)

@@ -9,7 +9,7 @@ _UNITTEST_FAILURE = re.compile(r'^={70}\n((?:FAIL|ERROR): .*)\n(?:.*\n)*?-{70}\n
 _FAILURE_LINE = re.compile(r'^(FINDING: .*|seed \d+: .*|\[  FAILED  \] \S+\.[^\s,]+)', re.M)
 _SANITIZER_SUMMARY = re.compile(r'^SUMMARY: (.*)', re.M)
 _UNITTEST_SKIP = re.compile(r"^(\w+) \(\S+\)(?:\n.*)? \.\.\. skipped ['\"](.*)['\"]$", re.M)
-_GTEST_SKIP = re.compile(r': Skipped\n(.*?)\n*\[  SKIPPED \] (\S+)', re.S)
+_GTEST_SKIP = re.compile(r'^(\S+): Skipped\n([^[\n].*)?', re.M)
 _HISTORY_NOT_JUDGED = re.compile(r'^\[[ 0-9.]+\] (not judged: .*)', re.M)
 _AMOUNTS = {'cases': re.compile(r'^(?:Ran|\[=+\](?=.* ran\.)) (\d+) tests?\b', re.M),
             'seeds': re.compile(r'^\d+ of (\d+) seeds failed', re.M),
@@ -46,8 +46,8 @@ def skips(output: str) -> list[str]:
     cases = collections.defaultdict(list)
     for case, reason in _UNITTEST_SKIP.findall(output):
         cases[reason].append(case)
-    for reason, case in _GTEST_SKIP.findall(output):
-        cases[' '.join(reason.split()) or 'no reason given'].append(case)
+    for place, reason in _GTEST_SKIP.findall(output):
+        cases[reason or 'no reason given'].append(place)
     lines = [f'{names[0] if len(names) == 1 else f"{len(names)} cases"}: {reason}'
              for reason, names in cases.items()]
     return lines + _HISTORY_NOT_JUDGED.findall(output)
