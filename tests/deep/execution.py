@@ -18,7 +18,6 @@ import time
 from jobs import Kind, Run
 
 CLEANUP_SECONDS = 60  # between SIGTERM and SIGKILL
-SUPPRESSIONS = pathlib.Path(__file__).with_name('tsan_suppressions.txt')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -40,7 +39,7 @@ def _sanitizer_options(reports: str) -> dict[str, str]:
     log = f'log_path={reports}/report'
     options = {'ASAN_OPTIONS': f'{log}:detect_stack_use_after_return=0',
                'UBSAN_OPTIONS': f'{log}:print_stacktrace=1:report_error_type=1',
-               'TSAN_OPTIONS': f'{log}:second_deadlock_stack=1:suppressions={SUPPRESSIONS}'}
+               'TSAN_OPTIONS': f'{log}:second_deadlock_stack=1'}
     return {name: ':'.join(filter(None, [value, os.environ.get(name)]))
             for name, value in options.items()}
 
