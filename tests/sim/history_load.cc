@@ -20,15 +20,13 @@ namespace {
 using state::ChangeKind;
 using state::KeyVersion;
 
-// The wall clocks of two nodes differ by less (simulation.cc), drift included.
-constexpr int64_t kHistorySkewNanos = 2'000'000'000;
-
 struct HistoryPut {
   enum class Outcome : uint8_t { kUnknown, kDone, kRefused };
   std::vector<Bytes> keys;  // all get the same value
   int64_t ttl_ms = 0;
   int64_t begin_ns = 0;
   int64_t end_ns = 0;
+  int64_t deadline_ms_max = 0;  // by the fastest wall clock when the put ended
   Outcome outcome = Outcome::kUnknown;
   uint64_t version = 0;  // kDone: of the first key
 };
@@ -84,6 +82,15 @@ class HistoryLoad : public Load {
 
  private:
   int64_t Now() const { return parts_.cluster.time.now_ns(); }
+  // Clocks drift apart without limit, so a deadline is compared with what they really show.
+  std::vector<int64_t> WallClocksMs() const {
+    std::vector<int64_t> shown;
+    shown.reserve(parts_.cluster.nodes.size());
+    for (const auto& [id, node] : parts_.cluster.nodes) {
+      shown.push_back(node->clock().WallNanos() / 1'000'000);
+    }
+    return shown;
+  }
   void Act(SimKv& kv);
   void Put(SimKv& kv, std::vector<Bytes> keys);
   void Delete(SimKv& kv, const Bytes& key);
@@ -144,6 +151,7 @@ void HistoryLoad::Put(SimKv& kv, std::vector<Bytes> keys) {
   put.begin_ns = Now();
   const auto reply = kv.Transact(std::move(transaction));
   put.end_ns = Now();
+  put.deadline_ms_max = std::ranges::max(WallClocksMs()) + put.ttl_ms + 1;
   if (!reply && reply.error().code == ErrorCode::kUnknownOutcome) return;
   put.outcome =
       reply && reply->succeeded ? HistoryPut::Outcome::kDone : HistoryPut::Outcome::kRefused;
@@ -161,7 +169,7 @@ void HistoryLoad::Delete(SimKv& kv, const Bytes& key) {
 }
 
 void HistoryLoad::Read(SimKv& kv, const Bytes& key) {
-  const int64_t begin_ns = Now();
+  const int64_t begin_ms_min = std::ranges::min(WallClocksMs());
   const auto record = kv.Get(key, strong::ReadMode::kLease);
   ++reads_;
   if (!record || !*record) return;
@@ -170,7 +178,7 @@ void HistoryLoad::Read(SimKv& kv, const Bytes& key) {
     parts_.invariants.Fail(fmt::format("{} of {} has the wrong TTL", (*record)->value, key));
   }
   if (put.ttl_ms != 0 && put.outcome == HistoryPut::Outcome::kDone &&
-      begin_ns > put.end_ns + put.ttl_ms * 1'000'000 + kHistorySkewNanos) {
+      begin_ms_min > put.deadline_ms_max) {
     parts_.invariants.Fail(fmt::format("{} of {} is served after its TTL", (*record)->value, key));
   }
 }

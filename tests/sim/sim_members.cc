@@ -204,6 +204,13 @@ bool SimMembers::Admits(NodeId to, NodeId from) const {
   return sender != nullptr && sender->state != placement::NodeState::kRemoved;
 }
 
+bool SimMembers::KnowsARunningPeer(NodeId id) const {
+  const auto& view = members_.at(id).view;
+  return view == nullptr || std::ranges::any_of(view->map().nodes, [&](const auto& peer) {
+           return peer.id != id && parts_.cluster.At(peer.id).up();
+         });
+}
+
 void SimMembers::Carry(NodeId from, NodeId to, std::function<void(Process&)> task) {
   parts_.cluster.network.Carry(from, to, [this, to, arrived = std::move(task)] {
     parts_.cluster.At(to).In(0, [this, to, arrived] {
@@ -267,6 +274,8 @@ std::string SimMembers::WhyUnsettled() const {
     }
   }
   for (const placement::ClusterNode& node : view->map().nodes) {
+    // Only a peer can tell a node that it was removed while it was down.
+    if (node.state == placement::NodeState::kRemoved && !KnowsARunningPeer(node.id)) continue;
     SimNode& machine = parts_.cluster.At(node.id);
     const bool is_gone = node.out || node.state == placement::NodeState::kRemoved;
     const bool is_up = !node.out && node.state == placement::NodeState::kUp;

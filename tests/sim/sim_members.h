@@ -90,6 +90,8 @@ class SimMembers {
   void Write(SimNode& node, const Edit& edit);
   void Converge(SimNode& node, cluster::Actions::Converge how);
   bool Admits(NodeId to, NodeId from) const;
+  // Whether another node of this node's own map is running.
+  bool KnowsARunningPeer(NodeId id) const;
   // Runs `task` on the process of `to`, if the message arrives and there is one.
   void Carry(NodeId from, NodeId to, std::function<void(Process&)> task);
   void Beat(NodeId from, NodeId to);

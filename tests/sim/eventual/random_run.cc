@@ -34,6 +34,7 @@ class RandomRun {
   explicit RandomRun(uint64_t seed) : world_(SettingsFor(seed)), random_(world_.random()) {}
 
   RunReport Run() {
+    world_.on_failure = [this](const Error& error) { Report("a node stops: " + error.message); };
     world_.map_delay_ms_max = random_.OneIn(2) ? 50 : 600;
     const uint64_t fault_odds = random_.OneIn(2) ? 25 : 60;
     // Tombstones are purged only between moves, so some runs have few.

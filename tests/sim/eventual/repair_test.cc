@@ -278,12 +278,13 @@ TEST(EventualRepair, AnOldCopyOfAStoreStopsBeforeItSpreadsDeletedKeys) {
       PurgeKey(world, witness, "k");
 
       std::string failure;
-      world.node(old).on_failure = [&failure](const Error& error) { failure = error.message; };
+      world.on_failure = [&failure](const Error& error) { failure = error.message; };
       StartFromCopy(world.node(old), copy);
       const Result<state::Record> early = world.Get(witness, "k", Level::kAll);
       EXPECT_TRUE(!early || early->versions->deleted);
       world.Run(3'000);
       EXPECT_NE(failure.find("older copy"), std::string::npos) << failure;
+      for (const NodeId id : world.Members()) EXPECT_EQ(world.node(id).is_up(), id != old);
       EXPECT_EQ(world.Totals().records, 0U);
     }
   }

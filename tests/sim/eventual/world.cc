@@ -149,9 +149,9 @@ void Node::Wake() {
 
 void Node::Poll() {
   const Result<bool> has_more = driver_->Poll();
-  if (!has_more && on_failure) {
+  if (!has_more && world_.on_failure) {
     Crash();
-    return on_failure(has_more.error());
+    return world_.on_failure(has_more.error());
   }
   if (Must(has_more)) world_.After(1, [this] { Wake(); });
 }

@@ -74,8 +74,6 @@ class Node final : public eventual::Host, public Clock {
   int64_t clock_offset_ms = 0;
   int64_t sync_ms_max = 4;
   bool flushes = true;
-  // If set, a driver that fails stops its node instead of the test.
-  std::function<void(const Error&)> on_failure;
 
  private:
   void Poll();
@@ -129,6 +127,8 @@ class World {
   // Restarts the node with an empty disk.
   void Wipe(NodeId id);
   int64_t map_delay_ms_max = 10;
+  // If set, a driver that fails stops its node instead of the test.
+  std::function<void(const Error&)> on_failure;
   bool ends_moves = true;
 
   // Whether every node is up and has the map, and no slot moves or waits to be refilled or erased.
