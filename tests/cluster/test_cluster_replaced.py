@@ -4,8 +4,8 @@ replaced: the cluster heals by itself, and nothing that was acknowledged is lost
 
 import shutil
 
-from cluster_harness import RING_SIZE, Cluster, metaring
-from harness import ClusterTest, main
+from cluster_harness import REPLICAS, RING_SIZE, Cluster, metaring
+from harness import ClusterTest, main, wait_until
 from history import Workload, clients_of
 from node_harness import Kvnode
 from rounds import rounds
@@ -73,6 +73,10 @@ class Replaced(ClusterTest):
             for key in keys:
                 client.put('single', key, 'x')
                 client.put('ks', key, 'x')
+            # A former replica that is not erased yet would stop the emptied slot as diverged.
+            replicas = len(self.nodes) * (RING_SIZE + 1) + RING_SIZE
+            wait_until(lambda: sum(self.cluster.status(each)[REPLICAS] for each in self.nodes)
+                       == replicas, 'each slot of "single" has one replica')
             node = self.nodes[1]
             node.kill()
             shutil.rmtree(self.directory_of(node))
