@@ -55,8 +55,8 @@ class LogStage {
   // What must be synced for all marks whose records the log has; nothing when all are.
   std::optional<log::Lsn> SyncWanted();
 
-  // A write is not durable yet.
-  bool Awaited() const { return !writes_.empty(); }
+  // A write waits for the disk. A mark without new records only waits for the next write.
+  bool Awaited() const { return !writes_.empty() && bytes() > 0; }
 
   // One past the last record in the log.
   log::Lsn end() const { return end_; }

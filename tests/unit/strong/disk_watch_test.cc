@@ -75,6 +75,22 @@ TEST(FullLog, ReusesItsSegmentsWhenTheDiskHasNoRoomForMore) {
   EXPECT_TRUE(cluster.Put(1, "key", "last"));
 }
 
+TEST(IdleLog, IsNotTakenForAHungDiskAfterATruncationThatWroteNothing) {
+  EngineOptions options;
+  options.log_keep_bytes = 4'000;  // less than a segment, so a truncation is always due
+  Cluster cluster(3, options);
+  cluster.Create({1, 2, 3});
+  ASSERT_EQ(cluster.Leader(), 1u);
+  const raft::Term term = cluster.engine(1).Look(kGroup)->term;
+  for (int i = 0; i < 40; ++i) ASSERT_TRUE(cluster.Put(1, "key", Bytes(1'000, 'v')));
+  for (int second = 0; second < 20; ++second) {
+    cluster.Run(1'000);
+    const GroupStatus status = *cluster.engine(1).Look(kGroup);
+    ASSERT_EQ(status.term, term);
+    for (const MemberStatus& member : status.members) ASSERT_FALSE(member.disk_blocked) << second;
+  }
+}
+
 TEST_F(DiskWatchTest, ADiskThatTakesASecondEachTimeIsNotTrustedAgainAtOnce) {
   Found();
   const sim::Lag good = std::exchange(cluster_.node(1).sync_lag, {1'200'000'000, 1'200'000'000});
