@@ -5,6 +5,7 @@
 # cleanly and has the volume checked, so that every test is a test of `fusefs check` too.
 """Mounts for tests."""
 
+import atexit
 import contextlib
 import itertools
 import os
@@ -18,6 +19,7 @@ import tempfile
 import threading
 import time
 import unittest
+import uuid
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUSEFS = os.environ.get('METARING_FUSEFS', str(ROOT / 'build/release/bin/fusefs'))
@@ -34,6 +36,17 @@ IS_SANITIZED = bool(os.environ.get('METARING_SANITIZE'))
 needs_root = unittest.skipUnless(IS_ROOT, 'only root can do this')
 needs_default_mode = unittest.skipIf('writeback' in MOUNT_OPTIONS,
                                      'test_writeback_*.py cover this for write-back mode')
+
+
+def _confine_rescues():
+    """Mounts that scripts and mount(8) start inherit this. `Mount` has a directory of its own."""
+    scratch = os.environ.get('METARING_TEST_DIR') or tempfile.gettempdir()
+    state, owner = os.path.abspath(f'{scratch}/metaring-state-{uuid.uuid4().hex}'), os.getpid()
+    os.environ['XDG_STATE_HOME'] = state
+    atexit.register(lambda: os.getpid() == owner and shutil.rmtree(state, ignore_errors=True))
+
+
+_confine_rescues()
 
 
 def needs(program):
@@ -112,6 +125,8 @@ class Mount:
         self.path = pathlib.Path(path)
         self.options = options
         self.log = pathlib.Path(log or f'{data}.log')
+        self.state = self.log.absolute().with_suffix('.state')  # its XDG_STATE_HOME
+        self.rescue_directory = self.state / 'metaring-rescue'
         self.process = None
         self.program = FUSEFS
 
@@ -130,7 +145,8 @@ class Mount:
         chosen = ','.join(filter(None, [MOUNT_OPTIONS, chosen]))
         words = [self.program, '-f', *(['-o', chosen] if chosen else []), self.source, self.path]
         with open(self.log, 'ab') as log:
-            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            env={**os.environ, 'XDG_STATE_HOME': str(self.state)})
         wait_until(self._started, f'{self.path} is mounted')
         if self.process.poll() is not None:
             raise AssertionError(f'fusefs ended with {self.process.returncode}:\n{self.said()}')

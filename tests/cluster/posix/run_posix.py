@@ -102,7 +102,8 @@ def on_fusefs(arguments):
         mountpoint = os.path.join(base, "mnt")
         os.mkdir(mountpoint)
         options = ",".join(filter(None, [MOUNT_OPTIONS, arguments.mount_options]))
-        process = subprocess.Popen([arguments.fusefs, "-f", "-o", options, *source, mountpoint])
+        process = subprocess.Popen([arguments.fusefs, "-f", "-o", options, *source, mountpoint],
+                                   env={**os.environ, "XDG_STATE_HOME": base})
         status = 1
         try:
             if wait_for_mount(process, mountpoint):
