@@ -59,7 +59,7 @@ The volume in $data is mounted at $mountpoint. Try:
   setfattr -n user.colour -v blue $mountpoint/project; getfattr -d $mountpoint/project
   df -h $mountpoint; df -i $mountpoint
 Unmount with:
-  fusermount3 -u $mountpoint
+  $root/build/release/bin/fusefs unmount $mountpoint
 Mount again with this command, or with:
   $root/build/release/bin/fusefs embedded:$data $mountpoint
 SAY

@@ -274,6 +274,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'metaring_mount_rescued_files_total{job="metaring", instance="a", outcome="saved"}'
+        values: "0 0 3x70"
+      - series: 'metaring_mount_rescued_files_total{job="metaring", instance="a", outcome="lost"}'
+        values: "0x72"
+    alert_rule_test:
+      - alertname: MetaringMountChangesNotStored
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: metaring, instance: a, outcome: saved, severity: page}
+            exp_annotations: {summary: "a could not store changes; they are saved"}
+      - alertname: MetaringMountChangesNotStored
+        eval_time: 70m
+        exp_alerts: []
+
+  - interval: 1m
+    input_series:
       - series: 'metaring_cluster_nodes{job="metaring", instance="a", state="out"}'
         values: "1x70"
     alert_rule_test:

@@ -189,3 +189,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the mount at {{ $labels.instance }} cannot reach any node"
+
+      - alert: MetaringMountChangesNotStored
+        expr: increase(metaring_mount_rescued_files_total[1h]) > 0
+        for: 0m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} could not store changes; they are {{ $labels.outcome }}"

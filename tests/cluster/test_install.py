@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # What `cmake --install` puts below a prefix, used from there: the programs, the IDL, the sample,
-# and the Python package by Debian's interpreter. (The C++ library: test_library.py.)
+# and the Python package by Debian's interpreter. (The C++ library: test_library.py.) Also the
+# order in which systemd stops the packaged units.
 """The installed programs and packages."""
 
 import json
@@ -12,8 +13,10 @@ import re
 import shutil
 import subprocess
 import tempfile
+import unittest
 
-from harness import ROOT, ClusterTest, main, run
+import unit_directives
+from harness import ROOT, ClusterTest, main, needs, run
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
 PYTHON = '/usr/bin/python3'
@@ -60,9 +63,16 @@ class Installed(ClusterTest):
                  for name in re.findall(r'[\w-]+\.md\b', page.read_text())}
         self.assertEqual(named, pages)
 
-    def test_mount_finds_fusefs_by_the_name_of_the_type(self):
-        self.assertEqual((self.prefix / 'sbin/mount.metaring').resolve(),
-                         (self.prefix / 'bin/fusefs').resolve())
+    def test_mount_and_umount_find_fusefs_by_the_name_of_the_type(self):
+        helpers = sorted(path.name for path in (self.prefix / 'sbin').iterdir())
+        self.assertEqual(helpers, ['mount.metaring', 'umount.fuse.fusefs', 'umount.fuse.metaring'])
+        packaged = (ROOT / 'packaging/debian/metaring-fuse.install').read_text().splitlines()
+        for name in helpers:
+            self.assertEqual((self.prefix / 'sbin' / name).resolve(),
+                             (self.prefix / 'bin/fusefs').resolve())
+            self.assertIn(f'usr/sbin/{name} sbin', packaged)
+        for name in helpers[1:]:
+            self.assertIn('fusefs unmount', run(self.prefix / 'sbin' / name, '--help'))
 
     def test_the_sample_is_the_one_that_the_program_prints(self):
         sample, = self.prefix.rglob('kvnode.toml')
@@ -99,6 +109,52 @@ class Installed(ClusterTest):
         stray = [path for path in self.prefix.rglob('*')
                  if path.name in ('__pycache__', 'README.md') or path.suffix == '.pyc']
         self.assertEqual(stray, [])
+
+
+@needs('systemd-analyze')
+class Units(unittest.TestCase):
+    """What systemd makes of the units and of the manual's fstab line, without starting them."""
+    MOUNTS = ('shared.mount', 'metaring-fuse@a.service')
+    NODES = ('metaring-node.service', 'metaring-node@a.service')
+
+    @classmethod
+    def setUpClass(cls):
+        units = pathlib.Path(tempfile.mkdtemp(prefix='metaring-units-'))
+        cls.addClassCleanup(shutil.rmtree, units)
+        for unit in (ROOT / 'packaging/systemd').glob('metaring*'):
+            (units / unit.name).write_text(
+                re.sub(r'^ExecStart=\S+', 'ExecStart=/bin/true', unit.read_text(), flags=re.M))
+        line = run('bash', '-c', unit_directives.fstab_command())
+        (units / 'fstab').write_text(f'{line}tmpfs /var/lib tmpfs defaults 0 0\n')
+        run('/lib/systemd/system-generators/systemd-fstab-generator', units, units, units,
+            env={'SYSTEMD_FSTAB': str(units / 'fstab')})
+        wanted = ('multi-user.target', 'remote-fs.target', *cls.MOUNTS, *cls.NODES)
+        (units / 'all.target').write_text(f'[Unit]\nWants={" ".join(wanted)}\n')
+        cls.said = run('systemd-analyze', 'verify', '--man=no', 'all.target', *wanted[1:],
+                       'remote-fs-pre.target', cwd=units,
+                       env={**os.environ, 'SYSTEMD_UNIT_PATH': f'{units}:',
+                            'SYSTEMD_LOG_LEVEL': 'debug'})
+
+    def listed(self, unit, dependency):
+        dump = self.said.partition(f'-> Unit {unit}:\n')[2].partition('-> Unit ')[0]
+        return set(re.findall(rf'^\s+{dependency}: (\S+)', dump, re.M))
+
+    def test_they_form_no_cycle(self):
+        self.assertNotIn('ordering cycle', self.said)
+
+    def test_mounts_stop_before_every_local_node(self):
+        for mount in self.MOUNTS:
+            self.assertIn('remote-fs-pre.target', self.listed(mount, 'After'), mount)
+        for node in self.NODES:
+            self.assertIn('remote-fs-pre.target', self.listed(node, 'Before'), node)
+            # A target that is not active orders nothing.
+            self.assertIn('remote-fs-pre.target', self.listed(node, 'Wants'), node)
+
+    def test_mounts_stop_after_their_users_and_before_the_network_and_the_rescue_directory(self):
+        for mount in self.MOUNTS:
+            self.assertIn('remote-fs.target', self.listed(mount, 'Before'), mount)
+            self.assertLessEqual({'network-online.target', 'var-lib.mount'},
+                                 self.listed(mount, 'After'), mount)
 
 
 if __name__ == '__main__':

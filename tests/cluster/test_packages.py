@@ -128,7 +128,7 @@ class Packages(ClusterTest):
         volume, mount = commands('Mount at boot', 'docs/mounting.md')
         first.run(volume)
         self.copied(machines)
-        self.is_mounted_at_access(first, mount)
+        self.is_mounted_at_access(first)
         if not HAS_AUTOFS:
             mount = mount.replace(',x-systemd.automount', '')
         for machine in machines[1:]:
@@ -166,11 +166,10 @@ class Packages(ClusterTest):
         except AssertionError as error:
             raise AssertionError(f'{error}; it says:\n{said[0]}') from None
 
-    def is_mounted_at_access(self, machine, mount):
+    def is_mounted_at_access(self, machine):
         """What systemd makes of the manual's line, also where the kernel has no autofs."""
-        line = re.search("^echo '(.*)' >>/etc/fstab$", mount, re.M)[1]
         made = machine.run(
-            f'mkdir /tmp/units\ncd /tmp/units\necho "{line}" >fstab\n'
+            f'mkdir /tmp/units\ncd /tmp/units\n{unit_directives.fstab_command()} >fstab\n'
             'SYSTEMD_FSTAB=$PWD/fstab '
             '/lib/systemd/system-generators/systemd-fstab-generator . . .\n'
             'cat shared.mount shared.automount\nls -d remote-fs.target.*/*')
@@ -320,6 +319,8 @@ class Packages(ClusterTest):
         wait_until(lambda: machine.run('ls /media/volume', status=None) == 'file\n',
                    'it is mounted again')
         machine.run('systemctl stop metaring-fuse@files\n! mountpoint -q /media/volume')
+        self.umount_waits_for_the_unit(machine)
+        self.the_unit_rescues_changes(machine)
         # All nodes of the machine together.
         nodes = 'metaring-node@7410 metaring-node@7420'
         machine.run(f'systemctl enable {nodes}\n'
@@ -330,10 +331,33 @@ class Packages(ClusterTest):
         self.assertEqual(machine.run(f'systemctl is-active {nodes}'), 'active\n' * 2)
 
         machine.run(f'systemctl disable {nodes}')
-        machine.run("apt-get purge $(dpkg-query -W -f '${Package} ' '*metaring*')\n"
+        said = machine.run("apt-get purge $(dpkg-query -W -f '${Package} ' '*metaring*')")
+        self.assertIn('/var/lib/metaring-rescue stays', said)
+        machine.run('grep -r -q unstored /var/lib/metaring-rescue\n'
                     '! readlink /proc/[0-9]*/exe | grep kvnode\n'
                     'rm -r /etc/metaring /var/lib/metaring-*')
         self.leaves_nothing(machine)
+
+    def umount_waits_for_the_unit(self, machine):
+        """Through the control socket, which the unit's restrictions must allow."""
+        machine.run('test /sbin/umount.fuse.fusefs -ef /usr/bin/fusefs\n'
+                    'test -e /usr/share/man/man8/umount.fuse.fusefs.8.gz\n'
+                    'echo OPTIONS=writeback,op_timeout=2 >>/etc/metaring/mounts/files\n'
+                    'systemctl start metaring-fuse@files\n'
+                    'grep -q @metaring-mount/ /proc/net/unix')
+        process = machine.run('systemctl show -P MainPID metaring-fuse@files').strip()
+        # An exiting process loses its executable before it closes its sockets.
+        machine.run('echo stored >/media/volume/file\numount /media/volume\n'
+                    f'test ! -e /proc/{process}/exe\nsystemctl restart metaring-fuse@files')
+        self.assertEqual(machine.run('cat /media/volume/file'), 'stored\n')
+
+    def the_unit_rescues_changes(self, machine):
+        """It is stopped while its node does not answer."""
+        node = machine.run('systemctl show -P MainPID metaring-node@7420').strip()
+        machine.run('mkdir /media/volume/new\necho stored >/media/volume/new/first\n'
+                    f'kill -STOP {node}\necho unstored >/media/volume/new/second\n'
+                    f'systemctl stop metaring-fuse@files\nkill -CONT {node}')
+        self.assertIn('on /media/volume', machine.run('fusefs rescue list'))
 
     def test_discovery_as_the_manual_says(self):
         machine, = self.machines('node-a')

@@ -7,7 +7,7 @@
 
 import re
 
-from harness import ROOT
+from harness import ROOT, commands
 
 UNITS = ('metaring-node.service', 'metaring-node@.service', 'metaring-fuse@.service',
          'metaring-zookeeper.service')
@@ -65,6 +65,12 @@ def hardening():
         service = text.partition('[Service]\n')[2].partition('\n[')[0]
         found.update(re.findall(r'^(\w+)=(.*)$', service, re.M))
     return sorted((name, value) for name, value in found if name not in LIFE | SAID.keys())
+
+
+def fstab_command():
+    """A script that prints the manual's line for /etc/fstab."""
+    _, mount = commands('Mount at boot', 'docs/mounting.md')
+    return re.search(r'^(options=.*) >>/etc/fstab$', mount, re.M | re.S)[1]
 
 
 def command(name, value):
