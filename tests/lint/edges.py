@@ -75,12 +75,18 @@ ALLOWED = {
     'fusefs/cache': ['fusefs/ops', 'fusefs/meta', 'kvnode/fiber'],
     'fusefs/check': ['fusefs/locks', 'fusefs/session',
                      'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
+    # vfs is the mount without libfuse, which the simulator runs too. It never includes mount.
+    'fusefs/vfs': ['fusefs/cache', 'fusefs/locks', 'fusefs/writeback', 'fusefs/session',
+                   'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h', 'kvnode/fiber'],
+    # rescue -> rescue.h: it implements that interface of the core.
+    'fusefs/rescue': ['fusefs/vfs/rescue.h', 'fusefs/meta'],
     # mount -> http, metrics: /metrics of a mount is as that of a node.
     'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics'],
 }
 for _user in ('kvnode/client', 'kvnode/cluster', 'kvnode/server'):
     ALLOWED[_user].append('kvnode/lease')
-for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fusefs/mount'):
+for _user in ('fusefs/meta', 'fusefs/ops', 'fusefs/session', 'fusefs/cache', 'fusefs/vfs',
+              'fusefs/mount'):
     ALLOWED[_user] += ['kvnode/client/lease_kv.h', 'kvnode/lease/lease.h']
 for _user in ('kvnode/client', 'kvnode/server', 'kvnode/ctl', 'fusefs/path', 'fusefs/service'):
     ALLOWED[_user].append('kvnode/watch')
