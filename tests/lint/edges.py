@@ -51,7 +51,8 @@ ALLOWED = {
     # ctl -> path: kvctl fs is files by path; how a path is walked is written once.
     # ctl -> placement: kvctl ring shows the ring that is made of the map.
     # ctl -> versions.h: kvctl prints and backs up the siblings of a record.
-    'kvnode/ctl': ['kvnode/state/versions.h',
+    # ctl -> evictions.h: kvctl volume evict leaves the mark that the mount looks for.
+    'kvnode/ctl': ['kvnode/state/versions.h', 'fusefs/session/evictions.h',
                    'kvnode/client', 'kvnode/findings', 'kvnode/rpc', 'kvnode/placement',
                    'fusefs/path', 'fusefs/locks', 'fusefs/ops', 'fusefs/meta'],
     # client -> state: kv.h takes its vocabulary from the state machine.

@@ -105,6 +105,14 @@ def check_daemons(programs, pages):
     yield from differences(fusefs, 'fusefs check', said.flags, fusefs.flags('CHECK'))
     yield from differences(fusefs, 'exit status of check', said.statuses(),
                            fusefs.statuses('Exit status of check'))
+    said = programs.help('fusefs', 'rescue')
+    yield from differences(fusefs, 'fusefs rescue', said.flags, fusefs.flags('RESCUE'))
+    yield from differences(fusefs, 'fusefs rescue', set(said.subcommands),
+                           {item.split()[1] for item in fusefs.items('RESCUE')
+                            if item.startswith('Cm ')})
+    unmount = pages['umount.fuse.metaring.8']
+    yield from differences(unmount, 'fusefs unmount', programs.help('fusefs', 'unmount').flags,
+                           unmount.flags('DESCRIPTION'))
 
 
 def check_client_config(pages, files):
