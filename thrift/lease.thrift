@@ -41,6 +41,9 @@ struct LeaseAnswer {
   5: optional list<i64> recalled  // RENEWED: all leases whose release is awaited
   6: optional string ask          // ELSEWHERE: HOST:PORT of the leader, if known
   260: optional list<i64> confirmed  // RENEWED: those of the report's `provisional` that are logged
+  // With `buffers`: how many bytes of writes the session may buffer. If the store is full by the
+  // time they are sent, they may use its reserve (TransactRequest.frees_space).
+  261: optional i64 granted_bytes
 }
 
 // One request renews the session in all slots that the node leads.
@@ -50,6 +53,7 @@ struct LeaseRenewRequest {
   3: optional i32 term_ms         // JOIN: kept within 500 ms and 1 h; 20 s unless it may write
   4: optional bool may_write      // ignored without a write grant
   5: optional list<LeaseReport> reports  // at most one per slot
+  6: optional bool buffers        // it acknowledges writes before they are stored, and wants a grant
 }
 struct LeaseRenewReply {
   1: optional list<LeaseAnswer> answers  // one for each report, in their order

@@ -50,6 +50,7 @@ void InodeTable::Forget(Ino ino, uint64_t count) {
   }
   s.entries.erase(it);
   s.erased.erase(ino);
+  s.symlinks.erase(ino);
   s.pages.erase(ino);
   s.seen.erase(ino);
 }
@@ -108,6 +109,20 @@ std::optional<Inode> InodeTable::FindErased(Ino ino) const {
   MutexLock lock(s.mutex);
   const auto it = s.erased.find(ino);
   if (it == s.erased.end()) return std::nullopt;
+  return *it->second;
+}
+
+void InodeTable::KeepSymlink(const Inode& link) {
+  Shard& s = shard(link.ino);
+  const MutexLock lock(s.mutex);
+  if (s.entries.contains(link.ino)) s.symlinks[link.ino] = std::make_unique<Inode>(link);
+}
+
+std::optional<Inode> InodeTable::FindSymlink(Ino ino) const {
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.symlinks.find(ino);
+  if (it == s.symlinks.end()) return std::nullopt;
   return *it->second;
 }
 

@@ -56,6 +56,11 @@ class InodeTable {
   void MarkErased(Ino ino, const Inode& last);
   std::optional<Inode> FindErased(Ino ino) const;
 
+  // Keeps a symbolic link for as long as the kernel refers to it. If another client replaces it, it
+  // leaves no record behind, and the kernel may be just about to follow it.
+  void KeepSymlink(const Inode& link);
+  std::optional<Inode> FindSymlink(Ino ino) const;
+
   // Stores a nonzero digest of the attributes that go to the kernel. True if it had another.
   bool ExchangeDigest(Ino ino, uint32_t digest);
   // The kernel may cache pages of this file from now on. Does nothing if that is known. `digest`
@@ -85,6 +90,8 @@ class InodeTable {
     std::unordered_map<Ino, Entry> entries GUARDED_BY(mutex);
     // Of entries whose object is erased; a subset of the keys of `entries`.
     std::unordered_map<Ino, std::unique_ptr<Inode>> erased GUARDED_BY(mutex);
+    std::unordered_map<Ino, std::unique_ptr<Inode>> symlinks
+        GUARDED_BY(mutex);  // such a subset too
     // Where the last lookup has found them, if not where `entries` has them; such a subset too.
     std::unordered_map<Ino, Place> seen GUARDED_BY(mutex);
     // Of files on a cluster volume that were opened; such a subset too.

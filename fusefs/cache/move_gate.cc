@@ -3,6 +3,8 @@
 // MoveGate over an ordered set of the moves under way.
 #include "fusefs/cache/move_gate.h"
 
+#include "kvnode/fiber/now.h"
+
 namespace metaring::fusefs {
 
 uint64_t MoveGate::Begin() {
@@ -19,11 +21,11 @@ void MoveGate::End(uint64_t id) {
 }
 
 Status MoveGate::AwaitMoves(std::chrono::nanoseconds timeout) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  const auto deadline = fiber::Now() + timeout;
   MutexLock lock(mutex_);
   const uint64_t newest = last_id_;
   while (!under_way_.empty() && *under_way_.begin() <= newest) {
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - fiber::Now();
     if (fiber::Cancelled())
       return Fail(ErrorCode::kCancelled,
                   "interrupted while waiting for a rename or unlink of the file");

@@ -3,16 +3,18 @@
 // OpenCounts over sharded maps; a removal is a flag in the inode's entry.
 #include "fusefs/cache/open_counts.h"
 
+#include "kvnode/fiber/now.h"
+
 namespace metaring::fusefs {
 
 Status OpenCounts::AwaitNoRemoval(Shard& s, Ino ino) {
-  const auto deadline = std::chrono::steady_clock::now() + wait_max_;
+  const auto deadline = fiber::Now() + wait_max_;
   for (;;) {
     const auto it = s.entries.find(ino);
     if (it == s.entries.end() || !it->second.removing) return {};
     if (fiber::Cancelled())
       return Fail(ErrorCode::kCancelled, "interrupted while waiting for an unlink of the file");
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - fiber::Now();
     if (left <= left.zero()) {
       return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for an unlink of the file");
     }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kvnode/base/check.h"
+#include "kvnode/fiber/preemption.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -48,7 +49,7 @@ ByteView OpenFile::UnstoredAppend(int64_t stored_size) const {
 // --- reading -------------------------------------------------------------------------------------
 
 uint64_t OpenFile::epoch() const {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   return epoch_;
 }
 
@@ -63,7 +64,7 @@ Result<std::optional<Bytes>> OpenFile::TryRead(int64_t offset, size_t length) co
     ASSIGN_OR_RETURN(blocks, context_.store.ReadBlocks(node, first, last - first + 1));
   }
 
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   if (epoch_ != epoch_before || append_leaving_) return std::nullopt;
   const ByteView appended = UnstoredAppend(node.inode.size);
   OverlayLocked(node.inode);
@@ -115,67 +116,65 @@ void OpenFile::NoteWrite(std::optional<int64_t> end, bool clear_suid_sgid) {
   AccountDirty();
 }
 
-Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid) {
+Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid, HandleId handle) {
   if (offset > kFileBytesMax - static_cast<int64_t>(data.size())) {
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
   if (data.empty()) return {};
   bool flush_first = false;
   {
-    MutexLock lock(mutex_);
+    const fiber::PreemptibleLock lock(mutex_);
     // An earlier append needs its offset first, since this write may overlap it.
-    flush_first = IsUnderPressure(data.size()) || !append_.data.empty() || append_leaving_;
+    flush_first =
+        IsUnderPressure(data.size()) || !append_.data.empty() || append_leaving_ || is_doomed_;
   }
   if (flush_first) RETURN_IF_ERROR(WriteBack());
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
+  RETURN_IF_ERROR(context_.store.CheckHandle(ino_, handle));
   dirty_.Write(offset, data);
   NoteWrite(offset + std::ssize(data), clear_suid_sgid);
   return {};
 }
 
-Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode) {
+Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle) {
   if (data.size() > kAppendBytesMax) {
     return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");
   }
   if (data.empty()) return {};
-  return InTurn([&] { return AppendInTurn(data, clear_suid_sgid, mode); });
+  return InTurn([&] { return AppendInTurn(data, clear_suid_sgid, mode, handle); });
 }
 
-Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode) {
+Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode,
+                              HandleId handle) {
+  const bool is_buffered = mode == AppendMode::kBuffered;
   bool flush_first = false;
   {
-    MutexLock lock(mutex_);
-    // A failed write-through is dropped, so it must not share a buffer with acknowledged data.
-    const bool may_join = mode == AppendMode::kBuffered && !append_.unconfirmed &&
-                          append_.data.size() + data.size() <= kAppendBytesMax;
-    flush_first = IsUnderPressure(data.size()) || (!append_.data.empty() && !may_join);
+    const fiber::PreemptibleLock lock(mutex_);
+    const bool may_join =
+        !append_.unconfirmed && append_.data.size() + data.size() <= kAppendBytesMax;
+    // A failed write-through is dropped, so it must not share a flush with acknowledged changes.
+    flush_first = !is_buffered || !may_join || IsUnderPressure(data.size()) || is_doomed_;
   }
   if (flush_first) RETURN_IF_ERROR(WriteBackInTurn());
-  std::optional<Time> own_mtime;  // if nothing else was pending
+  Flush flush;
   {
-    MutexLock lock(mutex_);
-    const bool was_clean = !HasWaitingChanges();
+    const fiber::PreemptibleLock lock(mutex_);
+    RETURN_IF_ERROR(context_.store.CheckHandle(ino_, handle));
+    const bool has_others = HasWaitingChanges();
     append_.data.append(data);
     NoteWrite(std::nullopt, clear_suid_sgid);
-    if (was_clean) own_mtime = pending_.mtime;
+    if (is_buffered) return {};
+    flush = BeginFlush(/*is_acknowledged=*/has_others);
   }
-  if (mode == AppendMode::kBuffered) return {};
-  Status stored = WriteBackInTurn();
-  if (!stored) {
-    MutexLock lock(mutex_);
-    append_ = {};
-    // Stored later, its times would replace those of a newer write.
-    if (own_mtime && pending_.ctime == own_mtime) {
-      pending_ = {};
-      pending_since_.reset();
-    }
-    AccountDirty();
-  }
+  Status stored = Send(std::move(flush));
+  const fiber::PreemptibleLock lock(mutex_);
+  append_ = {};
+  AccountDirty();
   return stored;
 }
 
 void OpenFile::Change(const PendingAttributes& changes) {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   pending_.MergeNewer(changes);
   NotePending();
 }
@@ -184,12 +183,11 @@ bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
   const uint64_t epoch_before = epoch();
   const Result<Node> node = context_.store.Load(ino_);
   if (!node || node->inode.size != 0 || node->inode.bytes_allocated != 0) return false;
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   if (half_stored_ || turn_taken_ || epoch_ != epoch_before) return false;
   dirty_.Clear();
   append_ = {};
   basis_ = {ContentStamp::Of(node->inode)};
-  error_.reset();
   pending_.size.reset();
   pending_.MergeNewer(changes);
   ++epoch_;
@@ -202,32 +200,35 @@ bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
 
 void OpenFile::OverlayLocked(Inode& inode) const {
   const int64_t appended = std::ssize(UnstoredAppend(inode.size));
-  // Blocks behind the stored content are new; those inside replace what is counted already, but for
-  // holes, which are counted when they are stored.
+  // Written bytes inside the stored content may replace what is counted, or fill a hole. They count
+  // as far as the file has holes: programs take a file without blocks for one hole.
   const auto stored_blocks =
       (static_cast<uint64_t>(inode.size) + context_.block_bytes - 1) / context_.block_bytes;
-  inode.bytes_allocated +=
-      static_cast<int64_t>(dirty_.BytesFrom(stored_blocks) + leaving_bytes_) + appended;
+  const auto beyond = static_cast<int64_t>(dirty_.BytesFrom(stored_blocks));
+  const int64_t inside = static_cast<int64_t>(dirty_.bytes()) - beyond;
+  const int64_t holes = inode.size - inode.bytes_allocated;
+  inode.bytes_allocated += std::clamp<int64_t>(holes, 0, inside) + beyond +
+                           static_cast<int64_t>(leaving_bytes_) + appended;
   leaving_attributes_.ApplyTo(inode);
   pending_.ApplyTo(inode);
   inode.size += appended;
 }
 
 bool OpenFile::Overlay(Inode& inode) const {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   OverlayLocked(inode);
   return !append_leaving_;
 }
 
 void OpenFile::Refresh(const Inode& stored, FlushMark mark) {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   if (context_.marks.FlushedSince(ino_, mark)) return;
   node_.inode.mode = stored.mode;
   node_.inode.gid = stored.gid;
 }
 
 Inode OpenFile::Attributes() const {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   Inode inode = node_.inode;
   OverlayLocked(inode);
   return inode;
@@ -238,27 +239,27 @@ bool OpenFile::HasWaitingChanges() const {
 }
 
 bool OpenFile::HasPending() const {
-  MutexLock lock(mutex_);
+  const MutexLock lock(mutex_);
   return HasWaitingChanges() || leaving_ != nullptr;
 }
 
 bool OpenFile::HasAcceptedChanges() const {
-  MutexLock lock(mutex_);
+  const MutexLock lock(mutex_);
   return HasWaitingChanges() || (leaving_ != nullptr && is_leaving_accepted_);
 }
 
 bool OpenFile::HasPendingAppend() const {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   return !append_.data.empty() || append_leaving_;
 }
 
 bool OpenFile::ModeIsPending() const {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   return pending_.mode || leaving_attributes_.mode;
 }
 
 std::optional<int64_t> OpenFile::PendingSince() const {
-  MutexLock lock(mutex_);
+  const MutexLock lock(mutex_);
   return pending_since_;
 }
 

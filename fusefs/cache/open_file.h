@@ -10,8 +10,8 @@
 // whoever brings one takes the file's turn first, and waits for it no longer than a deadline. The
 // mutex is never held across the store.
 //
-// A write-back that fails keeps its blocks, so that it heals when there is space again. Whoever
-// asked for it gets the error; if nobody did (age, pressure), the next fsync or close does, once.
+// A flush that fails keeps its changes for the next attempt. Only changes that can never be stored
+// leave otherwise, and all of those go through FileStore::Rescue.
 #ifndef METARING_FUSEFS_CACHE_OPEN_FILE_H_
 #define METARING_FUSEFS_CACHE_OPEN_FILE_H_
 
@@ -68,14 +68,15 @@ class OpenFile {
   // Up to `length` bytes from `offset` >= 0; fewer only at the end of the file.
   Result<Bytes> Read(int64_t offset, size_t length);
   // At `offset` >= 0. `clear_suid_sgid`: the writer may not keep those bits. kFileTooBig; kNoSpace
-  // only after a write-back found none. On error nothing is changed.
-  Status Write(int64_t offset, ByteView data, bool clear_suid_sgid);
-  // Stores what is pending, and then this write. After kNoSpace `data` may stay pending. After any
-  // other error it is never sent again, although a transaction in flight may still commit.
-  Status WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid);
+  // only after a write-back found none; the error of a fenced handle. On error nothing is changed.
+  Status Write(int64_t offset, ByteView data, bool clear_suid_sgid, HandleId handle = kNoHandle);
+  // Stores what is pending, and then this write. After an error `data` is never sent again,
+  // although a transaction in flight may still commit.
+  Status WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid,
+                      HandleId handle = kNoHandle);
   // Adds at most kAppendBytesMax in one piece, at the end that the file has when they are stored.
   // On error `data` is not kept and never sent again; after kUnknownOutcome it may be in the file.
-  Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode);
+  Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle = kNoHandle);
   // Changes attributes by descriptor. A size must not shrink the file, nor follow a pending append.
   void Change(const PendingAttributes& changes);
   // Truncates to nothing what never reached the store, with these changes: no write is needed.
@@ -85,23 +86,19 @@ class OpenFile {
   // Brings everything that is pending to the store; nothing pending: no write. kDeadlineExceeded,
   // kCancelled.
   Status WriteBack();
-  // The same, for nobody in particular: an error is kept for TakeError.
-  void WriteBackForLater();
-  // The error of an earlier background write-back; it is reported once.
-  std::optional<Error> TakeError();
-
   // Runs a change of this file that goes to the store by itself (truncate, fallocate, chmod by
   // path), in the file's turn. With `write_back_first` everything pending is stored before; but a
   // change of size is made also when there is no space for that. When it succeeds, the fields in
   // `stored` are no longer pending, nor is content beyond the size among them.
   Result<Node> Alter(bool write_back_first, const PendingAttributes& stored,
                      const std::function<Result<Node>()>& change);
-  // Nothing of it is wanted any more (the file was erased, or its last close failed).
+  // Nothing of it is wanted any more, because this mount has removed the file.
   void Discard();
-  // The same inside InTurn.
-  void DiscardInTurn();
-  // Drops what is pending because it must not be stored. The next fsync or close reports `why`.
+  // Gives up what is pending, because it must not be stored.
   Status Abandon(const Error& why);
+  // The stored state that the pending changes build on is lost. The next turn gives them up, and a
+  // flush in progress does not try again. Does not wait.
+  void Doom(const Error& why);
 
   // Runs `action` while no change of this file is on its way to the store.
   Status InTurn(const std::function<Status()>& action);
@@ -120,11 +117,17 @@ class OpenFile {
   bool ModeIsPending() const;
   // Monotonic nanoseconds when the oldest pending change was made; nothing when none is pending.
   std::optional<int64_t> PendingSince() const;
-  // Whether accepted changes are pending or on their way. A WriteThrough is not accepted yet.
+  // Whether acknowledged changes are pending or on their way. A WriteThrough is not acknowledged.
   bool HasAcceptedChanges() const;
 
   // Appends in progress that bypass the kernel's page cache, and have not invalidated it yet.
   std::atomic<uint32_t>& direct_appends() { return direct_appends_; }
+  // Handles that are open for reading and writing. A mapping of one can have dirty pages.
+  std::atomic<uint32_t>& mappable_handles() { return mappable_handles_; }
+  // Its next transaction asks for a write lease.
+  std::atomic<bool>& wants_lease() { return wants_lease_; }
+  // It has buffered writes under a grant of space.
+  std::atomic<bool>& has_grant() { return has_grant_; }
 
  private:
   // Blocks and attributes that are being stored now.
@@ -134,13 +137,26 @@ class OpenFile {
     int64_t offset = 0;
     ByteView data;
     bool clear_suid_sgid = false;
+    HandleId handle = kNoHandle;
+  };
+  // One flush, from the moment it takes the pending changes.
+  struct Flush {
+    Leaving request = nullptr;
+    PendingAppend append = {};
+    WriteBasis basis = {};
   };
 
   Status TakeTurn();
   void EndTurn();
-  Status WriteBackInTurn(const NewWrite* write = nullptr);
+  Status WriteBackInTurn();
+  Status WriteThroughInTurn(const NewWrite& write);
+  Flush BeginFlush(bool is_acknowledged) REQUIRES(mutex_);
+  Status Send(Flush flush);
+  void EndFlush(Flush& flush, Result<Node>& stored) REQUIRES(mutex_);
+  void AbandonInTurn(const Error& why);
+  void Clear() REQUIRES(mutex_);
   Result<bool> IsBasisCurrent();
-  Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode);
+  Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle);
   Leaving PrepareLeaving() REQUIRES(mutex_);
   Status PinAppend();
   void NoteAltered(const PendingAttributes& stored, bool cuts) REQUIRES(mutex_);
@@ -159,6 +175,10 @@ class OpenFile {
   OpenFileContext& context_;
   const Ino ino_;
   std::atomic<uint32_t> direct_appends_{0};
+  std::atomic<uint32_t> mappable_handles_{0};
+  std::atomic<bool> wants_lease_{false};
+  std::atomic<bool> has_grant_{false};
+  std::atomic<bool> is_doomed_{false};  // changes under mutex_
 
   mutable Mutex mutex_;
   fiber::CondVar turn_ended_;
@@ -179,7 +199,7 @@ class OpenFile {
   uint64_t epoch_ GUARDED_BY(mutex_) = 0;
   uint64_t accounted_bytes_ GUARDED_BY(mutex_) = 0;  // this file's part of context_.dirty_bytes
   std::optional<int64_t> pending_since_ GUARDED_BY(mutex_);
-  std::optional<Error> error_ GUARDED_BY(mutex_);
+  Error doom_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs

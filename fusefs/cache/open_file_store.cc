@@ -6,16 +6,18 @@
 #include <utility>
 
 #include "fusefs/cache/open_file.h"
+#include "kvnode/fiber/now.h"
+#include "kvnode/fiber/preemption.h"
 
 namespace metaring::fusefs {
 
 Status OpenFile::TakeTurn() {
-  const auto deadline = std::chrono::steady_clock::now() + context_.turn_wait_max;
-  MutexLock lock(mutex_);
+  const auto deadline = fiber::Now() + context_.turn_wait_max;
+  const fiber::PreemptibleLock lock(mutex_);
   while (turn_taken_) {
     if (fiber::Cancelled())
       return Fail(ErrorCode::kCancelled, "interrupted while waiting for another flush of the file");
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - fiber::Now();
     if (left <= left.zero()) {
       return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for another flush of the file");
     }
@@ -26,7 +28,7 @@ Status OpenFile::TakeTurn() {
 }
 
 void OpenFile::EndTurn() {
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   turn_taken_ = false;
   turn_ended_.NotifyAll();
 }
@@ -60,29 +62,16 @@ OpenFile::Leaving OpenFile::PrepareLeaving() {
   return request;
 }
 
-Status OpenFile::WriteBackInTurn(const NewWrite* write) {
-  const bool has_write = write != nullptr;
-  bool is_unacknowledged = false;  // all of the request
-  Leaving request;
-  PendingAppend append;
-  WriteBasis basis;
-  {
-    MutexLock lock(mutex_);
-    is_unacknowledged = has_write && !HasWaitingChanges();
-    if (has_write) {
-      dirty_.Write(write->offset, write->data);
-      NoteWrite(write->offset + std::ssize(write->data), write->clear_suid_sgid);
-    }
-    if (!HasWaitingChanges()) return {};
-    request = PrepareLeaving();
-    is_leaving_accepted_ = !is_unacknowledged;
-    append = std::exchange(append_, {});
-    basis = basis_;
-    request->basis = &basis;
-  }
-  Result<Node> stored = context_.store.WriteBack(*request, append);
+OpenFile::Flush OpenFile::BeginFlush(bool is_acknowledged) {
+  Flush flush{PrepareLeaving(), std::exchange(append_, {}), basis_};
+  flush.basis.is_acknowledged = is_acknowledged;
+  flush.basis.was_rejected = false;
+  flush.basis.is_void = &is_doomed_;
+  is_leaving_accepted_ = is_acknowledged;
+  return flush;
+}
 
-  MutexLock lock(mutex_);
+void OpenFile::EndFlush(Flush& flush, Result<Node>& stored) {
   context_.marks.NoteFlush(ino_);
   append_leaving_ = false;
   leaving_.reset();
@@ -93,60 +82,87 @@ Status OpenFile::WriteBackInTurn(const NewWrite* write) {
     node_ = std::move(*stored);
     basis_ = {ContentStamp::Of(node_.inode)};
     context_.no_space = false;
-  } else if (is_unacknowledged && stored.error().code != ErrorCode::kNoSpace) {
-    basis_ = {basis.stored, basis.sent};
+  } else if (!flush.basis.is_acknowledged) {
+    basis_ = {flush.basis.stored, flush.basis.sent};
   } else {
-    basis_ = basis;
-    dirty_.PutBack(request->ranges);
-    append_ = std::move(append);
+    basis_ = flush.basis;
+    dirty_.PutBack(flush.request->ranges);
+    append_ = std::move(flush.append);
     PendingAttributes restored = leaving_attributes_;
     restored.MergeNewer(pending_);
     pending_ = restored;
     NotePending();
-    if (stored.error().code == ErrorCode::kNoSpace) context_.no_space = true;
   }
+  if (!stored && stored.error().code == ErrorCode::kNoSpace) context_.no_space = true;
   leaving_attributes_ = {};
   AccountDirty();
-  if (!stored) return Fail(std::move(stored).error());
+}
+
+Status OpenFile::Send(Flush flush) {
+  flush.request->basis = &flush.basis;
+  Result<Node> stored = context_.store.WriteBack(*flush.request, flush.append);
+  {
+    const fiber::PreemptibleLock lock(mutex_);
+    EndFlush(flush, stored);
+    if (stored) return {};
+    if (is_doomed_) stored = Fail(doom_);
+  }
+  if (flush.basis.was_rejected || stored.error().code == ErrorCode::kStale) {
+    AbandonInTurn(stored.error());
+  }
+  return Fail(std::move(stored).error());
+}
+
+Status OpenFile::WriteBackInTurn() {
+  Flush flush;
+  Error doom;
+  {
+    const fiber::PreemptibleLock lock(mutex_);
+    if (!is_doomed_ && !HasWaitingChanges()) return {};
+    if (is_doomed_) {
+      doom = doom_;
+    } else {
+      flush = BeginFlush(/*is_acknowledged=*/true);
+    }
+  }
+  if (flush.request) return Send(std::move(flush));
+  AbandonInTurn(doom);
   return {};
 }
 
 Status OpenFile::WriteBack() {
-  if (!HasPending()) return {};
+  if (!HasPending() && !is_doomed_) return {};
   return InTurn([this] { return WriteBackInTurn(); });
 }
 
-Status OpenFile::WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid) {
-  if (data.empty()) return {};
-  const NewWrite write{offset, data, clear_suid_sgid};
-  return InTurn([&]() -> Status {
+Status OpenFile::WriteThroughInTurn(const NewWrite& write) {
+  // Writes that are buffered meanwhile must not share its flush, which is dropped if it fails.
+  for (;;) {
     RETURN_IF_ERROR(WriteBackInTurn());
-    return WriteBackInTurn(&write);
-  });
+    Flush flush;
+    {
+      const fiber::PreemptibleLock lock(mutex_);
+      RETURN_IF_ERROR(context_.store.CheckHandle(ino_, write.handle));
+      if (HasWaitingChanges()) continue;
+      dirty_.Write(write.offset, write.data);
+      NoteWrite(write.offset + std::ssize(write.data), write.clear_suid_sgid);
+      flush = BeginFlush(/*is_acknowledged=*/false);
+    }
+    return Send(std::move(flush));
+  }
 }
 
-void OpenFile::WriteBackForLater() {
-  Status status = WriteBack();
-  // A caller who has been cancelled has not looked; the changes are still pending.
-  if (status || fiber::Cancelled()) return;
-  // The file is gone from the volume: there is nothing to wait for.
-  if (status.error().code == ErrorCode::kStale) Discard();
-  MutexLock lock(mutex_);
-  error_ = std::move(status).error();
-}
-
-std::optional<Error> OpenFile::TakeError() {
-  MutexLock lock(mutex_);
-  std::optional<Error> taken = std::move(error_);
-  error_.reset();
-  return taken;
+Status OpenFile::WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid,
+                              HandleId handle) {
+  if (data.empty()) return {};
+  return InTurn([&] { return WriteThroughInTurn({offset, data, clear_suid_sgid, handle}); });
 }
 
 // Turns the pending append into a write at the current end of the file, so that it can be cut.
 Status OpenFile::PinAppend() {
   if (!HasPendingAppend()) return {};
   ASSIGN_OR_RETURN(const Node node, context_.store.Load(ino_));
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   const int64_t offset = std::max(node.inode.size, pending_.size.value_or(0));
   const ByteView data = UnstoredAppend(node.inode.size);
   dirty_.Write(offset, data);
@@ -158,10 +174,7 @@ Status OpenFile::PinAppend() {
 
 void OpenFile::NoteAltered(const PendingAttributes& stored, bool cuts) {
   pending_.DropSetIn(stored);
-  if (cuts) {
-    dirty_.CutTo(*stored.size);
-    if (dirty_.empty()) error_.reset();  // what could not be stored is not wanted any more
-  }
+  if (cuts) dirty_.CutTo(*stored.size);
   // Pending content still needs its size, and must not replace a time that was set after it.
   if (!dirty_.empty()) pending_.size = std::max(pending_.size.value_or(0), dirty_.end());
   if (stored.mtime && (pending_.size || !append_.data.empty())) pending_.mtime = stored.mtime;
@@ -172,10 +185,12 @@ void OpenFile::NoteAltered(const PendingAttributes& stored, bool cuts) {
 Result<bool> OpenFile::IsBasisCurrent() {
   if (!HasPending()) return true;
   ASSIGN_OR_RETURN(const Node node, context_.store.Load(ino_));
-  MutexLock lock(mutex_);
+  const fiber::PreemptibleLock lock(mutex_);
   WriteBasis strict = basis_;
   strict.is_required = true;
   strict.covers_ctime = !basis_.is_required;
+  strict.is_append = false;
+  strict.is_void = nullptr;
   return strict.Admits(node.inode);
 }
 
@@ -194,7 +209,7 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
   }
   Result<Node> changed = change();
   {
-    MutexLock lock(mutex_);
+    const fiber::PreemptibleLock lock(mutex_);
     context_.marks.NoteFlush(ino_);
     ++epoch_;
     half_stored_ = !changed || (half_stored_ && !stored.size);
@@ -210,37 +225,54 @@ Result<Node> OpenFile::Alter(bool write_back_first, const PendingAttributes& sto
   return changed;
 }
 
-Status OpenFile::Abandon(const Error& why) {
-  return InTurn([&] {
-    MutexLock lock(mutex_);
-    if (HasWaitingChanges()) error_ = why;
-    dirty_.Clear();
-    append_ = {};
-    pending_ = {};
-    pending_since_.reset();
-    basis_.is_required = false;
-    ++epoch_;
-    AccountDirty();
-    return Status{};
-  });
-}
-
-void OpenFile::Discard() {
-  if (!TakeTurn()) return;
-  DiscardInTurn();
-  EndTurn();
-}
-
-void OpenFile::DiscardInTurn() {
-  MutexLock lock(mutex_);
+void OpenFile::Clear() {
   dirty_.Clear();
   append_ = {};
   pending_ = {};
   pending_since_.reset();
   basis_.is_required = false;
-  error_.reset();
+  is_doomed_ = false;
   ++epoch_;
   AccountDirty();
+}
+
+void OpenFile::AbandonInTurn(const Error& why) {
+  {
+    const fiber::PreemptibleLock lock(mutex_);
+    if (!HasWaitingChanges()) return Clear();
+  }
+  context_.store.FenceHandles(ino_, why);
+  LostChanges lost;
+  {
+    const fiber::PreemptibleLock lock(mutex_);
+    lost = {node_, dirty_.Take(), std::move(append_.data)};
+    pending_.ApplyTo(lost.node.inode);
+    Clear();
+  }
+  context_.store.Rescue(std::move(lost), why);
+}
+
+Status OpenFile::Abandon(const Error& why) {
+  return InTurn([&] {
+    AbandonInTurn(why);
+    return Status{};
+  });
+}
+
+void OpenFile::Doom(const Error& why) {
+  const fiber::PreemptibleLock lock(mutex_);
+  if (!HasWaitingChanges() && leaving_ == nullptr) return;
+  doom_ = why;
+  is_doomed_ = true;
+}
+
+void OpenFile::Discard() {
+  // If the turn cannot be had, the next flush finds that the file is gone.
+  static_cast<void>(InTurn([this] {
+    const fiber::PreemptibleLock lock(mutex_);
+    Clear();
+    return Status{};
+  }));
 }
 
 }  // namespace metaring::fusefs

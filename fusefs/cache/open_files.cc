@@ -4,6 +4,8 @@
 // way.
 #include "fusefs/cache/open_files.h"
 
+#include "kvnode/fiber/preemption.h"
+
 namespace metaring::fusefs {
 
 OpenFiles::OpenFiles(FileStore& store, const Clock& clock, uint32_t block_bytes,
@@ -12,7 +14,7 @@ OpenFiles::OpenFiles(FileStore& store, const Clock& clock, uint32_t block_bytes,
 
 std::shared_ptr<OpenFile> OpenFiles::Acquire(const Node& node) {
   Shard& s = shard(node.inode.ino);
-  MutexLock lock(s.mutex);
+  const fiber::PreemptibleLock lock(s.mutex);
   Entry& entry = s.entries[node.inode.ino];
   if (!entry.file) {
     entry.file = std::make_shared<OpenFile>(context_, node);
@@ -24,7 +26,7 @@ std::shared_ptr<OpenFile> OpenFiles::Acquire(const Node& node) {
 
 void OpenFiles::Release(Ino ino) {
   Shard& s = shard(ino);
-  MutexLock lock(s.mutex);
+  const fiber::PreemptibleLock lock(s.mutex);
   const auto it = s.entries.find(ino);
   if (it == s.entries.end() || it->second.writers == 0) return;
   if (--it->second.writers > 0 || it->second.file->HasPending()) return;
@@ -32,10 +34,17 @@ void OpenFiles::Release(Ino ino) {
   --known_;
 }
 
+uint32_t OpenFiles::writers(Ino ino) const {
+  const Shard& s = shard(ino);
+  const fiber::PreemptibleLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  return it == s.entries.end() ? 0 : it->second.writers;
+}
+
 std::shared_ptr<OpenFile> OpenFiles::Find(Ino ino) const {
   if (!AnyKnown()) return nullptr;
   const Shard& s = shard(ino);
-  MutexLock lock(s.mutex);
+  const fiber::PreemptibleLock lock(s.mutex);
   const auto it = s.entries.find(ino);
   return it == s.entries.end() ? nullptr : it->second.file;
 }
@@ -48,7 +57,7 @@ bool OpenFiles::Overlay(Inode& inode) const {
 std::vector<std::shared_ptr<OpenFile>> OpenFiles::PendingBefore(int64_t monotonic_nanos) const {
   std::vector<std::shared_ptr<OpenFile>> found;
   for (const Shard& s : shards_) {
-    MutexLock lock(s.mutex);
+    const fiber::PreemptibleLock lock(s.mutex);
     for (const auto& [ino, entry] : s.entries) {
       const auto since = entry.file->PendingSince();
       if (since && *since <= monotonic_nanos) found.push_back(entry.file);
@@ -60,7 +69,7 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::PendingBefore(int64_t monotoni
 std::vector<std::shared_ptr<OpenFile>> OpenFiles::WithAcceptedChanges() const {
   std::vector<std::shared_ptr<OpenFile>> found;
   for (const Shard& s : shards_) {
-    MutexLock lock(s.mutex);
+    const fiber::PreemptibleLock lock(s.mutex);
     for (const auto& [ino, entry] : s.entries) {
       if (entry.file->HasAcceptedChanges()) found.push_back(entry.file);
     }
@@ -70,7 +79,7 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::WithAcceptedChanges() const {
 
 void OpenFiles::DropSettled() {
   for (Shard& s : shards_) {
-    MutexLock lock(s.mutex);
+    const fiber::PreemptibleLock lock(s.mutex);
     known_ -= std::erase_if(s.entries, [](const auto& item) {
       return item.second.writers == 0 && !item.second.file->HasPending();
     });
@@ -79,7 +88,7 @@ void OpenFiles::DropSettled() {
 
 bool OpenFiles::AnyPending() const {
   for (const Shard& s : shards_) {
-    MutexLock lock(s.mutex);
+    const fiber::PreemptibleLock lock(s.mutex);
     for (const auto& [ino, entry] : s.entries) {
       if (entry.file->HasPending()) return true;
     }

@@ -26,6 +26,7 @@ class OpenFiles {
   std::shared_ptr<OpenFile> Acquire(const Node& node);
   // Ends a writer. The file stays known while changes of it are pending.
   void Release(Ino ino);
+  uint32_t writers(Ino ino) const;
   // Null when the file is neither open for writing nor has pending changes.
   std::shared_ptr<OpenFile> Find(Ino ino) const;
   // False: Find would find none, whatever the number.

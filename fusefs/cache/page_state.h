@@ -11,7 +11,9 @@
 //
 // So any change that another client may have made leaves the pages *suspect*. Before the next read
 // the mount drops them and raises the size by notifications, which the kernel never discards. No
-// notification lowers the size, so replies with a smaller size are left undisturbed at first.
+// notification lowers the size. The kernel does that itself when a READ comes back short
+// (fuse_read_update_size in fs/fuse/file.c), unless a notification overtakes that READ. Each change
+// therefore causes only one drop, and all readers wait for it.
 #ifndef METARING_FUSEFS_CACHE_PAGE_STATE_H_
 #define METARING_FUSEFS_CACHE_PAGE_STATE_H_
 
@@ -19,6 +21,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "fusefs/cache/tail_guards.h"
 #include "fusefs/meta/coverage.h"
 #include "fusefs/meta/inode.h"
 
@@ -31,75 +34,59 @@ struct Observation {
   int64_t size = 0;
   int64_t read_ns = 0;  // no later than the start of their read
   std::optional<Covered> lease = {};
-  int64_t replied_ns = 0;
-  uint32_t thread = 0;  // of the caller; 0: unknown
 };
 
 // One caller.
 class PageState {
  public:
-  // Time for the caller's thread to apply a reply.
-  static constexpr int64_t kAppliedWithinNanos = 20'000'000;
-
   // At the first open, when the kernel has no pages.
   PageState(const Observation& first, bool kernel_has_size)
-      : last_(first), size_max_(kernel_has_size ? first.size : INT64_MAX) {}
+      : last_(first), kernel_size_(kernel_has_size ? first.size : 0) {}
 
-  // A reply whose mtime and size the kernel compares. False if the kernel needs it to learn a
-  // smaller size, so that no notification may precede it.
-  bool NoteReply(const Observation& now) {
-    if (Advance(now)) shrink_.replies_left = 0;
-    if (now.size > size_max_) raised_ns_ = now.replied_ns;
-    // A smaller size is merely out of date if a larger one has overtaken it.
-    if (now.size < size_max_ && now.read_ns > raised_ns_) {
-      size_max_ = now.size;
-      shrink_.replies_left = kShrinkRepliesMax;
-    }
-    size_max_ = std::max(size_max_, now.size);
-    if (shrink_.replies_left == 0) return true;
-    const bool may_be_discarded = disturbed_ns_ + kAppliedWithinNanos > now.read_ns;
-    shrink_ = {now.replied_ns, now.thread, may_be_discarded ? shrink_.replies_left - 1 : 0};
-    return false;
+  // Attributes that were read for any purpose. False if they differ from ones that were read later.
+  bool Observe(const Observation& now) {
+    const bool is_changed =
+        now.mtime != last_.mtime || now.ctime != last_.ctime || now.size != last_.size;
+    if (now.read_ns < last_.read_ns) return !is_changed;
+    if (is_changed && !IsUninterrupted(now)) ++suspicions_;
+    last_ = now;
+    kernel_size_ = std::min(kernel_size_, now.size);
+    return true;
   }
-  // The kernel never discards this reply.
-  void NoteSetattrReply(const Observation& now) {
-    Advance(now);
-    size_max_ = now.size;
-    shrink_ = {};
-  }
-  // When the last reply with a smaller size was sent, unless `thread` has applied it itself.
-  std::optional<int64_t> ShrunkForOther(uint32_t thread) const {
-    if (shrink_.replied_ns == 0 || (thread != 0 && thread == shrink_.thread)) return std::nullopt;
-    return shrink_.replied_ns;
-  }
-  // The kernel's size is at most this.
-  int64_t size_max() const { return size_max_; }
+  // The file's size as last observed.
+  int64_t size() const { return last_.size; }
+  // This mount has appended up to there.
+  void NoteAppended(int64_t end) { last_.size = std::max(last_.size, end); }
+
+  // The kernel's size is at least this.
+  int64_t kernel_size() const { return kernel_size_; }
+  void NoteKernelSize(int64_t size) { kernel_size_ = size; }
+  void NoteKernelSizeRaised(int64_t size) { kernel_size_ = std::max(kernel_size_, size); }
 
   // Call it before a READ loads its data.
   void NoteRead(uint32_t thread) {
     reader_ = thread != 0 && reader_.value_or(thread) == thread ? thread : 0;
   }
-  // Call it when reads see the change, which ends at `end`. The kernel copies a write into the
-  // pages and unlocks them before it sends WRITE. If they are dropped in between, another thread's
-  // READ fills them with the old bytes.
-  void NoteWrite(int64_t end, uint32_t thread, int64_t now_ns) {
+  // Call it when reads see the change. The kernel copies a write into the pages and unlocks them
+  // before it sends WRITE. If they are dropped in between, another thread's READ fills them with
+  // the old bytes.
+  void NoteWrite(uint32_t thread) {
     if (reader_ && (*reader_ == 0 || *reader_ != thread)) ++suspicions_;
     reader_.reset();
-    if (end > size_max_) raised_ns_ = now_ns;
-    size_max_ = std::max(size_max_, end);
-    disturbed_ns_ = now_ns;
   }
-  // Call it before a notification.
-  void NoteNotifying(int64_t now_ns) { disturbed_ns_ = now_ns; }
 
   // Whether an open may keep the pages. If not, the caller has the kernel drop them. Other handles
   // can read before it has done so.
-  bool KeepAtOpen(const Observation& now, bool is_only_handle) {
-    Advance(now);
+  bool KeepAtOpen(bool is_only_handle) {
     const bool keep = !suspect();
-    if (is_only_handle && now.size == size_max_) cleared_ = suspicions_;
+    if (is_only_handle) cleared_ = suspicions_;
+    is_read_ = true;
     return keep;
   }
+  // It has been opened for reading.
+  bool is_read() const { return is_read_; }
+
+  void Suspect() { ++suspicions_; }
   bool suspect() const { return suspicions_ != cleared_; }
   // Take it before dropping the pages, so that a change during the drop leaves them suspect.
   uint32_t suspicions() const { return suspicions_; }
@@ -115,36 +102,22 @@ class PageState {
     return had;
   }
 
- private:
-  struct Shrink {
-    int64_t replied_ns = 0;
-    uint32_t thread = 0;
-    int replies_left = 0;  // that are left undisturbed
-  };
-  static constexpr int kShrinkRepliesMax = 3;
+  TailGuards& tails() { return tails_; }
 
-  // True if the file has changed.
-  bool Advance(const Observation& now) {
-    const bool is_changed =
-        now.mtime != last_.mtime || now.ctime != last_.ctime || now.size != last_.size;
-    if (is_changed && !IsUninterrupted(now)) ++suspicions_;
-    last_ = now;
-    return is_changed;
-  }
+ private:
   // One lease spans both reads, so every change between them went through this kernel.
   bool IsUninterrupted(const Observation& now) const {
-    return now.lease && now.lease->since_ns <= std::min(last_.read_ns, now.read_ns);
+    return now.lease && now.lease->since_ns <= last_.read_ns;
   }
 
   Observation last_;
-  int64_t size_max_;
-  int64_t raised_ns_ = 0;             // when size_max_ last grew
-  int64_t disturbed_ns_ = INT64_MIN;  // of the last write or notification
-  Shrink shrink_;
+  int64_t kernel_size_;
   std::optional<uint32_t> reader_;  // of the READs since the last write; 0: several or unknown
   uint32_t suspicions_ = 0;
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
   bool has_leased_pages_ = false;
+  bool is_read_ = false;
+  TailGuards tails_;
 };
 
 }  // namespace metaring::fusefs

@@ -3,6 +3,8 @@
 // PendingAtimes over one map: noting is rare, because relatime seldom wants it.
 #include "fusefs/cache/pending_atimes.h"
 
+#include "kvnode/fiber/now.h"
+
 namespace metaring::fusefs {
 
 void PendingAtimes::Note(const InodeRef& ref, Time atime) {
@@ -27,12 +29,12 @@ void PendingAtimes::Forget(Ino ino) {
 }
 
 void PendingAtimes::Drop(Ino ino) {
-  const auto deadline = std::chrono::steady_clock::now() + kStoreWaitMax;
+  const auto deadline = fiber::Now() + kStoreWaitMax;
   MutexLock lock(mutex_);
   atimes_.erase(ino);
   size_ = atimes_.size();
   while (storing_.contains(ino)) {
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - fiber::Now();
     if (left <= left.zero() || fiber::Cancelled()) return;
     stored_.WaitFor(mutex_, left);
   }

@@ -34,7 +34,7 @@ class LockHost {
   virtual Status FlushFile(Ino file) = 0;
   // Later reads must see what other mounts have stored.
   virtual Status RevalidateFile(Ino file) = 0;
-  // Drops the file's buffered changes and cached pages. The next fsync or close reports `why`.
+  // Gives up the file's buffered changes, whose handles then fail with `why`, and drops its pages.
   virtual Status AbandonFile(Ino file, const Error& why) = 0;
   // The same for every file that has buffered changes.
   virtual Status AbandonAll(const Error& why) = 0;

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "kvnode/fiber/now.h"
+
 namespace metaring::fusefs {
 
 void LockSession::Set(SessionId id, int64_t valid_until) {
@@ -19,7 +21,7 @@ void LockSession::Clear() {
 
 void LockSession::EndWithin(std::chrono::nanoseconds time) {
   const MutexLock lock(mutex_);
-  end_ = std::min(end_, std::chrono::steady_clock::now() + time);
+  end_ = std::min(end_, fiber::Now() + time);
   changed_.NotifyAll();
 }
 
@@ -34,14 +36,14 @@ bool LockSession::valid() const {
 }
 
 Result<SessionId> LockSession::Await() {
-  const TimePoint deadline = std::chrono::steady_clock::now() + wait_max_;
+  const TimePoint deadline = fiber::Now() + wait_max_;
   const MutexLock lock(mutex_);
   if (!IsValid()) wanted_();
   while (!IsValid()) {
     if (fiber::Cancelled()) {
       return Fail(ErrorCode::kCancelled, "interrupted while waiting for the mount's session");
     }
-    const auto left = std::min(deadline, end_) - std::chrono::steady_clock::now();
+    const auto left = std::min(deadline, end_) - fiber::Now();
     if (left <= left.zero()) {
       return Fail(ErrorCode::kDeadlineExceeded,
                   "the mount uses locks but cannot renew its session; check that the cluster is "

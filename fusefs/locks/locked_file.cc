@@ -8,6 +8,7 @@
 #include "fusefs/locks/lock_rules.h"
 #include "fusefs/ops/retry.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -65,10 +66,10 @@ class LockedFile::Turn {
   Turn& operator=(const Turn&) = delete;
 
   Status Take() {
-    const auto deadline = std::chrono::steady_clock::now() + file_.ctx_.turn_wait_max;
+    const auto deadline = fiber::Now() + file_.ctx_.turn_wait_max;
     const MutexLock lock(file_.mutex_);
     while (file_.turn_taken_) {
-      const auto left = deadline - std::chrono::steady_clock::now();
+      const auto left = deadline - fiber::Now();
       if (fiber::Cancelled() || left <= left.zero()) {
         return Fail(fiber::Cancelled() ? ErrorCode::kCancelled : ErrorCode::kDeadlineExceeded,
                     "gave up waiting for another lock request on the file");

@@ -7,6 +7,7 @@
 
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -124,10 +125,10 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
 
 Result<LockOutcome> MountLocks::Acquire(LockedFile& file, const LockRequest& request,
                                         const std::function<bool()>& keep_waiting) {
-  const auto began = std::chrono::steady_clock::now();
+  const auto began = fiber::Now();
   CountedWaiter waiter(waiters_);
   int64_t fresh_since = ctx_.clock.MonotonicNanos();
-  for (std::chrono::nanoseconds waited{0};; waited = std::chrono::steady_clock::now() - began) {
+  for (std::chrono::nanoseconds waited{0};; waited = fiber::Now() - began) {
     const uint64_t seen = file.changes();
     const bool yields = request.wait && waited < kYieldMax;
     Result<LockedFile::Verdict> verdict = file.TryLock({request, fresh_since, yields});
@@ -150,10 +151,10 @@ Result<LockOutcome> MountLocks::Acquire(LockedFile& file, const LockRequest& req
 
 bool MountLocks::Pause(LockedFile& file, uint64_t seen, std::chrono::nanoseconds time,
                        const std::function<bool()>& keep_waiting) {
-  const auto end = std::chrono::steady_clock::now() + time;
+  const auto end = fiber::Now() + time;
   for (;;) {
     if (ending_ || fiber::Cancelled() || !keep_waiting()) return false;
-    const auto left = end - std::chrono::steady_clock::now();
+    const auto left = end - fiber::Now();
     if (left <= left.zero() || file.changes() != seen) return true;
     file.AwaitChange(seen, std::min<std::chrono::nanoseconds>(left, kLockPauseSlice));
   }
@@ -263,7 +264,10 @@ void MountLocks::Lose(SessionId session) {
     exclusive = exclusive || *mode == LockMode::kExclusive;
   }
   // A lock file protects other files, and nothing says which.
-  if (exclusive) ++losses_;
+  if (exclusive) {
+    last_loss_ns_ = ctx_.clock.MonotonicNanos();
+    ++losses_;
+  }
   ctx_.host.Wake();
 }
 
@@ -298,6 +302,16 @@ Result<Bytes> MountLocks::FenceKey(Ino ino) {
   if (losses_ != handled) return Fail(LostLockError());
   const auto file = Find(ino);
   return file ? file->FenceKey() : Bytes();
+}
+
+Result<Bytes> MountLocks::FenceKeySince(int64_t since_ns) {
+  const std::optional<SessionId> session = session_.id();
+  bool exists = false;
+  if (in_use()) {
+    ASSIGN_OR_RETURN(exists, SessionExists());
+  }
+  if (last_loss_ns_ >= since_ns) return Fail(LostLockError());
+  return exists && session ? keys::Session(*session) : Bytes();
 }
 
 Result<bool> MountLocks::SessionExists() {

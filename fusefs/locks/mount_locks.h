@@ -37,8 +37,6 @@ class MountLocks : public WriteFence {
   bool has_locked() const { return has_locked_; }
   // The session has ended or may have expired, and should be renewed now.
   bool needs_renewal() const { return has_locked_ && !session_.valid(); }
-  // A new value for LockRequest::handle.
-  uint64_t NextHandle() { return handles_.fetch_add(1, std::memory_order_relaxed); }
 
   // `keep_waiting` is called at least ten times per second while a request waits; false ends the
   // request with kInterrupted. After an error the lock is held only if revalidation has failed.
@@ -67,6 +65,10 @@ class MountLocks : public WriteFence {
   // `signs` counts events that an eviction would explain. When it has changed, the session's record
   // is read, so that the locks are lost now and not at the next renewal.
   Status VerifySession(uint64_t signs);
+  // For changes of any file that were acknowledged since that monotonic time and are sent late.
+  // Returns a key that must exist when they commit, or an empty one. kIo if an exclusive lock was
+  // lost meanwhile, because it may have protected them.
+  Result<Bytes> FenceKeySince(int64_t since_ns);
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.
@@ -98,7 +100,6 @@ class MountLocks : public WriteFence {
   const LockContext ctx_;
   std::atomic<bool> has_locked_{false};
   std::atomic<bool> ending_{false};
-  std::atomic<uint64_t> handles_{0};
   std::atomic<uint64_t> signs_verified_{0};
   std::atomic<uint64_t> tickets_{0};
   std::atomic<size_t> waiters_{0};
@@ -107,6 +108,7 @@ class MountLocks : public WriteFence {
   // dropped. While the two differ nothing is flushed.
   std::atomic<uint64_t> losses_{0};
   std::atomic<uint64_t> losses_handled_{0};
+  std::atomic<int64_t> last_loss_ns_{INT64_MIN};
 
   mutable Mutex mutex_;
   std::map<Ino, Entry> files_ GUARDED_BY(mutex_);

@@ -283,6 +283,15 @@ std::optional<SessionId> ParseSession(ByteView key) {
   return SessionId{(*numbers)[0]};
 }
 
+Bytes Eviction(SessionId session) {
+  Bytes key = EvictionPrefix();
+  AppendBase32Fixed(key, session.value());
+  return key;
+}
+Bytes EvictionPrefix() {
+  return OfVolume('e');
+}
+
 Bytes LeftoverNote(const Note& note) {
   Bytes key = LeftoverNotePrefix(note.session, note.epoch);
   AppendBase32Fixed(key, note.home.value());

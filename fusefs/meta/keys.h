@@ -27,6 +27,7 @@
 //   /~/0/t                 the epoch of directory moves, i64
 //   /~/0/d<slot13>         directories in a slot of a cluster, roughly (kAdd; directory_counts.h)
 //   /~/0/m<session13>      a mount, SessionRecord
+//   /~/0/e<session13>      the session was evicted; when, in wall-clock nanoseconds, i64
 //   /~/0/w                 who may change the volume now, WritersRecord
 //   /~/0/o<session13><epoch13><P13>  something was left beside P in that epoch of the session;
 //   empty
@@ -160,6 +161,8 @@ std::optional<SlotId> ParseDirectoriesIn(ByteView key);
 Bytes Session(SessionId session);
 Bytes SessionPrefix();
 std::optional<SessionId> ParseSession(ByteView key);
+Bytes Eviction(SessionId session);
+Bytes EvictionPrefix();
 
 // Where to look for leftovers.
 struct Note {

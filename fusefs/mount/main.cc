@@ -19,17 +19,14 @@
 
 #include "fusefs/check/check_main.h"
 #include "fusefs/mount/daemon.h"
-#include "fusefs/mount/filesystem/mount_metrics.h"
-#include "fusefs/mount/filesystem/renewal.h"
-#include "fusefs/mount/handlers/lock_filter.h"
-#include "fusefs/mount/lock_service.h"
 #include "fusefs/mount/mount_command.h"
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/options.h"
-#include "fusefs/mount/session.h"
+#include "fusefs/mount/serve.h"
 #include "fusefs/mount/source.h"
-#include "fusefs/mount/subdirectory.h"
-#include "fusefs/mount/volume_parts.h"
+#include "fusefs/mount/unmount_command.h"
+#include "fusefs/rescue/rescue_directory.h"
+#include "fusefs/rescue/rescue_main.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/remote/frozen_kv.h"
@@ -45,14 +42,6 @@ struct Wish {
   std::string source;
   std::string mountpoint;
   std::string config_file;  // for a cluster's volume whose options do not say who this client is
-};
-
-struct CommandLine {
-  bool foreground = false;
-  MountOptions options;
-  std::string fsname;
-  Source source;
-  std::string mountpoint;  // absolute, checked
 };
 
 bool LiesIn(const std::string& path, const std::string& directory) {
@@ -98,10 +87,19 @@ Status CheckOptions(const Source& source, const MountOptions& options) {
   return {};
 }
 
+Status ChooseSubdirectory(const Source& source, MountOptions& options) {
+  if (source.subdirectory.empty()) return {};
+  if (!options.subdirectory.empty()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "both SOURCE and option subdir name a directory; use only one of them");
+  }
+  options.subdirectory = source.subdirectory;
+  return {};
+}
+
 // Everything that can be found wrong without touching the store.
-Result<CommandLine> Prepare(const Wish& wish) {
-  CommandLine line;
-  line.foreground = wish.foreground;
+Result<MountPlan> Prepare(const Wish& wish) {
+  MountPlan line;
   for (const std::string& text : wish.options) {
     RETURN_IF_ERROR(ParseMountOptions(text, line.options, wish.unknown));
   }
@@ -123,155 +121,22 @@ Result<CommandLine> Prepare(const Wish& wish) {
   }
   // The daemon works in "/".
   MountOptions& options = line.options;
-  for (std::string* const file : {&options.log_file, &options.config_file, &options.ca_file,
-                                  &options.certificate_file, &options.key_file}) {
+  const bool has_rescue_option = !options.rescue_directory.empty();
+  if (!has_rescue_option) options.rescue_directory = rescue::DefaultDirectory();
+  for (std::string* const file :
+       {&options.rescue_directory, &options.log_file, &options.config_file, &options.ca_file,
+        &options.certificate_file, &options.key_file}) {
     if (!file->empty()) *file = std::filesystem::absolute(ResolvePath(*file)).string();
   }
+  // The daemon would wait for itself.
+  if (LiesIn(options.rescue_directory, line.mountpoint)) {
+    if (has_rescue_option) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  "option rescue_dir must name a directory outside the mountpoint");
+    }
+    options.rescue_directory = rescue::FallbackDirectory();
+  }
   return line;
-}
-
-// How long an operation on a cluster may take.
-std::chrono::nanoseconds OperationTime(const MountOptions& options) {
-  constexpr std::chrono::years kForever{10};
-  if (options.hard.value_or(false)) return kForever;
-  return OpTimeoutOf(options);
-}
-
-FilesystemOptions ForFilesystem(const CommandLine& line) {
-  constexpr double kLong = 86'400;
-  FilesystemOptions options;
-  options.shared = !line.source.embedded();
-  options.attr_timeout_seconds =
-      line.options.attr_timeout_seconds.value_or(options.shared ? 1 : kLong);
-  options.entry_timeout_seconds =
-      line.options.entry_timeout_seconds.value_or(options.shared ? 1 : kLong);
-  options.negative_timeout_seconds =
-      line.options.negative_timeout_seconds.value_or(options.shared ? 0 : kLong);
-  options.atime = line.options.atime;
-  options.strict_atime = line.options.strict_atime;
-  options.directory_atime = line.options.directory_atime;
-  options.sync = line.options.sync;
-  options.read_only = line.options.read_only;
-  options.local_locks = line.options.local_locks;
-  if (options.shared) options.wait_max = OperationTime(line.options);
-  options.store_directory = line.source.directory;
-  return options;
-}
-
-SessionOptions ForSession(const CommandLine& line, LeasedKv* leases) {
-  SessionOptions options;
-  if (leases != nullptr) options.lease_session = leases->session().session_id();
-  char host[256] = "";
-  ::gethostname(host, sizeof(host) - 1);
-  options.host = host;
-  options.mountpoint = line.mountpoint;
-  options.lease = std::chrono::milliseconds(std::llround(line.options.lease_seconds * 1000));
-  return options;
-}
-
-// A mount that ends, also a hard one, gives its cluster so long for all requests that are left, and
-// then for all that is pending.
-void NoMorePatience(const OpenedVolume& opened) {
-  if (!opened.cluster) return;
-  constexpr std::chrono::milliseconds kLeastTime{10'000};
-  const auto left = std::max(kLeastTime, opened.cluster->deadline());
-  opened.cluster->EndBy(std::chrono::steady_clock::now() + left);
-}
-
-constexpr std::chrono::seconds kGoodbyeTime{3};
-
-ServeOptions ForServing(const CommandLine& line, const OpenedVolume& opened,
-                        Filesystem& filesystem) {
-  ServeOptions options;
-  options.threads = line.options.threads;
-  if (!opened.cluster) return options;
-  options.interrupts.exit_wait_max = opened.cluster->deadline();
-  if (!line.options.hard.value_or(false)) {
-    options.interrupts.by = Interruptible::kByCaught;
-    options.operation_max = OperationTime(line.options);
-  }
-  options.ending = [&opened, &filesystem] {
-    NoMorePatience(opened);
-    filesystem.doubts.EndSoon();
-    if (filesystem.locks != nullptr) filesystem.locks->EndWithin(kGoodbyeTime);
-  };
-  if (filesystem.locks != nullptr) {
-    options.admit = [&filesystem](ByteView request) {
-      return AdmitUnderLocks(filesystem, request);
-    };
-  }
-  return options;
-}
-
-Status MountAndServe(const CommandLine& line, std::optional<Daemon>& daemon) {
-  RETURN_IF_ERROR(InitLogging(line.options.log_file, line.options.log_level));
-  BlockEndingSignals();
-  const SystemClock clock;
-  ASSIGN_OR_RETURN(const OpenedVolume opened, OpenVolume(line.source, line.options, clock));
-  if (opened.cluster) opened.cluster->nodes().NoteMountOn(line.mountpoint);
-  if (opened.created) {
-    // Not a log line: a mistyped name must be noticed whatever log_file and log_level say.
-    fmt::print(stderr, "fusefs: volume '{}' did not exist; created it empty ({})\n",
-               Escaped(VolumeOf(line.source, line.options)), Escaped(line.source.ToString(), 4096));
-  }
-  if (!line.options.selinux_contexts.empty() && !SelinuxIsEnabled()) {
-    LogInfo("mount", "SELinux is disabled, so the context options have no effect");
-  }
-  ASSIGN_OR_RETURN(auto leases, OpenLeases(opened, line.options, clock));
-  VolumeParts parts(opened, std::move(leases), line.options, clock);
-  if (!line.options.read_only) {
-    // When nobody else has the volume open, whatever is without a name was left by a crash. A file
-    // of a cluster's may be open in another mount.
-    ASSIGN_OR_RETURN(const uint64_t swept, SweepVolume(parts.context, !parts.shared));
-    if (swept > 0)
-      LogInfo("mount", "completed {} deletions that an earlier mount left unfinished", swept);
-  }
-  LockService locks(*opened.kv, clock, OperationTime(line.options),
-                    parts.shared && line.options.cluster_locks);
-  Filesystem filesystem(locks.Fence(parts.context), ForFilesystem(line), parts.leases,
-                        parts.buffer());
-  RETURN_IF_ERROR(MountSubdirectory(filesystem, line.options.subdirectory));
-  MountMetrics metrics({filesystem, parts.cache(), parts.leases, opened.cluster.get(),
-                        line.source.ToString(), line.mountpoint});
-  if (!line.options.metrics.empty()) RETURN_IF_ERROR(metrics.Start(line.options.metrics));
-  std::optional<Renewal> renewal;
-  if (parts.writer) {
-    renewal.emplace(filesystem, *parts.writer, locks.Observe(ForSession(line, parts.leases)));
-    RETURN_IF_ERROR(renewal->Start());
-  }
-  ASSIGN_OR_RETURN(const auto session,
-                   Session::Mount(filesystem, line.options, line.fsname, line.mountpoint));
-  filesystem.invalidator.Start([&session](Ino ino, Stale what) { session->Invalidate(ino, what); },
-                               [&session] { session->DetachThread(); });
-  filesystem.coherence.Start(*session);
-  filesystem.writeback.Start(*session);
-  filesystem.background.Start();
-  filesystem.doubts.Start();
-  locks.Start(filesystem, renewal ? &*renewal : nullptr, ForSession(line, parts.leases));
-  // From here on; what the mount needed to begin was to be had in time, or not at all.
-  if (opened.cluster) opened.cluster->SetDeadline(OpTimeoutOf(line.options));
-  if (line.options.hard.value_or(false)) opened.cluster->Persist();
-  if (daemon) daemon->Ready();
-  LogInfo("mount", "{} is mounted on {}", Escaped(line.source.ToString()),
-          Escaped(line.mountpoint));
-  const Status served = session->Serve(ForServing(line, opened, filesystem));
-  locks.Stop();
-  filesystem.invalidator.Stop([&session] { session->RefuseRequest(); });
-  NoMorePatience(opened);
-  // Before the background, which may wait for one.
-  filesystem.doubts.Stop();
-  filesystem.background.Stop();
-  if (renewal) renewal->Stop();
-  Status finished = filesystem.background.Finish();
-  if (Status flushed = filesystem.writeback.Finish(); !flushed) finished = std::move(flushed);
-  // Whoever cannot be told of its end finds out by its lease.
-  if (opened.cluster) opened.cluster->EndBy(std::chrono::steady_clock::now() + kGoodbyeTime);
-  locks.Finish();
-  if (renewal) renewal->Finish();
-  filesystem.coherence.Stop();
-  LogDebug("mount", "requests: {}", filesystem.kernel_io.DescribeCounts());
-  LogInfo("mount", "unmounted from {}", Escaped(line.mountpoint));
-  return served ? finished : served;
 }
 
 // Nothing is made, and nothing is changed unless it is repaired.
@@ -315,7 +180,7 @@ int Complain(const Error& error) {
 
 // Of a child of the daemon's too: 0, or 1 after a message.
 int Fulfil(const Wish& wish) {
-  const Result<CommandLine> line = Prepare(wish);
+  const Result<MountPlan> line = Prepare(wish);
   if (!line) return Complain(line.error());
   if (HidesEntries(line->mountpoint)) {
     fmt::print(stderr,
@@ -328,7 +193,9 @@ int Fulfil(const Wish& wish) {
     if (!started) return Complain(started.error());
     daemon.emplace(*std::move(started));
   }
-  const Status status = MountAndServe(*line, daemon);
+  const Status status = MountAndServe(*line, [&daemon] {
+    if (daemon) daemon->Ready();
+  });
   return status ? 0 : Complain(status.error());
 }
 
@@ -346,7 +213,7 @@ int MountForMount(int argc, char** argv) {
     fmt::print("fusefs: {} on {}\n", Escaped(wish.source), Escaped(wish.mountpoint));
   }
   if (!command->fake) return Fulfil(wish) == 0 ? 0 : kMountFailed;
-  const Result<CommandLine> line = Prepare(wish);
+  const Result<MountPlan> line = Prepare(wish);
   return line ? 0 : Complain(line.error());
 }
 
@@ -364,8 +231,9 @@ int Main(int argc, char** argv) {
   app.set_version_flag("-V,--version", "fusefs " METARING_VERSION);
   app.footer("Mount options:\n" + DescribeMountOptions() +
              "\n"
-             "Unmount with `fusermount3 -u MOUNTPOINT`, umount or SIGTERM.\n"
+             "Unmount with `fusefs unmount MOUNTPOINT`, umount or SIGTERM.\n"
              "To check a volume, see `fusefs check --help`.\n"
+             "To recover changes that could not be stored, see `fusefs rescue --help`.\n"
              "Exit status: 0 mounted (with -f: unmounted and all writes flushed), 1 failed, 70 "
              "disk failure.");
   try {
@@ -384,7 +252,13 @@ int main(int argc, char** argv) {
   if (metaring::fusefs::mount::IsMountCommand(argv[0])) {
     return metaring::fusefs::mount::MountForMount(argc, argv);
   }
-  if (argc > 1 && std::string_view(argv[1]) == "check") {
+  if (metaring::fusefs::mount::IsUnmountHelper(argv[0])) {
+    return metaring::fusefs::mount::RunUnmount(argc, argv);
+  }
+  const std::string_view command = argc > 1 ? argv[1] : "";
+  if (command == "unmount") return metaring::fusefs::mount::RunUnmount(argc - 1, argv + 1);
+  if (command == "rescue") return metaring::fusefs::rescue::RunRescue(argc - 1, argv + 1);
+  if (command == "check") {
     return metaring::fusefs::RunCheck(argc - 1, argv + 1,
                                       metaring::fusefs::mount::DescribeCheckOptions(),
                                       metaring::fusefs::mount::OpenToCheck);

@@ -39,6 +39,8 @@ struct MountOptions {
   bool dirsync = false;
   bool writeback = false;                   // changes are acknowledged before they are durable
   std::optional<uint64_t> writeback_bytes;  // the limit of those changes; unset: the default
+  std::string rescue_directory;             // empty: the default of this user
+  std::optional<uint64_t> rescue_bytes;     // unset: the default
   std::map<std::string, std::string> selinux_contexts;  // by option name; without quotes
   // Unset: long for an embedded store, whose single mounter's caches are exact; short for a
   // cluster.

@@ -48,7 +48,7 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* /*userdata*/) {
 }
 
 ssize_t WriteReply(int fd, iovec* parts, int count, void* userdata) {
-  static_cast<Filesystem*>(userdata)->kernel_io.root.AmendNotification(parts, count);
+  static_cast<Served*>(userdata)->kernel.io().root.AmendNotification(parts, count);
   return RequestLoop::Write(fd, parts, count);
 }
 
@@ -58,7 +58,6 @@ fuse_lowlevel_ops Handlers() {
   AddLookupHandlers(handlers);
   AddAttributeHandlers(handlers);
   AddNamespaceHandlers(handlers);
-  AddRemovalHandlers(handlers);
   AddDirectoryHandlers(handlers);
   AddXattrHandlers(handlers);
   AddOpenHandlers(handlers);
@@ -147,7 +146,7 @@ void BlockEndingSignals() {
   sigaction(kWakeSignal, &wake, nullptr);
 }
 
-Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const MountOptions& options,
+Result<std::unique_ptr<Session>> Session::Mount(Served& served, const MountOptions& options,
                                                 const std::string& fsname,
                                                 const std::string& mountpoint) {
   fuse_set_log_func(LogFromLibfuse);
@@ -157,12 +156,13 @@ Result<std::unique_ptr<Session>> Session::Mount(Filesystem& filesystem, const Mo
   for (std::string& word : words) argv.push_back(word.data());
   fuse_args arguments = FUSE_ARGS_INIT(static_cast<int>(argv.size()), argv.data());
   const fuse_lowlevel_ops handlers = Handlers();
-  fuse_session* const raw = fuse_session_new(&arguments, &handlers, sizeof(handlers), &filesystem);
+  fuse_session* const raw = fuse_session_new(&arguments, &handlers, sizeof(handlers), &served);
   fuse_opt_free_args(&arguments);
   if (raw == nullptr)
     return Fail(ErrorCode::kInvalidArgument,
                 "libfuse rejected the mount options; see its message in the log");
-  std::unique_ptr<Session> session(new Session(raw, filesystem));
+  std::unique_ptr<Session> session(new Session(raw, served.kernel.io()));
+  served.kernel.Attach(raw);
   if (fuse_session_mount(raw, mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) +
                                     " failed; see libfuse's message in the log");
@@ -189,60 +189,14 @@ Session::~Session() {
 
 Status Session::Serve(ServeOptions options) {
   if (options.threads == 0) options.threads = DefaultThreads();
-  RequestLoop loop(session_, filesystem_.kernel_io, std::move(options));
+  RequestLoop loop(session_, kernel_io_, std::move(options));
   const SignalWaiter signals(session_, loop);
   return loop.Serve();
 }
 
-void Session::Invalidate(Ino ino, Stale what) {
-  // The attributes go in any case; content and listings are kept in pages.
-  constexpr off_t kNoPages = -1, kAllPages = 0;
-  const off_t pages = what == Stale::kAttributes ? kNoPages : kAllPages;
-  fuse_lowlevel_notify_inval_inode(session_, ino.value(), pages, 0);
-}
-
-bool Session::DropAttributes(Ino ino) {
-  return fuse_lowlevel_notify_inval_inode(session_, ino.value(), /*off=*/-1, 0) != -ENOENT;
-}
-
-// Stores the last byte of the file, from a null address. The kernel raises the size first and then
-// fails to copy the byte. A real byte could overwrite a concurrent write in the cached page.
-void Session::RaiseSize(Ino ino, int64_t size) {
-  if (size <= 0) return;
-  fuse_notify_store_out store{};
-  store.nodeid = ino.value();
-  store.offset = static_cast<uint64_t>(size - 1);
-  store.size = 1;
-  fuse_out_header header{};
-  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(store) + store.size);
-  header.error = FUSE_NOTIFY_STORE;
-  std::array<iovec, 3> parts{
-      {{&header, sizeof(header)}, {&store, sizeof(store)}, {nullptr, store.size}}};
-  WriteReply(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()), &filesystem_);
-}
-
-// Built by hand, because libfuse's function for it differs between versions.
-void Session::ExpireEntry(const Place& name) {
-  struct {
-    uint64_t parent;
-    uint32_t name_bytes;
-    uint32_t flags;
-  } entry{name.parent.value(), static_cast<uint32_t>(name.name.size()), /*FUSE_EXPIRE_ONLY*/ 1};
-  static_assert(sizeof(entry) == sizeof(fuse_notify_inval_entry_out));
-  std::string text = name.name + '\0';
-  fuse_out_header header{};
-  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(entry) + text.size());
-  header.error = FUSE_NOTIFY_INVAL_ENTRY;
-  std::array<iovec, 3> parts{
-      {{&header, sizeof(header)}, {&entry, sizeof(entry)}, {text.data(), text.size()}}};
-  WriteReply(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()), &filesystem_);
-}
-
-void Session::DetachThread() {
-  const auto device = static_cast<unsigned>(fuse_session_fd(session_));
-  // Before Linux 5.9 this fails, and the thread keeps sharing the descriptors.
-  if (::close_range(device + 1, ~0U, CLOSE_RANGE_UNSHARE) != 0) return;
-  if (device > STDERR_FILENO + 1) ::close_range(STDERR_FILENO + 1, device - 1, 0);
+bool Session::IsUnmounted() const {
+  pollfd device{fuse_session_fd(session_), 0, 0};
+  return fuse_session_exited(session_) != 0 || ::poll(&device, 1, 0) > 0;
 }
 
 void Session::RefuseRequest() {

@@ -10,9 +10,8 @@
 #include <optional>
 #include <string>
 
-#include "fusefs/mount/filesystem/filesystem.h"
+#include "fusefs/mount/handlers/handlers.h"
 #include "fusefs/mount/kernel/fuse_api.h"
-#include "fusefs/mount/kernel/notifier.h"
 #include "fusefs/mount/kernel/request_loop.h"
 #include "fusefs/mount/options.h"
 
@@ -23,14 +22,14 @@ namespace metaring::fusefs::mount {
 void BlockEndingSignals();
 
 // One caller.
-class Session final : public Notifier {
+class Session {
  public:
-  // Mounts `filesystem` on the absolute path `mountpoint`. libfuse's own message goes to the log.
-  static Result<std::unique_ptr<Session>> Mount(Filesystem& filesystem, const MountOptions& options,
+  // Mounts the filesystem on the absolute path `mountpoint`. libfuse's own message goes to the log.
+  static Result<std::unique_ptr<Session>> Mount(Served& served, const MountOptions& options,
                                                 const std::string& fsname,
                                                 const std::string& mountpoint);
   // Unmounts, if the mountpoint still leads to this mount.
-  ~Session() override;
+  ~Session();
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
@@ -38,25 +37,17 @@ class Session final : public Notifier {
   // `threads` 0: as many as the machine suggests.
   Status Serve(ServeOptions options);
 
-  // Makes the kernel ask for what is stale of an inode again. Not from a request handler.
-  void Invalidate(Ino ino, Stale what);
-  bool DropAttributes(Ino ino) override;
-  void DropPages(Ino ino) override { Invalidate(ino, Stale::kContent); }
-  void RaiseSize(Ino ino, int64_t size) override;
-  void ExpireEntry(const Place& name) override;
-  // For each thread that sends notifications. Such a thread can be blocked by a request, where no
-  // signal ends it. It gives up the workers' descriptors, so that the kernel fails their requests
-  // when this process is killed.
-  void DetachThread();
+  uint64_t device() const { return device_.value_or(0); }
+  // True once no further request can come, also if Serve has not noticed that yet. Thread-safe.
+  bool IsUnmounted() const;
   // After Serve: fails the next request, if one arrives within a few milliseconds.
   void RefuseRequest();
 
  private:
-  Session(fuse_session* session, Filesystem& filesystem)
-      : session_(session), filesystem_(filesystem) {}
+  Session(fuse_session* session, KernelIo& kernel_io) : session_(session), kernel_io_(kernel_io) {}
 
   fuse_session* const session_;
-  Filesystem& filesystem_;
+  KernelIo& kernel_io_;
   std::string mountpoint_;          // empty: not mounted
   std::optional<uint64_t> device_;  // of this mount
 };

@@ -12,8 +12,8 @@
 #include <filesystem>
 #include <thread>
 
-#include "fusefs/mount/cluster_refusals.h"
 #include "fusefs/mount/mountpoint.h"
+#include "fusefs/vfs/cluster_refusals.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -249,7 +249,7 @@ Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& option
     ASSIGN_OR_RETURN(opened.kv, OpenKeyspace(*opened.cluster, volume, options));
   }
   ASSIGN_OR_RETURN(opened.volume, LoadOrFormat(opened, options, clock));
-  if (opened.cluster) opened.kv = std::make_unique<ClusterRefusals>(std::move(opened.kv));
+  if (opened.cluster) opened.kv = std::make_unique<vfs::ClusterRefusals>(std::move(opened.kv));
   return opened;
 }
 

@@ -215,19 +215,4 @@ Status ShrinkInSteps(const Context& ctx, const InodeRef& ref, int64_t size) {
   return {};
 }
 
-Status CheckSpace(const Context& ctx, int64_t more_bytes, int64_t more_inodes) {
-  const VolumeOptions& options = ctx.volume.options;
-  const bool bytes_bound = options.bytes_max != 0 && more_bytes > 0;
-  const bool inodes_bound = options.inodes_max != 0 && more_inodes > 0;
-  if (!bytes_bound && !inodes_bound) return {};
-  ASSIGN_OR_RETURN(const VolumeUsage usage, StatVolume(ctx));
-  if (bytes_bound && usage.bytes_used + static_cast<uint64_t>(more_bytes) > options.bytes_max) {
-    return Fail(ErrorCode::kNoSpace, "the volume has reached its quota (max_bytes)");
-  }
-  if (inodes_bound && usage.inodes_used + static_cast<uint64_t>(more_inodes) > options.inodes_max) {
-    return Fail(ErrorCode::kNoSpace, "the volume has reached its quota (max_inodes)");
-  }
-  return {};
-}
-
 }  // namespace metaring::fusefs

@@ -50,10 +50,6 @@ bool NeedsSteps(const Context& ctx, const Inode& inode, int64_t size);
 // Shrinks from the tail, each step atomic with a smaller size, until ShrinkTo can do the rest.
 Status ShrinkInSteps(const Context& ctx, const InodeRef& ref, int64_t size);
 
-// kNoSpace when the volume's bound forbids `more` bytes or `inodes` more. One read if there is a
-// bound.
-Status CheckSpace(const Context& ctx, int64_t more_bytes, int64_t more_inodes);
-
 }  // namespace metaring::fusefs
 
 #endif  // METARING_FUSEFS_OPS_CONTENT_H_

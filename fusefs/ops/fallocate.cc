@@ -13,6 +13,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
@@ -78,8 +79,8 @@ class Allocator {
     } else {
       ASSIGN_OR_RETURN(share_end, ChangeBlocks(batch, inode));
     }
-    RETURN_IF_ERROR(CheckSpace(ctx_, inode.bytes_allocated - allocated, 0));
-    batch.Count(ctx_.usage.counting(), stored.place, {.bytes = inode.bytes_allocated - allocated});
+    RETURN_IF_ERROR(
+        TakeSpace(ctx_, batch, stored.place, {.bytes = inode.bytes_allocated - allocated}));
     const Time now = TimeFromNanos(ctx_.clock.WallNanos());
     inode.mtime = now;
     SetChangeTime(stored, now);

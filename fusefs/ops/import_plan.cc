@@ -16,6 +16,7 @@
 #include "fusefs/ops/make.h"
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/removal.h"
+#include "fusefs/ops/space.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -398,7 +399,7 @@ Result<ImportResult> ImportPlan::Add(const ImportStep& step) {
 
 Result<bool> ImportPlan::Commit() {
   if (batch_.items() == 0) return true;
-  RETURN_IF_ERROR(CheckSpace(ctx_, usage_.bytes, usage_.inodes));
+  RETURN_IF_ERROR(CheckSpace(ctx_, usage_));
   for (const auto& [directory, counts] : counts_) {
     batch_.Add(keys::DirectoryCounter(directory, keys::Counter::kEntries), counts.entries);
     batch_.Add(keys::DirectoryCounter(directory, keys::Counter::kSubdirectories),

@@ -48,6 +48,7 @@ namespace {
 Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& request) {
   ASSIGN_OR_RETURN(const Stored target, LoadByRef(ctx, request.target));
   RETURN_IF_ERROR(CheckLinkable(target));
+  if (request.check) RETURN_IF_ERROR(request.check(target.inode.ino));
   if (target.inode.nlink == 0 && !(request.unnamed && target.place.nameless()))
     return Fail(ErrorCode::kNotFound, "cannot link a file that has been unlinked");
 

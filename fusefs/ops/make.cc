@@ -8,6 +8,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/space.h"
 #include "fusefs/ops/xattr_set.h"
 
 namespace metaring::fusefs {
@@ -76,7 +77,6 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   if (is_directory && parent.inode.nlink >= kLinksMax) {
     return Fail(ErrorCode::kTooManyLinks, "the limit of 65000 links is reached");
   }
-  RETURN_IF_ERROR(CheckSpace(ctx, 0, 1));
 
   const int64_t now = ctx.clock.WallNanos();
   Node made{{}, {request.parent, request.name}};
@@ -107,7 +107,7 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
     batch.Put(std::move(key), EncodeEntry(inode));
   }
   NoteEntryChange(batch, request.parent, now, 1, is_directory ? 1 : 0);
-  batch.Count(ctx.usage.counting(), made.place, {.inodes = 1});
+  RETURN_IF_ERROR(TakeSpace(ctx, batch, made.place, {.inodes = 1}));
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (reply.succeeded) return made;
   if (reply.failed_compare == absent_compare)
@@ -117,7 +117,6 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
 
 Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequest& request) {
   ASSIGN_OR_RETURN(const Stored parent, LoadParent(ctx, request.parent, /*for_directory=*/false));
-  RETURN_IF_ERROR(CheckSpace(ctx, 0, 1));
   Stored file;
   file.place = {request.parent, ""};
   Inode& inode = file.inode;
@@ -129,7 +128,7 @@ Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequ
   Batch batch;
   batch.RequireVersion(keys::Header(request.parent), parent.version);
   xattrs.Store(batch, request.parent, inode);
-  batch.Count(ctx.usage.counting(), file.place, {.inodes = 1});
+  RETURN_IF_ERROR(TakeSpace(ctx, batch, file.place, {.inodes = 1}));
   const Stored orphan = LeaveOrphan(ctx, batch, std::move(file));
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (!reply.succeeded) return kLost;

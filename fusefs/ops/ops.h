@@ -36,6 +36,7 @@ namespace metaring::fusefs {
 inline constexpr int kAttemptsMax = 64;
 
 class AppendIds;
+class Quota;
 class WriteFence;
 
 // Thread-safe by its parts; outlives every call.
@@ -55,10 +56,12 @@ struct Context {
   // An attempt with what is remembered; `kv` is the same one.
   RecentRecords::Guess* guess = nullptr;
   WriteFence* fence = nullptr;  // of a mount whose locks hold across mounts
+  Quota* quota = nullptr;       // of a mount; without it, the limits are those of `volume`
 
   // The same over another Kv, of which nothing is remembered.
   Context Over(client::Kv& other) const {
-    return {other, volume, inos, usage, clock, nullptr, shared, epochs, append_ids, nullptr, fence};
+    return {other,  volume, inos,       usage,   clock, nullptr,
+            shared, epochs, append_ids, nullptr, fence, quota};
   }
   // The same for such an attempt.
   Context By(RecentRecords::Guess& attempt) const {
@@ -144,11 +147,16 @@ struct Unnamed {
 };
 Result<Unnamed> MakeUnnamed(const Context& ctx, const MakeRequest& request);
 
+// Runs in each attempt of an operation that gives the inode a new name. An error ends the
+// operation.
+using NamingCheck = std::function<Status(Ino ino)>;
+
 struct LinkRequest {
   InodeRef target;
   Ino new_parent;
   std::string new_name;
   bool unnamed = false;  // the target is of MakeUnnamed, so this may be its first name
+  NamingCheck check = {};
 };
 // A further name. The target's record moves to a place of its own with its second link.
 // kNotPermitted for directories, kExists, kTooManyLinks.
@@ -196,6 +204,9 @@ struct RenameRequest {
   // When set, the new name must still mean this object, or, with Ino{}, nothing (else kStale).
   std::optional<Ino> expected_target;
   EntryCheck check = {};  // for the source and, if there is one, the target
+  // RENAME_WHITEOUT: the old name becomes a character device 0:0 of this owner. Not with exchange.
+  std::optional<Caller> whiteout = std::nullopt;
+  NamingCheck check_moved = {};
 };
 struct Renamed {
   Node moved;                       // with its new place
@@ -328,6 +339,9 @@ struct WriteBackRequest {
   bool replace = false;
   // Follows each transaction. kIo if it does not admit one.
   WriteBasis* basis = nullptr;
+  // The changes were acknowledged under a grant of space. They pass the quota, and may use the
+  // reserve of a full store.
+  bool is_granted = false;
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// rename(2) with RENAME_NOREPLACE and RENAME_EXCHANGE, in one transaction for all types and places.
+// rename(2) with all its flags, in one transaction for all types and places.
 //
 // A directory that gets another parent could become its own ancestor: the ancestors of the new
 // parent are walked, and the volume's epoch of directory moves, read before the walk and raised by
@@ -14,6 +14,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/removal.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/space.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -83,6 +84,10 @@ Status CheckPlan(const Plan& plan, const RenameRequest& request) {
 }
 
 Status CheckEntries(const Plan& plan, const RenameRequest& request) {
+  if (request.check_moved) {
+    RETURN_IF_ERROR(request.check_moved(plan.source.entry->record.ino));
+    if (request.exchange) RETURN_IF_ERROR(request.check_moved(plan.target.entry->record.ino));
+  }
   if (!request.check) return {};
   const bool crosses = plan.CrossesDirectories();
   RETURN_IF_ERROR(request.check(request.old_parent, plan.source.object->node(), crosses));
@@ -186,6 +191,19 @@ Result<Removed> ReplaceTarget(const Context& ctx, Plan& plan, IfLast if_last) {
   return std::move(erased.removed);
 }
 
+// overlayfs takes a character device 0:0 for a name that was deleted from a lower layer.
+Status LeaveWhiteout(const Context& ctx, Plan& plan, const Caller& owner) {
+  Inode inode;
+  ASSIGN_OR_RETURN(inode.ino, ctx.inos.Next());
+  inode.mode = S_IFCHR;
+  inode.uid = owner.uid;
+  inode.gid = owner.gid;
+  inode.atime = inode.mtime = inode.ctime = TimeFromNanos(plan.now);
+  plan.batch.Put(plan.source.key, EncodeEntry(inode));
+  plan.batch.Add(keys::DirectoryCounter(plan.source.place.parent, keys::Counter::kEntries), 1);
+  return TakeSpace(ctx, plan.batch, plan.source.place, {.inodes = 1});
+}
+
 void CountEntries(Plan& plan, bool exchange) {
   const int source_directory = plan.source.IsDirectory() ? 1 : 0;
   const int target_directory = plan.target.IsDirectory() ? 1 : 0;
@@ -240,7 +258,11 @@ Result<std::optional<Renamed>> BuildPlan(const Context& ctx, Plan& plan,
     if (plan.target.entry) {
       ASSIGN_OR_RETURN(renamed.replaced, ReplaceTarget(ctx, plan, request.if_last));
     }
-    plan.batch.Delete(plan.source.key);
+    if (request.whiteout) {
+      RETURN_IF_ERROR(LeaveWhiteout(ctx, plan, *request.whiteout));
+    } else {
+      plan.batch.Delete(plan.source.key);
+    }
   }
   ASSIGN_OR_RETURN(renamed.moved, MoveObject(ctx, plan, plan.source, plan.target));
   CountEntries(plan, request.exchange);
@@ -282,6 +304,9 @@ Result<Renamed> Rename(const Context& ctx, const RenameRequest& request) {
   RETURN_IF_ERROR(CheckName(request.new_name));
   if (request.no_replace && request.exchange) {
     return Fail(ErrorCode::kInvalidArgument, "no_replace and exchange cannot be combined");
+  }
+  if (request.whiteout && request.exchange) {
+    return Fail(ErrorCode::kInvalidArgument, "whiteout and exchange cannot be combined");
   }
   return Change<Renamed>(ctx, "rename",
                          [&](const Context& now) { return TryRename(now, request); });

@@ -18,6 +18,13 @@ namespace metaring::fusefs {
 // An attempt that lost against another writer; the operation starts again.
 inline constexpr std::nullopt_t kLost = std::nullopt;
 
+// The cluster did not answer, or was busy. Any other failure would only repeat.
+inline bool IsTransient(ErrorCode code) {
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kDeadlineExceeded ||
+         code == ErrorCode::kUnknownOutcome || code == ErrorCode::kBusy ||
+         code == ErrorCode::kConflict;
+}
+
 // Waits before the attempt after `losses` (at least 1).
 void BackOff(int losses);
 

@@ -4,6 +4,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
@@ -35,9 +36,7 @@ Status ChangeSize(const Context& ctx, Batch& batch, Stored& stored, int64_t size
     RETURN_IF_ERROR(ShrinkTo(ctx, batch, stored, size));
   }
   if (inode.bytes_allocated <= allocated) batch.FreesSpace();
-  RETURN_IF_ERROR(CheckSpace(ctx, inode.bytes_allocated - allocated, 0));
-  batch.Count(ctx.usage.counting(), stored.place, {.bytes = inode.bytes_allocated - allocated});
-  return {};
+  return TakeSpace(ctx, batch, stored.place, {.bytes = inode.bytes_allocated - allocated});
 }
 
 AttributeChange ToChange(const SetAttrRequest& request, const Inode& inode, Time now) {

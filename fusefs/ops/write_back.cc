@@ -19,6 +19,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
 
 namespace metaring::fusefs {
@@ -97,6 +98,7 @@ struct WriteShare {
   AttributeChange attributes;
   bool last = true;
   WriteBasis* basis = nullptr;
+  bool is_granted = false;
   std::optional<Bytes> record_value = {};  // compared instead of the version
 };
 
@@ -197,11 +199,15 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored& stored, cons
       RETURN_IF_ERROR(PutBlocks(ctx, batch, stored, std::move(blocks), share));
     }
   }
-  RETURN_IF_ERROR(CheckSpace(ctx, stored.inode.bytes_allocated - allocated - freed, 0));
-  batch.Count(ctx.usage.counting(), stored.place,
-              {.bytes = stored.inode.bytes_allocated - allocated - freed});
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
   PutShareRecord(ctx, batch, stored, share);
+  const Usage change{.bytes = stored.inode.bytes_allocated - allocated - freed};
+  if (share.is_granted) {
+    batch.FreesSpace();
+    batch.Count(ctx.usage.counting(), stored.place, change);
+  } else {
+    RETURN_IF_ERROR(TakeSpace(ctx, batch, stored.place, change));
+  }
   if (share.basis != nullptr) share.basis->sent = ContentStamp::Of(stored.inode);
   ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
   if (!reply.succeeded) return kLost;
@@ -236,6 +242,7 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
       last ? ToChange(request, stored.inode, now) : RestrictionsOf(request, stored.inode, now),
       last,
       request.basis,
+      request.is_granted,
       std::move(record_value)};
   auto outcome = CommitShare(ctx, stored, share, batch, freed);
   if (outcome && *outcome && !last) previous = std::move(stored);
@@ -301,7 +308,8 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   const auto ranges = RangesOf(offset, data, ctx.volume.options.block_bytes);
   Batch batch;
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
-  auto outcome = CommitShare(ctx, stored, {ranges, end, change, true, changes.basis}, batch);
+  auto outcome = CommitShare(ctx, stored,
+                             {ranges, end, change, true, changes.basis, changes.is_granted}, batch);
   const client::Transaction& sent = batch.transaction();
   if (outcome || outcome.error().code != ErrorCode::kUnknownOutcome) {
     if (ctx.append_ids != nullptr) ctx.append_ids->Release(*sent.request_id);

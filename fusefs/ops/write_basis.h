@@ -5,6 +5,7 @@
 #ifndef METARING_FUSEFS_OPS_WRITE_BASIS_H_
 #define METARING_FUSEFS_OPS_WRITE_BASIS_H_
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <tuple>
@@ -37,16 +38,21 @@ struct WriteBasis {
   bool covers_permissions = false;  // the changes include a mode or an owner
   // Any change counts, also a rename, or a write whose mtime was restored.
   bool covers_ctime = false;
+  bool is_append = false;       // the changes overwrite nothing, so the file may have grown
+  bool is_acknowledged = true;  // false: the writer still waits, and gets any error itself
+  // Set if the stored state that the changes build on is lost. May be null.
+  const std::atomic<bool>* is_void = nullptr;
 
   // Whether a transaction may change the file, which it has loaded as `inode`.
   bool Admits(const Inode& inode) {
     const ContentStamp found = ContentStamp::Of(inode);
     if ((sent && Matches(found, *sent)) || (!is_leased && !is_required)) stored = found;
-    was_rejected = is_required && !Matches(found, stored);
+    was_rejected = (is_required && !Matches(found, stored)) || (is_void != nullptr && *is_void);
     return !was_rejected;
   }
 
   bool Matches(const ContentStamp& a, const ContentStamp& b) const {
+    if (is_append) return a.generation == b.generation && a.size >= b.size;
     return a.mtime == b.mtime && a.size == b.size && a.generation == b.generation &&
            (!covers_permissions || a.permissions == b.permissions) &&
            (!covers_ctime || a.ctime == b.ctime);

@@ -30,6 +30,7 @@ class Others {
 
   // As of the last look.
   bool empty() const { return sessions_.empty(); }
+  size_t size() const { return sessions_.size(); }
   bool contains(SessionId session) const { return sessions_.contains(session); }
   Renewals renewals() const;
   // Takes those off `since` that are over, or have renewed twice: all that they did for the second

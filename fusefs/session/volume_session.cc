@@ -25,20 +25,32 @@ Status PutFreeing(client::Kv& kv, Bytes key, Bytes value) {
 }  // namespace
 
 VolumeSession::VolumeSession(const Context& ctx, OpenInodes& open, SessionOptions options)
-    : ctx_(ctx), open_(open), options_(std::move(options)), others_(ctx, options_.period()) {
+    : ctx_(ctx),
+      open_(open),
+      options_(std::move(options)),
+      since_(TimeFromNanos(ctx.clock.WallNanos())),
+      others_(ctx, options_.period()) {
   CHECK(ctx.shared && ctx.epochs != nullptr);
 }
 
 Status VolumeSession::Begin() {
-  since_ = TimeFromNanos(ctx_.clock.WallNanos());
   RETURN_IF_ERROR(BeginSession());
   follow_all_ = false;
   return others_.Look(id_);
 }
 
-Status VolumeSession::BeginSession() {
+// Writable mounts take an inode number, which is below 2^62. A mount's ids only grow.
+Result<SessionId> VolumeSession::NextId() {
+  if (options_.reader_seed) {
+    constexpr uint64_t kFirst = uint64_t{1} << 62;
+    return SessionId{kFirst + *options_.reader_seed % (kFirst / 2) + sessions_begun_++};
+  }
   ASSIGN_OR_RETURN(const Ino number, ctx_.inos.Next());
-  id_ = SessionId{number.value()};
+  return SessionId{number.value()};
+}
+
+Status VolumeSession::BeginSession() {
+  ASSIGN_OR_RETURN(id_, NextId());
   renewals_ = 0;
   claims_.clear();
   follow_all_ = true;
@@ -59,6 +71,7 @@ Status VolumeSession::BeginSession() {
 }
 
 Status VolumeSession::BeginEpoch() {
+  if (options_.reader_seed) return {};
   const auto current = ctx_.epochs->current();
   if (current && current->session() == id_ && current->homes().empty()) return {};
   ASSIGN_OR_RETURN(const Ino number, ctx_.inos.Next());
@@ -106,6 +119,7 @@ Result<uint64_t> VolumeSession::Renew() {
     RETURN_IF_ERROR(FollowOpen(notes));
   }
   RETURN_IF_ERROR(others_.Look(id_));
+  if (options_.reader_seed) return 0;
   Inherit(notes);
   options_.sweeping(true);
   Result<uint64_t> erased = SweepWaiting();
@@ -310,7 +324,7 @@ Status VolumeSession::End() {
   RETURN_IF_ERROR(others_.Look(id_));
   // What is not swept the others inherit, or the next one.
   Status swept;
-  if (others_.empty()) {
+  if (others_.empty() && !options_.reader_seed) {
     if (auto all = SweepNotes(ctx_, notes, Claims::kIgnore); !all) swept = Fail(all.error());
   }
   RETURN_IF_ERROR(ctx_.kv.Delete(keys::Session(std::exchange(id_, {}))));

@@ -46,6 +46,9 @@ struct SessionOptions {
   // Called with true before a renewal deletes leftovers, and with false afterwards.
   std::function<void(bool is_sweeping)> sweeping = [](bool) {};
   uint64_t lease_session = 0;  // as in SessionRecord
+  // Set for a read-only mount, which follows and claims its open files but sweeps nothing. It does
+  // not touch the volume's counter of numbers either, and takes its ids from this random seed.
+  std::optional<uint64_t> reader_seed = std::nullopt;
   // How often the session is renewed.
   std::chrono::nanoseconds period() const { return std::chrono::nanoseconds(lease) / 4; }
 };
@@ -72,6 +75,7 @@ class VolumeSession {
   bool behind() const { return behind_; }
   // As of the last renewal, nobody else has the volume mounted.
   bool alone() const { return others_.empty(); }
+  size_t mounts() const { return others_.size() + 1; }
   const SessionOptions& options() const { return options_; }
 
  private:
@@ -89,6 +93,7 @@ class VolumeSession {
   };
 
   void NoteWritten(Written written);
+  Result<SessionId> NextId();
   Status BeginSession();
   Status BeginEpoch();
   // Of epochs that have ended: collects their notes once nothing is under way in them.
@@ -114,6 +119,7 @@ class VolumeSession {
   OpenInodes& open_;
   const SessionOptions options_;
   SessionId id_;  // zero: none has begun
+  uint64_t sessions_begun_ = 0;
   uint64_t renewals_ = 0;
   Time since_;
   Others others_;

@@ -15,21 +15,10 @@ constexpr size_t kItemsLimit = state::kTransactionItemsMax - state::kTransaction
 constexpr size_t kSlotsLimit = state::kTransactionSlotsMax - kParentsMax;
 constexpr size_t kFencesLimit = 2048;
 
-size_t BytesOf(const Write& write) {
-  return write.key.size() + (write.value ? write.value->size() : sizeof(write.delta));
-}
+constexpr size_t kStoredBytesPerRecord = 64;
 
-size_t MemoryOf(const PendingBatch& batch) {
-  return batch.bytes + (batch.writes.size() + batch.guards.size()) * kRecordOverheadBytes;
-}
-
-// Turns `later` into one write with the effect of both. False if there is no such write.
-bool Combine(const Write& earlier, Write& later) {
-  using Kind = client::Op::Kind;
-  if (later.kind == Kind::kPut || later.kind == Kind::kDelete) return true;
-  if (later.kind != Kind::kAdd || earlier.kind != Kind::kAdd) return false;
-  later.delta = WrappingSum(earlier.delta, later.delta);
-  return true;
+size_t StepMemoryOf(const Write& write) {
+  return sizeof(Write) + write.key.size();
 }
 
 }  // namespace
@@ -56,13 +45,7 @@ client::Transaction PendingBatch::ToTransaction() const {
   for (const lease::LeasePtr& fence : fences) anchor(fence->slot(), fence->prefix());
   transaction.compares.insert(transaction.compares.end(), guards.begin(), guards.end());
   transaction.then_ops.reserve(writes.size());
-  for (const Write& write : writes) {
-    client::Op& op = transaction.then_ops.emplace_back();
-    op.kind = write.kind;
-    op.key = write.key;
-    op.delta = write.delta;
-    if (write.value) op.value = *write.value;
-  }
+  for (const Write& write : writes) transaction.then_ops.push_back(write.ToOp());
   return transaction;
 }
 
@@ -74,7 +57,9 @@ bool BatchQueue::IsSmallEnough(const Extent& extent) {
 bool BatchQueue::HasRoom(const PendingBatch& batch, const Extent& extent) const {
   return !batch.is_sealed && batch.bytes + extent.bytes <= kWriteBytesLimit &&
          batch.writes.size() + extent.ops <= ops_max_ &&
-         batch.writes.size() + batch.guards.size() + extent.ops + extent.guards <= kItemsLimit &&
+         batch.writes.size() + batch.guards.size() + batch.conditions + extent.ops +
+                 extent.guards <=
+             kItemsLimit &&
          batch.slots.size() + extent.places <= kSlotsLimit &&
          batch.fences.size() + extent.places <= kFencesLimit;
 }
@@ -87,26 +72,101 @@ bool BatchQueue::BeginTransaction(const Extent& extent, bool frees_space, int64_
   }
   PendingBatch& batch = batches_.back();
   batch.frees_space = batch.frees_space && frees_space;
-  ++batch.transactions;
   return opens;
+}
+
+void BatchQueue::Account(size_t added, size_t removed) {
+  batches_.back().memory_bytes += added - removed;
+  memory_bytes_ += added - removed;
+}
+
+size_t BatchQueue::stored_bytes() const {
+  size_t total = 0;
+  for (const PendingBatch& batch : batches_) {
+    total += batch.bytes + batch.writes.size() * kStoredBytesPerRecord;
+  }
+  return total;
+}
+
+// A batch is replayed as one transaction, so a step that depends only on an earlier one can join
+// it. Otherwise each small write to a file would keep its own copy of the block.
+void BatchQueue::AddStep(Step step, std::span<const Position> positions) {
+  PendingBatch& batch = batches_.back();
+  const auto puts_its_condition = [&step](const Write& write) {
+    return write.kind == client::Op::Kind::kPut && write.key == step.conditions.front().key;
+  };
+  if (positions.size() == 1 && positions.front().batch == batch.number &&
+      std::ranges::any_of(step.writes, puts_its_condition)) {
+    if (const auto earlier = batch.steps_of_writes[positions.front().index]) {
+      current_step_ = *earlier;
+      return MergeStep(std::move(step));
+    }
+  }
+  size_t memory = sizeof(Step);
+  for (size_t i = 0; i < positions.size(); ++i) {
+    const Condition& condition = step.conditions[i];
+    memory += sizeof(Condition) + condition.key.size();
+    if (positions[i].batch == batch.number) {
+      batch.steps_of_writes[positions[i].index].reset();
+      continue;
+    }
+    // Each create in a directory compares its header.
+    if (condition.kind == Condition::Kind::kExists && !batch.steps.empty() &&
+        !batch.steps.back().conditions.empty() &&
+        batch.steps.back().conditions.front().key == condition.key) {
+      continue;
+    }
+    ++batch.conditions;
+    batch.bytes += condition.key.size();
+    if (condition.value) memory += condition.value->size();
+    if (slots_.count > 1) batch.slots.try_emplace(slots_.Of(condition.key));
+  }
+  for (const Write& write : step.writes) memory += StepMemoryOf(write);
+  Account(memory, 0);
+  current_step_ = static_cast<uint32_t>(batch.steps.size());
+  batch.steps.push_back(std::move(step));
+}
+
+void BatchQueue::MergeStep(Step step) {
+  Step& earlier = batches_.back().steps[current_step_];
+  earlier.transactions += step.transactions;
+  earlier.is_background = earlier.is_background && step.is_background;
+  for (Write& write : step.writes) {
+    const auto same = std::find_if(earlier.writes.rbegin(), earlier.writes.rend(),
+                                   [&write](const Write& each) { return each.key == write.key; });
+    if (same != earlier.writes.rend() && Combine(*same, write)) {
+      *same = std::move(write);
+    } else {
+      Account(StepMemoryOf(write), 0);
+      earlier.writes.push_back(std::move(write));
+    }
+  }
 }
 
 void BatchQueue::Add(Write write, Position& position) {
   PendingBatch& batch = batches_.back();
-  memory_bytes_ -= MemoryOf(batch);
-  batch.bytes += BytesOf(write);
+  const size_t bytes = write.bytes();
   if (position.batch == batch.number && Combine(batch.writes[position.index], write)) {
-    batch.bytes -= BytesOf(batch.writes[position.index]);
-    batch.writes[position.index] = std::move(write);
-  } else {
-    position = {batch.number, batch.writes.size()};
-    if (slots_.count > 1) {
-      PendingBatch::SlotUse& slot = batch.slots[slots_.Of(write.key)];
-      slot = {slot.weight + kRecordOverheadBytes + BytesOf(write), position.index};
-    }
-    batch.writes.push_back(std::move(write));
+    Write& earlier = batch.writes[position.index];
+    // A value that another step has written stays in memory with that step.
+    const bool is_freed = batch.steps_of_writes[position.index] == current_step_ ||
+                          earlier.bytes() <= earlier.key.size() + sizeof(int64_t);
+    const size_t freed = is_freed ? earlier.bytes() : earlier.key.size();
+    batch.bytes += bytes - freed;
+    Account(bytes, freed);
+    earlier = std::move(write);
+    batch.steps_of_writes[position.index] = current_step_;
+    return;
   }
-  memory_bytes_ += MemoryOf(batch);
+  position = {batch.number, batch.writes.size()};
+  if (slots_.count > 1) {
+    PendingBatch::SlotUse& slot = batch.slots[slots_.Of(write.key)];
+    slot = {slot.weight + kRecordOverheadBytes + bytes, position.index};
+  }
+  batch.bytes += bytes;
+  Account(bytes + kRecordOverheadBytes, 0);
+  batch.writes.push_back(std::move(write));
+  batch.steps_of_writes.emplace_back(current_step_);
 }
 
 void BatchQueue::AddFence(const lease::LeasePtr& lease) {
@@ -117,10 +177,10 @@ void BatchQueue::AddFence(const lease::LeasePtr& lease) {
 
 void BatchQueue::AddGuard(client::Compare guard) {
   PendingBatch& batch = batches_.back();
-  memory_bytes_ -= MemoryOf(batch);
-  batch.bytes += guard.key.size() + guard.value.size();
+  const size_t bytes = guard.key.size() + guard.value.size();
+  batch.bytes += bytes;
+  Account(bytes + kRecordOverheadBytes, 0);
   batch.guards.push_back(std::move(guard));
-  memory_bytes_ += MemoryOf(batch);
 }
 
 const PendingBatch& BatchQueue::SealOldest() {
@@ -131,7 +191,7 @@ const PendingBatch& BatchQueue::SealOldest() {
 PendingBatch BatchQueue::Pop() {
   PendingBatch batch = std::move(batches_.front());
   batches_.pop_front();
-  memory_bytes_ -= MemoryOf(batch);
+  memory_bytes_ -= batch.memory_bytes;
   return batch;
 }
 

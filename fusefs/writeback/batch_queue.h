@@ -14,19 +14,18 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "fusefs/writeback/footprint.h"
+#include "fusefs/writeback/step.h"
 #include "kvnode/client/kv.h"
 #include "kvnode/lease/lease.h"
 
 namespace metaring::fusefs::writeback {
 
-using Value = std::shared_ptr<const Bytes>;  // null: the key does not exist
-
-// Memory per buffered record, besides its key and value.
-inline constexpr size_t kRecordOverheadBytes = 200;
 // Leases that a transaction may add as fences, besides those of its own places.
 inline constexpr size_t kParentsMax = 16;
 
@@ -36,28 +35,21 @@ struct Position {
   size_t index = 0;
 };
 
-struct Write {
-  client::Op::Kind kind = client::Op::Kind::kPut;
-  Bytes key = {};
-  Value value = {};   // kPut
-  int64_t delta = 0;  // kAdd and kMax
-};
-
-// As kAdd computes it.
-inline int64_t WrappingSum(int64_t a, int64_t b) {
-  return static_cast<int64_t>(static_cast<uint64_t>(a) + static_cast<uint64_t>(b));
-}
-
 struct PendingBatch {
   uint64_t number = 0;
   int64_t opened_ns = 0;
   bool is_sealed = false;  // it never changes again
   bool frees_space = true;
-  size_t transactions = 0;
-  size_t bytes = 0;  // of keys and values
+  // Of keys and values. It includes what a replay may add: compares, and overwritten values.
+  size_t bytes = 0;
+  size_t conditions = 0;  // an upper limit on the compares of a replay
+  size_t memory_bytes = 0;
   std::vector<Write> writes = {};
   std::vector<lease::LeasePtr> fences = {};
   std::vector<client::Compare> guards = {};
+  std::vector<Step> steps = {};
+  // For each of `writes`: the step that made it, unless a later step has relied on the key.
+  std::vector<std::optional<uint32_t>> steps_of_writes = {};
   struct SlotUse {
     size_t weight = 0;  // 0: the slot only has a fence
     size_t write = 0;   // the index of one write in it
@@ -79,6 +71,9 @@ class BatchQueue {
 
   // Makes room for a transaction in the open batch. True if that opened a new batch.
   bool BeginTransaction(const Extent& extent, bool frees_space, int64_t now_ns);
+  // Records the transaction for a replay. `positions` has the last write of each condition's key.
+  // Call it before Add.
+  void AddStep(Step step, std::span<const Position> positions);
   // `position` is that of the key's last write, and becomes that of this one.
   void Add(Write write, Position& position);
   void AddFence(const lease::LeasePtr& lease);
@@ -92,20 +87,27 @@ class BatchQueue {
 
   bool empty() const { return batches_.empty(); }
   const PendingBatch& oldest() const { return batches_.front(); }
+  // While nothing is added or removed.
+  const std::deque<PendingBatch>& batches() const { return batches_; }
   uint64_t newest_number() const { return newest_number_; }
   // All batches up to this number are committed or discarded.
   uint64_t done_number() const { return empty() ? newest_number_ : oldest().number - 1; }
   size_t size() const { return batches_.size(); }
   size_t memory_bytes() const { return memory_bytes_; }
+  // What the batches will need in the store, roughly.
+  size_t stored_bytes() const;
 
  private:
   bool HasRoom(const PendingBatch& batch, const Extent& extent) const;
+  void MergeStep(Step step);
+  void Account(size_t added, size_t removed);
 
   const client::KeySlots slots_;
   const size_t ops_max_;
   std::deque<PendingBatch> batches_;
   uint64_t newest_number_ = 0;
   size_t memory_bytes_ = 0;
+  uint32_t current_step_ = 0;  // in the open batch
 };
 
 }  // namespace metaring::fusefs::writeback

@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "fusefs/meta/keys.h"
-#include "fusefs/ops/append_ids.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/plant.h"
 #include "kvnode/fiber/now.h"
@@ -20,28 +19,14 @@ namespace {
 
 using std::chrono::nanoseconds;
 
-constexpr std::chrono::milliseconds kRetryDelayMin{5};
-constexpr int kRetryDoublingsMax = 6;
 constexpr int64_t kRecalledHoldOffNanos = 100'000'000;
-constexpr int64_t kFullForNanos = 10'000'000'000;
 // With more leases than this, they are released much sooner.
 constexpr size_t kManyLeases = 4096;
 constexpr int kCrowdedIdleDivisor = 16;
 constexpr std::chrono::hours kSleepWhenIdle{1};
 
-bool MayCommitLater(ErrorCode code) {
-  return code == ErrorCode::kUnavailable || code == ErrorCode::kDeadlineExceeded ||
-         code == ErrorCode::kUnknownOutcome || code == ErrorCode::kBusy ||
-         code == ErrorCode::kConflict;
-}
-
 Error LossError(const Error& cause) {
-  const bool is_fenced = cause.code == ErrorCode::kStale;
-  return {cause.code == ErrorCode::kNoSpace ? ErrorCode::kNoSpace : ErrorCode::kIo,
-          fmt::format("buffered changes were discarded because {}; changes fail until an fsync has "
-                      "reported this, so run `sync MOUNTPOINT` and repeat the lost work",
-                      is_fenced ? "this mount lost its lease"
-                                : fmt::format("their commit failed ({})", cause.message))};
+  return {cause.code == ErrorCode::kNoSpace ? ErrorCode::kNoSpace : ErrorCode::kIo, cause.message};
 }
 
 }  // namespace
@@ -50,6 +35,7 @@ Buffer::Buffer(Store& store, const Clock& clock, const BufferOptions& options)
     : store_(store),
       clock_(clock),
       options_(options),
+      committer_(store, clock, {options.client_id, options.full_for, [this] { NoteFull(); }}),
       queue_(store.cached().slots(), options.batch_ops_max),
       last_version_(kBufferedVersionMin) {}
 
@@ -62,7 +48,7 @@ void Buffer::Start(BufferEvents events) {
 void Buffer::Close(nanoseconds patience) {
   const MutexLock lock(mutex_);
   phase_ = Phase::kClosed;
-  give_up_ns_ = Now() + patience.count();
+  GiveUpAfter(patience);
   owned_.RetireUnusedSince(INT64_MAX);
   Advance();
   changed_.NotifyAll();
@@ -124,29 +110,21 @@ void Buffer::Demand(uint64_t number) {
 
 Status Buffer::AwaitBatch(uint64_t number) {
   const int64_t began_ns = Now();
-  const uint64_t failures = stats_.failures;
   Demand(number);
-  while (queue_.done_number() < number || is_recovering_) RETURN_IF_ERROR(Wait(began_ns));
-  if (stats_.failures != failures) return Fail(last_loss_);
+  while (queue_.done_number() < number) RETURN_IF_ERROR(Wait(began_ns));
   return {};
-}
-
-Status Buffer::Flush() {
-  const MutexLock lock(mutex_);
-  Status flushed = AwaitBatch(IsPlanted(Plant::kBarrierNotAwaited) ? 0 : queue_.newest_number());
-  if (!stats_.is_halted || is_recovering_) return flushed;
-  // A caller that has been interrupted may never see its result.
-  if (!flushed && flushed.error().code == ErrorCode::kCancelled) return flushed;
-  stats_.is_halted = false;
-  if (IsPlanted(Plant::kLossNotReported)) return {};
-  return Fail(last_loss_);
 }
 
 Status Buffer::AwaitDurable() {
   const MutexLock lock(mutex_);
-  RETURN_IF_ERROR(AwaitBatch(queue_.newest_number()));
-  if (stats_.is_halted) return Fail(last_loss_);
-  return {};
+  return AwaitBatch(IsPlanted(Plant::kBarrierNotAwaited) ? 0 : queue_.newest_number());
+}
+
+void Buffer::NoteFull() {
+  const MutexLock lock(mutex_);
+  full_until_ns_ = Now() + options_.full_for.count();
+  Demand(queue_.newest_number());
+  changed_.NotifyAll();
 }
 
 // Call it after a place has begun to retire, or a batch is done.
@@ -163,10 +141,11 @@ void Buffer::Advance() {
 
 void Buffer::RunFlusher() {
   while (const PendingBatch* const batch = AwaitDueBatch()) {
-    if (const Status committed = Commit(*batch); committed) {
+    const Result<bool> committed = committer_.Commit(*batch);
+    if (committed && *committed) {
       NoteCommitted();
     } else {
-      Discard(committed.error());
+      ReplayAll(committed ? Status{} : Fail(committed.error()));
     }
   }
 }
@@ -188,38 +167,6 @@ const PendingBatch* Buffer::AwaitDueBatch() {
   return nullptr;
 }
 
-// Every attempt has the same request id, so at most one is applied, and none after the next batch.
-Status Buffer::Commit(const PendingBatch& batch) {
-  client::Transaction transaction = batch.ToTransaction();
-  if (store_.has_leases()) {
-    transaction.request_id = client::RequestId{options_.client_id, batch.number, batch.number};
-  }
-  bool is_in_doubt = false;
-  for (int attempt = 0;; ++attempt) {
-    const Result<client::TransactReply> reply = store_.Commit(transaction, batch.fences);
-    if (reply && reply->succeeded) return {};
-    if (reply) return Fail(ErrorCode::kConflict, "another client changed a new directory first");
-    const ErrorCode code = reply.error().code;
-    is_in_doubt = is_in_doubt || code == ErrorCode::kUnknownOutcome;
-    if (MayCommitLater(code) && store_.has_leases() && AwaitRetry(attempt)) {
-      LogDebug("writeback", "repeating batch {}: {}", batch.number, reply.error().message);
-      continue;
-    }
-    if (is_in_doubt && store_.has_leases()) {
-      // This also keeps an attempt that is still in flight from being applied.
-      const auto outcome = store_.Commit(OutcomeQuery(transaction), {});
-      if (outcome && outcome->succeeded) return {};
-    }
-    return Fail(reply.error());
-  }
-}
-
-bool Buffer::AwaitRetry(int attempt) {
-  fiber::SleepFor(kRetryDelayMin * (1 << std::min(attempt, kRetryDoublingsMax)));
-  const MutexLock lock(mutex_);
-  return Now() < give_up_ns_ && !fiber::Cancelled();
-}
-
 void Buffer::NoteCommitted() {
   PendingBatch batch;  // freed after the mutex is released
   const MutexLock lock(mutex_);
@@ -235,6 +182,8 @@ void Buffer::NoteCommitted() {
     } else if (const auto key = shared_.find(write.key);
                key != shared_.end() && key->second.batch == batch.number) {
       shared_.erase(key);
+      // The mount's allowance of the quota is renewed now, so it must see the others' usage.
+      if (store_.has_leases() && IsUsageKey(write.key)) DropUsage();
     }
   }
   LimitImages();
@@ -242,33 +191,46 @@ void Buffer::NoteCommitted() {
   changed_.NotifyAll();
 }
 
-// Later batches may depend on the one that failed, so all of them go.
-void Buffer::Discard(const Error& cause) {
-  Loss loss{LossError(cause)};
+// Later batches build on the one that has lost its leases, so all of them are replayed. They stay
+// in the queue until the losses are reported, which keeps their places closed to readers.
+// `status`: an error after which no batch can be committed.
+void Buffer::ReplayAll(Status status) {
+  std::vector<const PendingBatch*> batches;
   {
     const MutexLock lock(mutex_);
-    for (PendingBatch& batch : queue_.Clear()) {
-      loss.transactions += batch.transactions;
-      std::ranges::move(batch.writes, std::back_inserter(loss.writes));
-    }
-    blocks_.clear();
-    shared_.clear();
-    DropUsage();
-    if (cause.code == ErrorCode::kNoSpace) full_until_ns_ = Now() + kFullForNanos;
-    last_loss_ = loss.error;
-    stats_.is_halted = true;
-    is_recovering_ = true;
-    ++stats_.failures;
-    stats_.lost += loss.transactions;
+    is_replaying_ = true;
     owned_.RetireUnusedSince(INT64_MAX);
-    Advance();
+    for (const PendingBatch& batch : queue_.batches()) batches.push_back(&batch);
   }
-  LogError("writeback",
-           "{} changes are lost: {}; further changes fail until you run `sync MOUNTPOINT`",
-           loss.transactions, loss.error.message);
-  events_.lost(loss);
+  Loss loss{{ErrorCode::kIo,
+             "another client changed the same files after this mount's lease had expired"}};
+  BufferStats counted;
+  for (const PendingBatch* const batch : batches) {
+    const size_t lost_before = loss.steps.size();
+    if (status) {
+      const auto rejected = committer_.Replay(*batch, events_.may_replay);
+      if (!rejected) status = Fail(rejected.error());
+      for (const size_t i : rejected.value_or(std::vector<size_t>())) {
+        loss.steps.push_back(batch->steps[i]);
+      }
+    }
+    if (!status) loss.steps.insert(loss.steps.end(), batch->steps.begin(), batch->steps.end());
+    ++(loss.steps.size() == lost_before ? counted.replayed : counted.failures);
+  }
+  if (!status) loss.error = LossError(status.error());
+  for (const Step& step : loss.steps) counted.lost += step.is_background ? 0 : step.transactions;
+  if (!loss.steps.empty()) events_.lost(loss);
+
   const MutexLock lock(mutex_);
-  is_recovering_ = false;
+  stats_.replayed += counted.replayed;
+  stats_.failures += counted.failures;
+  stats_.lost += counted.lost;
+  queue_.Clear();
+  blocks_.clear();
+  shared_.clear();
+  DropUsage();
+  is_replaying_ = false;
+  Advance();
   changed_.NotifyAll();
 }
 

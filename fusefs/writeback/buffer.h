@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "fusefs/writeback/batch_queue.h"
+#include "fusefs/writeback/committer.h"
 #include "fusefs/writeback/footprint.h"
 #include "fusefs/writeback/ownership.h"
 #include "fusefs/writeback/store.h"
@@ -37,19 +38,22 @@ struct BufferOptions {
   std::chrono::nanoseconds age_max = std::chrono::seconds(1);
   std::chrono::nanoseconds idle_max = std::chrono::seconds(5);   // then a lease is released
   std::chrono::nanoseconds wait_max = std::chrono::seconds(30);  // then kDeadlineExceeded
+  // After the store was full, changes are written through for at least this long. A batch waits as
+  // long for a store whose reserve is full too.
+  std::chrono::nanoseconds full_for = std::chrono::seconds(10);
   uint64_t client_id = 1;  // of the batches' request ids: random, and not 0
 };
 
 // Changes that were acknowledged and will never be committed.
 struct Loss {
   Error error = {};
-  size_t transactions = 0;
-  std::vector<Write> writes = {};
+  std::vector<Step> steps = {};  // in their order
 };
 
 struct BufferEvents {
-  // Runs on the flusher, while barriers wait and changes fail. It must not use the buffer.
+  // Runs on the flusher, while barriers and changes wait. It must not use the buffer.
   std::function<void(const Loss&)> lost = [](const Loss&) {};
+  ReplayGate may_replay = [](int64_t) { return Bytes(); };
   // Runs on the releaser: other clients can reach these places once it returns. Whatever was cached
   // under Buffer::Covers alone must be dropped. It may wait for a limited time.
   std::function<void(const std::vector<Ino>&)> uncovered = [](const std::vector<Ino>&) {};
@@ -62,9 +66,9 @@ struct BufferStats {
   uint64_t buffered = 0;     // transactions; this and the following count since the start
   uint64_t written_through = 0;
   uint64_t batches = 0;
-  uint64_t failures = 0;  // of a batch; each discards all that is buffered
-  uint64_t lost = 0;      // transactions
-  bool is_halted = false;
+  uint64_t replayed = 0;  // batches that were committed without their leases
+  uint64_t failures = 0;  // batches that have lost steps
+  uint64_t lost = 0;      // transactions that programs had asked for
 };
 
 enum class Role : uint8_t {
@@ -86,17 +90,21 @@ class Buffer {
   // Call both after Start. They return after Close, when their work is done.
   void RunFlusher();
   void RunReleaser();
-  // Ends buffering. The flusher discards what it cannot commit within `patience`. Does not wait.
+  // What the flusher cannot commit within `patience` from now is lost. Does not wait.
+  void GiveUpAfter(std::chrono::nanoseconds patience) {
+    committer_.GiveUpAt(Now() + patience.count());
+  }
+  // The same, and ends buffering.
   void Close(std::chrono::nanoseconds patience);
 
-  // A barrier: waits until all earlier changes are durable. After kDeadlineExceeded or kCancelled
-  // they stay buffered.
-  //
-  // A loss halts the buffer: every change of Role::kRequest fails with the loss's error, because it
-  // may depend on what was lost. The next Flush returns that error and ends the halt.
-  Status Flush();
-  // The same, but it does not end a halt. For barriers whose errors programs tend to ignore.
+  // A barrier: waits until all earlier changes are durable, or BufferEvents::lost has reported
+  // them. After kDeadlineExceeded or kCancelled they stay buffered.
   Status AwaitDurable();
+
+  // Whether the store's grant has room for that many bytes besides the batches.
+  bool HasGrantFor(size_t bytes);
+  // The store has refused a write for lack of space. Changes are written through for a while.
+  void NoteFull();
 
   // As client::Kv, except that a successful transaction may not be durable yet. Buffered records
   // have versions that the store does not know; after their commit a compare may fail once.
@@ -147,10 +155,8 @@ class Buffer {
   Status AwaitBatch(uint64_t number) REQUIRES(mutex_);
   void Advance() REQUIRES(mutex_);
   const PendingBatch* AwaitDueBatch();
-  Status Commit(const PendingBatch& batch);
-  bool AwaitRetry(int attempt);
   void NoteCommitted();
-  void Discard(const Error& cause);
+  void ReplayAll(Status status);
   std::optional<Ownership::Retirement> AwaitRetirement();
 
   // buffer_read.cc
@@ -177,6 +183,7 @@ class Buffer {
                      const RangeResults& ranges) REQUIRES(mutex_);
   bool MayExpose(const Footprint& footprint, Role role) REQUIRES(mutex_);
   bool IsFull(int64_t now_ns) const REQUIRES(mutex_);
+  bool IsGranted(size_t bytes, int64_t now_ns) REQUIRES(mutex_);
   Status Satisfy(const Need& need, const client::Transaction& transaction, RangeResults& ranges);
   Status Acquire(Ino home);
   bool Install(Ino home, const lease::LeasePtr& lease) REQUIRES(mutex_);
@@ -189,7 +196,9 @@ class Buffer {
       REQUIRES(mutex_);
   void AddGuards(const client::Transaction& transaction, const Footprint& footprint)
       REQUIRES(mutex_);
-  void Apply(const client::Op& op, uint64_t version) REQUIRES(mutex_);
+  void AddStep(const client::Transaction& transaction, const std::vector<Write>& writes, Role role)
+      REQUIRES(mutex_);
+  void Apply(Write write, uint64_t version) REQUIRES(mutex_);
 
   // buffer_through.cc
   Result<client::TransactReply> WriteThrough(const client::Transaction& transaction,
@@ -203,6 +212,7 @@ class Buffer {
   const Clock& clock_;
   const BufferOptions options_;
   BufferEvents events_;  // constant after Start
+  Committer committer_;  // the flusher's
 
   mutable Mutex mutex_;
   fiber::CondVar changed_;
@@ -219,7 +229,7 @@ class Buffer {
 
   // The volume's usage counters with the buffered changes, for quota checks.
   struct UsageCache {
-    std::map<Bytes, int64_t, std::less<>> values = {};
+    std::map<Bytes, std::optional<int64_t>, std::less<>> values = {};
     int64_t read_ns = 0;
     int readers = 0;
     int writers = 0;     // write-throughs
@@ -229,11 +239,11 @@ class Buffer {
 
   enum class Phase : uint8_t { kNew, kBuffering, kClosed };
   Phase phase_ GUARDED_BY(mutex_) = Phase::kNew;
-  bool is_recovering_ GUARDED_BY(mutex_) = false;  // during BufferEvents::lost
-  int64_t give_up_ns_ GUARDED_BY(mutex_) = INT64_MAX;
+  bool is_replaying_ GUARDED_BY(mutex_) = false;  // meanwhile the queue does not change
+  uint64_t granted_bytes_ GUARDED_BY(mutex_) = 0;
+  int64_t grant_read_ns_ GUARDED_BY(mutex_) = 0;
   // Set after a batch found no space. Buffering resumes when a later write-through has found some.
   std::optional<int64_t> full_until_ns_ GUARDED_BY(mutex_);
-  Error last_loss_ GUARDED_BY(mutex_) = {};
   BufferStats stats_ GUARDED_BY(mutex_);
 };
 

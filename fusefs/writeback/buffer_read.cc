@@ -191,8 +191,8 @@ Status Buffer::RefreshUsage() {
   if (usage_.epoch != epoch || usage_.writers > 0) return {};
   for (size_t i = 0; i < both.size(); ++i) {
     const MaybeRecord& record = (*records)[i];
-    const auto value = record ? state::DecodeI64(record->value) : int64_t{0};
-    if (value) usage_.values[both[i]] = *value;
+    const auto value = record ? state::DecodeI64(record->value) : std::nullopt;
+    if (value || !record) usage_.values[both[i]] = value;
   }
   usage_.read_ns = began_ns;
   return {};
@@ -209,8 +209,10 @@ Result<std::vector<Buffer::MaybeRecord>> Buffer::ReadUsage(std::span<const Bytes
         RETURN_IF_ERROR(AwaitSharedKeys(key, key + '\0'));
         continue;
       }
-      client::Record& record = records.emplace_back().emplace();
-      record.value = state::EncodeI64(known->second);
+      records.emplace_back();
+      if (!known->second) continue;
+      client::Record& record = records.back().emplace();
+      record.value = state::EncodeI64(*known->second);
       record.version = kBufferedVersionMin;
     }
     if (records.size() == wanted.size()) return records;

@@ -52,12 +52,16 @@ Result<client::TransactReply> Buffer::FlushAndSend(const client::Transaction& tr
                                                    const Footprint& footprint, Role role) {
   {
     const MutexLock lock(mutex_);
+    const uint64_t failures = stats_.failures;
     if (footprint.is_independent) {
       for (const client::Op& op : transaction.then_ops) {
         RETURN_IF_ERROR(AwaitSharedKeys(op.key, op.key + '\0'));
       }
     } else if (!IsPlanted(Plant::kWriteThroughOvertakes)) {
       RETURN_IF_ERROR(AwaitBatch(queue_.newest_number()));
+    }
+    if (stats_.failures != failures && role == Role::kBackground && !footprint.is_independent) {
+      return Fail(ErrorCode::kConflict, "buffered changes were lost; try again");
     }
   }
   const bool links_places = footprint.homes.size() > 1 || footprint.created;
@@ -66,9 +70,6 @@ Result<client::TransactReply> Buffer::FlushAndSend(const client::Transaction& tr
   }
   {
     const MutexLock lock(mutex_);
-    const bool is_change = !footprint.is_independent && !transaction.then_ops.empty();
-    const bool is_halted = stats_.is_halted && !IsPlanted(Plant::kLostFileRenamed);
-    if (is_halted && is_change && role == Role::kRequest) return Fail(last_loss_);
     if (const auto outdated = ForgetKeysOf(transaction)) {
       client::TransactReply reply;
       reply.failed_compare = *outdated;

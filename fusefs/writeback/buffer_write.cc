@@ -40,14 +40,14 @@ bool HasRecordIn(const Entries& entries, ByteView begin, ByteView end) {
   return false;
 }
 
-// What kAdd or kMax makes of the entry.
-Value NumberAfter(const Op& op, const Entry& before) {
-  const auto stored = before.value ? state::DecodeI64(*before.value) : std::nullopt;
-  int64_t number = op.delta;
-  if (stored) {
-    number = op.kind == Op::Kind::kMax ? std::max(*stored, number) : WrappingSum(*stored, number);
+std::vector<Write> WritesOf(const client::Transaction& transaction) {
+  std::vector<Write> writes;
+  writes.reserve(transaction.then_ops.size());
+  for (const Op& op : transaction.then_ops) {
+    Value value = op.kind == Op::Kind::kPut ? std::make_shared<const Bytes>(op.value) : nullptr;
+    writes.push_back({op.kind, op.key, std::move(value), op.delta});
   }
-  return std::make_shared<const Bytes>(state::EncodeI64(number));
+  return writes;
 }
 
 }  // namespace
@@ -77,14 +77,12 @@ Result<client::TransactReply> Buffer::Transact(const client::Transaction& transa
 
 Result<Buffer::Need> Buffer::AwaitTurn(const Footprint& footprint, Role role) {
   const int64_t began_ns = Now();
-  const uint64_t failures = stats_.failures;
   std::optional<int64_t> passing_since_ns;
   for (int64_t now = began_ns;; now = Now()) {
-    // It may build on changes that are lost.
-    const bool is_halted = role == Role::kRequest && !IsPlanted(Plant::kLostFileRenamed)
-                               ? stats_.is_halted
-                               : is_recovering_;
-    if (stats_.failures != failures || is_halted) return Fail(last_loss_);
+    if (is_replaying_) {
+      RETURN_IF_ERROR(Wait(began_ns));
+      continue;
+    }
     if (phase_ != Phase::kBuffering || full_until_ns_) return Need{Need::Kind::kWriteThrough};
     Need need = NeedOfPlaces(footprint, role, now);
     if (need.kind == Need::Kind::kWait) {
@@ -101,7 +99,8 @@ Result<Buffer::Need> Buffer::AwaitTurn(const Footprint& footprint, Role role) {
       const std::chrono::nanoseconds waited(now - *passing_since_ns);
       if (waited >= kPassingWaitMax) return Need{Need::Kind::kWriteThrough};
       RETURN_IF_ERROR(Wait(began_ns, kPassingWaitMax - waited));
-    } else if (IsFull(now)) {
+    } else if (IsFull(now) || !IsGranted(footprint.extent.bytes, now)) {
+      if (queue_.empty()) return Need{Need::Kind::kWriteThrough};
       Demand(queue_.oldest().number);
       RETURN_IF_ERROR(Wait(began_ns));
     } else if (footprint.counts_usage && usage_.readers > 0) {
@@ -117,6 +116,20 @@ bool Buffer::IsFull(int64_t now_ns) const {
   return queue_.memory_bytes() >= options_.dirty_bytes_max ||
          queue_.size() > std::max<size_t>(options_.dirty_bytes_max / kBytesPerBatch, 2) ||
          now_ns - queue_.oldest().opened_ns > 2 * options_.age_max.count();
+}
+
+bool Buffer::IsGranted(size_t bytes, int64_t now_ns) {
+  constexpr int64_t kGrantAgeMaxNanos = 10'000'000;
+  if (granted_bytes_ == 0 || now_ns - grant_read_ns_ > kGrantAgeMaxNanos) {
+    granted_bytes_ = store_.granted_bytes();
+    grant_read_ns_ = now_ns;
+  }
+  return queue_.stored_bytes() + bytes <= granted_bytes_;
+}
+
+bool Buffer::HasGrantFor(size_t bytes) {
+  const MutexLock lock(mutex_);
+  return !full_until_ns_ && IsGranted(bytes, Now());
 }
 
 Buffer::Need Buffer::NeedOfPlace(Ino home, Role role, int64_t now_ns) {
@@ -222,7 +235,7 @@ Status Buffer::Satisfy(const Need& need, const client::Transaction& transaction,
 Status Buffer::Acquire(Ino home) {
   ASSIGN_OR_RETURN(const lease::LeasePtr granted, store_.Acquire(keys::PlaceOf(home)));
   const MutexLock lock(mutex_);
-  if (granted && phase_ == Phase::kBuffering && Install(home, granted)) return {};
+  if (granted && phase_ == Phase::kBuffering && !is_replaying_ && Install(home, granted)) return {};
   // Concurrent requests get the same lease. None may install it while another releases it.
   if (granted && owned_.Has(home, granted)) return {};
   if (granted) store_.Release(granted);
@@ -266,7 +279,9 @@ std::optional<client::TransactReply> Buffer::Decide(const client::Transaction& t
   const Extent extent = WithGuards(transaction, footprint);
   if (!BatchQueue::IsSmallEnough(extent)) return std::nullopt;
   if (queue_.BeginTransaction(extent, transaction.frees_space, now)) flusher_woken_.NotifyAll();
-  if (extent.guards > 0) AddGuards(transaction, footprint);
+  if (extent.guards > footprint.extent.guards) AddGuards(transaction, footprint);
+  std::vector<Write> writes = WritesOf(transaction);
+  AddStep(transaction, writes, role);
   if (MayExpose(footprint, role)) owned_.AddParents(footprint.homes);
   for (const Ino home : footprint.homes) {
     OwnedPlace& place = *owned_.Find(home);
@@ -281,7 +296,7 @@ std::optional<client::TransactReply> Buffer::Decide(const client::Transaction& t
   reply.succeeded = true;
   reply.failed_compare = 0;
   reply.version = ++last_version_;
-  for (const Op& op : transaction.then_ops) Apply(op, reply.version);
+  for (Write& write : writes) Apply(std::move(write), reply.version);
   ++stats_.buffered;
   return reply;
 }
@@ -311,7 +326,7 @@ Extent Buffer::WithGuards(const client::Transaction& transaction, const Footprin
     ++extent.guards;
     extent.bytes += op.key.size() + (before ? before->size() : 0);
   }
-  if (extent.guards == 0) return extent;
+  if (extent.guards == footprint.extent.guards) return extent;
   extent.guards += footprint.homes.size();
   extent.bytes += footprint.homes.size() * kHeaderKeyBytesMax;
   return extent;
@@ -342,30 +357,59 @@ void Buffer::AddGuards(const client::Transaction& transaction, const Footprint& 
 
 // --- applying ------------------------------------------------------------------------------------
 
-void Buffer::Apply(const Op& op, uint64_t version) {
-  const KeyClass of = Classify(op.key);
-  Value value = op.kind == Op::Kind::kPut ? std::make_shared<const Bytes>(op.value) : nullptr;
-  if (of.kind == KeyKind::kShared) {
-    if (const auto usage = usage_.values.find(op.key); usage != usage_.values.end()) {
-      usage->second = WrappingSum(usage->second, op.delta);
+void Buffer::AddStep(const client::Transaction& transaction, const std::vector<Write>& writes,
+                     Role role) {
+  Step step{.writes = writes, .is_background = role == Role::kBackground};
+  std::vector<Position> positions;
+  for (const Compare& compare : transaction.compares) {
+    if (IsAnchor(compare)) continue;
+    if (compare.kind == Compare::Kind::kRangeEmpty) {
+      step.conditions.push_back(
+          {Condition::Kind::kRangeEmpty, compare.key, {}, EndOfRange(compare)});
+      positions.emplace_back();
+      continue;
     }
-    queue_.Add({op.kind, op.key, std::move(value), op.delta}, shared_[op.key]);
+    const Entry& entry = *owned_.Find(Classify(compare.key).home)->image.Find(compare.key);
+    // A change in a directory does not conflict with a later chmod or rename of that directory.
+    const bool is_parent = entry.value && keys::HeaderOf(compare.key) == compare.key &&
+                           std::ranges::count(writes, compare.key, &Write::key) == 0;
+    if (is_parent || compare.kind == Compare::Kind::kExists) {
+      step.conditions.push_back({Condition::Kind::kExists, compare.key});
+    } else {
+      step.conditions.push_back({Condition::Kind::kValue, compare.key, entry.value});
+    }
+    positions.push_back(entry.written);
+  }
+  queue_.AddStep(std::move(step), positions);
+}
+
+void Buffer::Apply(Write write, uint64_t version) {
+  const KeyClass of = Classify(write.key);
+  if (of.kind == KeyKind::kShared) {
+    if (const auto usage = usage_.values.find(write.key); usage != usage_.values.end()) {
+      usage->second = WrappingSum(usage->second.value_or(0), write.delta);
+    }
+    Position& position = shared_[write.key];
+    queue_.Add(std::move(write), position);
     return;
   }
   Position* position = nullptr;
   if (of.kind == KeyKind::kBlock) {
-    Entry& block = blocks_[op.key];
-    block.value = value;
+    Entry& block = blocks_[write.key];
+    block.value = write.value;
     block.version = version;
     position = &block.written;
   } else {
     PlaceImage& image = owned_.Find(of.home)->image;
     // No other client changes the counter, so its sum is stored as a plain value.
-    if (IsNumberOp(op)) value = NumberAfter(op, *image.Find(op.key));
-    position = &image.Set(op.key, value, version);
+    if (write.is_number()) {
+      write.value = ValueAfter(write, image.Find(write.key)->value);
+      write.kind = Op::Kind::kPut;
+      write.delta = 0;
+    }
+    position = &image.Set(write.key, write.value, version);
   }
-  const Op::Kind kind = value ? Op::Kind::kPut : Op::Kind::kDelete;
-  queue_.Add({kind, op.key, std::move(value)}, *position);
+  queue_.Add(std::move(write), *position);
 }
 
 }  // namespace metaring::fusefs::writeback

@@ -58,6 +58,7 @@ Footprint FootprintOf(const client::Transaction& transaction) {
   for (const client::Compare& compare : transaction.compares) {
     const KeyClass of = Classify(compare.key);
     if (of.kind == KeyKind::kPlace) NoteHome(footprint, of.home);
+    footprint.extent.bytes += compare.key.size();
     is_decidable = is_decidable && (of.kind == KeyKind::kPlace || IsAnchor(compare));
     only_updates_shared = only_updates_shared && of.kind == KeyKind::kShared;
   }
@@ -81,6 +82,7 @@ Footprint FootprintOf(const client::Transaction& transaction) {
         only_updates_shared && of.kind == KeyKind::kShared && op.kind != client::Op::Kind::kDelete;
     footprint.extent.bytes += op.key.size() + (is_number ? sizeof(int64_t) : op.value.size());
   }
+  footprint.extent.guards = transaction.compares.size();
   footprint.extent.ops = transaction.then_ops.size();
   footprint.extent.places += footprint.homes.size() + (footprint.created ? 1 : 0);
   footprint.is_bufferable = is_decidable && !footprint.homes.empty();

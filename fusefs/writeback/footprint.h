@@ -36,7 +36,7 @@ bool IsAnchor(const client::Compare& compare);
 struct Extent {
   size_t bytes = 0;
   size_t ops = 0;
-  size_t guards = 0;  // compares that go into the batch
+  size_t guards = 0;  // compares that go into the batch or into its replay
   size_t places = 0;  // an upper limit on its slots and fences
 };
 

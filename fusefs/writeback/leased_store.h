@@ -40,6 +40,7 @@ class LeasedStore final : public Store, private Coverage, private LeasedKv::Plac
   void NoteChanged(Ino home) override;
   Result<lease::LeasePtr> Acquire(const Bytes& prefix) override;
   void Release(const lease::LeasePtr& lease) override { leases_.session().Release(lease); }
+  uint64_t granted_bytes() override { return leases_.session().stats().granted_bytes; }
   Result<client::TransactReply> Commit(const client::Transaction& batch,
                                        const std::vector<lease::LeasePtr>& fences) override;
 

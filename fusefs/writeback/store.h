@@ -4,6 +4,8 @@
 #ifndef METARING_FUSEFS_WRITEBACK_STORE_H_
 #define METARING_FUSEFS_WRITEBACK_STORE_H_
 
+#include <functional>
+#include <utility>
 #include <vector>
 
 #include "fusefs/meta/inode.h"
@@ -30,6 +32,8 @@ class Store {
   virtual Result<lease::LeasePtr> Acquire(const Bytes& prefix) = 0;
   // Does not block.
   virtual void Release(const lease::LeasePtr& lease) = 0;
+  // How many bytes may be buffered now (kvnode/lease/space_grants.h). Does not block.
+  virtual uint64_t granted_bytes() = 0;
   // kStale if one of `fences` has ended.
   virtual Result<client::TransactReply> Commit(const client::Transaction& batch,
                                                const std::vector<lease::LeasePtr>& fences) = 0;
@@ -38,7 +42,8 @@ class Store {
 // An embedded volume. `kv` outlives it.
 class LocalStore final : public Store {
  public:
-  explicit LocalStore(client::Kv& kv) : kv_(kv) {}
+  LocalStore(client::Kv& kv, std::function<uint64_t()> granted_bytes)
+      : kv_(kv), granted_bytes_(std::move(granted_bytes)) {}
 
   bool has_leases() const override { return false; }
   client::Kv& cached() override { return kv_; }
@@ -46,6 +51,7 @@ class LocalStore final : public Store {
   void NoteChanged(Ino /*home*/) override {}
   Result<lease::LeasePtr> Acquire(const Bytes& /*prefix*/) override { return nullptr; }
   void Release(const lease::LeasePtr& /*lease*/) override {}
+  uint64_t granted_bytes() override { return granted_bytes_(); }
   Result<client::TransactReply> Commit(const client::Transaction& batch,
                                        const std::vector<lease::LeasePtr>& /*fences*/) override {
     return kv_.Transact(batch);
@@ -53,6 +59,7 @@ class LocalStore final : public Store {
 
  private:
   client::Kv& kv_;
+  const std::function<uint64_t()> granted_bytes_;
 };
 
 }  // namespace metaring::fusefs::writeback

@@ -55,12 +55,21 @@ enum class Plant : uint8_t {
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there
   // Write-back mounts.
   kBarrierNotAwaited,      // a barrier returns before its batches are committed
-  kLossNotReported,        // the barrier after a loss succeeds
   kBatchUnfenced,          // a batch is committed although its leases have ended
   kWriteThroughOvertakes,  // a change is written through ahead of those that are buffered
   kInheritedKept,          // new directories stay buffered after their parent's lease is released
   kReleasedUnflushed,      // a recalled lease is released before its batches are committed
-  kLostFileRenamed,        // a file whose content was lost can replace another
+  kReplayUnchecked,        // a batch is replayed over what another client has changed
+  // The core of a mount.
+  kReleasedUnderFlush,  // the last close releases a write lease that the next flush names
+  kGrantIgnored,        // buffered changes do not use their grant on a full disk
+  kLateFlushDiscarded,  // a file's changes are discarded because its lease has expired
+  kLateBatchDiscarded,  // the same for the batches of write-back mode
+  kLateFlushUnchecked,  // a late flush overwrites what another client has written
+  kLossNotReported,     // fsync succeeds after a loss
+  kLossNotRescued,      // lost changes are not saved
+  kLostFileRenamed,     // a file whose content was lost can replace another
+  kPagesKept,           // the kernel keeps pages that another client has changed
   // Eventual keyspaces (tests/sim/eventual/plants_test.cc).
   kReplyBeforeSync,    // a replica acknowledges records that are not on its disk
   kQuorumTooSmall,     // half of the replicas count as a quorum

@@ -39,6 +39,7 @@ struct LeaseOptions {
   // is already invalid, and its state is kRecalled or kLost. Runs on an IO thread with no lock held
   // and must not block. Null: leases are released at once.
   std::function<void(const lease::LeasePtr&)> on_recall = nullptr;
+  bool buffers = false;  // asks the nodes for LeaseStats::granted_bytes
 };
 
 // The leases of one request.
@@ -67,6 +68,9 @@ struct LeaseStats {
   uint64_t refused = 0;
   uint64_t recalled = 0;
   uint64_t lost = 0;
+  // With LeaseOptions::buffers: how many bytes of writes the user may buffer now. If the nodes are
+  // full when these are sent, they may be sent again with Transaction::frees_space.
+  uint64_t granted_bytes = 0;
 };
 
 // Thread-safe. Calls wait as a fiber or a thread does. After a write with kUnknownOutcome, the

@@ -105,6 +105,7 @@ class PoolCore {
   void GiveBack(Fiber& fiber);
 
   TimedWait::TimePoint Now() const;
+  PoolTime* simulated_time() const { return options_.time; }
   // For the pool's own thread to run.
   void Hand(Fiber& fiber);
   // Before the wait is published; and after it has ended.

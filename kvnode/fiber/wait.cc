@@ -8,6 +8,7 @@
 #include "kvnode/base/futex.h"
 #include "kvnode/fiber/now.h"
 #include "kvnode/fiber/pool_core.h"
+#include "kvnode/fiber/preemption.h"
 
 namespace metaring::fiber {
 
@@ -122,6 +123,14 @@ bool ParkYield(void*, Fiber& self) {
 std::chrono::steady_clock::time_point Now() {
   const Fiber* const fiber = CurrentFiber();
   return fiber == nullptr ? std::chrono::steady_clock::now() : fiber->pool().Now();
+}
+
+void PreemptibleLock::OfferSwitch() {
+  const Fiber* const fiber = CurrentFiber();
+  PoolTime* const time = fiber == nullptr ? nullptr : fiber->pool().simulated_time();
+  auto* const preemption = dynamic_cast<Preemption*>(time);
+  if (preemption == nullptr) return;
+  if (const auto delay = preemption->DrawDelay(); delay.count() > 0) SleepFor(delay);
 }
 
 void SleepFor(std::chrono::nanoseconds time) {

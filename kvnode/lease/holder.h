@@ -110,6 +110,8 @@ class Holder {
   size_t bytes() const { return bytes_; }
   size_t slots() const { return slots_.size(); }
   const Counts& counts() const { return counts_; }
+  // The smallest grant of space among the leaders of its slots; 0 before the first renewal.
+  uint64_t granted_bytes() const;
 
  private:
   static constexpr int64_t kNever = INT64_MAX;
@@ -138,6 +140,7 @@ class Holder {
     std::optional<int64_t> failing_since_ns = std::nullopt;
     bool in_flight = false;  // one report at a time, so that answers arrive in order
     int64_t due_ns = 0;
+    std::optional<int64_t> granted_bytes = std::nullopt;  // as of the last renewal
   };
   struct Poll {
     bool in_flight = false;

@@ -18,6 +18,8 @@ constexpr int64_t kRetryPauseMaxNs = 1'000 * kNanosPerMs;
 constexpr int64_t kPollPauseNs = 200 * kNanosPerMs;
 constexpr size_t kTriedInARowMax = 4;
 constexpr int64_t kBeatsPerTerm = 4;
+// Nodes of release 0.2.0 name no grant. This is a quarter of their default reserve.
+constexpr int64_t kUnstatedGrantBytes = 8 << 20;
 
 }  // namespace
 
@@ -167,12 +169,21 @@ void Holder::Answered(const Renewal& renewal, SlotId id, Slot& slot, const Answe
     slot.phase = Phase::kLive;
     slot.token = answer.token;
     slot.raft_term = answer.raft_term;
+    slot.granted_bytes = answer.granted_bytes.value_or(kUnstatedGrantBytes);
     // Recalled leases become invalid before the deadline moves.
     Recalled(id, slot, answer.recalled);
     Confirmed(slot, answer.confirmed, now_ns);
     *slot.deadline = std::max(slot.deadline->load(),
                               renewal.sent_ns + SafelyValidNs(answer.valid_ms * kNanosPerMs));
   }
+}
+
+uint64_t Holder::granted_bytes() const {
+  std::optional<int64_t> least;
+  for (const auto& [id, slot] : slots_) {
+    if (slot.granted_bytes) least = std::min(least.value_or(INT64_MAX), *slot.granted_bytes);
+  }
+  return static_cast<uint64_t>(least.value_or(0));
 }
 
 void Holder::TryElsewhere(Slot& slot, Peer failed, const std::string& ask, int64_t now_ns) {

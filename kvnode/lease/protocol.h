@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -84,6 +85,7 @@ struct Answer {
   std::vector<uint64_t> recalled = {};
   std::string ask = {};
   std::vector<uint64_t> confirmed = {};
+  std::optional<int64_t> granted_bytes = std::nullopt;  // space_grants.h
 };
 
 // The sender of reports.
@@ -91,6 +93,7 @@ struct Applicant {
   Caller caller = {};
   int64_t term_ms = 0;
   bool may_write = false;
+  bool buffers = false;  // it wants a grant of space
 };
 
 struct Notice {

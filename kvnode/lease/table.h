@@ -94,7 +94,8 @@ class Table {
   bool IsEnding(uint64_t session) const;
   // The result of a command: its version, or nothing if it is not known to be committed.
   void Logged(const Command& command, std::optional<uint64_t> version);
-  // Begins to end the sessions that have expired, logs countdowns, and prunes marks.
+  // Begins to end the sessions that have expired, logs countdowns, and prunes marks. Call it
+  // several times per second while it has sessions: a longer gap counts as a stall of the node.
   void Tick(int64_t now_ns);
   // The term is over: tells every session to look for the new leader.
   void Resign();
@@ -119,9 +120,10 @@ class Table {
   struct Session {
     state::LeaseSession record = {};  // without marks and countdown
     Phase phase = Phase::kLive;
-    bool logging = false;    // its registration or removal is in flight
-    bool reclaimed = false;  // `leases` is complete
-    int64_t expires_ns = 0;  // never moves back
+    bool logging = false;         // its registration or removal is in flight
+    bool reclaimed = false;       // `leases` is complete
+    int64_t expires_ns = 0;       // never moves back
+    int64_t spared_until_ns = 0;  // after a stall of this node; never promised to the holder
     std::map<uint64_t, Index::iterator> leases = {};
     std::map<uint64_t, int64_t> recalled_at_ns = {};  // a subset of `leases`
 
@@ -163,6 +165,7 @@ class Table {
   void MarkReclaimed(Session& session);
   Answer Extend(Session& session, int64_t now_ns);
   void End(Session& session);
+  void SpareSessionsAfterStall(int64_t now_ns);
   // Returns the command's number.
   uint64_t Submit(state::LeaseSession record);
   void TickBy(int64_t at_ns) { tick_at_ns_ = std::min(tick_at_ns_, at_ns); }
@@ -192,6 +195,7 @@ class Table {
   std::array<Index, 2> indexes_;  // read leases, write leases
   std::map<uint64_t, Session*> unreclaimed_;
   int64_t tick_at_ns_ = 0;  // Tick has nothing to do before
+  int64_t ticked_ns_;       // the last call of Tick, or the last time that it had no sessions
   std::vector<const Access*> entered_;
   Contention contention_;
   Output output_;

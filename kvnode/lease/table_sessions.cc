@@ -11,6 +11,7 @@ namespace metaring::lease {
 namespace {
 
 constexpr int64_t kSessionBytes = 608;
+constexpr int64_t kStallNsMin = 2'000 * kNanosPerMs;
 constexpr int64_t kTickEveryNsMax = 5'000 * kNanosPerMs;
 
 Answer Only(Answer::Outcome outcome) {
@@ -23,7 +24,7 @@ Answer Only(Answer::Outcome outcome) {
 // what a countdown has left, because it was proposed before `now_ns`.
 Table::Table(SlotId slot, uint64_t raft_term, const std::vector<state::LeaseSession>& logged,
              int64_t now_ns, Usage& usage)
-    : slot_(slot), raft_term_(raft_term), usage_(usage) {
+    : slot_(slot), raft_term_(raft_term), usage_(usage), ticked_ns_(now_ns) {
   for (const state::LeaseSession& record : logged) {
     Register(record, now_ns);
     output_.notices.emplace_back(Caller{record.id, record.owner}, Notice{slot_, {}});
@@ -35,6 +36,7 @@ Table::~Table() {
 }
 
 Table::Session& Table::Register(const state::LeaseSession& record, int64_t now_ns) {
+  if (sessions_.empty()) ticked_ns_ = now_ns;
   Session& session = sessions_[record.id];
   session.record = {record.id,        record.serial, record.owner,    record.term_ms,
                     record.may_write, record.token,  record.has_marks};
@@ -196,18 +198,31 @@ void Table::Logged(const Command& command, std::optional<uint64_t> version) {
   }
 }
 
+// No session could renew while this node did not run, so each gets time for two attempts.
+void Table::SpareSessionsAfterStall(int64_t now_ns) {
+  if (now_ns - std::exchange(ticked_ns_, now_ns) < kStallNsMin) return;
+  for (auto& [id, session] : sessions_) {
+    const int64_t renewal_ns = TermMsWithinLimits(session.record.term_ms, false) * kNanosPerMs / 4;
+    if (session.spared_until_ns <= session.expires_ns) {
+      session.spared_until_ns = now_ns + 2 * renewal_ns;
+    }
+  }
+}
+
 void Table::Tick(int64_t now_ns) {
+  SpareSessionsAfterStall(now_ns);
   if (now_ns < tick_at_ns_) return;
   tick_at_ns_ = now_ns + kTickEveryNsMax;
   contention_.Prune(now_ns);
   for (auto& [id, session] : sessions_) {
     const int64_t early_ns = IsPlanted(Plant::kSessionExpiresEarly) ? session.term_ns() / 2 : 0;
-    const bool expired = session.phase == Phase::kLive && now_ns >= session.expires_ns - early_ns;
+    const int64_t end_ns = std::max(session.expires_ns, session.spared_until_ns) - early_ns;
+    const bool expired = session.phase == Phase::kLive && now_ns >= end_ns;
     if (expired) ++usage_.expiries;
     if (expired || session.phase == Phase::kEnding) {
       End(session);
     } else {
-      TickBy(session.expires_ns - early_ns);
+      TickBy(end_ns);
       if (session.phase == Phase::kLive) PrepareForFailover(session, now_ns);
     }
   }

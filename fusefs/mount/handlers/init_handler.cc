@@ -40,10 +40,10 @@ constexpr unsigned kBackgroundRequestsMax = 64;
 static_assert(kWriteBytesMax <= kAppendBytesMax, "one request must fit into one append");
 
 void HandleInit(void* userdata, fuse_conn_info* connection) {
-  const Filesystem& filesystem = *static_cast<const Filesystem*>(userdata);
-  const FilesystemOptions& options = filesystem.options;
+  const vfs::Filesystem& filesystem = static_cast<const Served*>(userdata)->filesystem;
+  const vfs::Options& options = filesystem.options();
   unsigned wanted = kWanted;
-  if (filesystem.coherence.has_leases()) wanted |= FUSE_CAP_AUTO_INVAL_DATA;
+  if (filesystem.volume().leases() != nullptr) wanted |= FUSE_CAP_AUTO_INVAL_DATA;
   if (options.shared && !options.local_locks) wanted |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   // The kernel sends the parts of a large O_DIRECT write in parallel, but appends need their order.
   if (options.shared) wanted &= ~unsigned{FUSE_CAP_ASYNC_DIO};

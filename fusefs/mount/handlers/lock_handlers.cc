@@ -44,15 +44,16 @@ int ErrnoOfLock(LockOutcome outcome) {
 }
 
 void ChangeLock(fuse_req_t request, Ino ino, const LockRequest& wanted, bool unlock) {
-  MountLocks* const locks = FilesystemOf(request).locks;
-  Reply reply(request);
-  if (locks == nullptr) {
+  Call call(request);
+  vfs::LockService& locks = call.filesystem.locks();
+  Reply& reply = call.reply;
+  if (!locks.is_enabled()) {
     reply.Errno(ENOLCK);
     return;
   }
   const auto keep_waiting = [&] { return !wanted.wait || ProlongCurrentRequest(); };
   const Result<LockOutcome> outcome =
-      unlock ? locks->Unlock(ino, wanted.lock) : locks->Lock(ino, wanted, keep_waiting);
+      unlock ? locks.Unlock(ino, wanted.lock) : locks.Lock(ino, wanted, keep_waiting);
   if (!outcome) {
     reply.Fail(outcome.error());
     return;
@@ -67,13 +68,14 @@ void ChangeLock(fuse_req_t request, Ino ino, const LockRequest& wanted, bool unl
 }
 
 void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range) {
-  MountLocks* const locks = FilesystemOf(request).locks;
-  Reply reply(request);
-  if (locks == nullptr) {
+  Call call(request);
+  vfs::LockService& locks = call.filesystem.locks();
+  Reply& reply = call.reply;
+  if (!locks.is_enabled()) {
     reply.Errno(ENOLCK);
     return;
   }
-  const auto conflict = locks->Test(ToIno(ino), ToFileLock(*range, *file));
+  const auto conflict = locks.Test(Ino{ino}, ToFileLock(*range, *file));
   if (!conflict) {
     reply.Fail(conflict.error());
     return;
@@ -91,37 +93,19 @@ void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struc
 
 void HandleSetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range,
                  int sleep) {
-  const LockRequest wanted{ToFileLock(*range, *file), HandleId(file->fh), sleep != 0};
-  ChangeLock(request, ToIno(ino), wanted, range->l_type == F_UNLCK);
+  const LockRequest wanted{ToFileLock(*range, *file), HandleOf(*file).id().value(), sleep != 0};
+  ChangeLock(request, Ino{ino}, wanted, range->l_type == F_UNLCK);
 }
 
 void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int operation) {
-  LockRequest wanted{{}, HandleId(file->fh), (operation & LOCK_NB) == 0};
+  LockRequest wanted{{}, HandleOf(*file).id().value(), (operation & LOCK_NB) == 0};
   wanted.lock.owner = {.id = file->lock_owner, .family = LockFamily::kFlock};
   wanted.lock.mode = (operation & LOCK_EX) != 0 ? LockMode::kExclusive : LockMode::kShared;
   wanted.lock.pid = CurrentRequestExtras().lock_pid;
-  ChangeLock(request, ToIno(ino), wanted, (operation & LOCK_UN) != 0);
+  ChangeLock(request, Ino{ino}, wanted, (operation & LOCK_UN) != 0);
 }
 
 }  // namespace
-
-void PrepareHandleForLocks(const Filesystem& filesystem, fuse_file_info& file) {
-  if (filesystem.locks == nullptr) return;
-  file.fh |= (filesystem.locks->NextHandle() & kHandleIdMax) << kHandleIdShift;
-  // Any close ends the fcntl locks of its process, and only FLUSH tells of it.
-  file.noflush = 0;
-}
-
-Status UnlockAtClose(Filesystem& filesystem, Ino ino, const fuse_file_info* file, Status flushed) {
-  if (filesystem.locks == nullptr || file == nullptr) return flushed;
-  Status unlocked = filesystem.locks->Close(ino, HandleId(file->fh), file->lock_owner);
-  return flushed ? unlocked : flushed;
-}
-
-void UnlockAtRelease(Filesystem& filesystem, Ino ino, const fuse_file_info* file) {
-  if (filesystem.locks == nullptr || file == nullptr) return;
-  filesystem.locks->Release(ino, HandleId(file->fh));
-}
 
 void AddLockHandlers(fuse_lowlevel_ops& handlers) {
   handlers.getlk = HandleGetlk;

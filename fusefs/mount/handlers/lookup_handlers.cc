@@ -13,46 +13,22 @@ namespace {
 
 constexpr uint64_t kFragmentBytes = 4096;
 
-// "." and ".." are asked for by numbers alone when the mount is exported by NFS.
-Result<Node> LookupName(Filesystem& filesystem, Ino parent, std::string_view name) {
-  if (name == ".") return filesystem.Stored(parent);
-  if (name == "..") return LookupParent(filesystem.context, parent);
-  return Lookup(filesystem.context, parent, name);
+void HandleLookup(fuse_req_t raw, fuse_ino_t parent, const char* name) {
+  Call call(raw);
+  call.Answer(call.filesystem.names().Lookup(call.request, Ino{parent}, name));
 }
 
-void HandleLookup(fuse_req_t request, fuse_ino_t parent, const char* name) {
-  Filesystem& filesystem = FilesystemOf(request);
-  Reply reply(request);
-  const FlushMark mark = filesystem.Mark();
-  const Result<Node> node = LookupName(filesystem, ToIno(parent), name);
-  const bool is_dots = std::string_view(name) == "." || std::string_view(name) == "..";
-  const Place place = is_dots ? Place{} : Place{ToIno(parent), name};
-  if (!node) filesystem.retries.NoteFailedLookup(CurrentRequestExtras().thread);
-  if (!node && node.error().code == ErrorCode::kNotFound) {
-    fuse_entry_param missing{};
-    missing.entry_timeout = filesystem.coherence.MissingEntryTimeout(place);
-    if (missing.entry_timeout > 0) {
-      reply.Entry(missing);
-      return;
-    }
-  }
-  AnswerEntry(filesystem, reply, node, mark, place);
+void HandleForget(fuse_req_t raw, fuse_ino_t ino, uint64_t count) {
+  Call call(raw);
+  call.filesystem.names().Forget(Ino{ino}, count);
+  call.reply.None();
 }
 
-void HandleForget(fuse_req_t request, fuse_ino_t ino, uint64_t count) {
-  Filesystem& filesystem = FilesystemOf(request);
-  Reply reply(request);
-  filesystem.inodes.Forget(ToIno(ino), count);
-  reply.None();
-}
-
-void HandleForgetMulti(fuse_req_t request, size_t count, fuse_forget_data* forgets) {
-  Filesystem& filesystem = FilesystemOf(request);
-  Reply reply(request);
-  for (size_t i = 0; i < count; ++i) {
-    filesystem.inodes.Forget(ToIno(forgets[i].ino), forgets[i].nlookup);
-  }
-  reply.None();
+void HandleForgetMulti(fuse_req_t raw, size_t count, fuse_forget_data* forgets) {
+  Call call(raw);
+  for (size_t i = 0; i < count; ++i)
+    call.filesystem.names().Forget(Ino{forgets[i].ino}, forgets[i].nlookup);
+  call.reply.None();
 }
 
 // Sizes of statvfs(3): a limit of the volume where there is one, else what the disk below has left.
@@ -95,50 +71,26 @@ struct statvfs UnknownDisk() {
   return disk;
 }
 
-void HandleStatfs(fuse_req_t request, fuse_ino_t /*ino*/) {
-  Filesystem& filesystem = FilesystemOf(request);
-  Reply reply(request);
-  const Result<VolumeUsage> usage = StatVolume(filesystem.context);
-  if (!usage) {
-    reply.Fail(usage.error());
+void HandleStatfs(fuse_req_t raw, fuse_ino_t /*ino*/) {
+  Call call(raw);
+  const Result<vfs::Space> space = call.filesystem.metadata().StatVolume();
+  if (!space) {
+    call.reply.Fail(space.error());
     return;
   }
   struct statvfs disk = UnknownDisk();
-  const std::string& directory = filesystem.options.store_directory;
+  const std::string& directory = call.served.store_directory;
   if (!directory.empty() && ::statvfs(directory.c_str(), &disk) != 0) {
-    reply.Errno(errno);
+    call.reply.Errno(errno);
     return;
   }
-  reply.Statistics(Statistics(*usage, filesystem.context.volume.options, disk));
+  VolumeOptions volume = call.filesystem.volume().context().volume.options;
+  volume.bytes_max = static_cast<uint64_t>(space->limits.bytes);
+  volume.inodes_max = static_cast<uint64_t>(space->limits.inodes);
+  call.reply.Statistics(Statistics(space->used, volume, disk));
 }
 
 }  // namespace
-
-Caller CallerOf(const Reply& reply) {
-  const fuse_ctx& context = reply.caller();
-  Caller caller;
-  caller.uid = context.uid;
-  caller.gid = context.gid;
-  caller.umask = context.umask;
-  // The kernel has stripped a set-group-ID bit that the caller may not give; what it left is
-  // allowed.
-  caller.privileged = true;
-  return caller;
-}
-
-void AnswerEntry(Filesystem& filesystem, Reply& reply, const Result<Node>& node, FlushMark mark,
-                 const Place& name) {
-  if (!node) {
-    reply.Fail(node.error());
-    return;
-  }
-  const auto entry = filesystem.GiveEntry(*node, mark, name);
-  if (!entry) {
-    reply.Fail(entry.error());
-  } else if (!reply.Entry(*entry)) {
-    filesystem.TakeEntryBack(node->inode.ino);
-  }
-}
 
 void AddLookupHandlers(fuse_lowlevel_ops& handlers) {
   handlers.lookup = HandleLookup;

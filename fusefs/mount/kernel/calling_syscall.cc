@@ -42,16 +42,24 @@ bool NamesDescriptorChange(std::string_view line) {
   return NextWord(line) == "0x0";
 }
 
-bool CallsThroughDescriptor(pid_t tid) {
-  if (tid <= 0) return false;
+bool NamesRename(std::string_view line) {
+  const auto number = SignedNumber<10>(NextWord(line));
+#ifdef SYS_rename
+  if (number == SYS_rename) return true;
+#endif
+  return number == SYS_renameat || number == SYS_renameat2;
+}
+
+std::string SyscallLineOf(pid_t tid) {
+  if (tid <= 0) return {};
   std::array<char, 64> path{};
   std::snprintf(path.data(), path.size(), "/proc/%d/syscall", static_cast<int>(tid));
   const int fd = ::open(path.data(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return false;
+  if (fd < 0) return {};
   std::array<char, 256> line{};
   const ssize_t length = ::read(fd, line.data(), line.size());
   ::close(fd);
-  return length > 0 && NamesDescriptorChange({line.data(), static_cast<size_t>(length)});
+  return {line.data(), length > 0 ? static_cast<size_t>(length) : 0};
 }
 
 }  // namespace metaring::fusefs::mount

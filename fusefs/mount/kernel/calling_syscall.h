@@ -16,6 +16,7 @@
 
 #include <sys/types.h>
 
+#include <string>
 #include <string_view>
 
 namespace metaring::fusefs::mount {
@@ -24,8 +25,11 @@ namespace metaring::fusefs::mount {
 // pointer and program counter; "running" or "-1 ..." when the thread is not in a call.
 bool NamesDescriptorChange(std::string_view line);
 
-// Whether thread `tid` is now in fchmod, fchown or a utimensat without a path.
-bool CallsThroughDescriptor(pid_t tid);
+// Whether the line is that of rename(2) or one of its variants.
+bool NamesRename(std::string_view line);
+
+// The line of thread `tid`; empty if it cannot be read.
+std::string SyscallLineOf(pid_t tid);
 
 }  // namespace metaring::fusefs::mount
 

@@ -44,9 +44,8 @@ struct RequestExtras {
   bool tmpfile = false;        // CREATE: it was a TMPFILE
   bool lookup = false;         // LOOKUP
   int32_t lock_pid = 0;        // SETLK, SETLKW: the process, where the header names a thread
-  bool is_link = false;
-  uint32_t thread = 0;  // of the caller; 0: it is in another PID namespace
-  uint64_t inode = 0;   // that the request is for, or the directory of its name
+  uint32_t thread = 0;         // of the caller; 0: it is in another PID namespace
+  uint64_t inode = 0;          // that the request is for, or the directory of its name
   std::chrono::steady_clock::time_point began = {};
 };
 // Of the request that the calling code answers (request_loop.cc).

@@ -62,7 +62,6 @@ class Request : public fiber::Task {
     opcode_ = header.opcode;
     began_ = now;
     extras_.began = now;
-    extras_.is_link = header.opcode == FUSE_LINK;
     extras_.thread = header.pid;
     extras_.inode = header.nodeid;
     StartDeadline(now);
@@ -87,7 +86,7 @@ class Request : public fiber::Task {
     fuse_buf buffer{};
     buffer.mem = memory_.get();
     buffer.size = length_;
-    if (Admit()) fuse_session_process_buf(loop_.session_, &buffer);
+    fuse_session_process_buf(loop_.session_, &buffer);
     kernel_io.NoteEnd(extras_.inode);
     {
       const MutexLock lock(mutex_);
@@ -136,18 +135,6 @@ class Request : public fiber::Task {
     fuse_in_header header{};
     if (length_ >= sizeof(header)) std::memcpy(&header, memory_.get(), sizeof(header));
     return header;
-  }
-
-  // False: it has been answered with an error.
-  bool Admit() {
-    const auto& admit = loop_.options_.admit;
-    const Status admitted = admit ? admit({memory_.get(), length_}) : Status{};
-    if (admitted) return true;
-    LogDebug("mount", "refusing a request: {}", admitted.error().message);
-    fuse_out_header out{sizeof(out), -ToErrno(admitted.error().code), Header().unique};
-    iovec part{&out, sizeof(out)};
-    Write(&part, 1);
-    return false;
   }
 
   RequestLoop& loop_;

@@ -52,8 +52,6 @@ struct ServeOptions {
   // Called once, by a worker, as soon as one has seen that the session ends: what was read is
   // waited for.
   std::function<void()> ending = [] {};
-  // Called on a request's fiber before its handler. An error answers the request instead.
-  std::function<Status(ByteView request)> admit = {};
 };
 
 // For a request that may wait without limit: its operation_max begins anew. False once its caller

@@ -120,7 +120,7 @@ LeaseStats LeaseLink::stats() const {
   const MutexLock lock(mutex_);
   const lease::Holder::Counts& counts = holder_.counts();
   return {holder_.leases(), holder_.bytes(), holder_.slots(), counts.granted,
-          counts.refused,   counts.recalled, counts.lost};
+          counts.refused,   counts.recalled, counts.lost,     holder_.granted_bytes()};
 }
 
 // --- routes --------------------------------------------------------------------------------------
@@ -226,6 +226,7 @@ void LeaseLink::SendRenewal(lease::Holder::Renewal renewal) {
   request.__set_term_ms(
       static_cast<int32_t>(lease::TermMsWithinLimits(options_.term.count(), options_.may_write)));
   request.__set_may_write(options_.may_write);
+  if (options_.buffers) request.__set_buffers(true);
   for (lease::Report& report : renewal.reports) {
     request.reports.push_back(ToWire(report));
     report.reclaimed = {};

@@ -137,6 +137,7 @@ wire::LeaseAnswer ToWire(const lease::Answer& answer) {
   to.confirmed.assign(answer.confirmed.begin(), answer.confirmed.end());
   to.__isset.confirmed = !to.confirmed.empty();
   if (!answer.ask.empty()) to.__set_ask(answer.ask);
+  if (answer.granted_bytes) to.__set_granted_bytes(*answer.granted_bytes);
   return to;
 }
 
@@ -150,6 +151,7 @@ Result<lease::Answer> FromWire(const wire::LeaseAnswer& from) {
   answer.recalled.assign(from.recalled.begin(), from.recalled.end());
   answer.ask = from.ask;
   answer.confirmed.assign(from.confirmed.begin(), from.confirmed.end());
+  if (from.__isset.granted_bytes) answer.granted_bytes = std::max<int64_t>(from.granted_bytes, 0);
   return answer;
 }
 

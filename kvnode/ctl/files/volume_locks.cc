@@ -11,6 +11,7 @@
 #include "fusefs/locks/lock_admin.h"
 #include "fusefs/meta/volume.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/session/evictions.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/remote/lease_session.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -121,6 +122,7 @@ Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments
   ASSIGN_OR_RETURN(const fusefs::Sessions sessions, fusefs::ListSessions(*kv));
   ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
   const fusefs::SessionRecord& session = sessions.at(id);
+  RETURN_IF_ERROR(fusefs::MarkEvicted(*kv, id, SystemClock()));
   // The leases go first: if this fails, the command can be repeated, because the session is there.
   if (session.lease_session != 0) {
     RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));

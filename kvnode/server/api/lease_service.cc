@@ -67,7 +67,8 @@ Result<wire::LeaseRenewReply> RenewLeaseSession(Membership& membership, const Gr
     }
   }
   const lease::Applicant applicant{scope.caller, request.term_ms,
-                                   request.may_write && HasWriteGrant(grants, exchange)};
+                                   request.may_write && HasWriteGrant(grants, exchange),
+                                   request.buffers};
   wire::LeaseRenewReply reply;
   for (const auto& answer : RenewLeases(scope.tables, *exchange.keyspace, applicant, reports)) {
     reply.answers.push_back(client::ToWire(answer));

@@ -65,6 +65,12 @@ std::vector<lease::Answer> RenewLeases(LeaseTables& tables, const ReplicatedKv& 
     // A join that failed with the leadership may be committed, so it must not look refused.
     if (ended && tables.IsCurrent(*slot)) renew(slot, i);
   }
+  if (applicant.buffers && applicant.may_write) {
+    const store::Usage space = tables.parts().store.usage();
+    const int64_t share =
+        tables.space_grants().Grant(applicant, space.bytes_reserve, clock.MonotonicNanos());
+    for (lease::Answer& answer : answers) answer.granted_bytes = space.Full() ? 0 : share;
+  }
   return answers;
 }
 

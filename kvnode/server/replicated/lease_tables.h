@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/lease/space_grants.h"
 #include "kvnode/lease/table.h"
 #include "kvnode/server/replicated/group_reads.h"
 #include "kvnode/server/replicated/lease_mailboxes.h"
@@ -86,6 +87,7 @@ class LeaseTables {
 
   const Parts& parts() const { return parts_; }
   LeaseMailboxes& mailboxes() { return mailboxes_; }
+  lease::SpaceGrants& space_grants() { return space_grants_; }
   lease::Usage& usage() { return usage_; }
   const lease::Usage& usage() const { return usage_; }
 
@@ -110,6 +112,7 @@ class LeaseTables {
   const Parts parts_;
   lease::Usage usage_;
   LeaseMailboxes mailboxes_;
+  lease::SpaceGrants space_grants_;
   std::array<Shard, kShards> shards_;
   int64_t search_at_ns_ = 0;
   int64_t shrink_at_ns_ = 0;

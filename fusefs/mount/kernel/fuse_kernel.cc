@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/kernel/fuse_kernel.h"
+
+#include <linux/fuse.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <fstream>
+#include <string>
+
+#include "fusefs/mount/kernel/caller_credentials.h"
+#include "fusefs/mount/kernel/calling_syscall.h"
+#include "fusefs/mount/kernel/request_loop.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+CallerCredentials CredentialsOf(const vfs::Request& request) {
+  return {request.uid, request.gid, static_cast<pid_t>(request.thread)};
+}
+
+}  // namespace
+
+// --- callers -------------------------------------------------------------------------------------
+
+std::optional<bool> FuseKernel::IsInGroup(const vfs::Request& request, uint32_t gid) const {
+  return CredentialsOf(request).IsInGroup(gid);
+}
+
+bool FuseKernel::HasCapability(const vfs::Request& request, int capability,
+                               const Inode& inode) const {
+  return CredentialsOf(request).HasCapability(capability, inode);
+}
+
+bool FuseKernel::CallsThroughDescriptor(const vfs::Request& request) const {
+  return NamesDescriptorChange(SyscallLineOf(static_cast<pid_t>(request.thread)));
+}
+
+bool FuseKernel::IsRenaming(const vfs::Request& request) const {
+  return NamesRename(SyscallLineOf(static_cast<pid_t>(request.thread)));
+}
+
+bool FuseKernel::DescendsFromAny(const vfs::Request& request,
+                                 std::span<const int32_t> processes) const {
+  constexpr int kGenerationsMax = 64;
+  auto thread = static_cast<pid_t>(request.thread);
+  for (int generation = 0; thread > 0 && generation < kGenerationsMax; ++generation) {
+    std::ifstream status("/proc/" + std::to_string(thread) + "/status");
+    pid_t process = thread;
+    thread = 0;
+    for (std::string line; std::getline(status, line);) {
+      const auto number = [&] { return static_cast<pid_t>(std::strtol(&line[5], nullptr, 10)); };
+      if (line.starts_with("Tgid:")) process = number();
+      if (line.starts_with("PPid:")) thread = number();
+    }
+    if (std::ranges::count(processes, process) > 0) return true;
+  }
+  return false;
+}
+
+// --- notifications -------------------------------------------------------------------------------
+
+// A notifying thread can be blocked by a request, where no signal ends it. It gives up the workers'
+// descriptors, so that the kernel fails their requests when this process is killed.
+void FuseKernel::PrepareToNotify() {
+  const auto device = static_cast<unsigned>(fuse_session_fd(session_));
+  // Before Linux 5.9 this fails, and the thread keeps sharing the descriptors.
+  if (::close_range(device + 1, ~0U, CLOSE_RANGE_UNSHARE) != 0) return;
+  if (device > STDERR_FILENO + 1) ::close_range(STDERR_FILENO + 1, device - 1, 0);
+}
+
+void FuseKernel::Notify(std::span<iovec> parts) const {
+  io_.root.AmendNotification(parts.data(), static_cast<int>(parts.size()));
+  RequestLoop::Write(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()));
+}
+
+bool FuseKernel::DropAttributes(Ino ino) {
+  return fuse_lowlevel_notify_inval_inode(session_, ino.value(), /*off=*/-1, 0) != -ENOENT;
+}
+
+void FuseKernel::DropPages(Ino ino, int64_t offset, int64_t length) {
+  fuse_lowlevel_notify_inval_inode(session_, ino.value(), offset, length);
+}
+
+// Stores the last byte of the file, from a null address. The kernel raises the size first and then
+// fails to copy the byte. A real byte could overwrite a concurrent write in the cached page.
+void FuseKernel::RaiseSize(Ino ino, int64_t size) {
+  if (size <= 0) return;
+  fuse_notify_store_out store{};
+  store.nodeid = ino.value();
+  store.offset = static_cast<uint64_t>(size - 1);
+  store.size = 1;
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(store) + store.size);
+  header.error = FUSE_NOTIFY_STORE;
+  std::array<iovec, 3> parts{
+      {{&header, sizeof(header)}, {&store, sizeof(store)}, {nullptr, store.size}}};
+  Notify(parts);
+}
+
+void FuseKernel::ExpireEntry(const Place& name) {
+  constexpr uint32_t kExpireOnly = 1;  // FUSE_EXPIRE_ONLY
+  InvalidateEntry(name, kExpireOnly);
+}
+
+// Built by hand, because libfuse's function for it differs between versions.
+void FuseKernel::InvalidateEntry(const Place& name, uint32_t flags) {
+  struct {
+    uint64_t parent;
+    uint32_t name_bytes;
+    uint32_t flags;
+  } entry{name.parent.value(), static_cast<uint32_t>(name.name.size()), flags};
+  static_assert(sizeof(entry) == sizeof(fuse_notify_inval_entry_out));
+  std::string text = name.name + '\0';
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof(header) + sizeof(entry) + text.size());
+  header.error = FUSE_NOTIFY_INVAL_ENTRY;
+  std::array<iovec, 3> parts{
+      {{&header, sizeof(header)}, {&entry, sizeof(entry)}, {text.data(), text.size()}}};
+  Notify(parts);
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// FuseKernel: the core's view of Linux. It sends notifications through the FUSE session, and reads
+// from /proc what a request does not say about its caller.
+#ifndef METARING_FUSEFS_MOUNT_KERNEL_FUSE_KERNEL_H_
+#define METARING_FUSEFS_MOUNT_KERNEL_FUSE_KERNEL_H_
+
+#include "fusefs/mount/kernel/fuse_api.h"
+#include "fusefs/mount/kernel/kernel_io.h"
+#include "fusefs/vfs/kernel.h"
+
+namespace metaring::fusefs::mount {
+
+// Thread-safe.
+class FuseKernel final : public vfs::Kernel {
+ public:
+  KernelIo& io() { return io_; }
+  const KernelIo& io() const { return io_; }
+  // Before the first notification. `session` is used until the last one.
+  void Attach(fuse_session* session) { session_ = session; }
+
+  bool expires_entries() const override { return io_.expires_entries(); }
+  bool maps_direct_io() const override { return io_.maps_direct_io(); }
+  bool IsServing(Ino ino) const override { return io_.IsServing(ino.value()); }
+
+  std::optional<bool> IsInGroup(const vfs::Request& request, uint32_t gid) const override;
+  bool HasCapability(const vfs::Request& request, int capability,
+                     const Inode& inode) const override;
+  bool CallsThroughDescriptor(const vfs::Request& request) const override;
+  bool IsRenaming(const vfs::Request& request) const override;
+  bool DescendsFromAny(const vfs::Request& request,
+                       std::span<const int32_t> processes) const override;
+
+  void PrepareToNotify() override;
+  bool DropAttributes(Ino ino) override;
+  void DropPages(Ino ino, int64_t offset, int64_t length) override;
+  void RaiseSize(Ino ino, int64_t size) override;
+  void ExpireEntry(const Place& name) override;
+  void DropEntry(const Place& name) override { InvalidateEntry(name, 0); }
+
+ private:
+  void InvalidateEntry(const Place& name, uint32_t flags);
+  void Notify(std::span<iovec> parts) const;
+
+  KernelIo io_;
+  fuse_session* session_ = nullptr;
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_KERNEL_FUSE_KERNEL_H_

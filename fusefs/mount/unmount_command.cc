@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/unmount_command.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sched.h>
+#include <spawn.h>
+#include <sys/sysmacros.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <cerrno>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "fusefs/mount/control_socket.h"
+#include "fusefs/mount/mountpoint.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+constexpr int kUnmountFailed = 32;  // as umount(8) has it
+// Beyond any op_timeout that is of use. It only keeps a stopped daemon from blocking for ever.
+constexpr std::chrono::minutes kFlushWaitMax{30};
+
+struct UnmountWish {
+  std::string mountpoint;
+  std::string mount_namespace;
+  bool is_lazy = false;
+  bool is_forced = false;
+  bool skips_mtab = false;
+  bool remounts_read_only = false;
+};
+
+// The user who has mounted that FUSE filesystem.
+std::optional<uid_t> OwnerOfDevice(uint64_t device) {
+  constexpr std::string_view kOption = ",user_id=";
+  const std::string wanted = fmt::format("{}:{}", major(device), minor(device));
+  std::ifstream mounts("/proc/self/mountinfo");
+  std::string id, parent, numbers, rest;
+  while (mounts >> id >> parent >> numbers && std::getline(mounts, rest)) {
+    const size_t at = rest.find(kOption, rest.rfind(' '));
+    if (numbers != wanted || at == std::string::npos) continue;
+    return static_cast<uid_t>(std::strtoul(&rest[at + kOption.size()], nullptr, 10));
+  }
+  return std::nullopt;
+}
+
+int RunProgram(std::vector<std::string> words) {
+  std::vector<char*> argv;
+  argv.reserve(words.size() + 1);
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  pid_t child = 0;
+  if (const int error =
+          ::posix_spawnp(&child, argv.front(), nullptr, nullptr, argv.data(), environ)) {
+    fmt::print(stderr, "fusefs: {}\n", ErrnoError(error, "run " + words.front()).message);
+    return kUnmountFailed;
+  }
+  int status = 0;
+  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  return WIFEXITED(status) ? WEXITSTATUS(status) : kUnmountFailed;
+}
+
+int DetachMount(const UnmountWish& wish) {
+  if (::geteuid() != 0)
+    return RunProgram({"fusermount3", wish.is_lazy ? "-uz" : "-u", "--", wish.mountpoint});
+  std::vector<std::string> words{"umount", "--internal-only"};
+  if (wish.is_lazy) words.emplace_back("--lazy");
+  if (wish.is_forced) words.emplace_back("--force");
+  if (wish.skips_mtab) words.emplace_back("--no-mtab");
+  if (wish.remounts_read_only) words.emplace_back("--read-only");
+  words.insert(words.end(), {"--", wish.mountpoint});
+  return RunProgram(std::move(words));
+}
+
+// For a daemon of an older release, or one in another network namespace. A dead mount has nothing
+// to flush, and one that this user may not enter cannot be asked.
+FlushAnswer FlushThroughRoot(const std::string& mountpoint) {
+  const Descriptor root(::open(mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if ((root && ::fsync(root.get()) == 0) || errno == ENOTCONN || errno == ECONNABORTED ||
+      errno == EACCES || errno == ENOTDIR) {
+    return {};
+  }
+  return {FlushAnswer::Outcome::kFailed, ErrnoError(errno, "fsync").message};
+}
+
+int Unmount(const UnmountWish& wish) {
+  if (!wish.mount_namespace.empty()) {
+    const Descriptor space(::open(wish.mount_namespace.c_str(), O_RDONLY | O_CLOEXEC));
+    if (!space || ::setns(space.get(), CLONE_NEWNS) != 0) {
+      fmt::print(stderr, "fusefs: {}\n", ErrnoError(errno, "enter the mount namespace").message);
+      return kUnmountFailed;
+    }
+  }
+  const auto device = DeviceAt(wish.mountpoint);
+  const auto owner = device ? OwnerOfDevice(*device) : std::nullopt;
+  const auto daemon = device && owner ? ConnectToMount(*device, *owner) : std::nullopt;
+  FlushAnswer answer;
+  if (owner && !daemon && !wish.is_lazy && !wish.is_forced)
+    answer = FlushThroughRoot(wish.mountpoint);
+  if (const int status = DetachMount(wish); status != 0) return status;
+  if (daemon) answer = AwaitFlush(*daemon, kFlushWaitMax);
+  if (answer.outcome == FlushAnswer::Outcome::kStored) return 0;
+  fmt::print(stderr, "fusefs: {} is unmounted, but {}\n", Escaped(wish.mountpoint, 4096),
+             Escaped(answer.message, 4096));
+  return answer.outcome == FlushAnswer::Outcome::kSaved ? 0 : kUnmountFailed;
+}
+
+}  // namespace
+
+bool IsUnmountHelper(std::string_view program) {
+  return std::filesystem::path(program).filename().string().starts_with("umount.");
+}
+
+int RunUnmount(int argc, char** argv) {
+  CLI::App app{"Unmount a Metaring volume, and wait until its changes are stored.",
+               "fusefs unmount"};
+  UnmountWish wish;
+  app.add_option("MOUNTPOINT", wish.mountpoint, "The directory that it is mounted on")->required();
+  app.add_flag("-l,--lazy", wish.is_lazy, "Detach it even if it is in use");
+  app.add_flag("-f,--force", wish.is_forced, "Fail the requests that are running");
+  // What umount(8) passes to its helpers besides.
+  app.add_flag("-n", wish.skips_mtab)->group("");
+  app.add_flag("-r", wish.remounts_read_only)->group("");
+  app.add_flag("-v,-c")->group("");
+  app.add_option("-N", wish.mount_namespace)->group("");
+  app.add_option("-t")->group("");
+  app.footer("Exit status: 0 if all changes are stored, or saved in the rescue directory.");
+  try {
+    app.parse(argc, argv);
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error) == 0 ? 0 : 1;
+  }
+  return Unmount(wish);
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/coherence/coherence.h"
+
+#include <algorithm>
+
+#include "fusefs/meta/keys.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// A kernel that cannot expire entries (before Linux 6.5) makes each recall wait for them.
+constexpr double kUnexpirableEntrySecondsMax = 0.1;
+constexpr double kGrantSecondsMax = 3600;
+
+int64_t GrantNanos(double seconds) {
+  return static_cast<int64_t>(std::min(seconds, kGrantSecondsMax) * 1e9);
+}
+
+double GrantSeconds(int64_t nanos) {
+  return static_cast<double>(nanos) / 1e9;
+}
+
+}  // namespace
+
+// --- attributes ----------------------------------------------------------------------------------
+
+// tar --sparse takes a file without blocks for one hole, and does not read it. The mount cannot see
+// the dirty pages of a mapping, and a catalogued file must fail when it is read.
+Inode Coherence::WithBlocksShown(Inode inode) const {
+  if (inode.content_absent) inode.bytes_allocated = inode.size;
+  if (inode.bytes_allocated == 0 && inode.size > 0 && parts_.pages.IsMappable(inode.ino)) {
+    inode.bytes_allocated = 1;
+  }
+  return inode;
+}
+
+double Coherence::GrantAttributes(const Request& request, const Inode& inode, const Place& record) {
+  const double timeout_seconds = parts_.options.attr_timeout_seconds;
+  if (!parts_.options.shared) return timeout_seconds;
+  const bool differs = parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
+  if (parts_.leases == nullptr) return timeout_seconds;
+  // The kernel discards a reply that an invalidation overtakes, and goes on with the size and mode
+  // that it had. So a reply that changes them is not cached, and no recall has to invalidate it.
+  const Ino home = HomeOfRecord(inode.ino, inode.IsDirectory(), record);
+  if (differs && parts_.grants->WasRecalled(home)) return 0;
+  return GrantSeconds(parts_.grants->GrantAttributes(
+      home, inode.ino, {BeginningOf(request, parts_.clock), GrantNanos(timeout_seconds)}));
+}
+
+AttributeReply Coherence::GiveAttributes(const Request& request, Inode inode, bool before_read) {
+  using enum KernelPages::Use;
+  const bool may_cache =
+      parts_.pages.PrepareReply(request, inode, before_read ? kBeforeRead : kStat);
+  const auto ref = parts_.leases != nullptr ? parts_.inodes.Find(inode.ino) : InodeRef{};
+  const double timeout = may_cache && ref ? GrantAttributes(request, inode, ref->place) : 0;
+  return {WithBlocksShown(std::move(inode)), timeout};
+}
+
+// The kernel applies this reply even if an invalidation has overtaken it, so it is never cached.
+AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, bool sets_size) {
+  if (parts_.options.shared) parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
+  parts_.pages.PrepareSetattrReply(request, inode, sets_size);
+  const double timeout = parts_.leases != nullptr ? 0 : parts_.options.attr_timeout_seconds;
+  return {WithBlocksShown(std::move(inode)), timeout};
+}
+
+// --- entries -------------------------------------------------------------------------------------
+
+Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
+                                        const Place& name) {
+  parts_.inodes.Remember(node.ref());
+  Result<Inode> inode = parts_.attributes.Current(node.inode, mark);
+  if (!inode) {
+    parts_.inodes.Forget(node.inode.ino, 1);
+    return Fail(std::move(inode).error());
+  }
+  if (parts_.options.shared && inode->IsSymlink()) parts_.inodes.KeepSymlink(*inode);
+  // Without a timeout, the next read of suspect pages sends GETATTR first.
+  const bool may_cache = parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kStat);
+  const double timeout = may_cache ? GrantAttributes(request, *inode, node.place) : 0;
+  return EntryReply{{WithBlocksShown(*std::move(inode)), timeout},
+                    GrantEntry(request, name, parts_.options.entry_timeout_seconds)};
+}
+
+double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {
+  if (parts_.leases == nullptr) return timeout_seconds;
+  // A retry after ESTALE must leave no cached entry (WouldEscapeLease).
+  if (name.name.empty() || parts_.retries.IsRetrying(request.thread)) return 0;
+  if (!parts_.kernel.expires_entries()) {
+    timeout_seconds = std::min(timeout_seconds, kUnexpirableEntrySecondsMax);
+  }
+  return GrantSeconds(parts_.grants->GrantEntry(
+      name, {BeginningOf(request, parts_.clock), GrantNanos(timeout_seconds)}));
+}
+
+double Coherence::MissingEntryTimeout(const Request& request, const Place& name) {
+  const double timeout_seconds = parts_.options.negative_timeout_seconds;
+  return timeout_seconds > 0 ? GrantEntry(request, name, timeout_seconds) : 0;
+}
+
+bool Coherence::WouldEscapeLease(const Place& from, const Place& to) {
+  return parts_.leases != nullptr && from.parent != to.parent &&
+         !parts_.leases->Of(keys::PlaceOf(to.parent)) && parts_.grants->HasEntry(from);
+}
+
+}  // namespace metaring::fusefs::vfs

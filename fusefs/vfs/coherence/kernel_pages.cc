@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/coherence/kernel_pages.h"
+
+#include <algorithm>
+#include <array>
+
+#include "fusefs/meta/keys.h"
+#include "kvnode/base/plant.h"
+#include "kvnode/fiber/now.h"
+
+namespace metaring::fusefs::vfs {
+
+int64_t BeginningOf(const Request& request, const Clock& clock) {
+  const int64_t now_ns = clock.MonotonicNanos();
+  return now_ns - std::chrono::nanoseconds(fiber::Now() - request.began).count();
+}
+
+uint32_t DigestOf(const Inode& inode) {
+  const std::array<int64_t, 4> fields{inode.mode, inode.uid, inode.gid,
+                                      inode.IsRegular() ? inode.size : 0};
+  uint64_t digest = 0;
+  for (const int64_t field : fields) {
+    digest = (digest ^ static_cast<uint64_t>(field)) * 0x9E3779B97F4A7C15;
+  }
+  return static_cast<uint32_t>(digest >> 32) | 1;
+}
+
+std::optional<Covered> KernelPages::LeaseOf(Ino ino) const {
+  const auto ref = parts_.leases != nullptr ? parts_.inodes.Find(ino) : std::nullopt;
+  if (!ref) return std::nullopt;
+  return parts_.leases->Of(keys::PlaceOf(HomeOfRecord(ino, false, ref->place)));
+}
+
+Observation KernelPages::Observe(const Request& request, const Inode& inode) const {
+  return {inode.mtime, inode.ctime, inode.size, BeginningOf(request, parts_.clock),
+          LeaseOf(inode.ino)};
+}
+
+bool KernelPages::IsMappable(Ino ino) const {
+  const auto file = parts_.files.Find(ino);
+  return file && file->mappable_handles() > 0;
+}
+
+// --- notifications -------------------------------------------------------------------------------
+
+// The refreshes of a file run one after the other, so that the second finds nothing to do.
+bool KernelPages::AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout) {
+  const auto ticket = parts_.invalidator.QueueInOrder(ino, [this, ino] { SendRefresh(ino); });
+  if (parts_.invalidator.Await(ticket, timeout)) return true;
+  // The caller's reply raises the size anyway.
+  GuardTail(ino);
+  return false;
+}
+
+void KernelPages::GuardTail(Ino ino) {
+  if (!IsMappable(ino)) return;
+  parts_.inodes.WithPages(ino, [this](PageState& pages) {
+    if (pages.size() <= pages.kernel_size()) return;
+    pages.tails().BeginRaise(pages.kernel_size(), parts_.options.page_bytes);
+    pages.tails().EndRaise();
+  });
+}
+
+// Pages go first: the old last page has zeros where the file has grown.
+void KernelPages::SendRefresh(Ino ino) {
+  std::optional<uint32_t> seen;  // nothing if the refresh before has done it
+  parts_.inodes.WithPages(ino, [&](const PageState& pages) {
+    if (pages.suspect() || pages.size() > pages.kernel_size()) seen = pages.suspicions();
+  });
+  if (!seen) return;
+  if (!IsPlanted(Plant::kPagesKept)) parts_.kernel.DropPages(ino, 0, 0);
+  if (SendRaise(ino, INT64_MAX)) parts_.kernel.DropPages(ino, 0, 0);
+  parts_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteDropped(*seen); });
+}
+
+bool KernelPages::SendRaise(Ino ino, int64_t size) {
+  const bool is_mappable = IsMappable(ino);
+  bool is_tracked = false;
+  bool is_guarded = false;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    is_tracked = true;
+    size = std::min(size, pages.size());  // it may have been truncated meanwhile
+    is_guarded = is_mappable && size > pages.kernel_size();
+    if (is_guarded) pages.tails().BeginRaise(pages.kernel_size(), parts_.options.page_bytes);
+  });
+  if (!is_tracked) return false;
+  parts_.kernel.RaiseSize(ino, size);
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    pages.NoteKernelSizeRaised(std::min(size, pages.size()));
+    if (is_guarded) pages.tails().EndRaise();
+  });
+  return is_guarded;
+}
+
+// --- replies -------------------------------------------------------------------------------------
+
+bool KernelPages::NoteOpen(const Request& request, const Inode& inode, bool reads) {
+  if (!parts_.options.shared) return true;
+  const Ino ino = inode.ino;
+  const Observation now = Observe(request, inode);
+  parts_.inodes.TrackPages(ino, now, DigestOf(inode));
+  bool has_grown = false;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    pages.Observe(now);
+    has_grown = pages.size() > pages.kernel_size();
+  });
+  // sendfile(2) and mappings use the size without asking.
+  if (reads && has_grown) AwaitRefresh(ino, Invalidator::kWaitMax);
+  if (!reads) return true;
+  const bool is_only_handle = parts_.opens.handles(ino) <= 1;
+  bool keep = false;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    keep = pages.KeepAtOpen(is_only_handle) && parts_.leases != nullptr;
+    if (keep && now.lease) pages.NoteLeasedPages();
+    if (is_only_handle) pages.tails().Clear();
+  });
+  return keep;
+}
+
+void KernelPages::NoteCreate(const Request& request, const Inode& inode, bool reads) {
+  if (!parts_.options.shared) return;
+  parts_.inodes.TrackPages(inode.ino, Observe(request, inode), DigestOf(inode));
+  if (!reads) return;
+  parts_.inodes.WithPages(inode.ino,
+                          [](PageState& pages) { pages.KeepAtOpen(/*is_only_handle=*/false); });
+}
+
+bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use use) {
+  const Ino ino = inode.ino;
+  bool is_tracked = false;
+  if (parts_.options.shared && inode.IsRegular()) {
+    parts_.inodes.WithPages(ino, [&](const PageState&) { is_tracked = true; });
+  }
+  if (!is_tracked) return true;
+  const Observation now = Observe(request, inode);
+  // The next open drops the pages of a closed file.
+  const bool is_open = parts_.opens.handles(ino) > 0;
+  // The kernel's last page may lack bytes that the new size includes.
+  const auto file = parts_.files.Find(ino);
+  const bool has_stale_tail = file && (file->mappable_handles() > 0 || file->direct_appends() > 0);
+  bool is_current = true;
+  bool needs_refresh = false;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    const bool is_latest = pages.Observe(now);
+    const bool is_suspect = is_open && pages.suspect() && parts_.leases != nullptr;
+    is_current = is_latest && !is_suspect;
+    needs_refresh = (is_suspect && use != Use::kStat) ||
+                    ((has_stale_tail || use == Use::kNoReply) && now.size > pages.kernel_size());
+    if (is_current && !needs_refresh && use != Use::kNoReply) pages.NoteKernelSize(now.size);
+  });
+  if (needs_refresh) AwaitRefresh(ino, Invalidator::kWaitMax);
+  return is_current;
+}
+
+void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size) {
+  if (!parts_.options.shared || !inode.IsRegular()) return;
+  // After a truncation, the zeros in the kernel's last page are right.
+  if (!sets_size) PrepareReply(request, inode, Use::kStat);
+  const Observation now = Observe(request, inode);
+  parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
+    pages.Observe(now);
+    pages.NoteKernelSize(now.size);
+  });
+}
+
+bool KernelPages::Revalidate(const Request& request, const Inode& inode,
+                             std::chrono::nanoseconds timeout) {
+  const Observation now = Observe(request, inode);
+  parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
+    pages.Observe(now);
+    pages.Suspect();
+  });
+  return AwaitRefresh(inode.ino, timeout);
+}
+
+// --- reads and writes ----------------------------------------------------------------------------
+
+void KernelPages::NoteReadBegins(const Request& request, Ino ino, Span pages) {
+  if (!parts_.options.shared) return;
+  parts_.inodes.WithPages(ino, [&](PageState& state) {
+    state.NoteRead(request.thread);
+    state.tails().NoteFilled(pages.begin, pages.end);
+  });
+}
+
+// A mapping or sendfile(2) goes on to the end of the file without asking for its size. The data may
+// tell a program that there is more, so the size must grow first.
+bool KernelPages::NoteRead(const Request& request, const Inode& inode, Span pages) {
+  // The kernel raises the size before it waits for the last page, which this READ may hold.
+  constexpr std::chrono::milliseconds kRaiseStartsWithin{2};
+  constexpr std::chrono::milliseconds kRaiseWaitMax{200};
+  if (!parts_.options.shared) return true;
+  const Ino ino = inode.ino;
+  const Observation now = Observe(request, inode);
+  int64_t old_size = INT64_MAX;
+  parts_.inodes.WithPages(ino, [&](PageState& state) {
+    if (state.Observe(now)) old_size = state.kernel_size();
+    if (now.lease) state.NoteLeasedPages();
+  });
+  if (inode.size > old_size) {
+    const int64_t last_page = old_size - old_size % parts_.options.page_bytes;
+    const auto raise = [this, ino, pages, last_page, size = inode.size] {
+      if (last_page < pages.begin) parts_.kernel.DropPages(ino, last_page, pages.begin - last_page);
+      parts_.kernel.DropPages(ino, std::max(last_page, pages.end), 0);
+      if (SendRaise(ino, size)) parts_.invalidator.Queue(ino, Stale::kContent);
+    };
+    const bool holds_last_page = pages.begin < inode.size && inode.size <= pages.end;
+    parts_.invalidator.Await(parts_.invalidator.Queue(raise),
+                             holds_last_page ? kRaiseStartsWithin : kRaiseWaitMax);
+  }
+  return now.lease || parts_.leases == nullptr;
+}
+
+void KernelPages::NoteWriteBegins(Ino ino, Span written) {
+  if (!parts_.options.shared) return;
+  const int64_t page_bytes = parts_.options.page_bytes;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    pages.NoteKernelSizeRaised(written.end);
+    // Only whole pages become valid without a READ.
+    pages.tails().NoteFilled((written.begin + page_bytes - 1) / page_bytes * page_bytes,
+                             written.end - written.end % page_bytes);
+  });
+}
+
+void KernelPages::NoteWrite(const Request& request, Ino ino, int64_t end) {
+  if (!parts_.options.shared) return;
+  parts_.inodes.WithPages(ino, [&](PageState& pages) {
+    pages.NoteWrite(request.thread);
+    pages.NoteKernelSizeRaised(end);
+  });
+}
+
+void KernelPages::NoteDirectWrite(Ino ino, int64_t end) {
+  if (!IsMappable(ino)) {
+    parts_.invalidator.ContentChanged(ino);
+    return;
+  }
+  parts_.inodes.WithPages(ino, [end](PageState& pages) {
+    pages.NoteAppended(end);
+    pages.Suspect();
+  });
+  AwaitRefresh(ino, Invalidator::kWaitMax);
+}
+
+std::vector<TailGuards::Part> KernelPages::FilterPages(Ino ino, TailGuards::Part pages) {
+  std::vector<TailGuards::Part> parts{pages};
+  parts_.inodes.WithPages(ino, [&](PageState& state) { parts = state.tails().Filter(pages); });
+  return parts;
+}
+
+// --- leases --------------------------------------------------------------------------------------
+
+bool KernelPages::NoteIfLeased(Ino ino, int64_t since_ns) {
+  const auto lease = LeaseOf(ino);
+  if (!lease || lease->since_ns > since_ns) return false;
+  parts_.inodes.WithPages(ino, [](PageState& pages) { pages.NoteLeasedPages(); });
+  return true;
+}
+
+// For mappings and splice, which use pages without revalidating them. Closed files are checked at
+// their next open. Files that are open for writing are not waited for: their pages can be locked by
+// a write that waits for the other client.
+std::vector<Ino> KernelPages::DropLeasedPages(Ino home, std::chrono::nanoseconds timeout) {
+  std::vector<Ino> read;
+  std::vector<Invalidator::Ticket> tickets;
+  for (const Ino ino : parts_.opens.OpenInodes()) {
+    const auto ref = parts_.inodes.Find(ino);
+    if (!ref || HomeOfRecord(ino, false, ref->place) != home) continue;
+    const bool is_written = parts_.files.Find(ino) != nullptr;
+    bool has_pages = false;
+    parts_.inodes.WithPages(ino, [&](PageState& pages) {
+      if (pages.is_read()) read.push_back(ino);
+      has_pages = !is_written && pages.TakeLeasedPages();
+    });
+    if (has_pages) tickets.push_back(parts_.invalidator.Queue(ino, Stale::kContent));
+  }
+  const auto deadline = fiber::Now() + timeout;
+  for (const auto& ticket : tickets) parts_.invalidator.Await(ticket, deadline - fiber::Now());
+  return read;
+}
+
+}  // namespace metaring::fusefs::vfs

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// KernelPages: keeps the pages and the size that the kernel caches of a file on a cluster volume
+// current. cache/page_state.h and cache/tail_guards.h explain the kernel's behaviour.
+//
+// On an embedded volume every change goes through the kernel, and all of this does nothing.
+#ifndef METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
+#define METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
+
+#include <optional>
+#include <vector>
+
+#include "fusefs/cache/inode_table.h"
+#include "fusefs/cache/open_counts.h"
+#include "fusefs/cache/open_files.h"
+#include "fusefs/session/leased_kv.h"
+#include "fusefs/vfs/coherence/invalidator.h"
+#include "fusefs/vfs/options.h"
+
+namespace metaring::fusefs::vfs {
+
+// The home of the lease that covers an inode's record.
+inline Ino HomeOfRecord(Ino ino, bool is_directory, const Place& record) {
+  return is_directory || record.own() ? ino : record.parent;
+}
+
+// When the request began, by `clock`.
+int64_t BeginningOf(const Request& request, const Clock& clock);
+// Of the attributes that the kernel acts on, for reads and permission checks. Never 0.
+uint32_t DigestOf(const Inode& inode);
+
+// Thread-safe. All that it refers to outlives it. Each `inode` was read after `request` began.
+class KernelPages {
+ public:
+  struct Parts {
+    const Options& options;
+    const Clock& clock;
+    LeasedKv* leases;  // may be null
+    InodeTable& inodes;
+    OpenCounts& opens;
+    OpenFiles& files;
+    Invalidator& invalidator;
+    Kernel& kernel;
+  };
+  struct Span {
+    int64_t begin = 0;
+    int64_t end = 0;
+  };
+
+  explicit KernelPages(const Parts& parts) : parts_(parts) {}
+
+  // At each open. Returns whether the kernel may keep the pages for a reader.
+  bool NoteOpen(const Request& request, const Inode& inode, bool reads);
+  // The same for a create, whose reply has the attributes.
+  void NoteCreate(const Request& request, const Inode& inode, bool reads);
+
+  enum class Use : uint8_t {
+    kStat,
+    kBeforeRead,  // the kernel is about to use cached pages
+    kNoReply,     // it may use them at any time, and learns the size only by notifications
+  };
+  // Before a reply with attributes; never for READ or WRITE, whose pages are locked. False: the
+  // kernel must not cache the reply.
+  bool PrepareReply(const Request& request, const Inode& inode, Use use);
+  // The kernel never discards the reply to SETATTR.
+  void PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size);
+
+  // Before a READ that fills these pages loads its data.
+  void NoteReadBegins(const Request& request, Ino ino, Span pages);
+  // Before its reply. `inode` was read no later than the data. False: no lease covers the pages.
+  bool NoteRead(const Request& request, const Inode& inode, Span pages);
+
+  // Before and after a change of content that the kernel applies to its pages and its size.
+  void NoteWriteBegins(Ino ino, Span written);
+  void NoteWrite(const Request& request, Ino ino, int64_t end);
+  // After a write that bypassed the pages, and before the kernel raises its size to `end`.
+  void NoteDirectWrite(Ino ino, int64_t end);
+  // What may be stored of dirty pages that the kernel writes back.
+  std::vector<TailGuards::Part> FilterPages(Ino ino, TailGuards::Part pages);
+
+  // Whether a mapping on this mount may have dirty pages of the file.
+  bool IsMappable(Ino ino) const;
+  // After a lock was granted: drops the pages and raises the size, whatever is known about them.
+  bool Revalidate(const Request& request, const Inode& inode, std::chrono::nanoseconds timeout);
+  // Whether a read lease has covered the file since then. If so, its recall will drop the pages.
+  bool NoteIfLeased(Ino ino, int64_t since_ns);
+  // For the recall of a read lease: returns the files in `home` that are open for reading.
+  std::vector<Ino> DropLeasedPages(Ino home, std::chrono::nanoseconds timeout);
+
+ private:
+  Observation Observe(const Request& request, const Inode& inode) const;
+  std::optional<Covered> LeaseOf(Ino ino) const;
+  bool AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout);
+  void SendRefresh(Ino ino);
+  // True if it has set a guard, whose page must be dropped.
+  bool SendRaise(Ino ino, int64_t size);
+  void GuardTail(Ino ino);
+
+  const Parts parts_;
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/coherence/recalls.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "fusefs/meta/keys.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// Longer than the default entry_timeout, so that by default no entry outlives a recall.
+constexpr std::chrono::milliseconds kRecallWaitMax{1100};
+// How long the kernel may need to apply a reply, since the caller's thread has to run for that.
+constexpr std::chrono::milliseconds kReplyAppliedWithin{100};
+
+constexpr int64_t kReplyAppliedNanos = std::chrono::nanoseconds(kReplyAppliedWithin).count();
+
+// Until the last of `grants` has expired.
+template <typename Map>
+std::chrono::nanoseconds RecallWaitFor(const Map& grants, int64_t now_ns) {
+  int64_t until_ns = now_ns;
+  for (const auto& [key, period] : grants) until_ns = std::max(until_ns, period.until_ns);
+  return std::min<std::chrono::nanoseconds>(std::chrono::nanoseconds(until_ns - now_ns),
+                                            kRecallWaitMax);
+}
+
+}  // namespace
+
+void Recalls::Start() {
+  if (parts_.leases == nullptr) return;
+  is_running_ = true;
+  parts_.leases->SetRecallHandler(
+      [this](const lease::LeasePtr& lease) { tasks_.Spawn([this, lease] { Recall(lease); }); });
+}
+
+void Recalls::Stop() {
+  if (!is_running_.exchange(false)) return;
+  parts_.file_leases.EndSoon();
+  parts_.leases->session().Close();
+  parts_.leases->SetRecallHandler(nullptr);
+  tasks_.Join();
+}
+
+void Recalls::Recall(const lease::LeasePtr& lease) {
+  const auto home = HomeOf(lease->prefix());
+  if (!home || lease->mode() == lease::Mode::kWrite) {
+    parts_.file_leases.Recall(lease);
+    return;
+  }
+  parts_.grants->NoteRecall(*home);
+  const Grants grants = Invalidate(*home);
+  DropPages(*home);
+  parts_.leases->session().Release(lease);
+  ExpireRecentEntriesAgain(*home, grants);
+}
+
+void Recalls::Uncover(const std::vector<Ino>& homes) {
+  for (const Ino home : homes) {
+    if (parts_.leases->ReadLeaseOf(keys::PlaceOf(home))) continue;
+    const Grants grants = Invalidate(home);
+    DropPages(home);
+    if (grants->entries.empty()) continue;
+    tasks_.Spawn([this, home, grants] { ExpireRecentEntriesAgain(home, grants); });
+  }
+}
+
+void Recalls::NoteRenamed(const Request& request, const Place& from, const Place& to,
+                          const Node& moved) {
+  if (parts_.leases == nullptr) return;
+  if (!parts_.grants->MoveEntry(from, to, BeginningOf(request, parts_.clock))) {
+    // Not on this fiber: the kernel holds the directory's lock until the rename is answered.
+    tasks_.Spawn([this, directory = to.parent] { Invalidate(directory); });
+  }
+  // The cached attributes were granted under the old directory's lease.
+  if (from.parent != to.parent && !moved.inode.IsDirectory() && !moved.place.own()) {
+    parts_.invalidator.AttributesChanged(moved.inode.ino);
+  }
+}
+
+// Entries go first. Their lock orders them after the lookups that are still creating inodes.
+Recalls::Grants Recalls::Invalidate(Ino home) {
+  Grants grants = std::make_shared<const KernelGrants::Group>(parts_.grants->Take(home));
+  if (!grants->entries.empty()) ExpireEntries(home, grants);
+  if (!grants->attributes.empty()) DropAttributes(grants);
+  return grants;
+}
+
+// --- entries -------------------------------------------------------------------------------------
+
+void Recalls::SendExpiry(const Place& name, int64_t until_ns) {
+  const std::chrono::nanoseconds left(until_ns - Now());
+  if (parts_.invalidator.AwaitIdleDirectory(name.parent, left)) parts_.kernel.ExpireEntry(name);
+}
+
+// Two mounts that each hold the directory's lock and wait for the other would deadlock here. The
+// wait therefore also ends when the entries have expired by themselves.
+void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
+  const std::chrono::nanoseconds wait = RecallWaitFor(grants->entries, Now());
+  if (!parts_.kernel.expires_entries()) {
+    fiber::SleepFor(wait);
+    return;
+  }
+  const auto ticket = parts_.invalidator.Queue([this, directory, grants] {
+    for (const auto& [name, period] : grants->entries) {
+      SendExpiry({directory, name}, period.until_ns);
+    }
+  });
+  parts_.invalidator.Await(ticket, wait);
+}
+
+// The kernel revalidates an entry without the directory's lock, so it may have applied such a reply
+// after the expiry.
+void Recalls::ExpireRecentEntriesAgain(Ino directory, const Grants& grants) {
+  const int64_t recent_ns = Now() - kReplyAppliedNanos;
+  const auto is_recent = [recent_ns](const auto& item) {
+    return item.second.granted_ns >= recent_ns;
+  };
+  if (!parts_.kernel.expires_entries() ||
+      std::none_of(grants->entries.begin(), grants->entries.end(), is_recent)) {
+    return;
+  }
+  fiber::SleepFor(kReplyAppliedWithin / 2);
+  const auto ticket = parts_.invalidator.Queue([this, directory, grants, is_recent] {
+    for (const auto& item : grants->entries) {
+      if (is_recent(item)) SendExpiry({directory, item.first}, item.second.until_ns);
+    }
+  });
+  parts_.invalidator.Await(ticket, kRecallWaitMax);
+}
+
+// --- attributes and pages ------------------------------------------------------------------------
+
+void Recalls::DropAttributes(const Grants& grants) {
+  const auto ticket = parts_.invalidator.Queue([this, grants] {
+    for (const auto& [ino, period] : grants->attributes) {
+      // The kernel may not have created the inode from its reply yet.
+      while (Now() < period.until_ns && !parts_.kernel.DropAttributes(ino) &&
+             Now() < period.granted_ns + kReplyAppliedNanos && parts_.inodes.Find(ino)) {
+        fiber::SleepFor(Invalidator::kPollEvery);
+      }
+    }
+  });
+  parts_.invalidator.Await(ticket, RecallWaitFor(grants->attributes, Now()));
+}
+
+void Recalls::DropPages(Ino home) {
+  for (const Ino ino : parts_.pages.DropLeasedPages(home, kRecallWaitMax)) {
+    parts_.revalidator.Watch(ino);
+  }
+}
+
+}  // namespace metaring::fusefs::vfs

@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/filesystem.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/fiber/now.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// A waiting lock request ends this soon when the mount does.
+constexpr std::chrono::seconds kLockWaitAtEnd{3};
+
+std::unique_ptr<client::Kv> BackgroundKvOf(writeback::Buffer* buffer) {
+  if (buffer == nullptr) return nullptr;
+  return std::make_unique<writeback::BufferedKv>(*buffer, writeback::Role::kBackground);
+}
+
+}  // namespace
+
+Filesystem::BackgroundContext::BackgroundContext(const VolumeStack& stack, client::Kv* instead)
+    : kv(BackgroundKvOf(stack.buffer())),
+      context(instead != nullptr ? stack.context().Over(*instead)
+              : kv               ? stack.context().Over(*kv)
+                                 : stack.context()) {}
+
+Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& environment)
+    : options_(std::move(options)),
+      environment_(environment),
+      stack_(std::move(volume), options_),
+      context_(stack_.context()),
+      background_context_(stack_),
+      // The lease session of a read-only mount may not write.
+      session_context_(stack_, options_.read_only ? &stack_.raw_kv() : nullptr),
+      opens_(options_.wait_max),
+      grants_(stack_.leases() != nullptr
+                  ? std::make_unique<KernelGrants>(*stack_.leases(), context_.clock)
+                  : nullptr),
+      evictions_(stack_.raw_kv(), context_.clock),
+      invalidator_(environment.kernel, environment.scheduler),
+      locator_({context_, inodes_, moves_, opens_, grants_ != nullptr, options_.wait_max,
+                [this](Ino ino) { return unflushed_.files().Find(ino) != nullptr; }}),
+      rescuer_(environment.rescue, inodes_, locator_, context_.volume.options.block_bytes),
+      unflushed_({context_, options_, stack_.leases(), stack_.buffer(), inodes_, opens_, locator_,
+                  losses_, rescuer_, evictions_, invalidator_}),
+      attributes_({context_, options_, grants_ != nullptr, inodes_, locator_, unflushed_.files(),
+                   directories_, atimes_}),
+      pages_({options_, context_.clock, stack_.leases(), inodes_, opens_, unflushed_.files(),
+              invalidator_, environment.kernel}),
+      revalidator_({context_.clock, opens_, attributes_, pages_, environment.scheduler}),
+      coherence_({options_, context_.clock, stack_.leases(), grants_.get(), inodes_, retries_,
+                  attributes_, pages_, environment.kernel}),
+      recalls_({context_.clock, stack_.leases(), grants_.get(), inodes_, unflushed_.leases(),
+                pages_, revalidator_, invalidator_, environment.kernel, environment.scheduler}),
+      locks_({options_, stack_.raw_kv(), context_.clock, inodes_, attributes_, unflushed_, pages_,
+              invalidator_, environment.kernel, environment.scheduler}),
+      background_({background_context_.context, options_, stack_.buffer(), inodes_, opens_, atimes_,
+                   attributes_, unflushed_, environment.scheduler}),
+      orphans_({options_, inodes_, opens_, unflushed_.files(), atimes_, background_}),
+      doubts_(context_, inodes_, orphans_, environment.scheduler),
+      buffer_threads_(environment.scheduler),
+      parts_{context_,
+             options_,
+             grants_ != nullptr,
+             environment.kernel,
+             inodes_,
+             moves_,
+             opens_,
+             directories_,
+             retries_,
+             atimes_,
+             locator_,
+             losses_,
+             invalidator_,
+             unflushed_,
+             attributes_,
+             pages_,
+             revalidator_,
+             coherence_,
+             recalls_,
+             locks_,
+             background_,
+             orphans_,
+             doubts_} {
+  context_.fence = locks_.fence();
+  if (options_.shared) renewal_.emplace(RenewalParts());
+}
+
+// For a mount that has failed between Open and Start.
+Filesystem::~Filesystem() {
+  if (renewal_) renewal_->Stop();
+  Leave();
+}
+
+Renewal::Parts Filesystem::RenewalParts() {
+  const auto renewed = [this](SessionId id, int64_t sent_at) {
+    evictions_.NoteSession(id);
+    locks_.NoteRenewal(id, sent_at);
+  };
+  return {session_context_.context,
+          options_,
+          stack_.raw_kv(),
+          stack_.writer(),
+          inodes_,
+          opens_,
+          unflushed_.files(),
+          background_,
+          environment_.scheduler,
+          renewed,
+          [this](std::string_view why) { locks_.NoteNoSession(why); }};
+}
+
+// --- starting ------------------------------------------------------------------------------------
+
+Status Filesystem::FindRoot() {
+  const std::string& path = options_.subdirectory;
+  if (path.empty()) return {};
+  Result<Node> root = Walk(context_, path, Follow::kAll);
+  if (root && !root->inode.IsDirectory()) root = Fail(ErrorCode::kNotDirectory, "not a directory");
+  if (!root) {
+    const bool is_missing = root.error().code == ErrorCode::kNotFound;
+    return Fail(
+        root.error().code,
+        fmt::format("cannot mount directory '{}' of the volume: {}{}", Escaped(path, kPathBytesMax),
+                    root.error().message, is_missing ? "; create it with `kvctl fs mkdir`" : ""));
+  }
+  locator_.SetRoot(*root);
+  return {};
+}
+
+Status Filesystem::Open() {
+  if (!options_.read_only) {
+    // On an embedded volume, a file without a name was left by a crash. On a shared one, it may be
+    // open in another mount.
+    ASSIGN_OR_RETURN(const uint64_t swept, SweepVolume(context_, !options_.shared));
+    if (swept > 0)
+      LogInfo("mount", "completed {} deletions that an earlier mount left unfinished", swept);
+  }
+  RETURN_IF_ERROR(FindRoot());
+  background_.Listen();
+  return renewal_ ? renewal_->Start() : Status{};
+}
+
+void Filesystem::StartBuffer() {
+  writeback::Buffer& buffer = *stack_.buffer();
+  writeback::BufferEvents events;
+  events.lost = [this](const writeback::Loss& loss) { unflushed_.NoteBufferLoss(loss); };
+  events.may_replay = [this](int64_t since_ns) -> Result<Bytes> {
+    ASSIGN_OR_RETURN(const bool was_evicted, evictions_.HappenedSince(since_ns));
+    if (was_evicted) return Fail(EvictedError());
+    return locks_.AdmitReplay(since_ns);
+  };
+  events.uncovered = [this](const std::vector<Ino>& homes) {
+    if (!is_storing_) recalls_.Uncover(homes);
+  };
+  buffer.Start(std::move(events));
+  buffer_threads_.StartThread("writeback", [&buffer] { buffer.RunFlusher(); });
+  buffer_threads_.StartThread("releases", [&buffer] { buffer.RunReleaser(); });
+}
+
+void Filesystem::Start() {
+  invalidator_.Start();
+  recalls_.Start();
+  if (grants_) revalidator_.Start();
+  if (stack_.buffer() != nullptr) StartBuffer();
+  background_.Start();
+  doubts_.Start();
+  locks_.Start([this] { renewal_->RenewNow(); });
+}
+
+// --- ending --------------------------------------------------------------------------------------
+
+void Filesystem::BeginEnd(std::chrono::nanoseconds patience) {
+  doubts_.EndSoon();
+  locks_.EndWithin(kLockWaitAtEnd);
+  if (stack_.buffer() != nullptr) stack_.buffer()->GiveUpAfter(patience);
+}
+
+void Filesystem::StopNotifying(const std::function<void()>& unblock) {
+  locks_.Stop();
+  revalidator_.Stop();
+  invalidator_.Stop(unblock);
+}
+
+Status Filesystem::Store(std::chrono::nanoseconds patience) {
+  const auto deadline = fiber::Now() + patience;
+  writeback::Buffer* const buffer = stack_.buffer();
+  is_storing_ = true;
+  if (buffer != nullptr) buffer->GiveUpAfter(patience);
+  // Before the background, which may wait for one of them.
+  doubts_.Stop();
+  background_.Stop();
+  if (renewal_) renewal_->Stop();
+  const size_t untold = unflushed_.StoreOrRescueFiles();
+  background_.Finish();
+  if (buffer != nullptr) buffer->Close(deadline - fiber::Now());
+  buffer_threads_.Join();
+  if (untold == 0 && losses_.Peek(root())) return {};
+  const char* const where = rescuer_.counts().unsaved == 0
+                                ? "they are saved, see `fusefs rescue`"
+                                : "some are lost, and the log names them";
+  return Fail(ErrorCode::kIo,
+              fmt::format("not all acknowledged changes could be stored; {}", where));
+}
+
+void Filesystem::Leave() {
+  if (std::exchange(has_left_, true)) return;
+  locks_.Finish();
+  if (renewal_) renewal_->Finish();
+  recalls_.Stop();
+  if (stack_.writer() == nullptr) return;
+  if (const Status left = stack_.writer()->Leave(); !left) {
+    LogInfo("mount",
+            "cannot deregister as a writer; mounts of release 0.1.0 get no delegation until the "
+            "entry expires: {}",
+            left.error().message);
+  }
+}
+
+Statistics Filesystem::statistics() {
+  Statistics current{unflushed_.files().dirty_bytes(), unflushed_.leases().late_flushes(),
+                     unflushed_.files_lost(), rescuer_.counts()};
+  if (stack_.buffer() != nullptr) current.buffer = stack_.buffer()->stats();
+  return current;
+}
+
+}  // namespace metaring::fusefs::vfs

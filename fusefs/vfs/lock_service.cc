@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/lock_service.h"
+
+#include <utility>
+#include <vector>
+
+#include "kvnode/base/logging.h"
+#include "kvnode/fiber/now.h"
+
+namespace metaring::fusefs::vfs {
+
+LockService::LockService(const Parts& parts)
+    : parts_(parts),
+      locks_(parts.raw_kv, parts.clock, *this, parts.options.wait_max),
+      tasks_(parts.scheduler) {}
+
+void LockService::NoteRenewal(SessionId id, int64_t sent_at) {
+  // Others wait a whole lease by their clocks, which may be faster.
+  const int64_t valid_nanos =
+      std::chrono::nanoseconds(parts_.options.session.lease).count() / 10 * 9;
+  locks_.SetSession(id, sent_at + valid_nanos);
+}
+
+void LockService::NoteNoSession(std::string_view why) {
+  locks_.SetSession(SessionId{}, INT64_MAX);
+  const MutexLock lock(wake_mutex_);
+  no_session_ = why;
+}
+
+void LockService::Start(std::function<void()> renew_now) {
+  if (parts_.options.shared) {
+    const char* const otherwise = parts_.options.local_locks
+                                      ? "local, among the users of this mount only"
+                                      : "disabled by -o locks=none";
+    LogInfo("mount", "locks (flock, fcntl): {}", is_enabled() ? "across all mounts" : otherwise);
+  }
+  if (!is_enabled()) return;
+  tasks_.SpawnCancellable([this, renew_now = std::move(renew_now)] { Run(renew_now); });
+}
+
+void LockService::Stop() {
+  tasks_.Cancel();
+  tasks_.Join();
+}
+
+// --- requests ------------------------------------------------------------------------------------
+
+// An eviction also ends the write leases, and the mount may notice that first.
+Status LockService::VerifySession() {
+  Unflushed& unflushed = parts_.unflushed;
+  return locks_.VerifySession(unflushed.files_lost() + unflushed.leases().late_flushes());
+}
+
+Status LockService::AdmitChange(const Request& request, Ino ino) {
+  if (!locks_.in_use()) return {};
+  RETURN_IF_ERROR(VerifySession());
+  if (!locks_.IsLost(ino)) RETURN_IF_ERROR(locks_.AwaitSession());
+  if (locks_.IsLost(ino)) return Fail(LostLockError());
+  // flock(1) takes the lock, and its child does the work.
+  const std::vector<int32_t> writers = locks_.LostWriters();
+  if (!writers.empty() && parts_.kernel.DescendsFromAny(request, writers))
+    return Fail(LostLockError());
+  return {};
+}
+
+Status LockService::AdmitRead(Ino ino, Handle handle) const {
+  if (locks_.in_use() && locks_.IsLostHandle(ino, handle.id().value()))
+    return Fail(LostLockError());
+  return {};
+}
+
+Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
+                                      const std::function<bool()>& keep_waiting) {
+  if (locks_.in_use()) static_cast<void>(VerifySession());
+  std::string no_session;
+  {
+    const MutexLock lock(wake_mutex_);
+    no_session = std::exchange(no_session_, {});
+  }
+  if (!no_session.empty()) {
+    LogWarn(
+        "locks",
+        "this mount cannot record locks: {}; exclusive locks fail with ENOLCK, and shared locks "
+        "wait for other mounts but do not keep them out",
+        no_session);
+  }
+  return locks_.Lock(ino, wanted, keep_waiting);
+}
+
+// The lock must be released even if the session cannot be read.
+Result<LockOutcome> LockService::Unlock(Ino ino, const FileLock& range) {
+  if (locks_.in_use()) static_cast<void>(VerifySession());
+  return locks_.Unlock(ino, range);
+}
+
+Status LockService::Close(Ino ino, Handle handle, uint64_t owner) {
+  return is_enabled() ? locks_.Close(ino, handle.id().value(), owner) : Status{};
+}
+
+void LockService::Release(Ino ino, Handle handle) {
+  if (is_enabled()) locks_.Release(ino, handle.id().value());
+}
+
+// --- background ----------------------------------------------------------------------------------
+
+void LockService::Wake() {
+  const MutexLock lock(wake_mutex_);
+  woken_ = true;
+  woke_.NotifyAll();
+}
+
+void LockService::Run(const std::function<void()>& renew_now) {
+  while (!fiber::Cancelled()) {
+    const bool needs_renewal = locks_.needs_renewal();
+    if (needs_renewal) renew_now();
+    const bool is_settled = locks_.Settle() && !needs_renewal;
+    const MutexLock lock(wake_mutex_);
+    if (!woken_)
+      woke_.WaitFor(wake_mutex_,
+                    is_settled ? std::chrono::milliseconds(std::chrono::hours(1)) : kRetryEvery);
+    woken_ = false;
+  }
+}
+
+// --- the mount's caches --------------------------------------------------------------------------
+
+Status LockService::FlushFile(Ino file) {
+  return parts_.unflushed.Sync(file, kNoHandle);
+}
+
+// Also under leases: a lock holder that reads a stale page corrupts the file.
+Status LockService::RevalidateFile(Ino file) {
+  const Request request{.began = fiber::Now()};
+  const Result<Inode> inode = parts_.attributes.Of(file);
+  if (!inode && inode.error().code == ErrorCode::kStale) return {};
+  if (!inode) return Fail(inode.error());
+  if (parts_.pages.Revalidate(request, *inode, parts_.options.wait_max)) return {};
+  return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not drop a locked file's cached pages");
+}
+
+Status LockService::AbandonFile(Ino file, const Error& why) {
+  // First, because the kernel writes the dirty pages of a mapping before it drops them.
+  parts_.invalidator.ContentChanged(file);
+  const auto open = parts_.unflushed.files().Find(file);
+  if (!open || !open->HasPending()) return {};
+  RETURN_IF_ERROR(open->Abandon(why));
+  parts_.invalidator.ContentChanged(file);
+  return {};
+}
+
+Status LockService::AbandonAll(const Error& why) {
+  for (const auto& open : parts_.unflushed.files().PendingBefore(INT64_MAX)) {
+    RETURN_IF_ERROR(AbandonFile(open->ino(), why));
+  }
+  return {};
+}
+
+Place LockService::PlaceOfFile(Ino file) {
+  return parts_.inodes.Find(file).value_or(InodeRef{}).place;
+}
+
+}  // namespace metaring::fusefs::vfs

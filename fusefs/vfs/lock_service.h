@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// LockService: connects MountLocks (fusefs/locks) to a mount. It flushes and invalidates for them,
+// finishes their work in the background, and says what a mount refuses after it has lost locks
+// (fusefs/locks/README.md, "Fencing").
+#ifndef METARING_FUSEFS_VFS_LOCK_SERVICE_H_
+#define METARING_FUSEFS_VFS_LOCK_SERVICE_H_
+
+#include <functional>
+#include <optional>
+#include <string_view>
+
+#include "fusefs/locks/mount_locks.h"
+#include "fusefs/vfs/coherence/kernel_pages.h"
+#include "fusefs/vfs/handle.h"
+#include "fusefs/vfs/state/attributes.h"
+#include "fusefs/vfs/state/unflushed.h"
+
+namespace metaring::fusefs::vfs {
+
+// Thread-safe; Start, Stop and Finish are for one caller. All that it refers to outlives it.
+// If locks do not hold across mounts, it admits everything and refuses all lock requests.
+class LockService final : private LockHost {
+ public:
+  struct Parts {
+    const Options& options;
+    client::Kv& raw_kv;
+    const Clock& clock;
+    InodeTable& inodes;
+    Attributes& attributes;
+    Unflushed& unflushed;
+    KernelPages& pages;
+    Invalidator& invalidator;
+    Kernel& kernel;
+    Scheduler& scheduler;
+  };
+  explicit LockService(const Parts& parts);
+
+  bool is_enabled() const { return parts_.options.shared && parts_.options.cluster_locks; }
+  WriteFence* fence() { return is_enabled() ? &locks_ : nullptr; }
+
+  // As SessionOptions::renewed.
+  void NoteRenewal(SessionId id, int64_t sent_at);
+  void NoteNoSession(std::string_view why);
+  // `renew_now` asks for a renewal of the session, and does not wait.
+  void Start(std::function<void()> renew_now);
+  // Waiting requests fail, and the session is waited for no longer than `time`.
+  void EndWithin(std::chrono::nanoseconds time) { locks_.EndWithin(time); }
+  void Stop();
+  // After the last flush: releases all locks.
+  void Finish() { locks_.ReleaseAll(); }
+
+  // Call it before every change of `ino`, or of a name in it. It waits while the session may have
+  // expired.
+  Status AdmitChange(const Request& request, Ino ino);
+  Status AdmitRead(Ino ino, Handle handle) const;
+  // As writeback::ReplayGate.
+  Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
+
+  // As MountLocks, if it is enabled.
+  Result<LockOutcome> Lock(Ino ino, const LockRequest& wanted,
+                           const std::function<bool()>& keep_waiting);
+  Result<LockOutcome> Unlock(Ino ino, const FileLock& range);
+  Result<std::optional<FileLock>> Test(Ino ino, const FileLock& wanted) {
+    return locks_.Test(ino, wanted);
+  }
+  // These two may always be called.
+  Status Close(Ino ino, Handle handle, uint64_t owner);
+  void Release(Ino ino, Handle handle);
+
+ private:
+  static constexpr std::chrono::milliseconds kRetryEvery{250};
+
+  Status VerifySession();
+  void Run(const std::function<void()>& renew_now);
+
+  Status FlushFile(Ino file) override;
+  Status RevalidateFile(Ino file) override;
+  Status AbandonFile(Ino file, const Error& why) override;
+  Status AbandonAll(const Error& why) override;
+  Place PlaceOfFile(Ino file) override;
+  void Wake() override;
+
+  const Parts parts_;
+  MountLocks locks_;
+  TaskGroup tasks_;
+
+  Mutex wake_mutex_;  // innermost
+  fiber::CondVar woke_;
+  bool woken_ GUARDED_BY(wake_mutex_) = false;
+  std::string no_session_ GUARDED_BY(wake_mutex_);  // why, until that is logged
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_LOCK_SERVICE_H_

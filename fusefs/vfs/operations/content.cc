@@ -1,0 +1,296 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/operations/content.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "fusefs/vfs/operations/permission_rules.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// One step of copy_file_range, and what one request copies at most.
+constexpr size_t kCopyStepBytes = 1 << 20;
+constexpr size_t kCopyBytesMax = 64 << 20;
+
+bool BypassesPages(const Access& access) {
+  return !access.is_mapping && (access.handle.is_direct() || (access.flags & O_DIRECT) != 0);
+}
+
+Result<Bytes> ReadStored(Locator& locator, const Node& node, int64_t offset, size_t length,
+                         uint32_t block_bytes) {
+  if (offset >= node.inode.size || length == 0) return Bytes{};
+  Bytes bytes(std::min(length, static_cast<size_t>(node.inode.size - offset)), '\0');
+  const uint64_t first = static_cast<uint64_t>(offset) / block_bytes;
+  const uint64_t last = (static_cast<uint64_t>(offset) + bytes.size() - 1) / block_bytes;
+  ASSIGN_OR_RETURN(const auto blocks, locator.ReadBlocks(node, first, last - first + 1));
+  for (const Block& block : blocks) {
+    CopyOverlap(block.data, static_cast<int64_t>(block.index * block_bytes), bytes, offset);
+  }
+  return bytes;
+}
+
+// The caller would append the data again after EINTR or ETIMEDOUT.
+Status AsUncertainAppend(const Error& error) {
+  return Fail(ErrorCode::kIo, "an append may or may not be stored: " + error.message);
+}
+
+}  // namespace
+
+// Counts as a writer of the file while it lives. Pages of a mapping may be written after the last
+// close, so an operation that writes does not rely on a handle.
+class Content::Writer {
+ public:
+  // `counted_in` is null if a handle keeps the file.
+  Writer(std::shared_ptr<OpenFile> file, OpenFiles* counted_in)
+      : file_(std::move(file)), counted_in_(counted_in) {}
+  ~Writer() {
+    if (file_ && counted_in_ != nullptr) counted_in_->Release(file_->ino());
+  }
+  Writer(const Writer&) = delete;
+  Writer& operator=(const Writer&) = delete;
+  Writer(Writer&&) = default;
+  Writer& operator=(Writer&&) = delete;
+
+  OpenFile& file() const { return *file_; }
+
+ private:
+  std::shared_ptr<OpenFile> file_;
+  OpenFiles* counted_in_;
+};
+
+Result<Content::Writer> Content::WriterOf(Ino ino) {
+  OpenFiles& files = parts_.unflushed.files();
+  auto file = files.Find(ino);
+  // A write to a catalogued file must fail at once, not at the flush.
+  if (file && !(parts_.context.volume.options.catalog && file->Attributes().content_absent)) {
+    return Writer(std::move(file), nullptr);
+  }
+  ASSIGN_OR_RETURN(const Node node, parts_.locator.Load(ino));
+  RETURN_IF_ERROR(CheckHasContent(node.inode));
+  if (!node.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+  return Writer(files.Acquire(node), &files);
+}
+
+// --- reading -------------------------------------------------------------------------------------
+
+Result<Content::Loaded> Content::Load(Ino ino, int64_t offset, size_t length) {
+  Loaded loaded;
+  if (const auto file = parts_.unflushed.files().Find(ino)) {
+    if (parts_.options.atime || parts_.options.shared) {
+      ASSIGN_OR_RETURN(loaded.inode, parts_.attributes.Of(ino));
+    }
+    ASSIGN_OR_RETURN(loaded.data, file->Read(offset, length));
+    return loaded;
+  }
+  ASSIGN_OR_RETURN(Node node, parts_.locator.Load(ino));
+  ASSIGN_OR_RETURN(loaded.data, ReadStored(parts_.locator, node, offset, length,
+                                           parts_.context.volume.options.block_bytes));
+  parts_.atimes.Overlay(node.inode);
+  loaded.inode = std::move(node.inode);
+  return loaded;
+}
+
+Result<Bytes> Content::Read(const Request& request, const Access& access, int64_t offset,
+                            size_t length) {
+  RETURN_IF_ERROR(parts_.locks.AdmitRead(access.ino, access.handle));
+  const KernelPages::Span pages{offset, offset + static_cast<int64_t>(length)};
+  const bool fills_pages = !BypassesPages(access);
+  if (fills_pages) parts_.pages.NoteReadBegins(request, access.ino, pages);
+  ASSIGN_OR_RETURN(Loaded loaded, Load(access.ino, offset, length));
+  if (!loaded.inode) return std::move(loaded.data);
+  NoteAccess(parts_, *loaded.inode);
+  if (fills_pages && !parts_.pages.NoteRead(request, *loaded.inode, pages)) {
+    parts_.revalidator.Watch(access.ino);
+  }
+  return std::move(loaded.data);
+}
+
+// The kernel does not write a mapping's dirty pages before lseek, and they may fill any hole.
+Result<int64_t> Content::Seek(Ino ino, int64_t offset, fusefs::Seek what) {
+  const bool knows_holes = !parts_.pages.IsMappable(ino) || parts_.invalidator.ContentChanged(ino);
+  if (const auto file = parts_.unflushed.files().Find(ino)) RETURN_IF_ERROR(file->WriteBack());
+  return parts_.locator.WithRef(ino, [&](const InodeRef& ref) -> Result<int64_t> {
+    ASSIGN_OR_RETURN(const Node node, GetAttr(parts_.context, ref));
+    if (knows_holes || offset >= node.inode.size)
+      return SeekContent(parts_.context, node, offset, what);
+    return what == fusefs::Seek::kData ? offset : node.inode.size;
+  });
+}
+
+// --- writing -------------------------------------------------------------------------------------
+
+// Call it before a change of content by a caller who may not keep set-user-ID and set-group-ID
+// bits.
+void Content::DropPrivileges(const Request& request, OpenFile& file) {
+  const Inode inode = file.Attributes();
+  PendingAttributes change;
+  change.clear_suid_sgid = true;
+  change.clear_sgid = ClearsPlainSgid(parts_.kernel, request, inode);
+  if (!change.clear_sgid && WithoutSuidSgid(inode.mode) == inode.mode) return;
+  file.Change(change);
+  parts_.invalidator.AttributesChanged(file.ino());
+}
+
+// The kernel puts O_DSYNC into the flags of each request, also for RWF_DSYNC. It sends no FSYNC
+// after an asynchronous direct write, so the write itself must be durable.
+bool Content::MustBeDurable(const Access& access) const {
+  return parts_.options.sync || access.handle.is_sync() || (access.flags & O_DSYNC) != 0;
+}
+
+// The kernel takes the offset of an append from its cached size, which other clients do not change.
+Status Content::Append(const Request& request, const Access& access, OpenFile& file, int64_t offset,
+                       ByteView data) {
+  Unflushed& unflushed = parts_.unflushed;
+  const Ino ino = access.ino;
+  const int64_t end = offset + std::ssize(data);
+  const bool is_direct = access.handle.is_direct();
+  const bool is_durable = MustBeDurable(access);
+  const bool may_buffer =
+      !is_durable && parts_.has_leases && unflushed.MayBuffer(file, data.size());
+  // Through the page cache one write(2) may arrive in two requests; the buffer joins them again.
+  const bool is_buffered = may_buffer || (!is_durable && !is_direct);
+  if (is_direct) ++file.direct_appends();
+  Status status = file.Append(data, request.kill_suidgid,
+                              is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough,
+                              access.handle.id());
+  // The kernel's last page would show zeros in its place.
+  if (status && is_direct && (access.handle.reads() || parts_.opens.handles(ino) > 1)) {
+    parts_.pages.NoteDirectWrite(ino, end);
+  }
+  if (is_direct) --file.direct_appends();
+  if (!status && status.error().code == ErrorCode::kUnknownOutcome)
+    return AsUncertainAppend(status.error());
+  RETURN_IF_ERROR(status);
+  if (is_durable) {
+    Status synced = unflushed.Sync(ino, access.handle.id());
+    return synced || synced.error().code == ErrorCode::kNoSpace ? synced
+                                                                : AsUncertainAppend(synced.error());
+  }
+  const bool may_be_continued = !is_direct && end % parts_.options.page_bytes == 0;
+  // A buffered append is stored even if this flush fails, so the failure is left to fsync or close.
+  if (is_buffered && !may_be_continued) {
+    static_cast<void>(unflushed.Publish(file, may_buffer || !parts_.has_leases));
+  }
+  return {};
+}
+
+// Nobody would repeat the write of a mapped page, so it is kept even if its flush fails.
+Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data) {
+  const bool is_durable = MustBeDurable(access);
+  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size());
+  for (const TailGuards::Part& part : parts_.pages.FilterPages(access.ino, {offset, data})) {
+    Status kept = file.Write(part.offset, part.data, false, access.handle.id());
+    if (kept) continue;
+    parts_.unflushed.RescuePages(access.ino, offset, data, kept.error());
+    return kept;
+  }
+  if (is_durable) return parts_.unflushed.Sync(access.ino, access.handle.id());
+  return parts_.unflushed.Publish(file, may_buffer);
+}
+
+Status Content::WriteAt(const Request& request, const Access& access, OpenFile& file,
+                        int64_t offset, ByteView data) {
+  const bool is_durable = MustBeDurable(access);
+  const HandleId id = access.handle.id();
+  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size());
+  RETURN_IF_ERROR(may_buffer ? file.Write(offset, data, request.kill_suidgid, id)
+                             : file.WriteThrough(offset, data, request.kill_suidgid, id));
+  // Direct I/O stays in effect when fcntl(2) removes O_APPEND.
+  if (access.handle.is_direct())
+    parts_.pages.NoteDirectWrite(access.ino, offset + std::ssize(data));
+  if (is_durable) return parts_.unflushed.Sync(access.ino, id);
+  return may_buffer ? parts_.unflushed.Publish(file, may_buffer) : Status{};
+}
+
+Status Content::WriteData(const Request& request, const Access& access, int64_t offset,
+                          ByteView data) {
+  ASSIGN_OR_RETURN(const Writer writer, WriterOf(access.ino));
+  OpenFile& file = writer.file();
+  if (access.is_mapping) return WritePages(access, file, offset, data);
+  if (request.kill_suidgid) DropPrivileges(request, file);
+  if (parts_.options.shared && (access.flags & O_APPEND) != 0)
+    return Append(request, access, file, offset, data);
+  return WriteAt(request, access, file, offset, data);
+}
+
+Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
+  const Ino ino = access.ino;
+  Status status = parts_.locks.AdmitChange(request, ino);
+  if (status) status = parts_.losses.CheckHandle(ino, access.handle.id());
+  if (!status && access.is_mapping) parts_.unflushed.RescuePages(ino, offset, data, status.error());
+  RETURN_IF_ERROR(status);
+  const int64_t end = offset + std::ssize(data);
+  if (!access.is_mapping && !BypassesPages(access))
+    parts_.pages.NoteWriteBegins(ino, {offset, end});
+  status = WriteData(request, access, offset, data);
+  parts_.pages.NoteWrite(request, ino, status ? end : 0);
+  parts_.background.Wake();
+  // A flush also succeeds if the change has just been lost.
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, access.handle.id()));
+  return status;
+}
+
+// The kernel does not say for FALLOCATE and COPY_FILE_RANGE whether the caller may keep the
+// set-user-ID and set-group-ID bits. Only the superuser may.
+Status Content::Fallocate(const Request& request, const Access& access,
+                          FallocateRequest fallocate) {
+  const Ino ino = access.ino;
+  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, access.handle.id()));
+  ASSIGN_OR_RETURN(const Writer writer, WriterOf(ino));
+  if (request.uid != 0) DropPrivileges(request, writer.file());
+  const auto node = writer.file().Alter(/*write_back_first=*/true, {}, [&] {
+    return parts_.locator.WithRef(ino, [&](const InodeRef& ref) {
+      fallocate.ref = ref;
+      return fusefs::Fallocate(parts_.context, fallocate);
+    });
+  });
+  parts_.background.Wake();
+  RETURN_IF_ERROR(node);
+  parts_.pages.NoteWrite(request, ino,
+                         fallocate.keep_size ? 0 : fallocate.offset + fallocate.length);
+  return parts_.losses.CheckHandle(ino, access.handle.id());
+}
+
+Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t from_offset,
+                             const Access& to, int64_t to_offset, size_t length) {
+  RETURN_IF_ERROR(parts_.locks.AdmitRead(from.ino, from.handle));
+  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, to.ino));
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(to.ino, to.handle.id()));
+  ASSIGN_OR_RETURN(const Writer writer, WriterOf(to.ino));
+  Request writing = request;
+  writing.kill_suidgid = request.uid != 0;
+  const Access target{to.ino, Handle(to.handle.id(), Handle::kWrites)};
+  size_t copied = 0;
+  std::optional<Inode> source;
+  const auto copy_step = [&]() -> Result<size_t> {
+    const auto done = static_cast<int64_t>(copied);
+    ASSIGN_OR_RETURN(Loaded loaded,
+                     Load(from.ino, from_offset + done, std::min(length - copied, kCopyStepBytes)));
+    source = std::move(loaded.inode);
+    if (loaded.data.empty()) return 0;
+    if (copied == 0 && writing.kill_suidgid) DropPrivileges(request, writer.file());
+    RETURN_IF_ERROR(WriteAt(writing, target, writer.file(), to_offset + done, loaded.data));
+    return loaded.data.size();
+  };
+  Result<size_t> step = 1;
+  while (copied < std::min(length, kCopyBytesMax) && (step = copy_step()).value_or(0) > 0)
+    copied += *step;
+  parts_.background.Wake();
+  if (copied == 0 && !step) return step;
+  parts_.pages.NoteWrite(request, to.ino,
+                         copied > 0 ? to_offset + static_cast<int64_t>(copied) : 0);
+  if (source) NoteAccess(parts_, *source);
+  // The kernel has cut the request at its cached size, and would take that for the end next time.
+  if (source && from.ino != to.ino)
+    parts_.pages.PrepareReply(request, *source, KernelPages::Use::kNoReply);
+  if (MustBeDurable(to)) RETURN_IF_ERROR(parts_.unflushed.Sync(to.ino, to.handle.id()));
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(to.ino, to.handle.id()));
+  return copied;
+}
+
+}  // namespace metaring::fusefs::vfs

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Content: read, write, lseek, fallocate and copy_file_range.
+#ifndef METARING_FUSEFS_VFS_OPERATIONS_CONTENT_H_
+#define METARING_FUSEFS_VFS_OPERATIONS_CONTENT_H_
+
+#include <cstdint>
+
+#include "fusefs/vfs/handle.h"
+#include "fusefs/vfs/operations/parts.h"
+
+namespace metaring::fusefs::vfs {
+
+// A handle, and how one request uses it.
+struct Access {
+  Ino ino;
+  Handle handle;
+  int flags = 0;            // of open(2), as fcntl(2) and RWF_* have changed them
+  bool is_mapping = false;  // the kernel writes dirty pages back, through any handle
+};
+
+// Offsets are not negative, and no range ends beyond kFileBytesMax.
+class Content {
+ public:
+  explicit Content(const OperationParts& parts) : parts_(parts) {}
+
+  Result<Bytes> Read(const Request& request, const Access& access, int64_t offset, size_t length);
+  Status Write(const Request& request, const Access& access, int64_t offset, ByteView data);
+  // kNoData: there is no such place.
+  Result<int64_t> Seek(Ino ino, int64_t offset, fusefs::Seek what);
+  Status Fallocate(const Request& request, const Access& access, FallocateRequest fallocate);
+  // Copies as much as it can, and fails only if that is nothing.
+  Result<size_t> Copy(const Request& request, const Access& from, int64_t from_offset,
+                      const Access& to, int64_t to_offset, size_t length);
+
+ private:
+  class Writer;
+  struct Loaded {
+    Bytes data;
+    std::optional<Inode> inode;  // no newer than the data
+  };
+
+  Result<Loaded> Load(Ino ino, int64_t offset, size_t length);
+  Result<Writer> WriterOf(Ino ino);
+  void DropPrivileges(const Request& request, OpenFile& file);
+  bool MustBeDurable(const Access& access) const;
+  Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
+  Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,
+                 ByteView data);
+  Status WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data);
+  Status Append(const Request& request, const Access& access, OpenFile& file, int64_t offset,
+                ByteView data);
+
+  const OperationParts& parts_;
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_OPERATIONS_CONTENT_H_

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Names: the operations that give the kernel a name, and that list directories.
+#ifndef METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
+#define METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fusefs/vfs/operations/parts.h"
+
+namespace metaring::fusefs::vfs {
+
+// One reply to READDIR or READDIRPLUS, which is filled entry by entry.
+class Listing {
+ public:
+  virtual ~Listing() = default;
+  virtual bool has_attributes() const = 0;
+  virtual size_t free_bytes() const = 0;
+  virtual size_t BytesOf(const std::string& name) const = 0;
+  // It must fit. Without `is_counted`, only the inode's number and type are valid.
+  virtual void Add(const std::string& name, const EntryReply& entry, bool is_counted,
+                   Cookie cookie) = 0;
+};
+
+// Each entry in a reply counts as one reference. Forget it if the reply is not delivered.
+class Names {
+ public:
+  explicit Names(const OperationParts& parts) : parts_(parts) {}
+
+  // kNotFound, or an entry with inode number 0 if the kernel may cache that.
+  Result<EntryReply> Lookup(const Request& request, Ino parent, const std::string& name);
+  void Forget(Ino ino, uint64_t count) { parts_.inodes.Forget(ino, count); }
+  // mknod, mkdir and symlink. The caller in `make` is ignored.
+  Result<EntryReply> Make(const Request& request, MakeRequest make);
+  Result<EntryReply> Link(const Request& request, Ino ino, const Place& name);
+  Result<std::string> ReadLink(Ino ino);
+
+  // False: the kernel may list directories without opening them, and cache the listings.
+  bool opens_directories() const;
+  Status OpenDirectory(Ino ino);
+  void CloseDirectory(Ino ino) { parts_.directories.Close(ino); }
+  // Adds the entries after that cookie. False if there are some, and not even the first fits.
+  Result<bool> List(const Request& request, Ino directory, Cookie after, Listing& listing);
+  // False: each change is durable when it is acknowledged, so the kernel need not ask.
+  bool syncs_directories() const { return parts_.unflushed.is_writeback(); }
+  Status SyncDirectory(Ino ino) { return parts_.unflushed.FsyncDirectory(ino); }
+
+ private:
+  Result<Node> Find(Ino parent, std::string_view name);
+  void NoteDirectoryFound(const Request& request, const Node& directory);
+  Result<Node> LinkRecord(Ino ino, LinkRequest link);
+  Ino ParentOf(Ino directory);
+  void AddDots(Ino directory, Cookie after, Listing& listing);
+  void AddEntry(const Request& request, Ino directory, const DirectoryEntry& entry, FlushMark mark,
+                Listing& listing);
+
+  const OperationParts& parts_;
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/operations/removals.h"
+
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "fusefs/vfs/operations/permission_rules.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// It may be applied although it has failed.
+template <typename T>
+bool IsInDoubt(const Result<T>& result) {
+  return !result && result.error().code == ErrorCode::kUnknownOutcome;
+}
+
+// An attempt fails with kStale if a name refers to another inode than it did.
+template <typename Attempt>
+Status WhileNamesChange(const Attempt& attempt) {
+  for (int attempts = 1;; ++attempts) {
+    Status status = attempt();
+    if (status || status.error().code != ErrorCode::kStale || attempts == kAttemptsMax)
+      return status;
+  }
+}
+
+}  // namespace
+
+Status Removals::UnlinkOnce(const Place& name, const EntryCheck& check) {
+  ASSIGN_OR_RETURN(std::optional<Ino> known, Recall(parts_.context, name.parent, name.name));
+  if (!known) {
+    // Only the store can say that there is no such name.
+    ASSIGN_OR_RETURN(const Node node, Lookup(parts_.context, name.parent, name.name));
+    known = node.inode.ino;
+  }
+  const Ino ino = *known;
+  UnlinkRequest unlink;
+  unlink.parent = name.parent;
+  unlink.name = name.name;
+  unlink.expected = ino;
+  unlink.check = check;
+  parts_.unflushed.leases().Surrender(ino);
+  ASSIGN_OR_RETURN(unlink.if_last, parts_.orphans.BeginRemoval(ino));
+
+  auto moving = std::make_unique<MoveGate::Moving>(parts_.moves);
+  const Result<Removed> removed = fusefs::Unlink(parts_.context, unlink);
+  if (IsInDoubt(removed)) {
+    parts_.doubts.Add({std::move(moving), name, {}, false, ino});
+    return Fail(removed.error());
+  }
+  if (removed) parts_.orphans.NoteRemoved(*removed);
+  moving.reset();
+  parts_.orphans.EndRemoval(ino, removed ? &*removed : nullptr);
+  parts_.unflushed.leases().Surrender(ino);
+  RETURN_IF_ERROR(removed);
+  return {};
+}
+
+Status Removals::Unlink(const Request& request, const Place& name) {
+  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  const EntryCheck check = EntryCheckFor(parts_, request);
+  parts_.unflushed.StoreLeasedData();
+  return WhileNamesChange([&] { return UnlinkOnce(name, check); });
+}
+
+Status Removals::Rmdir(const Request& request, const Place& name) {
+  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  ASSIGN_OR_RETURN(const Removed removed, fusefs::Rmdir(parts_.context, name.parent, name.name,
+                                                        EntryCheckFor(parts_, request)));
+  parts_.orphans.NoteRemoved(removed);
+  parts_.atimes.Forget(removed.inode.ino);
+  return {};
+}
+
+// --- rename --------------------------------------------------------------------------------------
+
+// The kernel keeps a cached entry's timeout when it moves the entry. After ESTALE it looks the
+// names up again, and those lookups leave no timeout.
+bool Removals::NeedsFreshLookup(const Request& request, const Place& from, const Place& to,
+                                bool exchange) {
+  const bool escapes = parts_.coherence.WouldEscapeLease(from, to) ||
+                       (exchange && parts_.coherence.WouldEscapeLease(to, from));
+  if (escapes && parts_.retries.Begin(request.thread, StaleRetries::Call::kRename)) return true;
+  parts_.retries.End(request.thread);
+  return false;
+}
+
+Status Removals::PrepareRename(const Place& from, const Place& to, bool exchange) {
+  Unflushed& unflushed = parts_.unflushed;
+  for (const Place* const name : {&from, &to}) {
+    if (!unflushed.MayBeIncomplete() || (name == &to && !exchange)) continue;
+    ASSIGN_OR_RETURN(const auto ino, Recall(parts_.context, name->parent, name->name));
+    if (ino) RETURN_IF_ERROR(unflushed.MakeComplete(*ino));
+  }
+  unflushed.StoreLeasedData();
+  // A write lease covers the key of a record, which the rename changes.
+  for (const Place* const name : {&from, &to}) {
+    if (unflushed.leases().empty()) break;
+    const auto ino = Recall(parts_.context, name->parent, name->name);
+    if (ino && *ino) unflushed.leases().Surrender(**ino);
+  }
+  return {};
+}
+
+void Removals::NoteRenamed(const Renamed& renamed) {
+  parts_.inodes.Move(renamed.moved.inode.ino, renamed.moved.place);
+  if (const auto& other = renamed.exchanged) parts_.inodes.Move(other->inode.ino, other->place);
+  if (renamed.replaced) parts_.orphans.NoteRemoved(*renamed.replaced);
+}
+
+// For what was leased or cached between PrepareRename and the commit.
+void Removals::FollowRename(const Request& request, const Place& from, const Place& to,
+                            const Node& moved) {
+  parts_.unflushed.leases().Surrender(moved.inode.ino);
+  parts_.recalls.NoteRenamed(request, from, to, moved);
+  // The kernel's listing of a directory has the old "..".
+  if (moved.inode.IsDirectory() && from.parent != to.parent) {
+    parts_.invalidator.ContentChanged(moved.inode.ino);
+  }
+}
+
+Status Removals::RenameOnce(const Request& request, RenameRequest rename) {
+  const Place from{rename.old_parent, rename.old_name};
+  const Place to{rename.new_parent, rename.new_name};
+  RETURN_IF_ERROR(PrepareRename(from, to, rename.exchange));
+  std::optional<Ino> target;  // which is about to be replaced
+  if (!rename.no_replace && !rename.exchange) {
+    ASSIGN_OR_RETURN(target, Recall(parts_.context, to.parent, to.name));
+    rename.expected_target = target.value_or(Ino{});
+  }
+  if (target) {
+    ASSIGN_OR_RETURN(rename.if_last, parts_.orphans.BeginRemoval(*target));
+  }
+
+  auto moving = std::make_unique<MoveGate::Moving>(parts_.moves);
+  const Result<Renamed> renamed = fusefs::Rename(parts_.context, rename);
+  if (IsInDoubt(renamed)) {
+    parts_.doubts.Add({std::move(moving), from, to, rename.exchange, target});
+    return Fail(renamed.error());
+  }
+  if (renamed) NoteRenamed(*renamed);
+  moving.reset();
+  const Removed* const replaced = renamed && renamed->replaced ? &*renamed->replaced : nullptr;
+  if (target) parts_.orphans.EndRemoval(*target, replaced);
+  if (!renamed) return Fail(renamed.error());
+  FollowRename(request, from, to, renamed->moved);
+  if (renamed->exchanged) FollowRename(request, to, from, *renamed->exchanged);
+  if (replaced != nullptr) parts_.unflushed.leases().Surrender(replaced->inode.ino);
+  return {};
+}
+
+Status Removals::Rename(const Request& request, const Place& from, const Place& to,
+                        RenameFlags flags) {
+  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, from.parent));
+  RenameRequest rename;
+  rename.old_parent = from.parent;
+  rename.old_name = from.name;
+  rename.new_parent = to.parent;
+  rename.new_name = to.name;
+  rename.no_replace = flags.no_replace;
+  rename.exchange = flags.exchange;
+  if (flags.whiteout) rename.whiteout = CallerOf(request);
+  rename.check = EntryCheckFor(parts_, request);
+  // A file whose content is lost must not replace one that is whole.
+  rename.check_moved = [this](Ino moved) { return parts_.unflushed.CheckComplete(moved); };
+  if (NeedsFreshLookup(request, from, to, flags.exchange)) {
+    return Fail(ErrorCode::kStale, "the names must be looked up again");
+  }
+  return WhileNamesChange([&] { return RenameOnce(request, rename); });
+}
+
+}  // namespace metaring::fusefs::vfs

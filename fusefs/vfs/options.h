@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The options of a mount, as far as they concern its core.
+#ifndef METARING_FUSEFS_VFS_OPTIONS_H_
+#define METARING_FUSEFS_VFS_OPTIONS_H_
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "fusefs/session/volume_session.h"
+#include "fusefs/writeback/buffer.h"
+
+namespace metaring::fusefs::vfs {
+
+struct Options {
+  double attr_timeout_seconds = 0;
+  double entry_timeout_seconds = 0;
+  double negative_timeout_seconds = 0;
+  bool atime = true;            // relatime; otherwise access times are never updated
+  bool strict_atime = false;    // every access updates them
+  bool directory_atime = true;  // listing a directory is an access
+  bool sync = false;            // every write is stored before it is acknowledged
+  bool read_only = false;
+  bool reads_stale = false;  // it must start even if the cluster cannot commit
+  bool shared = false;       // a cluster volume, which other clients may use at the same time
+  // Of a shared volume: the kernel keeps locks, or they hold across mounts. With neither they fail.
+  bool local_locks = false;
+  bool cluster_locks = true;
+  // How long a request waits for another one before it fails with ETIMEDOUT.
+  std::chrono::nanoseconds wait_max = std::chrono::seconds(30);
+  std::string subdirectory = {};  // the mount's root; empty: the volume's
+  std::optional<writeback::BufferOptions> writeback = std::nullopt;
+  SessionOptions session = {};  // without its callbacks
+  int64_t page_bytes = 4096;    // of the kernel
+  uint64_t seed = 0;            // random: the ids of the mount's requests are drawn from it
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_OPTIONS_H_

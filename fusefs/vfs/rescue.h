@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Rescue: where a mount saves acknowledged changes that it cannot store. The daemon keeps them in a
+// directory (fusefs/rescue).
+#ifndef METARING_FUSEFS_VFS_RESCUE_H_
+#define METARING_FUSEFS_VFS_RESCUE_H_
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "fusefs/meta/inode.h"
+#include "kvnode/base/result.h"
+
+namespace metaring::fusefs::vfs {
+
+struct RescuedFile {
+  struct Range {
+    int64_t offset = 0;
+    Bytes data;
+  };
+
+  std::string path;                // below the mount's root, without a leading slash
+  Inode inode;                     // as the changes would have left it
+  std::vector<Range> ranges = {};  // ascending
+  Bytes appended = {};             // belongs at the end of the file, after the ranges
+  bool is_removal = false;         // the change that is lost removed this path
+};
+
+// Thread-safe.
+class Rescue {
+ public:
+  virtual ~Rescue() = default;
+  // Returns where the files are, once they are durable. It may block its thread.
+  virtual Result<std::string> Save(std::span<const RescuedFile> files,
+                                   const std::string& reason) = 0;
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_RESCUE_H_

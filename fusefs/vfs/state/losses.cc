@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/state/losses.h"
+
+#include "kvnode/base/plant.h"
+
+namespace metaring::fusefs::vfs {
+
+void Losses::FenceHandles(Ino ino, const Error& why) {
+  if (IsPlanted(Plant::kLossNotReported)) return;
+  const MutexLock lock(mutex_);
+  fences_[ino] = {HandleId{next_handle_}, why};
+  has_fences_ = true;
+}
+
+Status Losses::CheckHandle(Ino ino, HandleId handle) const {
+  if (!has_fences_) return {};
+  const MutexLock lock(mutex_);
+  const auto fence = fences_.find(ino);
+  if (fence == fences_.end() || handle >= fence->second.first_valid) return {};
+  return Fail(fence->second.why);
+}
+
+void Losses::NoteClosed(Ino ino, HandleId opened_later) {
+  const MutexLock lock(mutex_);
+  const auto fence = fences_.find(ino);
+  if (fence != fences_.end() && fence->second.first_valid <= opened_later) fences_.erase(fence);
+  has_fences_ = !fences_.empty();
+}
+
+void Losses::Mark(const std::unordered_set<Ino>& inodes, Ino root, const Error& why) {
+  if (IsPlanted(Plant::kLossNotReported)) return;
+  const MutexLock lock(mutex_);
+  if (marks_.size() > kMarksMax) marks_.clear();
+  marks_.insert(inodes.begin(), inodes.end());
+  marks_.insert(root);
+  last_loss_ = why;
+  has_marks_ = true;
+}
+
+Status Losses::Peek(Ino ino) const {
+  if (!has_marks_) return {};
+  const MutexLock lock(mutex_);
+  if (marks_.contains(ino)) return Fail(last_loss_);
+  return {};
+}
+
+Status Losses::Consume(Ino ino) {
+  if (!has_marks_) return {};
+  const MutexLock lock(mutex_);
+  if (marks_.erase(ino) == 0) return {};
+  has_marks_ = !marks_.empty();
+  return Fail(last_loss_);
+}
+
+}  // namespace metaring::fusefs::vfs

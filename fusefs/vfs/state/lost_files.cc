@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/state/lost_files.h"
+
+#include <optional>
+#include <tuple>
+#include <utility>
+
+#include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+using writeback::Step;
+using writeback::Value;
+using writeback::Write;
+
+// What the steps leave of the keys that they write.
+class LossDecoder {
+ public:
+  void Add(const Step& step);
+  LostFiles Finish(uint32_t block_bytes);
+
+ private:
+  struct Name {
+    Place place = {};
+    std::optional<EntryRecord> before = {};
+    std::optional<EntryRecord> after = {};
+  };
+
+  void Touch(Ino ino, const Step& step);
+  void AddEntry(const Step& step, const Write& write, Place place);
+  void AddRecord(const Step& step, const Write& write, const keys::Under& under);
+  void AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes);
+
+  LostFiles lost_;
+  std::map<Bytes, Name> names_;
+  std::map<Ino, Inode> own_records_;  // of directories, and of files with several links
+  std::map<std::pair<Ino, Ino>, Value> small_content_;           // by file and home
+  std::map<std::tuple<Ino, uint64_t, uint64_t>, Value> blocks_;  // by file, generation and index
+  std::map<Ino, std::map<std::string, Value>> large_xattrs_;
+};
+
+std::optional<EntryRecord> EntryOf(const Value& value) {
+  auto entry = value ? DecodeEntry(*value) : Fail(ErrorCode::kNotFound, "");
+  return entry ? std::optional(*std::move(entry)) : std::nullopt;
+}
+
+Inode InodeOfHeader(Ino ino, DirectoryHeader header) {
+  Inode inode;
+  inode.ino = ino;
+  inode.mode = S_IFDIR | header.mode;
+  inode.uid = header.uid;
+  inode.gid = header.gid;
+  inode.mtime = header.mtime;
+  inode.xattrs = std::move(header.xattrs);
+  return inode;
+}
+
+void LossDecoder::Touch(Ino ino, const Step& step) {
+  lost_.inodes.insert(ino);
+  if (!step.is_background) lost_.requested.insert(ino);
+}
+
+void LossDecoder::AddEntry(const Step& step, const Write& write, Place place) {
+  const std::optional<EntryRecord> after = EntryOf(write.value);
+  if (after) Touch(after->ino, step);
+  lost_.names.push_back(place);
+  if (step.is_background) return;
+  const auto [name, is_new] = names_.try_emplace(write.key, Name{std::move(place)});
+  for (const writeback::Condition& condition : step.conditions) {
+    if (is_new && condition.key == write.key) name->second.before = EntryOf(condition.value);
+  }
+  name->second.after = after;
+}
+
+void LossDecoder::AddRecord(const Step& step, const Write& write, const keys::Under& under) {
+  if (const auto beside = keys::ParseBeside(under.rest)) {
+    Touch(*beside, step);
+    const auto name = keys::ParseLargeXattr(keys::LargeXattrPrefix(under.ino, *beside), write.key);
+    if (!name) small_content_[{*beside, under.ino}] = write.value;
+    if (name && write.value) large_xattrs_[*beside][*name] = write.value;
+  } else if (keys::ParseUsedInDirectory(under.rest)) {
+    lost_.counted.insert(under.ino);
+  } else if (step.is_background) {
+    return;
+  } else if (write.key == keys::OwnInode(under.ino) || write.key == keys::Header(under.ino)) {
+    own_records_.erase(under.ino);
+    if (!write.value) return;
+    if (write.key == keys::OwnInode(under.ino)) {
+      if (auto inode = DecodeInode(*write.value)) own_records_[under.ino] = *std::move(inode);
+    } else if (auto header = DecodeDirectory(*write.value)) {
+      own_records_[under.ino] = InodeOfHeader(under.ino, *std::move(header));
+    }
+  }
+}
+
+void LossDecoder::Add(const Step& step) {
+  for (const Write& write : step.writes) {
+    const auto under = keys::ParseUnder(write.key);
+    if (!under || under->rest.empty()) continue;
+    Touch(under->ino, step);
+    if (const auto entry = keys::ParseEntry(under->ino, write.key)) {
+      AddEntry(step, write, {under->ino, std::string(entry->name)});
+    } else if (const auto index = keys::ParseBlock(write.key)) {
+      blocks_[{under->ino, under->generation, *index}] = write.value;
+    } else {
+      AddRecord(step, write, *under);
+    }
+  }
+}
+
+void LossDecoder::AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes) {
+  for (const auto& [name, value] : large_xattrs_[ino]) file.inode.xattrs[name] = *value;
+  if (file.inode.small_content) {
+    const auto end = small_content_.lower_bound({Ino{ino.value() + 1}, Ino{}});
+    for (auto at = small_content_.lower_bound({ino, Ino{}}); at != end; ++at) {
+      if (at->second) file.ranges = {{0, *at->second}};
+    }
+    return;
+  }
+  const auto end = blocks_.lower_bound({ino, file.inode.generation + 1, 0});
+  for (auto at = blocks_.lower_bound({ino, file.inode.generation, 0}); at != end; ++at) {
+    const auto offset = static_cast<int64_t>(std::get<2>(at->first) * block_bytes);
+    if (at->second && !at->second->empty()) file.ranges.push_back({offset, *at->second});
+  }
+}
+
+LostFiles LossDecoder::Finish(uint32_t block_bytes) {
+  for (auto& [ino, inode] : own_records_) lost_.changed[ino].content.inode = std::move(inode);
+  for (auto& [key, name] : names_) {
+    if (name.after) {
+      LostFiles::File& file = lost_.changed[name.after->ino];
+      file.place = name.place;
+      if (name.after->inode) file.content.inode = *name.after->inode;
+      file.content.inode.ino = name.after->ino;
+      file.content.inode.mode |= name.after->type;
+    } else if (name.before) {
+      LostFiles::File& file = lost_.removed.emplace_back(LostFiles::File{name.place});
+      file.content.inode.ino = name.before->ino;
+      file.content.inode.mode = name.before->type;
+      file.content.is_removal = true;
+    }
+    if (name.before) lost_.inodes.insert(name.before->ino);
+  }
+  for (auto& [ino, file] : lost_.changed) AddContent(ino, file.content, block_bytes);
+  return std::move(lost_);
+}
+
+}  // namespace
+
+LostFiles LostFilesOf(std::span<const Step> steps, uint32_t block_bytes) {
+  LossDecoder decoder;
+  for (const Step& step : steps) decoder.Add(step);
+  return decoder.Finish(block_bytes);
+}
+
+}  // namespace metaring::fusefs::vfs

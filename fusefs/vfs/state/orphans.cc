@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/state/orphans.h"
+
+namespace metaring::fusefs::vfs {
+
+Result<IfLast> Orphans::BeginRemoval(Ino ino) {
+  ASSIGN_OR_RETURN(const bool is_open, parts_.opens.BeginRemoval(ino));
+  return is_open ? IfLast::kOrphan : IfLast::kErase;
+}
+
+void Orphans::NoteRemoved(const Removed& removed) {
+  const Ino ino = removed.inode.ino;
+  if (!removed.erased) parts_.inodes.Move(ino, removed.place);
+  // An orphan of a shared volume is swept without further notice.
+  if (removed.erased || (removed.orphaned && parts_.options.shared)) {
+    parts_.inodes.MarkErased(ino, removed.inode);
+  }
+}
+
+void Orphans::EndRemoval(Ino ino, const Removed* removed) {
+  const bool lost_name = removed != nullptr && (removed->erased || removed->orphaned);
+  if (lost_name && (removed->erased || parts_.opens.handles(ino) == 0)) {
+    parts_.atimes.Forget(ino);
+    if (const auto file = parts_.files.Find(ino)) file->Discard();
+  }
+  if (removed != nullptr && removed->erased && removed->inode.IsRegular() &&
+      removed->inode.bytes_allocated > 0) {
+    parts_.background.Sweep();
+  }
+  // On a shared volume the session sweeps orphans, and until then they are files like any other.
+  const bool is_orphan = removed != nullptr && removed->orphaned && !parts_.options.shared;
+  if (parts_.opens.EndRemoval(ino, is_orphan)) parts_.background.Reclaim(ino);
+}
+
+void Orphans::Close(Ino ino) {
+  if (!parts_.opens.Close(ino)) return;
+  if (const auto file = parts_.files.Find(ino)) file->Discard();
+  parts_.background.Reclaim(ino);
+}
+
+}  // namespace metaring::fusefs::vfs

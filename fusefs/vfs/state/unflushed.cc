@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/vfs/state/unflushed.h"
+
+#include <utility>
+#include <vector>
+
+#include "fusefs/meta/quota.h"
+#include "fusefs/ops/content.h"
+#include "kvnode/base/plant.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+// What the handles of a file say after it has lost changes.
+Error LossErrorOf(const Error& why) {
+  const bool keeps_code = why.code == ErrorCode::kStale || why.code == ErrorCode::kNoSpace;
+  return {keeps_code ? why.code : ErrorCode::kIo,
+          "acknowledged changes could not be stored (" + why.message +
+              "); open the file again, and see `fusefs rescue`"};
+}
+
+}  // namespace
+
+Unflushed::Unflushed(const Parts& parts)
+    : parts_(parts),
+      files_(*this, parts.context.clock, parts.context.volume.options.block_bytes,
+             parts.options.wait_max),
+      leases_({parts.context, parts.leases, parts.inodes, files_, parts.evictions}) {}
+
+// --- writing -------------------------------------------------------------------------------------
+
+// In write-back mode close is no barrier, so a write may be buffered only if it will find space.
+bool Unflushed::MayBuffer(OpenFile& file, size_t bytes) {
+  if (parts_.leases == nullptr) return !is_writeback();
+  if (!leases_.MayBuffer(file)) return false;
+  if (!is_writeback() || bytes == 0) return true;
+  const uint64_t dirty_bytes = files_.dirty_bytes() + bytes;
+  const bool is_granted = parts_.buffer->HasGrantFor(dirty_bytes) &&
+                          parts_.context.quota->HasAmpleRoom(static_cast<int64_t>(dirty_bytes));
+  if (is_granted) file.has_grant() = true;
+  return is_granted;
+}
+
+Status Unflushed::Publish(OpenFile& file, bool may_buffer) {
+  if (may_buffer && (parts_.leases == nullptr || leases_.IsValid(file.ino()))) return {};
+  return file.WriteBack();
+}
+
+Result<Node> Unflushed::WriteBack(WriteBackRequest& request, PendingAppend& append) {
+  const InodeRef given = request.ref;
+  const auto store = [&](const InodeRef& ref) {
+    request.ref = parts_.inodes.Find(given.ino) ? ref : given;
+    return Append(parts_.context, request, append);
+  };
+  const auto flush = [&] {
+    Result<Node> node = parts_.locator.WithRef(given.ino, store);
+    if (node || node.error().code != ErrorCode::kNoSpace || !is_writeback()) return node;
+    const auto file = files_.Find(given.ino);
+    if (!request.basis->is_acknowledged || !file || !file->has_grant().exchange(false)) return node;
+    parts_.buffer->NoteFull();
+    request.is_granted = true;
+    return parts_.locator.WithRef(given.ino, store);
+  };
+  return leases_.Fenced(request, !append.data.empty(), flush);
+}
+
+// --- barriers ------------------------------------------------------------------------------------
+
+Status Unflushed::Flush(Ino ino, HandleId handle) {
+  RETURN_IF_ERROR(CheckHandle(ino, handle));
+  const auto file = files_.Find(ino);
+  // A file without a name does not outlive a crash, stored or not.
+  Status stored = file && !parts_.opens.IsOrphan(ino) ? file->WriteBack() : Status{};
+  // The changes may have been lost while this waited for its turn.
+  RETURN_IF_ERROR(CheckHandle(ino, handle));
+  return stored;
+}
+
+Status Unflushed::AwaitBuffer() {
+  return is_writeback() ? parts_.buffer->AwaitDurable() : Status{};
+}
+
+Status Unflushed::Sync(Ino ino, HandleId handle) {
+  RETURN_IF_ERROR(Flush(ino, handle));
+  RETURN_IF_ERROR(AwaitBuffer());
+  RETURN_IF_ERROR(CheckHandle(ino, handle));
+  return parts_.losses.Peek(ino);
+}
+
+Status Unflushed::StoreFiles() {
+  Status first_error;
+  for (const auto& file : files_.WithAcceptedChanges()) {
+    Status stored = parts_.opens.IsOrphan(file->ino()) ? Status{} : file->WriteBack();
+    // kStale: another client has removed the file.
+    if (first_error && !stored && stored.error().code != ErrorCode::kStale) first_error = stored;
+  }
+  return first_error;
+}
+
+// The barrier also runs after an error, so that one fsync reports one loss.
+Status Unflushed::Fsync(Ino ino, HandleId handle) {
+  Status flushed = Flush(ino, handle);
+  if (!is_writeback()) return flushed;
+  // Other files report their own errors.
+  static_cast<void>(StoreFiles());
+  RETURN_IF_ERROR(AwaitBuffer());
+  RETURN_IF_ERROR(parts_.losses.Consume(ino));
+  return flushed ? CheckHandle(ino, handle) : flushed;
+}
+
+Status Unflushed::FsyncDirectory(Ino ino) {
+  Status stored = StoreFiles();
+  RETURN_IF_ERROR(AwaitBuffer());
+  RETURN_IF_ERROR(parts_.losses.Consume(ino));
+  return stored;
+}
+
+Status Unflushed::StoreAll() {
+  Status stored = StoreFiles();
+  RETURN_IF_ERROR(AwaitBuffer());
+  return stored;
+}
+
+// --- order ---------------------------------------------------------------------------------------
+
+void Unflushed::StoreLeasedData() {
+  if (!is_writeback() || files_.dirty_bytes() == 0) return;
+  for (const auto& file : files_.WithAcceptedChanges()) {
+    // Without a lease, the write has either not returned yet or its flush has failed.
+    if (leases_.HasLease(file->ino())) static_cast<void>(file->WriteBack());
+  }
+}
+
+bool Unflushed::MayBeIncomplete() const {
+  return is_writeback() && (parts_.losses.has_marks() || files_.dirty_bytes() > 0);
+}
+
+Status Unflushed::MakeComplete(Ino ino) {
+  if (!MayBeIncomplete()) return {};
+  const auto file = files_.Find(ino);
+  Status stored = file ? file->WriteBack() : Status{};
+  RETURN_IF_ERROR(CheckComplete(ino));
+  return stored;
+}
+
+Status Unflushed::CheckComplete(Ino ino) {
+  return IsPlanted(Plant::kLostFileRenamed) ? Status{} : parts_.losses.Consume(ino);
+}
+
+// --- losses --------------------------------------------------------------------------------------
+
+// The directories above are marked too, because `sync DIRECTORY` stands for all that is below.
+void Unflushed::MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why) {
+  std::vector<Ino> next(inodes.begin(), inodes.end());
+  while (!next.empty()) {
+    const auto ref = parts_.inodes.Find(next.back());
+    next.pop_back();
+    if (ref && !ref->place.own() && inodes.insert(ref->place.parent).second) {
+      next.push_back(ref->place.parent);
+    }
+  }
+  parts_.losses.Mark(inodes, parts_.locator.root(), LossErrorOf(why));
+}
+
+void Unflushed::FenceHandles(Ino ino, const Error& why) {
+  if (parts_.opens.handles(ino) > 0) parts_.losses.FenceHandles(ino, LossErrorOf(why));
+}
+
+void Unflushed::Rescue(LostChanges changes, const Error& why) {
+  const Ino ino = changes.node.inode.ino;
+  // The kernel's pages and size include the changes.
+  parts_.invalidator.Queue(ino, Stale::kContent);
+  // This mount has removed the file, so nothing is lost.
+  if (parts_.inodes.FindErased(ino) || parts_.opens.IsOrphan(ino)) return;
+  ++files_lost_;
+  if (is_writeback()) MarkWithAncestors({ino}, why);
+  parts_.rescuer.Save(std::move(changes), why);
+}
+
+void Unflushed::RescuePages(Ino ino, int64_t offset, ByteView data, const Error& why) {
+  const auto file = files_.Find(ino);
+  if (!file || parts_.inodes.FindErased(ino)) return;
+  LostChanges changes{{file->Attributes(), {}},
+                      RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
+  parts_.rescuer.Save(std::move(changes), why);
+}
+
+void Unflushed::NoteBufferLoss(const writeback::Loss& loss) {
+  const Context& context = parts_.context;
+  LostFiles lost = LostFilesOf(loss.steps, context.volume.options.block_bytes);
+  if (!lost.requested.empty()) MarkWithAncestors(lost.requested, loss.error);
+  for (const Ino ino : lost.requested) {
+    FenceHandles(ino, loss.error);
+    // Its later writes would leave a hole where the lost ones were.
+    if (const auto file = files_.Find(ino)) file->Doom(loss.error);
+  }
+  files_lost_ += lost.changed.size() + lost.removed.size();
+  parts_.rescuer.Save(lost, loss.error);
+  for (const Ino ino : lost.inodes) parts_.inodes.Distrust(ino);
+  if (const auto epoch = context.epochs != nullptr ? context.epochs->current() : nullptr) {
+    epoch->DoubtNotes();
+  }
+  for (const Ino directory : lost.counted) context.usage.Note(directory, {});
+  // Nobody waits for this: an fsync of a directory holds the lock that it needs.
+  parts_.invalidator.QueueLoss({lost.inodes.begin(), lost.inodes.end()}, std::move(lost.names));
+}
+
+size_t Unflushed::StoreOrRescueFiles() {
+  size_t untold = 0;
+  for (const auto& file : files_.PendingBefore(INT64_MAX)) {
+    // A file without a name ends with the mount.
+    if (parts_.opens.IsOrphan(file->ino())) continue;
+    const Status stored = file->WriteBack();
+    if (stored) continue;
+    // The writes, fsyncs and closes of a full volume have said so.
+    if (stored.error().code != ErrorCode::kNoSpace) ++untold;
+    static_cast<void>(
+        file->Abandon({stored.error().code, "the mount ended first: " + stored.error().message}));
+  }
+  return untold;
+}
+
+}  // namespace metaring::fusefs::vfs

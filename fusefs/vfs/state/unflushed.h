@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Unflushed: the owner of every change that the mount has acknowledged and not stored.
+//
+// A change is in an OpenFile, or, in write-back mode, in the Buffer below. It leaves in one of two
+// ways: it is stored, or it is lost. Every loss ends here, where it is recorded in Losses, saved by
+// the Rescuer, and taken out of the kernel's caches.
+//
+// In write-back mode a transaction that the buffer takes brings no file lease, so that file's
+// changes go to the buffer at once, in order with all others. Only a file whose changes are written
+// through gets a lease, and keeps data of its own.
+#ifndef METARING_FUSEFS_VFS_STATE_UNFLUSHED_H_
+#define METARING_FUSEFS_VFS_STATE_UNFLUSHED_H_
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <unordered_set>
+
+#include "fusefs/cache/open_counts.h"
+#include "fusefs/cache/open_files.h"
+#include "fusefs/vfs/coherence/invalidator.h"
+#include "fusefs/vfs/options.h"
+#include "fusefs/vfs/state/file_leases.h"
+#include "fusefs/vfs/state/locator.h"
+#include "fusefs/vfs/state/losses.h"
+#include "fusefs/vfs/state/rescuer.h"
+#include "fusefs/writeback/buffer.h"
+
+namespace metaring::fusefs::vfs {
+
+// Thread-safe. All that it refers to outlives it.
+class Unflushed final : private FileStore {
+ public:
+  struct Parts {
+    const Context& context;
+    const Options& options;
+    LeasedKv* leases;           // may be null
+    writeback::Buffer* buffer;  // may be null
+    InodeTable& inodes;
+    OpenCounts& opens;
+    Locator& locator;
+    Losses& losses;
+    Rescuer& rescuer;
+    Evictions& evictions;
+    Invalidator& invalidator;
+  };
+
+  explicit Unflushed(const Parts& parts);
+
+  OpenFiles& files() { return files_; }
+  FileLeases& leases() { return leases_; }
+  bool is_writeback() const { return parts_.buffer != nullptr; }
+
+  // --- Writing ---
+  // Call it before a change that adds `bytes`. False: the change must be flushed before it is
+  // acknowledged.
+  bool MayBuffer(OpenFile& file, size_t bytes);
+  // Call it after the change, with the result of MayBuffer. Other clients see the change then.
+  Status Publish(OpenFile& file, bool may_buffer);
+  // Saves pages of a mapping that were refused. The kernel does not write them again.
+  void RescuePages(Ino ino, int64_t offset, ByteView data, const Error& why);
+
+  // --- Barriers ---
+  // close: stores the file's changes, or hands them to the buffer.
+  Status Flush(Ino ino, HandleId handle);
+  // O_SYNC and unlock: also waits for the buffer. Reports a loss without consuming it.
+  Status Sync(Ino ino, HandleId handle);
+  // fsync: in write-back mode, makes all changes of the mount durable. Consumes a loss.
+  Status Fsync(Ino ino, HandleId handle);
+  // The same for a directory; it also fails if the data of any file cannot be stored.
+  Status FsyncDirectory(Ino ino);
+  // Makes all changes of the mount durable, in either mode.
+  Status StoreAll();
+
+  // --- Order in write-back mode ---
+  // Before an unlink or rename, which must not overtake data that files keep under their leases.
+  void StoreLeasedData();
+  // False if MakeComplete has nothing to do for any inode.
+  bool MayBeIncomplete() const;
+  // Before an inode gets a new name: stores its data, and fails once if it has lost changes.
+  Status MakeComplete(Ino ino);
+  // For each attempt to give it the name: a loss can happen while an earlier attempt waits.
+  Status CheckComplete(Ino ino);
+
+  // --- Losses ---
+  // As BufferEvents::lost.
+  void NoteBufferLoss(const writeback::Loss& loss);
+  // At the end of the mount: flushes once more, and rescues what remains. Returns the number of
+  // files whose writers have not been told.
+  size_t StoreOrRescueFiles();
+  // Files that have lost changes, since the start.
+  uint64_t files_lost() const { return files_lost_; }
+
+ private:
+  Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
+  Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override {
+    return parts_.locator.ReadBlocks(node, first, count);
+  }
+  Result<Node> WriteBack(WriteBackRequest& request, PendingAppend& append) override;
+  void FenceHandles(Ino ino, const Error& why) override;
+  void Rescue(LostChanges changes, const Error& why) override;
+  Status CheckHandle(Ino ino, HandleId handle) override {
+    return parts_.losses.CheckHandle(ino, handle);
+  }
+
+  Status StoreFiles();
+  Status AwaitBuffer();
+  void MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why);
+
+  const Parts parts_;
+  OpenFiles files_;
+  FileLeases leases_;
+  std::atomic<uint64_t> files_lost_{0};
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_FUSEFS_VFS_STATE_UNFLUSHED_H_
