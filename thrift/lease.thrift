@@ -53,7 +53,7 @@ struct LeaseRenewRequest {
   3: optional i32 term_ms         // JOIN: kept within 500 ms and 1 h; 20 s unless it may write
   4: optional bool may_write      // ignored without a write grant
   5: optional list<LeaseReport> reports  // at most one per slot
-  6: optional bool buffers        // it acknowledges writes before they are stored, and wants a grant
+  6: optional bool buffers        // it buffers writes, and wants a grant of space
 }
 struct LeaseRenewReply {
   1: optional list<LeaseAnswer> answers  // one for each report, in their order

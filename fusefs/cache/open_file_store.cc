@@ -136,17 +136,19 @@ Status OpenFile::WriteBack() {
 }
 
 Status OpenFile::WriteThroughInTurn(const NewWrite& write) {
-  // Writes that are buffered meanwhile must not share its flush, which is dropped if it fails.
-  for (;;) {
+  // Changes that are buffered meanwhile should not share its flush, which is dropped if it fails.
+  constexpr int kFlushesBeforeMax = 4;
+  for (int flushes = 1;; ++flushes) {
     RETURN_IF_ERROR(WriteBackInTurn());
     Flush flush;
     {
       const fiber::PreemptibleLock lock(mutex_);
       RETURN_IF_ERROR(context_.store.CheckHandle(ino_, write.handle));
-      if (HasWaitingChanges()) continue;
+      const bool has_others = HasWaitingChanges();
+      if (has_others && flushes < kFlushesBeforeMax) continue;
       dirty_.Write(write.offset, write.data);
       NoteWrite(write.offset + std::ssize(write.data), write.clear_suid_sgid);
-      flush = BeginFlush(/*is_acknowledged=*/false);
+      flush = BeginFlush(/*is_acknowledged=*/has_others);
     }
     return Send(std::move(flush));
   }

@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-#include "fusefs/vfs/scheduler.h"
+#include "fusefs/vfs/base/scheduler.h"
 #include "kvnode/base/descriptor.h"
 #include "kvnode/base/result.h"
 

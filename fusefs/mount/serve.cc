@@ -165,26 +165,26 @@ ServeOptions ServeOptionsOf(const MountPlan& plan, const OpenedVolume& opened) {
   return options;
 }
 
-FlushAnswer AnswerOf(const Status& stored, vfs::Filesystem& filesystem,
+// `told`: the losses before the unmount. They count only if no fsync of the root has reported them.
+FlushAnswer AnswerOf(const Status& stored, vfs::Rescuer::Counts told, vfs::Rescuer::Counts all,
                      const std::string& rescue_directory) {
-  const vfs::Rescuer::Counts rescued = filesystem.statistics().rescued;
-  if (rescued.unsaved > 0) {
+  if (all.unsaved > told.unsaved || (!stored && all.unsaved > 0)) {
     return {FlushAnswer::Outcome::kFailed,
-            fmt::format("changes to {} files were neither stored nor saved; the log says why",
-                        rescued.unsaved)};
+            "some changes were neither stored nor saved; the log names the files"};
   }
-  if (stored && rescued.saved == 0) return {};
+  if (stored && all.saved == told.saved) return {};
   return {FlushAnswer::Outcome::kSaved,
-          fmt::format(
-              "changes to {} files could not be stored; they are saved in {}, see `fusefs rescue`",
-              rescued.saved, rescue_directory)};
+          fmt::format("some changes could not be stored; they are saved in {}, see `fusefs rescue`",
+                      rescue_directory)};
 }
 
 Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Filesystem& filesystem,
                      Session& session, ControlServer& control) {
   const auto patience = PatienceAtEnd(plan.options);
   ServeOptions options = ServeOptionsOf(plan, opened);
+  vfs::Rescuer::Counts told;
   options.ending = [&] {
+    told = filesystem.statistics().rescued;
     control.BeginStop();
     EndRequestsWithin(opened, patience);
     filesystem.BeginEnd(patience);
@@ -196,7 +196,8 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   Status stored = filesystem.Store(patience);
   EndRequestsWithin(opened, kGoodbyeTime);
   filesystem.Leave();
-  control.AnswerAll(AnswerOf(stored, filesystem, plan.options.rescue_directory));
+  control.AnswerAll(
+      AnswerOf(stored, told, filesystem.statistics().rescued, plan.options.rescue_directory));
   return served ? stored : served;
 }
 

@@ -101,6 +101,10 @@ int Unmount(const UnmountWish& wish) {
   }
   const auto device = DeviceAt(wish.mountpoint);
   const auto owner = device ? OwnerOfDevice(*device) : std::nullopt;
+  if (device && !owner) {
+    fmt::print(stderr, "fusefs: no volume is mounted on {}\n", Escaped(wish.mountpoint, 4096));
+    return kUnmountFailed;
+  }
   const auto daemon = device && owner ? ConnectToMount(*device, *owner) : std::nullopt;
   FlushAnswer answer;
   if (owner && !daemon && !wish.is_lazy && !wish.is_forced)

@@ -2,7 +2,7 @@
 //
 // The manifest of one entry of a rescue directory: a header, then a line of JSON for each file.
 //
-//   {"format":1,"mountpoint":"/mnt/home","reason":"...","source":"node1:7400/home","time":1798280000}
+//   {"format":1,"mountpoint":"/mnt/home","reason":"...","source":"/home","time":1798280000}
 //   {"appended":[5,3],"gid":0,"inode":7,"mode":33188,"mtime":[1798279999,0],"path":"a/log",
 //    "ranges":[[4096,0,5]],"removed":false,"size":4101,"target":"","uid":0,"xattrs":{}}
 //

@@ -13,7 +13,7 @@
 #include <string>
 
 #include "fusefs/rescue/manifest.h"
-#include "fusefs/vfs/rescue.h"
+#include "fusefs/vfs/base/rescue.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/base/descriptor.h"
 #include "kvnode/base/mutex.h"

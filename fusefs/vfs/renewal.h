@@ -12,7 +12,7 @@
 
 #include "fusefs/session/volume_session.h"
 #include "fusefs/session/writer.h"
-#include "fusefs/vfs/background.h"
+#include "fusefs/vfs/state/background.h"
 
 namespace metaring::fusefs::vfs {
 

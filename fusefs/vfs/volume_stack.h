@@ -15,7 +15,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/session/leased_kv.h"
 #include "fusefs/session/writer_kv.h"
-#include "fusefs/vfs/options.h"
+#include "fusefs/vfs/base/options.h"
 #include "fusefs/writeback/buffered_kv.h"
 #include "fusefs/writeback/leased_store.h"
 

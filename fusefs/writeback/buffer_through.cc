@@ -38,6 +38,9 @@ Result<client::TransactReply> Buffer::WriteThrough(const client::Transaction& tr
     --usage_.writers;
     DropUsage();
   }
+  if (!reply && reply.error().code == ErrorCode::kNoSpace) {
+    full_until_ns_ = std::max(full_until_ns_.value_or(0), Now());
+  }
   if (footprint.homes.empty()) return reply;
   if (reply && reply->succeeded) {
     ++stats_.written_through;

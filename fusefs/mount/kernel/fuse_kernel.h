@@ -7,7 +7,7 @@
 
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/kernel_io.h"
-#include "fusefs/vfs/kernel.h"
+#include "fusefs/vfs/base/kernel.h"
 
 namespace metaring::fusefs::mount {
 

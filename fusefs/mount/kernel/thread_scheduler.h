@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "fusefs/vfs/scheduler.h"
+#include "fusefs/vfs/base/scheduler.h"
 
 namespace metaring::fusefs::mount {
 

@@ -14,8 +14,8 @@
 #include "fusefs/cache/open_counts.h"
 #include "fusefs/cache/open_files.h"
 #include "fusefs/session/leased_kv.h"
-#include "fusefs/vfs/coherence/invalidator.h"
-#include "fusefs/vfs/options.h"
+#include "fusefs/vfs/base/invalidator.h"
+#include "fusefs/vfs/base/options.h"
 
 namespace metaring::fusefs::vfs {
 

@@ -23,6 +23,8 @@ void Revalidator::Watch(Ino ino) {
   Watched& watched = watched_[ino];
   if (watched.due_ns) return;
   watched.due_ns = std::max(now_ns + kDelayMinNanos, watched.looked_ns + watched.delay_ns);
+  if (*watched.due_ns >= wake_at_ns_) return;
+  wake_at_ns_ = *watched.due_ns;
   changed_.NotifyAll();
 }
 
@@ -47,13 +49,22 @@ std::optional<std::vector<Ino>> Revalidator::AwaitDue() {
       due.push_back(ino);
     }
     if (!due.empty()) return due;
+    // Files that are due at nearly the same time share a pass.
+    wait_ns = std::max(wait_ns, kDelayMinNanos / 2);
+    wake_at_ns_ = now_ns + wait_ns;
     changed_.WaitFor(mutex_, std::chrono::nanoseconds(wait_ns));
   }
   return std::nullopt;
 }
 
 bool Revalidator::Look(Ino ino) {
-  if (parts_.opens.handles(ino) == 0) return true;
+  {
+    const MutexLock lock(mutex_);
+    if (parts_.opens.handles(ino) == 0) {
+      watched_.erase(ino);
+      return true;
+    }
+  }
   const Request request{.began = fiber::Now()};
   const int64_t began_ns = parts_.clock.MonotonicNanos();
   const Result<Inode> inode = parts_.attributes.Of(ino);

@@ -56,6 +56,7 @@ class Revalidator {
   Mutex mutex_;
   fiber::CondVar changed_;
   std::map<Ino, Watched> watched_ GUARDED_BY(mutex_);
+  int64_t wake_at_ns_ GUARDED_BY(mutex_) = INT64_MAX;
 };
 
 }  // namespace metaring::fusefs::vfs

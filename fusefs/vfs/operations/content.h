@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "fusefs/vfs/handle.h"
+#include "fusefs/vfs/base/handle.h"
 #include "fusefs/vfs/operations/parts.h"
 
 namespace metaring::fusefs::vfs {

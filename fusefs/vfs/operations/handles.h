@@ -4,7 +4,7 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_HANDLES_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_HANDLES_H_
 
-#include "fusefs/vfs/handle.h"
+#include "fusefs/vfs/base/handle.h"
 #include "fusefs/vfs/operations/parts.h"
 
 namespace metaring::fusefs::vfs {

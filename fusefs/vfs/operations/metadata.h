@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "fusefs/vfs/handle.h"
+#include "fusefs/vfs/base/handle.h"
 #include "fusefs/vfs/operations/parts.h"
 
 namespace metaring::fusefs::vfs {

@@ -7,10 +7,10 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_PARTS_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_PARTS_H_
 
-#include "fusefs/vfs/background.h"
 #include "fusefs/vfs/coherence/coherence.h"
 #include "fusefs/vfs/coherence/recalls.h"
-#include "fusefs/vfs/lock_service.h"
+#include "fusefs/vfs/operations/lock_service.h"
+#include "fusefs/vfs/state/background.h"
 #include "fusefs/vfs/state/doubts.h"
 
 namespace metaring::fusefs::vfs {

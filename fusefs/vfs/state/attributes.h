@@ -9,7 +9,7 @@
 #include "fusefs/cache/open_directories.h"
 #include "fusefs/cache/open_files.h"
 #include "fusefs/cache/pending_atimes.h"
-#include "fusefs/vfs/options.h"
+#include "fusefs/vfs/base/options.h"
 #include "fusefs/vfs/state/locator.h"
 
 namespace metaring::fusefs::vfs {

@@ -9,7 +9,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "fusefs/vfs/rescue.h"
+#include "fusefs/vfs/base/rescue.h"
 #include "fusefs/writeback/step.h"
 
 namespace metaring::fusefs::vfs {

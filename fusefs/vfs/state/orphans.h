@@ -7,7 +7,7 @@
 #ifndef METARING_FUSEFS_VFS_STATE_ORPHANS_H_
 #define METARING_FUSEFS_VFS_STATE_ORPHANS_H_
 
-#include "fusefs/vfs/background.h"
+#include "fusefs/vfs/state/background.h"
 
 namespace metaring::fusefs::vfs {
 

@@ -10,7 +10,7 @@
 
 #include "fusefs/cache/file_store.h"
 #include "fusefs/cache/inode_table.h"
-#include "fusefs/vfs/rescue.h"
+#include "fusefs/vfs/base/rescue.h"
 #include "fusefs/vfs/state/locator.h"
 #include "fusefs/vfs/state/lost_files.h"
 

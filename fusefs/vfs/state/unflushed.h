@@ -19,8 +19,8 @@
 
 #include "fusefs/cache/open_counts.h"
 #include "fusefs/cache/open_files.h"
-#include "fusefs/vfs/coherence/invalidator.h"
-#include "fusefs/vfs/options.h"
+#include "fusefs/vfs/base/invalidator.h"
+#include "fusefs/vfs/base/options.h"
 #include "fusefs/vfs/state/file_leases.h"
 #include "fusefs/vfs/state/locator.h"
 #include "fusefs/vfs/state/losses.h"

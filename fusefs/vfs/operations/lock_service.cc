@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/vfs/lock_service.h"
+#include "fusefs/vfs/operations/lock_service.h"
 
 #include <utility>
 #include <vector>

@@ -2,8 +2,8 @@
 //
 // Rescue: where a mount saves acknowledged changes that it cannot store. The daemon keeps them in a
 // directory (fusefs/rescue).
-#ifndef METARING_FUSEFS_VFS_RESCUE_H_
-#define METARING_FUSEFS_VFS_RESCUE_H_
+#ifndef METARING_FUSEFS_VFS_BASE_RESCUE_H_
+#define METARING_FUSEFS_VFS_BASE_RESCUE_H_
 
 #include <span>
 #include <string>
@@ -38,4 +38,4 @@ class Rescue {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_RESCUE_H_
+#endif  // METARING_FUSEFS_VFS_BASE_RESCUE_H_

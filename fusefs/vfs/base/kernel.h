@@ -2,8 +2,8 @@
 //
 // Kernel: what the core needs of the kernel above it. The FUSE session implements it, and so does
 // the simulator's model.
-#ifndef METARING_FUSEFS_VFS_KERNEL_H_
-#define METARING_FUSEFS_VFS_KERNEL_H_
+#ifndef METARING_FUSEFS_VFS_BASE_KERNEL_H_
+#define METARING_FUSEFS_VFS_BASE_KERNEL_H_
 
 #include <sys/types.h>
 
@@ -71,4 +71,4 @@ class Kernel {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_KERNEL_H_
+#endif  // METARING_FUSEFS_VFS_BASE_KERNEL_H_

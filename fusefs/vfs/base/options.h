@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The options of a mount, as far as they concern its core.
-#ifndef METARING_FUSEFS_VFS_OPTIONS_H_
-#define METARING_FUSEFS_VFS_OPTIONS_H_
+#ifndef METARING_FUSEFS_VFS_BASE_OPTIONS_H_
+#define METARING_FUSEFS_VFS_BASE_OPTIONS_H_
 
 #include <chrono>
 #include <cstdint>
@@ -39,4 +39,4 @@ struct Options {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_OPTIONS_H_
+#endif  // METARING_FUSEFS_VFS_BASE_OPTIONS_H_

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/vfs/scheduler.h"
+#include "fusefs/vfs/base/scheduler.h"
 
 #include <utility>
 #include <vector>

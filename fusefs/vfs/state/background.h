@@ -3,13 +3,13 @@
 // Background: the one thread of a mount that does what no request should wait for. It flushes old
 // changes and access times, reclaims orphans, erases the content of unlinked files, and publishes
 // the mount's usage (meta/usage.h). With nothing to do it sleeps until it is woken.
-#ifndef METARING_FUSEFS_VFS_BACKGROUND_H_
-#define METARING_FUSEFS_VFS_BACKGROUND_H_
+#ifndef METARING_FUSEFS_VFS_STATE_BACKGROUND_H_
+#define METARING_FUSEFS_VFS_STATE_BACKGROUND_H_
 
 #include <atomic>
 #include <vector>
 
-#include "fusefs/vfs/scheduler.h"
+#include "fusefs/vfs/base/scheduler.h"
 #include "fusefs/vfs/state/attributes.h"
 #include "fusefs/vfs/state/unflushed.h"
 #include "kvnode/base/spare_memory.h"
@@ -87,4 +87,4 @@ class Background {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_BACKGROUND_H_
+#endif  // METARING_FUSEFS_VFS_STATE_BACKGROUND_H_

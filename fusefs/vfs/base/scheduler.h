@@ -2,8 +2,8 @@
 //
 // Scheduler: where the core's background work runs. The daemon has threads and a pool of fibers;
 // the simulator runs everything on fibers. The core therefore waits only as kvnode/fiber allows.
-#ifndef METARING_FUSEFS_VFS_SCHEDULER_H_
-#define METARING_FUSEFS_VFS_SCHEDULER_H_
+#ifndef METARING_FUSEFS_VFS_BASE_SCHEDULER_H_
+#define METARING_FUSEFS_VFS_BASE_SCHEDULER_H_
 
 #include <chrono>
 #include <functional>
@@ -67,4 +67,4 @@ class TaskGroup {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_SCHEDULER_H_
+#endif  // METARING_FUSEFS_VFS_BASE_SCHEDULER_H_

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/vfs/coherence/invalidator.h"
+#include "fusefs/vfs/base/invalidator.h"
 
 #include <algorithm>
 #include <optional>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/vfs/background.h"
+#include "fusefs/vfs/state/background.h"
 
 #include <algorithm>
 #include <utility>

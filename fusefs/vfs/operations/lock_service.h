@@ -3,16 +3,16 @@
 // LockService: connects MountLocks (fusefs/locks) to a mount. It flushes and invalidates for them,
 // finishes their work in the background, and says what a mount refuses after it has lost locks
 // (fusefs/locks/README.md, "Fencing").
-#ifndef METARING_FUSEFS_VFS_LOCK_SERVICE_H_
-#define METARING_FUSEFS_VFS_LOCK_SERVICE_H_
+#ifndef METARING_FUSEFS_VFS_OPERATIONS_LOCK_SERVICE_H_
+#define METARING_FUSEFS_VFS_OPERATIONS_LOCK_SERVICE_H_
 
 #include <functional>
 #include <optional>
 #include <string_view>
 
 #include "fusefs/locks/mount_locks.h"
+#include "fusefs/vfs/base/handle.h"
 #include "fusefs/vfs/coherence/kernel_pages.h"
-#include "fusefs/vfs/handle.h"
 #include "fusefs/vfs/state/attributes.h"
 #include "fusefs/vfs/state/unflushed.h"
 
@@ -93,4 +93,4 @@ class LockService final : private LockHost {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_LOCK_SERVICE_H_
+#endif  // METARING_FUSEFS_VFS_OPERATIONS_LOCK_SERVICE_H_

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Handle: an open file description, packed into the number that the kernel keeps for it.
-#ifndef METARING_FUSEFS_VFS_HANDLE_H_
-#define METARING_FUSEFS_VFS_HANDLE_H_
+#ifndef METARING_FUSEFS_VFS_BASE_HANDLE_H_
+#define METARING_FUSEFS_VFS_BASE_HANDLE_H_
 
 #include <cstdint>
 
@@ -37,4 +37,4 @@ class Handle {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_HANDLE_H_
+#endif  // METARING_FUSEFS_VFS_BASE_HANDLE_H_

@@ -5,8 +5,8 @@
 // A notification can wait for a locked page or directory, and so for a request of this mount. A
 // request therefore never sends one itself. It queues it and waits for a limited time. A queued
 // notification is always sent, even if nobody waits for it any more.
-#ifndef METARING_FUSEFS_VFS_COHERENCE_INVALIDATOR_H_
-#define METARING_FUSEFS_VFS_COHERENCE_INVALIDATOR_H_
+#ifndef METARING_FUSEFS_VFS_BASE_INVALIDATOR_H_
+#define METARING_FUSEFS_VFS_BASE_INVALIDATOR_H_
 
 #include <chrono>
 #include <deque>
@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
-#include "fusefs/vfs/kernel.h"
-#include "fusefs/vfs/scheduler.h"
+#include "fusefs/vfs/base/kernel.h"
+#include "fusefs/vfs/base/scheduler.h"
 #include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs::vfs {
@@ -90,4 +90,4 @@ class Invalidator {
 
 }  // namespace metaring::fusefs::vfs
 
-#endif  // METARING_FUSEFS_VFS_COHERENCE_INVALIDATOR_H_
+#endif  // METARING_FUSEFS_VFS_BASE_INVALIDATOR_H_
