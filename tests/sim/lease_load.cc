@@ -83,6 +83,7 @@ class LeaseLoad : public Load {
   }
   void Heal() override {
     world_.healed_at_ns = parts_.cluster.time.now_ns();
+    keyspace_.Heal();
     for (const auto& client : clients_) client->Heal();
   }
   bool GoesOn() const override { return world_.IsCalmAt(parts_.cluster.time.now_ns()); }

@@ -32,7 +32,9 @@ SimLeaseKv::SimLeaseKv(SimKeyspace& keyspace, Invariants& invariants, NodeId add
           options_.may_write, seed + 1, [this](const lease::LeasePtr& lease) {
             if (options_.on_recall) return options_.on_recall(lease);
             Release(lease);
-          })) {}
+          })) {
+  if (options_.buffers) link_->AskForSpace();
+}
 
 void SimLeaseKv::PauseUntil(int64_t at_ns) {
   paused_until_ns_ = at_ns;
@@ -208,7 +210,7 @@ client::LeaseStats SimLeaseKv::stats() const {
   const lease::Holder& holder = link_->holder();
   const lease::Holder::Counts& counts = holder.counts();
   return {holder.leases(), holder.bytes(),  holder.slots(), counts.granted,
-          counts.refused,  counts.recalled, counts.lost};
+          counts.refused,  counts.recalled, counts.lost,    holder.granted_bytes()};
 }
 
 }  // namespace metaring::sim

@@ -36,6 +36,8 @@ class SimLeaseLink : private lease::Routes, public std::enable_shared_from_this<
 
   // Nothing is sent or received until then, in true time.
   void StallUntil(int64_t at_ns) { stalled_until_ns_ = at_ns; }
+  // Call it before the first use. As LeaseOptions::buffers.
+  void AskForSpace() { applicant_.buffers = true; }
   void Heal() { healed_ = true; }
   void Stop() { stopped_ = true; }
 
@@ -55,7 +57,7 @@ class SimLeaseLink : private lease::Routes, public std::enable_shared_from_this<
   SimKeyspace& keyspace_;
   VirtualTime& time_;
   const NodeId address_;
-  const lease::Applicant applicant_;
+  lease::Applicant applicant_;
   const OnRecall on_recall_;
   Random random_;
   const SimClock clock_;

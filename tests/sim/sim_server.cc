@@ -127,9 +127,10 @@ void SimServer::Ask(NodeId to, const SharedStep& step, Done done) {
   for (int copies = twice ? 2 : 1; copies > 0; --copies) network.Carry(node_.id(), to, arrives);
   // Or once more when everybody has long gone on.
   if (!random_.OneIn(kComesAgainOneIn)) return;
-  parts.cluster.time.In(
-      Lag{0, 4 * parts.lease_ns}.Draw(random_),
-      [&network, from = node_.id(), to, arrives] { network.Carry(from, to, arrives); });
+  parts.cluster.time.In(Lag{0, 4 * parts.lease_ns}.Draw(random_),
+                        [&keyspace = keyspace_, &network, from = node_.id(), to, arrives] {
+                          if (!keyspace.is_healed()) network.Carry(from, to, arrives);
+                        });
 }
 
 // For another node, as node_service.cc does it.

@@ -108,6 +108,11 @@ class SimKeyspace {
   NodeId NodeAt(const std::string& address) const;
   bool idle() const;
 
+  // No step of a transaction is delivered again late. A late Prepare leaves an orphan lock, which
+  // can outlast a simulated lease term.
+  void Heal() { is_healed_ = true; }
+  bool is_healed() const { return is_healed_; }
+
   // No process starts any more, and those that run end now.
   void End();
   // After End: nothing is left of them.
@@ -122,6 +127,7 @@ class SimKeyspace {
   placement::KeyspaceInfo info_;
   std::map<NodeId, std::shared_ptr<SimServer>> servers_;
   std::vector<std::shared_ptr<SimServer>> ended_;
+  bool is_healed_ = false;
 };
 
 }  // namespace metaring::sim

@@ -8,7 +8,8 @@
 namespace metaring::sim {
 namespace {
 
-constexpr SlotId kEngineSlot{0xffff};  // strong/group_record.h
+constexpr SlotId kEngineSlot{0xffff};             // strong/group_record.h
+constexpr uint64_t kSimReserveBytes = 256 << 10;  // write-back mounts get their grants from it
 
 // Keyspace 0, the cluster map, shares slot 0 with another group and so has no digest.
 SlotId SlotOfKey(ByteView key) {
@@ -69,6 +70,7 @@ Result<std::unique_ptr<store::Txn>> SimStore::Begin() {
 store::Usage SimStore::usage() const {
   store::Usage usage = medium_->store().usage();
   usage.disk_full = full;
+  if (usage.bytes_reserve == 0) usage.bytes_reserve = kSimReserveBytes;
   return usage;
 }
 

@@ -70,6 +70,7 @@ struct Job {
   size_t durable = 0;
   bool is_killed = false;
   bool lost_lease = false;
+  bool has_conflict = false;  // the mount has reported a lost step
   std::vector<Sighting> sightings = {};
   std::set<std::string> foreign = {};  // files that another mount has certainly created in it
 };

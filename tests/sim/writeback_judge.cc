@@ -2,8 +2,11 @@
 //
 // What may be left of a job (writeback_jobs.h):
 //  - The tree is the result of its first N steps, where N is at least the last successful barrier.
-//    So a file that was replaced by rename is old or new, and a barrier after a loss has failed.
-//  - Another mount saw every step that had been acknowledged and was not lost, and no lost one.
+//    So a file that was replaced by rename is old or new. Unless the mount was killed, N includes
+//    every acknowledged step, also after an expired lease.
+//  - Only an rmdir may be left out, if another mount has added a file and the loss was reported.
+//  - Another mount saw no lost step. It saw every other one that had been acknowledged, or, if a
+//    lease had expired, that a barrier had covered.
 //  - Every file that another mount has added is there.
 #include <fmt/format.h>
 
@@ -29,11 +32,18 @@ void ApplyToTree(const JobStep& step, JobTree& tree) {
 }
 
 // Element N is the tree after N steps.
-std::vector<JobTree> TreesOf(const Job& job) {
+std::vector<JobTree> TreesOf(const Job& job, const std::vector<std::string>& foreign) {
+  const auto conflicts = [&](const JobStep& step) {
+    const auto is_inside = [&](const std::string& path) {
+      return path.starts_with(step.path + '/');
+    };
+    return step.kind == JobStep::Kind::kRmdir && (job.has_conflict || job.is_killed) &&
+           std::ranges::any_of(foreign, is_inside);
+  };
   std::vector<JobTree> trees(1);
   for (size_t i = 0; i < job.begun; ++i) {
     JobTree next = trees.back();
-    ApplyToTree(job.steps[i], next);
+    if (!conflicts(job.steps[i])) ApplyToTree(job.steps[i], next);
     trees.push_back(std::move(next));
   }
   return trees;
@@ -63,9 +73,10 @@ std::string ContradictionOfSighting(const Job& job, const Sighting& sighting,
                                     size_t kept_max) {
   // A cross-slot batch can commit just after its lease has ended, when others no longer wait for
   // it.
-  const bool was_fenced = sighting.during_commit && (job.lost_lease || sighting.after_kill);
+  const bool was_fenced = sighting.during_commit && sighting.after_kill;
+  const bool may_be_late = was_fenced || job.lost_lease;
   const size_t first =
-      std::min(was_fenced ? sighting.durable_before : sighting.done_before, kept_min);
+      std::min(may_be_late ? sighting.durable_before : sighting.done_before, kept_min);
   for (size_t n = first; n <= std::min(sighting.begun_after, kept_max); ++n) {
     const JobFile file = FileAt(trees[n], sighting.path);
     if (file.mode == sighting.mode && file.content.size() == sighting.size) return {};
@@ -75,8 +86,13 @@ std::string ContradictionOfSighting(const Job& job, const Sighting& sighting,
                      sighting.begun_after);
 }
 
-std::string ContradictionOfTree(const Job& job, const JobTree& found) {
-  const std::vector<JobTree> trees = TreesOf(job);
+std::string ContradictionOfTree(const Job& job, JobTree found) {
+  std::vector<std::string> foreign;
+  for (const auto& [path, file] : found) {
+    if (path.find(kForeignName) != Bytes::npos) foreign.push_back(path);
+  }
+  for (const std::string& path : foreign) found.erase(path);
+  const std::vector<JobTree> trees = TreesOf(job, foreign);
   std::vector<size_t> matches;
   for (size_t n = job.durable; n < trees.size(); ++n) {
     if (trees[n] == found) matches.push_back(n);
@@ -100,9 +116,7 @@ std::string ContradictionOfJob(const Job& job, JobTree found) {
   for (const std::string& path : job.foreign) {
     if (!found.contains(path)) wrong = fmt::format("{}, which another mount made, is gone", path);
   }
-  std::erase_if(found,
-                [](const auto& each) { return each.first.find(kForeignName) != Bytes::npos; });
-  if (wrong.empty()) wrong = ContradictionOfTree(job, found);
+  if (wrong.empty()) wrong = ContradictionOfTree(job, std::move(found));
   if (wrong.empty()) return {};
   return fmt::format("{} in {} ({} steps begun, {} durable{}{}): {}", job.program, job.root,
                      job.begun, job.durable, job.is_killed ? ", killed" : "",

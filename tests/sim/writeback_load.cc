@@ -32,7 +32,7 @@ constexpr uint64_t kDisturbedOneIn = 60;  // of the steps
 // A mount in the default mode.
 struct Visitor {
   Visitor(const WritebackWorld& world, uint64_t seed)
-      : leased(world, NodeId(kVisitorAddress), seed),
+      : leased(world, NodeId(kVisitorAddress), seed, /*buffers=*/false),
         recent(*leased.kv, leased, leased.kv.get()),
         inos(recent),
         ctx{recent, world.volume, inos, usage, leased, &recent, /*shared=*/true} {}
@@ -93,6 +93,7 @@ class WritebackLoad : public Load {
   }
   void Heal() override {
     healed_at_ns_ = Now();
+    keyspace_.Heal();
     for (const auto& mount : mounts_) mount->process().Heal();
     visitor_->leased.session->Heal();
     fibers_.Spawn([this] { WriteToEverySlot(); });
@@ -200,32 +201,28 @@ void WritebackLoad::RunMachine(Running& current) {
 // It ends at its first error, and then waits for a barrier, so that the next job starts afresh.
 void WritebackLoad::RunJob(WritebackMount& mount, Job& job) {
   const bool began_calm = IsCalm();
-  const uint64_t losses = mount.losses_reported();
-  const uint64_t leases_lost = mount.process().stats().lost;
+  const uint64_t losses = mount.losses();
+  const uint64_t expiries = mount.expiries();
   Status status;
   for (const JobStep& step : job.steps) {
     if (!healed_at_ns_ && random_.OneIn(kDisturbedOneIn)) Disturb(mount);
     if (mount.process().is_killed()) break;
     ++job.begun;
     const bool is_barrier = step.kind == JobStep::Kind::kBarrier;
-    status = is_barrier ? mount.Barrier() : DoStep(mount.ctx(), step);
+    status = is_barrier ? mount.buffer().AwaitDurable() : DoStep(mount.ctx(), step);
     if (!status || mount.process().is_killed()) break;
     ++job.done;
     if (is_barrier) job.durable = job.done;
     Rest(parts_.lease_ns / 4);
   }
-  const JobStep ignores_error{
-      .kind = JobStep::Kind::kMkdir, .path = job.root + "-after", .mode = S_IFDIR | 0700};
-  if (mount.has_unreported_loss() && DoStep(mount.ctx(), ignores_error)) {
-    parts_.invariants.Fail("a change succeeds after a loss that no barrier has reported");
-  }
-  while (!mount.process().is_killed() && !mount.Barrier()) Rest(parts_.lease_ns);
+  while (!mount.process().is_killed() && !mount.buffer().AwaitDurable()) Rest(parts_.lease_ns);
   job.is_killed = mount.process().is_killed();
-  const bool has_failed_batch = mount.losses_reported() != losses;
-  job.lost_lease = has_failed_batch || mount.process().stats().lost != leases_lost;
+  if (!job.is_killed) job.durable = job.done;
+  job.has_conflict = mount.losses() != losses;
+  job.lost_lease = mount.expiries() != expiries;
   // A foreign file is in the way of rmdir.
   if (status || job.is_killed || status.error().code == ErrorCode::kNotEmpty) return;
-  if (!began_calm && (has_failed_batch || IsOfOutage(status.error().code))) return;
+  if (!began_calm && IsOfOutage(status.error().code)) return;
   parts_.invariants.Fail(fmt::format("step {} of {} in {} fails without a fault: {}", job.begun,
                                      job.program, job.root, status.error().message));
 }

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "fusefs/meta/keys.h"
@@ -28,19 +29,19 @@ BufferOptions AnyBufferOptions(std::chrono::milliseconds term, NodeId address, R
 
 }  // namespace
 
-SimLeasedKv::SimLeasedKv(const WritebackWorld& world, NodeId address, uint64_t seed) {
+SimLeasedKv::SimLeasedKv(const WritebackWorld& world, NodeId address, uint64_t seed, bool buffers) {
   const auto open = [&](client::LeaseOptions options) -> Result<std::unique_ptr<client::LeaseKv>> {
     auto opened = std::make_unique<SimLeaseKv>(world.keyspace, world.invariants, address,
                                                std::move(options), seed);
     session = opened.get();
     return opened;
   };
-  kv = fusefs::LeasedKv::Open(open, {.term = world.term}, *this).value();
+  kv = fusefs::LeasedKv::Open(open, {.term = world.term, .buffers = buffers}, *this).value();
 }
 
 WritebackMount::WritebackMount(const WritebackWorld& world, NodeId address, Random& random)
     : world_(world),
-      leased_(world, address, random.Next()),
+      leased_(world, address, random.Next(), /*buffers=*/true),
       store_(*leased_.kv, *leased_.kv, nullptr, leased_),
       buffer_(store_, leased_, AnyBufferOptions(world.term, address, random)),
       kv_(buffer_, Role::kRequest),
@@ -56,7 +57,13 @@ WritebackMount::WritebackMount(const WritebackWorld& world, NodeId address, Rand
 void WritebackMount::Start() {
   while (!process().is_killed() && !session_.Begin()) fiber::SleepFor(world_.term / 10);
   if (process().is_killed()) return;
-  buffer_.Start({.lost = [this](const fusefs::writeback::Loss& loss) { NoteLoss(loss); }});
+  fusefs::writeback::BufferEvents events;
+  events.lost = [this](const fusefs::writeback::Loss& loss) { NoteLoss(loss); };
+  events.may_replay = [this](int64_t /*since_ns*/) {
+    ++replays_;
+    return Bytes();
+  };
+  buffer_.Start(std::move(events));
   world_.fibers.Spawn([this] { buffer_.RunFlusher(); });
   world_.fibers.Spawn([this] { buffer_.RunReleaser(); });
   world_.fibers.Spawn([this] { KeepSession(); });
@@ -67,15 +74,6 @@ void WritebackMount::Kill() {
   buffer_.Close({});
 }
 
-Status WritebackMount::Barrier() {
-  Status flushed = buffer_.Flush();
-  if (flushed && has_unreported_loss()) world_.invariants.Fail("a barrier succeeds after a loss");
-  if (flushed || flushed.error().code != ErrorCode::kDeadlineExceeded) {
-    losses_reported_ = buffer_.stats().failures;
-  }
-  return flushed;
-}
-
 void WritebackMount::KeepSession() {
   while (!process().is_killed()) {
     fiber::SleepFor(session_.options().period());
@@ -84,12 +82,22 @@ void WritebackMount::KeepSession() {
   }
 }
 
-// As WritebackMode::NoteLoss.
+// The only change of another mount that conflicts with a job is a file in a directory that the job
+// removes.
 void WritebackMount::NoteLoss(const fusefs::writeback::Loss& loss) {
   if (const auto epoch = epochs_.current()) epoch->DoubtNotes();
-  for (const fusefs::writeback::Write& write : loss.writes) {
-    const auto under = fusefs::keys::ParseUnder(write.key);
-    if (under && fusefs::keys::ParseUsedInDirectory(under->rest)) usage_.Note(under->ino, {});
+  for (const fusefs::writeback::Step& step : loss.steps) {
+    for (const fusefs::writeback::Write& write : step.writes) {
+      const auto under = fusefs::keys::ParseUnder(write.key);
+      if (under && fusefs::keys::ParseUsedInDirectory(under->rest)) usage_.Note(under->ino, {});
+    }
+    if (step.is_background || process().is_killed()) continue;
+    ++losses_;
+    const bool is_rmdir = std::ranges::any_of(step.conditions, [](const auto& condition) {
+      return condition.kind == fusefs::writeback::Condition::Kind::kRangeEmpty;
+    });
+    if (!is_rmdir)
+      world_.invariants.Fail("a step without a conflict is lost: " + loss.error.message);
   }
 }
 

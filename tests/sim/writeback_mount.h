@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // WritebackMount: one process of a mount with `-o writeback`, without the kernel's side. It is put
-// together as in fusefs/mount/writeback_parts.h, with limits so small that a job reaches them.
+// together as in fusefs/vfs/volume_stack.h, with limits so small that a job reaches them.
 #ifndef METARING_TESTS_SIM_WRITEBACK_MOUNT_H_
 #define METARING_TESTS_SIM_WRITEBACK_MOUNT_H_
 
@@ -27,7 +27,7 @@ struct WritebackWorld {
 
 // A lease session as a mount has it, and the session's clock.
 struct SimLeasedKv final : Clock {
-  SimLeasedKv(const WritebackWorld& world, NodeId address, uint64_t seed);
+  SimLeasedKv(const WritebackWorld& world, NodeId address, uint64_t seed, bool buffers);
 
   int64_t MonotonicNanos() const override { return session->clock().MonotonicNanos(); }
   int64_t WallNanos() const override { return session->clock().WallNanos(); }
@@ -50,11 +50,10 @@ class WritebackMount final : private fusefs::OpenInodes {
   void Start();
   void Kill();
 
-  // fsync. It must fail if changes were lost since the last one that failed.
-  Status Barrier();
-  // Losses that a barrier has reported.
-  uint64_t losses_reported() const { return losses_reported_; }
-  bool has_unreported_loss() const { return buffer_.stats().failures > losses_reported_; }
+  // Grows whenever it finds that a lease has ended.
+  uint64_t expiries() const { return process().stats().lost + replays_; }
+  // Reported by the buffer, while the mount was alive.
+  uint64_t losses() const { return losses_; }
 
   const fusefs::Context& ctx() const { return ctx_; }
   fusefs::writeback::Buffer& buffer() { return buffer_; }
@@ -80,7 +79,8 @@ class WritebackMount final : private fusefs::OpenInodes {
   const fusefs::Context ctx_;
   const fusefs::Context background_ctx_;
   fusefs::VolumeSession session_;
-  uint64_t losses_reported_ = 0;
+  uint64_t replays_ = 0;
+  uint64_t losses_ = 0;
 };
 
 }  // namespace metaring::sim
