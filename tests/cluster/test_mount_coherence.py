@@ -8,6 +8,7 @@ delegation=off stands in for one: it takes no leases either.
 import contextlib
 import errno
 import functools
+import itertools
 import mmap
 import os
 import shutil
@@ -15,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster_harness import Cluster
 from harness import ClusterTest, Worker, main, needs_default_mode, run, wait_until
+from lock_harness import Locker
 from mount_harness import MountTest
 from node_harness import KVCTL
 from sharing_harness import FENCED, READS, SharingMount
@@ -46,8 +48,8 @@ def warm(*paths):
 class Sharing(MountTest):
     """Cases share one node and two mounts. Each gets a new directory, `a` and `b` on the mounts."""
 
-    def sharing(self, name, options=''):
-        return SharingMount(self, self.kvnode, name, options).start()
+    def sharing(self, name, options='', **arguments):
+        return SharingMount(self, self.kvnode, name, options, **arguments).start()
 
     def kvctl(self, *arguments, **options):
         pki = self.kvnode.pki
@@ -81,6 +83,14 @@ class TwoMounts(Sharing):
             self.creates_in_one_directory, self.reads_beside_other_threads,
             self.growth_beside_other_threads, self.seeks_to_the_current_end,
             self.own_writes_beside_readers)
+
+    def test_names_that_another_mount_has_replaced_or_moved(self):
+        for mode in ('', 'writeback'):
+            one, two = (self.sharing(name + mode, mode, volume='vol' + mode)
+                        for name in ('one', 'two'))
+            with self.subTest(mode=mode):
+                self.run_cases(one, two, self.replaced_symlink_is_never_missing,
+                               self.moved_directory_is_renamed)
 
     def test_long_timeouts_stay_within_the_lease(self):
         options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
@@ -258,6 +268,47 @@ class TwoMounts(Sharing):
         reader.goes_on()
         reader.join()
 
+    def replaced_symlink_is_never_missing(self, a, b):
+        for release in ('r0', 'r1'):
+            (a / release).mkdir()
+            (a / release / 'page').write_text(release)
+        (a / 'current').symlink_to('r0')
+        readers = [Worker(self, 'reader', lambda _, read=read: self.assertIn(read(), ('r0', 'r1')))
+                   for read in ((b / 'current/page').read_text, lambda: os.readlink(b / 'current'))]
+        try:
+            for number in range(150):
+                (a / 'next').symlink_to(f'r{number % 2}')
+                os.replace(a / 'next', a / 'current')
+                if number % 10 < 2:
+                    self.assertEqual((b / 'current/page').read_text(), f'r{number % 2}')
+        finally:
+            for reader in readers:
+                reader.end()
+        for reader in readers:
+            reader.join()
+
+    def moved_directory_is_renamed(self, a, b):
+        """Inside a rename, the kernel cannot move its entry of a directory to a new parent."""
+        for is_open, (target, error) in itertools.product(
+                (False, True), (('a', errno.ENOTEMPTY), ('c/d', None), ('b/a', None))):
+            name = f'{is_open}-{target[0]}'
+            here, there = a / name, b / name
+            for path in ('a', 'b/a', 'c'):
+                (here / path).mkdir(parents=True)
+            (here / 'b/a/f').write_bytes(b'content')
+            warm(there / 'b/a/f', there / 'a/f', there / 'c/f')
+            with self.subTest(name), contextlib.ExitStack() as stack:
+                if is_open:
+                    stack.callback(os.close, os.open(there / 'b/a', os.O_DIRECTORY))
+                os.rename(here / 'b/a', here / 'a/b')
+                if error:
+                    self.assert_errno(error, os.rename, there / 'a/b', there / target)
+                else:
+                    os.rename(there / 'a/b', there / target)
+                for top in (here, there):
+                    self.assertEqual(list(top.glob('*/*/f')),
+                                     [top / ('a/b' if error else target) / 'f'])
+
     def mapping_is_refreshed(self, a, b):
         (a / 'f').write_bytes(b'before')
         with open(b / 'f', 'rb') as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
@@ -383,8 +434,9 @@ class FailedMounts(Sharing):
         raise AssertionError('the mount never buffered a write')
 
     @needs_default_mode
-    def test_a_sole_mount_keeps_its_writes_through_an_outage(self):
+    def test_a_mount_keeps_uncontested_writes_through_an_outage(self):
         one = self.sharing('one', SHORT_LEASE)
+        self.sharing('idle')
         for prefix, flags in (('written', os.O_WRONLY), ('appended', APPEND)):
             with self.pause_with_buffered_write(one, prefix, flags) as writer:
                 one.resume()
@@ -399,28 +451,43 @@ class FailedMounts(Sharing):
         self.assert_errno(errno.EIO, writer.close)
         self.assertEqual(self.stored(writer.name), b'theirs')
 
+    def test_a_write_that_found_no_space_is_never_stored(self):
+        one, two = self.sharing('one', 'max_bytes=1M'), self.sharing('two')
+        (one.path / 'filler').write_bytes(b'x' * (1 << 20))
+        flags = os.O_CREAT | os.O_DSYNC
+        with (opened(one.path / 'written', os.O_WRONLY | flags) as writer,
+              opened(one.path / 'appended', APPEND | flags) as appender):
+            for file in (writer, appender):
+                self.assert_errno(errno.ENOSPC, file.write, b'x' * (100 << 10))
+            os.truncate(one.path / 'filler', 0)
+            for file in (writer, appender):
+                file.write(b'fits')
+        for name in ('written', 'appended'):
+            self.assertEqual((two.path / name).read_bytes(), b'fits')
+
     @needs_default_mode
     def test_writes_that_found_no_space_never_replace_newer_ones(self):
         one, two = self.sharing('one', 'max_bytes=1M'), self.sharing('two')
-        data = b'x' * (600 << 10)
-        (one.path / 'filler').write_bytes(data)
-        with opened(one.path / 'kept', os.O_WRONLY | os.O_CREAT) as kept:
-            stale = opened(one.path / 'changed', os.O_WRONLY | os.O_CREAT)
-            # Each write is buffered, or else is refused and stays pending.
-            for writer in (kept, stale):
-                with contextlib.suppress(OSError):
-                    writer.write(data[:500 << 10])
-            self.assertEqual([(two.path / name).read_bytes() for name in ('kept', 'changed')],
-                             [b'', b''])
-            with opened(two.path / 'changed', os.O_WRONLY) as writer:
-                writer.write(b'theirs')
-            os.truncate(one.path / 'filler', 0)
-            wait_until(lambda: (two.path / 'kept').read_bytes() == data[:500 << 10],
-                       'the mount flushes again')
-            self.assert_errno(errno.EIO, stale.close)
-            with contextlib.suppress(OSError):
-                os.fsync(kept.fileno())  # reports a failed background flush once
-        self.assertEqual((two.path / 'changed').read_bytes(), b'theirs')
+        size = 200 << 10
+        (one.path / 'filler').write_bytes(b'x' * (900 << 10))
+        writes = {'buffered': f'os.write(fd, b"x" * {size}); os.fsync(fd)',
+                  'mapped': f'import mmap; os.ftruncate(fd, {size}); pages = mmap.mmap(fd, 0); '
+                            f'pages[:] = b"x" * {size}; pages.flush()'}
+        writers = {(kind, fate): Locker(self, one.path / f'{kind}-{fate}')
+                   for kind in writes for fate in ('kept', 'changed')}
+        for kind, write in writes.items():
+            for fate in ('kept', 'changed'):
+                self.assertEqual(writers[kind, fate].do(write), 'ENOSPC')
+            (two.path / f'{kind}-changed').write_bytes(b'theirs')
+        os.truncate(one.path / 'filler', 0)
+        for kind in writes:
+            self.assertIsNone(writers[kind, 'kept'].do('os.fsync(fd)'))
+            self.assertEqual(writers[kind, 'changed'].do('os.fsync(fd)'), 'EIO')
+        for writer in writers.values():
+            writer.kill()
+        for kind in writes:
+            self.assertEqual((two.path / f'{kind}-kept').read_bytes().count(b'x'), size, kind)
+            self.assertEqual((two.path / f'{kind}-changed').read_bytes(), b'theirs')
 
     def test_a_killed_mount_blocks_others_only_until_its_lease_expires(self):
         one, two = self.sharing('one', SHORT_LEASE), self.sharing('two')

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Mounts of a subdirectory, O_TMPFILE, and file handles across a remount."""
+"""Mounts of a subdirectory, O_TMPFILE, file handles, overlayfs, and copies under a lost lock."""
 
+import contextlib
 import ctypes
 import errno
 import json
 import os
+import shutil
+import stat
 import subprocess
 
 from harness import FUSEFS, ClusterTest, is_mountpoint, main, needs_root, run, wait_until
@@ -182,6 +185,78 @@ class Cluster(LockTest):
             self.assertEqual(os.pread(file.fileno(), 20, 0), b'kept open')
         await_sweep(2)
         mount.end()
+
+    def test_a_lost_lock_fences_copy_file_range(self):
+        for mode in ('', 'writeback'):
+            with self.subTest(mode=mode):
+                self.copy_after_eviction(self.mounted(mode, options=mode))
+
+    def copy_after_eviction(self, mount):
+        path = self.two.path / self.name
+        files = {'': 'locked', '.source': 'LATE', '.target': 'target'}
+        for suffix, text in files.items():
+            path.with_suffix(suffix).write_text(text)
+        holder = self.locker(mount)
+        self.assertIsNone(holder.do('flock(fd, LOCK_EX); source = os.open(path + ".source", 0); '
+                                    'target = os.open(path + ".target", os.O_WRONLY)'))
+        self.pause(mount)
+        self.kvctl('volume', 'evict', 'vol', self.locks()[0]['session'])
+        self.resume(mount)
+        self.assertEqual(holder.do('os.copy_file_range(source, fd, 4, 0, 0); os.fsync(fd)'), 'EIO')
+        for pair in ('source, fd', 'source, target', 'fd, target'):
+            self.assertEqual(holder.do(f'os.copy_file_range({pair}, 4, 0, 0)'), 'EIO', pair)
+        holder.kill()
+        mount.end()
+        self.assertEqual({suffix: path.with_suffix(suffix).read_text() for suffix in files}, files)
+
+    @needs_root
+    def test_a_volume_is_the_upper_layer_of_an_overlay(self):
+        lower = self.directory / 'lower'
+        (lower / 'tree').mkdir(parents=True)
+        for name in ('changed', 'deleted', 'moved', 'replaced', 'replacing', 'tree/f'):
+            (lower / name).write_text(name)
+        with self.overlay(lower, self.directory / 'probe', may_skip=True):
+            pass
+        for mode in ('', 'writeback'):
+            with self.subTest(mode=mode):
+                mount, name = self.mounted(mode, options=mode), f'layer-{mode}'
+                with self.overlay(lower, mount.path / name) as merged:
+                    self.change_lower_files(merged)
+                for gone in ('deleted', 'moved', 'replacing'):
+                    whiteout = (self.two.path / name / 'upper' / gone).lstat()
+                    self.assertEqual((stat.S_IFMT(whiteout.st_mode), whiteout.st_rdev),
+                                     (stat.S_IFCHR, 0), gone)
+                mount.end()
+                with self.overlay(lower, self.two.path / name) as merged:
+                    self.assertEqual({str(path.relative_to(merged)): path.read_text()
+                                      for path in merged.rglob('*') if not path.is_dir()},
+                                     {'changed': 'changed again', 'replaced': 'replacing',
+                                      'tree/arrived': 'moved'})
+
+    @contextlib.contextmanager
+    def overlay(self, lower, layer, may_skip=False):
+        merged = self.directory / 'merged'
+        for path in (merged, layer / 'upper', layer / 'work'):
+            path.mkdir(parents=True, exist_ok=True)
+        said = run('mount', '-t', 'overlay', 'overlay', merged, '-o',
+                   f'lowerdir={lower},upperdir={layer}/upper,workdir={layer}/work', status=None)
+        if may_skip and not is_mountpoint(merged):
+            self.skipTest(f'overlayfs does not work on a local directory here: {said}')
+        self.assertTrue(is_mountpoint(merged), said)
+        try:
+            yield merged
+        finally:
+            wait_until(lambda: not run('umount', merged, status=None), 'the overlay is unmounted')
+
+    @staticmethod
+    def change_lower_files(merged):
+        with open(merged / 'changed', 'a', encoding='ascii') as file:
+            file.write(' again')
+        (merged / 'deleted').unlink()
+        shutil.rmtree(merged / 'tree')
+        (merged / 'tree').mkdir()
+        (merged / 'moved').rename(merged / 'tree/arrived')
+        (merged / 'replacing').rename(merged / 'replaced')
 
 
 if __name__ == '__main__':
