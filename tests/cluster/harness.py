@@ -212,6 +212,13 @@ class Mount:
         """`fusefs check` of the unmounted volume."""
         return run(FUSEFS, 'check', *arguments, self.source, status=status)
 
+    def rescue(self, *arguments, status=0):
+        return run(FUSEFS, 'rescue', '--dir', self.rescue_directory, *arguments, status=status)
+
+    def rescue_entries(self):
+        """The names that `fusefs rescue list` shows."""
+        return re.findall(r'^(\S+): \d+ changes', self.rescue('list'), re.M)
+
 
 class ClusterTest(unittest.TestCase):
     """Gives each test a directory, mounts on demand, and cleans up."""

@@ -13,7 +13,8 @@ from harness import COMMAND_SECONDS, READY_SECONDS, run, wait_until
 
 # A namespace begins with copies of all mounts, and what is mounted in a copy does not end: mounts
 # of other tests are not to wait for this one.
-_LET_GO = 'umount --lazy --all --types fuse.fusefs,fuse.metaring,fuse.nullfs 2>/dev/null || true'
+_LET_GO = ('umount --internal-only --no-mtab --lazy --all '
+           '--types fuse.fusefs,fuse.metaring,fuse.nullfs 2>/dev/null || true')
 # $1: the clean root, $2: a directory for what this machine writes, $3: a name for its cgroup, $4: a
 # directory that all machines have at /mnt. Without a cgroup of its own its services would be in
 # those of others that have the same names.

@@ -12,6 +12,9 @@ from mount_harness import ClusterMount
 READS = 'metaring_mount_node_reads_total'
 RECALLED = 'metaring_mount_lease_events_total{event="recalled"}'
 FENCED = 'metaring_mount_fenced_files_total'
+KEPT = 'metaring_mount_dirty_bytes'
+DIRTY = 'metaring_mount_writeback_bytes'
+LOST = 'metaring_mount_writeback_lost_changes_total'
 
 
 class SharingMount(ClusterMount):
@@ -28,6 +31,13 @@ class SharingMount(ClusterMount):
         url = f'http://{self.metrics_address}/metrics'
         with opener.open(url, timeout=COMMAND_SECONDS) as page:
             return float(re.search(f'^{re.escape(name)} (.*)$', page.read().decode(), re.M)[1])
+
+    def has_unflushed(self):
+        return self.metric(KEPT) > 0 or ('writeback' in self.options and self.metric(DIRTY) > 0)
+
+    def rescued(self, outcome='saved'):
+        return self.metric('metaring_mount_rescued_files_total'
+                           f'{{directory="{self.rescue_directory}",outcome="{outcome}"}}')
 
     def pause(self):
         """Returns when no thread of the daemon runs any more."""

@@ -56,19 +56,21 @@ class FullDisk(Filling, MountTest):
         self.assert_whole(whole)
         volume.end()
 
-    def test_a_writer_keeps_what_found_no_room_until_there_is_some(self):
+    def test_a_write_that_finds_no_room_is_stored_later_only_if_it_was_acknowledged(self):
         self.volume = volume = self.mounted()
         with open(volume.path / 'late', 'wb', buffering=0) as file:
             ballast = self.fill_with_ballast(self.disk)
             self.fill(volume.path)
+            written = 0
             try:
-                file.write(b'kept' * 1000)
+                written = file.write(b'kept' * 1000)
                 os.fsync(file.fileno())
             except OSError as error:
                 self.assertEqual(error.errno, errno.ENOSPC)
             ballast.unlink()
+            self.write_again(volume)
             wait_until(lambda: self.is_stored(file), 'there is room again')
-        self.assertEqual((volume.path / 'late').read_bytes(), b'kept' * 1000)
+        self.assertEqual((volume.path / 'late').read_bytes(), (b'kept' * 1000)[:written])
         self.assert_up()
         volume.end()
 

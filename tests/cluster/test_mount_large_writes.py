@@ -43,6 +43,7 @@ class LargeWrites(ClusterTest):
             except OSError as raised:
                 error = raised.errno
         self.assertIn(error, [errno.EIO] if is_lost else [errno.EIO, None])
+        self.assertEqual(len(paused.rescue_entries()), 1 if error else 0)
         self.assertEqual((self.other.path / 'fenced').read_bytes(), b'theirs')
 
     def readers_see_a_prefix_as_nodes_die(self):

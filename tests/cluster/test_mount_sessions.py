@@ -113,6 +113,22 @@ class OpenFiles(SessionTest):
             file.write(b', moved again')
         self.assertEqual((one.path / 'there' / 'h').read_text(), 'begin, moved, moved again')
 
+    def test_a_read_only_mount_follows_and_keeps_its_open_files(self):
+        one = self.mounted('one', options=LIVING)
+        reader = self.mounted('reader', options=f'ro,{LIVING}')
+        self.await_mounts(2)
+        (one.path / 'there').mkdir()
+        contents = {name: os.urandom(300_000) for name in ('moved', 'removed')}
+        for name, content in contents.items():
+            (one.path / name).write_bytes(content)
+        with open(reader.path / 'moved', 'rb', 0) as moved, \
+                open(reader.path / 'removed', 'rb', 0) as removed:
+            os.rename(one.path / 'moved', one.path / 'there' / 'moved')
+            os.unlink(one.path / 'removed')
+            self.let_renew(one)
+            self.assertEqual({'moved': moved.read(), 'removed': removed.read()}, contents)
+        self.await_inodes(3)
+
     def test_alone_a_mount_gives_space_back_soon(self):
         mount = self.mounted(options=LIVING)
         (mount.path / 'f').write_bytes(bytes(200_000))

@@ -393,7 +393,7 @@ class Patience(WaitTest):
             mount.process = None
             process.wait(timeout=PROMPT_SECONDS)
 
-    def test_what_cannot_be_stored_at_the_end_is_told(self):
+    def test_what_cannot_be_stored_at_the_end_is_saved(self):
         mount = self.mounted(options='op_timeout=4')
         file = patiently(os.open, mount.path / 'lost', os.O_CREAT | os.O_WRONLY)
         os.write(file, b'content')
@@ -402,7 +402,9 @@ class Patience(WaitTest):
             self.assertEqual(mount.process.wait(timeout=READY_SECONDS), 1)
             mount.process = None
         self.assert_errno(errno.ENOTCONN, os.close, file)
-        self.assertRegex(mount.said(), 'changes to inode [0-9]+ "lost" are lost')
+        self.assertRegex(mount.said(), 'changes to "lost" could not be stored: .* are saved in')
+        mount.rescue('recover', *mount.rescue_entries(), self.directory)
+        self.assertEqual((self.directory / 'lost').read_bytes(), b'content')
 
     def test_callers_can_be_killed_while_a_mount_ends(self):
         mount = self.mounted(options='hard,' + PATIENT)

@@ -1,11 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every way to end a mount ends it cleanly, and the next mount has everything."""
 
+import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 
-from harness import FUSEFS, ClusterTest, main, needs_root, run
+from harness import (FUSEFS, IS_ROOT, READY_SECONDS, ClusterTest, is_mountpoint, main, needs_root,
+                     run, started, wait_until)
+from loss_harness import ATTEMPTS, LossTest
+from test_writeback import files_of, fill
+
+# Arguments: a directory of helpers, and those of umount. Runs in a mount namespace of its own.
+UMOUNT_WITH_HELPER = """set -e
+mount --bind "$1" /sbin
+echo ready
+read -r _
+exec umount "${@:2}"
+"""
 
 
 def by_signal(number):
@@ -85,6 +98,142 @@ class Unmount(ClusterTest):
         mount.check()
         mount.start()
         self.assertEqual((mount.path / 'open').read_text(), 'content\n')
+
+
+class EmbeddedCommand(ClusterTest):
+    def test_it_returns_when_all_is_stored(self):
+        for mode in ('', 'writeback'):
+            with self.subTest(mode):
+                mount = self.mount(mode, name=mode or 'default')
+                expected = fill(mount.path)
+                self.assertEqual(run(FUSEFS, 'unmount', mount.path), '')
+                self.assertFalse(is_mountpoint(mount.path))
+                mount.kill()
+                self.assertEqual(files_of(mount.start().path), expected)
+
+    def test_a_dead_mount_is_removed(self):
+        mount = self.mount('writeback')
+        mount.process.kill()
+        mount.process.wait()
+        run(FUSEFS, 'unmount', mount.path)
+        self.assertFalse(is_mountpoint(mount.path))
+        mount.start()
+
+    def test_a_directory_that_is_no_mountpoint_is_an_error(self):
+        self.assertRegex(run(FUSEFS, 'unmount', self.directory, status=32 if IS_ROOT else 1),
+                         'not mounted|not found')
+
+
+class Command(LossTest):
+    """`fusefs unmount` of a cluster volume. The daemon is killed as soon as the command returns."""
+
+    def setUp(self):
+        super().setUp()
+        self.one = self.victim()
+
+    def write_tree(self, top):
+        return fill(top, directories=2, files=10)
+
+    def write_and_keep_open(self, top):
+        expected = self.write_tree(top)
+        writer = self.holder(top / 'open')
+        self.assertIsNone(writer.do('os.write(fd, b"stored"); os.fsync(fd)'))
+        self.assertIsNone(writer.do('os.write(fd, b", buffered")'))
+        return expected | {'open': b'stored, buffered'}
+
+    def assert_stored(self, expected):
+        self.assertFalse(is_mountpoint(self.one.path))
+        self.one.kill()
+        self.evict(self.one, status=None)  # saves the wait for its lease
+        self.assertEqual(files_of(self.sharing('two').path), expected)
+
+    def test_it_returns_when_all_is_stored(self):
+        expected = self.write_tree(self.one.path)
+        self.assertEqual(run(FUSEFS, 'unmount', self.one.path), '')
+        self.assert_stored(expected)
+
+    def test_a_lazy_one_stores_open_files(self):
+        expected = self.write_and_keep_open(self.one.path)
+        self.assertEqual(run(FUSEFS, 'unmount', '--lazy', self.one.path), '')
+        self.assert_stored(expected)
+
+    @needs_root
+    def test_it_stores_all_although_a_bind_mount_is_left(self):
+        bound = self.directory / 'bound'
+        bound.mkdir()
+        run('mount', '--bind', self.one.path, bound)
+        self.addCleanup(run, 'umount', '--internal-only', '--lazy', bound)
+        expected = self.write_and_keep_open(bound)
+        self.assertEqual(run(FUSEFS, 'unmount', self.one.path), '')
+        self.assertIsNone(self.one.process.poll())
+        self.assert_stored(expected)
+
+    def test_a_busy_mount_stays_and_can_be_unmounted_later(self):
+        expected = self.write_and_keep_open(self.one.path)
+        self.assertIn('busy', run(FUSEFS, 'unmount', self.one.path, status=32 if IS_ROOT else 1))
+        self.assertIsNone(self.holders[0].do('os.write(fd, b", later"); os.close(fd)'))
+        run(FUSEFS, 'unmount', self.one.path)
+        self.assert_stored(expected | {'open': b'stored, buffered, later'})
+
+    @contextlib.contextmanager
+    def waiting_for_the_node(self):
+        """Yields a command that has detached the mount, and the files that it has to store."""
+        expected = self.write_and_keep_open(self.one.path)
+        for _ in range(ATTEMPTS):
+            self.kvnode.freeze()
+            if self.one.has_unflushed():
+                break
+            self.kvnode.thaw()
+            self.assertIsNone(self.holders[0].do('os.pwrite(fd, b"stored", 0)'))
+        try:
+            with started(FUSEFS, 'unmount', '--lazy', self.one.path, text=True,
+                         stderr=subprocess.PIPE) as command, command.stderr:
+                wait_until(lambda: not is_mountpoint(self.one.path), 'the mount is detached')
+                self.assertRaises(subprocess.TimeoutExpired, command.wait, 0.5)
+                yield command, expected
+        finally:
+            self.kvnode.thaw()
+
+    def test_it_waits_for_a_stalled_node(self):
+        with self.waiting_for_the_node() as (command, expected):
+            self.kvnode.thaw()
+            self.assertEqual(command.wait(READY_SECONDS), 0)
+        self.assert_stored(expected)
+
+    def test_it_fails_if_the_daemon_dies_first(self):
+        with self.waiting_for_the_node() as (command, _):
+            self.one.kill()
+            self.assertEqual(command.wait(READY_SECONDS), 32)
+            self.assertIn('ended before it had stored', command.stderr.read())
+        self.evict(self.one)
+
+    def umount_with_helper(self, *options):
+        helpers = self.directory / 'sbin'
+        helpers.mkdir()
+        for subtype in ('fusefs', 'metaring'):
+            (helpers / f'umount.fuse.{subtype}').symlink_to(os.path.abspath(FUSEFS))
+        with started('unshare', '--mount', 'bash', '-c', UMOUNT_WITH_HELPER, 'bash', helpers,
+                     *options, self.one.path, stdin=subprocess.PIPE,
+                     stdout=subprocess.PIPE) as shell:
+            self.assertEqual(shell.stdout.readline(), b'ready\n')
+            # Leaves the last copy to the namespace.
+            run('umount', '--internal-only', '--no-mtab', self.one.path)
+            expected = self.write_tree(pathlib.Path(f'/proc/{shell.pid}/root{self.one.path}'))
+            shell.communicate(b'\n', READY_SECONDS)
+            self.assertEqual(shell.returncode, 0)
+        self.assert_stored(expected)
+
+    @needs_root
+    def test_plain_umount_runs_it_as_its_helper(self):
+        self.umount_with_helper()
+
+    @needs_root
+    def test_umount_as_systemd_calls_it_runs_it_as_its_helper(self):
+        self.umount_with_helper('--no-canonicalize')
+
+
+class WritebackCommand(Command):
+    mode = 'writeback'
 
 
 if __name__ == '__main__':

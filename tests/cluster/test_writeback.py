@@ -8,14 +8,12 @@ import signal
 
 from cluster_harness import Cluster
 from harness import FUSEFS, ClusterTest, Worker, main, run, wait_until
-from sharing_harness import SharingMount
+from sharing_harness import DIRTY, LOST, SharingMount
 from test_mount_coherence import Sharing
 from test_mount_races import at_once
 
 BUFFERED = 'metaring_mount_writeback_changes_total{path="buffered"}'
 BATCHES = 'metaring_mount_writeback_batches_total{outcome="committed"}'
-DIRTY = 'metaring_mount_writeback_bytes'
-LOST = 'metaring_mount_writeback_lost_changes_total'
 FSYNCS = 'metaring_mount_operations_total{operation="fsyncdir",outcome="done"}'
 
 
@@ -132,8 +130,7 @@ class Writeback(Sharing):
             for number in range(20):
                 (mount.path / f'{number}').touch()
         run('sync', mount.path)
-        # A check that overlaps the update of the counters can count a file twice, or not at all.
-        self.assertGreaterEqual(len(os.listdir(mount.path)), 5)
+        self.assertEqual(len(os.listdir(mount.path)), 10)
         self.assertEqual(mount.metric(LOST), 0)
 
     def test_an_embedded_volume(self):

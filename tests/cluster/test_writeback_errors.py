@@ -1,63 +1,97 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With -o writeback, a barrier fails if changes before it were not stored."""
+"""With -o writeback, a full disk fails the call that needs space, and a loss fails barriers."""
 
-import contextlib
 import errno
 import os
+import shutil
 import socket
 
+from cluster_harness import Cluster
 from harness import ClusterTest, main, needs_root, sync_directory, wait_until
+from loss_harness import LossTest, assert_no_loss
+from sharing_harness import LOST, SharingMount
 from test_full import IMAGE_BYTES, Filling, mount_image
 from test_mount_coherence import SHORT_LEASE, Sharing
+from test_writeback import files_of
 
 CONTENT = bytes(range(256)) * 1000
-FILES = 8  # between two barriers
 
 
 class Overfilling(Filling):
     def after_kill(self, mount):
         pass
 
-    def write_group(self, directory):
-        """False: a call or the barrier has reported the full disk."""
-        errors = []
+    def write_file(self, path):
+        """As mv does it, without a barrier. False: a call has reported the full disk."""
         try:
-            directory.mkdir()
-            for number in range(FILES):
-                (directory / str(number)).write_bytes(CONTENT)
+            path.write_bytes(CONTENT)
+            return True
         except OSError as error:
-            errors.append(error.errno)
-        try:
-            sync_directory(directory.parent)
-        except OSError as error:
-            errors.append(error.errno)
-        # A descriptor that was open when its batch failed gives EIO.
-        self.assertIn(errors, ([], [errno.ENOSPC], [errno.ENOSPC] * 2, [errno.EIO, errno.ENOSPC]))
-        return not errors
+            self.assertEqual(error.errno, errno.ENOSPC)
+            return False
+
+    def write_until_full(self, *directories):
+        """Takes turns. Returns the names of the acknowledged files of each directory."""
+        written = {directory: [] for directory in directories}
+        unfilled = list(directories)
+        for name in map(str, range(IMAGE_BYTES // len(CONTENT))):
+            unfilled = [each for each in unfilled if self.write_file(each / name)]
+            if not unfilled:
+                return written
+            for directory in unfilled:
+                written[directory].append(name)
+        raise AssertionError('the disk is never full')
+
+    def assert_written(self, directory, names):
+        self.assertGreater(len(names), 0)
+        self.assertEqual([name for name in names if (directory / name).read_bytes() != CONTENT], [])
 
     def overfill(self, mount, disk):
-        self.assertTrue(self.write_group(mount.path / '0'))
+        kept, removed = mount.path / 'kept', mount.path / 'removed'
+        for directory in (kept, removed):
+            directory.mkdir()
+            self.assertTrue(self.write_file(directory / 'first'))
         ballast = self.fill_with_ballast(disk)
-        stored = 1
-        while self.write_group(mount.path / str(stored)):
-            stored += 1
-            self.assertLess(stored * FILES * len(CONTENT), IMAGE_BYTES, 'the disk is never full')
+        written = self.write_until_full(kept, removed)
+        sync_directory(mount.path)
+        self.assert_written(removed, ['first', *written[removed]])
+        shutil.rmtree(removed)
         ballast.unlink()
-        names = (f'again-{number}' for number in range(1 << 30))
-        wait_until(lambda: self.write_group(mount.path / next(names)), 'writes work again')
+        self.write_again(mount)
+        self.assertEqual(mount.rescue_entries(), [])
         mount.kill()
         self.after_kill(mount)
         mount.start()
-        for group in range(stored):
-            for number in range(FILES):
-                self.assertEqual((mount.path / f'{group}/{number}').read_bytes(), CONTENT)
+        self.assert_written(kept, ['first', *written[kept]])
+        self.assertFalse(removed.exists())
 
 
 @needs_root
 class FullEmbedded(Overfilling, ClusterTest):
-    def test_a_full_disk_fails_the_barrier(self):
+    def test_a_full_disk_fails_the_call_and_loses_nothing(self):
         disk = mount_image(self)
         self.overfill(self.mount('writeback', data=disk / 'data'), disk)
+
+
+class FullNodes(Overfilling, ClusterTest):
+    def test_mounts_of_both_modes_fail_the_call_and_lose_nothing(self):
+        cluster = Cluster(self, store={'quota_bytes': '24M', 'reserve_bytes': '4M'})
+        mounts = [SharingMount(self, cluster.nodes[0], name, options,
+                               endpoints=cluster.endpoints).start()
+                  for name, options in (('one', 'writeback'), ('two', 'writeback'), ('three', ''))]
+        cluster.await_whole()
+        homes = [mount.path / mount.path.name for mount in mounts]
+        for home in homes:
+            home.mkdir()
+        written = self.write_until_full(*homes)
+        for mount, other, home in zip(mounts, mounts[1:] + mounts, homes):
+            sync_directory(mount.path)
+            self.assert_written(other.path / home.name, written[home])
+        for home in homes:
+            shutil.rmtree(home)
+        for mount in mounts:
+            self.write_again(mount)
+            assert_no_loss(self, mount)
 
 
 class OnNode(Overfilling, Sharing):
@@ -66,7 +100,7 @@ class OnNode(Overfilling, Sharing):
         self.kvctl('volume', 'evict', 'vol', f'{socket.gethostname()}:{mount.path}')
 
     @needs_root
-    def test_a_full_disk_fails_the_barrier(self):
+    def test_a_full_disk_fails_the_call_and_loses_nothing(self):
         self.kvnode.stop()
         disk = mount_image(self)
         self.kvnode.configure(node={'data_directory': str(disk / 'data')},
@@ -76,48 +110,54 @@ class OnNode(Overfilling, Sharing):
         self.addCleanup(self.kvnode.kill)  # before the disk goes
         self.overfill(self.mounted(options='writeback'), disk)
 
-    def pause_with_buffered_content(self, one, two):
-        """Returns a directory in which `one` has stored the file `next`, but lost its content. On a
-        busy machine that may be flushed before the pause."""
-        for attempt in range(10):
-            directory = one.path / f'd{attempt}'
-            directory.mkdir()
-            (directory / 'current').write_bytes(b'old')
-            (directory / 'next').touch()
-            sync_directory(directory)
-            (directory / 'next').write_bytes(b'new')
-            (directory / 'lost').mkdir()
-            one.pause()
-            if (two.path / directory.name / 'next').read_bytes() == b'':
-                return directory
-            one.resume()
-            wait_until(lambda: self.can_sync(one.path), 'the mount has recovered')
-        raise AssertionError('the mount never buffered a change')
 
-    def can_sync(self, directory):
-        with contextlib.suppress(OSError):
-            sync_directory(directory)
-            return True
-        return False
+class Conflicts(LossTest):
+    mode = 'writeback'
 
-    def test_a_lost_lease_fails_the_barrier(self):
-        one, two = self.sharing('one', 'writeback,' + SHORT_LEASE), self.sharing('two')
-        mine = self.pause_with_buffered_content(one, two)
-        theirs = two.path / mine.name
-        (theirs / 'theirs').mkdir()
+    def test_a_loss_fails_the_file_and_the_directories_above_it_once(self):
+        def change(top):
+            (top / 'middle/deep').mkdir(parents=True)
+            (top / 'other').mkdir()
+            (top / 'middle/deep/current').write_bytes(b'old')
+            (top / 'middle/deep/next').touch()
+            sync_directory(top)
+            (top / 'middle/deep/next').write_bytes(b'new')
+            (top / 'middle/deep/kept').mkdir()
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        top, _ = self.pause_after(one, change,
+                                  lambda name: self.stored(f'{name}/middle/deep/next') == b'')
+        mine, theirs = top / 'middle/deep', two.path / top.name / 'middle/deep'
+        (theirs / 'next').write_bytes(b'theirs')
         one.resume()
-        # Nothing may build on the lost changes, also after another program has seen the error.
+        # These neither report the loss nor hide it from others.
+        sync_directory(top / 'other')
+        (top / 'other').rmdir()
+        self.assertGreater(one.metric(LOST), 0)
+        self.assertEqual(one.metric('metaring_mount_writeback_halted'), 0)
+        for directory in (one.path, top / 'middle', top, mine):
+            self.assert_errno(errno.EIO, sync_directory, directory)
+            sync_directory(directory)
         self.assert_errno(errno.EIO, os.rename, mine / 'next', mine / 'current')
-        self.assert_errno(errno.EIO, sync_directory, one.path)
-        self.assert_errno(errno.EIO, os.rename, mine / 'next', mine / 'current')
-        self.assert_errno(errno.EIO, sync_directory, mine)
-        (mine / 'later').mkdir()
-        sync_directory(mine)
+        os.rename(mine / 'next', mine / 'moved')
         for directory in (mine, theirs):
-            self.assertEqual(sorted(os.listdir(directory)), ['current', 'later', 'next', 'theirs'])
-            self.assertFalse((directory / 'lost').exists())
-            self.assertEqual([(directory / name).read_bytes() for name in ('current', 'next')],
-                             [b'old', b''])
+            self.assertEqual(sorted(os.listdir(directory)), ['current', 'kept', 'moved'])
+            self.assertEqual([(directory / name).read_bytes() for name in ('current', 'moved')],
+                             [b'old', b'theirs'])
+
+    def test_a_closed_file_whose_name_another_mount_took_is_rescued(self):
+        def change(top):
+            sync_directory(top)
+            (top / 'name').write_bytes(CONTENT)
+            (top / 'other').write_bytes(b'other')
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        mine, _ = self.pause_after(one, change, lambda name: not os.listdir(two.path / name))
+        (two.path / mine.name / 'name').write_bytes(b'theirs')
+        one.resume()
+        self.assert_errno(errno.EIO, sync_directory, mine)
+        self.recover(one, one.path)
+        self.assertEqual(files_of(two.path / mine.name),
+                         {'name': b'theirs', 'name.rescued': CONTENT, 'other': b'other'})
+        wait_until(lambda: (mine / 'name').read_bytes() == b'theirs', 'the lost file is gone')
 
 
 if __name__ == '__main__':

@@ -1,0 +1,172 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Acknowledged changes that cannot be stored give EIO, and are saved in the rescue directory."""
+
+import errno
+import os
+import subprocess
+
+from harness import FUSEFS, READY_SECONDS, main, run, started, sync_directory, wait_until
+from loss_harness import ATTEMPTS, LossTest
+from sharing_harness import FENCED
+from test_mount_coherence import SHORT_LEASE
+from test_writeback import files_of, fill
+
+BEFORE = bytes(range(256)) * 800  # several blocks
+WRITTEN_AT, MAPPED_AT = 10, 150_000
+LONG_LEASE = 'lease=3600'
+
+
+def edited(content, offset, data):
+    return content[:offset] + data + content[offset + len(data):]
+
+
+class Rescue(LossTest):
+    def write_file(self, directory, first='pass', maps=False):
+        """Returns a process with an unflushed write to `file`, and one that has `clean` open."""
+        (directory / 'file').write_bytes(BEFORE)
+        writer, bystander = self.holder(directory / 'file'), self.holder(directory / 'clean')
+        self.assertIsNone(bystander.do('os.write(fd, b"stored"); os.fsync(fd)'))
+        self.assertIsNone(writer.do(f'{first}; os.pwrite(fd, b"\\0", 0); os.fsync(fd)'))
+        if maps:
+            self.assertIsNone(writer.do('import mmap; pages = mmap.mmap(fd, 0); '
+                                        f'pages[{MAPPED_AT}:{MAPPED_AT + 6}] = b"mapped"'))
+        self.assertIsNone(writer.do(f'os.pwrite(fd, b"mine", {WRITTEN_AT})'))
+        return writer, bystander
+
+    def is_unflushed(self, name):
+        return self.stored(f'{name}/file') == BEFORE
+
+    def assert_rescued(self, mount, directory, holders, stored, maps):
+        """`mount` is paused, and `stored` is what the file must still contain afterwards."""
+        writer, bystander = holders
+        mount.resume()
+        for statement in ('os.fsync(fd)', 'os.pwrite(fd, b"late", 0)', 'os.fsync(fd)'):
+            self.assertEqual(writer.do(statement), 'EIO', statement)
+        self.assertIsNone(bystander.do('os.write(fd, b", later"); os.fsync(fd)'))
+        (directory / 'new').write_bytes(b'new')
+        self.end_holders()
+        wait_until(lambda: mount.rescued() > 0, 'the metric counts the file')
+        self.assertGreater(mount.metric(FENCED), 0)
+        self.assertEqual(mount.rescued('lost'), 0)
+        self.assertIn(f'changes to "{directory.name}/file" could not be stored', mount.said())
+        self.assertEqual(mount.rescue_directory.stat().st_mode & 0o777, 0o700)
+        self.assertIn(f'{directory.name}/file: bytes ',
+                      mount.rescue('list', mount.rescue_entries()[0]))
+        self.assert_root_fails_once(mount)
+
+        self.recover(mount, mount.path)
+        mine = edited(BEFORE, WRITTEN_AT, b'mine')
+        expected = {'file': stored, 'clean': b'stored, later', 'new': b'new',
+                    'file.rescued': edited(mine, MAPPED_AT, b'mapped') if maps else mine}
+        self.assertCountEqual(os.listdir(directory), expected)
+        for name, content in expected.items():
+            self.assertTrue(self.stored(f'{directory.name}/{name}') == content, name)
+            self.assertTrue((directory / name).read_bytes() == content, name)
+
+    def assert_root_fails_once(self, mount):
+        if self.mode == 'writeback':
+            self.assert_errno(errno.EIO, sync_directory, mount.path)
+        sync_directory(mount.path)
+
+    def conflict(self, maps):
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        directory, holders = self.pause_after(one, lambda top: self.write_file(top, maps=maps),
+                                              self.is_unflushed)
+        with open(two.path / directory.name / 'file', 'r+b') as file:
+            os.pwrite(file.fileno(), b'THEM', WRITTEN_AT)
+        self.assert_rescued(one, directory, holders, edited(BEFORE, WRITTEN_AT, b'THEM'), maps)
+
+    def test_a_conflict(self):
+        self.conflict(maps=False)
+
+    def test_a_conflict_with_dirty_mapped_pages(self):
+        self.conflict(maps=True)
+
+    def evict_after(self, mount, change):
+        def is_unflushed(name):
+            self.evict(mount)
+            return self.is_unflushed(name)
+        return self.pause_after(mount, change, is_unflushed)
+
+    def test_an_eviction_with_dirty_mapped_pages(self):
+        one = self.victim(LONG_LEASE)
+        directory, holders = self.evict_after(one, lambda top: self.write_file(top, maps=True))
+        self.assert_rescued(one, directory, holders, BEFORE, maps=True)
+        self.assertIn('an operator evicted this mount', one.said())
+
+    def test_a_lost_lock_with_dirty_mapped_pages(self):
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        directory, holders = self.pause_after(
+            one, lambda top: self.write_file(top, 'flock(fd, LOCK_EX)', maps=True),
+            self.is_unflushed)
+        successor = self.holder(two.path / directory.name / 'file')
+        self.assertIsNone(successor.do('flock(fd, LOCK_EX)'))
+        self.assert_rescued(one, directory, holders, BEFORE, maps=True)
+
+    def test_what_exceeds_rescue_size_is_reported_as_lost(self):
+        def change(directory):
+            writer, _ = self.write_file(directory)
+            self.assertIsNone(writer.do('os.pwrite(fd, b"x" * 150_000, 0)'))
+            return writer
+        limit, elsewhere = 64 << 10, self.directory / 'elsewhere'
+        one = self.victim(f'{LONG_LEASE},rescue_dir={elsewhere},rescue_size={limit}')
+        one.rescue_directory = elsewhere
+        _, writer = self.evict_after(one, change)
+        one.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        self.end_holders()
+        self.assert_root_fails_once(one)
+        self.assertEqual((one.rescued(), one.rescued('lost')), (0, 1))
+        self.assertRegex(one.said(), r'/file" are lost: .*\(option rescue_size\)')
+        self.assertLessEqual(sum(map(len, files_of(elsewhere).values())), limit)
+        self.assertFalse(one.state.exists())
+        one.end(lambda _: self.assertIn('neither stored nor saved',
+                                        run(FUSEFS, 'unmount', one.path, status=32)))
+
+
+class WritebackRescue(Rescue):
+    mode = 'writeback'
+
+
+class Outage(LossTest):
+    def kill_node_with_unflushed_changes(self, default, buffering):
+        """Returns the process that has a file of `default` open, and all acknowledged files."""
+        for attempt in range(ATTEMPTS):
+            self.end_holders()
+            (default.path / f'open{attempt}').mkdir()
+            (buffering.path / f'closed{attempt}').mkdir()
+            sync_directory(buffering.path)
+            writer = self.holder(default.path / f'open{attempt}/file')
+            self.assertIsNone(writer.do('os.write(fd, b"buffered")'))
+            tree = fill(buffering.path / f'closed{attempt}', directories=2, files=5)
+            self.kvnode.kill()
+            if default.has_unflushed() and buffering.has_unflushed():
+                return writer, {f'open{attempt}/file': b'buffered',
+                                **{f'closed{attempt}/{name}': data for name, data in tree.items()}}
+            self.kvnode.start()
+        raise AssertionError('the mounts never buffered their changes')
+
+    def test_an_unmount_in_either_mode_saves_what_it_cannot_store(self):
+        mounts = [self.sharing(name, f'{SHORT_LEASE},op_timeout=4,{mode}')
+                  for name, mode in (('default', ''), ('buffering', 'writeback'))]
+        writer, expected = self.kill_node_with_unflushed_changes(*mounts)
+        with started(FUSEFS, 'unmount', mounts[1].path, stderr=subprocess.PIPE, text=True) as other:
+            self.assertIn(writer.do('os.close(fd)'), ('EIO', 'ETIMEDOUT'))
+            said = [run(FUSEFS, 'unmount', mounts[0].path),
+                    other.communicate(timeout=READY_SECONDS)[1]]
+            self.assertEqual(other.returncode, 0, said[1])
+        for mount, text in zip(mounts, said):
+            self.assertIn(f'they are saved in {mount.rescue_directory}', text)
+            self.assertEqual(mount.process.wait(READY_SECONDS), 1)
+            mount.destroy()
+        self.kvnode.start()
+        fresh = self.sharing('fresh')
+        for mount in mounts:
+            self.recover(mount, fresh.path)
+        found = files_of(fresh.path)
+        self.assertEqual({name: found.get(f'{name}.rescued', found.get(name)) for name in expected},
+                         expected)
+
+
+if __name__ == '__main__':
+    main()
