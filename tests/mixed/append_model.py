@@ -85,8 +85,6 @@ class AppendModel:
         return None
 
     def _check_unmoved(self, lines: list[bytes], read: Span) -> Violation | None:
-        if any(write.may_be_lost() for write in self._writes.values()):
-            return None
         shrunk = len(lines) < len(self._seen) and self._seen_at < read.call
         if shrunk or any(old != new for old, new in zip(self._seen, lines)):
             return Violation('a line that was read before has moved or vanished',

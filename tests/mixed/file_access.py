@@ -8,11 +8,9 @@ the whole change.
 import contextlib
 import stat
 import threading
-from collections.abc import Iterator
 
 from client import calling
 from cluster_harness import metaring
-from outcome import LossLedger
 from rig import VOLUME, Addresses
 from tree_model import Change, Tree
 
@@ -23,10 +21,9 @@ class Access:
     def __init__(self, kind: str, name: str) -> None:
         self.kind = kind
         self.name = name
-        self.ledger: LossLedger | None = None  # only a write-back mount has one
 
     def apply(self, change: Change) -> None:
-        """Call it inside `changing`. An append creates a missing file."""
+        """An append creates a missing file."""
         raise NotImplementedError
 
     def read(self, path: str) -> bytes | None:
@@ -37,23 +34,14 @@ class Access:
         """For each name, whether it is a directory. None if the directory does not exist."""
         raise NotImplementedError
 
-    @contextlib.contextmanager
-    def changing(self) -> Iterator[None]:
-        """A halted write-back mount stays halted until the block ends."""
-        yield
-
     def sync(self, directory: str) -> None:
-        """Makes all earlier changes durable. Call it inside `changing`."""
-
-    def resume(self) -> str:
-        """Ends a halt, and returns the errno's name if there was one. Not inside `changing`."""
-        return ''
+        """Makes all earlier changes durable."""
 
     def set_timeout(self, seconds: float) -> None:
         """For the following calls. A mount keeps its op_timeout."""
 
     def logged_loss(self, seconds: float) -> str:
-        """The first loss of a lease or of changes that a mount has logged in the last seconds."""
+        """The first loss of locks or of changes that a mount has logged in the last seconds."""
         return ''
 
     def read_tree(self, path: str) -> Tree:

@@ -53,6 +53,9 @@ def unmount(rig: Rig, board: Board) -> None:
             with _checking(board, 'mount', 'unmounting failed'):
                 mount.end()
             mount.destroy()
+            if mount.rescue_directory.exists():
+                board.report('mount', board.phase().name, 'acknowledged changes were not stored',
+                             mount.rescue('list', status=None))
 
 
 def verify(rig: Rig, board: Board) -> None:

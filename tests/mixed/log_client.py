@@ -28,31 +28,27 @@ class LogClient(FileClient):
     def __init__(self, setting: Setting, mount: MountAccess, number: int, keeps_open: bool,
                  accesses: list[Access]) -> None:
         super().__init__(setting, mount, f'log{number}')
-        self._title = 'open log' if keeps_open else 'reopened log'
+        self.subject = 'open log' if keeps_open else 'reopened log'
         self._mount = mount
         self._keeps_open = keeps_open
         self._accesses = accesses
         self._directory = f'logs/{mount.name}'
         self._logs: collections.deque[tuple[str, AppendModel]] = collections.deque()
-        self._began: float | None = None  # of the last log; None: it takes no more lines
-        self._got_eio: set[str] = set()  # tells a reported loss from a silent one
+        self._takes_lines = False  # the last log
         self._file = contextlib.ExitStack()
         self._descriptor: int | None = None
 
     def step(self) -> None:
-        self.subject = self._title
-        with self._mount.changing():
-            try:
-                self._append_some()
-            except Failed as failed:
-                if failed.error == 'EIO' and self._began is not None:
-                    self._got_eio.add(self._logs[-1][0])
-                self._abandon_log()
-                raise
+        try:
+            self._append_some()
+        except Failed:
+            self._abandon_log()
+            raise
         self._mount.entries(self._directory)
         if self.chance.random() < 0.1:
-            # Other mounts do not see the lines that did not fit on a full disk.
-            is_local = self.phase() in ('fill', 'fill-all') or self.chance.random() < 0.9
+            # In the default mode, lines wait for space in the mount, and close reports that.
+            may_wait = self.phase() == 'fill-all' and not self._mount.is_writeback
+            is_local = may_wait or self.chance.random() < 0.9
             self._read(self._mount if is_local else self.chance.choice(self._accesses),
                        *self.chance.choice(self._logs))
 
@@ -65,10 +61,7 @@ class LogClient(FileClient):
             self._read(MountAccess('fresh', self.addresses.fresh_mount), path, model)
 
     def _append_some(self) -> None:
-        ledger = self._mount.ledger
-        if self._began is not None and ledger and ledger.covers(self._began, time.monotonic()):
-            self._abandon_log()
-        if self._began is None or not self._logs[-1][1].has_room(_LINES_PER_LOG):
+        if not self._takes_lines or not self._logs[-1][1].has_room(_LINES_PER_LOG):
             self._start_log()
         path, model = self._logs[-1]
         for _ in range(self.chance.randint(1, 6)):
@@ -87,7 +80,7 @@ class LogClient(FileClient):
             oldest, _ = self._logs.popleft()
             if os.path.basename(oldest) in (self._mount.entries(self._directory) or ()):
                 self._mount.apply(Change('unlink', oldest))
-        self._began = time.monotonic()
+        self._takes_lines = True
         self._logs.append((f'{self._directory}/{self.new_value().decode()}', AppendModel()))
 
     def _close(self) -> None:
@@ -95,8 +88,8 @@ class LogClient(FileClient):
         self._file.close()
 
     def _abandon_log(self) -> None:
-        """After an error or a loss, which is judged by itself."""
-        self._began = None
+        """After an error, which is judged by itself."""
+        self._takes_lines = False
         with contextlib.suppress(Failed):
             self._close()
 
@@ -105,6 +98,5 @@ class LogClient(FileClient):
         call = time.monotonic()
         content = reader.read(path) or b''
         read = Span(call, time.monotonic())
-        self.subject = f'{self._title} after EIO' if path in self._got_eio else self._title
-        if not self.judge_read(reader, path, lambda: model.check(content, read), [self._mount]):
+        if not self.judge_read(reader, path, model.check(content, read)):
             model.abandon()

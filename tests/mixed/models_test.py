@@ -7,7 +7,7 @@ import unittest
 
 import schedule
 from append_model import AppendModel
-from outcome import MEMORY_SECONDS, LossLedger, Outcome, Span, Violation, Write
+from outcome import MEMORY_SECONDS, Outcome, Span, Violation, Write
 from register_model import RegisterModel
 from replay_model import Event, ReplayModel
 from sibling_model import SiblingModel
@@ -18,9 +18,8 @@ DONE, REFUSED, UNKNOWN = Outcome.DONE, Outcome.REFUSED, Outcome.UNKNOWN
 LATER = Span(100, 101)
 
 
-def write(value: bytes | None, call: float, outcome: Outcome = DONE,
-          ledger: LossLedger | None = None) -> Write:
-    result = Write(value, call, ledger=ledger)
+def write(value: bytes | None, call: float, outcome: Outcome = DONE) -> Write:
+    result = Write(value, call)
     result.finish(outcome, call + 1)
     return result
 
@@ -85,8 +84,8 @@ class Register(ModelTest):
 
 class Appends(ModelTest):
     def setUp(self) -> None:
-        self.model, self.ledger = AppendModel(), LossLedger()
-        for each in (write(b'a\n', 0), write(b'b\n', 2, ledger=self.ledger),
+        self.model = AppendModel()
+        for each in (write(b'a\n', 0), write(b'b\n', 2),
                      write(b'r\n', 4, REFUSED), write(b'u\n', 6, UNKNOWN)):
             self.model.begin(each)
 
@@ -104,24 +103,14 @@ class Appends(ModelTest):
         self.assertIsNone(self.model.check(b'a\nb\nu\n', Span(10, 11)))
         self.assert_finds('vanished', self.model.check(b'a\nb\n', LATER))
 
-    def test_a_reported_loss_excuses_a_buffered_line(self) -> None:
-        self.ledger.note_loss(10)
-        self.assertIsNone(self.model.check(b'a\n', LATER))
-        self.assert_finds('missing', self.model.check(b'', LATER))
-
-    def test_a_reported_loss_does_not_reach_behind_a_barrier(self) -> None:
-        self.ledger.note_barrier(5)
-        self.ledger.note_loss(10)
-        self.assert_finds('missing', self.model.check(b'a\n', LATER))
-
 
 class Trees(ModelTest):
     def setUp(self) -> None:
-        self.model, self.ledger = TreeModel(atomic_writes=False), LossLedger()
+        self.model = TreeModel(atomic_writes=False)
         changes = (Change('mkdir', 'd'), Change('create', 'd/a', b'old'),
                    Change('create', 'd/b', b'new'), Change('rename', 'd/b', target='d/a'))
         for number, change in enumerate(changes):
-            self.model.begin(change, write(None, 2 * number, ledger=self.ledger))
+            self.model.begin(change, write(None, 2 * number))
 
     def test_changes_have_their_posix_effect(self) -> None:
         tree = {'d': None, 'd/a': b'abc', 'dd': b''}
@@ -147,20 +136,6 @@ class Trees(ModelTest):
             self.assertIsNone(self.model.check({'d': None, 'd/a': content}))
         for content in b'ne', b'\0\0\0\0':
             self.assert_finds('content', self.model.check({'d': None, 'd/a': content}))
-
-    def test_a_reported_loss_leaves_a_prefix_that_includes_the_last_barrier(self) -> None:
-        self.ledger.note_barrier(3.5)
-        self.ledger.note_loss(10)
-        self.assertIsNone(self.model.check({'d': None, 'd/a': b'old'}))
-        self.assert_finds('lost', self.model.check({'d': None}))
-        self.assert_finds('content', self.model.check({'d': None, 'd/a': b''}))
-
-    def test_a_failed_write_must_not_overtake_lost_changes(self) -> None:
-        self.model.begin(Change('write', 'd/a', b'LATE', 3), write(None, 8, UNKNOWN, self.ledger))
-        self.ledger.note_barrier(3.5)
-        self.ledger.note_loss(10)
-        self.assert_finds('a failed write', self.model.check({'d': None, 'd/a': b'oldLA'}))
-        self.assert_finds('content', self.model.check({'d': None, 'd/a': b'badLA'}))
 
 
 class Siblings(ModelTest):

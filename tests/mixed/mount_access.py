@@ -3,9 +3,6 @@
 
 A namespace change that fails with EIO may have been applied, and one that fails otherwise was not.
 Written data is acknowledged when `close` succeeds.
-
-A write-back mount that loses a batch halts. `resume` follows docs/writeback.md: it stops the
-writers, syncs the mountpoint, and collects the error that each affected file reports once.
 """
 
 import contextlib
@@ -14,18 +11,17 @@ import errno
 import os
 import pathlib
 import re
-import threading
 import time
 from collections.abc import Iterator
 
 from client import Failed
 from file_access import Access
-from outcome import LossLedger, Outcome
+from outcome import Outcome
 from tree_model import Change
 
 _LOG_TAIL_BYTES = 16 << 10
 _LOG_ENTRY = re.compile(r'^(\d{4}-\S+) \w+ (.*)$', re.M)
-_LOSS = re.compile(r'lost (the write|its) lease|changes are lost|locks on inode \d+ are lost')
+_LOSS = re.compile(r'changes to .* could not be stored| are lost')
 _OPEN_FLAGS = {'create': os.O_CREAT | os.O_EXCL, 'append': os.O_CREAT | os.O_APPEND, 'write': 0}
 
 
@@ -44,12 +40,9 @@ class MountAccess(Access):
     def __init__(self, name: str, path: pathlib.Path, log: pathlib.Path | None = None,
                  is_writeback: bool = False) -> None:
         super().__init__('mount-writeback' if is_writeback else 'mount-default', name)
-        self.ledger = LossLedger() if is_writeback else None
+        self.is_writeback = is_writeback
         self._path = path
         self._log = log
-        self._gate = threading.Condition()  # guards what follows
-        self._writers = 0
-        self._resumers = 0
 
     @contextlib.contextmanager
     def opened(self, path: str, flags: int) -> Iterator[int]:
@@ -94,30 +87,6 @@ class MountAccess(Access):
         with self.opened(directory, os.O_RDONLY) as descriptor:
             self._fsync(descriptor)
 
-    @contextlib.contextmanager
-    def changing(self) -> Iterator[None]:
-        with self._gate:
-            self._gate.wait_for(lambda: not self._resumers)
-            self._writers += 1
-        try:
-            yield
-        finally:
-            with self._gate:
-                self._writers -= 1
-                self._gate.notify_all()
-
-    def resume(self) -> str:
-        if self.ledger is None:
-            return ''
-        with self._gate:
-            self._resumers += 1
-            try:
-                self._gate.wait_for(lambda: not self._writers)
-                return self._end_halt(self.ledger)
-            finally:
-                self._resumers -= 1
-                self._gate.notify_all()
-
     def logged_loss(self, seconds: float) -> str:
         if self._log is None:
             return ''
@@ -140,28 +109,5 @@ class MountAccess(Access):
                 self._fsync(descriptor)
 
     def _fsync(self, descriptor: int) -> None:
-        call = time.monotonic()
         with system_call('fsync', Outcome.UNKNOWN):
             os.fsync(descriptor)
-        if self.ledger:
-            self.ledger.note_barrier(call)
-
-    def _end_halt(self, ledger: LossLedger) -> str:
-        try:
-            self.sync('.')
-        except Failed as failed:
-            if failed.error not in ('ENOSPC', 'EIO'):
-                return ''  # the changes are still buffered
-            ledger.note_loss(time.monotonic())
-            self._collect_errors()
-            return failed.error
-        return ''
-
-    def _collect_errors(self) -> None:
-        """Only of what the clients will sync or rename again. They abandon their private trees."""
-        shared = [os.path.join(directory, name)
-                  for directory, _, files in os.walk(self._path / 'shared')
-                  for name in ('.', *files)]
-        for path in (*shared, f'private/{self.name}', 'private', '.'):
-            with contextlib.suppress(Failed):
-                self.sync(path)

@@ -31,24 +31,6 @@ class Span(NamedTuple):
     end: float
 
 
-class LossLedger:
-    """The periods whose changes a write-back mount has reported as lost. Thread-safe."""
-
-    def __init__(self) -> None:
-        self._durable_until = -math.inf
-        self._losses: list[Span] = []
-
-    def note_barrier(self, call: float) -> None:
-        """A barrier that was called at this time has succeeded."""
-        self._durable_until = max(self._durable_until, call)
-
-    def note_loss(self, now: float) -> None:
-        self._losses.append(Span(self._durable_until, now))
-
-    def covers(self, call: float, end: float) -> bool:
-        return any(end >= loss.call and call <= loss.end for loss in self._losses)
-
-
 @dataclasses.dataclass(eq=False)
 class Write:
     """A model gets it before the call. Its outcome is unknown until the call returns."""
@@ -57,19 +39,15 @@ class Write:
     call: float
     end: float = math.inf  # finite only if it is done
     outcome: Outcome = Outcome.UNKNOWN
-    ledger: LossLedger | None = None  # of the write-back mount that buffers it
 
     def finish(self, outcome: Outcome, now: float) -> None:
         if outcome is Outcome.DONE:
             self.end = min(self.end, now)
         self.outcome = outcome
 
-    def may_be_lost(self) -> bool:
-        return self.ledger is not None and self.ledger.covers(self.call, self.end)
-
     def is_certain_at(self, moment: float) -> bool:
         """Whether a read that is called at this moment must take it into account."""
-        return self.outcome is not Outcome.REFUSED and self.end < moment and not self.may_be_lost()
+        return self.outcome is not Outcome.REFUSED and self.end < moment
 
     def is_possible_at(self, moment: float) -> bool:
         return self.outcome is not Outcome.REFUSED and self.call < moment

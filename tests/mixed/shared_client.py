@@ -44,8 +44,7 @@ _LOCKS = {'shared/locked/flock': _flock, 'shared/locked/ofd': _ofd_lock}
 class SharedFiles:
     """The models of the shared files. Thread-safe."""
 
-    def __init__(self, accesses: list[Access]) -> None:
-        self.accesses = accesses
+    def __init__(self) -> None:
         self.replaced = {f'shared/replaced/{number}': RegisterModel(_FIRST, True,
                                                                     _RENAME_LAG_SECONDS)
                          for number in range(2)}
@@ -75,7 +74,6 @@ class SharedClient(FileClient):
     def __init__(self, setting: Setting, access: Access, files: SharedFiles) -> None:
         super().__init__(setting, access, 'shared')
         self._files = files
-        self._writers = files.accesses
 
     def step(self) -> None:
         self.access.set_timeout(self.timeout())
@@ -105,7 +103,7 @@ class SharedClient(FileClient):
         self.subject = 'shared log'
         line = self.new_value() + b'.' * self.chance.randrange(100) + b'\n'
         change = Change('append', path, line, sync=self.chance.random() < 0.1)
-        with self.access.changing(), recording(model.begin(self.new_write(line, change.sync))):
+        with recording(model.begin(self.new_write(line))):
             self.access.apply(change)
 
     def _read_log(self, reader: Access, path: str, model: AppendModel) -> None:
@@ -113,33 +111,32 @@ class SharedClient(FileClient):
         call = time.monotonic()
         content = reader.read(path) or b''
         read = Span(call, time.monotonic())
-        if not self.judge_read(reader, path, lambda: model.check(content, read), self._writers):
+        if not self.judge_read(reader, path, model.check(content, read)):
             model.abandon()
 
     def _replace(self, path: str, model: RegisterModel) -> None:
         self.subject = 'replaced file'
         name = self.new_value()
         value, new = name.ljust(self.chance.choice((48, 300, 6000))), f'shared/new/{name.decode()}'
-        with self.access.changing():
-            # The Files API creates a file with content only by an append.
-            self.access.apply(Change('append' if isinstance(self.access, ApiAccess) else 'create',
-                                     new, value))
-            with recording(model.begin(self.new_write(value))):
-                self.access.apply(Change('rename', new, target=path))
+        # The Files API creates a file with content only by an append.
+        self.access.apply(Change('append' if isinstance(self.access, ApiAccess) else 'create',
+                                 new, value))
+        with recording(model.begin(self.new_write(value))):
+            self.access.apply(Change('rename', new, target=path))
 
     def _read_value(self, reader: Access, path: str, model: RegisterModel) -> None:
         self.subject = 'locked file' if path in _LOCKS else 'replaced file'
         call = time.monotonic()
         value = reader.read(path)
         read = Span(call, time.monotonic())
-        if not self.judge_read(reader, path, lambda: model.check(value, read), self._writers):
+        if not self.judge_read(reader, path, model.check(value, read)):
             model.resynchronise(value, read)
 
     def _update_under_lock(self, mount: MountAccess, path: str) -> None:
         """The unlock flushes the file in both modes, so it acknowledges the write."""
         self.subject = 'locked file'
         model, holder = self._files.locked[path], self._files.holders[path]
-        with mount.changing(), mount.opened(path, os.O_RDWR) as descriptor:
+        with mount.opened(path, os.O_RDWR) as descriptor:
             with system_call('lock'):
                 _LOCKS[path](descriptor, True)
             if not holder.acquire(blocking=False):
@@ -150,7 +147,7 @@ class SharedClient(FileClient):
                 with system_call('read'):
                     value = os.pread(descriptor, 4096, 0)
                 self.report(model.check(value, Span(call, time.monotonic())), self.subject)
-                write = model.begin(self.new_write(self.new_value().ljust(len(_FIRST)), True))
+                write = model.begin(self.new_write(self.new_value().ljust(len(_FIRST))))
                 with system_call('write'):
                     os.pwrite(descriptor, write.value or b'', 0)
             finally:

@@ -72,7 +72,7 @@ class TreeClient(FileClient):
             self._finish_tree()
         elif choice < 0.15:
             reader = self.access if choice > 0.04 else self.chance.choice(self._others)
-            if not self._check(self._root, self._model, reader, is_current=True):
+            if not self._check(self._root, self._model, reader):
                 self._unchecked.add(self._root)
                 self._root, self._model = self._new_tree()
         else:
@@ -98,29 +98,21 @@ class TreeClient(FileClient):
         self._root, self._model = self._new_tree()
 
     def _change(self) -> None:
-        with self.access.changing():
-            if self._model.may_have_lost():
-                self._finish_tree()
-            change = random_change(self.chance, self._model.expected(), self._root,
-                                   next(self._names))
-            if change.kind == 'create' and isinstance(self.access, ApiAccess):
-                change = change._replace(data=b'')
-            try:
-                with recording(self._model.begin(change, self.new_write(None, change.sync))):
-                    self.access.apply(change)
-            except Failed:
-                self._finish_tree()
-                raise
+        change = random_change(self.chance, self._model.expected(), self._root, next(self._names))
+        if change.kind == 'create' and isinstance(self.access, ApiAccess):
+            change = change._replace(data=b'')
+        try:
+            with recording(self._model.begin(change, self.new_write(None))):
+                self.access.apply(change)
+        except Failed:
+            self._finish_tree()
+            raise
 
-    def _check(self, root: str, model: TreeModel, reader: Access, is_current: bool = False) -> bool:
+    def _check(self, root: str, model: TreeModel, reader: Access) -> bool:
         """Returns false after a finding."""
         reader.set_timeout(self.timeout())
         seen = reader.read_tree(root)
         violation = model.check(seen)
-        if violation and is_current:
-            self.resume(self.access)
-            if model.may_have_lost():  # during the read, which may then mix two states
-                return True
         self.report(violation, f'private tree, read through '
                     f'{"the writer" if reader is self.access else reader.kind}')
         return violation is None
@@ -132,8 +124,7 @@ class TreeClient(FileClient):
         self._unchecked.add(root)
         if not is_right:
             return
-        with self.access.changing():
-            for path, content in sorted(self.access.read_tree(root).items(), reverse=True):
-                self.access.apply(Change('rmdir' if content is None else 'unlink', path))
-            self.access.sync(self._home)
+        for path, content in sorted(self.access.read_tree(root).items(), reverse=True):
+            self.access.apply(Change('rmdir' if content is None else 'unlink', path))
+        self.access.sync(self._home)
         self._unchecked.remove(root)

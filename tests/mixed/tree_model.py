@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A small directory tree that one client changes.
 
-The tree must be the result of a prefix of the changes. The prefix includes every acknowledged
-change, except those that a write-back mount has reported as lost. The client stops changing a tree
-after the first error, because a change with an unknown outcome may be applied at any later time.
+The tree must be the result of a prefix of the changes that includes every acknowledged one. The
+client stops changing a tree after the first error, because a change with an unknown outcome may be
+applied at any later time.
 """
 
 import math
@@ -71,9 +71,6 @@ class TreeModel:
                 tree = applied(tree, change)
         return tree
 
-    def may_have_lost(self) -> bool:
-        return any(write.may_be_lost() for _, write in self._changes)
-
     def check(self, seen: Tree) -> Violation | None:
         changes = [each for each in self._changes if each[1].outcome is not Outcome.REFUSED]
         trees: list[Tree] = [{}]
@@ -87,19 +84,13 @@ class TreeModel:
             if (not self._atomic_writes and change.kind in ('create', 'write')
                     and _is_partly_written(seen, trees[at], trees[at + 1], change.path)):
                 return None
-        return self._violation(seen, trees[required:], seen in trees)
+        return self._violation(seen, trees[required], seen in trees)
 
-    def _violation(self, seen: Tree, allowed: list[Tree], is_earlier: bool) -> Violation:
-        expected = allowed[0]
+    def _violation(self, seen: Tree, expected: Tree, is_earlier: bool) -> Violation:
         last_change, last_write = self._changes[-1] if self._changes else (None, None)
         if (last_change and last_write and last_write.outcome is Outcome.REFUSED
                 and seen == applied(expected, last_change)):
             summary = f'a refused {last_change.kind} was applied'
-        elif (last_change and last_write and last_write.outcome is Outcome.UNKNOWN
-              and last_change.kind == 'write' and self.may_have_lost()
-              and any(_is_partly_written(seen, tree, applied(tree, last_change), last_change.path)
-                      for tree in allowed)):
-            summary = 'a failed write was stored although earlier changes are lost'
         elif is_earlier:
             summary = 'the last acknowledged changes are lost'
         elif expected.keys() - seen.keys():

@@ -76,7 +76,7 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
         mount = rig.mount(rig.directory / f'mount-{name}', options)
         mounts.append(MountAccess(name, mount.path, mount.log, options == 'writeback'))
     accesses: list[Access] = [ApiAccess('api', rig.addresses), *mounts]
-    shared = SharedFiles(accesses)
+    shared = SharedFiles()
     with rig.addresses.client() as client:
         volume = client.volume(VOLUME)
         shared.create(volume)
