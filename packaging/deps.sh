@@ -28,7 +28,7 @@ readonly SANITIZE=(clang libclang-rt-dev llvm)
 # What is linked or generated.
 readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev thrift-compiler libspdlog-dev libfmt-dev
   libcli11-dev nlohmann-json3-dev libxxhash-dev libzstd-dev libasio-dev libssl-dev libexpected-dev
-  libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev
+  libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev libmount-dev
   libtcmalloc-minimal4 prometheus-cpp-dev)
 readonly PACKAGING=(build-essential debhelper dh-python mandoc)
 readonly MACHINES=(lintian mmdebstrap user-mode-linux)

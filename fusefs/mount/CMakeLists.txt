@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
   SOURCES control_socket.cc daemon.cc mount_command.cc mount_metrics.cc mountpoint.cc options.cc
-          serve.cc session.cc source.cc
+          serve.cc session.cc source.cc utab_entry.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
@@ -11,7 +11,7 @@ metaring_library(metaring_fs_mount
           kernel/request_loop.cc kernel/root_mapping.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
-       PkgConfig::FUSE3)
+       PkgConfig::FUSE3 PkgConfig::MOUNT)
 metaring_binary(fusefs INSTALL SOURCES main.cc unmount_command.cc
   DEPS metaring_fs_check metaring_fs_mount CLI11::CLI11)
 metaring_use_tcmalloc(fusefs)

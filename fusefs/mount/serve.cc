@@ -15,6 +15,7 @@
 #include "fusefs/mount/mount_metrics.h"
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/session.h"
+#include "fusefs/mount/utab_entry.h"
 #include "fusefs/rescue/rescue_directory.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/client/remote/lease_session.h"
@@ -237,8 +238,10 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
   if (!options.metrics.empty()) RETURN_IF_ERROR(metrics.Start(options.metrics));
 
   Served served{*filesystem, kernel, plan.source.directory};
+  UtabEntry utab_entry;  // removed after the session has unmounted
   ASSIGN_OR_RETURN(const auto session,
                    Session::Mount(served, options, plan.fsname, plan.mountpoint));
+  utab_entry.Add(plan.fsname, plan.mountpoint, !plan.source.embedded());
   filesystem->Start();
   ControlServer control({session->device(), [&session] { return session->IsUnmounted(); },
                          [&filesystem] { return filesystem->Sync(); }, PatienceAtEnd(options)},

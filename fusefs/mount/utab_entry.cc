@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/utab_entry.h"
+
+#include <libmount/libmount.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <memory>
+
+#include "fusefs/mount/mountpoint.h"
+#include "kvnode/base/logging.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+// Adds `added`, or removes the last entry for `removed`. Returns 0 or a negative error number.
+int UpdateUtab(const char* removed, libmnt_fs* added) {
+  const std::unique_ptr<libmnt_update, decltype(&mnt_free_update)> update(mnt_new_update(),
+                                                                          mnt_free_update);
+  if (!update) return -ENOMEM;
+  const int prepared = mnt_update_set_fs(update.get(), 0, removed, added);
+  return prepared < 0 ? prepared : mnt_update_table(update.get(), nullptr);
+}
+
+}  // namespace
+
+void UtabEntry::Add(const std::string& fsname, const std::string& mountpoint, bool needs_network) {
+  if (::geteuid() != 0) return;
+  const std::unique_ptr<libmnt_fs, decltype(&mnt_unref_fs)> entry(mnt_new_fs(), mnt_unref_fs);
+  const bool is_described =
+      entry && mnt_fs_set_source(entry.get(), fsname.c_str()) == 0 &&
+      mnt_fs_set_target(entry.get(), mountpoint.c_str()) == 0 &&
+      mnt_fs_set_options(entry.get(), needs_network ? "_netdev,x-metaring" : "x-metaring") == 0;
+  if (const int error = is_described ? UpdateUtab(nullptr, entry.get()) : -ENOMEM) {
+    LogInfo("mount", "umount will not wait for the flush, so use `fusefs unmount`: {}",
+            ErrnoError(-error, "update /run/mount/utab").message);
+    return;
+  }
+  mountpoint_ = mountpoint;
+}
+
+UtabEntry::~UtabEntry() {
+  if (mountpoint_.empty()) return;
+  const auto device = DeviceAt(mountpoint_);
+  if (device && device != DeviceAt(std::filesystem::path(mountpoint_).parent_path())) return;
+  UpdateUtab(mountpoint_.c_str(), nullptr);
+}
+
+}  // namespace metaring::fusefs::mount

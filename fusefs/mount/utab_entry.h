@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The mount's entry in /run/mount/utab. Without one, umount(8) takes the filesystem type from
+// statfs, which has no subtype, and so does not run the helper that waits for the flush
+// (libmount/src/context_umount.c, lookup_umount_fs_by_statfs). Only root can write that file.
+#ifndef METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
+#define METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
+
+#include <string>
+
+namespace metaring::fusefs::mount {
+
+class UtabEntry {
+ public:
+  UtabEntry() = default;
+  UtabEntry(const UtabEntry&) = delete;
+  UtabEntry& operator=(const UtabEntry&) = delete;
+  // Removes the entry, unless something is mounted there again.
+  ~UtabEntry();
+
+  // `needs_network` makes systemd stop the mount before the network. A failure is only logged.
+  void Add(const std::string& fsname, const std::string& mountpoint, bool needs_network);
+
+ private:
+  std::string mountpoint_;
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
