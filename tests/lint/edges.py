@@ -80,7 +80,7 @@ ALLOWED = {
     'fusefs/vfs': ['fusefs/cache', 'fusefs/locks', 'fusefs/writeback', 'fusefs/session',
                    'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h', 'kvnode/fiber'],
     # rescue -> rescue.h: it implements that interface of the core.
-    'fusefs/rescue': ['fusefs/vfs/rescue.h', 'fusefs/meta'],
+    'fusefs/rescue': ['fusefs/vfs/base/rescue.h', 'fusefs/meta'],
     # mount -> http, metrics: /metrics of a mount is as that of a node.
     'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics'],
 }
