@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// renameat2(2): RENAME_NOREPLACE and RENAME_EXCHANGE.
+// renameat2(2): RENAME_NOREPLACE, RENAME_EXCHANGE and RENAME_WHITEOUT.
 #include <cstdio>
 
 #include "tests/cluster/posix/harness.h"
@@ -15,6 +15,13 @@ int NoReplace(const char* from, const char* to) {
 }
 int Exchange(const char* from, const char* to) {
   return renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE);
+}
+int Whiteout(const char* from, const char* to, unsigned more_flags = 0) {
+  return renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_WHITEOUT | more_flags);
+}
+bool IsWhiteout(const std::string& path) {
+  const struct stat found = Lstat(path);
+  return S_ISCHR(found.st_mode) && found.st_rdev == 0;
 }
 
 TEST_F(RenameFlags, NoReplaceMovesOnlyToAFreeName) {
@@ -140,16 +147,54 @@ TEST_F(RenameFlags, ContradictoryAndUnknownFlagsAreRefused) {
   EXPECT_TRUE(Exists("a") && Exists("b"));
 }
 
-TEST_F(RenameFlags, WhiteoutIsHonouredOrRefused) {
+TEST_F(RenameFlags, WhiteoutTakesThePlaceOfEveryKind) {
+  NEEDS_ROOT();
+  MUST_WORK(mkdir("p", 0755));
+  for (const Kind kind : kAllKinds) {
+    SCOPED_TRACE(NameOf(kind));
+    const std::string from = NameOf(kind), to = "p/" + from;
+    MakeKind(kind, from);
+    const ino_t moved = Lstat(from).st_ino;
+    WORKS(Whiteout(from.c_str(), to.c_str()));
+    EXPECT_EQ(Lstat(to).st_ino, moved);
+    EXPECT_TRUE(IsWhiteout(from));
+    EXPECT_NE(Lstat(from).st_ino, moved);
+  }
+  EXPECT_EQ(List(".").size(), std::size(kAllKinds) + 1);
+  EXPECT_EQ(Lstat(".").st_nlink, 3u);
+  EXPECT_EQ(Lstat("p").st_nlink, 3u);
+}
+
+TEST_F(RenameFlags, WhiteoutReplacesTheTargetAndCanBeReplaced) {
   NEEDS_ROOT();
   Put("a", "a");
-  if (renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_WHITEOUT) == 0) {
-    EXPECT_TRUE(S_ISCHR(Lstat("a").st_mode));
-    EXPECT_EQ(Lstat("a").st_rdev, 0u);
-  } else {
-    EXPECT_EQ(ErrorSymbol(errno), "EINVAL");
-    EXPECT_FALSE(Exists("b"));
-  }
+  Put("b", "b");
+  Fd moved(open("a", O_RDWR)), replaced(open("b", O_RDONLY));
+  EXPECT_EQ(pwrite(moved, "1", 1, 1), 1);
+  WORKS(Whiteout("a", "b"));
+  EXPECT_EQ(pwrite(moved, "2", 1, 2), 1);
+  EXPECT_TRUE(IsWhiteout("a"));
+  EXPECT_EQ(Get("b"), "a12");
+  EXPECT_EQ(GetAt(replaced, 0, 9), "b");
+  WORKS(Whiteout("b", "a"));
+  EXPECT_EQ(Get("a"), "a12");
+  EXPECT_TRUE(IsWhiteout("b"));
+  WORKS(unlink("b"));
+  EXPECT_EQ(List("."), std::vector<std::string>{"a"});
+}
+
+TEST_F(RenameFlags, ARenameThatMovesNothingLeavesNoWhiteout) {
+  NEEDS_ROOT();
+  Put("a", "a");
+  Put("b", "b");
+  MUST_WORK(link("a", "same"));
+  FAILS(EEXIST, Whiteout("a", "b", RENAME_NOREPLACE));
+  FAILS(EINVAL, Whiteout("a", "b", RENAME_EXCHANGE));
+  FAILS(ENOENT, Whiteout("missing", "b"));
+  WORKS(Whiteout("a", "same"));
+  EXPECT_EQ(Get("a"), "a");
+  EXPECT_EQ(Get("b"), "b");
+  EXPECT_FALSE(Exists("missing"));
 }
 
 TEST_F(RenameFlags, ExchangeNeedsPermissionOnBothSides) {
