@@ -49,6 +49,7 @@ metaring_fuzz(records 8192 DEPS metaring_state metaring_store metaring_fs_meta)
 metaring_fuzz(replies 8192 DEPS metaring_client metaring_rpc)
 metaring_fuzz(requests 8192 SOURCES ../unit/server/alone_replicas.cc
               DEPS metaring_server metaring_sim)
+metaring_fuzz(rescue 2048 DEPS metaring_fs_rescue)
 metaring_fuzz(search 1024 DEPS metaring_fs_search metaring_fs_test_volume metaring_rpc)
 metaring_fuzz(user_input 1024 DEPS metaring_ctl_store)
 metaring_fuzz(splits 256 DEPS metaring_strong)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_test(lease_test ONE_THREAD
   SOURCES access_test.cc direct_cluster.cc failover_test.cc memory_test.cc protocol_test.cc
+          space_grants_test.cc
   DEPS metaring_lease metaring_store)
 if(TARGET lease_test AND NOT METARING_SANITIZE)
   add_test(NAME soak_lease_memory COMMAND lease_test --gtest_also_run_disabled_tests

@@ -179,5 +179,43 @@ TEST_F(LeaseProtocol, ALeaderOverItsLimitRecallsWhatIsReclaimed) {
   EXPECT_EQ(first_.holder.counts().lost, 0U);
 }
 
+TEST_F(LeaseProtocol, AHolderKeepsItsLeasesThroughAStallOfTheLeader) {
+  const LeasePtr held = Writing(first_, "d/f");
+  now_ns += 3 * kTermMs * kNanosPerMs;
+  EXPECT_FALSE(held->ValidAt(now_ns));
+  Advance(1'000);
+  EXPECT_TRUE(held->ValidAt(now_ns));
+  EXPECT_EQ(usage.expiries, 0U);
+}
+
+TEST_F(LeaseProtocol, AStallSparesAPausedHolderForHalfATerm) {
+  ASSERT_NE(Writing(first_, "d/f"), nullptr);
+  first_.paused = true;
+  now_ns += 3 * kTermMs * kNanosPerMs;
+  Advance(kTermMs / 2);
+  EXPECT_EQ(Try(ReadOf("d/f")), kWait);
+  Advance(100);
+  EXPECT_EQ(Try(ReadOf("d/f")), kGo);
+}
+
+TEST_F(LeaseProtocol, RepeatedStallsDoNotKeepAPausedHolderForever) {
+  ASSERT_NE(Writing(first_, "d/f"), nullptr);
+  first_.paused = true;
+  for (int64_t passed_ms = 0; passed_ms < kTermMs * 3 / 2; passed_ms += 3'000) {
+    now_ns += 2'900 * kNanosPerMs;
+    Advance(100);
+  }
+  EXPECT_EQ(Try(ReadOf("d/f")), kGo);
+}
+
+TEST_F(LeaseProtocol, AShortGapBetweenTicksSparesNoHolder) {
+  ASSERT_NE(Writing(first_, "d/f"), nullptr);
+  first_.paused = true;
+  Advance(kTermMs - 1'000);
+  now_ns += 1'500 * kNanosPerMs;
+  Advance(100);
+  EXPECT_EQ(Try(ReadOf("d/f")), kGo);
+}
+
 }  // namespace
 }  // namespace metaring::lease

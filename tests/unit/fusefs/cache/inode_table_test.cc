@@ -137,5 +137,19 @@ TEST(InodeTable, ThreadsCountTogether) {
   EXPECT_EQ(table.size(), 1u);
 }
 
+TEST(InodeTable, ASymlinkIsKeptOnlyWhileTheKernelRefersToIt) {
+  InodeTable table;
+  Inode link;
+  link.ino = Ino{5};
+  link.symlink_target = "target";
+  table.KeepSymlink(link);
+  EXPECT_FALSE(table.FindSymlink(link.ino));
+  table.Remember({link.ino, kHere});
+  table.KeepSymlink(link);
+  EXPECT_EQ(table.FindSymlink(link.ino).value().symlink_target, "target");
+  table.Forget(link.ino, 1);
+  EXPECT_FALSE(table.FindSymlink(link.ino));
+}
+
 }  // namespace
 }  // namespace metaring::fusefs

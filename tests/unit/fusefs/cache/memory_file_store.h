@@ -50,6 +50,8 @@ class MemoryFileStore : public FileStore {
     MutexLock lock(mutex);
     ++stores;
     if (fail_with) return Fail(*fail_with, "on command");
+    request.basis->is_required = requires_basis;
+    if (!request.basis->Admits(node.inode)) return Fail(ErrorCode::kIo, "changed meanwhile");
     Merge(request.ranges);
     Inode& inode = node.inode;
     if (request.size) inode.size = std::max(inode.size, *request.size);
@@ -60,6 +62,12 @@ class MemoryFileStore : public FileStore {
     if (request.uid) inode.uid = *request.uid;
     last_cleared = request.clear_suid_sgid;
     return node;
+  }
+
+  void FenceHandles(Ino, const Error& why) override { fence = why; }
+  void Rescue(LostChanges changes, const Error&) override { rescued.push_back(std::move(changes)); }
+  Status CheckHandle(Ino, HandleId handle) override {
+    return handle != kNoHandle && fence ? Fail(*fence) : Status{};
   }
 
   void Merge(const std::vector<BlockRange>& ranges) {
@@ -76,6 +84,9 @@ class MemoryFileStore : public FileStore {
   int stores = 0;
   bool last_cleared = false;  // clear_suid_sgid of the last one that succeeded
   std::optional<ErrorCode> fail_with;
+  bool requires_basis = false;  // as after a lease has expired
+  std::optional<Error> fence;   // of all handles
+  std::vector<LostChanges> rescued;
   std::function<void()> during_store;
   std::function<void()> after_read;  // once: what happens before the reader goes on
 };

@@ -129,24 +129,75 @@ TEST_F(OpenFileTest, AfterAStoreFoundNoSpaceWritesSaySoUntilOneSucceeds) {
   EXPECT_EQ(ReadAll(), "datamore");
 }
 
-TEST_F(OpenFileTest, ABackgroundErrorIsReportedOnce) {
-  ASSERT_TRUE(file_.Write(0, "data", false));
+TEST_F(OpenFileTest, AFailedFlushLeavesNoErrorOnceTheChangesAreStored) {
+  ASSERT_TRUE(file_.Write(0, "data", false, HandleId{1}));
   store_.fail_with = ErrorCode::kIo;
-  file_.WriteBackForLater();
+  ASSERT_FALSE(file_.WriteBack());
   store_.fail_with.reset();
-  ASSERT_TRUE(file_.WriteBack());
-  const auto error = file_.TakeError();
-  ASSERT_TRUE(error.has_value());
-  EXPECT_EQ(error->code, ErrorCode::kIo);
-  EXPECT_FALSE(file_.TakeError().has_value());
+  EXPECT_TRUE(file_.WriteBack());
+  EXPECT_TRUE(file_.Write(4, "more", false, HandleId{1}));
+  EXPECT_TRUE(store_.rescued.empty());
 }
 
-TEST_F(OpenFileTest, ChangesOfAFileThatIsGoneAreDropped) {
-  ASSERT_TRUE(file_.Write(0, "data", false));
+TEST_F(OpenFileTest, AWriteThroughThatFailsIsNeverStored) {
+  store_.fail_with = ErrorCode::kNoSpace;
+  ASSERT_FALSE(file_.WriteThrough(0, "refused", false));
+  EXPECT_FALSE(file_.HasPending());
+  EXPECT_EQ(ReadAll(), "");
+  EXPECT_TRUE(store_.rescued.empty());
+}
+
+TEST_F(OpenFileTest, ChangesOfAFileThatIsGoneAreRescued) {
+  ASSERT_TRUE(file_.Write(9, "data", false));
+  ASSERT_TRUE(file_.Append("tail", false, AppendMode::kBuffered));
   store_.fail_with = ErrorCode::kStale;
-  file_.WriteBackForLater();
+  EXPECT_EQ(file_.WriteBack().error().code, ErrorCode::kStale);
   EXPECT_FALSE(file_.HasPending());
   EXPECT_EQ(context_.dirty_bytes, 0u);
+  ASSERT_EQ(store_.rescued.size(), 1U);
+  const LostChanges& lost = store_.rescued[0];
+  ASSERT_EQ(lost.ranges.size(), 1U);
+  EXPECT_EQ(lost.ranges[0].index * MemoryFileStore::kBlockBytes + lost.ranges[0].begin, 9U);
+  EXPECT_EQ(lost.ranges[0].data, "data");
+  EXPECT_EQ(lost.appended, "tail");
+  EXPECT_EQ(lost.node.inode.size, 13);
+}
+
+TEST_F(OpenFileTest, ALateFlushIsStoredOnlyIfTheFileIsUnchanged) {
+  store_.requires_basis = true;
+  ASSERT_TRUE(file_.Write(0, "first", false));
+  store_.node.inode.atime = Time{7, 0};
+  ASSERT_TRUE(file_.WriteBack());
+  ASSERT_TRUE(file_.Write(0, "later", false));
+  store_.node.inode.mtime = Time{7, 0};
+  EXPECT_FALSE(file_.WriteBack());
+  EXPECT_EQ(ReadAll(), "first");
+  EXPECT_EQ(store_.rescued.size(), 1U);
+}
+
+TEST_F(OpenFileTest, AHandleThatHasLostChangesMakesNoMore) {
+  const HandleId handle{1};
+  ASSERT_TRUE(file_.Write(0, "data", false, handle));
+  ASSERT_TRUE(file_.Abandon({ErrorCode::kIo, "evicted"}));
+  EXPECT_FALSE(file_.Write(4, "x", false, handle));
+  EXPECT_FALSE(file_.WriteThrough(4, "x", false, handle));
+  EXPECT_FALSE(file_.Append("x", false, AppendMode::kBuffered, handle));
+  EXPECT_EQ(ReadAll(), "");
+}
+
+TEST_F(OpenFileTest, AFileWithoutChangesLosesNothing) {
+  file_.Doom({ErrorCode::kIo, "evicted"});
+  ASSERT_TRUE(file_.Abandon({ErrorCode::kIo, "evicted"}));
+  EXPECT_TRUE(file_.WriteThrough(0, "x", false, HandleId{1}));
+  EXPECT_TRUE(store_.rescued.empty());
+}
+
+TEST_F(OpenFileTest, AFlushThatIsDoomedOnItsWayIsRescuedAndNotStored) {
+  ASSERT_TRUE(file_.Write(0, "data", false));
+  store_.during_store = [this] { file_.Doom({ErrorCode::kIo, "its start is lost"}); };
+  EXPECT_EQ(file_.WriteBack().error().message, "its start is lost");
+  EXPECT_EQ(ReadAll(), "");
+  EXPECT_EQ(store_.rescued.size(), 1U);
 }
 
 TEST_F(OpenFileTest, DescriptorChangesTravelWithTheContent) {
@@ -225,9 +276,9 @@ TEST_F(OpenFileTest, ACutNeedsNoSpaceForWhatItCutsOff) {
 
   ASSERT_TRUE(file_.Write(10, "more", false));
   store_.fail_with = ErrorCode::kNoSpace;
-  file_.WriteBackForLater();
+  ASSERT_FALSE(file_.WriteBack());
   ASSERT_TRUE(cut_to(0));
-  EXPECT_FALSE(file_.TakeError());
+  EXPECT_TRUE(store_.rescued.empty());
   EXPECT_EQ(ReadAll(), "");
   EXPECT_EQ(context_.dirty_bytes, 0U);
 }

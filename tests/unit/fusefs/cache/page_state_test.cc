@@ -14,96 +14,78 @@ Observation TouchedUnder(std::optional<Covered> lease) {
   return {{1, 0}, {2, 0}, 100, 30, lease};
 }
 
-// Written, read and replied at `time` by thread 7, without a lease.
+// Written and read at `time`, without a lease.
 Observation WrittenAt(int64_t time, int64_t size) {
-  return {{time, 0}, {time, 0}, size, time, std::nullopt, time, 7};
+  return {{time, 0}, {time, 0}, size, time, std::nullopt};
 }
 
 TEST(PageState, AnUnchangedFileKeepsItsPagesWithoutALease) {
   PageState pages(kFirstSeen, true);
-  EXPECT_TRUE(pages.KeepAtOpen({{1, 0}, {1, 0}, 100, 30, std::nullopt}, true));
+  EXPECT_TRUE(pages.Observe({{1, 0}, {1, 0}, 100, 30, std::nullopt}));
+  EXPECT_TRUE(pages.KeepAtOpen(true));
 }
 
 TEST(PageState, ChangesUnderOneLeaseAreThisMountsOwn) {
   PageState pages(kFirstSeen, true);
-  pages.NoteSetattrReply(TouchedUnder(kFirstSeen.lease));
-  EXPECT_TRUE(pages.KeepAtOpen(TouchedUnder(kFirstSeen.lease), true));
+  EXPECT_TRUE(pages.Observe(TouchedUnder(kFirstSeen.lease)));
+  EXPECT_TRUE(pages.KeepAtOpen(true));
 }
 
 TEST(PageState, AChangeThatTheKernelCannotSeeDropsThePagesOnce) {
   PageState pages(kFirstSeen, true);
-  const Observation changed = TouchedUnder(Covered{20, 99});
-  EXPECT_TRUE(pages.NoteReply(changed));
-  EXPECT_TRUE(pages.suspect());
-  EXPECT_FALSE(pages.KeepAtOpen(changed, true));
-  EXPECT_TRUE(pages.KeepAtOpen(changed, true));
+  for (const bool keeps : {false, true}) {
+    EXPECT_TRUE(pages.Observe(TouchedUnder(Covered{20, 99})));
+    EXPECT_EQ(pages.KeepAtOpen(true), keeps);
+  }
 }
 
-TEST(PageState, AnOpenSettlesNothingForOtherHandlesNorANewSize) {
+TEST(PageState, AnOpenSettlesNothingForOtherHandles) {
   PageState pages(kFirstSeen, true);
-  EXPECT_FALSE(pages.KeepAtOpen(WrittenAt(30, 100), false));
+  EXPECT_TRUE(pages.Observe(WrittenAt(30, 100)));
+  EXPECT_FALSE(pages.KeepAtOpen(false));
   EXPECT_TRUE(pages.suspect());
-  EXPECT_FALSE(pages.KeepAtOpen(WrittenAt(40, 200), true));
-  EXPECT_TRUE(pages.suspect());
-}
-
-TEST(PageState, ANewMtimeMakesPagesSuspectWhicheverReplyCarriesIt) {
-  PageState compared(kFirstSeen, true);
-  EXPECT_TRUE(compared.NoteReply(WrittenAt(30, 100)));
-  EXPECT_TRUE(compared.suspect());
-  PageState absorbed(kFirstSeen, true);
-  absorbed.NoteSetattrReply(WrittenAt(30, 100));
-  EXPECT_TRUE(absorbed.suspect());
 }
 
 TEST(PageState, AChangeDuringADropLeavesPagesSuspect) {
   PageState pages(kFirstSeen, true);
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(30, 200)));
+  EXPECT_TRUE(pages.Observe(WrittenAt(30, 200)));
   const uint32_t before_drop = pages.suspicions();
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(40, 300)));
+  EXPECT_TRUE(pages.Observe(WrittenAt(40, 300)));
   pages.NoteDropped(before_drop);
   EXPECT_TRUE(pages.suspect());
   pages.NoteDropped(pages.suspicions());
   EXPECT_FALSE(pages.suspect());
 }
 
-TEST(PageState, OnlyTheFirstReplyWithASmallerSizeIsLeftToTheKernel) {
-  PageState pages(kFirstSeen, true);
-  EXPECT_FALSE(pages.NoteReply(WrittenAt(30, 50)));
-  EXPECT_EQ(pages.ShrunkForOther(7), std::nullopt);
-  EXPECT_EQ(pages.ShrunkForOther(8), 30);
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(30, 50)));
-  EXPECT_TRUE(pages.suspect());
-  EXPECT_FALSE(PageState(kFirstSeen, false).NoteReply(kFirstSeen));
+TEST(PageState, AttributesThatWereOvertakenAreRefusedAndChangeNothing) {
+  PageState pages(WrittenAt(40, 300), true);
+  EXPECT_FALSE(pages.Observe(WrittenAt(30, 200)));
+  EXPECT_TRUE(pages.Observe({{40, 0}, {40, 0}, 300, 30}));
+  EXPECT_EQ(pages.size(), 300);
+  EXPECT_FALSE(pages.suspect());
 }
 
-TEST(PageState, ASmallerSizeIsRepeatedIfAWriteMayHaveDiscardedIt) {
+TEST(PageState, AReplyMayLowerTheKernelsSizeButIsNotTrustedToRaiseIt) {
   PageState pages(kFirstSeen, true);
-  pages.NoteWrite(1, 8, 29);
-  for (int reply = 0; reply < 3; ++reply) EXPECT_FALSE(pages.NoteReply(WrittenAt(30, 50)));
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(30, 50)));
-  EXPECT_FALSE(pages.NoteReply(WrittenAt(40, 20)));
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(50, 20)));  // a new change
-}
-
-TEST(PageState, AWriteRaisesTheSizeThatTheKernelMayHave) {
-  PageState pages(kFirstSeen, true);
-  pages.NoteWrite(300, 7, 35);
-  EXPECT_TRUE(pages.NoteReply(WrittenAt(30, 200)));  // overtaken by the write
-  EXPECT_EQ(pages.size_max(), 300);
-  EXPECT_FALSE(pages.NoteReply(WrittenAt(40, 200)));
-  EXPECT_EQ(pages.size_max(), 200);
+  EXPECT_TRUE(pages.Observe(WrittenAt(30, 200)));
+  EXPECT_EQ(pages.kernel_size(), 100);
+  pages.NoteKernelSizeRaised(200);
+  pages.NoteKernelSizeRaised(150);
+  EXPECT_EQ(pages.kernel_size(), 200);
+  EXPECT_TRUE(pages.Observe(WrittenAt(40, 50)));
+  EXPECT_EQ(pages.kernel_size(), 50);
+  EXPECT_EQ(PageState(kFirstSeen, false).kernel_size(), 0);
 }
 
 TEST(PageState, OnlyAnotherThreadsReadBeforeAWriteMakesPagesSuspect) {
   PageState pages(kFirstSeen, true);
   pages.NoteRead(7);
-  pages.NoteWrite(10, 7, 20);
-  pages.NoteWrite(10, 8, 21);
+  pages.NoteWrite(7);
+  pages.NoteWrite(8);
   EXPECT_FALSE(pages.suspect());
   pages.NoteRead(8);
   pages.NoteRead(7);
-  pages.NoteWrite(10, 7, 22);
+  pages.NoteWrite(7);
   EXPECT_TRUE(pages.suspect());
 }
 

@@ -138,6 +138,19 @@ TEST_F(FileWatcherTest, SaysWhatChanged) {
                    "change /w/a/f xattrs", "change /w/a/f xattrs", "change /w/a/f mode,owner"}));
 }
 
+TEST_F(FileWatcherTest, AWhiteoutIsCreatedAfterTheRenameThatFreesItsName) {
+  for (const uint32_t type : {S_IFREG, S_IFDIR}) {
+    Add("/w/a/x", type);
+    Seen();
+    RenameRequest request = MoveOf(At("/w/a/x"), At("/w/b/y"));
+    request.whiteout = Caller{};
+    ASSERT_OK(Rename(ctx(), request));
+    EXPECT_EQ(Seen(), (Lines{"rename /w/a/x /w/b/y", "create /w/a/x"}));
+    Remove("/w/a/x");
+    Remove("/w/b/y");
+  }
+}
+
 TEST_F(FileWatcherTest, ARenameIsOneEventForEveryKindOfFile) {
   for (const uint32_t type : {S_IFREG, S_IFLNK, S_IFIFO, S_IFDIR}) {
     Add("/out/x", type);

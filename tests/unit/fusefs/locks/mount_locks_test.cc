@@ -234,6 +234,16 @@ TEST_F(MountLocksTest, ALostLockFencesTheFileUntilItIsReleased) {
   EXPECT_TRUE(a.Write("anew"));
 }
 
+TEST_F(MountLocksTest, ALostExclusiveLockForbidsTheReplayOfEarlierChanges) {
+  const int64_t before_ns = fs.clock().MonotonicNanos();
+  EXPECT_EQ(a.locks.FenceKeySince(before_ns), Bytes());
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  EXPECT_EQ(a.locks.FenceKeySince(before_ns), keys::Session(SessionId{101}));
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(a.locks.FenceKeySince(before_ns));
+  EXPECT_TRUE(a.locks.FenceKeySince(fs.clock().MonotonicNanos() + 1));
+}
+
 TEST_F(MountLocksTest, AnEvictedMountDoesNotWriteItsLocksBack) {
   ASSERT_EQ(a.Lock(Exclusive(1, 0, 0)), kDone);
   ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));

@@ -50,6 +50,12 @@ TEST(MountOptions, EachKindIsRead) {
   EXPECT_FALSE(options.exec);
 }
 
+TEST(MountOptions, TheRescueDirectoryAndItsLimitAreRead) {
+  const MountOptions options = Parsed("rescue_dir=/srv/rescue,rescue_size=2M");
+  EXPECT_EQ(options.rescue_directory, "/srv/rescue");
+  EXPECT_EQ(options.rescue_bytes, uint64_t{2} << 20);
+}
+
 TEST(MountOptions, TheLaterOfTwoWins) {
   EXPECT_FALSE(Parsed("ro,rw").read_only);
   EXPECT_TRUE(Parsed("noatime,relatime").atime);

@@ -60,12 +60,15 @@ class Walk {
   void Delegate() { fs_.Delegate(); }
   void Spread(const client::KeySlots& slots) { fs_.Spread(slots); }
   void Buffer(const writeback::TestBufferOptions& options) { buffer_.emplace(fs_, options); }
+  // Leases expire now and then. No other client changes anything, so nothing may be lost.
+  void ExpireLeases() { expires_leases_ = true; }
   // Also compares the model with what is stored.
   void EndBuffering() {
-    ASSERT_OK(buffer_->buffer().Flush());
+    ASSERT_OK(buffer_->buffer().AwaitDurable());
     const writeback::BufferStats stats = buffer_->buffer().stats();
     EXPECT_GT(stats.buffered, stats.written_through);
     EXPECT_GT(stats.buffered, stats.batches);
+    EXPECT_EQ(stats.replayed > 20, expires_leases_);
     EXPECT_TRUE(buffer_->StoredOnlyPrefixes());
     buffer_.reset();
     CompareTree(fs_.ctx(), model_, refs_, 100);
@@ -124,6 +127,8 @@ class Walk {
   }
 
   void DisturbBuffer() {
+    ASSERT_EQ(buffer_->buffer().stats().failures, 0U);
+    if (expires_leases_ && random_.OneIn(5)) buffer_->BreakAll();
     if (random_.OneIn(50)) buffer_->Refuse(keys::PlaceOf(AnyDirectory()), random_.OneIn(4));
     if (random_.OneIn(100)) buffer_->Recall(keys::PlaceOf(AnyDirectory()));
     if (random_.OneIn(100)) {
@@ -360,6 +365,7 @@ class Walk {
 
   TestVolume fs_;
   std::optional<writeback::TestBuffer> buffer_;
+  bool expires_leases_ = false;
   ModelTree model_;
   Random random_;
   Time now_;
@@ -421,6 +427,19 @@ TEST_P(OpsModelOnMemory, AndThroughAWritebackBufferWhoseStoreHoldsPrefixes) {
   }
   Walk walk(TestStore::kMemory, 500 + seed);
   walk.Buffer(options);
+  walk.Run(3000);
+  if (!HasFailure()) walk.EndBuffering();
+  if (!HasFailure()) walk.RemoveAll();
+}
+
+TEST_P(OpsModelOnMemory, AndWhenTheBuffersBatchesAreReplayed) {
+  const uint64_t seed = GetParam();
+  writeback::TestBufferOptions options;
+  options.slots = seed % 2 == 0 ? 64 : 1;
+  if (seed <= 2) options.buffer.batch_ops_max = 40 * seed;
+  Walk walk(TestStore::kMemory, 600 + seed);
+  walk.Buffer(options);
+  walk.ExpireLeases();
   walk.Run(3000);
   if (!HasFailure()) walk.EndBuffering();
   if (!HasFailure()) walk.RemoveAll();

@@ -24,6 +24,11 @@ class RenameOp : public testing::Test {
     request.exchange = true;
     return Rename(fs_.ctx(), request);
   }
+  Result<Renamed> MoveWithWhiteout(const Place& from, const Place& to) {
+    RenameRequest request = MoveOf(from, to);
+    request.whiteout = Caller{.uid = 7, .gid = 8};
+    return Rename(fs_.ctx(), request);
+  }
   Inode DirectoryOf(Ino ino) { return GetAttr(fs_.ctx(), {ino, {}, true})->inode; }
   Result<Node> Find(const Place& place) { return Lookup(fs_.ctx(), place.parent, place.name); }
 
@@ -266,6 +271,42 @@ TEST_F(RenameOp, ParentsThatLeadInACircleAreCorrupt) {
     ASSERT_OK(fs_.kv().Put(keys::Header(entry.inode.ino), (*before)->value));
   }
   EXPECT_OK(Move({kRootIno, "moved"}, {chain.back().inode.ino, "moved"}));
+}
+
+TEST_F(RenameOp, AWhiteoutIsANewDeviceOfTheCallerAtTheOldName) {
+  const Node file = fs_.Write(fs_.MakeFile("a"), 0, "content");
+  ASSERT_OK(MoveWithWhiteout({kRootIno, "a"}, {kRootIno, "b"}));
+  const Inode whiteout = Find({kRootIno, "a"}).value().inode;
+  EXPECT_NE(whiteout.ino, file.inode.ino);
+  EXPECT_EQ(whiteout.mode, S_IFCHR);
+  EXPECT_EQ(whiteout.rdev, 0U);
+  EXPECT_EQ(std::pair(whiteout.uid, whiteout.gid), std::pair(7U, 8U));
+  EXPECT_EQ(fs_.Read(Find({kRootIno, "b"}).value()), "content");
+  EXPECT_EQ(DirectoryOf(kRootIno).size, 2);
+  EXPECT_EQ(StatVolume(fs_.ctx())->inodes_used, 3U);
+}
+
+TEST_F(RenameOp, AWhiteoutCountsAsAnEntryButNotAsASubdirectory) {
+  const Ino to = fs_.MakeDirectory("to").inode.ino;
+  fs_.MakeDirectory("d");
+  fs_.MakeDirectory("replaced", to);
+  ASSERT_OK(MoveWithWhiteout({kRootIno, "d"}, {to, "replaced"}));
+  EXPECT_EQ(DirectoryOf(kRootIno).size, 2);
+  EXPECT_EQ(DirectoryOf(kRootIno).nlink, 3U);
+  EXPECT_EQ(DirectoryOf(to).size, 1);
+  EXPECT_EQ(StatVolume(fs_.ctx())->inodes_used, 4U);
+}
+
+TEST_F(RenameOp, AWhiteoutIsRefusedWithAnExchangeAndBeyondTheQuota) {
+  fs_.MakeFile("a");
+  fs_.MakeFile("b");
+  RenameRequest request = MoveOf({kRootIno, "a"}, {kRootIno, "b"});
+  request.whiteout = Caller{};
+  request.exchange = true;
+  EXPECT_CODE(Rename(fs_.ctx(), request), ErrorCode::kInvalidArgument);
+  fs_.volume().options.inodes_max = 3;
+  EXPECT_CODE(MoveWithWhiteout({kRootIno, "a"}, {kRootIno, "c"}), ErrorCode::kNoSpace);
+  EXPECT_TRUE(Find({kRootIno, "a"}).value().inode.IsRegular());
 }
 
 }  // namespace

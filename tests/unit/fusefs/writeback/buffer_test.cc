@@ -5,66 +5,22 @@
 #include <future>
 #include <string>
 
-#include "fusefs/check/check.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/leftovers.h"
 #include "tests/unit/fusefs/ops/expect.h"
-#include "tests/unit/fusefs/writeback/test_buffer.h"
+#include "tests/unit/fusefs/writeback/buffer_fixture.h"
 
 namespace metaring::fusefs::writeback {
 namespace {
 
-using Reply = Result<client::TransactReply>;
-using Send = TestBuffer::Send;
-
-class WritebackBuffer : public testing::Test {
- protected:
-  // The volume has the stored directories "a" and "b".
-  void Start(const TestBufferOptions& options = {}, const VolumeOptions& volume = {}) {
-    fs_.emplace(volume);
-    a_ = fs_->MakeDirectory("a").inode.ino;
-    b_ = fs_->MakeDirectory("b").inode.ino;
-    test_.emplace(*fs_, options);
-  }
-  void TearDown() override {
-    test_.reset();
-    const auto report = CheckVolume(fs_->ctx(), {});
-    ASSERT_OK(report);
-    for (const Finding& finding : report->findings) ADD_FAILURE() << finding.what;
-  }
-
-  TestVolume& fs() { return *fs_; }
-  TestBuffer& test() { return *test_; }
-  Buffer& buffer() { return test_->buffer(); }
-  Ino a() const { return a_; }
-  Ino b() const { return b_; }
-  bool Has(Ino parent, const std::string& name) {
-    return Lookup(fs().ctx(), parent, name).has_value();
-  }
-  bool IsStored(Ino parent, const std::string& name) {
-    return Lookup(test().stored(), parent, name).has_value();
-  }
-  Result<Node> TryMake(Ino parent, const std::string& name) {
-    MakeRequest request;
-    request.parent = parent;
-    request.name = name;
-    request.mode = S_IFREG | 0644;
-    return Make(fs().ctx(), request);
-  }
-
- private:
-  std::optional<TestVolume> fs_;
-  std::optional<TestBuffer> test_;
-  Ino a_;
-  Ino b_;
-};
+using WritebackBuffer = BufferFixture;
 
 TEST_F(WritebackBuffer, ChangesAreVisibleAtOnceAndStoredByOneBatchAtTheBarrier) {
   Start();
   const Node file = fs().Write(fs().MakeFile("f", a()), 0, Bytes(100'000, 'x'));
   EXPECT_EQ(fs().Read(file), Bytes(100'000, 'x'));
   EXPECT_FALSE(IsStored(a(), "f"));
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   EXPECT_EQ(*ReadAll(test().stored(), *Lookup(test().stored(), a(), "f")), Bytes(100'000, 'x'));
   EXPECT_EQ(buffer().stats().batches, 1U);
   EXPECT_EQ(buffer().stats().dirty_bytes, 0U);
@@ -150,7 +106,7 @@ TEST_F(WritebackBuffer, ABatchWhoseReplyIsLostIsAppliedOnce) {
     Reply reply = ++attempts == 1 ? Fail(ErrorCode::kUnavailable, "no leader") : send();
     return attempts == 2 ? Fail(ErrorCode::kUnknownOutcome, "timed out") : reply;
   });
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   EXPECT_EQ(attempts, 3);
   EXPECT_EQ(StatVolume(test().stored())->bytes_used, 1000U);
 }
@@ -164,84 +120,54 @@ TEST_F(WritebackBuffer, ABatchThatCommittedBeforeItsLeaseEndedIsNoLoss) {
     test().Break(keys::PlaceOf(a()));
     return Fail(ErrorCode::kUnknownOutcome, "timed out");
   });
-  EXPECT_OK(buffer().Flush());
+  EXPECT_OK(buffer().AwaitDurable());
   EXPECT_TRUE(IsStored(a(), "f"));
-}
-
-TEST_F(WritebackBuffer, ALostLeaseDiscardsEverythingAndIsReportedOnce) {
-  Start();
-  fs().MakeFile("kept", a());
-  ASSERT_OK(buffer().Flush());
-  const Ino fresh = fs().MakeDirectory("new", a()).inode.ino;
-  fs().MakeFile("f", fresh);
-  ASSERT_OK(Unlink(fs().ctx(), {a(), "kept", IfLast::kErase, {}}));
-  fs().MakeFile("elsewhere", b());
-  test().Break(keys::PlaceOf(a()));
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kIo);
-  EXPECT_OK(buffer().Flush());
-  EXPECT_TRUE(Has(a(), "kept"));
-  EXPECT_FALSE(Has(a(), "new"));
-  EXPECT_FALSE(Has(b(), "elsewhere"));
-  ASSERT_EQ(test().losses().size(), 1U);
-  EXPECT_EQ(buffer().stats().lost, 4U);
-  fs().MakeFile("later", b());
-  EXPECT_OK(buffer().Flush());
-  EXPECT_TRUE(IsStored(b(), "later"));
-}
-
-TEST_F(WritebackBuffer, NoChangeBuildsOnALossUntilAFlushHasReportedIt) {
-  Start();
-  fs().Write(fs().MakeFile("config", a()), 0, "old");
-  const Node next = fs().MakeFile("next", a());
-  ASSERT_OK(buffer().Flush());
-  fs().Write(next, 0, "new");
-  test().Break(keys::PlaceOf(a()));
-  test().Refuse(keys::PlaceOf(b()));
-  EXPECT_CODE(buffer().AwaitDurable(), ErrorCode::kIo);
-  EXPECT_CODE(Rename(fs().ctx(), MoveOf({a(), "next"}, {a(), "config"})), ErrorCode::kIo);
-  EXPECT_CODE(TryMake(b(), "written through"), ErrorCode::kIo);
-  EXPECT_EQ(fs().Read(*Lookup(fs().ctx(), a(), "config")), "old");
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kIo);
-  EXPECT_OK(TryMake(b(), "written through"));
+  EXPECT_EQ(buffer().stats().replayed, 0U);
+  EXPECT_TRUE(test().losses().empty());
 }
 
 TEST_F(WritebackBuffer, AChangeOfANewDirectoryIsFencedByItsParent) {
   Start();
   const Ino fresh = fs().MakeDirectory("new", a()).inode.ino;
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   fs().MakeFile("f", fresh);
   test().Break(keys::PlaceOf(a()));
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kIo);
-  EXPECT_FALSE(IsStored(fresh, "f"));
+  ASSERT_OK(buffer().AwaitDurable());
+  EXPECT_EQ(buffer().stats().batches, 1U);
+  EXPECT_EQ(buffer().stats().replayed, 1U);
 }
 
 TEST_F(WritebackBuffer, ABatchNeverOverwritesAnotherClientsChangeOfANewDirectory) {
   Start();
   const Ino fresh = fs().MakeDirectory("new", a()).inode.ino;
   const Node file = fs().MakeFile("f", fresh);
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   fs().Write(file, 0, "ours");
   fs().Tick();
   ASSERT_OK(WriteAt(test().stored(), file, 0, "theirs"));
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kIo);
+  ASSERT_OK(buffer().AwaitDurable());
+  EXPECT_EQ(buffer().stats().lost, 1U);
   EXPECT_EQ(fs().Read(*Lookup(fs().ctx(), fresh, "f")), "theirs");
 }
 
 TEST_F(WritebackBuffer, ABatchNeverAddsToANewDirectoryThatAnotherClientRemoved) {
   Start();
   const Ino inner = fs().MakeDirectory("inner", a()).inode.ino;
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   fs().MakeFile("f", inner);
   ASSERT_OK(Rmdir(test().stored(), a(), "inner"));
-  EXPECT_FALSE(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
+  EXPECT_EQ(buffer().stats().lost, 1U);
 }
 
-TEST_F(WritebackBuffer, AfterAFullDiskChangesAreWrittenThroughUntilOneFits) {
+TEST_F(WritebackBuffer, AFullStoreTakesTheBatchIntoItsReserveAndThenChangesAreWrittenThrough) {
   Start();
-  fs().MakeFile("lost", a());
-  test().SetFault([](const Send&) -> Reply { return Fail(ErrorCode::kNoSpace, "disk full"); });
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kNoSpace);
-  test().SetFault(nullptr);
+  fs().MakeFile("granted", a());
+  test().SetFull(true);
+  ASSERT_OK(buffer().AwaitDurable());
+  EXPECT_TRUE(IsStored(a(), "granted"));
+  EXPECT_FALSE(buffer().HasGrantFor(1));
+  test().SetFull(false);
   fs().MakeFile("first", b());
   EXPECT_TRUE(IsStored(b(), "first"));
   fs().clock().Advance(60'000'000'000);
@@ -249,6 +175,57 @@ TEST_F(WritebackBuffer, AfterAFullDiskChangesAreWrittenThroughUntilOneFits) {
   EXPECT_TRUE(IsStored(b(), "second"));
   fs().MakeFile("third", b());
   EXPECT_FALSE(IsStored(b(), "third"));
+}
+
+TEST_F(WritebackBuffer, ABatchIsLostOnlyAfterItHasWaitedForAFullReserve) {
+  Start();
+  fs().MakeFile("f", a());
+  const int64_t began_ns = fs().clock().MonotonicNanos();
+  test().SetFault([this](const Send&) -> Reply {
+    fs().clock().Advance(4'000'000'000);
+    return Fail(ErrorCode::kNoSpace, "disk full");
+  });
+  ASSERT_OK(buffer().AwaitDurable());
+  EXPECT_GE(fs().clock().MonotonicNanos() - began_ns, BufferOptions().full_for.count());
+  ASSERT_EQ(test().losses().size(), 1U);
+  EXPECT_EQ(test().losses()[0].error.code, ErrorCode::kNoSpace);
+  EXPECT_FALSE(Has(a(), "f"));
+}
+
+TEST_F(WritebackBuffer, TheGrantLimitsWhatIsNotStored) {
+  Start();
+  test().Grant(350'000);
+  for (int i = 0; i < 20; ++i) {
+    fs().Write(fs().MakeFile(std::to_string(i), a()), 0, Bytes(100'000, 'x'));
+    const auto older = Lookup(test().stored(), a(), std::to_string(i - 3));
+    EXPECT_TRUE(i < 3 || (older && older->inode.size == 100'000)) << i;
+  }
+  EXPECT_EQ(buffer().stats().written_through, 0U);
+  EXPECT_TRUE(buffer().HasGrantFor(1));
+  EXPECT_FALSE(buffer().HasGrantFor(300'000));
+}
+
+TEST_F(WritebackBuffer, WithoutAGrantChangesAreWrittenThrough) {
+  Start();
+  test().Grant(0);
+  fs().MakeFile("f", a());
+  EXPECT_TRUE(IsStored(a(), "f"));
+  test().Grant(1 << 20);
+  fs().MakeFile("g", a());
+  EXPECT_FALSE(IsStored(a(), "g"));
+}
+
+TEST_F(WritebackBuffer, SmallWritesToTheSameFilesDoNotMultiplyMemory) {
+  Start();
+  Node stored = fs().MakeFile("stored", a());
+  ASSERT_OK(buffer().AwaitDurable());
+  Node fresh = fs().MakeFile("new", a());
+  for (int64_t offset = 0; offset < 50'000; offset += 50) {
+    stored = fs().Write(stored, offset, Bytes(50, 'x'));
+    fresh = fs().Write(fresh, offset, Bytes(50, 'y'));
+  }
+  EXPECT_EQ(buffer().stats().batches, 1U);
+  EXPECT_LT(buffer().stats().dirty_bytes, 120'000U);
 }
 
 TEST_F(WritebackBuffer, ASweepThatMayBeLostDoesNotDeleteItsNotes) {
@@ -261,7 +238,8 @@ TEST_F(WritebackBuffer, ASweepThatMayBeLostDoesNotDeleteItsNotes) {
   ASSERT_EQ(notes->size(), 1U);
   fs().MakeFile("lost", a());
   test().Break(keys::PlaceOf(a()));
-  EXPECT_CODE(buffer().Flush(), ErrorCode::kIo);
+  test().SetGate([](int64_t) -> Result<Bytes> { return Fail(ErrorCode::kIo, "evicted"); });
+  ASSERT_OK(buffer().AwaitDurable());
   EXPECT_CODE(SweepNotes(background, *notes, Claims::kIgnore), ErrorCode::kConflict);
   EXPECT_OK(SweepNotes(background, *notes, Claims::kIgnore));
   EXPECT_TRUE(LoadNotes(background)->empty());
@@ -287,7 +265,7 @@ TEST_F(WritebackBuffer, BatchesStayWithinTheLimitsOfATransaction) {
   for (int i = 0; i < 300; ++i) {
     fs().Write(fs().MakeFile(std::to_string(i), a()), 0, Bytes(i % 50 == 0 ? 900'000 : 5000, 'x'));
   }
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   EXPECT_EQ(buffer().stats().written_through, 0U);
   EXPECT_TRUE(test().StoredOnlyPrefixes());
 }
@@ -300,7 +278,7 @@ TEST_F(WritebackBuffer, ALargeDirectoryCostsFewReadsAndLittleMemory) {
   for (int i = 0; i < 3000; ++i) {
     fs().MakeFile(std::to_string(i), a());
     if (i % 300 == 0) {
-      ASSERT_OK(buffer().Flush());
+      ASSERT_OK(buffer().AwaitDurable());
     }
   }
   EXPECT_LT(test().store_reads(), 100U);
@@ -325,7 +303,7 @@ TEST_F(WritebackBuffer, RemovingAnEvictedTreeCostsReadsPerDirectoryNotPerFile) {
     directories.push_back(fs().MakeDirectory(std::to_string(directories.size()), a()).inode.ino);
     for (int i = 0; i < files; ++i) fs().MakeFile(std::to_string(i), directories.back());
   }
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   const size_t reads = test().store_reads();
   for (int i = 0; i < 100; ++i) {
     ASSERT_OK(Unlink(fs().ctx(), {directories[0], std::to_string(i), IfLast::kErase, {}}));
@@ -351,7 +329,7 @@ TEST_F(WritebackBuffer, AQuotaFailsTheOperationWithoutAFlush) {
 TEST_F(WritebackBuffer, ARecallDoesNotWaitForChangesElsewhere) {
   Start();
   fs().MakeFile("f", a());
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   std::promise<void> go;
   test().SetFault([may_go = go.get_future().share()](const Send& send) {
     may_go.wait();
@@ -403,7 +381,7 @@ TEST_F(WritebackBuffer, ConcurrentChangesSurviveRecallsAndEvictions) {
     std::this_thread::yield();
   }
   for (std::thread& thread : threads) thread.join();
-  ASSERT_OK(buffer().Flush());
+  ASSERT_OK(buffer().AwaitDurable());
   for (int i = 0; i < kThreads * kFiles; ++i) {
     const std::string name = std::to_string(i);
     EXPECT_EQ(*ReadAll(test().stored(), *Lookup(test().stored(), b(), name)), name);

@@ -118,6 +118,11 @@ TestBuffer::TestBuffer(TestVolume& volume, const TestBufferOptions& options)
     const MutexLock lock(mutex_);
     losses_.push_back(loss);
   };
+  events.may_replay = [this](int64_t since_ns) -> Result<Bytes> {
+    const MutexLock lock(mutex_);
+    is_replaying_ = true;
+    return gate_ ? gate_(since_ns) : Bytes();
+  };
   events.uncovered = [this](const std::vector<Ino>& homes) {
     const MutexLock lock(mutex_);
     uncovered_.insert(homes.begin(), homes.end());
@@ -149,6 +154,11 @@ bool TestBuffer::StoredOnlyPrefixes() const {
 void TestBuffer::SetFault(Fault fault) {
   const MutexLock lock(mutex_);
   fault_ = std::move(fault);
+}
+
+void TestBuffer::SetGate(ReplayGate gate) {
+  const MutexLock lock(mutex_);
+  gate_ = std::move(gate);
 }
 
 void TestBuffer::Refuse(const Bytes& prefix, bool is_refused) {
@@ -187,6 +197,11 @@ void TestBuffer::Break(const Bytes& prefix) {
   broken_.insert(prefix);
 }
 
+void TestBuffer::BreakAll() {
+  const MutexLock lock(mutex_);
+  for (const auto& [prefix, held] : leases_) broken_.insert(prefix);
+}
+
 std::vector<Loss> TestBuffer::losses() const {
   const MutexLock lock(mutex_);
   return losses_;
@@ -221,16 +236,18 @@ Result<client::TransactReply> TestBuffer::Commit(const client::Transaction& batc
   for (const client::Compare& compare : batch.compares) slots.insert(ring.Of(compare.key));
   for (const client::Op& op : batch.then_ops) slots.insert(ring.Of(op.key));
   CHECK(slots.size() <= state::kTransactionSlotsMax);
-  CHECK(fences.empty() == (!has_leases_ || batch.then_ops.empty()));
   Fault fault;
   {
     const MutexLock lock(mutex_);
     fault = fault_;
+    is_replaying_ = is_replaying_ && fences.empty();
+    CHECK(fences.empty() == (!has_leases_ || batch.then_ops.empty() || is_replaying_));
     for (const lease::LeasePtr& fence : fences) {
       CHECK(slots.contains(fence->slot()) && fence->state() < lease::Lease::State::kReleased);
       if (broken_.contains(fence->prefix())) return Fail(ErrorCode::kStale, "fenced");
     }
   }
+  if (is_full_ && !batch.frees_space) return Fail(ErrorCode::kNoSpace, "disk full");
   const Send send = [&] { return below_.Transact(batch); };
   return fault ? fault(send) : send();
 }

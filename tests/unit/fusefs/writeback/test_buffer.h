@@ -74,12 +74,17 @@ class TestBuffer final : private Store {
   bool StoredOnlyPrefixes() const;
 
   void SetFault(Fault fault);
+  void SetGate(ReplayGate gate);
+  void Grant(uint64_t bytes) { granted_bytes_ = bytes; }
+  // A full store takes only batches that may use its reserve.
+  void SetFull(bool is_full) { is_full_ = is_full; }
   void Refuse(const Bytes& prefix, bool is_refused = true);
   std::vector<Bytes> leased() const;
   // Returns when the lease is released.
   void Recall(const Bytes& prefix);
   // The leader drops the lease without telling its holder.
   void Break(const Bytes& prefix);
+  void BreakAll();
   std::vector<Loss> losses() const;
   std::set<Ino> uncovered() const;
 
@@ -92,6 +97,7 @@ class TestBuffer final : private Store {
   void NoteChanged(Ino /*home*/) override {}
   Result<lease::LeasePtr> Acquire(const Bytes& prefix) override;
   void Release(const lease::LeasePtr& lease) override;
+  uint64_t granted_bytes() override { return granted_bytes_; }
   Result<client::TransactReply> Commit(const client::Transaction& batch,
                                        const std::vector<lease::LeasePtr>& fences) override;
 
@@ -102,9 +108,13 @@ class TestBuffer final : private Store {
   BufferedKv kv_;
   HistoryKv above_;
   const Context stored_;
+  std::atomic<uint64_t> granted_bytes_{UINT64_MAX};
+  std::atomic<bool> is_full_{false};
 
   mutable Mutex mutex_;
   Fault fault_ GUARDED_BY(mutex_);
+  ReplayGate gate_ GUARDED_BY(mutex_);
+  bool is_replaying_ GUARDED_BY(mutex_) = false;  // from the gate until the next fenced batch
   std::map<Bytes, std::unique_ptr<TestLease>> leases_ GUARDED_BY(mutex_);
   std::set<Bytes> refused_ GUARDED_BY(mutex_);
   std::set<Bytes> broken_ GUARDED_BY(mutex_);

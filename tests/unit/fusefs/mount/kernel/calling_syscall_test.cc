@@ -39,14 +39,20 @@ TEST(NamesDescriptorChange, WhatIsNotASystemCallDoesNot) {
   }
 }
 
-TEST(CallsThroughDescriptor, NoSuchThreadDoesNot) {
-  EXPECT_FALSE(CallsThroughDescriptor(0));
-  EXPECT_FALSE(CallsThroughDescriptor(-1));
-  EXPECT_FALSE(CallsThroughDescriptor(1 << 29));
+TEST(NamesRename, OnlyTheVariantsOfRenameDo) {
+  EXPECT_TRUE(NamesRename(Line(SYS_renameat, "0x0")));
+  EXPECT_TRUE(NamesRename(Line(SYS_renameat2, "0x0")));
+  EXPECT_FALSE(NamesRename(Line(SYS_linkat, "0x0")));
+  EXPECT_FALSE(NamesRename("running\n"));
+  EXPECT_FALSE(NamesRename(""));
+}
+
+TEST(SyscallLineOf, IsEmptyWithoutSuchAThread) {
+  for (const pid_t tid : {0, -1, 1 << 29}) EXPECT_EQ(SyscallLineOf(tid), "");
 }
 
 // The requests of FUSE carry thread ids; a thread's own call must be found, not its process's.
-TEST(CallsThroughDescriptor, AThreadIdNamesThatThreadsCall) {
+TEST(SyscallLineOf, AThreadIdNamesThatThreadsCall) {
   int pipe_fds[2];
   ASSERT_EQ(::pipe(pipe_fds), 0);
   std::atomic<pid_t> tid{0};
@@ -57,7 +63,7 @@ TEST(CallsThroughDescriptor, AThreadIdNamesThatThreadsCall) {
   });
   while (tid == 0) std::this_thread::yield();
   // Blocked in read, or on its way there: in neither case a change through a descriptor.
-  EXPECT_FALSE(CallsThroughDescriptor(tid));
+  EXPECT_FALSE(NamesDescriptorChange(SyscallLineOf(tid)));
   const std::string path = "/proc/" + std::to_string(tid) + "/syscall";
   EXPECT_EQ(::access(path.c_str(), F_OK), 0);
   EXPECT_EQ(::write(pipe_fds[1], "x", 1), 1);

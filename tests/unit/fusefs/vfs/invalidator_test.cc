@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/kernel/invalidator.h"
+#include "fusefs/vfs/base/invalidator.h"
 
 #include <gtest/gtest.h>
 
@@ -8,17 +8,33 @@
 #include <thread>
 #include <vector>
 
+#include "fusefs/mount/kernel/thread_scheduler.h"
 #include "kvnode/fiber/fiber.h"
+#include "tests/unit/fusefs/vfs/test_kernel.h"
 
-namespace metaring::fusefs::mount {
+namespace metaring::fusefs::vfs {
 namespace {
 
-TEST(Invalidator, TheKernelIsToldBeforeItReturnsAndByAnotherThread) {
-  Invalidator invalidator;
+class InvalidatorTest : public testing::Test {
+ protected:
+  void Start(std::function<void(Ino, Stale)> told) {
+    kernel.told = std::move(told);
+    invalidator.Start();
+  }
+  bool Await(const Invalidator::Ticket& ticket) {
+    return invalidator.Await(ticket, std::chrono::minutes(1));
+  }
+
+  TestKernel kernel;
+  mount::ThreadScheduler scheduler;
+  Invalidator invalidator{kernel, scheduler};
+};
+
+TEST_F(InvalidatorTest, TheKernelIsToldBeforeItReturnsAndByAnotherThread) {
   std::atomic<uint64_t> told{0};
-  std::atomic<Stale> what{Stale::kListing};
+  std::atomic<Stale> what{Stale::kContent};
   std::thread::id by;
-  invalidator.Start([&](Ino ino, Stale stale) {
+  Start([&](Ino ino, Stale stale) {
     by = std::this_thread::get_id();
     told = ino.value();
     what = stale;
@@ -26,27 +42,25 @@ TEST(Invalidator, TheKernelIsToldBeforeItReturnsAndByAnotherThread) {
   invalidator.AttributesChanged(Ino{7});
   EXPECT_EQ(told, 7u);
   EXPECT_EQ(what, Stale::kAttributes);
-  invalidator.ListingChanged(Ino{8});
+  invalidator.ContentChanged(Ino{8});
   EXPECT_EQ(told, 8u);
-  EXPECT_EQ(what, Stale::kListing);
+  EXPECT_EQ(what, Stale::kContent);
   invalidator.Stop();
   EXPECT_NE(by, std::this_thread::get_id());
 }
 
-TEST(Invalidator, WhenItDoesNotRunNobodyWaits) {
-  Invalidator invalidator;
+TEST_F(InvalidatorTest, WhenItDoesNotRunNobodyWaits) {
   invalidator.AttributesChanged(Ino{7});
-  invalidator.Start([](Ino, Stale) {});
+  Start([](Ino, Stale) {});
   invalidator.Stop();
   invalidator.AttributesChanged(Ino{7});
 }
 
-TEST(Invalidator, NothingIsDroppedAndABlockedOneDelaysNoOther) {
+TEST_F(InvalidatorTest, NothingIsDroppedAndABlockedOneDelaysNoOther) {
   constexpr uint64_t kInodes = 3000;
-  Invalidator invalidator;
   fiber::Baton kernel_answers;
   std::atomic<uint64_t> told{0};
-  invalidator.Start([&](Ino, Stale stale) {
+  Start([&](Ino, Stale stale) {
     if (stale == Stale::kContent) kernel_answers.Wait();
     ++told;
   });
@@ -60,6 +74,27 @@ TEST(Invalidator, NothingIsDroppedAndABlockedOneDelaysNoOther) {
   EXPECT_FALSE(invalidator.Await(blocked, std::chrono::seconds(0)));
   kernel_answers.Post();
   EXPECT_TRUE(invalidator.Await(blocked, std::chrono::hours(1)));
+}
+
+TEST_F(InvalidatorTest, JobsOfOneInodeRunInOrderAndThoseThatWaitAreOne) {
+  invalidator.Start();
+  fiber::Baton began;
+  fiber::Baton kernel_answers;
+  std::vector<int> ended;
+  invalidator.QueueInOrder(Ino{7}, [&] {
+    began.Post();
+    kernel_answers.Wait();
+    ended.push_back(1);
+  });
+  began.Wait();
+  const auto second = invalidator.QueueInOrder(Ino{7}, [&] { ended.push_back(2); });
+  EXPECT_EQ(invalidator.QueueInOrder(Ino{7}, [&] { ended.push_back(3); }), second);
+  EXPECT_TRUE(Await(invalidator.QueueInOrder(Ino{8}, [] {})));
+  EXPECT_FALSE(invalidator.Await(second, std::chrono::seconds(0)));
+  kernel_answers.Post();
+  EXPECT_TRUE(Await(second));
+  EXPECT_TRUE(Await(invalidator.QueueInOrder(Ino{7}, [&] { ended.push_back(4); })));
+  EXPECT_EQ(ended, (std::vector{1, 2, 4}));
 }
 
 // What a handler does whose caller was killed.
@@ -83,12 +118,11 @@ double CpuSeconds() {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) * 1e-9;
 }
 
-TEST(Invalidator, ACancelledTaskNeitherWaitsNorSpins) {
+TEST_F(InvalidatorTest, ACancelledTaskNeitherWaitsNorSpins) {
   fiber::Pool pool;
   pool.Start("fibers");
-  Invalidator invalidator;
   fiber::Baton kernel_answers;
-  invalidator.Start([&](Ino, Stale) { kernel_answers.Wait(); });
+  Start([&](Ino, Stale) { kernel_answers.Wait(); });
   TellingTask task(invalidator);
   task.Cancel();
   const double before = CpuSeconds();
@@ -101,4 +135,4 @@ TEST(Invalidator, ACancelledTaskNeitherWaitsNorSpins) {
 }
 
 }  // namespace
-}  // namespace metaring::fusefs::mount
+}  // namespace metaring::fusefs::vfs

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/cluster_refusals.h"
+#include "fusefs/vfs/cluster_refusals.h"
 
 #include <gtest/gtest.h>
 
-namespace metaring::fusefs::mount {
+namespace metaring::fusefs::vfs {
 namespace {
 
 // Every operation fails in one way.
@@ -47,4 +47,4 @@ TEST(ClusterRefusals, LeaveAllElseAsItIs) {
 }
 
 }  // namespace
-}  // namespace metaring::fusefs::mount
+}  // namespace metaring::fusefs::vfs

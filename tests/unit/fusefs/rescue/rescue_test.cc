@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Saves files in a rescue directory and recovers them into a tree. The entry in format_1/ stands
+// for those on users' disks, so it never changes.
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <string>
+#include <vector>
+
+#include "fusefs/rescue/recovery.h"
+#include "fusefs/rescue/rescue_directory.h"
+#include "tests/unit/fusefs/ops/expect.h"
+#include "tests/unit/store/model.h"
+
+namespace metaring::fusefs::rescue {
+namespace {
+
+namespace fs = std::filesystem;
+using vfs::RescuedFile;
+using Lines = std::vector<std::string>;
+
+constexpr char kFormat1[] = METARING_SOURCE_DIR "/tests/unit/fusefs/rescue/format_1";
+
+Bytes ContentOf(const fs::path& path) {
+  std::ifstream file(path, std::ios::binary);
+  return {std::istreambuf_iterator<char>(file), {}};
+}
+
+// A regular file that ends with `data`.
+RescuedFile FileOf(std::string path, const Bytes& data, int64_t offset = 0) {
+  RescuedFile file{std::move(path), {}, {{offset, data}}};
+  file.inode.ino = Ino{7};
+  file.inode.mode = S_IFREG | 0640;
+  file.inode.size = offset + std::ssize(data);
+  return file;
+}
+
+class RescueTest : public testing::Test {
+ protected:
+  RescueTest() { fs::create_directory(tree_); }
+
+  std::string Save(const std::vector<RescuedFile>& files, const std::string& reason = "evicted") {
+    return rescue_.Save(files, reason).value();
+  }
+  // The outcome and the path of each item.
+  Lines RecoverAll(const std::string& entry) {
+    constexpr const char* kOutcomes[] = {"whole ", "copy ", "partial ", "skipped "};
+    Lines lines;
+    EXPECT_OK(Recover(entry, tree_, [&](const Item& item, const Result<Recovered>& done) {
+      lines.push_back(done ? kOutcomes[static_cast<int>(done->outcome)] + done->path
+                           : "failed " + item.path);
+    }));
+    return lines;
+  }
+
+  const store::TemporaryDirectory scratch_;
+  const fs::path root_ = scratch_.path();
+  const fs::path tree_ = root_ / "tree";
+  ManualClock clock_;
+  RescueDirectory rescue_{{root_ / "rescue", 10'000, "node1/home", "/mnt"}, clock_};
+};
+
+TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
+  std::ofstream(tree_ / "log") << "old old";
+  EXPECT_EQ(RecoverAll(kFormat1), (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link",
+                                         "skipped gone", "copy log.rescued"}));
+  const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
+  EXPECT_EQ(ContentOf(file), "hello");
+  struct stat found {};
+  ASSERT_EQ(::stat(file.c_str(), &found), 0);
+  EXPECT_EQ(found.st_mode, S_IFREG | 0640U);
+  EXPECT_EQ(found.st_mtime, 1798279999);
+  EXPECT_EQ(fs::read_symlink(tree_ / "d/link"), "log");
+  EXPECT_EQ(ContentOf(tree_ / "log.rescued"), "old new+tail\n");
+}
+
+TEST_F(RescueTest, EveryByteSurvivesInNamesAndValues) {
+  Bytes odd = "%41";
+  for (int byte = 1; byte < 256; ++byte) {
+    if (byte != '/' && (byte < 'a' || byte > 'z')) odd += static_cast<char>(byte);
+  }
+  RescuedFile file = FileOf(odd + "/" + odd, odd + '\0');
+  file.inode.xattrs["user." + odd] = '\0' + odd;
+  const std::string entry = Save({file}, odd);
+  const Manifest manifest = ReadManifest(entry).value();
+  EXPECT_EQ(manifest.header.reason, odd);
+  EXPECT_EQ(manifest.items.at(0).inode.xattrs, file.inode.xattrs);
+  EXPECT_EQ(RecoverAll(entry), Lines{"whole " + file.path});
+  EXPECT_EQ(ContentOf(tree_ / file.path), odd + '\0');
+}
+
+TEST_F(RescueTest, OnlyTheOwnerCanReadAnEntry) {
+  Save({FileOf("f", "secret")});
+  for (const auto& each : fs::recursive_directory_iterator(root_ / "rescue")) {
+    EXPECT_EQ(each.status().permissions() & ~fs::perms::owner_all, fs::perms::none) << each;
+  }
+}
+
+TEST_F(RescueTest, LossesShareAnEntryUntilTheReasonChangesTimePassesOrItIsDeleted) {
+  const std::string first = Save({FileOf("f", "one ")});
+  EXPECT_EQ(Save({FileOf("f", "two", 4)}), first);
+  RecoverAll(first);
+  EXPECT_EQ(ContentOf(tree_ / "f"), "one two");
+  const std::string second = Save({FileOf("f", "")}, "conflict");
+  EXPECT_NE(second, first);
+  clock_.Advance(60'000'000'000);
+  const std::string third = Save({FileOf("f", "")}, "conflict");
+  EXPECT_NE(third, second);
+  fs::remove_all(third);
+  EXPECT_OK(ReadManifest(Save({FileOf("f", "")}, "conflict")));
+}
+
+TEST_F(RescueTest, TheLimitCountsAllEntriesAndWhatFitsIsSaved) {
+  const std::string first = Save({FileOf("first", Bytes(6000, 'x'))});
+  const std::vector files{FileOf("large", Bytes(6000, 'y')), FileOf("small", "fits")};
+  EXPECT_CODE(rescue_.Save(files, "conflict"), ErrorCode::kNoSpace);
+  EXPECT_EQ(RecoverAll(first), Lines{"whole first"});
+  fs::remove_all(first);
+  EXPECT_EQ(RecoverAll(fs::directory_iterator(root_ / "rescue")->path()), Lines{"whole small"});
+  EXPECT_EQ(ContentOf(tree_ / "small"), "fits");
+}
+
+TEST_F(RescueTest, RecoveryNeverChangesOrRemovesAFile) {
+  const std::string name(kNameBytesMax, 'n');
+  std::ofstream(tree_ / name) << "theirs";
+  RescuedFile removal = FileOf(name, "");
+  removal.is_removal = true;
+  const std::string entry = Save({removal, FileOf(name, "ours")});
+  for (const std::string suffix : {".rescued", ".rescued2"}) {
+    const std::string copy = name.substr(suffix.size()) + suffix;
+    EXPECT_EQ(RecoverAll(entry), (Lines{"skipped " + name, "whole " + copy}));
+    EXPECT_EQ(ContentOf(tree_ / copy), "ours");
+  }
+  EXPECT_EQ(ContentOf(tree_ / name), "theirs");
+}
+
+TEST_F(RescueTest, RecoveryFollowsNoSymlink) {
+  const fs::path outside = root_ / "outside";
+  fs::create_directory(outside);
+  std::ofstream(outside / "file") << "outside";
+  fs::create_symlink(outside, tree_ / "d");
+  fs::create_symlink(outside / "file", tree_ / "f");
+  fs::create_symlink(outside / "missing", tree_ / "g");
+  EXPECT_EQ(RecoverAll(Save({FileOf("d/new", "x"), FileOf("f", "x", 2), FileOf("g", "x")})),
+            (Lines{"failed d/new", "partial f.rescued", "whole g.rescued"}));
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued"), Bytes("\0\0x", 3));
+  EXPECT_EQ(ContentOf(outside / "file"), "outside");
+  EXPECT_EQ(std::distance(fs::directory_iterator(outside), {}), 1);
+}
+
+TEST_F(RescueTest, AFileWhoseRenameWasLostIsCopiedFromItsOldName) {
+  std::ofstream(tree_ / "old") << "abc";
+  RescuedFile removal = FileOf("old", "");
+  removal.is_removal = true;
+  EXPECT_EQ(RecoverAll(Save({FileOf("new", "def", 3), removal})),
+            (Lines{"copy new", "skipped old"}));
+  EXPECT_EQ(ContentOf(tree_ / "new"), "abcdef");
+}
+
+TEST_F(RescueTest, DataThatIsCutFailsOnlyItsItem) {
+  const std::string entry = Save({FileOf("a", "first"), FileOf("b", "second")});
+  fs::resize_file(fs::path(entry) / kDataName, 7);
+  EXPECT_EQ(RecoverAll(entry), (Lines{"whole a", "failed b"}));
+}
+
+TEST(RescueManifest, ACutAnywhereKeepsTheWholeLines) {
+  const Bytes text = ContentOf(fs::path(kFormat1) / kManifestName);
+  size_t lines = 0;
+  for (size_t size = 1; size <= text.size(); ++size) {
+    lines += text[size - 1] == '\n' ? 1 : 0;
+    const auto manifest = ParseManifest(text.substr(0, size));
+    ASSERT_EQ(manifest ? 1 + manifest->items.size() : 0, lines) << size;
+  }
+  EXPECT_EQ(lines, 6U);
+}
+
+TEST(RescueManifest, APathThatLeavesTheTreeIsDamage) {
+  const auto parse = [](const std::string& path) {
+    return ParseManifest(FormatHeader({}) + FormatItem({path}));
+  };
+  for (const Bytes& path : Lines{"", "/a", "..", "../a", "a/../../b", Bytes("a\0b", 3)}) {
+    EXPECT_CODE(parse(path), ErrorCode::kCorrupt) << path;
+  }
+  EXPECT_OK(parse("..a/b.."));
+}
+
+TEST(RescueManifest, ANewerFormatIsNotTakenForDamage) {
+  EXPECT_CODE(ParseManifest("{\"format\":2}\n"), ErrorCode::kFormatMismatch);
+  EXPECT_CODE(ParseManifest("{\"format\":1}\n"), ErrorCode::kCorrupt);
+}
+
+}  // namespace
+}  // namespace metaring::fusefs::rescue

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The core of a mount of an embedded volume, driven as the kernel drives it.
+#include "fusefs/vfs/filesystem.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "fusefs/mount/kernel/thread_scheduler.h"
+#include "kvnode/client/passing_kv.h"
+#include "tests/unit/fusefs/ops/expect.h"
+#include "tests/unit/fusefs/ops/test_volume.h"
+#include "tests/unit/fusefs/vfs/test_kernel.h"
+
+namespace metaring::fusefs::vfs {
+namespace {
+
+class HookedKv : public client::PassingKv {
+ public:
+  using PassingKv::PassingKv;
+
+  Result<std::optional<client::Record>> Get(ByteView key) override {
+    auto record = PassingKv::Get(key);
+    if (after_get) std::exchange(after_get, nullptr)();
+    return record;
+  }
+  Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
+    if (is_broken) return Fail(ErrorCode::kIo, "the disk is broken");
+    return PassingKv::Transact(transaction);
+  }
+
+  std::function<void()> after_get;  // runs once, when a read has its answer
+  std::atomic<bool> is_broken{false};
+};
+
+class CoreTest : public testing::Test, private Rescue {
+ protected:
+  explicit CoreTest(Options options = {})
+      : core_({kv_, volume_.volume(), volume_.clock()}, std::move(options),
+              {kernel_, scheduler_, *this}) {}
+
+  // Creates the file, writes to it and leaves it open.
+  Access Written(const Place& name, ByteView data) {
+    const CreateReply made = core_.handles().Create({}, name, 0644, O_WRONLY).value();
+    const Access access{made.entry.attributes.inode.ino, made.file.handle};
+    EXPECT_OK(core_.content().Write({}, access, 0, data));
+    return access;
+  }
+  Status Fsync(const Access& file) { return core_.handles().Fsync({}, file.ino, file.handle); }
+
+  TestVolume volume_;
+  HookedKv kv_{volume_.kv()};
+  TestKernel kernel_;
+  mount::ThreadScheduler scheduler_;
+  std::map<std::string, Bytes> rescued_;  // by path
+  Filesystem core_;
+
+ private:
+  Result<std::string> Save(std::span<const RescuedFile> files, const std::string&) override {
+    for (const RescuedFile& file : files) {
+      rescued_[file.path] = file.ranges.empty() ? "" : file.ranges[0].data;
+    }
+    return "memory";
+  }
+};
+
+// A flush ends between the read of a record and the overlay of pending changes. The parameter: the
+// writer also closes the file, so that nothing of it stays in memory.
+class OvertakenRead : public CoreTest, public testing::WithParamInterface<bool> {
+ protected:
+  void SetUp() override {
+    kv_.after_get = [this] {
+      ASSERT_EQ(Lookup(volume_.ctx(), kRootIno, "f")->inode.size, 0);
+      ASSERT_OK(core_.handles().Flush(file_.ino, file_.handle, 0));
+      if (GetParam()) core_.handles().Release(file_.ino, file_.handle);
+    };
+  }
+  void TearDown() override { EXPECT_FALSE(kv_.after_get); }
+
+  const Access file_ = Written({kRootIno, "f"}, "line");
+};
+INSTANTIATE_TEST_SUITE_P(Closing, OvertakenRead, ::testing::Bool());
+
+TEST_P(OvertakenRead, AttributesHaveTheFlushedSize) {
+  EXPECT_EQ(core_.metadata().Get({}, file_.ino, false).value().inode.size, 4);
+}
+
+TEST_P(OvertakenRead, AnEntryHasTheFlushedSize) {
+  EXPECT_EQ(core_.names().Lookup({}, kRootIno, "f").value().attributes.inode.size, 4);
+}
+
+// "d/lost" is stored, and has then lost a write while it is open. "kept" is stored and open.
+class WritebackLoss : public CoreTest {
+ protected:
+  WritebackLoss() : CoreTest({.writeback = writeback::BufferOptions{}}) {}
+
+  void SetUp() override {
+    ASSERT_OK(core_.Open());
+    core_.Start();
+    const auto made = core_.names().Make({}, {kRootIno, "d", S_IFDIR | 0755, 0, "", {}});
+    directory_ = made.value().attributes.inode.ino;
+    lost_ = Written({directory_, "lost"}, "old");
+    kept_ = Written({kRootIno, "kept"}, "kept");
+    ASSERT_OK(core_.Sync());
+    ASSERT_OK(core_.content().Write({}, lost_, 0, "new"));
+    kv_.is_broken = true;
+    ASSERT_OK(core_.Sync());
+    kv_.is_broken = false;
+  }
+  void TearDown() override {
+    if (!has_ended_) static_cast<void>(End());
+  }
+  Status End() {
+    has_ended_ = true;
+    core_.StopNotifying();
+    return core_.Store(std::chrono::minutes(1));
+  }
+
+  Ino directory_;
+  Access lost_;
+  Access kept_;
+  bool has_ended_ = false;
+};
+
+TEST_F(WritebackLoss, IsRescuedUnderItsPath) {
+  EXPECT_EQ(rescued_, (std::map<std::string, Bytes>{{"d/lost", "new"}}));
+}
+
+TEST_F(WritebackLoss, FencesTheOpenHandlesOfItsFileOnly) {
+  EXPECT_OK(core_.content().Write({}, kept_, 0, "more"));
+  EXPECT_OK(Fsync(kept_));
+  EXPECT_CODE(core_.content().Write({}, lost_, 0, "more"), ErrorCode::kIo);
+  for (int i = 0; i < 2; ++i) EXPECT_CODE(Fsync(lost_), ErrorCode::kIo);
+  const Access again{lost_.ino, core_.handles().Open({}, lost_.ino, O_RDWR).value().handle};
+  EXPECT_EQ(core_.content().Read({}, again, 0, 10).value(), "old");
+  EXPECT_OK(core_.content().Write({}, again, 0, "more"));
+  EXPECT_OK(Fsync(again));
+}
+
+TEST_F(WritebackLoss, FailsOneLinkOfTheFileAndOneFsyncOfEachAncestor) {
+  core_.handles().Release(lost_.ino, lost_.handle);
+  EXPECT_CODE(core_.names().Link({}, lost_.ino, {kRootIno, "published"}), ErrorCode::kIo);
+  EXPECT_OK(core_.names().Link({}, lost_.ino, {kRootIno, "published"}));
+  for (const Ino ancestor : {directory_, kRootIno}) {
+    EXPECT_CODE(core_.names().SyncDirectory(ancestor), ErrorCode::kIo);
+    EXPECT_OK(core_.names().SyncDirectory(ancestor));
+  }
+  EXPECT_OK(End());
+}
+
+TEST_F(WritebackLoss, FailsTheUnmountUnlessTheRootHasReportedIt) {
+  EXPECT_CODE(End(), ErrorCode::kIo);
+}
+
+}  // namespace
+}  // namespace metaring::fusefs::vfs

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// TestKernel: a kernel that caches nothing and cannot see its callers. It passes invalidations on.
+#ifndef METARING_TESTS_UNIT_FUSEFS_VFS_TEST_KERNEL_H_
+#define METARING_TESTS_UNIT_FUSEFS_VFS_TEST_KERNEL_H_
+
+#include <functional>
+
+#include "fusefs/vfs/base/invalidator.h"
+
+namespace metaring::fusefs::vfs {
+
+// Thread-safe. Set `told` before the first notification.
+class TestKernel final : public Kernel {
+ public:
+  bool expires_entries() const override { return true; }
+  bool maps_direct_io() const override { return true; }
+  bool IsServing(Ino) const override { return false; }
+  std::optional<bool> IsInGroup(const Request&, uint32_t) const override { return std::nullopt; }
+  bool HasCapability(const Request&, int, const Inode&) const override { return false; }
+  bool CallsThroughDescriptor(const Request&) const override { return false; }
+  bool IsRenaming(const Request&) const override { return false; }
+  bool DescendsFromAny(const Request&, std::span<const int32_t>) const override { return false; }
+
+  void PrepareToNotify() override {}
+  bool DropAttributes(Ino ino) override {
+    told(ino, Stale::kAttributes);
+    return true;
+  }
+  void DropPages(Ino ino, int64_t, int64_t) override { told(ino, Stale::kContent); }
+  void RaiseSize(Ino, int64_t) override {}
+  void ExpireEntry(const Place&) override {}
+  void DropEntry(const Place&) override {}
+
+  std::function<void(Ino, Stale)> told = [](Ino, Stale) {};
+};
+
+}  // namespace metaring::fusefs::vfs
+
+#endif  // METARING_TESTS_UNIT_FUSEFS_VFS_TEST_KERNEL_H_
