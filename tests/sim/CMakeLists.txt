@@ -26,8 +26,9 @@ metaring_library(metaring_simulation
           churn.cc sim_members.cc history_load.cc
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
           writeback_jobs.cc writeback_judge.cc writeback_load.cc writeback_mount.cc
+          mount_ledger.cc mount_load.cc mount_process.cc mount_program.cc sim_kernel.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
-       metaring_fs_session metaring_fs_writeback metaring_fs_model_tree)
+       metaring_fs_session metaring_fs_writeback metaring_fs_vfs metaring_fs_model_tree)
 
 metaring_binary(simulate SOURCES simulate.cc DEPS metaring_simulation)
 
@@ -56,7 +57,8 @@ if(NOT METARING_ANALYSIS_ONLY)
   set(seeds_leases 40)
   set(seeds_churn-leases 4)
   set(seeds_writeback 12)
-  foreach(load history churn-history watches churn-watches writeback
+  set(seeds_mounts 12)
+  foreach(load history churn-history watches churn-watches writeback mounts
                keys transactions files churn-keys churn-transactions leases churn-leases)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
@@ -82,7 +84,8 @@ if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)
   return()
 endif()
 set(planted)
-foreach(folder watch strong txn state raft store log fs_session fs_writeback controller lease)
+foreach(folder watch strong txn state raft store log fs_session fs_writeback fs_vfs controller
+               lease)
   get_target_property(sources metaring_${folder} SOURCES)
   get_target_property(directory metaring_${folder} SOURCE_DIR)
   list(TRANSFORM sources PREPEND ${directory}/)

@@ -63,6 +63,8 @@ std::unique_ptr<Load> NewTreeLoad(LoadParts parts, Random& random);
 std::unique_ptr<Load> NewLeaseLoad(LoadParts parts, Random& random);
 // Write-back mounts (writeback_mount.h), which must leave a prefix of each job behind.
 std::unique_ptr<Load> NewWritebackLoad(LoadParts parts, Random& random);
+// Whole mounts below a kernel (mount_process.h), which must store or rescue what they acknowledge.
+std::unique_ptr<Load> NewMountLoad(LoadParts parts, Random& random);
 
 }  // namespace metaring::sim
 

@@ -122,13 +122,28 @@ Bug InWriteback(const char* name, Plant plant) {
 INSTANTIATE_TEST_SUITE_P(
     Writeback, PlantTest,
     testing::Values(InWriteback("BarrierNotAwaited", Plant::kBarrierNotAwaited),
-                    InWriteback("LossNotReported", Plant::kLossNotReported),
-                    InWriteback("BatchUnfenced", Plant::kBatchUnfenced),
                     InWriteback("WriteThroughOvertakes", Plant::kWriteThroughOvertakes),
                     InWriteback("InheritedKept", Plant::kInheritedKept),
                     InWriteback("ReleasedUnflushed", Plant::kReleasedUnflushed),
-                    InWriteback("LostFileRenamed", Plant::kLostFileRenamed)),
+                    InWriteback("LateBatchDiscarded", Plant::kLateBatchDiscarded)),
     [](const auto& bug) { return std::string(bug.param.name); });
+
+Bug InMounts(const char* name, Plant plant) {
+  return {name, plant, sim::LoadKind::kMounts};
+}
+
+INSTANTIATE_TEST_SUITE_P(Mounts, PlantTest,
+                         testing::Values(InMounts("BatchUnfenced", Plant::kBatchUnfenced),
+                                         InMounts("ReplayUnchecked", Plant::kReplayUnchecked),
+                                         InMounts("ReleasedUnderFlush", Plant::kReleasedUnderFlush),
+                                         InMounts("GrantIgnored", Plant::kGrantIgnored),
+                                         InMounts("LateFlushDiscarded", Plant::kLateFlushDiscarded),
+                                         InMounts("LateFlushUnchecked", Plant::kLateFlushUnchecked),
+                                         InMounts("LossNotReported", Plant::kLossNotReported),
+                                         InMounts("LossNotRescued", Plant::kLossNotRescued),
+                                         InMounts("LostFileRenamed", Plant::kLostFileRenamed),
+                                         InMounts("PagesKept", Plant::kPagesKept)),
+                         [](const auto& bug) { return std::string(bug.param.name); });
 
 }  // namespace
 

@@ -136,7 +136,7 @@ Result<SimKv::Granted<SimKv::MaybeRecord>> SimKv::Get(const Bytes& key, const le
 Result<SimKv::Granted<state::TransactReply>> SimKv::Transact(state::Transaction transaction,
                                                              const lease::Claim& claim) {
   ASSIGN_OR_RETURN(const state::RequestId id, request_ids_.Begin());
-  transaction.request_id = id;
+  if (!transaction.request_id) transaction.request_id = id;
   const Bytes first = transaction.compares.empty() ? transaction.then_ops.front().key
                                                    : transaction.compares.front().key;
   auto reply =

@@ -31,7 +31,7 @@ class SimKv {
   Result<std::vector<MaybeRecord>> MultiGet(std::span<const Bytes> keys, strong::ReadMode mode);
   Result<state::ScanPage> Scan(const state::ScanRequest& request, strong::ReadMode mode);
   Result<state::HistoryPage> History(const state::HistoryRequest& request);
-  // It has compares or ops.
+  // It has compares or ops. It keeps a request id of its own.
   Result<state::TransactReply> Transact(state::Transaction transaction);
 
   // The same for a lease session.

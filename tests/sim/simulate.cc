@@ -3,6 +3,7 @@
 // Runs a simulated cluster under one of the loads of load.h, once for each of COUNT seeds from
 // FIRST on. With "churn-" before the load, nodes also join, leave, die and return (churn.h). With
 // SECONDS it starts no further seed after that time, and names each seed first, in case it crashes.
+// With SIMULATE_DEBUG in the environment it logs at debug level.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,6 +11,7 @@
 #include <charconv>
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <optional>
 #include <string>
@@ -44,6 +46,7 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "files") return metaring::sim::LoadKind::kFiles;
   if (name == "leases") return metaring::sim::LoadKind::kLeases;
   if (name == "writeback") return metaring::sim::LoadKind::kWriteback;
+  if (name == "mounts") return metaring::sim::LoadKind::kMounts;
   return std::nullopt;
 }
 
@@ -76,11 +79,12 @@ int main(int argc, char** argv) {
       (argc > 3 && !Parse(argv[3], count)) || (argc > 4 && !Parse(argv[4], seconds))) {
     fmt::print(stderr,
                "usage: simulate [churn-]LOAD [FIRST [COUNT [SECONDS]]]\n"
-               "LOAD: keys, transactions, history, watches, files, leases or writeback\n");
+               "LOAD: keys, transactions, history, watches, files, leases, writeback or mounts\n");
     return 2;
   }
   // The nodes' log is useful only for a single seed.
   if (count > 1 && !metaring::InitLogging("/dev/null", metaring::LogLevel::kError)) return 2;
+  if (std::getenv("SIMULATE_DEBUG") != nullptr) metaring::SetLogLevel(metaring::LogLevel::kDebug);
   fmt::print("commit {}, seeds {} to {}\n", Commit(), first, first + count - 1);
   std::fflush(stdout);
   uint64_t failures = 0;

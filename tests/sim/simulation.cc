@@ -79,7 +79,8 @@ placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load, u
   placement::KeyspaceOptions options;
   if (load == LoadKind::kHistory) options.history.keep_versions = seed % 3 == 0 ? 4 : 1000;
   if (load == LoadKind::kHistory && seed % 4 < 2) options.placement = placement::Placement::kParent;
-  if (load == LoadKind::kFiles || load == LoadKind::kLeases || load == LoadKind::kWriteback) {
+  if (load == LoadKind::kFiles || load == LoadKind::kLeases || load == LoadKind::kWriteback ||
+      load == LoadKind::kMounts) {
     options.placement = placement::Placement::kParent;
   }
   options.replicas = 3;
@@ -163,6 +164,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       break;
     case LoadKind::kWriteback:
       load_ = NewWritebackLoad(std::move(parts), random_);
+      break;
+    case LoadKind::kMounts:
+      load_ = NewMountLoad(std::move(parts), random_);
       break;
     case LoadKind::kFiles:
       load_ = NewTreeLoad(std::move(parts), random_);

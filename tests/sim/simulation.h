@@ -19,7 +19,8 @@ enum class LoadKind : uint8_t {
   kWatches,
   kFiles,
   kLeases,
-  kWriteback
+  kWriteback,
+  kMounts
 };
 
 enum class Nodes : uint8_t {

@@ -96,8 +96,11 @@ void WritebackMount::NoteLoss(const fusefs::writeback::Loss& loss) {
     const bool is_rmdir = std::ranges::any_of(step.conditions, [](const auto& condition) {
       return condition.kind == fusefs::writeback::Condition::Kind::kRangeEmpty;
     });
-    if (!is_rmdir)
-      world_.invariants.Fail("a step without a conflict is lost: " + loss.error.message);
+    if (is_rmdir) continue;
+    std::string keys;
+    for (const auto& condition : step.conditions) keys += " " + Escaped(condition.key, 100);
+    world_.invariants.Fail(fmt::format("a step without a conflict is lost ({}); it compared{}",
+                                       loss.error.message, keys));
   }
 }
 
