@@ -36,6 +36,14 @@ def read_at_start(file):
     return os.pread(file.fileno(), 1 << 20, 0)
 
 
+def errno_of(function, *arguments):
+    try:
+        function(*arguments)
+    except OSError as error:
+        return error.errno
+    return None
+
+
 def warm(*paths):
     """Fills the caches of the daemon and of the kernel."""
     for _ in range(3):
@@ -288,7 +296,8 @@ class TwoMounts(Sharing):
             reader.join()
 
     def moved_directory_is_renamed(self, a, b):
-        """Inside a rename, the kernel cannot move its entry of a directory to a new parent."""
+        """Inside a rename, the kernel cannot move its entry of a directory to a new parent. The
+        mount drops the old entry, which is impossible only while a process holds it."""
         for is_open, (target, error) in itertools.product(
                 (False, True), (('a', errno.ENOTEMPTY), ('c/d', None), ('b/a', None))):
             name = f'{is_open}-{target[0]}'
@@ -301,10 +310,11 @@ class TwoMounts(Sharing):
                 if is_open:
                     stack.callback(os.close, os.open(there / 'b/a', os.O_DIRECTORY))
                 os.rename(here / 'b/a', here / 'a/b')
-                if error:
-                    self.assert_errno(error, os.rename, there / 'a/b', there / target)
-                else:
-                    os.rename(there / 'a/b', there / target)
+                found = errno_of(os.rename, there / 'a/b', there / target)
+                if is_open and found == errno.ESTALE:
+                    os.stat(there / 'a/b')
+                    found = errno_of(os.rename, there / 'a/b', there / target)
+                self.assertEqual(found, error)
                 for top in (here, there):
                     self.assertEqual(list(top.glob('*/*/f')),
                                      [top / ('a/b' if error else target) / 'f'])

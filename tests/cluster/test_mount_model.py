@@ -111,9 +111,24 @@ class Round:
         if self.has_xattrs:
             actions.append((os.setxattr, [choose((file, directory))], 'user.x', self.data(8)))
         action, paths, *arguments = choose(actions)
-        self.by_path(action, paths, *arguments)
+        renames_directory = action is os.rename and paths[0] in DIRECTORIES
+        self.by_path(self.rename_directory if renames_directory else action, paths, *arguments)
         if action in (os.rename, os.unlink, os.rmdir):
             self.use_outdated_name(paths[0])
+
+    def rename_directory(self, source, target):
+        """A rename cannot look up a directory that another mount has moved, while open files on
+        this mount hold its old entry (__d_unalias in fs/dcache.c). Any other call can."""
+        try:
+            os.rename(source, target)
+        except OSError as error:
+            holders = [name for name, *_ in self.handles + self.directory_handles
+                       if name.startswith(f'mount {self.turn} ')]
+            if error.errno != errno.ESTALE or not holders:
+                raise
+            for path in (source, target):
+                outcome(os.stat, path)
+            os.rename(source, target)
 
     def use_outdated_name(self, path):
         if path in DIRECTORIES:
