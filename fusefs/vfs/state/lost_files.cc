@@ -102,7 +102,8 @@ void LossDecoder::Add(const Step& step) {
     Touch(under->ino, step);
     if (const auto entry = keys::ParseEntry(under->ino, write.key)) {
       AddEntry(step, write, {under->ino, std::string(entry->name)});
-    } else if (const auto index = keys::ParseBlock(write.key)) {
+    } else if (const auto index = keys::ParseBlock(write.key);
+               index && write.key == keys::Block(under->ino, under->generation, *index)) {
       blocks_[{under->ino, under->generation, *index}] = write.value;
     } else {
       AddRecord(step, write, *under);
