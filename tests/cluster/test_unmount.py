@@ -120,8 +120,7 @@ class EmbeddedCommand(ClusterTest):
         mount.start()
 
     def test_a_directory_that_is_no_mountpoint_is_an_error(self):
-        self.assertRegex(run(FUSEFS, 'unmount', self.directory, status=32 if IS_ROOT else 1),
-                         'not mounted|not found')
+        self.assertIn('no volume is mounted', run(FUSEFS, 'unmount', self.directory, status=32))
 
 
 class Command(LossTest):
