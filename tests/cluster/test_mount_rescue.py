@@ -52,7 +52,9 @@ class Rescue(LossTest):
         self.assertEqual(mount.rescue_directory.stat().st_mode & 0o777, 0o700)
         self.assertIn(f'{directory.name}/file: bytes ',
                       mount.rescue('list', mount.rescue_entries()[0]))
-        self.assert_root_fails_once(mount)
+        if self.mode == 'writeback':
+            self.assert_errno(errno.EIO, sync_directory, mount.path)
+        sync_directory(mount.path)
 
         self.recover(mount, mount.path)
         mine = edited(BEFORE, WRITTEN_AT, b'mine')
@@ -62,11 +64,6 @@ class Rescue(LossTest):
         for name, content in expected.items():
             self.assertTrue(self.stored(f'{directory.name}/{name}') == content, name)
             self.assertTrue((directory / name).read_bytes() == content, name)
-
-    def assert_root_fails_once(self, mount):
-        if self.mode == 'writeback':
-            self.assert_errno(errno.EIO, sync_directory, mount.path)
-        sync_directory(mount.path)
 
     def conflict(self, maps):
         one, two = self.victim(SHORT_LEASE), self.sharing('two')
@@ -115,13 +112,14 @@ class Rescue(LossTest):
         one.resume()
         self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
         self.end_holders()
-        self.assert_root_fails_once(one)
         self.assertEqual((one.rescued(), one.rescued('lost')), (0, 1))
         self.assertRegex(one.said(), r'/file" are lost: .*\(option rescue_size\)')
         self.assertLessEqual(sum(map(len, files_of(elsewhere).values())), limit)
         self.assertFalse(one.state.exists())
-        one.end(lambda _: self.assertIn('neither stored nor saved',
-                                        run(FUSEFS, 'unmount', one.path, status=32)))
+        if self.mode == 'writeback':  # no fsync of the root has reported the loss
+            self.assertIn('neither stored nor saved', run(FUSEFS, 'unmount', one.path, status=32))
+            self.assertEqual(one.process.wait(READY_SECONDS), 1)
+            one.destroy()
 
 
 class WritebackRescue(Rescue):

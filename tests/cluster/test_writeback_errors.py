@@ -159,6 +159,25 @@ class Conflicts(LossTest):
                          {'name': b'theirs', 'name.rescued': CONTENT, 'other': b'other'})
         wait_until(lambda: (mine / 'name').read_bytes() == b'theirs', 'the lost file is gone')
 
+    def test_a_replacement_by_rename_that_meets_another_is_rescued(self):
+        def save(top, content):
+            (top / f'{content}.tmp').write_text(content)
+            (top / f'{content}.tmp').rename(top / 'name')
+
+        def change(top):
+            save(top, 'before')
+            sync_directory(top)
+            save(top, 'mine')
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        mine, _ = self.pause_after(one, change,
+                                   lambda name: self.stored(f'{name}/name') == b'before')
+        save(two.path / mine.name, 'theirs')
+        one.resume()
+        self.assert_errno(errno.EIO, sync_directory, mine)
+        self.recover(one, one.path)
+        self.assertEqual([self.stored(f'{mine.name}/{name}') for name in ('name', 'name.rescued')],
+                         [b'theirs', b'mine'])
+
 
 if __name__ == '__main__':
     main()
