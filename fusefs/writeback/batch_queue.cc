@@ -21,6 +21,17 @@ size_t StepMemoryOf(const Write& write) {
   return sizeof(Write) + write.key.size();
 }
 
+// Whether one of `steps` has read a counter that `step` changes. It must then stay behind them.
+bool ChangesCounterOf(const Step& step, std::span<const Step> steps) {
+  for (const Write& write : step.writes) {
+    const auto has_read = [&write](const Step& each) {
+      return std::ranges::count(each.conditions, write.key, &Condition::key) > 0;
+    };
+    if (write.is_number() && std::ranges::any_of(steps, has_read)) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 client::Transaction PendingBatch::ToTransaction() const {
@@ -97,7 +108,8 @@ void BatchQueue::AddStep(Step step, std::span<const Position> positions) {
   };
   if (positions.size() == 1 && positions.front().batch == batch.number &&
       std::ranges::any_of(step.writes, puts_its_condition)) {
-    if (const auto earlier = batch.steps_of_writes[positions.front().index]) {
+    const auto earlier = batch.steps_of_writes[positions.front().index];
+    if (earlier && !ChangesCounterOf(step, std::span(batch.steps).subspan(*earlier + 1))) {
       current_step_ = *earlier;
       return MergeStep(std::move(step));
     }

@@ -40,6 +40,24 @@ Bytes WitnessOf(const Condition& range) {
   return keys::DirectoryCounter(Classify(range.key).home, keys::Counter::kChanged);
 }
 
+// A step compares a directory's usage counter only to move its value elsewhere and delete it. What
+// other clients have added or moved is no conflict: this write adds the difference to the volume's
+// counter. Nothing for any other condition.
+std::optional<Write> CorrectionOf(const Condition& condition, const Value& found) {
+  const auto under = keys::ParseUnder(condition.key);
+  const auto what = under ? keys::ParseUsedInDirectory(under->rest) : std::nullopt;
+  if (!what || condition.kind != Condition::Kind::kValue) return std::nullopt;
+  const auto count_of = [](const Value& value) -> std::optional<int64_t> {
+    if (!value) return 0;
+    const auto count = state::DecodeI64(*value);
+    return count ? std::optional(*count) : std::nullopt;
+  };
+  const auto is = count_of(found);
+  const auto was = count_of(condition.value);
+  if (!is || !was) return std::nullopt;
+  return Write{client::Op::Kind::kAdd, keys::UsedInVolume(*what), nullptr, *is - *was};
+}
+
 // The store as it would be after the steps that are accepted so far.
 class ReplayState {
  public:
@@ -55,6 +73,10 @@ class ReplayState {
     bool is_compared = false;
   };
 
+  // A batch leaves room for one item per slot, which a replay does not need.
+  static constexpr size_t kCorrectionsMax = state::kTransactionSlotsMax - 8;
+
+  void Apply(Write write);
   Status LoadRange(const Condition& range, client::Kv& kv);
   bool IsRangeEmpty(const Condition& range) const;
 
@@ -62,6 +84,7 @@ class ReplayState {
   std::set<Bytes> stored_in_ranges_;
   std::set<Bytes> crowded_ranges_;  // with more keys than a batch can have deleted
   std::map<Bytes, Write> writes_;
+  size_t corrections_ = 0;  // that have added a write
 };
 
 Status ReplayState::Load(std::span<const Step> steps, client::Kv& kv) {
@@ -125,7 +148,18 @@ bool ReplayState::Holds(const Condition& condition) const {
   if (condition.kind == Condition::Kind::kRangeEmpty) return IsRangeEmpty(condition);
   const Value& value = known_.at(condition.key).value;
   if (condition.kind == Condition::Kind::kExists) return value != nullptr;
-  return IsSameRecord(condition.key, value, condition.value);
+  return IsSameRecord(condition.key, value, condition.value) ||
+         ((condition.value || corrections_ < kCorrectionsMax) && CorrectionOf(condition, value));
+}
+
+void ReplayState::Apply(Write write) {
+  if (const auto known = known_.find(write.key); known != known_.end()) {
+    known->second.value = ValueAfter(write, known->second.value);
+  }
+  const auto [at, is_new] = writes_.try_emplace(write.key);
+  // No counter is changed both by kAdd and by kMax.
+  if (!is_new) Combine(at->second, write);
+  at->second = std::move(write);
 }
 
 void ReplayState::Accept(const Step& step) {
@@ -137,16 +171,15 @@ void ReplayState::Accept(const Step& step) {
     if (is_range || written == writes_.end() || written->second.is_number()) {
       known_.at(key).is_compared = true;
     }
-  }
-  for (Write write : step.writes) {
-    if (const auto known = known_.find(write.key); known != known_.end()) {
-      known->second.value = ValueAfter(write, known->second.value);
+    const Value& found = known_.at(key).value;
+    if (is_range || IsSameRecord(key, found, condition.value)) continue;
+    if (auto correction = CorrectionOf(condition, found)) {
+      corrections_ += condition.value ? 0 : 1;
+      Apply(*std::move(correction));
+      Apply({client::Op::Kind::kDelete, key});
     }
-    const auto [at, is_new] = writes_.try_emplace(write.key);
-    // No counter is changed both by kAdd and by kMax.
-    if (!is_new) Combine(at->second, write);
-    at->second = std::move(write);
   }
+  for (const Write& write : step.writes) Apply(write);
 }
 
 client::Transaction ReplayState::ToTransaction() const {
