@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "fusefs/cache/tail_guards.h"
 #include "fusefs/meta/coverage.h"
@@ -34,6 +35,25 @@ struct Observation {
   int64_t size = 0;
   int64_t read_ns = 0;  // no later than the start of their read
   std::optional<Covered> lease = {};
+};
+
+// The offsets of the running READs that fill a file's pages.
+class RunningReads {
+ public:
+  void Begin(int64_t offset) { offsets_.push_back(offset); }
+  void End(int64_t offset) {
+    if (const auto at = std::ranges::find(offsets_, offset); at != offsets_.end())
+      offsets_.erase(at);
+    ++ended_;
+  }
+  bool HasBelow(int64_t offset) const {
+    return std::ranges::any_of(offsets_, [offset](int64_t each) { return each < offset; });
+  }
+  uint32_t ended() const { return ended_; }
+
+ private:
+  std::vector<int64_t> offsets_;
+  uint32_t ended_ = 0;
 };
 
 // One caller.
@@ -102,6 +122,7 @@ class PageState {
     return had;
   }
 
+  RunningReads& reads() { return reads_; }
   TailGuards& tails() { return tails_; }
 
  private:
@@ -117,6 +138,7 @@ class PageState {
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
   bool has_leased_pages_ = false;
   bool is_read_ = false;
+  RunningReads reads_;
   TailGuards tails_;
 };
 

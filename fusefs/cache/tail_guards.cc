@@ -5,24 +5,30 @@
 
 namespace metaring::fusefs {
 
-void TailGuards::BeginRaise(int64_t old_size, int64_t page_bytes) {
-  ++raising_;
+void TailGuards::BeginRaise(int64_t old_size, int64_t size, int64_t page_bytes) {
   if (old_size % page_bytes == 0) return;
   const int64_t end = old_size - old_size % page_bytes + page_bytes;
   const auto at = std::ranges::lower_bound(guards_, end, {}, &Guard::end);
   if (at != guards_.end() && at->end == end) {
     at->begin = std::min(at->begin, old_size);
+    at->awaited = std::max(at->awaited, std::min(size, end));
     return;
   }
-  guards_.insert(at, {old_size, end});
+  guards_.insert(at, {old_size, end, std::min(size, end)});
   if (guards_.size() > kGuardsMax) guards_.erase(guards_.begin());
+}
+
+void TailGuards::EndRaise(int64_t size) {
+  for (Guard& guard : guards_) {
+    if (guard.awaited <= size) guard.awaited = 0;
+  }
 }
 
 // A page that is filled before the size has grown can still get zeros: writeback clears its tail.
 void TailGuards::NoteFilled(int64_t begin, int64_t end) {
-  if (raising_ > 0) return;
-  std::erase_if(guards_,
-                [&](const Guard& guard) { return begin <= guard.begin && guard.begin < end; });
+  std::erase_if(guards_, [&](const Guard& guard) {
+    return guard.awaited == 0 && begin <= guard.begin && guard.begin < end;
+  });
 }
 
 std::vector<TailGuards::Part> TailGuards::Filter(Part pages) const {

@@ -25,9 +25,10 @@ class TailGuards {
     ByteView data;
   };
 
-  // The kernel's size is about to grow from `old_size`. EndRaise follows when it has.
-  void BeginRaise(int64_t old_size, int64_t page_bytes);
-  void EndRaise() { --raising_; }
+  // The kernel's size is about to grow from `old_size` to `size`.
+  void BeginRaise(int64_t old_size, int64_t size, int64_t page_bytes);
+  // It is at least `size`. Several raises can overlap, and the first that ends counts.
+  void EndRaise(int64_t size);
   // The kernel fills its pages of [begin, end) anew, by a READ or by write(2).
   void NoteFilled(int64_t begin, int64_t end);
   void Clear() { guards_.clear(); }
@@ -40,11 +41,11 @@ class TailGuards {
   static constexpr size_t kGuardsMax = 16;
   struct Guard {
     int64_t begin = 0;
-    int64_t end = 0;  // of its page
+    int64_t end = 0;      // of its page
+    int64_t awaited = 0;  // the size that the kernel must reach before a refill counts; 0: it has
   };
 
   std::vector<Guard> guards_;  // ascending, at most one per page
-  uint32_t raising_ = 0;
 };
 
 }  // namespace metaring::fusefs

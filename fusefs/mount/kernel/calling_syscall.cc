@@ -47,7 +47,8 @@ bool NamesRename(std::string_view line) {
 #ifdef SYS_rename
   if (number == SYS_rename) return true;
 #endif
-  return number == SYS_renameat || number == SYS_renameat2;
+  if (number == SYS_renameat) return true;
+  return number == SYS_renameat2;
 }
 
 std::string SyscallLineOf(pid_t tid) {

@@ -98,7 +98,7 @@ double Coherence::MissingEntryTimeout(const Request& request, const Place& name)
   return timeout_seconds > 0 ? GrantEntry(request, name, timeout_seconds) : 0;
 }
 
-bool Coherence::WouldEscapeLease(const Place& from, const Place& to) {
+bool Coherence::WouldEscapeLease(const Place& from, const Place& to) const {
   return parts_.leases != nullptr && from.parent != to.parent &&
          !parts_.leases->Of(keys::PlaceOf(to.parent)) && parts_.grants->HasEntry(from);
 }

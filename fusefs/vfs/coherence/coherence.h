@@ -52,7 +52,7 @@ class Coherence {
   AttributeReply GiveSetattrReply(const Request& request, Inode inode, bool sets_size);
 
   // The kernel would carry the cached entry `from` into a directory that has no lease.
-  bool WouldEscapeLease(const Place& from, const Place& to);
+  bool WouldEscapeLease(const Place& from, const Place& to) const;
 
  private:
   double GrantAttributes(const Request& request, const Inode& inode, const Place& record);

@@ -6,6 +6,7 @@
 
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/plant.h"
+#include "kvnode/fiber/fiber.h"
 #include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::vfs {
@@ -56,8 +57,8 @@ void KernelPages::GuardTail(Ino ino) {
   if (!IsMappable(ino)) return;
   parts_.inodes.WithPages(ino, [this](PageState& pages) {
     if (pages.size() <= pages.kernel_size()) return;
-    pages.tails().BeginRaise(pages.kernel_size(), parts_.options.page_bytes);
-    pages.tails().EndRaise();
+    pages.tails().BeginRaise(pages.kernel_size(), pages.size(), parts_.options.page_bytes);
+    pages.tails().EndRaise(pages.size());
   });
 }
 
@@ -81,13 +82,13 @@ bool KernelPages::SendRaise(Ino ino, int64_t size) {
     is_tracked = true;
     size = std::min(size, pages.size());  // it may have been truncated meanwhile
     is_guarded = is_mappable && size > pages.kernel_size();
-    if (is_guarded) pages.tails().BeginRaise(pages.kernel_size(), parts_.options.page_bytes);
+    if (is_guarded) pages.tails().BeginRaise(pages.kernel_size(), size, parts_.options.page_bytes);
   });
   if (!is_tracked) return false;
   parts_.kernel.RaiseSize(ino, size);
   parts_.inodes.WithPages(ino, [&](PageState& pages) {
     pages.NoteKernelSizeRaised(std::min(size, pages.size()));
-    if (is_guarded) pages.tails().EndRaise();
+    pages.tails().EndRaise(size);
   });
   return is_guarded;
 }
@@ -179,8 +180,40 @@ void KernelPages::NoteReadBegins(const Request& request, Ino ino, Span pages) {
   if (!parts_.options.shared) return;
   parts_.inodes.WithPages(ino, [&](PageState& state) {
     state.NoteRead(request.thread);
+    state.reads().Begin(pages.begin);
     state.tails().NoteFilled(pages.begin, pages.end);
   });
+}
+
+void KernelPages::NoteReadEnds(Ino ino, Span pages) {
+  if (!parts_.options.shared) return;
+  parts_.inodes.WithPages(ino, [&](PageState& state) { state.reads().End(pages.begin); });
+}
+
+// The kernel takes the offset of an empty reply for the file's size, and then ignores the short
+// replies to the READs that it has sent before. Their pages would show zeros up to that offset. So
+// they go first, with time for those that are on their way to or from the kernel.
+void KernelPages::AwaitLowerReads(Ino ino, int64_t offset) {
+  constexpr std::chrono::milliseconds kQuietTime{25};
+  constexpr int kRoundsMax = 20;
+  std::optional<uint32_t> ended;
+  for (int round = 0; round < kRoundsMax; ++round) {
+    bool is_quiet = true;
+    parts_.inodes.WithPages(ino, [&](PageState& state) {
+      is_quiet = ended == state.reads().ended() && !state.reads().HasBelow(offset);
+      ended = state.reads().ended();
+    });
+    if (is_quiet) return;
+    fiber::SleepFor(kQuietTime);
+  }
+}
+
+bool KernelPages::NoteLoaded(const Request& request, const Inode& inode) {
+  if (!parts_.options.shared || parts_.leases == nullptr) return true;
+  const Observation now = Observe(request, inode);
+  if (now.lease && now.lease->since_ns <= now.read_ns) return true;
+  parts_.inodes.WithPages(inode.ino, [&](PageState& state) { state.Observe(now); });
+  return false;
 }
 
 // A mapping or sendfile(2) goes on to the end of the file without asking for its size. The data may
@@ -192,19 +225,23 @@ bool KernelPages::NoteRead(const Request& request, const Inode& inode, Span page
   if (!parts_.options.shared) return true;
   const Ino ino = inode.ino;
   const Observation now = Observe(request, inode);
-  int64_t old_size = INT64_MAX;
+  int64_t old_size = 0;
+  int64_t size = 0;
   parts_.inodes.WithPages(ino, [&](PageState& state) {
-    if (state.Observe(now)) old_size = state.kernel_size();
+    state.Observe(now);
+    old_size = state.kernel_size();
+    size = state.size();
     if (now.lease) state.NoteLeasedPages();
   });
-  if (inode.size > old_size) {
+  if (pages.begin > inode.size) AwaitLowerReads(ino, pages.begin);
+  if (size > old_size) {
     const int64_t last_page = old_size - old_size % parts_.options.page_bytes;
-    const auto raise = [this, ino, pages, last_page, size = inode.size] {
+    const auto raise = [this, ino, pages, last_page, size] {
       if (last_page < pages.begin) parts_.kernel.DropPages(ino, last_page, pages.begin - last_page);
       parts_.kernel.DropPages(ino, std::max(last_page, pages.end), 0);
       if (SendRaise(ino, size)) parts_.invalidator.Queue(ino, Stale::kContent);
     };
-    const bool holds_last_page = pages.begin < inode.size && inode.size <= pages.end;
+    const bool holds_last_page = pages.begin < size && size <= pages.end;
     parts_.invalidator.Await(parts_.invalidator.Queue(raise),
                              holds_last_page ? kRaiseStartsWithin : kRaiseWaitMax);
   }

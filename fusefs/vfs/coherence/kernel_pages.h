@@ -67,8 +67,11 @@ class KernelPages {
 
   // Before a READ that fills these pages loads its data.
   void NoteReadBegins(const Request& request, Ino ino, Span pages);
-  // Before its reply. `inode` was read no later than the data. False: no lease covers the pages.
+  // `inode` was read no later than the data. False if the file may have grown in between.
+  bool NoteLoaded(const Request& request, const Inode& inode);
+  // Before its reply. `inode` is no older than the data. False: no lease covers the pages.
   bool NoteRead(const Request& request, const Inode& inode, Span pages);
+  void NoteReadEnds(Ino ino, Span pages);
 
   // Before and after a change of content that the kernel applies to its pages and its size.
   void NoteWriteBegins(Ino ino, Span written);
@@ -95,6 +98,7 @@ class KernelPages {
   // True if it has set a guard, whose page must be dropped.
   bool SendRaise(Ino ino, int64_t size);
   void GuardTail(Ino ino);
+  void AwaitLowerReads(Ino ino, int64_t offset);
 
   const Parts parts_;
 };

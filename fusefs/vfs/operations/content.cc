@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "fusefs/vfs/operations/permission_rules.h"
+#include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::vfs {
 namespace {
@@ -94,19 +95,35 @@ Result<Content::Loaded> Content::Load(Ino ino, int64_t offset, size_t length) {
   return loaded;
 }
 
+Result<Content::Loaded> Content::LoadPages(const Request& request, Ino ino,
+                                           KernelPages::Span pages) {
+  ASSIGN_OR_RETURN(Loaded loaded,
+                   Load(ino, pages.begin, static_cast<size_t>(pages.end - pages.begin)));
+  if (!loaded.inode) return loaded;
+  const bool is_covered = parts_.pages.NoteLoaded(request, *loaded.inode);
+  Request latest = request;
+  if (!is_covered) {
+    latest.began = fiber::Now();
+    ASSIGN_OR_RETURN(loaded.inode, parts_.attributes.Of(ino));
+  }
+  if (!parts_.pages.NoteRead(latest, *loaded.inode, pages) || !is_covered) {
+    parts_.revalidator.Watch(ino);
+  }
+  return loaded;
+}
+
 Result<Bytes> Content::Read(const Request& request, const Access& access, int64_t offset,
                             size_t length) {
   RETURN_IF_ERROR(parts_.locks.AdmitRead(access.ino, access.handle));
   const KernelPages::Span pages{offset, offset + static_cast<int64_t>(length)};
   const bool fills_pages = !BypassesPages(access);
   if (fills_pages) parts_.pages.NoteReadBegins(request, access.ino, pages);
-  ASSIGN_OR_RETURN(Loaded loaded, Load(access.ino, offset, length));
-  if (!loaded.inode) return std::move(loaded.data);
-  NoteAccess(parts_, *loaded.inode);
-  if (fills_pages && !parts_.pages.NoteRead(request, *loaded.inode, pages)) {
-    parts_.revalidator.Watch(access.ino);
-  }
-  return std::move(loaded.data);
+  auto loaded =
+      fills_pages ? LoadPages(request, access.ino, pages) : Load(access.ino, offset, length);
+  if (fills_pages) parts_.pages.NoteReadEnds(access.ino, pages);
+  RETURN_IF_ERROR(loaded);
+  if (loaded->inode) NoteAccess(parts_, *loaded->inode);
+  return std::move(loaded->data);
 }
 
 // The kernel does not write a mapping's dirty pages before lseek, and they may fill any hole.

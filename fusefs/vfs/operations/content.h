@@ -41,6 +41,7 @@ class Content {
   };
 
   Result<Loaded> Load(Ino ino, int64_t offset, size_t length);
+  Result<Loaded> LoadPages(const Request& request, Ino ino, KernelPages::Span pages);
   Result<Writer> WriterOf(Ino ino);
   void DropPrivileges(const Request& request, OpenFile& file);
   bool MustBeDurable(const Access& access) const;

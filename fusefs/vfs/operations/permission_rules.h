@@ -23,7 +23,7 @@ bool OwnerMayOpen(const Request& request, const Inode& inode, int flags);
 
 // Whether a write, truncate, fallocate or chown by the caller clears a set-group-ID bit that has no
 // group execute bit. It does unless the caller is in the file's group or has CAP_FSETID.
-bool ClearsPlainSgid(const Kernel& kernel, const Request& request, const Inode& inode);
+bool ClearsPlainSgid(const Kernel& kernel, const Request& caller, const Inode& inode);
 
 }  // namespace metaring::fusefs::vfs
 

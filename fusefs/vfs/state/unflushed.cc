@@ -76,7 +76,7 @@ Status Unflushed::Flush(Ino ino, HandleId handle) {
   return stored;
 }
 
-Status Unflushed::AwaitBuffer() {
+Status Unflushed::AwaitBuffer() const {
   return is_writeback() ? parts_.buffer->AwaitDurable() : Status{};
 }
 

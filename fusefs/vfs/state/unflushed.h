@@ -105,7 +105,7 @@ class Unflushed final : private FileStore {
   }
 
   Status StoreFiles();
-  Status AwaitBuffer();
+  Status AwaitBuffer() const;
   void MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why);
 
   const Parts parts_;

@@ -13,8 +13,8 @@ namespace {
 class TailGuardsTest : public testing::Test {
  protected:
   void Raise(int64_t old_size) {
-    guards_.BeginRaise(old_size, 4);
-    guards_.EndRaise();
+    guards_.BeginRaise(old_size, old_size + 1, 4);
+    guards_.EndRaise(old_size + 1);
   }
   // Writes the pages, in which '.' is a zero byte. The result has '-' for each byte left out.
   std::string Stored(int64_t offset, std::string pages) const {
@@ -50,11 +50,22 @@ TEST_F(TailGuardsTest, EachPageKeepsItsLowestEnd) {
 }
 
 TEST_F(TailGuardsTest, AGuardEndsWhenItsPageIsFilledAfterTheGrowth) {
-  guards_.BeginRaise(5, 4);
+  guards_.BeginRaise(5, 7, 4);
   guards_.NoteFilled(4, 8);
-  guards_.EndRaise();
+  guards_.EndRaise(7);
   guards_.NoteFilled(0, 4);
   EXPECT_EQ(Stored(4, "b..."), "b---");
+  guards_.NoteFilled(4, 8);
+  EXPECT_EQ(Stored(4, "b..."), "b...");
+}
+
+TEST_F(TailGuardsTest, ASlowRaiseDoesNotKeepAGuardThatAnotherHasSatisfied) {
+  guards_.BeginRaise(5, 7, 4);
+  guards_.BeginRaise(5, 7, 4);
+  guards_.EndRaise(6);
+  guards_.NoteFilled(4, 8);
+  EXPECT_EQ(Stored(4, "b..."), "b---");
+  guards_.EndRaise(7);
   guards_.NoteFilled(4, 8);
   EXPECT_EQ(Stored(4, "b..."), "b...");
 }
