@@ -247,6 +247,7 @@ void ChangeAtRandom(const Context& ctx, Random& random, std::vector<Ino>& direct
   const auto any_place = [&] {
     return Place{directories[random.Below(directories.size())], std::to_string(random.Below(3))};
   };
+  if (random.OneIn(8)) static_cast<void>(ctx.usage.Settle(ctx.kv));
   const Place place = any_place();
   const Place other = any_place();
   const Result<Node> node = Lookup(ctx, place.parent, place.name);
