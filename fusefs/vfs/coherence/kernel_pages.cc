@@ -233,6 +233,8 @@ bool KernelPages::NoteRead(const Request& request, const Inode& inode, Span page
     size = state.size();
     if (now.lease) state.NoteLeasedPages();
   });
+  // A short reply has zeros where a later observation has found bytes.
+  if (inode.size < pages.end) size = std::min(size, inode.size);
   if (pages.begin > inode.size) AwaitLowerReads(ino, pages.begin);
   if (size > old_size) {
     const int64_t last_page = old_size - old_size % parts_.options.page_bytes;

@@ -95,21 +95,33 @@ Result<Content::Loaded> Content::Load(Ino ino, int64_t offset, size_t length) {
   return loaded;
 }
 
+// The kernel fills the rest of a short reply with zeros, which a larger size would expose. So a
+// short load is repeated if the file has grown meanwhile, or else keeps the size that it has seen.
 Result<Content::Loaded> Content::LoadPages(const Request& request, Ino ino,
                                            KernelPages::Span pages) {
-  ASSIGN_OR_RETURN(Loaded loaded,
-                   Load(ino, pages.begin, static_cast<size_t>(pages.end - pages.begin)));
-  if (!loaded.inode) return loaded;
-  const bool is_covered = parts_.pages.NoteLoaded(request, *loaded.inode);
+  constexpr int kLoadsMax = 3;
   Request latest = request;
-  if (!is_covered) {
-    latest.began = fiber::Now();
-    ASSIGN_OR_RETURN(loaded.inode, parts_.attributes.Of(ino));
+  for (int loads = 1;; ++loads) {
+    ASSIGN_OR_RETURN(Loaded loaded,
+                     Load(ino, pages.begin, static_cast<size_t>(pages.end - pages.begin)));
+    if (!loaded.inode) return loaded;
+    const bool is_covered = parts_.pages.NoteLoaded(latest, *loaded.inode);
+    if (!is_covered) {
+      const auto asked = fiber::Now();
+      ASSIGN_OR_RETURN(Inode after, parts_.attributes.Of(ino));
+      const bool lacks_bytes =
+          pages.begin + std::ssize(loaded.data) < std::min(pages.end, after.size);
+      if (!lacks_bytes || loads < kLoadsMax) {
+        latest.began = asked;
+        if (lacks_bytes) continue;
+        loaded.inode = std::move(after);
+      }
+    }
+    if (!parts_.pages.NoteRead(latest, *loaded.inode, pages) || !is_covered) {
+      parts_.revalidator.Watch(ino);
+    }
+    return loaded;
   }
-  if (!parts_.pages.NoteRead(latest, *loaded.inode, pages) || !is_covered) {
-    parts_.revalidator.Watch(ino);
-  }
-  return loaded;
 }
 
 Result<Bytes> Content::Read(const Request& request, const Access& access, int64_t offset,
