@@ -123,9 +123,10 @@ std::string MountLedger::FlawOf(const LedgerFile& file, std::span<Written* const
     return std::ssize(records) == file.records ? "" : "its size has changed";
   }
   const Written& first = *records.front();
-  // A rewrite of the counter is several changes.
-  const bool is_whole =
-      file.kind == FileKind::kDocument || (first.is_exact && first.durable_ns != kNeverNs);
+  // A rewrite of the counter is several changes, and a full volume takes a cut without its write.
+  const bool is_rewritten = std::ranges::count(file.writes, &first, &Written::based_on) > 0;
+  const bool is_whole = file.kind == FileKind::kDocument ||
+                        (first.is_exact && first.durable_ns != kNeverNs && !is_rewritten);
   if (!is_whole || (std::ssize(records) == first.copies &&
                     std::ranges::count(records, &first) == first.copies)) {
     return {};

@@ -33,7 +33,7 @@ MountProcess::MountProcess(const WritebackWorld& world, MountLedger& ledger, Nod
       fibers_({.time = &time_}),
       raw_kv_(world.keyspace, world.invariants, NodeId(address.value() + 1), {}, random.Next()),
       leased_(world, address, random.Next(), is_writeback),
-      kernel_(world.keyspace.parts().cluster.time, fibers_, random.Next()),
+      kernel_(facts_.name, world.keyspace.parts().cluster.time, fibers_, random.Next()),
       filesystem_({raw_kv_, world.volume, leased_, std::move(leased_.kv)}, AnyOptions(random),
                   {kernel_, *this, *this}) {
   time_.Attach(fibers_);

@@ -76,6 +76,13 @@ void SimKernel::Attach(vfs::Filesystem& filesystem) {
 
 // --- requests ------------------------------------------------------------------------------------
 
+template <typename... Args>
+void SimKernel::Log(fusefs::Ino ino, fmt::format_string<Args...> format, Args&&... args) const {
+  if (!LogEnabled(LogLevel::kDebug)) return;
+  LogDebug("kernel", "{} us: {} inode {}: {}", time_.now_ns() / 1000, name_, ino.value(),
+           fmt::format(format, std::forward<Args>(args)...));
+}
+
 void SimKernel::Delay() {
   const Lag lag{1'000, random_.OneIn(32) ? 4'000'000 : 50'000};
   fiber::SleepFor(std::chrono::nanoseconds(lag.Draw(random_)));
@@ -136,6 +143,8 @@ SimKernel::InodePtr SimKernel::Instantiate(const vfs::EntryReply& reply, Sent se
 // fuse_change_attributes
 void SimKernel::ChangeAttributes(CachedInode& inode, const vfs::AttributeReply& reply, Sent sent) {
   const bool is_overtaken = sent.attr_version != 0 && inode.attr_version > sent.attr_version;
+  Log(inode.ino, "size {}, mtime {}, for {} s{}", reply.inode.size, reply.inode.mtime.nanos,
+      reply.timeout, is_overtaken || inode.is_size_unstable ? ", discarded" : "");
   if (is_overtaken || inode.is_size_unstable) return;
   const bool differs = inode.size != reply.inode.size || inode.mtime != reply.inode.mtime;
   inode.attr_version = ++attr_version_;
@@ -278,6 +287,7 @@ Result<SimKernel::Descriptor> SimKernel::OpenExisting(const Walk& walk, CachedIn
     return filesystem_->handles().Open(request, inode->ino, flags);
   };
   ASSIGN_OR_RETURN(const vfs::OpenReply reply, Call(walk.pid, inode->ino, open));
+  Log(inode->ino, "is {}, pages kept: {}", name, reply.keeps_pages);
   if (!reply.keeps_pages) Invalidate(*inode);
   return Descriptor{inode, {inode->ino, reply.handle, flags}, walk.pid, reply.needs_flush};
 }
@@ -369,6 +379,7 @@ Status SimKernel::FillPages(const Descriptor& file, int64_t first_page) {
   unlocked_.NotifyAll();
   RETURN_IF_ERROR(data);
   const int64_t end = offset + std::ssize(*data);
+  Log(inode.ino, "READ of {} us: {} to {}", sent.at_ns / 1000, offset, end);
   if (data->size() < length && end < inode.size && inode.attr_version <= sent.attr_version &&
       !inode.is_size_unstable) {
     inode.attr_version = ++attr_version_;
@@ -470,6 +481,7 @@ Status SimKernel::Truncate(const Descriptor& file, int64_t size) {
 bool SimKernel::DropAttributes(fusefs::Ino ino) {
   const InodePtr inode = Find(ino);
   if (!inode) return false;
+  Log(ino, "attributes dropped");
   inode->attr_version = ++attr_version_;
   inode->valid_until_ns = 0;
   return true;
@@ -478,6 +490,7 @@ bool SimKernel::DropAttributes(fusefs::Ino ino) {
 void SimKernel::DropPages(fusefs::Ino ino, int64_t offset, int64_t length) {
   Delay();
   if (!DropAttributes(ino)) return;
+  Log(ino, "pages dropped from {}, length {}", offset, length);
   const InodePtr inode = Find(ino);
   Invalidate(*inode, offset / kSimPageBytes, length == 0 ? INT64_MAX : PagesFor(offset + length));
 }
@@ -487,6 +500,7 @@ void SimKernel::RaiseSize(fusefs::Ino ino, int64_t size) {
   Delay();
   const InodePtr inode = Find(ino);
   if (!inode || size <= 0) return;
+  Log(ino, "size {} raised to {}", inode->size, size);
   if (size > inode->size) NoteWritten(*inode, size);
   Await([&] { return !inode->locked_pages.contains((size - 1) / kSimPageBytes); });
 }

@@ -22,6 +22,7 @@
 #include <utility>
 
 #include "fusefs/vfs/filesystem.h"
+#include "kvnode/base/logging.h"
 #include "tests/sim/virtual_time.h"
 
 namespace metaring::sim {
@@ -44,8 +45,9 @@ class SimKernel final : public fusefs::vfs::Kernel {
     bool needs_flush = false;
   };
 
-  SimKernel(const VirtualTime& time, fiber::Pool& fibers, uint64_t seed)
-      : time_(time), fibers_(fibers), random_(seed) {}
+  // `name` is for the log.
+  SimKernel(std::string name, const VirtualTime& time, fiber::Pool& fibers, uint64_t seed)
+      : name_(std::move(name)), time_(time), fibers_(fibers), random_(seed) {}
   void Attach(fusefs::vfs::Filesystem& filesystem);
 
   // O_CREAT needs O_EXCL.
@@ -76,6 +78,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   }
   bool CallsThroughDescriptor(const fusefs::vfs::Request&) const override { return false; }
   bool IsRenaming(const fusefs::vfs::Request&) const override { return false; }
+  bool IsSeeking(const fusefs::vfs::Request&) const override { return false; }
   bool DescendsFromAny(const fusefs::vfs::Request& request,
                        std::span<const int32_t> processes) const override;
   void PrepareToNotify() override {}
@@ -108,6 +111,8 @@ class SimKernel final : public fusefs::vfs::Kernel {
   template <typename Serve>
   auto Call(uint32_t pid, fusefs::Ino ino, const Serve& serve);
   void Delay();
+  template <typename... Args>
+  void Log(fusefs::Ino ino, fmt::format_string<Args...> format, Args&&... args) const;
   void Await(const std::function<bool()>& condition);
   Sent Now() const { return {time_.now_ns(), attr_version_}; }
   InodePtr Find(fusefs::Ino ino) const;
@@ -133,6 +138,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   Result<Descriptor> Create(uint32_t pid, CachedInode& directory, const std::string& name,
                             int flags);
 
+  const std::string name_;
   const VirtualTime& time_;
   fiber::Pool& fibers_;
   Random random_;

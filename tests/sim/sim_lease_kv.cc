@@ -6,6 +6,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "kvnode/base/logging.h"
+
 namespace metaring::sim {
 namespace {
 
@@ -136,6 +138,14 @@ Result<client::TransactReply> SimLeaseKv::Transact(const client::Transaction& tr
                                                     : transaction.compares.front().key;
   Result<client::TransactReply> reply = Run<client::TransactReply>(
       first, use, [&](const lease::Claim& claim) { return kv_.Transact(transaction, claim); });
+  if (LogEnabled(LogLevel::kDebug)) {
+    LogDebug("session", "{} us: {} changes {} with {} fences: {}",
+             keyspace_.parts().cluster.time.now_ns() / 1000, session_id(), Escaped(first),
+             use.fences.size(),
+             !reply             ? reply.error().message
+             : reply->succeeded ? "ok"
+                                : "a compare failed");
+  }
   if (reply && reply->succeeded) {
     invariants_.Acknowledged(keyspace_.GroupOf(first), raft::LogIndex(reply->version));
   }

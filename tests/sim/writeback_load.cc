@@ -220,6 +220,9 @@ void WritebackLoad::RunJob(WritebackMount& mount, Job& job) {
   if (!job.is_killed) job.durable = job.done;
   job.has_conflict = mount.losses() != losses;
   job.lost_lease = mount.expiries() != expiries;
+  if (began_calm && job.lost_lease && !job.is_killed) {
+    parts_.invariants.Fail(job.root + " loses a lease or replays a batch in a healthy cluster");
+  }
   // A foreign file is in the way of rmdir.
   if (status || job.is_killed || status.error().code == ErrorCode::kNotEmpty) return;
   if (!began_calm && IsOfOutage(status.error().code)) return;
