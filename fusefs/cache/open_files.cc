@@ -77,6 +77,17 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::WithAcceptedChanges() const {
   return found;
 }
 
+std::vector<std::shared_ptr<OpenFile>> OpenFiles::Pending() const {
+  std::vector<std::shared_ptr<OpenFile>> found;
+  for (const Shard& s : shards_) {
+    const fiber::PreemptibleLock lock(s.mutex);
+    for (const auto& [ino, entry] : s.entries) {
+      if (entry.file->HasPending()) found.push_back(entry.file);
+    }
+  }
+  return found;
+}
+
 void OpenFiles::DropSettled() {
   for (Shard& s : shards_) {
     const fiber::PreemptibleLock lock(s.mutex);

@@ -40,6 +40,8 @@ class OpenFiles {
   std::vector<std::shared_ptr<OpenFile>> PendingBefore(int64_t monotonic_nanos) const;
   // Unlike PendingBefore, this includes files whose flush is under way.
   std::vector<std::shared_ptr<OpenFile>> WithAcceptedChanges() const;
+  // Also those whose flush is running. It puts the changes back if it fails.
+  std::vector<std::shared_ptr<OpenFile>> Pending() const;
   // Lets go of files that have no writer and nothing pending.
   void DropSettled();
   bool AnyPending() const;

@@ -122,6 +122,14 @@ class PageState {
     return had;
   }
 
+  // Around a GETATTR whose reply the kernel is going to act on.
+  void NoteAskBegins() { ++asking_; }
+  void NoteAskEnds(int64_t now_ns) {
+    asking_ -= asking_ > 0 ? 1 : 0;
+    asked_ns_ = now_ns;
+  }
+  bool WasAskedSince(int64_t since_ns) const { return asking_ > 0 || asked_ns_ > since_ns; }
+
   RunningReads& reads() { return reads_; }
   TailGuards& tails() { return tails_; }
 
@@ -136,6 +144,8 @@ class PageState {
   std::optional<uint32_t> reader_;  // of the READs since the last write; 0: several or unknown
   uint32_t suspicions_ = 0;
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
+  uint32_t asking_ = 0;
+  int64_t asked_ns_ = INT64_MIN;
   bool has_leased_pages_ = false;
   bool is_read_ = false;
   RunningReads reads_;

@@ -202,6 +202,14 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   return served ? stored : served;
 }
 
+// The paths in a rescue entry are relative to this.
+std::string SourceWithSubdirectory(const MountPlan& plan) {
+  const std::string source = plan.source.ToString();
+  const std::string& below = plan.options.subdirectory;
+  if (below.empty() || !plan.source.subdirectory.empty()) return source;
+  return fmt::format("{} (subdirectory {})", source, below);
+}
+
 void Announce(const MountPlan& plan, const OpenedVolume& opened) {
   if (opened.cluster) opened.cluster->nodes().NoteMountOn(plan.mountpoint);
   if (opened.created) {
@@ -228,7 +236,7 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
   ThreadScheduler scheduler;
   rescue::RescueDirectory rescue(
       {options.rescue_directory, options.rescue_bytes.value_or(rescue::kDefaultBytesMax),
-       plan.source.ToString(), plan.mountpoint},
+       SourceWithSubdirectory(plan), plan.mountpoint},
       clock);
   ASSIGN_OR_RETURN(const auto filesystem,
                    OpenCore(plan, opened, clock, {kernel, scheduler, rescue}));

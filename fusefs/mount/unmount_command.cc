@@ -109,8 +109,10 @@ int Unmount(const UnmountWish& wish) {
   FlushAnswer answer;
   if (owner && !daemon && !wish.is_lazy && !wish.is_forced)
     answer = FlushThroughRoot(wish.mountpoint);
-  if (const int status = DetachMount(wish); status != 0) return status;
-  if (daemon) answer = AwaitFlush(*daemon, kFlushWaitMax);
+  const int status = DetachMount(wish);
+  // A forced unmount ends the daemon even if the mount is busy, and no later command could ask it.
+  if (daemon && (status == 0 || wish.is_forced)) answer = AwaitFlush(*daemon, kFlushWaitMax);
+  if (status != 0) return status;
   if (answer.outcome == FlushAnswer::Outcome::kStored) return 0;
   fmt::print(stderr, "fusefs: {} is unmounted, but {}\n", Escaped(wish.mountpoint, 4096),
              Escaped(answer.message, 4096));

@@ -106,6 +106,14 @@ Item ItemOf(const Json& line, Fields& fields) {
   item.appended = {fields.Offset(appended[0]), fields.Offset(appended[1])};
   const Json& removed = fields.At(line, "removed");
   item.is_removal = fields.Require(removed.is_boolean()) && removed.get<bool>();
+  if (line.contains("changed"))
+    inode.ctime = TimeFromNanos(fields.Number(line["changed"], 0, INT64_MAX));
+  if (line.contains("old_path")) {
+    item.notes.old_path = fields.Text(line["old_path"]);
+    fields.Require(StaysInside(item.notes.old_path));
+  }
+  if (line.contains("base_bytes")) item.notes.base_bytes = fields.Offset(line["base_bytes"]);
+  item.notes.was_under_locks = line.contains("under_locks") && line["under_locks"] != false;
   return item;
 }
 
@@ -140,6 +148,10 @@ std::string FormatItem(const Item& item) {
             {"ranges", Json::array()},
             {"appended", {item.appended.data_offset, item.appended.length}},
             {"removed", item.is_removal}};
+  if (inode.ctime.seconds > 0) line["changed"] = NanosFromTime(inode.ctime);
+  if (!item.notes.old_path.empty()) line["old_path"] = PercentEncoded(item.notes.old_path);
+  if (item.notes.base_bytes < kFileBytesMax) line["base_bytes"] = item.notes.base_bytes;
+  if (item.notes.was_under_locks) line["under_locks"] = true;
   for (const auto& [name, value] : inode.xattrs)
     line["xattrs"][PercentEncoded(name)] = PercentEncoded(value);
   for (const Item::Range& range : item.ranges) {

@@ -8,6 +8,8 @@
 //
 // A range is its offset in the file, its offset in the entry's `data`, and its length. `appended`
 // has only the last two. In strings, '%' and all bytes outside printable ASCII are written as %XX.
+// "old_path", "base_bytes" and "under_locks" (vfs::RescueNotes) are left out if they say nothing.
+// "changed" is the ctime in nanoseconds. It orders the lines of one file.
 #ifndef METARING_FUSEFS_RESCUE_MANIFEST_H_
 #define METARING_FUSEFS_RESCUE_MANIFEST_H_
 
@@ -17,6 +19,7 @@
 #include <vector>
 
 #include "fusefs/meta/inode.h"
+#include "fusefs/vfs/base/rescue.h"
 #include "kvnode/base/result.h"
 
 namespace metaring::fusefs::rescue {
@@ -48,6 +51,7 @@ struct Item {
   std::vector<Range> ranges = {};
   Piece appended = {};
   bool is_removal = false;
+  vfs::RescueNotes notes = {};
 
   int64_t bytes() const;
 };

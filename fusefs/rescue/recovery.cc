@@ -13,6 +13,7 @@
 #include <fstream>
 #include <iterator>
 #include <map>
+#include <tuple>
 
 #include "fusefs/rescue/rescue_directory.h"
 
@@ -39,13 +40,13 @@ Status CopyBytes(const Descriptor& from, Piece piece, const Descriptor& to, int6
   return {};
 }
 
-// Whether the ranges cover the whole file.
+// Whether the ranges replace all that is left of the stored content.
 bool IsWhole(const Item& item) {
   int64_t end = 0;
   for (const Item::Range& range : item.ranges) {
     if (range.offset <= end) end = std::max(end, range.offset + range.piece.length);
   }
-  return end >= item.inode.size;
+  return end >= std::min(item.inode.size, item.notes.base_bytes);
 }
 
 // As far as this user may. Privileges are kept only together with the owner.
@@ -60,12 +61,7 @@ void SetAttributes(const Descriptor& file, const Inode& inode) {
 
 class Recovery {
  public:
-  Recovery(Descriptor data, Descriptor tree, const Manifest& manifest)
-      : data_(std::move(data)), tree_(std::move(tree)) {
-    for (const Item& item : manifest.items) {
-      if (item.is_removal) old_paths_[item.inode.ino] = item.path;
-    }
-  }
+  Recovery(Descriptor data, Descriptor tree) : data_(std::move(data)), tree_(std::move(tree)) {}
 
   Result<Recovered> Write(const Item& item);
 
@@ -74,50 +70,56 @@ class Recovery {
     Descriptor parent;
     std::string last;
   };
+  struct Written {
+    std::string item_path;
+    Recovered recovered;
+  };
 
-  Result<Name> Resolve(const std::string& path, bool creates_parents) const;
-  // None unless it is a regular file.
-  Descriptor OpenExisting(const std::string& path) const;
+  // Creates missing parents for the owner of `created`, if that is given.
+  Result<Name> Resolve(const std::string& path, const Inode* created = nullptr) const;
+  // The file that the changes were made to; none if its path leads to another one.
+  Descriptor OpenBase(const Item& item) const;
   // Calls `create(name)` for the name itself and then for its copies' names, until one is free.
-  static Result<std::string> CreateUnused(const Name& name,
+  static Result<std::string> CreateUnused(const Name& name, bool skips_own_name,
                                           const std::function<bool(const char*)>& create);
-  Result<Recovered> WriteFile(const Item& item, const Name& name);
+  Result<Recovered> WriteFile(const Item& item);
+  Result<Recovered> Continue(const Item& item, Written& earlier);
   Status WriteChanges(const Item& item, const Descriptor& file) const;
 
   const Descriptor data_;
   const Descriptor tree_;
-  std::map<Ino, std::string> old_paths_;  // of files whose rename was lost
   // A file can have several items, which all go into what the first one has created.
-  std::map<std::pair<std::string, Ino>, Recovered> written_;
+  std::map<Ino, Written> written_;
 };
 
-Result<Recovery::Name> Recovery::Resolve(const std::string& path, bool creates_parents) const {
+Result<Recovery::Name> Recovery::Resolve(const std::string& path, const Inode* created) const {
   const std::filesystem::path whole(path);
   Name name{Descriptor(::openat(tree_.get(), ".", kDirectoryFlags)), whole.filename()};
   for (const auto& part : whole.parent_path()) {
-    if (creates_parents) ::mkdirat(name.parent.get(), part.c_str(), 0700);
+    const bool is_new = created != nullptr && ::mkdirat(name.parent.get(), part.c_str(), 0700) == 0;
     Descriptor next(::openat(name.parent.get(), part.c_str(), kDirectoryFlags));
     if (!next) return Fail(ErrnoError(errno, "open directory " + Escaped(part.string())));
+    if (is_new) std::ignore = ::fchown(next.get(), created->uid, created->gid);
     name.parent = std::move(next);
   }
   return name;
 }
 
-Descriptor Recovery::OpenExisting(const std::string& path) const {
-  const Result<Name> name = Resolve(path, /*creates_parents=*/false);
+Descriptor Recovery::OpenBase(const Item& item) const {
+  const Result<Name> name = Resolve(item.notes.old_path.empty() ? item.path : item.notes.old_path);
   struct stat found {};
   if (!name ||
       ::fstatat(name->parent.get(), name->last.c_str(), &found, AT_SYMLINK_NOFOLLOW) != 0 ||
-      !S_ISREG(found.st_mode)) {
+      !S_ISREG(found.st_mode) || found.st_ino != item.inode.ino.value()) {
     return Descriptor();
   }
   return Descriptor(::openat(name->parent.get(), name->last.c_str(),
                              O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
 }
 
-Result<std::string> Recovery::CreateUnused(const Name& name,
+Result<std::string> Recovery::CreateUnused(const Name& name, bool skips_own_name,
                                            const std::function<bool(const char*)>& create) {
-  for (int copy = 0; copy < kCopiesMax; ++copy) {
+  for (int copy = skips_own_name ? 1 : 0; copy < kCopiesMax; ++copy) {
     const std::string suffix = copy == 0   ? ""
                                : copy == 1 ? ".rescued"
                                            : fmt::format(".rescued{}", copy);
@@ -129,6 +131,9 @@ Result<std::string> Recovery::CreateUnused(const Name& name,
 }
 
 Status Recovery::WriteChanges(const Item& item, const Descriptor& file) const {
+  const int64_t base_bytes = item.notes.base_bytes;
+  if (::lseek(file.get(), 0, SEEK_END) > base_bytes && ::ftruncate(file.get(), base_bytes) != 0)
+    return Fail(ErrnoError(errno, "truncate"));
   int64_t size = item.inode.size;
   for (const Item::Range& range : item.ranges) {
     RETURN_IF_ERROR(CopyBytes(data_, range.piece, file, range.offset, /*is_sparse=*/false));
@@ -145,36 +150,52 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file) const {
   return {};
 }
 
-Result<Recovered> Recovery::WriteFile(const Item& item, const Name& name) {
+Result<Recovered> Recovery::Continue(const Item& item, Written& earlier) {
+  Recovered& recovered = earlier.recovered;
+  ASSIGN_OR_RETURN(const Name name, Resolve(recovered.path));
+  const Descriptor file(
+      ::openat(name.parent.get(), name.last.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
+  if (!file) return Fail(ErrnoError(errno, "open"));
+  RETURN_IF_ERROR(WriteChanges(item, file));
+  if (item.path == earlier.item_path) return recovered;
+  ASSIGN_OR_RETURN(const Name target, Resolve(item.path, &item.inode));
+  const auto rename = [&](const char* candidate) {
+    return ::renameat2(name.parent.get(), name.last.c_str(), target.parent.get(), candidate,
+                       RENAME_NOREPLACE) == 0;
+  };
+  const bool skips_own_name =
+      item.notes.was_under_locks || recovered.outcome == Recovered::Outcome::kPartial;
+  ASSIGN_OR_RETURN(const std::string last, CreateUnused(target, skips_own_name, rename));
+  earlier.item_path = item.path;
+  recovered.path = std::filesystem::path(item.path).replace_filename(last);
+  return recovered;
+}
+
+Result<Recovered> Recovery::WriteFile(const Item& item) {
   using enum Recovered::Outcome;
-  if (const auto earlier = written_.find({item.path, item.inode.ino}); earlier != written_.end()) {
-    const std::string last = std::filesystem::path(earlier->second.path).filename();
-    const Descriptor file(
-        ::openat(name.parent.get(), last.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
-    if (!file) return Fail(ErrnoError(errno, "open"));
-    RETURN_IF_ERROR(WriteChanges(item, file));
-    return earlier->second;
-  }
-  Descriptor base;
-  if (!IsWhole(item)) {
-    const auto old_path = old_paths_.find(item.inode.ino);
-    base = OpenExisting(old_path != old_paths_.end() ? old_path->second : item.path);
-  }
+  if (const auto earlier = written_.find(item.inode.ino); earlier != written_.end())
+    return Continue(item, earlier->second);
+  const Descriptor base = IsWhole(item) ? Descriptor() : OpenBase(item);
+  const Recovered::Outcome outcome = IsWhole(item) ? kWhole : base ? kCopy : kPartial;
+  if (outcome == kPartial && item.bytes() == 0) return Recovered{item.path, kSkipped};
+  ASSIGN_OR_RETURN(const Name name, Resolve(item.path, &item.inode));
   Descriptor file;
-  ASSIGN_OR_RETURN(const std::string last, CreateUnused(name, [&](const char* candidate) {
-                     file = Descriptor(::openat(name.parent.get(), candidate,
-                                                O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-                     return static_cast<bool>(file);
-                   }));
+  const auto create = [&](const char* candidate) {
+    file = Descriptor(
+        ::openat(name.parent.get(), candidate, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    return static_cast<bool>(file);
+  };
+  ASSIGN_OR_RETURN(const std::string last,
+                   CreateUnused(name, item.notes.was_under_locks || outcome == kPartial, create));
   if (base) {
     const int64_t size = ::lseek(base.get(), 0, SEEK_END);
     RETURN_IF_ERROR(CopyBytes(base, {0, size}, file, 0, /*is_sparse=*/true));
     if (::ftruncate(file.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
   }
   RETURN_IF_ERROR(WriteChanges(item, file));
-  const Recovered::Outcome outcome = IsWhole(item) ? kWhole : base ? kCopy : kPartial;
-  return written_[{item.path, item.inode.ino}] = {
-             std::filesystem::path(item.path).replace_filename(last), outcome};
+  const Recovered recovered{std::filesystem::path(item.path).replace_filename(last), outcome};
+  written_[item.inode.ino] = {item.path, recovered};
+  return recovered;
 }
 
 Result<Recovered> Recovery::Write(const Item& item) {
@@ -182,10 +203,11 @@ Result<Recovered> Recovery::Write(const Item& item) {
   const Recovered skipped{item.path, Recovered::Outcome::kSkipped};
   if (item.is_removal || (!inode.IsRegular() && !inode.IsDirectory() && !inode.IsSymlink()))
     return skipped;
-  ASSIGN_OR_RETURN(const Name name, Resolve(item.path, /*creates_parents=*/true));
-  if (inode.IsRegular()) return WriteFile(item, name);
+  if (inode.IsRegular()) return WriteFile(item);
+  ASSIGN_OR_RETURN(const Name name, Resolve(item.path, &inode));
   if (inode.IsSymlink()) {
-    ASSIGN_OR_RETURN(const std::string last, CreateUnused(name, [&](const char* candidate) {
+    ASSIGN_OR_RETURN(const std::string last,
+                     CreateUnused(name, /*skips_own_name=*/false, [&](const char* candidate) {
                        return ::symlinkat(inode.symlink_target.c_str(), name.parent.get(),
                                           candidate) == 0;
                      }));
@@ -202,6 +224,21 @@ Result<Recovered> Recovery::Write(const Item& item) {
   return Recovered{item.path};
 }
 
+// An open file can lose its changes before the write-back buffer loses older ones of that file.
+void SortEachFileByAge(std::vector<Item>& items) {
+  std::map<Ino, std::vector<size_t>> positions;
+  for (size_t i = 0; i < items.size(); ++i) {
+    if (items[i].inode.IsRegular() && !items[i].is_removal)
+      positions[items[i].inode.ino].push_back(i);
+  }
+  for (const auto& [ino, own] : positions) {
+    std::multimap<Time, Item> by_age;
+    for (const size_t i : own) by_age.emplace(items[i].inode.ctime, items[i]);
+    auto next = by_age.begin();
+    for (const size_t i : own) items[i] = std::move((next++)->second);
+  }
+}
+
 }  // namespace
 
 Result<Manifest> ReadManifest(const std::string& entry) {
@@ -212,13 +249,14 @@ Result<Manifest> ReadManifest(const std::string& entry) {
 
 Status Recover(const std::string& entry, const std::string& tree,
                const std::function<void(const Item&, const Result<Recovered>&)>& report) {
-  ASSIGN_OR_RETURN(const Manifest manifest, ReadManifest(entry));
+  ASSIGN_OR_RETURN(Manifest manifest, ReadManifest(entry));
+  SortEachFileByAge(manifest.items);
   Descriptor data(::open((std::filesystem::path(entry) / kDataName).c_str(), O_RDONLY | O_CLOEXEC));
   if (!data) return Fail(ErrnoError(errno, "open its data"));
   Descriptor root(::open(tree.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!root) return Fail(ErrnoError(errno, "open directory " + Escaped(tree, 4096)));
   const Descriptor synced(::dup(root.get()));
-  Recovery recovery(std::move(data), std::move(root), manifest);
+  Recovery recovery(std::move(data), std::move(root));
   for (const Item& item : manifest.items) report(item, recovery.Write(item));
   // Only a write-back mount needs this. Its error may be that of the loss itself.
   ::fsync(synced.get());

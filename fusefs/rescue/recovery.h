@@ -3,7 +3,8 @@
 // Recovery: writes the files of a rescue entry into a directory tree, usually the mount.
 //
 // It never changes or removes an existing file, because that may hold another client's work. If a
-// path exists, the result is a copy of it with the rescued changes, named PATH.rescued.
+// path exists, the result is a copy of it with the rescued changes, named PATH.rescued. A file
+// that is incomplete, or that was written under locks, gets such a name too.
 #ifndef METARING_FUSEFS_RESCUE_RECOVERY_H_
 #define METARING_FUSEFS_RESCUE_RECOVERY_H_
 
@@ -21,7 +22,7 @@ struct Recovered {
     kWhole,    // all of its content is there
     kCopy,     // the rescued changes over a copy of the existing file
     kPartial,  // only the rescued ranges; the rest reads as zeros
-    kSkipped,  // a removal, a special file, or a directory that exists
+    kSkipped,  // a removal, a special file, a directory that exists, or no content at all
   };
   std::string path;  // that was written, relative to the tree
   Outcome outcome = Outcome::kWhole;

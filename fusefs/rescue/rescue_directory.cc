@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <filesystem>
@@ -18,6 +19,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kDirectoryName = "metaring-rescue";
 constexpr int64_t kEntrySharedForNanos = 2'000'000'000;
+constexpr int64_t kFileContinuedForNanos = 30'000'000'000;
 
 uint64_t BytesBelow(const std::string& directory) {
   uint64_t total = 0;
@@ -124,7 +126,7 @@ Status RescueDirectory::Append(Entry& entry, std::span<const vfs::RescuedFile> f
   std::string lines;
   Status status;
   for (const vfs::RescuedFile& file : files) {
-    Item item{file.path, file.inode, {}, {}, file.is_removal};
+    Item item{file.path, file.inode, {}, {}, file.is_removal, file.notes};
     int64_t end = entry.data_bytes;
     const auto place = [&end](const Bytes& data) {
       return Piece{std::exchange(end, end + std::ssize(data)), std::ssize(data)};
@@ -145,6 +147,7 @@ Status RescueDirectory::Append(Entry& entry, std::span<const vfs::RescuedFile> f
       continue;
     }
     entry.data_bytes = end;
+    entry.inodes.insert(file.inode.ino);
     lines += line;
   }
   // On a full disk, this makes room for the lines.
@@ -161,8 +164,15 @@ Result<std::string> RescueDirectory::Save(std::span<const vfs::RescuedFile> file
                                           const std::string& reason) {
   const MutexLock lock(mutex_);
   std::optional<Entry> entry = std::exchange(entry_, std::nullopt);
-  if (!entry || entry->reason != reason || IsDeleted(entry->manifest) ||
-      clock_.MonotonicNanos() - entry->used_ns > kEntrySharedForNanos) {
+  const auto is_in_entry = [&entry](const vfs::RescuedFile& file) {
+    return entry->inodes.contains(file.inode.ino);
+  };
+  const auto is_shared = [&] {
+    const int64_t idle_ns = clock_.MonotonicNanos() - entry->used_ns;
+    if (std::ranges::any_of(files, is_in_entry)) return idle_ns <= kFileContinuedForNanos;
+    return entry->reason == reason && idle_ns <= kEntrySharedForNanos;
+  };
+  if (!entry || !is_shared() || IsDeleted(entry->manifest)) {
     ASSIGN_OR_RETURN(entry, Create(reason));
   }
   if (Status saved = Append(*entry, files); !saved) {

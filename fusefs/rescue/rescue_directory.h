@@ -3,14 +3,15 @@
 // RescueDirectory: saves a mount's lost changes on the local disk.
 //
 // Each loss becomes an *entry*: a directory that only the mount's owner can read, with a manifest
-// (manifest.h) and one file of data. Losses that follow each other for the same reason share an
-// entry. Nothing here ever deletes one.
+// (manifest.h) and one file of data. Losses that follow each other for the same reason, or of the
+// same file, share an entry. Nothing here ever deletes one.
 #ifndef METARING_FUSEFS_RESCUE_RESCUE_DIRECTORY_H_
 #define METARING_FUSEFS_RESCUE_RESCUE_DIRECTORY_H_
 
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <unordered_set>
 
 #include "fusefs/rescue/manifest.h"
 #include "fusefs/vfs/base/rescue.h"
@@ -58,6 +59,7 @@ class RescueDirectory final : public vfs::Rescue {
     int64_t data_bytes = 0;
     uint64_t other_bytes = 0;  // of the entries that were there before
     int64_t used_ns = 0;
+    std::unordered_set<Ino> inodes;
   };
 
   Result<Entry> Create(const std::string& reason) const;

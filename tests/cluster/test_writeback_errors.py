@@ -2,6 +2,7 @@
 """With -o writeback, a full disk fails the call that needs space, and a loss fails barriers."""
 
 import errno
+import fcntl
 import os
 import shutil
 import socket
@@ -177,6 +178,29 @@ class Conflicts(LossTest):
         self.recover(one, one.path)
         self.assertEqual([self.stored(f'{mine.name}/{name}') for name in ('name', 'name.rescued')],
                          [b'theirs', b'mine'])
+
+    def test_a_sparse_rewrite_is_recovered_and_the_file_is_usable_again(self):
+        def change(top):
+            (top / 'file').write_bytes(b'o' * 200_000)
+            sync_directory(top)
+            (top / 'file').write_bytes(b'new')
+            os.truncate(top / 'file', 200_000)
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        mine, _ = self.pause_after(one, change,
+                                   lambda name: self.stored(f'{name}/file') == b'o' * 200_000)
+        (two.path / mine.name / 'file').chmod(0o600)
+        one.resume()
+        self.assert_errno(errno.EIO, sync_directory, mine)
+        self.recover(one, one.path)
+        self.assertEqual(self.stored(f'{mine.name}/file.rescued'), b'new'.ljust(200_000, b'\0'))
+
+        with open(mine / 'file', 'r+b', buffering=0) as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.write(b'again')
+            fcntl.flock(file, fcntl.LOCK_UN)
+            self.assert_errno(errno.EIO, os.fsync, file.fileno())  # reports the earlier loss, once
+            os.fsync(file.fileno())
+        self.assertEqual(self.stored(f'{mine.name}/file')[:6], b'againo')
 
 
 if __name__ == '__main__':

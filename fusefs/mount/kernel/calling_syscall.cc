@@ -12,6 +12,8 @@
 #include <cstdio>
 #include <optional>
 
+#include "kvnode/fiber/fiber.h"
+
 namespace metaring::fusefs::mount {
 namespace {
 
@@ -51,6 +53,10 @@ bool NamesRename(std::string_view line) {
   return number == SYS_renameat2;
 }
 
+bool NamesSeek(std::string_view line) {
+  return SignedNumber<10>(NextWord(line)) == SYS_lseek;
+}
+
 std::string SyscallLineOf(pid_t tid) {
   if (tid <= 0) return {};
   std::array<char, 64> path{};
@@ -61,6 +67,17 @@ std::string SyscallLineOf(pid_t tid) {
   const ssize_t length = ::read(fd, line.data(), line.size());
   ::close(fd);
   return {line.data(), length > 0 ? static_cast<size_t>(length) : 0};
+}
+
+std::string AwaitSyscallLineOf(pid_t tid) {
+  constexpr int kAttempts = 100;
+  constexpr std::chrono::microseconds kAgainAfter{200};
+  std::string line = SyscallLineOf(tid);
+  for (int attempt = 1; attempt < kAttempts && line.starts_with("running"); ++attempt) {
+    fiber::SleepFor(kAgainAfter);
+    line = SyscallLineOf(tid);
+  }
+  return line;
 }
 
 }  // namespace metaring::fusefs::mount

@@ -27,9 +27,12 @@ bool NamesDescriptorChange(std::string_view line);
 
 // Whether the line is that of rename(2) or one of its variants.
 bool NamesRename(std::string_view line);
+bool NamesSeek(std::string_view line);
 
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);
+// The same, but gives a thread that has just sent its request some time to block.
+std::string AwaitSyscallLineOf(pid_t tid);
 
 }  // namespace metaring::fusefs::mount
 

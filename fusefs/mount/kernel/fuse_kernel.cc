@@ -40,7 +40,11 @@ bool FuseKernel::CallsThroughDescriptor(const vfs::Request& request) const {
 }
 
 bool FuseKernel::IsRenaming(const vfs::Request& request) const {
-  return NamesRename(SyscallLineOf(static_cast<pid_t>(request.thread)));
+  return NamesRename(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
+}
+
+bool FuseKernel::IsSeeking(const vfs::Request& request) const {
+  return NamesSeek(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
 }
 
 bool FuseKernel::DescendsFromAny(const vfs::Request& request,

@@ -14,6 +14,15 @@
 
 namespace metaring::fusefs::vfs {
 
+// What a recovery needs to know besides the changes.
+struct RescueNotes {
+  std::string old_path = {};  // where the stored file is, if a rename of it was lost
+  // The changes build on this many bytes of the stored file. A lost truncation removed the rest.
+  int64_t base_bytes = kFileBytesMax;
+  // The mount used locks. A file such as a database's journal must not appear without them.
+  bool was_under_locks = false;
+};
+
 struct RescuedFile {
   struct Range {
     int64_t offset = 0;
@@ -25,6 +34,7 @@ struct RescuedFile {
   std::vector<Range> ranges = {};  // ascending
   Bytes appended = {};             // belongs at the end of the file, after the ranges
   bool is_removal = false;         // the change that is lost removed this path
+  RescueNotes notes = {};
 };
 
 // Thread-safe.

@@ -33,8 +33,12 @@ std::optional<Covered> KernelPages::LeaseOf(Ino ino) const {
 }
 
 Observation KernelPages::Observe(const Request& request, const Inode& inode) const {
-  return {inode.mtime, inode.ctime, inode.size, BeginningOf(request, parts_.clock),
-          LeaseOf(inode.ino)};
+  // The times of unflushed writes hide those of other clients' writes, so only a lease rules them
+  // out.
+  const auto file = parts_.files.Find(inode.ino);
+  const bool is_hidden = file && file->HasPending() && !parts_.has_write_lease(inode.ino);
+  return {inode.mtime, is_hidden ? TimeFromNanos(parts_.clock.WallNanos()) : inode.ctime,
+          inode.size, BeginningOf(request, parts_.clock), LeaseOf(inode.ino)};
 }
 
 bool KernelPages::IsMappable(Ino ino) const {
@@ -65,12 +69,14 @@ void KernelPages::GuardTail(Ino ino) {
 // Pages go first: the old last page has zeros where the file has grown.
 void KernelPages::SendRefresh(Ino ino) {
   std::optional<uint32_t> seen;  // nothing if the refresh before has done it
+  int64_t size = 0;              // a later growth may lie in a page that is read after the drop
   parts_.inodes.WithPages(ino, [&](const PageState& pages) {
+    size = pages.size();
     if (pages.suspect() || pages.size() > pages.kernel_size()) seen = pages.suspicions();
   });
   if (!seen) return;
   if (!IsPlanted(Plant::kPagesKept)) parts_.kernel.DropPages(ino, 0, 0);
-  if (SendRaise(ino, INT64_MAX)) parts_.kernel.DropPages(ino, 0, 0);
+  if (SendRaise(ino, size)) parts_.kernel.DropPages(ino, 0, 0);
   parts_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteDropped(*seen); });
 }
 
@@ -140,17 +146,41 @@ bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use u
   const auto file = parts_.files.Find(ino);
   const bool has_stale_tail = file && (file->mappable_handles() > 0 || file->direct_appends() > 0);
   bool is_current = true;
-  bool needs_refresh = false;
+  bool needs_drop = false;
+  bool needs_raise = false;
   parts_.inodes.WithPages(ino, [&](PageState& pages) {
     const bool is_latest = pages.Observe(now);
     const bool is_suspect = is_open && pages.suspect() && parts_.leases != nullptr;
     is_current = is_latest && !is_suspect;
-    needs_refresh = (is_suspect && use != Use::kStat) ||
-                    ((has_stale_tail || use == Use::kNoReply) && now.size > pages.kernel_size());
-    if (is_current && !needs_refresh && use != Use::kNoReply) pages.NoteKernelSize(now.size);
+    needs_drop = is_suspect && use != Use::kStat;
+    needs_raise = (has_stale_tail || use == Use::kNoReply) && now.size > pages.kernel_size();
+    if (is_current && !needs_raise && use != Use::kNoReply) pages.NoteKernelSize(now.size);
   });
-  if (needs_refresh) AwaitRefresh(ino, Invalidator::kWaitMax);
+  // lseek(2) uses no pages, and would keep a larger size if a notification overtook this reply.
+  if (needs_drop && use == Use::kBeforeRead) needs_drop = !parts_.kernel.IsSeeking(request);
+  if (needs_drop || needs_raise) AwaitRefresh(ino, Invalidator::kWaitMax);
   return is_current;
+}
+
+void KernelPages::NoteAskBegins(Ino ino) {
+  if (parts_.leases == nullptr) return;
+  parts_.inodes.WithPages(ino, [](PageState& pages) { pages.NoteAskBegins(); });
+}
+
+void KernelPages::NoteAskEnds(Ino ino) {
+  if (parts_.leases == nullptr) return;
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  parts_.inodes.WithPages(ino, [now_ns](PageState& pages) { pages.NoteAskEnds(now_ns); });
+}
+
+bool KernelPages::WouldSpoilReply(const Inode& inode) const {
+  constexpr int64_t kAppliedWithinNanos = 15'000'000;
+  const int64_t since_ns = parts_.clock.MonotonicNanos() - kAppliedWithinNanos;
+  bool spoils = false;
+  parts_.inodes.WithPages(inode.ino, [&](const PageState& pages) {
+    spoils = pages.WasAskedSince(since_ns) && inode.size <= pages.kernel_size();
+  });
+  return spoils;
 }
 
 void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size) {

@@ -7,6 +7,7 @@
 #ifndef METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 #define METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -41,6 +42,7 @@ class KernelPages {
     OpenFiles& files;
     Invalidator& invalidator;
     Kernel& kernel;
+    std::function<bool(Ino)> has_write_lease;
   };
   struct Span {
     int64_t begin = 0;
@@ -62,6 +64,11 @@ class KernelPages {
   // Before a reply with attributes; never for READ or WRITE, whose pages are locked. False: the
   // kernel must not cache the reply.
   bool PrepareReply(const Request& request, const Inode& inode, Use use);
+  // Around a GETATTR that names a handle.
+  void NoteAskBegins(Ino ino);
+  void NoteAskEnds(Ino ino);
+  // Whether a notification could overtake such a reply, and the size needs no raise.
+  bool WouldSpoilReply(const Inode& inode) const;
   // The kernel never discards the reply to SETATTR.
   void PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size);
 

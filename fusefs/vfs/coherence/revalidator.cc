@@ -69,6 +69,7 @@ bool Revalidator::Look(Ino ino) {
   const int64_t began_ns = parts_.clock.MonotonicNanos();
   const Result<Inode> inode = parts_.attributes.Of(ino);
   if (!inode) return inode.error().code == ErrorCode::kStale;
+  if (parts_.pages.WouldSpoilReply(*inode)) return false;
   parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kNoReply);
   return parts_.pages.NoteIfLeased(ino, began_ns);
 }

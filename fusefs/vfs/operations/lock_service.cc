@@ -139,17 +139,22 @@ Status LockService::RevalidateFile(Ino file) {
 }
 
 Status LockService::AbandonFile(Ino file, const Error& why) {
-  // First, because the kernel writes the dirty pages of a mapping before it drops them.
+  const auto abandon = [&]() -> Result<bool> {
+    const auto open = parts_.unflushed.files().Find(file);
+    if (!open || !open->HasPending()) return false;
+    RETURN_IF_ERROR(open->Abandon(why));
+    return true;
+  };
+  // The kernel writes the dirty pages of a mapping before it drops them. They are the newer data.
+  RETURN_IF_ERROR(abandon());
   parts_.invalidator.ContentChanged(file);
-  const auto open = parts_.unflushed.files().Find(file);
-  if (!open || !open->HasPending()) return {};
-  RETURN_IF_ERROR(open->Abandon(why));
-  parts_.invalidator.ContentChanged(file);
+  ASSIGN_OR_RETURN(const bool had_pages, abandon());
+  if (had_pages) parts_.invalidator.ContentChanged(file);
   return {};
 }
 
 Status LockService::AbandonAll(const Error& why) {
-  for (const auto& open : parts_.unflushed.files().PendingBefore(INT64_MAX)) {
+  for (const auto& open : parts_.unflushed.files().Pending()) {
     RETURN_IF_ERROR(AbandonFile(open->ino(), why));
   }
   return {};

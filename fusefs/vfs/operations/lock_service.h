@@ -37,6 +37,7 @@ class LockService final : private LockHost {
   explicit LockService(const Parts& parts);
 
   bool is_enabled() const { return parts_.options.shared && parts_.options.cluster_locks; }
+  bool in_use() const { return locks_.in_use(); }
   WriteFence* fence() { return is_enabled() ? &locks_ : nullptr; }
 
   // As SessionOptions::renewed.

@@ -13,8 +13,14 @@ Result<AttributeReply> Metadata::Get(const Request& request, Ino ino, bool befor
   if (auto known = parts_.attributes.OfRecentDirectory(ino)) {
     return AttributeReply{std::move(known->inode), known->timeout_seconds};
   }
-  ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
-  return parts_.coherence.GiveAttributes(request, std::move(inode), before_read);
+  const auto load = [&]() -> Result<AttributeReply> {
+    ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
+    return parts_.coherence.GiveAttributes(request, std::move(inode), before_read);
+  };
+  if (before_read) parts_.pages.NoteAskBegins(ino);
+  Result<AttributeReply> reply = load();
+  if (before_read) parts_.pages.NoteAskEnds(ino);
+  return reply;
 }
 
 // --- setattr -------------------------------------------------------------------------------------

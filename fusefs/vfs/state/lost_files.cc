@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/vfs/state/lost_files.h"
 
+#include <algorithm>
 #include <optional>
 #include <tuple>
 #include <utility>
@@ -29,11 +30,20 @@ class LossDecoder {
   };
 
   void Touch(Ino ino, const Step& step);
+  void NoteState(const Inode& inode, bool is_stored);
+  void NoteStoredStates(const Step& step);
   void AddEntry(const Step& step, const Write& write, Place place);
   void AddRecord(const Step& step, const Write& write, const keys::Under& under);
   void AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes);
 
+  // How much of a file's stored content its changes build on.
+  struct Base {
+    uint64_t generation = 0;
+    int64_t bytes = 0;
+  };
+
   LostFiles lost_;
+  std::map<Ino, Base> bases_;
   std::map<Bytes, Name> names_;
   std::map<Ino, Inode> own_records_;  // of directories, and of files with several links
   std::map<std::pair<Ino, Ino>, Value> small_content_;           // by file and home
@@ -62,9 +72,30 @@ void LossDecoder::Touch(Ino ino, const Step& step) {
   if (!step.is_background) lost_.requested.insert(ino);
 }
 
+// A file that is first seen in a write is new.
+void LossDecoder::NoteState(const Inode& inode, bool is_stored) {
+  Base& base = bases_.try_emplace(inode.ino, Base{inode.generation, is_stored ? inode.size : 0})
+                   .first->second;
+  base.bytes = base.generation == inode.generation ? std::min(base.bytes, inode.size) : 0;
+}
+
+void LossDecoder::NoteStoredStates(const Step& step) {
+  for (const writeback::Condition& condition : step.conditions) {
+    const auto under = condition.value ? keys::ParseUnder(condition.key) : std::nullopt;
+    if (!under) continue;
+    if (condition.key == keys::OwnInode(under->ino)) {
+      if (const auto inode = DecodeInode(*condition.value)) NoteState(*inode, /*is_stored=*/true);
+    } else if (keys::ParseEntry(under->ino, condition.key)) {
+      const auto entry = EntryOf(condition.value);
+      if (entry && entry->inode) NoteState(*entry->inode, /*is_stored=*/true);
+    }
+  }
+}
+
 void LossDecoder::AddEntry(const Step& step, const Write& write, Place place) {
   const std::optional<EntryRecord> after = EntryOf(write.value);
   if (after) Touch(after->ino, step);
+  if (after && after->inode) NoteState(*after->inode, /*is_stored=*/false);
   lost_.names.push_back(place);
   if (step.is_background) return;
   const auto [name, is_new] = names_.try_emplace(write.key, Name{std::move(place)});
@@ -78,7 +109,8 @@ void LossDecoder::AddRecord(const Step& step, const Write& write, const keys::Un
   if (const auto beside = keys::ParseBeside(under.rest)) {
     Touch(*beside, step);
     const auto name = keys::ParseLargeXattr(keys::LargeXattrPrefix(under.ino, *beside), write.key);
-    if (!name) small_content_[{*beside, under.ino}] = write.value;
+    if (write.key == keys::SmallContent(under.ino, *beside))
+      small_content_[{*beside, under.ino}] = write.value;
     if (name && write.value) large_xattrs_[*beside][*name] = write.value;
   } else if (keys::ParseUsedInDirectory(under.rest)) {
     lost_.counted.insert(under.ino);
@@ -88,7 +120,10 @@ void LossDecoder::AddRecord(const Step& step, const Write& write, const keys::Un
     own_records_.erase(under.ino);
     if (!write.value) return;
     if (write.key == keys::OwnInode(under.ino)) {
-      if (auto inode = DecodeInode(*write.value)) own_records_[under.ino] = *std::move(inode);
+      auto inode = DecodeInode(*write.value);
+      if (!inode) return;
+      NoteState(*inode, /*is_stored=*/false);
+      own_records_[under.ino] = *std::move(inode);
     } else if (auto header = DecodeDirectory(*write.value)) {
       own_records_[under.ino] = InodeOfHeader(under.ino, *std::move(header));
     }
@@ -96,6 +131,7 @@ void LossDecoder::AddRecord(const Step& step, const Write& write, const keys::Un
 }
 
 void LossDecoder::Add(const Step& step) {
+  NoteStoredStates(step);
   for (const Write& write : step.writes) {
     const auto under = keys::ParseUnder(write.key);
     if (!under || under->rest.empty()) continue;
@@ -112,6 +148,8 @@ void LossDecoder::Add(const Step& step) {
 }
 
 void LossDecoder::AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes) {
+  if (const auto base = bases_.find(ino); base != bases_.end())
+    file.notes.base_bytes = base->second.bytes;
   for (const auto& [name, value] : large_xattrs_[ino]) file.inode.xattrs[name] = *value;
   if (file.inode.small_content) {
     const auto end = small_content_.lower_bound({Ino{ino.value() + 1}, Ino{}});
@@ -142,7 +180,9 @@ LostFiles LossDecoder::Finish(uint32_t block_bytes) {
       file.content.inode.mode = name.before->type;
       file.content.is_removal = true;
     }
-    if (name.before) lost_.inodes.insert(name.before->ino);
+    if (!name.before) continue;
+    lost_.inodes.insert(name.before->ino);
+    lost_.stored_places.try_emplace(name.before->ino, name.place);
   }
   for (auto& [ino, file] : lost_.changed) AddContent(ino, file.content, block_bytes);
   return std::move(lost_);

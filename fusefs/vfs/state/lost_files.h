@@ -20,8 +20,9 @@ struct LostFiles {
     RescuedFile content = {};  // without a path
   };
 
-  std::map<Ino, File> changed = {};  // as the last step has left them
-  std::vector<File> removed = {};    // names that existed before the steps, and still do
+  std::map<Ino, File> changed = {};         // as the last step has left them
+  std::map<Ino, Place> stored_places = {};  // of the inodes whose names the steps replace
+  std::vector<File> removed = {};           // names that existed before the steps, and still do
   // All inodes and names whose records the steps would have written, also in the background.
   std::unordered_set<Ino> inodes = {};
   std::vector<Place> names = {};

@@ -11,12 +11,10 @@
 namespace metaring::fusefs::vfs {
 
 // The store may be unreachable, so this uses only what the mount has in memory.
-std::string Rescuer::PathOf(Ino ino, Place place, const LostFiles* lost) const {
+std::string Rescuer::PathOf(Ino ino, Place place, const Places& places) const {
   std::string path;
   while (ino != locator_.root()) {
-    if (place.name.empty() && lost != nullptr && lost->changed.contains(ino)) {
-      place = lost->changed.at(ino).place;
-    }
+    if (place.name.empty() && places.contains(ino)) place = places.at(ino);
     if (place.name.empty()) place = inodes_.Find(ino).value_or(InodeRef{}).place;
     if (place.name.empty() || path.size() > kPathBytesMax) {
       return fmt::format("lost+found/inode-{}{}", ino.value(), path);
@@ -31,7 +29,7 @@ void Rescuer::Save(LostChanges changes, const Error& why) {
   const Ino ino = changes.node.inode.ino;
   const Place place = inodes_.Find(ino).value_or(changes.node.ref()).place;
   std::vector<RescuedFile> files;
-  files.push_back({PathOf(ino, place, nullptr), std::move(changes.node.inode)});
+  files.push_back({PathOf(ino, place, {}), std::move(changes.node.inode)});
   RescuedFile& file = files.back();
   for (BlockRange& range : changes.ranges) {
     const auto offset = static_cast<int64_t>(range.index * block_bytes_ + range.begin);
@@ -43,18 +41,29 @@ void Rescuer::Save(LostChanges changes, const Error& why) {
 
 void Rescuer::Save(LostFiles& lost, const Error& why) {
   std::vector<RescuedFile> files;
-  const auto add = [&](Ino ino, LostFiles::File& file) {
-    file.content.path = PathOf(ino, file.place, &lost);
+  Places places = lost.stored_places;
+  for (const auto& [ino, file] : lost.changed) {
+    if (!file.place.name.empty()) places[ino] = file.place;
+  }
+  for (auto& [ino, file] : lost.changed) {
+    RescuedFile& saved = files.emplace_back(std::move(file.content));
+    saved.path = PathOf(ino, file.place, places);
+    // The inode table has the buffered place of a new file, which is of no use here.
+    if (!saved.inode.IsRegular() || saved.notes.base_bytes == 0) continue;
+    const std::string old_path = PathOf(ino, {}, lost.stored_places);
+    if (old_path != saved.path) saved.notes.old_path = old_path;
+  }
+  for (LostFiles::File& file : lost.removed) {
+    file.content.path = PathOf(file.content.inode.ino, file.place, lost.stored_places);
     files.push_back(std::move(file.content));
-  };
-  for (auto& [ino, file] : lost.changed) add(ino, file);
-  for (LostFiles::File& file : lost.removed) add(file.content.inode.ino, file);
+  }
   std::ranges::stable_sort(files, {}, &RescuedFile::path);
   if (!files.empty()) SaveAll(files, why);
 }
 
-void Rescuer::SaveAll(const std::vector<RescuedFile>& files, const Error& why) {
+void Rescuer::SaveAll(std::vector<RescuedFile>& files, const Error& why) {
   if (IsPlanted(Plant::kLossNotRescued)) return;
+  for (RescuedFile& file : files) file.notes.was_under_locks = uses_locks_();
   const Result<std::string> where = rescue_.Save(files, why.message);
   (where ? saved_ : unsaved_) += files.size();
   const std::string what =

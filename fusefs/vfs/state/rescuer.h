@@ -5,6 +5,8 @@
 #define METARING_FUSEFS_VFS_STATE_RESCUER_H_
 
 #include <atomic>
+#include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -24,8 +26,13 @@ class Rescuer {
     uint64_t unsaved = 0;  // files that the rescue directory did not take
   };
 
-  Rescuer(Rescue& rescue, const InodeTable& inodes, const Locator& locator, uint32_t block_bytes)
-      : rescue_(rescue), inodes_(inodes), locator_(locator), block_bytes_(block_bytes) {}
+  Rescuer(Rescue& rescue, const InodeTable& inodes, const Locator& locator, uint32_t block_bytes,
+          std::function<bool()> uses_locks)
+      : rescue_(rescue),
+        inodes_(inodes),
+        locator_(locator),
+        block_bytes_(block_bytes),
+        uses_locks_(std::move(uses_locks)) {}
 
   void Save(LostChanges changes, const Error& why);
   void Save(LostFiles& lost, const Error& why);
@@ -33,14 +40,17 @@ class Rescuer {
   Counts counts() const { return {saved_, unsaved_}; }
 
  private:
-  // `lost` knows the directories that were never stored. It may be null.
-  std::string PathOf(Ino ino, Place place, const LostFiles* lost) const;
-  void SaveAll(const std::vector<RescuedFile>& files, const Error& why);
+  using Places = std::map<Ino, Place>;
+
+  // `places` takes precedence over the inode table.
+  std::string PathOf(Ino ino, Place place, const Places& places) const;
+  void SaveAll(std::vector<RescuedFile>& files, const Error& why);
 
   Rescue& rescue_;
   const InodeTable& inodes_;
   const Locator& locator_;
   const uint32_t block_bytes_;
+  const std::function<bool()> uses_locks_;
   std::atomic<uint64_t> saved_{0};
   std::atomic<uint64_t> unsaved_{0};
 };

@@ -32,7 +32,7 @@ Bytes ContentOf(const fs::path& path) {
 // A regular file that ends with `data`.
 RescuedFile FileOf(std::string path, const Bytes& data, int64_t offset = 0) {
   RescuedFile file{std::move(path), {}, {{offset, data}}};
-  file.inode.ino = Ino{7};
+  file.inode.ino = Ino{std::hash<std::string>()(file.path) >> 1};
   file.inode.mode = S_IFREG | 0640;
   file.inode.size = offset + std::ssize(data);
   return file;
@@ -44,6 +44,13 @@ class RescueTest : public testing::Test {
 
   std::string Save(const std::vector<RescuedFile>& files, const std::string& reason = "evicted") {
     return rescue_.Save(files, reason).value();
+  }
+  // Creates a file in the tree, and returns its inode number.
+  Ino Existing(const std::string& path, const Bytes& content) {
+    std::ofstream(tree_ / path) << content;
+    struct stat found {};
+    EXPECT_EQ(::stat((tree_ / path).c_str(), &found), 0);
+    return Ino{found.st_ino};
   }
   // The outcome and the path of each item.
   Lines RecoverAll(const std::string& entry) {
@@ -64,9 +71,15 @@ class RescueTest : public testing::Test {
 };
 
 TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
-  std::ofstream(tree_ / "log") << "old old";
-  EXPECT_EQ(RecoverAll(kFormat1), (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link",
-                                         "skipped gone", "copy log.rescued"}));
+  const fs::path entry = root_ / "entry";
+  fs::copy(kFormat1, entry);
+  Bytes manifest = ContentOf(entry / kManifestName);
+  const std::string number = "\"inode\":";
+  manifest.replace(manifest.rfind(number) + number.size(), 2,
+                   std::to_string(Existing("log", "old old").value()));
+  std::ofstream(entry / kManifestName) << manifest;
+  EXPECT_EQ(RecoverAll(entry), (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link",
+                                      "skipped gone", "copy log.rescued"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -101,10 +114,11 @@ TEST_F(RescueTest, OnlyTheOwnerCanReadAnEntry) {
 
 TEST_F(RescueTest, LossesShareAnEntryUntilTheReasonChangesTimePassesOrItIsDeleted) {
   const std::string first = Save({FileOf("f", "one ")});
-  EXPECT_EQ(Save({FileOf("f", "two", 4)}), first);
+  EXPECT_EQ(Save({FileOf("g", "")}), first);
+  EXPECT_EQ(Save({FileOf("f", "two", 4)}, "the same file"), first);
   RecoverAll(first);
   EXPECT_EQ(ContentOf(tree_ / "f"), "one two");
-  const std::string second = Save({FileOf("f", "")}, "conflict");
+  const std::string second = Save({FileOf("other", "")}, "conflict");
   EXPECT_NE(second, first);
   clock_.Advance(60'000'000'000);
   const std::string third = Save({FileOf("f", "")}, "conflict");
@@ -152,12 +166,53 @@ TEST_F(RescueTest, RecoveryFollowsNoSymlink) {
 }
 
 TEST_F(RescueTest, AFileWhoseRenameWasLostIsCopiedFromItsOldName) {
-  std::ofstream(tree_ / "old") << "abc";
-  RescuedFile removal = FileOf("old", "");
-  removal.is_removal = true;
-  EXPECT_EQ(RecoverAll(Save({FileOf("new", "def", 3), removal})),
-            (Lines{"copy new", "skipped old"}));
-  EXPECT_EQ(ContentOf(tree_ / "new"), "abcdef");
+  RescuedFile file = FileOf("new", "def", 3);
+  file.inode.ino = Existing("old", "abc");
+  file.notes.old_path = "old";
+  Existing("new", "theirs");
+  EXPECT_EQ(RecoverAll(Save({file})), Lines{"copy new.rescued"});
+  EXPECT_EQ(ContentOf(tree_ / "new.rescued"), "abcdef");
+}
+
+TEST_F(RescueTest, WhatALostTruncationRemovedDoesNotComeBack) {
+  RescuedFile file = FileOf("f", "z", 4);
+  file.inode.ino = Existing("f", "abcdef");
+  file.notes.base_bytes = 2;
+  EXPECT_EQ(RecoverAll(Save({file})), Lines{"copy f.rescued"});
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued"), Bytes("ab\0\0z", 5));
+}
+
+TEST_F(RescueTest, AnotherFileAtThePathIsNoBase) {
+  Existing("replaced", "theirs");
+  EXPECT_EQ(RecoverAll(Save(
+                {FileOf("replaced", "x", 2), FileOf("gone", "x", 2), FileOf("d/renamed", "", 2)})),
+            (Lines{"partial replaced.rescued", "partial gone.rescued", "skipped d/renamed"}));
+  EXPECT_EQ(ContentOf(tree_ / "replaced.rescued"), Bytes("\0\0x", 3));
+  EXPECT_FALSE(fs::exists(tree_ / "d"));
+}
+
+TEST_F(RescueTest, AFileThatWasWrittenUnderLocksNeverGetsItsOwnName) {
+  RescuedFile journal = FileOf("db-journal", "old pages");
+  journal.notes.was_under_locks = true;
+  EXPECT_EQ(RecoverAll(Save({journal})), Lines{"whole db-journal.rescued"});
+}
+
+TEST_F(RescueTest, AFileThatWasRenamedBetweenTwoLossesEndsUnderItsLastName) {
+  const RescuedFile first = FileOf("tmp", "one ");
+  RescuedFile second = FileOf("final", "two", 4);
+  second.inode.ino = first.inode.ino;
+  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole tmp", "whole final"}));
+  EXPECT_EQ(ContentOf(tree_ / "final"), "one two");
+  EXPECT_FALSE(fs::exists(tree_ / "tmp"));
+}
+
+TEST_F(RescueTest, OlderChangesThatWereSavedLaterAreRecoveredFirst) {
+  RescuedFile older = FileOf("log", "one ");
+  RescuedFile newer = FileOf("log", "two", 4);
+  older.inode.ctime = {100, 1};
+  newer.inode.ctime = {100, 2};
+  EXPECT_EQ(RecoverAll(Save({newer, older})), (Lines{"whole log", "whole log"}));
+  EXPECT_EQ(ContentOf(tree_ / "log"), "one two");
 }
 
 TEST_F(RescueTest, DataThatIsCutFailsOnlyItsItem) {
