@@ -155,7 +155,7 @@ Status Renewal::ReadQuota() const {
 std::vector<InodeRef> Renewal::List() {
   std::set<Ino> inos;
   for (const Ino ino : parts_.opens.OpenInodes()) inos.insert(ino);
-  for (const auto& file : parts_.files.PendingBefore(INT64_MAX)) inos.insert(file->ino());
+  for (const auto& file : parts_.files.Pending()) inos.insert(file->ino());
   std::vector<InodeRef> open;
   open.reserve(inos.size());
   for (const Ino ino : inos) {

@@ -29,7 +29,9 @@ Result<bool> Committer::AskForOutcome(const client::Transaction& sent) {
   for (int attempt = 0;; ++attempt) {
     const auto outcome = store_.Commit(OutcomeQuery(sent), {});
     if (outcome) return outcome->succeeded;
-    if (!AwaitRetry(outcome.error(), attempt)) return Fail(outcome.error());
+    if (AwaitRetry(outcome.error(), attempt)) continue;
+    return Fail(outcome.error().code,
+                outcome.error().message + "; the cluster may have stored some of them");
   }
 }
 

@@ -196,15 +196,45 @@ client::Transaction ReplayState::ToTransaction() const {
   return transaction;
 }
 
-}  // namespace
+// The file, not a directory, that a record has inside. Nothing for any other record.
+std::optional<Ino> FileInEntry(ByteView key, const Value& value) {
+  if (!value || !keys::ParseEntry(Classify(key).home, key)) return std::nullopt;
+  const auto entry = DecodeEntry(*value);
+  if (!entry || !entry->inode || entry->inode->IsDirectory()) return std::nullopt;
+  return entry->ino;
+}
 
-Result<Replay> PlanReplay(std::span<const Step> steps, client::Kv& kv) {
-  ReplayState state;
-  RETURN_IF_ERROR(state.Load(steps, kv));
+// The steps that created the files whose rename or removal is among `rejected`.
+std::set<size_t> CreatorsOfLeftovers(std::span<const Step> steps,
+                                     std::span<const size_t> rejected) {
+  std::map<Ino, std::optional<size_t>> creators;  // nothing if the file was there before
+  std::set<size_t> found;
+  for (size_t i = 0; i < steps.size(); ++i) {
+    const Step& step = steps[i];
+    for (const Condition& condition : step.conditions) {
+      const auto file = FileInEntry(condition.key, condition.value);
+      if (!file) continue;
+      const std::optional<size_t> creator = creators[*file];
+      const auto deletes = [&condition](const Write& write) {
+        return write.kind == client::Op::Kind::kDelete && write.key == condition.key;
+      };
+      if (creator && std::ranges::binary_search(rejected, i) &&
+          std::ranges::any_of(step.writes, deletes)) {
+        found.insert(*creator);
+      }
+    }
+    for (const Write& write : step.writes) {
+      if (const auto file = FileInEntry(write.key, write.value)) creators.try_emplace(*file, i);
+    }
+  }
+  return found;
+}
+
+Replay Decide(ReplayState state, std::span<const Step> steps, const std::set<size_t>& refused) {
   Replay replay;
   const auto holds = [&state](const Condition& condition) { return state.Holds(condition); };
   for (size_t i = 0; i < steps.size(); ++i) {
-    if (std::ranges::all_of(steps[i].conditions, holds)) {
+    if (!refused.contains(i) && std::ranges::all_of(steps[i].conditions, holds)) {
       state.Accept(steps[i]);
     } else {
       replay.rejected.push_back(i);
@@ -212,6 +242,18 @@ Result<Replay> PlanReplay(std::span<const Step> steps, client::Kv& kv) {
   }
   replay.transaction = state.ToTransaction();
   return replay;
+}
+
+}  // namespace
+
+Result<Replay> PlanReplay(std::span<const Step> steps, client::Kv& kv) {
+  ReplayState state;
+  RETURN_IF_ERROR(state.Load(steps, kv));
+  Replay replay = Decide(state, steps, {});
+  if (replay.rejected.empty()) return replay;
+  // A temporary file or a lock file would stay for ever under its first name.
+  const std::set<size_t> refused = CreatorsOfLeftovers(steps, replay.rejected);
+  return refused.empty() ? replay : Decide(std::move(state), steps, refused);
 }
 
 }  // namespace metaring::fusefs::writeback

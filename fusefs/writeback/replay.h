@@ -5,7 +5,8 @@
 //
 // A step is accepted if every record that it was based on is still the same. Other changes in the
 // same directory, and new access times, do not matter. A step that builds on a rejected one finds
-// other records than it expects, and is rejected too.
+// other records than it expects, and is rejected too. So is the creation of a file whose rename is
+// rejected.
 #ifndef METARING_FUSEFS_WRITEBACK_REPLAY_H_
 #define METARING_FUSEFS_WRITEBACK_REPLAY_H_
 

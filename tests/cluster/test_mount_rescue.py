@@ -165,6 +165,26 @@ class Outage(LossTest):
         self.assertEqual({name: found.get(f'{name}.rescued', found.get(name)) for name in expected},
                          expected)
 
+    def test_a_file_whose_flush_hangs_is_saved_when_the_daemon_ends(self):
+        mount = self.sharing('one', 'lease=2,op_timeout=1')
+        writer = self.holder(mount.path / 'file')
+        for _ in range(ATTEMPTS):
+            self.kvnode.thaw()
+            self.assertIsNone(writer.do('os.pwrite(fd, b"stored..", 0); os.fsync(fd)'))
+            self.assertIsNone(writer.do('os.pwrite(fd, b"buffered", 0)'))
+            self.kvnode.freeze()
+            if mount.has_unflushed():
+                break
+        for _ in range(3):  # they outlast the lease, after which the mount keeps trying by itself
+            self.assertIn(writer.do('os.fsync(fd)'), ('EIO', 'ETIMEDOUT'))
+        mount.process.terminate()
+        self.assertEqual(mount.process.wait(READY_SECONDS), 1)
+        self.end_holders()
+        mount.destroy()
+        self.kvnode.thaw()
+        self.recover(mount, self.sharing('fresh').path)
+        self.assertEqual(self.stored('file.rescued'), b'buffered')
+
 
 if __name__ == '__main__':
     main()

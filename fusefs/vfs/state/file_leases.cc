@@ -125,8 +125,8 @@ Result<Node> FileLeases::Fenced(const WriteBackRequest& request, bool has_append
     node = flush();
     // After an attempt with an unknown outcome, the client hides that a later one was fenced.
     const bool is_in_doubt = !node && node.error().code == ErrorCode::kUnknownOutcome;
-    is_late = scope.was_fenced() || (is_in_doubt && basis.is_acknowledged &&
-                                     held.lease->state() == lease::Lease::State::kLost);
+    const bool is_lost = held.lease->state() == lease::Lease::State::kLost;
+    is_late = !node && (scope.was_fenced() || (is_in_doubt && is_lost && basis.is_acknowledged));
   }
   if (is_late) node = FlushLate(held, request, flush);
   // The changes stay. The lease stays only while the cluster does not answer.

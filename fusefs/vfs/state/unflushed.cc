@@ -7,6 +7,7 @@
 #include "fusefs/meta/quota.h"
 #include "fusefs/ops/content.h"
 #include "kvnode/base/plant.h"
+#include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs::vfs {
 namespace {
@@ -83,8 +84,7 @@ Status Unflushed::AwaitBuffer() const {
 Status Unflushed::Sync(Ino ino, HandleId handle) {
   RETURN_IF_ERROR(Flush(ino, handle));
   RETURN_IF_ERROR(AwaitBuffer());
-  RETURN_IF_ERROR(CheckHandle(ino, handle));
-  return parts_.losses.Peek(ino);
+  return CheckHandle(ino, handle);
 }
 
 Status Unflushed::StoreFiles() {
@@ -182,6 +182,7 @@ void Unflushed::RescuePages(Ino ino, int64_t offset, ByteView data, const Error&
   if (!file || parts_.inodes.FindErased(ino)) return;
   LostChanges changes{{file->Attributes(), {}},
                       RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
+  changes.node.inode.ctime = TimeFromNanos(parts_.context.clock.WallNanos());
   parts_.rescuer.Save(std::move(changes), why);
 }
 
@@ -207,15 +208,17 @@ void Unflushed::NoteBufferLoss(const writeback::Loss& loss) {
 
 size_t Unflushed::StoreOrRescueFiles() {
   size_t untold = 0;
-  for (const auto& file : files_.PendingBefore(INT64_MAX)) {
+  for (const auto& file : files_.Pending()) {
     // A file without a name ends with the mount.
     if (parts_.opens.IsOrphan(file->ino())) continue;
     const Status stored = file->WriteBack();
     if (stored) continue;
     // The writes, fsyncs and closes of a full volume have said so.
     if (stored.error().code != ErrorCode::kNoSpace) ++untold;
-    static_cast<void>(
-        file->Abandon({stored.error().code, "the mount ended first: " + stored.error().message}));
+    // This fails only while another flush of the file runs, and the mount's end cuts that short.
+    const Error why{stored.error().code, "the mount ended first: " + stored.error().message};
+    while (!file->Abandon(why) && !fiber::Cancelled()) {
+    }
   }
   return untold;
 }

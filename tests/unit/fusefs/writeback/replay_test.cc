@@ -142,6 +142,16 @@ TEST_F(WritebackReplay, AConflictLosesTheFileAndWhatBuildsOnItAndNothingElse) {
   EXPECT_EQ(test().losses()[0].error.code, ErrorCode::kIo);
 }
 
+TEST_F(WritebackReplay, ALockFileWhoseRenameIsRejectedIsNotLeftBehind) {
+  fs().Write(fs().MakeFile("old.lock", a()), 0, "ours");
+  ASSERT_OK(Rename(fs().ctx(), MoveOf({a(), "old.lock"}, {a(), "old"})));
+  fs().MakeFile("other", a());
+  ASSERT_OK(WriteAt(Expire(), old_, 0, "theirs"));
+  EXPECT_EQ(Replay(), 3U);
+  EXPECT_FALSE(IsStored(a(), "old.lock"));
+  EXPECT_TRUE(IsStored(a(), "other"));
+}
+
 TEST_F(WritebackReplay, ANameThatIsTakenLosesTheTreeBelowIt) {
   const Ino top = fs().MakeDirectory("name", a()).inode.ino;
   fs().MakeFile("f", fs().MakeDirectory("below", top).inode.ino);
