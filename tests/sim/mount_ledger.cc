@@ -13,6 +13,9 @@ namespace {
 
 using FileKind = LedgerFile::Kind;
 
+// A lookup that runs during a rename can leave the old entry for about 50 ms (docs/guarantees.md).
+constexpr int64_t kOldNameLastsNs = 60'000'000;
+
 std::string Describe(const Written& write) {
   const auto time = [](int64_t ns) {
     return ns == kNeverNs ? std::string("never") : fmt::format("at {} us", ns / 1000);
@@ -88,6 +91,7 @@ void MountLedger::NoteRescue(MountFacts& mount, std::span<const fusefs::vfs::Res
     for (Written* const write : records) {
       if (write == nullptr || write->mount != &mount || write->rescued_because) continue;
       write->rescued_because = reason;
+      write->was_lost_as_temporary = file.path.find(kTemporaryName) != std::string::npos;
     }
   }
 }
@@ -175,7 +179,7 @@ const Written* MountLedger::CheckRead(const LedgerFile& file, const MountFacts& 
   for (const Written* const write : MissingIn(file, records)) {
     const int64_t visible_ns =
         IsCalmAt(write->began_ns) ? write->acknowledged_ns : write->durable_ns;
-    if (visible_ns >= began_ns) continue;
+    if (visible_ns >= began_ns - (file.kind == FileKind::kDocument ? kOldNameLastsNs : 0)) continue;
     // A mount shows its own changes until it finds that they conflict.
     const Written& seen = *records[static_cast<size_t>(write->cell)];
     if (!is_calm && file.kind != FileKind::kLog && seen.mount == &reader &&

@@ -19,6 +19,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "fusefs/vfs/base/rescue.h"
@@ -29,6 +30,8 @@ namespace metaring::sim {
 
 inline constexpr int64_t kRecordBytes = 32;
 inline constexpr int64_t kNeverNs = INT64_MAX;
+// The name of a document begins with this until it is renamed.
+inline constexpr std::string_view kTemporaryName = "tmp";
 
 // What has happened to one process of a mount.
 struct MountFacts {
@@ -71,7 +74,8 @@ struct Written {
   bool is_exact = true;  // kCounter: the file was cut to its copies
   bool was_refused = false;
   bool was_seen_calm = false;
-  bool may_be_reported = false;  // an fsync of its file has failed since
+  bool was_lost_as_temporary = false;  // kDocument: rescued under the name before its rename
+  bool may_be_reported = false;        // an fsync of its file has failed since
   std::optional<std::string> rescued_because = {};
 
   Bytes Content() const;

@@ -107,7 +107,7 @@ class MountLoad : public Load {
   void RunMachine(Machine& machine);
   void RunMount(Machine& machine, MountProcess& mount);
   void RunProgram(Machine& machine, MountProgram& program);
-  void Disturb(MountProcess& mount);
+  void Disturb(MountProcess& mount, uint64_t weight);
   void FillStores();
   void Evict(MountProcess& mount);
   void EvictLeasesIn(SlotId slot, uint64_t session);
@@ -258,7 +258,7 @@ void MountLoad::RunMount(Machine& machine, MountProcess& mount) {
   machine.programs.clear();
   for (const std::vector<LedgerFile*>& writable : machine.writable) {
     const auto pid = static_cast<uint32_t>(++machine.running);
-    const auto wrote = [this, &mount] { Disturb(mount); };
+    const auto wrote = [this, &mount](uint64_t weight) { Disturb(mount, weight); };
     machine.programs.emplace_back(
         MountProgram::Parts{world_, ledger_, files_, mount, writable, wrote, pid}, random_.Next());
   }
@@ -294,8 +294,8 @@ void MountLoad::RunProgram(Machine& machine, MountProgram& program) {
 // --- faults --------------------------------------------------------------------------------------
 
 // Most faults come a moment later, so that they also hit requests and batches in flight.
-void MountLoad::Disturb(MountProcess& mount) {
-  if (phase_ != Phase::kStorm || !random_.OneIn(disturbed_one_in_)) return;
+void MountLoad::Disturb(MountProcess& mount, uint64_t weight) {
+  if (phase_ != Phase::kStorm || !random_.OneIn(disturbed_one_in_ / weight)) return;
   fibers_.Spawn([this, &mount] {
     Rest(random_.OneIn(2) ? 1 : parts_.lease_ns / 4);
     if (phase_ != Phase::kStorm || Now() < disturbed_until_ns_) return;
@@ -312,7 +312,7 @@ void MountLoad::Disturb(MountProcess& mount) {
     } else {
       mount.FreezeUntil(until_ns);
     }
-    if (evicts_ && random_.OneIn(3)) Evict(mount);
+    if (evicts_ && random_.OneIn(2)) Evict(mount);
   });
 }
 

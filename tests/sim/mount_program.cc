@@ -51,7 +51,7 @@ Status MountProgram::Write(Opened& opened, Written& write) {
   write.was_refused = !written && written.error().code == ErrorCode::kNoSpace && write.copies == 1;
   RETURN_IF_ERROR(written);
   opened.writes.push_back(&write);
-  parts_.wrote();
+  parts_.wrote(1);
   return {};
 }
 
@@ -141,13 +141,13 @@ Status MountProgram::WriteTemporary(LedgerFile& file, const SimPath& path, Writt
       Checked("create for", file, kernel().Open(parts_.pid, path, O_WRONLY | O_CREAT | O_EXCL)));
   write.ino = descriptor.access.ino;
   // So that the content can be lost without the name.
-  Status status =
-      random_.OneIn(2) ? Checked("fsync for", file, kernel().Fsync(descriptor)) : Status{};
+  const bool is_synced = random_.OneIn(2);
+  Status status = is_synced ? Checked("fsync for", file, kernel().Fsync(descriptor)) : Status{};
   if (status) {
     status = Checked(fmt::format("write {} for", write.id), file,
                      kernel().Write(descriptor, 0, write.Content()));
   }
-  if (status) parts_.wrote();
+  if (status) parts_.wrote(is_synced ? 4 : 1);
   Status closed = Checked("close for", file, kernel().Close(std::move(descriptor)));
   return status ? closed : status;
 }
@@ -155,15 +155,14 @@ Status MountProgram::WriteTemporary(LedgerFile& file, const SimPath& path, Writt
 Status MountProgram::Replace(LedgerFile& file) {
   Written& write = parts_.ledger.Begin(file, facts());
   write.copies = 1 + static_cast<int64_t>(random_.Below(10));
-  const SimPath temporary{file.path.directory, fmt::format("tmp{}", write.id)};
+  const SimPath temporary{file.path.directory, fmt::format("{}{}", kTemporaryName, write.id)};
   Status status = WriteTemporary(file, temporary, write);
   if (status) {
     Rest();
-    const bool is_lost = write.rescued_because.has_value();
     write.began_ns = Now();
     status = Checked("rename to", file, kernel().Rename(parts_.pid, temporary, file.path.name));
     parts_.ledger.NoteOutcome(write, status);
-    if (status && is_lost && !facts().is_killed) {
+    if (status && write.was_lost_as_temporary && !facts().is_killed) {
       parts_.world.invariants.Fail("a file that has lost changes is renamed at " + last_call_);
     }
   }

@@ -24,8 +24,8 @@ class MountProgram {
     std::deque<LedgerFile>& files;
     MountProcess& mount;
     std::vector<LedgerFile*> writable = {};
-    // Called after each acknowledged write: a good moment for a fault.
-    std::function<void()> wrote = {};
+    // Called after each acknowledged write: a good moment for a fault, the more so by `weight`.
+    std::function<void(uint64_t weight)> wrote = {};
     uint32_t pid = 0;
   };
   MountProgram(Parts parts, uint64_t seed) : parts_(std::move(parts)), random_(seed) {}

@@ -19,6 +19,12 @@ TEST(Simulation, TheSameSeedIsTheSameRun) {
   EXPECT_GT(first.operations, 0U);
 }
 
+TEST(Simulation, TheSameSeedIsTheSameRunOfMounts) {
+  const Report first = Simulate(2, LoadKind::kMounts);
+  EXPECT_EQ(first.trace, Simulate(2, LoadKind::kMounts).trace);
+  EXPECT_GT(first.operations, 0U);
+}
+
 TEST(Simulation, ChurnRemovesHealsAndTakesBackNodes) {
   Report sum;
   for (uint64_t seed = 1; seed <= 8; ++seed) {
