@@ -32,6 +32,7 @@ DRILLS = {
     'ZooKeeper is down': 'zookeeper.outages_and_an_empty_answer_leave_the_list_alone',
     'The cluster has outgrown its ring': 'ring_size.doctor_warns_when_the_ring_is_outgrown',
     'A mount hangs or is dead': 'doctor.a_mount_whose_process_is_gone',
+    'A mount could not store changes': 'mount_rescue.a_conflict',
     'A stuck mount blocks other mounts': 'mount_locks.the_runbook_evicts_a_stuck_mount',
 }
 
