@@ -37,8 +37,8 @@ OVERVIEW_SIDES = ["fusefs-three", "writeback", "previous", "moosefs", "seaweedfs
 SIDES_HELP = """nullfs, nullfs-flush (told of each close, as fusefs is), nullfs-durable (and each
 change on disk before its answer), fusefs (embedded), fusefs-writeback, ceiling (embedded on tmpfs),
 fusefs-tls (on one node), fusefs-three (on three), writeback (on three, with -o writeback), previous
-(three nodes of --previous-dir), moosefs, seaweedfs, plain (a directory in the scratch directory);
-+fsync after a name passes --fsync (default: nullfs fusefs)"""
+and previous-writeback (three nodes of --previous-dir), moosefs, seaweedfs, plain (a directory in
+the scratch directory); +fsync after a name passes --fsync (default: nullfs fusefs)"""
 
 
 def bench(setup, side, args, fsync):

@@ -9,13 +9,15 @@ Rates = dict[str, dict[str, list[float]]]
 
 SIDE_TITLES = {
     "fusefs-three": "Default", "writeback": "Write-back", "previous": "Previous release",
+    "previous-writeback": "Previous write-back",
     "moosefs": "MooseFS", "seaweedfs": "SeaweedFS", "ceiling": "Ceiling",
 }
 STEP_TITLES = {
     "stat-cold": "cold stat", "create-shared": "create in one directory", "tar-x": "tar x, files",
     "rm-rf": "rm -rf, files", "write-large": "large file, MB", "fill": "create all files",
 }
-RATIOS = (("writeback", "moosefs"), ("fusefs-three", "moosefs"), ("fusefs-three", "previous"))
+RATIOS = (("writeback", "moosefs"), ("fusefs-three", "moosefs"), ("fusefs-three", "previous"),
+          ("writeback", "previous-writeback"))
 
 
 def median_ratio(numerators: list[float], denominators: list[float]) -> float:

@@ -245,10 +245,10 @@ def _fusefs_three(setup: Setup, name: str = "fusefs-three") -> Iterator[Side]:
             yield side
 
 
-def _previous(setup: Setup) -> contextlib.AbstractContextManager[Side]:
+def _previous(setup: Setup, name: str = "previous") -> contextlib.AbstractContextManager[Side]:
     if setup.previous_dir is None:
-        raise BenchError("the side 'previous' needs --previous-dir")
-    return _fusefs_three(dataclasses.replace(setup, bin_dir=setup.previous_dir), "previous")
+        raise BenchError(f"the side '{name}' needs --previous-dir")
+    return _fusefs_three(dataclasses.replace(setup, bin_dir=setup.previous_dir), name)
 
 
 @contextlib.contextmanager
@@ -282,6 +282,7 @@ SIDES = {
     "fusefs-writeback": lambda setup: _fusefs(setup.with_writeback()),
     "writeback": lambda setup: _fusefs_three(setup.with_writeback(), "writeback"),
     "previous": _previous,
+    "previous-writeback": lambda setup: _previous(setup.with_writeback(), "previous-writeback"),
     "ceiling": lambda setup: _fusefs(dataclasses.replace(setup, scratch=TMPFS)),
     "moosefs": functools.partial(_peer, name="moosefs"),
     "seaweedfs": functools.partial(_peer, name="seaweedfs"),
