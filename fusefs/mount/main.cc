@@ -232,6 +232,7 @@ int Main(int argc, char** argv) {
   app.footer("Mount options:\n" + DescribeMountOptions() +
              "\n"
              "Unmount with `fusefs unmount MOUNTPOINT`, umount or SIGTERM.\n"
+             "fusermount3 -u works too, but does not wait until all changes are stored.\n"
              "To check a volume, see `fusefs check --help`.\n"
              "To recover changes that could not be stored, see `fusefs rescue --help`.\n"
              "Exit status: 0 mounted (with -f: unmounted and all writes flushed), 1 failed, 70 "

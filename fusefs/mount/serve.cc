@@ -204,7 +204,7 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
 
 // The paths in a rescue entry are relative to this.
 std::string SourceWithSubdirectory(const MountPlan& plan) {
-  const std::string source = plan.source.ToString();
+  std::string source = plan.source.ToString();
   const std::string& below = plan.options.subdirectory;
   if (below.empty() || !plan.source.subdirectory.empty()) return source;
   return fmt::format("{} (subdirectory {})", source, below);
