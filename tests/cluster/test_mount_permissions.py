@@ -128,8 +128,9 @@ class PartlyStoredWrite(ClusterTest):
         def overflow(descriptor, mode):
             if mode:
                 os.fchmod(descriptor, mode)
-            os.write(descriptor, b'x' * (8 << 20))
+            written = os.write(descriptor, b'x' * (8 << 20))
             os.fsync(descriptor)
+            os.write(descriptor, b'x' * ((8 << 20) - written))  # the rest of a short write
         for name, owner, before, mode, after in (('setuid', 0, 0o4777, None, 0o777),
                                                  ('private', NOBODY, 0o644, 0o600, 0o600)):
             with self.subTest(name):
