@@ -59,9 +59,18 @@ Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::RemoteCluster& cluster,
   auto kv = client::OpenRemoteKv(cluster, volume);
   if (kv || kv.error().code != ErrorCode::kNotFound) return kv;
   RETURN_IF_ERROR(MayMake(volume, options));
-  const auto made = client::RemoteAdmin(cluster).CreateKeyspace(
-      volume, client::VolumeKeyspaceOptions(), cluster.DefaultDeadline());
-  // Another mount may make it at this moment.
+  const auto deadline = cluster.DefaultDeadline();
+  const auto create = [&] {
+    return client::RemoteAdmin(cluster).CreateKeyspace(volume, client::VolumeKeyspaceOptions(),
+                                                       deadline);
+  };
+  // Another mount, or an attempt during a change of leader, may have created it.
+  constexpr int kAttempts = 3;
+  auto made = create();
+  for (int attempt = 1; attempt < kAttempts; ++attempt) {
+    if (made || made.error().code != ErrorCode::kUnknownOutcome) break;
+    made = create();
+  }
   if (!made && made.error().code == ErrorCode::kPermissionDenied) {
     return Fail(
         ErrorCode::kPermissionDenied,
