@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "fusefs/cache/tail_guards.h"
@@ -69,6 +70,7 @@ class PageState {
         now.mtime != last_.mtime || now.ctime != last_.ctime || now.size != last_.size;
     if (now.read_ns < last_.read_ns) return !is_changed;
     if (is_changed && !IsUninterrupted(now)) ++suspicions_;
+    has_shrunk_ = has_shrunk_ || now.size < std::max(last_.size, kernel_size_);
     last_ = now;
     kernel_size_ = std::min(kernel_size_, now.size);
     return true;
@@ -77,6 +79,9 @@ class PageState {
   int64_t size() const { return last_.size; }
   // This mount has appended up to there.
   void NoteAppended(int64_t end) { last_.size = std::max(last_.size, end); }
+
+  // Whether the file has become shorter since the last call.
+  bool TakeShrunk() { return std::exchange(has_shrunk_, false); }
 
   // The kernel's size is at least this.
   int64_t kernel_size() const { return kernel_size_; }
@@ -146,6 +151,7 @@ class PageState {
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
   uint32_t asking_ = 0;
   int64_t asked_ns_ = INT64_MIN;
+  bool has_shrunk_ = false;
   bool has_leased_pages_ = false;
   bool is_read_ = false;
   RunningReads reads_;

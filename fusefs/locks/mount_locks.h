@@ -60,6 +60,8 @@ class MountLocks : public WriteFence {
 
   // False: no file is locked or waited for, and the rest of this class can be skipped.
   bool in_use() const { return files_count_.load(std::memory_order_acquire) > 0; }
+  // An exclusive lock is lost, and Settle has yet to abandon all unflushed changes.
+  bool is_abandoning() const { return losses_ != losses_handled_; }
   // Call before a change of the volume. Waits while the session may have expired.
   Status AwaitSession();
   // `signs` counts events that an eviction would explain. When it has changed, the session's record

@@ -26,6 +26,7 @@ HERE = pathlib.Path(__file__).resolve()
 # Files test_mount_NAME.py, with their cases if not all. System calls are slow in the guest.
 TESTS = {
     'coherence': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
+    'growth': [], 'readonly': [], 'rescue': ['-k', 'mapped_pages'],
     'writers': ['-k', 'test_append_handles', '-k', 'test_appends_in_turns'],
 }
 # In the guest: a directory of the host that holds the job and receives the result.

@@ -26,6 +26,8 @@ import metaring  # cluster_harness has put it on the path
 
 APPEND = os.O_WRONLY | os.O_APPEND
 SHORT_LEASE = 'lease=4'
+# Without it, as in user-mode-linux, a mount cannot tell the lookups of a rename from others.
+SHOWS_SYSCALLS = os.path.exists('/proc/self/syscall')
 
 
 def opened(path, flags):
@@ -311,7 +313,7 @@ class TwoMounts(Sharing):
                     stack.callback(os.close, os.open(there / 'b/a', os.O_DIRECTORY))
                 os.rename(here / 'b/a', here / 'a/b')
                 found = errno_of(os.rename, there / 'a/b', there / target)
-                if is_open and found == errno.ESTALE:
+                if (is_open or not SHOWS_SYSCALLS) and found == errno.ESTALE:
                     os.stat(there / 'a/b')
                     found = errno_of(os.rename, there / 'a/b', there / target)
                 self.assertEqual(found, error)

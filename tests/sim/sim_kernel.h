@@ -78,7 +78,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   }
   bool CallsThroughDescriptor(const fusefs::vfs::Request&) const override { return false; }
   bool IsRenaming(const fusefs::vfs::Request&) const override { return false; }
-  bool IsSeeking(const fusefs::vfs::Request&) const override { return false; }
+  std::optional<bool> IsSeeking(const fusefs::vfs::Request&) const override { return false; }
   bool DescendsFromAny(const fusefs::vfs::Request& request,
                        std::span<const int32_t> processes) const override;
   void PrepareToNotify() override {}

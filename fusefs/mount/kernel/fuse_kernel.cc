@@ -43,8 +43,10 @@ bool FuseKernel::IsRenaming(const vfs::Request& request) const {
   return NamesRename(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
 }
 
-bool FuseKernel::IsSeeking(const vfs::Request& request) const {
-  return NamesSeek(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
+std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
+  const std::string line = AwaitSyscallLineOf(static_cast<pid_t>(request.thread));
+  if (line.empty() || line.starts_with("running")) return std::nullopt;
+  return NamesSeek(line);
 }
 
 bool FuseKernel::DescendsFromAny(const vfs::Request& request,

@@ -28,7 +28,7 @@ class FuseKernel final : public vfs::Kernel {
                      const Inode& inode) const override;
   bool CallsThroughDescriptor(const vfs::Request& request) const override;
   bool IsRenaming(const vfs::Request& request) const override;
-  bool IsSeeking(const vfs::Request& request) const override;
+  std::optional<bool> IsSeeking(const vfs::Request& request) const override;
   bool DescendsFromAny(const vfs::Request& request,
                        std::span<const int32_t> processes) const override;
 

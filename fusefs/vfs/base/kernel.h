@@ -48,7 +48,8 @@ class Kernel {
   // Whether it is in fchmod, fchown or futimens.
   virtual bool CallsThroughDescriptor(const Request& request) const = 0;
   virtual bool IsRenaming(const Request& request) const = 0;
-  virtual bool IsSeeking(const Request& request) const = 0;
+  // Nothing if the caller cannot be inspected.
+  virtual std::optional<bool> IsSeeking(const Request& request) const = 0;
   // Whether it belongs to one of these processes, or to a descendant.
   virtual bool DescendsFromAny(const Request& request,
                                std::span<const int32_t> processes) const = 0;

@@ -60,6 +60,13 @@ Status LockService::AdmitChange(const Request& request, Ino ino) {
   const std::vector<int32_t> writers = locks_.LostWriters();
   if (!writers.empty() && parts_.kernel.DescendsFromAny(request, writers))
     return Fail(LostLockError());
+  // A new change would be abandoned with the old ones. That waits for the kernel's own writes.
+  constexpr std::chrono::seconds kAbandonWaitMax{5};
+  const auto deadline = fiber::Now() + kAbandonWaitMax;
+  while (request.thread != 0 && locks_.is_abandoning() && fiber::Now() < deadline &&
+         !fiber::Cancelled()) {
+    fiber::SleepFor(Invalidator::kPollEvery);
+  }
   return {};
 }
 

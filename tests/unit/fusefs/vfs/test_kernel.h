@@ -20,7 +20,7 @@ class TestKernel final : public Kernel {
   bool HasCapability(const Request&, int, const Inode&) const override { return false; }
   bool CallsThroughDescriptor(const Request&) const override { return false; }
   bool IsRenaming(const Request&) const override { return false; }
-  bool IsSeeking(const Request&) const override { return false; }
+  std::optional<bool> IsSeeking(const Request&) const override { return false; }
   bool DescendsFromAny(const Request&, std::span<const int32_t>) const override { return false; }
 
   void PrepareToNotify() override {}
