@@ -80,8 +80,13 @@ class PageState {
   // This mount has appended up to there.
   void NoteAppended(int64_t end) { last_.size = std::max(last_.size, end); }
 
-  // Whether the file has become shorter since the last call.
-  bool TakeShrunk() { return std::exchange(has_shrunk_, false); }
+  // Call it for each reply with attributes. True if it is the first since the file became shorter,
+  // and no reply to another thread is likely to overtake it.
+  bool NoteReply(uint32_t thread, int64_t now_ns) {
+    constexpr int64_t kAloneForNanos = 500'000'000;
+    if (std::exchange(asker_, thread).value_or(thread) != thread) contended_ns_ = now_ns;
+    return std::exchange(has_shrunk_, false) && contended_ns_ < now_ns - kAloneForNanos;
+  }
 
   // The kernel's size is at least this.
   int64_t kernel_size() const { return kernel_size_; }
@@ -151,6 +156,8 @@ class PageState {
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
   uint32_t asking_ = 0;
   int64_t asked_ns_ = INT64_MIN;
+  std::optional<uint32_t> asker_;     // the thread of the last reply
+  int64_t contended_ns_ = INT64_MIN;  // when that last changed
   bool has_shrunk_ = false;
   bool has_leased_pages_ = false;
   bool is_read_ = false;

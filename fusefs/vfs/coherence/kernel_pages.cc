@@ -148,19 +148,19 @@ bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use u
   bool is_current = true;
   bool needs_drop = false;
   bool needs_raise = false;
-  bool has_shrunk = false;
+  bool is_reply_enough = false;
   parts_.inodes.WithPages(ino, [&](PageState& pages) {
     const bool is_latest = pages.Observe(now);
     const bool is_suspect = is_open && pages.suspect() && parts_.leases != nullptr;
     is_current = is_latest && !is_suspect;
-    has_shrunk = use != Use::kNoReply && pages.TakeShrunk();
+    is_reply_enough = use != Use::kNoReply && pages.NoteReply(request.thread, now.read_ns);
     needs_drop = is_suspect && use != Use::kStat;
     needs_raise = (has_stale_tail || use == Use::kNoReply) && now.size > pages.kernel_size();
     if (is_current && !needs_raise && use != Use::kNoReply) pages.NoteKernelSize(now.size);
   });
   // lseek(2) uses no pages, and would keep a larger size if a notification overtook this reply.
   if (needs_drop && use == Use::kBeforeRead) {
-    needs_drop = !parts_.kernel.IsSeeking(request).value_or(has_shrunk);
+    needs_drop = !parts_.kernel.IsSeeking(request).value_or(is_reply_enough);
   }
   if (needs_drop || needs_raise) AwaitRefresh(ino, Invalidator::kWaitMax);
   return is_current;
