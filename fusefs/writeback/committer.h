@@ -6,6 +6,7 @@
 #define METARING_FUSEFS_WRITEBACK_COMMITTER_H_
 
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <vector>
 
