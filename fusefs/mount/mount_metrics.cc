@@ -56,7 +56,7 @@ void AddBufferMetrics(const writeback::BufferStats& stats, metrics::Families& fa
       .Counter("metaring_mount_writeback_lost_changes_total",
                "Acknowledged changes that could not be committed.")
       .Add(static_cast<double>(stats.lost));
-  families.Gauge("metaring_mount_writeback_halted", "Always 0: a loss no longer halts the mount.")
+  families.Gauge("metaring_mount_writeback_halted", "Always 0; kept for existing dashboards.")
       .Add(0);
 }
 
