@@ -25,6 +25,17 @@ std::chrono::nanoseconds RecallWaitFor(const Map& grants, int64_t now_ns) {
                                             kRecallWaitMax);
 }
 
+// The kernel revalidates an entry without the directory's lock, and applies the reply even if an
+// expiry has overtaken it (fuse_dentry_revalidate in fs/fuse/dir.c).
+template <typename Map>
+void AwaitReplies(const Map& grants, int64_t now_ns) {
+  int64_t applied_ns = now_ns;
+  for (const auto& [key, period] : grants) {
+    applied_ns = std::max(applied_ns, period.granted_ns + KernelGrants::kSlackNanos);
+  }
+  if (applied_ns > now_ns) fiber::SleepFor(std::chrono::nanoseconds(applied_ns - now_ns));
+}
+
 }  // namespace
 
 void Recalls::Start() {
@@ -96,6 +107,7 @@ void Recalls::SendExpiry(const Place& name, int64_t until_ns) {
 // Two mounts that each hold the directory's lock and wait for the other would deadlock here. The
 // wait therefore also ends when the entries have expired by themselves.
 void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
+  AwaitReplies(grants->entries, Now());
   const std::chrono::nanoseconds wait = RecallWaitFor(grants->entries, Now());
   if (!parts_.kernel.expires_entries()) {
     fiber::SleepFor(wait);
@@ -109,8 +121,7 @@ void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
   parts_.invalidator.Await(ticket, wait);
 }
 
-// The kernel revalidates an entry without the directory's lock, so it may have applied such a reply
-// after the expiry.
+// For a reply that the kernel applied late, because the calling thread could not run.
 void Recalls::ExpireRecentEntriesAgain(Ino directory, const Grants& grants) {
   const int64_t recent_ns = Now() - kReplyAppliedNanos;
   const auto is_recent = [recent_ns](const auto& item) {
