@@ -69,6 +69,11 @@ class Recovery {
   struct Name {
     Descriptor parent;
     std::string last;
+    std::filesystem::path parent_path = {};  // below the tree
+  };
+  struct Directory {
+    std::string name;
+    bool is_new = false;
   };
   struct Written {
     std::string item_path;
@@ -82,6 +87,8 @@ class Recovery {
   // Calls `create(name)` for the name itself and then for its copies' names, until one is free.
   static Result<std::string> CreateUnused(const Name& name, bool skips_own_name,
                                           const std::function<bool(const char*)>& create);
+  // If another kind of file has the name, the directory gets the name of a copy.
+  static Result<Directory> FindOrCreateDirectory(const Name& name);
   Result<Recovered> WriteFile(const Item& item);
   Result<Recovered> Continue(const Item& item, Written& earlier);
   Status WriteChanges(const Item& item, const Descriptor& file) const;
@@ -94,15 +101,37 @@ class Recovery {
 
 Result<Recovery::Name> Recovery::Resolve(const std::string& path, const Inode* created) const {
   const std::filesystem::path whole(path);
-  Name name{Descriptor(::openat(tree_.get(), ".", kDirectoryFlags)), whole.filename()};
+  Name name{Descriptor(::openat(tree_.get(), ".", kDirectoryFlags)), {}};
   for (const auto& part : whole.parent_path()) {
-    const bool is_new = created != nullptr && ::mkdirat(name.parent.get(), part.c_str(), 0700) == 0;
-    Descriptor next(::openat(name.parent.get(), part.c_str(), kDirectoryFlags));
-    if (!next) return Fail(ErrnoError(errno, "open directory " + Escaped(part.string())));
-    if (is_new) std::ignore = ::fchown(next.get(), created->uid, created->gid);
+    name.last = part;
+    Directory directory{part};
+    if (created != nullptr) {
+      ASSIGN_OR_RETURN(directory, FindOrCreateDirectory(name));
+    }
+    Descriptor next(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags));
+    if (!next) return Fail(ErrnoError(errno, "open directory " + Escaped(directory.name)));
+    if (created != nullptr && directory.is_new)
+      std::ignore = ::fchown(next.get(), created->uid, created->gid);
     name.parent = std::move(next);
+    name.parent_path /= directory.name;
   }
+  name.last = whole.filename();
   return name;
+}
+
+Result<Recovery::Directory> Recovery::FindOrCreateDirectory(const Name& name) {
+  Directory directory;
+  const auto create = [&](const char* candidate) {
+    struct stat found {};
+    if (::fstatat(name.parent.get(), candidate, &found, AT_SYMLINK_NOFOLLOW) == 0) {
+      errno = EEXIST;
+      return S_ISDIR(found.st_mode);
+    }
+    directory.is_new = ::mkdirat(name.parent.get(), candidate, 0700) == 0;
+    return directory.is_new;
+  };
+  ASSIGN_OR_RETURN(directory.name, CreateUnused(name, /*skips_own_name=*/false, create));
+  return directory;
 }
 
 Descriptor Recovery::OpenBase(const Item& item) const {
@@ -167,7 +196,7 @@ Result<Recovered> Recovery::Continue(const Item& item, Written& earlier) {
       item.notes.was_under_locks || recovered.outcome == Recovered::Outcome::kPartial;
   ASSIGN_OR_RETURN(const std::string last, CreateUnused(target, skips_own_name, rename));
   earlier.item_path = item.path;
-  recovered.path = std::filesystem::path(item.path).replace_filename(last);
+  recovered.path = target.parent_path / last;
   return recovered;
 }
 
@@ -193,7 +222,7 @@ Result<Recovered> Recovery::WriteFile(const Item& item) {
     if (::ftruncate(file.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
   }
   RETURN_IF_ERROR(WriteChanges(item, file));
-  const Recovered recovered{std::filesystem::path(item.path).replace_filename(last), outcome};
+  const Recovered recovered{name.parent_path / last, outcome};
   written_[item.inode.ino] = {item.path, recovered};
   return recovered;
 }
@@ -211,17 +240,15 @@ Result<Recovered> Recovery::Write(const Item& item) {
                        return ::symlinkat(inode.symlink_target.c_str(), name.parent.get(),
                                           candidate) == 0;
                      }));
-    return Recovered{std::filesystem::path(item.path).replace_filename(last)};
+    return Recovered{name.parent_path / last};
   }
-  if (::mkdirat(name.parent.get(), name.last.c_str(), 0700) != 0) {
-    if (errno == EEXIST) return skipped;
-    return Fail(ErrnoError(errno, "create"));
-  }
+  ASSIGN_OR_RETURN(const Directory directory, FindOrCreateDirectory(name));
+  if (!directory.is_new) return skipped;
   Inode writable = inode;
   writable.mode |= S_IRWXU;
-  SetAttributes(Descriptor(::openat(name.parent.get(), name.last.c_str(), kDirectoryFlags)),
+  SetAttributes(Descriptor(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags)),
                 writable);
-  return Recovered{item.path};
+  return Recovered{name.parent_path / directory.name};
 }
 
 // An open file can lose its changes before the write-back buffer loses older ones of that file.

@@ -74,12 +74,16 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   const fs::path entry = root_ / "entry";
   fs::copy(kFormat1, entry);
   Bytes manifest = ContentOf(entry / kManifestName);
-  const std::string number = "\"inode\":";
-  manifest.replace(manifest.rfind(number) + number.size(), 2,
-                   std::to_string(Existing("log", "old old").value()));
+  const auto renumber = [&](const std::string& field, Ino ino) {
+    manifest.replace(manifest.find(field), field.size(),
+                     "\"inode\":" + std::to_string(ino.value()) + ",");
+  };
+  renumber("\"inode\":11,", Existing("was 100%", "abcdef"));
+  renumber("\"inode\":10,", Existing("log", "old old"));
   std::ofstream(entry / kManifestName) << manifest;
   EXPECT_EQ(RecoverAll(entry), (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link",
-                                      "skipped gone", "copy log.rescued"}));
+                                      "skipped gone", "copy log.rescued", "copy moved",
+                                      "whole db-journal.rescued", "whole twice", "whole twice"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -88,6 +92,9 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   EXPECT_EQ(found.st_mtime, 1798279999);
   EXPECT_EQ(fs::read_symlink(tree_ / "d/link"), "log");
   EXPECT_EQ(ContentOf(tree_ / "log.rescued"), "old new+tail\n");
+  EXPECT_EQ(ContentOf(tree_ / "moved"), Bytes("ab\0\0z", 5));   // old_path and base_bytes
+  EXPECT_EQ(ContentOf(tree_ / "db-journal.rescued"), "pages");  // under_locks
+  EXPECT_EQ(ContentOf(tree_ / "twice"), "one two");             // changed
 }
 
 TEST_F(RescueTest, EveryByteSurvivesInNamesAndValues) {
@@ -159,10 +166,18 @@ TEST_F(RescueTest, RecoveryFollowsNoSymlink) {
   fs::create_symlink(outside / "file", tree_ / "f");
   fs::create_symlink(outside / "missing", tree_ / "g");
   EXPECT_EQ(RecoverAll(Save({FileOf("d/new", "x"), FileOf("f", "x", 2), FileOf("g", "x")})),
-            (Lines{"failed d/new", "partial f.rescued", "whole g.rescued"}));
+            (Lines{"whole d.rescued/new", "partial f.rescued", "whole g.rescued"}));
   EXPECT_EQ(ContentOf(tree_ / "f.rescued"), Bytes("\0\0x", 3));
   EXPECT_EQ(ContentOf(outside / "file"), "outside");
   EXPECT_EQ(std::distance(fs::directory_iterator(outside), {}), 1);
+}
+
+TEST_F(RescueTest, ADirectoryWhoseNameAFileHasTakenIsRecoveredBesideIt) {
+  Existing("d", "theirs");
+  EXPECT_EQ(RecoverAll(Save({FileOf("d/e/one", "1"), FileOf("d/two", "2")})),
+            (Lines{"whole d.rescued/e/one", "whole d.rescued/two"}));
+  EXPECT_EQ(ContentOf(tree_ / "d.rescued/e/one"), "1");
+  EXPECT_EQ(ContentOf(tree_ / "d"), "theirs");
 }
 
 TEST_F(RescueTest, AFileWhoseRenameWasLostIsCopiedFromItsOldName) {
@@ -229,7 +244,15 @@ TEST(RescueManifest, ACutAnywhereKeepsTheWholeLines) {
     const auto manifest = ParseManifest(text.substr(0, size));
     ASSERT_EQ(manifest ? 1 + manifest->items.size() : 0, lines) << size;
   }
-  EXPECT_EQ(lines, 6U);
+  EXPECT_EQ(lines, 10U);
+}
+
+TEST(RescueManifest, Format1IsWrittenAsItIsRead) {
+  const Bytes text = ContentOf(fs::path(kFormat1) / kManifestName);
+  const Manifest manifest = ParseManifest(text).value();
+  Bytes written = FormatHeader(manifest.header);
+  for (const Item& item : manifest.items) written += FormatItem(item);
+  EXPECT_EQ(written, text);
 }
 
 TEST(RescueManifest, APathThatLeavesTheTreeIsDamage) {
