@@ -15,6 +15,7 @@ from test_writeback import files_of, fill
 # Arguments: a directory of helpers, and those of umount. Runs in a mount namespace of its own.
 UMOUNT_WITH_HELPER = """set -e
 mount --bind "$1" /sbin
+[[ ! -v HIDE_UTAB ]] || mount -t tmpfs none /run/mount
 echo ready
 read -r _
 exec umount "${@:2}"
@@ -206,25 +207,52 @@ class Command(LossTest):
             self.assertIn('ended before it had stored', command.stderr.read())
         self.evict(self.one)
 
-    def umount_with_helper(self, *options):
+    def umount_with_helper(self, *options, **variables):
         helpers = self.directory / 'sbin'
         helpers.mkdir()
         for subtype in ('fusefs', 'metaring'):
-            (helpers / f'umount.fuse.{subtype}').symlink_to(os.path.abspath(FUSEFS))
+            helper = helpers / f'umount.fuse.{subtype}'
+            helper.write_text(f'#!/bin/bash\n: > "{self.directory}/helper ran"\n'
+                              f'exec -a "$0" "{os.path.abspath(FUSEFS)}" "$@"\n')
+            helper.chmod(0o755)
         with started('unshare', '--mount', 'bash', '-c', UMOUNT_WITH_HELPER, 'bash', helpers,
                      *options, self.one.path, stdin=subprocess.PIPE,
-                     stdout=subprocess.PIPE) as shell:
+                     stdout=subprocess.PIPE, env=os.environ | variables) as shell:
             self.assertEqual(shell.stdout.readline(), b'ready\n')
             # Leaves the last copy to the namespace.
             run('umount', '--internal-only', '--no-mtab', self.one.path)
             expected = self.write_tree(pathlib.Path(f'/proc/{shell.pid}/root{self.one.path}'))
             shell.communicate(b'\n', READY_SECONDS)
             self.assertEqual(shell.returncode, 0)
+        self.assertTrue((self.directory / 'helper ran').exists())
         self.assert_stored(expected)
 
     @needs_root
     def test_plain_umount_runs_it_as_its_helper(self):
         self.umount_with_helper()
+
+    @needs_root
+    def test_so_it_does_without_a_utab_entry_as_for_another_user_s_mount(self):
+        self.umount_with_helper(HIDE_UTAB='')
+
+    @needs_root
+    def test_a_forced_one_saves_what_a_stalled_node_cannot_store(self):
+        self.one.end()
+        self.one = self.victim('hard,op_timeout=1')
+        writer = self.holder(self.one.path / 'open')
+        self.assertIsNone(writer.do('os.write(fd, b"stored"); os.fsync(fd)'))
+        for _ in range(ATTEMPTS):
+            self.assertIsNone(writer.do('os.pwrite(fd, b", buffered", 6)'))
+            self.kvnode.freeze()
+            if self.one.has_unflushed():
+                break
+            self.kvnode.thaw()
+        said = run(FUSEFS, 'unmount', '--force', '--lazy', self.one.path)
+        self.assertFalse(is_mountpoint(self.one.path))
+        self.one.kill()
+        (entry,) = self.one.rescue_entries()
+        self.assertIn(f'saved in {self.one.rescue_directory}', said)
+        self.assertIn('open: ', self.one.rescue('list', entry))
 
     @needs_root
     def test_umount_as_systemd_calls_it_runs_it_as_its_helper(self):

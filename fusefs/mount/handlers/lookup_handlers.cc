@@ -4,6 +4,8 @@
 #include <sys/statvfs.h>
 
 #include <algorithm>
+#include <fstream>
+#include <string>
 #include <string_view>
 
 #include "fusefs/mount/handlers/handlers.h"
@@ -71,8 +73,21 @@ struct statvfs UnknownDisk() {
   return disk;
 }
 
+bool IsUmountOfRoot(const fuse_ctx& caller) {
+  if (caller.uid != 0 || caller.pid == 0) return false;
+  std::string program;
+  std::getline(std::ifstream("/proc/" + std::to_string(caller.pid) + "/comm"), program);
+  return program == "umount";
+}
+
 void HandleStatfs(fuse_req_t raw, fuse_ino_t /*ino*/) {
   Call call(raw);
+  // The mount may have no utab entry (utab_entry.h). After this error, umount(8) reads the mount
+  // table, finds the subtype there, and runs the helper that waits for the flush.
+  if (IsUmountOfRoot(call.reply.caller())) {
+    call.reply.Errno(EACCES);
+    return;
+  }
   const Result<vfs::Space> space = call.filesystem.metadata().StatVolume();
   if (!space) {
     call.reply.Fail(space.error());
