@@ -104,6 +104,8 @@ struct SessionRecord {
   5: optional i64 lease_ms       // unchanged for so long, the record may be removed by others
   6: optional i64 renewals       // grows with each
   160: optional i64 lease_session  // its session on the nodes (unsigned); default 0: none
+  161: optional i64 grace_ms       // its unlinked files outlive its expiry by so long; default 0
+  162: optional i64 expired_ns     // when it expired, by the wall clock; default 0: it has not
 }
 
 // One of those who may change a volume now.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/locks/holder_watch.h"
 
-#include "fusefs/meta/batch.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
@@ -47,12 +47,8 @@ Status HolderWatch::Judge(SessionId session, const client::Record& raw, Seen& se
   }
   seen.expired = now - seen.changed_at >= lease_nanos;
   if (!seen.expired || !may_write) return {};
-  Batch batch;
-  batch.RequireVersion(keys::Session(session), raw.version);
-  batch.Delete(keys::Session(session));
-  ASSIGN_OR_RETURN(const client::TransactReply reply, batch.Commit(kv_));
-  seen.deleted = reply.succeeded;
-  if (reply.succeeded) {
+  ASSIGN_OR_RETURN(seen.deleted, ExpireSession(kv_, session, raw, clock_));
+  if (seen.deleted) {
     LogInfo("locks", "mount \"{}\" on {} has not renewed its session for {} ms; breaking its locks",
             Escaped(record->mountpoint), Escaped(record->host), record->lease_ms);
   }

@@ -150,6 +150,7 @@ Result<uint64_t> EvictSession(client::Kv& kv, SessionId session) {
   static_cast<void>(ForEachLockRecord(kv, count));
   // The session goes first: a mount that misses a fence key looks for the reason there.
   RETURN_IF_ERROR(kv.Delete(keys::Session(session)));
+  RETURN_IF_ERROR(kv.Delete(keys::ExpiredSession(session)));
   ASSIGN_OR_RETURN(auto counts, SweepLocks(kv));
   return std::max(held, counts[session]);
 }

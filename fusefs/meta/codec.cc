@@ -413,6 +413,8 @@ Bytes EncodeSession(const SessionRecord& session) {
   if (session.lease_session != 0) {
     record.__set_lease_session(static_cast<int64_t>(session.lease_session));
   }
+  if (session.grace_ms != 0) record.__set_grace_ms(session.grace_ms);
+  if (session.expired_ns != 0) record.__set_expired_ns(session.expired_ns);
   return Write(record);
 }
 
@@ -426,7 +428,10 @@ Result<SessionRecord> DecodeSession(ByteView raw) {
   session.lease_ms = record.lease_ms;
   session.renewals = static_cast<uint64_t>(record.renewals);
   session.lease_session = static_cast<uint64_t>(record.lease_session);
-  if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax) {
+  session.grace_ms = record.grace_ms;
+  session.expired_ns = record.expired_ns;
+  if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax ||
+      session.grace_ms < 0 || session.grace_ms > kGraceMsMax) {
     return Corrupt("a session field is out of range");
   }
   return session;

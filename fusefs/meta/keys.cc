@@ -274,6 +274,9 @@ Bytes Session(SessionId session) {
   AppendBase32Fixed(key, session.value());
   return key;
 }
+Bytes ExpiredSession(SessionId session) {
+  return Session(session) + 'x';
+}
 Bytes SessionPrefix() {
   return OfVolume('m');
 }
@@ -281,6 +284,10 @@ std::optional<SessionId> ParseSession(ByteView key) {
   const auto numbers = FixedAfter<1>(SessionPrefix(), key);
   if (!numbers) return std::nullopt;
   return SessionId{(*numbers)[0]};
+}
+std::optional<SessionId> ParseExpiredSession(ByteView key) {
+  if (!key.ends_with('x')) return std::nullopt;
+  return ParseSession(key.substr(0, key.size() - 1));
 }
 
 Bytes Eviction(SessionId session) {

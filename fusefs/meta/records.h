@@ -61,6 +61,7 @@ struct DirectoryCounters {
 using SessionId = StrongId<struct SessionIdTag>;
 
 inline constexpr int64_t kLeaseMsMax = 3'600'000;
+inline constexpr int64_t kGraceMsMax = int64_t{30} * 24 * 3'600'000;
 
 struct SessionRecord {
   std::string host;
@@ -69,6 +70,8 @@ struct SessionRecord {
   int64_t lease_ms = 0;        // unchanged for so long, others may remove it
   uint64_t renewals = 0;       // grows with each
   uint64_t lease_session = 0;  // the mount's lease session on the nodes; 0: none
+  int64_t grace_ms = 0;        // its unlinked files outlive its expiry by so long (ops/sessions.h)
+  int64_t expired_ns = 0;      // by the wall clock of the mount that noticed; 0: it has not expired
 };
 
 // Who may change a volume now, and whether it is only one who knows that. How

@@ -107,6 +107,8 @@ SessionOptions SessionOptionsOf(const MountPlan& plan, LeasedKv* leases) {
   options.host = host.data();
   options.mountpoint = plan.mountpoint;
   options.lease = LeaseOf(plan.options);
+  options.grace = std::chrono::duration_cast<std::chrono::milliseconds>(
+      std::chrono::duration<double>(plan.options.grace_seconds));
   return options;
 }
 

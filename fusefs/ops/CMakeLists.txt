@@ -2,8 +2,8 @@
 metaring_library(metaring_fs_ops
   SOURCES append_ids.cc
           attributes.cc block_allocation.cc block_merge.cc content.cc fallocate.cc get_attr.cc
-    get_xattr.cc leftovers.cc link.cc list_sessions.cc list_xattr.cc lookup.cc lookup_parent.cc
-    import.cc import_names.cc import_plan.cc
+    get_xattr.cc leftovers.cc link.cc list_xattr.cc lookup.cc lookup_parent.cc
+    import.cc import_names.cc import_plan.cc sessions.cc
     make.cc posix_acl.cc read_blocks.cc read_dir.cc reclaim_orphans.cc removal.cc remove_xattr.cc
     rename.cc retry.cc rmdir.cc seek_content.cc set_attr.cc set_xattr.cc space.cc
     store_atimes.cc stored.cc sweep_leftovers.cc sweep_volume.cc unlink.cc walk.cc

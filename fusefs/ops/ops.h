@@ -389,7 +389,7 @@ struct VolumeUsage {
 // Never negative, whatever the counters say.
 Result<VolumeUsage> StatVolume(const Context& ctx);
 
-// The mounts of a shared volume. A read-only mount has a session only once it has used a lock.
+// The mounts of a shared volume whose sessions have not expired.
 using Sessions = std::map<SessionId, SessionRecord>;
 Result<Sessions> ListSessions(client::Kv& kv);
 

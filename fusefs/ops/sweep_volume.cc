@@ -6,19 +6,10 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/sessions.h"
 
 namespace metaring::fusefs {
 namespace {
-
-Result<bool> IsMounted(const Context& ctx) {
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = keys::SessionPrefix();
-  scan.limit = 1;
-  scan.keys_only = true;
-  ASSIGN_OR_RETURN(const client::ScanPage page, ctx.kv.Scan(scan));
-  return !page.items.empty();
-}
 
 // Of a volume that was copied from a cluster.
 Status DropSessions(const Context& ctx) {
@@ -116,11 +107,14 @@ Result<uint64_t> SweepVolume(const Context& ctx, bool orphans_too) {
 
 Result<uint64_t> SweepSharedVolume(const Context& ctx) {
   uint64_t finished = 0;
-  // The notes first: who has something open that they are of has begun a session before.
-  ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx));
+  // The notes first: a mount that has one of their files open has begun its session before.
+  ASSIGN_OR_RETURN(auto notes, LoadNotes(ctx));
   if (!notes.empty()) {
-    ASSIGN_OR_RETURN(const bool mounted, IsMounted(ctx));
-    if (!mounted) {
+    const Result<StoredSessions> sessions = LoadSessions(ctx.kv, ctx.clock);
+    // A session that cannot be decoded counts as a mount.
+    if (!sessions && sessions.error().code != ErrorCode::kCorrupt) return Fail(sessions.error());
+    if (sessions && sessions->live.empty()) {
+      EraseNotesOf(EpochsOf(sessions->expired, notes), notes);
       ASSIGN_OR_RETURN(const Swept swept, SweepNotes(ctx, notes, Claims::kIgnore));
       finished = swept.orphans;
     }

@@ -3,9 +3,9 @@
 
 #include <utility>
 
-#include "fusefs/meta/batch.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/logging.h"
 
@@ -29,15 +29,23 @@ Status Others::Look(SessionId own) {
   const int64_t now = ctx_.clock.MonotonicNanos();
   const bool was_away = now - looked_at_ > 2 * look_every_.count();
   std::map<SessionId, Session> found;
+  Sessions expired;
   client::ScanRequest scan;
   scan.one_place = true;
   scan.begin = keys::SessionPrefix();
   do {
     ASSIGN_OR_RETURN(const client::ScanPage page, ctx_.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
+      const SessionRecord said = Said(item.record);
+      if (const auto id = keys::ParseExpiredSession(item.key)) {
+        if (IsInGrace(said, ctx_.clock)) {
+          expired.emplace(*id, said);
+        } else {
+          RETURN_IF_ERROR(ctx_.kv.Delete(item.key));
+        }
+      }
       const auto id = keys::ParseSession(item.key);
       if (!id || *id == own) continue;
-      const SessionRecord said = Said(item.record);
       const auto known = sessions_.find(*id);
       Session session{said.renewals, item.record.version, now};
       if (known != sessions_.end() && known->second.version == session.version && !was_away) {
@@ -45,6 +53,7 @@ Status Others::Look(SessionId own) {
       }
       if (now - session.changed_at >= said.lease_ms * kNanosPerMs) {
         ASSIGN_OR_RETURN(const bool removed, Remove(*id, item.record, said));
+        if (removed && said.grace_ms > 0) expired.emplace(*id, said);
         if (removed) continue;
       }
       found.emplace(*id, session);
@@ -52,23 +61,20 @@ Status Others::Look(SessionId own) {
     scan.cursor = page.cursor;
   } while (!scan.cursor.empty());
   sessions_ = std::move(found);
+  expired_ = std::move(expired);
   looked_at_ = now;
   return {};
 }
 
 Result<bool> Others::Remove(SessionId session, const client::Record& record,
                             const SessionRecord& said) {
-  Bytes key = keys::Session(session);
-  Batch batch;
-  batch.RequireVersion(key, record.version);
-  batch.Delete(std::move(key));
-  ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
-  if (reply.succeeded) {
+  ASSIGN_OR_RETURN(const bool removed, ExpireSession(ctx_.kv, session, record, ctx_.clock));
+  if (removed) {
     LogInfo("session",
-            "mount \"{}\" on {} has not renewed its session for {} ms; releasing its open files",
+            "mount \"{}\" on {} has not renewed its session for {} ms; the session has expired",
             Escaped(said.mountpoint), Escaped(said.host), said.lease_ms);
   }
-  return reply.succeeded;
+  return removed;
 }
 
 Renewals Others::renewals() const {

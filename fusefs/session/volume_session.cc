@@ -6,6 +6,7 @@
 
 #include "fusefs/meta/codec.h"
 #include "fusefs/ops/leftovers.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/check.h"
 #include "kvnode/base/logging.h"
 
@@ -49,16 +50,32 @@ Result<SessionId> VolumeSession::NextId() {
   return SessionId{number.value()};
 }
 
+SessionRecord VolumeSession::RecordOf(uint64_t renewals) const {
+  return {.host = options_.host,
+          .mountpoint = options_.mountpoint,
+          .since = since_,
+          .lease_ms = options_.lease.count(),
+          .renewals = renewals,
+          .lease_session = options_.lease_session,
+          .grace_ms = options_.reader_seed ? 0 : options_.grace.count()};
+}
+
+Status VolumeSession::EndGrace() {
+  for (; !former_.empty(); former_.pop_back()) {
+    RETURN_IF_ERROR(ctx_.kv.Delete(keys::ExpiredSession(former_.back())));
+  }
+  return {};
+}
+
 Status VolumeSession::BeginSession() {
-  ASSIGN_OR_RETURN(id_, NextId());
+  ASSIGN_OR_RETURN(const SessionId next, NextId());
+  if (id_ != SessionId{}) former_.push_back(id_);
+  id_ = next;
   renewals_ = 0;
   claims_.clear();
   follow_all_ = true;
-  const SessionRecord record{
-      options_.host,         options_.mountpoint, since_, options_.lease.count(), 0,
-      options_.lease_session};
   const int64_t sent_at = ctx_.clock.MonotonicNanos();
-  if (Status put = PutFreeing(ctx_.kv, keys::Session(id_), EncodeSession(record)); !put) {
+  if (Status put = PutFreeing(ctx_.kv, keys::Session(id_), EncodeSession(RecordOf(0))); !put) {
     id_ = {};
     return put;
   }
@@ -110,14 +127,13 @@ Result<uint64_t> VolumeSession::Renew() {
   RETURN_IF_ERROR(FollowOpen(notes));
   ASSIGN_OR_RETURN(const bool renewed, RenewRecord());
   if (!renewed) {
-    LogWarn("session",
-            "this mount's session expired after {} ms and other mounts released its open files; "
-            "starting a new session",
+    LogWarn("session", "this mount's session expired after {} ms; starting a new session",
             options_.lease.count());
     RETURN_IF_ERROR(BeginSession());
     RETURN_IF_ERROR(SettleEpochs());
     RETURN_IF_ERROR(FollowOpen(notes));
   }
+  RETURN_IF_ERROR(EndGrace());  // the open files are claimed again
   RETURN_IF_ERROR(others_.Look(id_));
   if (options_.reader_seed) return 0;
   Inherit(notes);
@@ -128,12 +144,10 @@ Result<uint64_t> VolumeSession::Renew() {
 }
 
 Result<bool> VolumeSession::RenewRecord() {
-  const SessionRecord record{options_.host,          options_.mountpoint, since_,
-                             options_.lease.count(), renewals_ + 1,       options_.lease_session};
   Batch batch;
   batch.FreesSpace();
   batch.RequireExists(keys::Session(id_));
-  batch.Put(keys::Session(id_), EncodeSession(record));
+  batch.Put(keys::Session(id_), EncodeSession(RecordOf(renewals_ + 1)));
   const int64_t sent_at = ctx_.clock.MonotonicNanos();
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   ++renewals_;
@@ -264,11 +278,16 @@ void VolumeSession::Lose(const InodeRef& ref) {
 
 void VolumeSession::Inherit(const std::vector<keys::Note>& notes) {
   const auto inherited = [](const Waiting& waiting) { return !waiting.epoch; };
-  if (std::any_of(waiting_.begin(), waiting_.end(), inherited)) return;
+  const auto kept = EpochsOf(others_.expired(), notes);
+  if (const auto found = std::ranges::find_if(waiting_, inherited); found != waiting_.end()) {
+    EraseNotesOf(kept, found->notes);
+    return;
+  }
   Waiting dead;
   dead.settled = true;
   for (const keys::Note& note : notes) {
     if (note.session == id_ || others_.contains(note.session)) continue;
+    if (kept.contains(note.epoch)) continue;
     dead.notes.push_back(note);
     // Who left it has perhaps not counted there to the end.
     ctx_.usage.Note(note.home, {});
@@ -320,11 +339,15 @@ Result<uint64_t> VolumeSession::Sweep(std::vector<keys::Note>& notes, int64_t de
 Status VolumeSession::End() {
   if (id_ == SessionId{}) return {};
   RETURN_IF_ERROR(DropClaims({}));
-  ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx_));
+  // This session may have expired unnoticed.
+  former_.push_back(id_);
+  RETURN_IF_ERROR(EndGrace());
+  ASSIGN_OR_RETURN(auto notes, LoadNotes(ctx_));
   RETURN_IF_ERROR(others_.Look(id_));
-  // What is not swept the others inherit, or the next one.
+  // Another mount, or the next one, inherits what is not swept here.
   Status swept;
   if (others_.empty() && !options_.reader_seed) {
+    EraseNotesOf(EpochsOf(others_.expired(), notes), notes);
     if (auto all = SweepNotes(ctx_, notes, Claims::kIgnore); !all) swept = Fail(all.error());
   }
   RETURN_IF_ERROR(ctx_.kv.Delete(keys::Session(std::exchange(id_, {}))));

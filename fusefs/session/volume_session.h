@@ -40,6 +40,7 @@ struct SessionOptions {
   std::string host;
   std::string mountpoint;
   std::chrono::milliseconds lease{20'000};  // 1 to kLeaseMsMax ms
+  std::chrono::milliseconds grace{0};       // as in SessionRecord
   // Called after each write of the session's record, with the monotonic time at which it was sent.
   // A new id means that the previous session has ended. Calls are serialized and must not wait.
   std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
@@ -94,6 +95,9 @@ class VolumeSession {
 
   void NoteWritten(Written written);
   Result<SessionId> NextId();
+  SessionRecord RecordOf(uint64_t renewals) const;
+  // Deletes what is left of this mount's expired sessions.
+  Status EndGrace();
   Status BeginSession();
   Status BeginEpoch();
   // Of epochs that have ended: collects their notes once nothing is under way in them.
@@ -108,7 +112,7 @@ class VolumeSession {
   Status Follow(const InodeRef& ref);
   Status Claim(const InodeRef& ref, const Stored& orphan);
   void Lose(const InodeRef& ref);
-  // Takes over what sessions that are over have left.
+  // Takes over the leftovers of sessions that have ended, unless their grace period still lasts.
   void Inherit(const std::vector<keys::Note>& notes);
   Result<uint64_t> SweepWaiting();
   // Until `deadline` of the monotonic clock. What must stay for now is in `later`.
@@ -118,7 +122,8 @@ class VolumeSession {
   const Context& ctx_;
   OpenInodes& open_;
   const SessionOptions options_;
-  SessionId id_;  // zero: none has begun
+  SessionId id_;                   // zero: none has begun
+  std::vector<SessionId> former_;  // earlier sessions, whose grace period may still last
   uint64_t sessions_begun_ = 0;
   uint64_t renewals_ = 0;
   Time since_;

@@ -2,11 +2,12 @@
 """Acknowledged changes that cannot be stored give EIO, and are saved in the rescue directory."""
 
 import errno
+import json
 import os
 import subprocess
 
 from harness import FUSEFS, READY_SECONDS, main, run, started, sync_directory, wait_until
-from loss_harness import ATTEMPTS, LossTest
+from loss_harness import ATTEMPTS, LossTest, assert_no_loss
 from sharing_harness import FENCED
 from test_mount_coherence import SHORT_LEASE
 from test_writeback import files_of, fill
@@ -90,6 +91,42 @@ class Rescue(LossTest):
         directory, holders = self.evict_after(one, lambda top: self.write_file(top, maps=True))
         self.assert_rescued(one, directory, holders, BEFORE, maps=True)
         self.assertIn('an operator evicted this mount', one.said())
+
+    def expired_mounts(self):
+        return json.loads(self.kvctl('volume', 'show', 'vol', '-o', 'json'))['expired_mounts']
+
+    def test_an_eviction_after_the_session_has_expired(self):
+        one, _ = self.victim(SHORT_LEASE), self.sharing('two')
+        directory, holders = self.pause_after(one, self.write_file, self.is_unflushed)
+        wait_until(self.expired_mounts, 'the session expires')
+        self.evict(one)
+        self.assertEqual(self.expired_mounts(), [])
+        self.assert_rescued(one, directory, holders, BEFORE, maps=False)
+        self.assertIn('an operator evicted this mount', one.said())
+
+    def test_temporary_files_survive_an_expired_session(self):
+        one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)
+        holder = self.holder(one.path / 'unlinked')
+        self.assertIsNone(holder.do(
+            f'os.unlink("{one.path}/unlinked"); '
+            f'unnamed = os.open("{one.path}", os.O_TMPFILE | os.O_RDWR); '
+            '[(os.write(each, b"stored"), os.fsync(each), os.write(each, b", buffered")) '
+            'for each in (fd, unnamed)]'))
+        one.pause()
+        wait_until(self.expired_mounts, 'the session expires')
+        for _ in range(3):  # each lasts until `two` has swept
+            (two.path / 'probe').touch()
+            sync_directory(two.path)
+            (two.path / 'probe').unlink()
+            wait_until(lambda: ' 2 files' in two.check(status=None), 'the probe is swept')
+        one.resume()
+        wait_until(lambda: not self.expired_mounts(), 'the mount has a new session')
+        self.assertIsNone(holder.do('os.fsync(fd); assert os.pread(fd, 99, 0) == b"stored, buffered"'))
+        self.assertIsNone(holder.do(
+            f'os.link(f"/proc/self/fd/{{unnamed}}", "named", follow_symlinks=True, '
+            f'dst_dir_fd=os.open("{one.path}", os.O_PATH))'))
+        self.assertEqual((two.path / 'named').read_bytes(), b'stored, buffered')
+        assert_no_loss(self, one)
 
     def test_a_lost_lock_with_dirty_mapped_pages(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two')

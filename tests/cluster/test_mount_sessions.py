@@ -32,6 +32,7 @@ for file in files:
 '''
 LIVING = 'lease=10'
 SILENT = 'lease=1'
+SHORT_GRACE = f'{SILENT},grace=1'
 
 
 class SessionTest(MountTest):
@@ -141,7 +142,7 @@ class OpenFiles(SessionTest):
 
 class Silence(SessionTest):
     def test_a_killed_mount_s_leftovers_are_swept(self):
-        one, two = self.mounted('one', options=SILENT), self.mounted('two', options=LIVING)
+        one, two = self.mounted('one', options=SHORT_GRACE), self.mounted('two', options=LIVING)
         (two.path / 'removed here').write_bytes(bytes(5000))
         (two.path / 'removed there').write_bytes(bytes(5000))
         descriptors = [os.open(one.path / name, os.O_RDWR)
@@ -156,7 +157,7 @@ class Silence(SessionTest):
         self.assertIn('vol is clean', two.check())
 
     def test_the_next_mount_sweeps_when_there_is_no_other(self):
-        mount = self.mounted(options=SILENT)
+        mount = self.mounted(options=SHORT_GRACE)
         descriptor = os.open(mount.path / 'f', os.O_CREAT | os.O_RDWR)
         os.write(descriptor, bytes(5000))
         os.fsync(descriptor)

@@ -10,6 +10,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/copy/part_reader.h"
@@ -115,18 +116,25 @@ Result<int> List(Store& store, const VolumeArguments& args) {
   return kExitOk;
 }
 
-// Of a volume of a cluster; a read-only mount is known once it has used a lock.
-Result<json> Mounts(Store& store, const std::string& name) {
-  ASSIGN_OR_RETURN(const auto kv, store.Open(name));
-  ASSIGN_OR_RETURN(const auto sessions, fusefs::ListSessions(*kv));
+json MountsJson(const fusefs::Sessions& sessions) {
   json all = json::array();
   for (const auto& [id, session] : sessions) {
+    const bool is_expired = session.expired_ns != 0;
+    const auto since = is_expired ? fusefs::TimeFromNanos(session.expired_ns) : session.since;
     all.push_back({{"session", std::to_string(id.value())},
                    {"host", EscapedAscii(session.host)},
                    {"mountpoint", EscapedAscii(session.mountpoint)},
-                   {"since", TimeText(session.since)}});
+                   {"since", TimeText(since)}});
   }
   return all;
+}
+
+void PrintMounts(std::string_view state, const json& mounts) {
+  for (const json& mount : mounts) {
+    Print(fmt::format("{:<12} {} on {} since {}, session {}\n", state,
+                      mount["mountpoint"].get<std::string>(), mount["host"].get<std::string>(),
+                      mount["since"].get<std::string>(), mount["session"].get<std::string>()));
+  }
 }
 
 // Whether its only mount answers from memory.
@@ -142,9 +150,11 @@ Result<int> Show(Store& store, const VolumeArguments& args) {
   ASSIGN_OR_RETURN(const Described described, Describe(store, args.name));
   json properties = ToJson(described);
   ASSIGN_OR_RETURN(properties["delegated"], IsDelegated(store, args.name));
-  ASSIGN_OR_RETURN(const json mounts, Mounts(store, args.name));
+  ASSIGN_OR_RETURN(const auto kv, store.Open(args.name));
+  ASSIGN_OR_RETURN(const auto sessions, fusefs::LoadSessions(*kv, SystemClock()));
   if (args.store.json()) {
-    properties["mounts"] = mounts;
+    properties["mounts"] = MountsJson(sessions.live);
+    properties["expired_mounts"] = MountsJson(sessions.expired);
     RETURN_IF_ERROR(PrintJson(properties));
     return kExitOk;
   }
@@ -153,11 +163,8 @@ Result<int> Show(Store& store, const VolumeArguments& args) {
     const bool unbounded = name.starts_with("max_") && text == "0";
     Print(fmt::format("{:<12} {}\n", name, unbounded ? "none" : text));
   }
-  for (const json& mount : mounts) {
-    Print(fmt::format("{:<12} {} on {} since {}, session {}\n", "mounted",
-                      mount["mountpoint"].get<std::string>(), mount["host"].get<std::string>(),
-                      mount["since"].get<std::string>(), mount["session"].get<std::string>()));
-  }
+  PrintMounts("mounted", MountsJson(sessions.live));
+  PrintMounts("expired", MountsJson(sessions.expired));
   return kExitOk;
 }
 

@@ -11,6 +11,7 @@
 #include "fusefs/locks/lock_admin.h"
 #include "fusefs/meta/volume.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/sessions.h"
 #include "fusefs/session/evictions.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/remote/lease_session.h"
@@ -99,10 +100,9 @@ Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
   }
   if (matches.size() == 1) return fusefs::SessionId{matches[0]};
   if (matches.empty()) {
-    return Fail(ErrorCode::kNotFound,
-                fmt::format("volume \"{0}\" has no mount \"{1}\"; it may have expired already. "
-                            "`kvctl volume show {0}` lists the mounts",
-                            args.volume, Shown(args.mount)));
+    return Fail(ErrorCode::kNotFound, fmt::format("volume \"{0}\" has no mount \"{1}\"; "
+                                                  "`kvctl volume show {0}` lists the mounts",
+                                                  args.volume, Shown(args.mount)));
   }
   return Fail(ErrorCode::kInvalidArgument,
               fmt::format("\"{}\" matches the sessions {}; give one of these numbers instead",
@@ -119,7 +119,10 @@ Status EvictLeases(client::RemoteCluster& cluster, const std::string& volume, ui
 Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments& args) {
   ASSIGN_OR_RETURN(const auto kv, client::OpenRemoteKv(cluster, args.volume));
   RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
-  ASSIGN_OR_RETURN(const fusefs::Sessions sessions, fusefs::ListSessions(*kv));
+  ASSIGN_OR_RETURN(fusefs::StoredSessions stored, fusefs::LoadSessions(*kv, SystemClock()));
+  // HOST:MOUNTPOINT means the running mount, if there is one.
+  fusefs::Sessions& sessions = stored.live;
+  if (!ChooseSession(sessions, args)) sessions.merge(stored.expired);
   ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
   const fusefs::SessionRecord& session = sessions.at(id);
   RETURN_IF_ERROR(fusefs::MarkEvicted(*kv, id, SystemClock()));

@@ -2,11 +2,13 @@
 #include "fusefs/session/volume_session.h"
 
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include <memory>
 
 #include "fusefs/check/check.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/sessions.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/session/test_mount.h"
 
@@ -211,6 +213,85 @@ TEST_F(SessionTest, AMountThatWasFrozenPastItsLeaseGoesOn) {
   for (const Ino ino : {gone, stays, moved, own}) two_.Close(ino);
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 2u);
+  ExpectNothingLeft();
+}
+
+// `paused_` has an unlinked file and an unnamed one open, and its session has expired.
+class GraceTest : public SessionTest {
+ protected:
+  static constexpr std::chrono::milliseconds kGrace = std::chrono::hours(1);
+
+  void SetUp() override {
+    const Node unlinked = fs_.Write(fs_.MakeFile("unlinked"), 0, "unlinked");
+    paused_.Open(unlinked);
+    ASSERT_OK(paused_.Remove(kRootIno, "unlinked"));
+    RenewAll(fs_, {&paused_, &one_, &two_}, kEnough);
+    // This one is not claimed yet.
+    MakeRequest make;
+    make.parent = kRootIno;
+    make.mode = S_IFREG | 0600;
+    const Result<Unnamed> unnamed = MakeUnnamed(paused_.ctx(), make);
+    ASSERT_OK(unnamed);
+    paused_.Open(unnamed->node);
+    unlinked_ = unlinked.inode.ino;
+    unnamed_ = unnamed->node.inode.ino;
+    ASSERT_OK(paused_.Write(unnamed_, "unnamed"));
+    Expire();
+  }
+  void Expire() {
+    Renew(5 + 2 * kEnough);
+    ASSERT_EQ(Stored().live.size(), 2u);
+    ASSERT_EQ(Stored().expired.size(), 1u);
+  }
+  StoredSessions Stored() { return LoadSessions(fs_.kv(), fs_.clock()).value(); }
+  void ExpectFilesAfterReturn() {
+    ASSERT_OK(paused_.session().Renew());
+    EXPECT_TRUE(Stored().expired.empty());
+    EXPECT_TRUE(paused_.lost().empty());
+    EXPECT_EQ(paused_.Read(unlinked_).value_or("?"), "unlinked");
+    EXPECT_EQ(paused_.Read(unnamed_).value_or("?"), "unnamed");
+  }
+
+  TestMount paused_{fs_, "/paused", kGrace};
+  Ino unlinked_;
+  Ino unnamed_;
+};
+
+TEST_F(GraceTest, AMountThatReturnsKeepsItsFilesHoweverOftenItExpires) {
+  for (int renewals = 0; renewals <= kEnough; ++renewals) {
+    ExpectFilesAfterReturn();
+    RenewAll(fs_, {&one_, &two_, &paused_}, renewals);
+    Expire();
+  }
+  ExpectFilesAfterReturn();
+  paused_.Close(unlinked_);
+  paused_.Close(unnamed_);
+  RenewAll(fs_, {&paused_, &one_, &two_}, 2 * kEnough);
+  EXPECT_EQ(Inodes(), 1u);
+  ExpectNothingLeft();
+}
+
+TEST_F(GraceTest, NeitherTheLastUnmountNorAProgramSweepsItsFiles) {
+  ASSERT_OK(one_.session().End());
+  ASSERT_OK(two_.session().End());
+  const Context program{fs_.kv(),    fs_.volume(), fs_.ctx().inos, fs_.ctx().usage,
+                        fs_.clock(), nullptr,      /*shared=*/true};
+  EXPECT_EQ(SweepSharedVolume(program).value_or(99), 0u);
+  ExpectFilesAfterReturn();
+}
+
+TEST_F(GraceTest, ItsFilesGoAfterTheGracePeriod) {
+  fs_.clock().Advance(std::chrono::nanoseconds(kGrace).count());
+  Renew(2 * kEnough);
+  EXPECT_EQ(Inodes(), 1u);
+  EXPECT_EQ(fs_.CountKeys(keys::SessionPrefix()), 2u);
+  ExpectNothingLeft();
+}
+
+TEST_F(GraceTest, AnUnmountEndsTheGracePeriod) {
+  ASSERT_OK(paused_.session().End());
+  Renew(2 * kEnough);
+  EXPECT_EQ(Inodes(), 1u);
   ExpectNothingLeft();
 }
 
