@@ -85,7 +85,7 @@ Result<std::unique_ptr<DataFile>> DataFile::Open(const std::string& directory,
 Status DataFile::OpenFile() {
   ASSIGN_OR_RETURN(env_, LmdbEnv::Open(directory_, options_.map_bytes, options_.on_damage));
   ASSIGN_OR_RETURN(reserve_, DiskReserve::Open(directory_ + "/data.mdb", options_.reserve_bytes));
-  data_end_bytes_ = retained_pages_ = 0;
+  data_end_bytes_ = retained_pages_ = spare_wanted_bytes_ = 0;
   return Load();
 }
 
@@ -144,6 +144,8 @@ Status DataFile::Load() {
 
 Status DataFile::Write(const Overlay& overlay, uint64_t applied) {
   RETURN_IF_ERROR(env_->CheckHeaders());
+  // For two overlays of twice this size, so that an idle store allocates little.
+  spare_wanted_bytes_ = 2 * std::min(2 * overlay.pages_max() * kPageBytes, options_.reserve_bytes);
   Status written = WriteOnce(overlay, applied);
   // Where there was no room before, somebody may have made some while it was written.
   const bool cut = !written && written.error().code == ErrorCode::kIo && use_.disk_full;
@@ -204,7 +206,8 @@ Status DataFile::CountUse() {
 // go on with: what was deleted is room again, although the file does not shrink.
 void DataFile::JudgeRoom() {
   constexpr uint64_t kFreeDivisor = 4;
-  reserve_->Cover(data_end_bytes_);
+  reserve_->Cover(data_end_bytes_, spare_wanted_bytes_);
+  use_.spare_bytes = reserve_->spare_bytes();
   use_.tight = reserve_->full();
   use_.disk_full = use_.tight && use_.free_bytes < reserve_->bytes() / kFreeDivisor;
 }

@@ -26,7 +26,8 @@ struct DataUse {
   uint64_t bytes = 0;       // of pages in use
   uint64_t free_bytes = 0;  // of pages in the file for reuse
   uint64_t keys = 0;
-  bool tight = false;  // the disk refused a piece of the reserve
+  uint64_t spare_bytes = 0;  // allocated for growth, besides the reserve
+  bool tight = false;        // the disk refused a piece of the reserve
   bool disk_full = false;
 };
 
@@ -85,7 +86,8 @@ class DataFile {
   uint64_t commit_ = 0;
   DataUse use_;
   uint64_t data_end_bytes_ = 0;
-  uint64_t written_pages_ = 0;   // buffers that the last Write took, at most
+  uint64_t spare_wanted_bytes_ = 0;  // for the overlays that follow the last one written
+  uint64_t written_pages_ = 0;       // buffers that the last Write took, at most
   uint64_t retained_pages_ = 0;  // page buffers that LMDB keeps, at most; 0 again after a reopen
 };
 

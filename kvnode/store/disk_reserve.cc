@@ -39,18 +39,22 @@ DiskReserve::~DiskReserve() {
   ::close(fd_);
 }
 
-void DiskReserve::Cover(uint64_t data_end_bytes) {
+void DiskReserve::Cover(uint64_t data_end_bytes, uint64_t spare_wanted_bytes) {
   const uint64_t needed = data_end_bytes + reserve_bytes_;
-  if (needed <= allocated_end_) {
-    full_ = false;
+  Outcome outcome = Outcome::kDone;
+  if (needed + spare_wanted_bytes > allocated_end_) {
+    // A quarter of the reserve more, so that not every flush allocates.
+    outcome = Allocate(needed + spare_wanted_bytes + reserve_bytes_ / 4);
+    if (outcome == Outcome::kFull)
+      outcome = needed <= allocated_end_ ? Outcome::kDone : Allocate(needed);
+  }
+  if (outcome == Outcome::kUnsupported) {
+    full_ = !DiskHasFree(reserve_bytes_);
+    spare_bytes_ = DiskHasFree(reserve_bytes_ + spare_wanted_bytes) ? spare_wanted_bytes : 0;
     return;
   }
-  // A quarter more, so that not every flush asks; without it when the disk has no more than is
-  // needed.
-  Outcome outcome = Allocate(needed + reserve_bytes_ / 4);
-  if (outcome == Outcome::kFull) outcome = Allocate(needed);
-  full_ = outcome == Outcome::kFull ||
-          (outcome == Outcome::kUnsupported && !DiskHasFree(reserve_bytes_));
+  full_ = outcome == Outcome::kFull;
+  spare_bytes_ = allocated_end_ - std::min(allocated_end_, needed);
 }
 
 bool DiskReserve::DiskHasRoom() {

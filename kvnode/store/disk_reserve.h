@@ -28,9 +28,12 @@ class DiskReserve {
   DiskReserve(const DiskReserve&) = delete;
   DiskReserve& operator=(const DiskReserve&) = delete;
 
-  // Takes what is missing behind `data_end_bytes`. full() tells whether the disk refused it.
-  void Cover(uint64_t data_end_bytes);
+  // Allocates the reserve behind `data_end_bytes`, and `spare_wanted_bytes` more if the disk has
+  // them. full() tells whether it refused the reserve itself.
+  void Cover(uint64_t data_end_bytes, uint64_t spare_wanted_bytes);
   bool full() const { return full_; }
+  // The file can grow by this much and still have its whole reserve.
+  uint64_t spare_bytes() const { return spare_bytes_; }
   uint64_t bytes() const { return reserve_bytes_; }
   // Whether the disk gives another piece now.
   bool DiskHasRoom();
@@ -49,6 +52,7 @@ class DiskReserve {
   const uint64_t reserve_bytes_;
   const bool copy_on_write_;
   uint64_t allocated_end_ = 0;  // everything before it has its blocks; moves up
+  uint64_t spare_bytes_ = 0;
   bool full_ = false;
 };
 

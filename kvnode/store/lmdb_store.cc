@@ -34,9 +34,6 @@ constexpr auto kRetryDelayMin = std::chrono::milliseconds(10);
 // Longer than an overlay is let grow old, so that a steady load is never taken for quiet.
 constexpr auto kQuietAfter = std::chrono::seconds(10);
 constexpr uint64_t kOverlayBytesMin = 4096;
-// An overlay is full, too, when the pages that a flush of it can touch are as many as the
-// reserve's; and with the disk full much earlier, so that each flush finds room for its pages in
-// the reserve.
 constexpr uint64_t kOverlayPagesMin = 16;
 constexpr uint64_t kDiskFullDivisor = 8;
 
@@ -276,11 +273,16 @@ Compaction LmdbStore::compaction() const {
   return compaction_;
 }
 
+// Another program can fill the disk at any time, and only the next flush notices. So both overlays
+// together must fit into the spare space, or else take only a small part of the reserve.
 bool LmdbStore::IsFull(const Overlay& overlay) const {
   if (overlay.bytes_used() >= std::max(options_.overlay_bytes_max, kOverlayBytesMin)) return true;
   if (options_.reserve_bytes == 0) return false;
-  uint64_t room = options_.reserve_bytes;
-  if (use_.tight) room = (room + use_.free_bytes) / kDiskFullDivisor;
+  const uint64_t reserve = options_.reserve_bytes;
+  const uint64_t taken = frozen_ == nullptr ? 0 : frozen_->pages_max() * kPageBytes;
+  const uint64_t spare = use_.spare_bytes - std::min(use_.spare_bytes, taken);
+  const uint64_t room = use_.tight ? (reserve + use_.free_bytes) / kDiskFullDivisor
+                                   : std::clamp(spare, reserve / kDiskFullDivisor, reserve);
   return overlay.pages_max() >= std::max(room / kPageBytes, kOverlayPagesMin);
 }
 

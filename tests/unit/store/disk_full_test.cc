@@ -85,6 +85,38 @@ TEST_F(DiskFull, IsTrueWhileTheReserveIsStillThereAndDeletesGoOn) {
   EXPECT_EQ(store_->usage().keys_flushed, 0u);
 }
 
+// The parameter: how many large values were stored before, which makes the overlays grow.
+class SuddenlyFullDisk : public DiskFull, public testing::WithParamInterface<int> {
+ protected:
+  static constexpr uint64_t kValueBytes = 128 << 10;
+  void PutLarge() {
+    const Bytes key = "large" + std::to_string(model_.size());
+    PutOne(*store_, key, model_[key] = Bytes(kValueBytes, 'l'));
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(AfterWrites, SuddenlyFullDisk, testing::Values(0, 10, 50));
+
+TEST_P(SuddenlyFullDisk, LeavesHalfOfTheReserveForGrantedWritesAndMoreForDeletes) {
+  store_.reset();
+  options_.overlay_bytes_max = kDiskBytes;
+  store_ = OpenAt(mount_point_.path(), options_);
+  for (int i = 0; i < GetParam(); ++i) PutLarge();
+  ASSERT_TRUE(store_->Flush().has_value());
+  TakeTheRest();
+  while (!store_->usage().Full()) {
+    ASSERT_LT(model_.size() * kValueBytes, kDiskBytes);
+    PutLarge();
+  }
+  for (uint64_t granted = 0; granted < kReserveBytes / 2; granted += kValueBytes) {
+    PutLarge();
+    ASSERT_TRUE(store_->Flush().has_value()) << granted;
+  }
+  DeleteAll();
+  ASSERT_TRUE(store_->Flush().has_value());
+  EXPECT_EQ(store_->usage().keys_flushed, 0u);
+}
+
 TEST_F(DiskFull, HealsWithoutARestart) {
   Put(1);
   TakeTheRest();
