@@ -27,6 +27,7 @@ metaring_library(metaring_simulation
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
           writeback_jobs.cc writeback_judge.cc writeback_load.cc writeback_mount.cc
           mount_ledger.cc mount_load.cc mount_process.cc mount_program.cc sim_kernel.cc
+          released_mount.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_writeback metaring_fs_vfs metaring_fs_model_tree)
 

@@ -7,6 +7,9 @@
 //  2. Recovery: the programs finish their jobs, wait until old leases and sessions have ended, and
 //     collect the errors that are left.
 //  3. Calm: no call may fail, and no flush may be late. Then all machines unmount.
+//
+// A third of the runs have a guest: a mount of release 0.1.0 (released_mount.h). It mounts first,
+// so the machines have to revoke its delegation. It goes on through all phases.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -14,6 +17,7 @@
 #include <chrono>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -25,6 +29,7 @@
 #include "kvnode/server/replicated/lease_sessions.h"
 #include "tests/sim/load.h"
 #include "tests/sim/mount_program.h"
+#include "tests/sim/released_mount.h"
 #include "tests/sim/sim_mount.h"
 #include "tests/sim/true_time.h"
 #include "tests/sim/writeback_jobs.h"
@@ -32,6 +37,7 @@
 namespace metaring::sim {
 namespace {
 
+constexpr uint64_t kGuestAddress = 100;
 constexpr uint64_t kOperatorAddress = 101;
 constexpr uint32_t kMountSmallBytesMax = 256;
 constexpr int64_t kLargeTableRecords = 130;  // two blocks
@@ -104,6 +110,7 @@ class MountLoad : public Load {
 
   void DrawMachines();
   Status CreateFiles();
+  void StartGuest();
   void RunMachine(Machine& machine);
   void RunMount(Machine& machine, MountProcess& mount);
   void RunProgram(Machine& machine, MountProgram& program);
@@ -133,6 +140,8 @@ class MountLoad : public Load {
   std::deque<LedgerFile> files_;
   std::deque<Machine> machines_;
   std::vector<std::unique_ptr<MountProcess>> mounts_;  // including those that were killed
+  std::vector<LedgerFile*> guest_files_;  // that it changes; none if the run has no guest
+  std::optional<ReleasedMount> guest_;
   Phase phase_ = Phase::kStorm;
   int64_t healed_ns_ = 0;
   int64_t disturbed_until_ns_ = 0;
@@ -145,6 +154,7 @@ MountLoad::~MountLoad() {
   constexpr int64_t kEndsWithinNs = 600'000'000'000;
   phase_ = Phase::kEnd;
   for (const auto& mount : mounts_) mount->Kill();
+  if (guest_) guest_->GiveUp();
   operator_.Kill();
   keyspace_.End();
   const int64_t deadline_ns = Now() + kEndsWithinNs;
@@ -199,6 +209,9 @@ void MountLoad::DrawMachines() {
       if (locks) writable.push_back(&counter);
     }
   }
+  if (!random_.OneIn(3)) return;
+  guest_files_ = add("home1", ".guest");
+  guest_files_.insert(guest_files_.end(), shared.begin(), shared.end());
 }
 
 Status MountLoad::CreateFiles() {
@@ -230,7 +243,23 @@ Status MountLoad::CreateFiles() {
 void MountLoad::Start() {
   fibers_.Spawn([this] { CHECK(CreateFiles()); });
   while (fibers_.live() > 0) parts_.cluster.time.RunOne();
+  if (!guest_files_.empty()) StartGuest();
   for (Machine& machine : machines_) fibers_.Spawn([this, &machine] { RunMachine(machine); });
+}
+
+// Returns when it has used its delegation for a while. It takes no locks, so it leaves the counter
+// alone.
+void MountLoad::StartGuest() {
+  ReleasedMount::Parts parts{.world = world_, .ledger = ledger_, .writable = guest_files_};
+  for (LedgerFile& file : files_) {
+    if (file.kind != LedgerFile::Kind::kCounter) parts.readable.push_back(&file);
+  }
+  guest_.emplace(std::move(parts), NodeId(kGuestAddress), random_.Next());
+  fibers_.Spawn([this] { guest_->Run(); });
+  const int64_t until_ns = Now() + Lag{term_ns(), 2 * term_ns()}.Draw(random_);
+  while (Now() < until_ns + 8 * term_ns() && (Now() < until_ns || !guest_->has_delegation())) {
+    parts_.cluster.time.RunOne();
+  }
 }
 
 // --- machines ------------------------------------------------------------------------------------
@@ -418,6 +447,7 @@ void MountLoad::StayCalm() {
   const int64_t until_ns = Now() + kCalmTerms * term_ns();
   Await([&] { return is_stopped_ && Now() >= until_ns; });
   phase_ = Phase::kEnd;
+  if (guest_) guest_->Stop();
   for (size_t i = 0; i < machines_.size(); ++i) {
     MountProcess& mount = *machines_[i].mount;
     if (mount.late_flushes() == late_flushes[i]) continue;

@@ -142,7 +142,8 @@ INSTANTIATE_TEST_SUITE_P(Mounts, PlantTest,
                                          InMounts("LossNotReported", Plant::kLossNotReported),
                                          InMounts("LossNotRescued", Plant::kLossNotRescued),
                                          InMounts("LostFileRenamed", Plant::kLostFileRenamed),
-                                         InMounts("PagesKept", Plant::kPagesKept)),
+                                         InMounts("PagesKept", Plant::kPagesKept),
+                                         InMounts("TermNotWaitedFor", Plant::kTermNotWaitedFor)),
                          [](const auto& bug) { return std::string(bug.param.name); });
 
 }  // namespace
