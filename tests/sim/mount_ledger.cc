@@ -13,9 +13,6 @@ namespace {
 
 using FileKind = LedgerFile::Kind;
 
-// A lookup that runs during a rename can leave the old entry for about 50 ms (docs/guarantees.md).
-constexpr int64_t kOldNameLastsNs = 60'000'000;
-
 std::string Describe(const Written& write) {
   const auto time = [](int64_t ns) {
     return ns == kNeverNs ? std::string("never") : fmt::format("at {} us", ns / 1000);
@@ -179,7 +176,7 @@ const Written* MountLedger::CheckRead(const LedgerFile& file, const MountFacts& 
   for (const Written* const write : MissingIn(file, records)) {
     const int64_t visible_ns =
         IsCalmAt(write->began_ns) ? write->acknowledged_ns : write->durable_ns;
-    if (visible_ns >= began_ns - (file.kind == FileKind::kDocument ? kOldNameLastsNs : 0)) continue;
+    if (visible_ns >= began_ns) continue;
     // A mount shows its own changes until it finds that they conflict.
     const Written& seen = *records[static_cast<size_t>(write->cell)];
     if (!is_calm && file.kind != FileKind::kLog && seen.mount == &reader &&
