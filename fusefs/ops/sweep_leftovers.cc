@@ -9,6 +9,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/removal.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
@@ -52,7 +53,17 @@ class HomeSweep {
     return Commit({});
   }
 
-  // Who has which orphan open. Claims of sessions that are over are deleted.
+  // An expired session may be this mount's own, if it was paused just before this sweep.
+  Result<bool> MayHaveFilesOpen(SessionId session) const {
+    const std::vector<Bytes> wanted{keys::Session(session), keys::ExpiredSession(session)};
+    ASSIGN_OR_RETURN(const auto records, ctx_.kv.MultiGet(wanted));
+    if (records[0]) return true;
+    if (!records[1]) return false;
+    const Result<SessionRecord> expired = DecodeSession(records[1]->value);
+    return expired && IsInGrace(*expired, ctx_.clock);
+  }
+
+  // Reads which orphans are open, and deletes the claims of sessions that have ended.
   Status LoadClaims() {
     claims_known_ = true;
     std::vector<keys::OpenedBy> found;
@@ -71,8 +82,7 @@ class HomeSweep {
     for (const keys::OpenedBy& claim : found) {
       const auto [known, fresh] = alive.try_emplace(claim.session);
       if (fresh && claims_ == Claims::kRespect) {
-        ASSIGN_OR_RETURN(const auto session, ctx_.kv.Get(keys::Session(claim.session)));
-        known->second = session.has_value();
+        ASSIGN_OR_RETURN(known->second, MayHaveFilesOpen(claim.session));
       }
       if (known->second) {
         claimed_.insert(claim.ino);

@@ -115,7 +115,7 @@ Result<uint64_t> SweepSharedVolume(const Context& ctx) {
     if (!sessions && sessions.error().code != ErrorCode::kCorrupt) return Fail(sessions.error());
     if (sessions && sessions->live.empty()) {
       EraseNotesOf(EpochsOf(sessions->expired, notes), notes);
-      ASSIGN_OR_RETURN(const Swept swept, SweepNotes(ctx, notes, Claims::kIgnore));
+      ASSIGN_OR_RETURN(const Swept swept, SweepNotes(ctx, notes, Claims::kRespect));
       finished = swept.orphans;
     }
   }

@@ -348,7 +348,8 @@ Status VolumeSession::End() {
   Status swept;
   if (others_.empty() && !options_.reader_seed) {
     EraseNotesOf(EpochsOf(others_.expired(), notes), notes);
-    if (auto all = SweepNotes(ctx_, notes, Claims::kIgnore); !all) swept = Fail(all.error());
+    const Claims claims = others_.expired().empty() ? Claims::kIgnore : Claims::kRespect;
+    if (auto all = SweepNotes(ctx_, notes, claims); !all) swept = Fail(all.error());
   }
   RETURN_IF_ERROR(ctx_.kv.Delete(keys::Session(std::exchange(id_, {}))));
   return swept;

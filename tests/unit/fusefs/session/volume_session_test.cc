@@ -8,6 +8,7 @@
 
 #include "fusefs/check/check.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/sessions.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/session/test_mount.h"
@@ -277,6 +278,16 @@ TEST_F(GraceTest, NeitherTheLastUnmountNorAProgramSweepsItsFiles) {
   const Context program{fs_.kv(),    fs_.volume(), fs_.ctx().inos, fs_.ctx().usage,
                         fs_.clock(), nullptr,      /*shared=*/true};
   EXPECT_EQ(SweepSharedVolume(program).value_or(99), 0u);
+  ExpectFilesAfterReturn();
+}
+
+// What a mount does that was paused after a renewal, before its sweep.
+TEST_F(GraceTest, ItsOwnSweepSparesItsClaims) {
+  ExpectFilesAfterReturn();
+  Expire();
+  const auto notes = LoadNotes(paused_.ctx());
+  ASSERT_OK(notes);
+  EXPECT_EQ(SweepNotes(paused_.ctx(), *notes, Claims::kRespect).value().orphans, 0u);
   ExpectFilesAfterReturn();
 }
 
