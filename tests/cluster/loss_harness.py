@@ -46,7 +46,8 @@ class LossTest(Sharing):
             self.holders.pop().kill()
 
     def evict(self, mount, **options):
-        self.kvctl('volume', 'evict', 'vol', f'{socket.gethostname()}:{mount.path}', **options)
+        return self.kvctl('volume', 'evict', 'vol', f'{socket.gethostname()}:{mount.path}',
+                          **options)
 
     def pause_after(self, mount, change, is_unflushed):
         """Calls `change` with a new directory, pauses the mount, and calls `is_unflushed` with the

@@ -104,6 +104,16 @@ class Rescue(LossTest):
         self.assert_rescued(one, directory, holders, BEFORE, maps=False)
         self.assertIn('an operator evicted this mount', one.said())
 
+    def test_an_eviction_does_not_take_a_new_mount_for_its_crashed_predecessor(self):
+        one = self.victim(SHORT_LEASE)
+        one.kill()
+        one.start()
+        wait_until(self.expired_mounts, 'the session expires')
+        crashed = self.expired_mounts()[0]['session']
+        self.assertIn(f'{crashed} (expired)', self.evict(one, status=2))
+        self.kvctl('volume', 'evict', 'vol', crashed)
+        self.assertEqual(self.expired_mounts(), [])
+
     def test_temporary_files_survive_an_expired_session(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)
         holder = self.holder(one.path / 'unlinked')
@@ -121,7 +131,8 @@ class Rescue(LossTest):
             wait_until(lambda: ' 2 files' in two.check(status=None), 'the probe is swept')
         one.resume()
         wait_until(lambda: not self.expired_mounts(), 'the mount has a new session')
-        self.assertIsNone(holder.do('os.fsync(fd); assert os.pread(fd, 99, 0) == b"stored, buffered"'))
+        self.assertIsNone(holder.do(
+            'os.fsync(fd); assert os.pread(fd, 99, 0) == b"stored, buffered"'))
         self.assertIsNone(holder.do(
             f'os.link(f"/proc/self/fd/{{unnamed}}", "named", follow_symlinks=True, '
             f'dst_dir_fd=os.open("{one.path}", os.O_PATH))'))

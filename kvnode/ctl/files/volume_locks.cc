@@ -92,13 +92,16 @@ Result<int> ShowVolumeLocks(client::Kv& kv, const VolumeLockArguments& args) {
 
 Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
                                         const VolumeLockArguments& args) {
-  std::vector<uint64_t> matches;
+  std::vector<std::string> matches;
+  fusefs::SessionId chosen;
   for (const auto& [id, session] : sessions) {
     if (args.mount == std::to_string(id.value()) || args.mount == MountName(session)) {
-      matches.push_back(id.value());
+      matches.push_back(
+          fmt::format("{}{}", id.value(), session.expired_ns != 0 ? " (expired)" : ""));
+      chosen = id;
     }
   }
-  if (matches.size() == 1) return fusefs::SessionId{matches[0]};
+  if (matches.size() == 1) return chosen;
   if (matches.empty()) {
     return Fail(ErrorCode::kNotFound, fmt::format("volume \"{0}\" has no mount \"{1}\"; "
                                                   "`kvctl volume show {0}` lists the mounts",
@@ -120,9 +123,8 @@ Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments
   ASSIGN_OR_RETURN(const auto kv, client::OpenRemoteKv(cluster, args.volume));
   RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
   ASSIGN_OR_RETURN(fusefs::StoredSessions stored, fusefs::LoadSessions(*kv, SystemClock()));
-  // HOST:MOUNTPOINT means the running mount, if there is one.
   fusefs::Sessions& sessions = stored.live;
-  if (!ChooseSession(sessions, args)) sessions.merge(stored.expired);
+  sessions.merge(stored.expired);
   ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
   const fusefs::SessionRecord& session = sessions.at(id);
   RETURN_IF_ERROR(fusefs::MarkEvicted(*kv, id, SystemClock()));
