@@ -59,6 +59,33 @@ void SetAttributes(const Descriptor& file, const Inode& inode) {
   ::futimens(file.get(), times.data());
 }
 
+struct Span {
+  int64_t begin = 0;
+  int64_t end = 0;
+};
+
+Status CopyWholeFile(const Descriptor& from, const Descriptor& to) {
+  const int64_t size = ::lseek(from.get(), 0, SEEK_END);
+  RETURN_IF_ERROR(CopyBytes(from, {0, size}, to, 0, /*is_sparse=*/true));
+  if (::ftruncate(to.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
+  return {};
+}
+
+// A part that cannot be read counts as different.
+bool AreEqual(const Descriptor& one, Piece piece, const Descriptor& other, int64_t offset) {
+  for (int64_t done = 0; done < piece.length; done += kCopyStepBytes) {
+    const int64_t length = std::min(piece.length - done, kCopyStepBytes);
+    Bytes first(static_cast<size_t>(length), '\0');
+    Bytes second = first;
+    if (::pread(one.get(), first.data(), first.size(), piece.data_offset + done) != length ||
+        ::pread(other.get(), second.data(), second.size(), offset + done) != length ||
+        first != second) {
+      return false;
+    }
+  }
+  return true;
+}
+
 class Recovery {
  public:
   Recovery(Descriptor data, Descriptor tree) : data_(std::move(data)), tree_(std::move(tree)) {}
@@ -71,6 +98,10 @@ class Recovery {
     std::string last;
     std::filesystem::path parent_path = {};  // below the tree
   };
+  struct NewFile {
+    std::string name;
+    Descriptor file;
+  };
   struct Directory {
     std::string name;
     bool is_new = false;
@@ -78,6 +109,7 @@ class Recovery {
   struct Written {
     std::string item_path;
     Recovered recovered;
+    std::vector<Span> changed = {};  // the bytes that exist nowhere else
   };
 
   // Creates missing parents for the owner of `created`, if that is given.
@@ -87,15 +119,19 @@ class Recovery {
   // Calls `create(name)` for the name itself and then for its copies' names, until one is free.
   static Result<std::string> CreateUnused(const Name& name, bool skips_own_name,
                                           const std::function<bool(const char*)>& create);
+  static Result<NewFile> CreateFile(const Name& name, bool skips_own_name);
   // If another kind of file has the name, the directory gets the name of a copy.
   static Result<Directory> FindOrCreateDirectory(const Name& name);
   Result<Recovered> WriteFile(const Item& item);
   Result<Recovered> Continue(const Item& item, Written& earlier);
-  Status WriteChanges(const Item& item, const Descriptor& file) const;
+  // Whether writing the item into `file` would replace or cut off bytes that `earlier` has there.
+  bool Destroys(const Item& item, const Descriptor& file, const Written& earlier) const;
+  Status WriteChanges(const Item& item, const Descriptor& file, Written& written) const;
 
   const Descriptor data_;
   const Descriptor tree_;
-  // A file can have several items, which all go into what the first one has created.
+  // A file can have several items. Each goes into what the previous one has created. If it would
+  // destroy rescued bytes there, it goes into a copy: it may belong to a later, separate loss.
   std::map<Ino, Written> written_;
 };
 
@@ -159,7 +195,44 @@ Result<std::string> Recovery::CreateUnused(const Name& name, bool skips_own_name
   return Fail(ErrnoError(errno, "create"));
 }
 
-Status Recovery::WriteChanges(const Item& item, const Descriptor& file) const {
+Result<Recovery::NewFile> Recovery::CreateFile(const Name& name, bool skips_own_name) {
+  NewFile made;
+  const auto create = [&](const char* candidate) {
+    made.file = Descriptor(
+        ::openat(name.parent.get(), candidate, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    return static_cast<bool>(made.file);
+  };
+  ASSIGN_OR_RETURN(made.name, CreateUnused(name, skips_own_name, create));
+  return made;
+}
+
+bool Recovery::Destroys(const Item& item, const Descriptor& file, const Written& earlier) const {
+  int64_t kept_bytes = item.notes.base_bytes;
+  if (item.appended.length == 0) {
+    int64_t size = item.inode.size;
+    for (const Item::Range& range : item.ranges)
+      size = std::max(size, range.offset + range.piece.length);
+    kept_bytes = std::min(kept_bytes, size);
+  }
+  return std::ranges::any_of(earlier.changed, [&](const Span& span) {
+    const auto replaces = [&](const Item::Range& range) {
+      const int64_t begin = std::max(span.begin, range.offset);
+      const int64_t end = std::min(span.end, range.offset + range.piece.length);
+      const Piece common{range.piece.data_offset + begin - range.offset, end - begin};
+      return !AreEqual(data_, common, file, begin);
+    };
+    return span.end > kept_bytes || std::ranges::any_of(item.ranges, replaces);
+  });
+}
+
+Status Recovery::WriteChanges(const Item& item, const Descriptor& file, Written& written) const {
+  const auto note = [&changed = written.changed](int64_t begin, int64_t length) {
+    if (!changed.empty() && changed.back().end == begin) {
+      changed.back().end += length;
+    } else {
+      changed.push_back({begin, begin + length});
+    }
+  };
   const int64_t base_bytes = item.notes.base_bytes;
   if (::lseek(file.get(), 0, SEEK_END) > base_bytes && ::ftruncate(file.get(), base_bytes) != 0)
     return Fail(ErrnoError(errno, "truncate"));
@@ -167,10 +240,12 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file) const {
   for (const Item::Range& range : item.ranges) {
     RETURN_IF_ERROR(CopyBytes(data_, range.piece, file, range.offset, /*is_sparse=*/false));
     size = std::max(size, range.offset + range.piece.length);
+    note(range.offset, range.piece.length);
   }
   if (item.appended.length > 0) {
-    RETURN_IF_ERROR(CopyBytes(data_, item.appended, file, ::lseek(file.get(), 0, SEEK_END),
-                              /*is_sparse=*/false));
+    const int64_t end = ::lseek(file.get(), 0, SEEK_END);
+    RETURN_IF_ERROR(CopyBytes(data_, item.appended, file, end, /*is_sparse=*/false));
+    note(end, item.appended.length);
   } else if (::ftruncate(file.get(), size) != 0) {
     return Fail(ErrnoError(errno, "truncate"));
   }
@@ -181,11 +256,19 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file) const {
 
 Result<Recovered> Recovery::Continue(const Item& item, Written& earlier) {
   Recovered& recovered = earlier.recovered;
-  ASSIGN_OR_RETURN(const Name name, Resolve(recovered.path));
-  const Descriptor file(
-      ::openat(name.parent.get(), name.last.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
+  ASSIGN_OR_RETURN(Name name, Resolve(recovered.path));
+  Descriptor file(::openat(name.parent.get(), name.last.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
   if (!file) return Fail(ErrnoError(errno, "open"));
-  RETURN_IF_ERROR(WriteChanges(item, file));
+  if (Destroys(item, file, earlier)) {
+    name.last = std::filesystem::path(earlier.item_path).filename();
+    ASSIGN_OR_RETURN(NewFile copy, CreateFile(name, /*skips_own_name=*/true));
+    RETURN_IF_ERROR(CopyWholeFile(file, copy.file));
+    file = std::move(copy.file);
+    name.last = copy.name;
+    recovered.path = name.parent_path / name.last;
+    earlier.changed.clear();
+  }
+  RETURN_IF_ERROR(WriteChanges(item, file, earlier));
   if (item.path == earlier.item_path) return recovered;
   ASSIGN_OR_RETURN(const Name target, Resolve(item.path, &item.inode));
   const auto rename = [&](const char* candidate) {
@@ -208,23 +291,12 @@ Result<Recovered> Recovery::WriteFile(const Item& item) {
   const Recovered::Outcome outcome = IsWhole(item) ? kWhole : base ? kCopy : kPartial;
   if (outcome == kPartial && item.bytes() == 0) return Recovered{item.path, kSkipped};
   ASSIGN_OR_RETURN(const Name name, Resolve(item.path, &item.inode));
-  Descriptor file;
-  const auto create = [&](const char* candidate) {
-    file = Descriptor(
-        ::openat(name.parent.get(), candidate, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    return static_cast<bool>(file);
-  };
-  ASSIGN_OR_RETURN(const std::string last,
-                   CreateUnused(name, item.notes.was_under_locks || outcome == kPartial, create));
-  if (base) {
-    const int64_t size = ::lseek(base.get(), 0, SEEK_END);
-    RETURN_IF_ERROR(CopyBytes(base, {0, size}, file, 0, /*is_sparse=*/true));
-    if (::ftruncate(file.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
-  }
-  RETURN_IF_ERROR(WriteChanges(item, file));
-  const Recovered recovered{name.parent_path / last, outcome};
-  written_[item.inode.ino] = {item.path, recovered};
-  return recovered;
+  ASSIGN_OR_RETURN(const NewFile made,
+                   CreateFile(name, item.notes.was_under_locks || outcome == kPartial));
+  if (base) RETURN_IF_ERROR(CopyWholeFile(base, made.file));
+  Written written{item.path, {name.parent_path / made.name, outcome}};
+  RETURN_IF_ERROR(WriteChanges(item, made.file, written));
+  return (written_[item.inode.ino] = std::move(written)).recovered;
 }
 
 Result<Recovered> Recovery::Write(const Item& item) {

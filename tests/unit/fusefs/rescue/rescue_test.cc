@@ -230,6 +230,19 @@ TEST_F(RescueTest, OlderChangesThatWereSavedLaterAreRecoveredFirst) {
   EXPECT_EQ(ContentOf(tree_ / "log"), "one two");
 }
 
+TEST_F(RescueTest, ALaterLossOfTheSameFileNeverDestroysAnEarlierOne) {
+  RescuedFile first = FileOf("f", "FIRST", 4);
+  RescuedFile same_bytes = FileOf("f", "old FIRST+");
+  RescuedFile second = FileOf("f", "SECOND", 4);
+  RescuedFile cut = FileOf("f", "", 2);
+  first.inode.ino = same_bytes.inode.ino = second.inode.ino = cut.inode.ino = Existing("f", "old ");
+  EXPECT_EQ(RecoverAll(Save({first, same_bytes, second, cut})),
+            (Lines{"copy f.rescued", "copy f.rescued", "copy f.rescued2", "copy f.rescued3"}));
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued"), "old FIRST+");
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued2"), "old SECOND");
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued3"), "ol");
+}
+
 TEST_F(RescueTest, DataThatIsCutFailsOnlyItsItem) {
   const std::string entry = Save({FileOf("a", "first"), FileOf("b", "second")});
   fs::resize_file(fs::path(entry) / kDataName, 7);
