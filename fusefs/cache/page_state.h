@@ -36,6 +36,7 @@ struct Observation {
   int64_t size = 0;
   int64_t read_ns = 0;  // no later than the start of their read
   std::optional<Covered> lease = {};
+  uint32_t permissions = 0;  // a digest of mode, owner and group
 };
 
 // The offsets of the running READs that fill a file's pages.
@@ -62,7 +63,9 @@ class PageState {
  public:
   // At the first open, when the kernel has no pages.
   PageState(const Observation& first, bool kernel_has_size)
-      : last_(first), kernel_size_(kernel_has_size ? first.size : 0) {}
+      : last_(first),
+        kernel_size_(kernel_has_size ? first.size : 0),
+        permissions_(first.permissions) {}
 
   // Attributes that were read for any purpose. False if they differ from ones that were read later.
   bool Observe(const Observation& now) {
@@ -73,6 +76,7 @@ class PageState {
     has_shrunk_ = has_shrunk_ || now.size < std::max(last_.size, kernel_size_);
     last_ = now;
     kernel_size_ = std::min(kernel_size_, now.size);
+    forced_size_ = std::min(forced_size_, now.size);
     return true;
   }
   // The file's size as last observed.
@@ -88,10 +92,18 @@ class PageState {
     return std::exchange(has_shrunk_, false) && contended_ns_ < now_ns - kAloneForNanos;
   }
 
+  // Call it for each reply too. True if the kernel has other permissions so far.
+  bool NotePermissions(const Observation& now) {
+    return std::exchange(permissions_, now.permissions) != now.permissions;
+  }
+
   // The kernel's size is at least this.
   int64_t kernel_size() const { return kernel_size_; }
   void NoteKernelSize(int64_t size) { kernel_size_ = size; }
   void NoteKernelSizeRaised(int64_t size) { kernel_size_ = std::max(kernel_size_, size); }
+  // A reply has given the kernel this size without waiting for the running READs.
+  int64_t forced_size() const { return forced_size_; }
+  void NoteSizeForced() { forced_size_ = last_.size; }
 
   // Call it before a READ loads its data.
   void NoteRead(uint32_t thread) {
@@ -151,6 +163,8 @@ class PageState {
 
   Observation last_;
   int64_t kernel_size_;
+  int64_t forced_size_ = 0;
+  uint32_t permissions_;            // of the last reply
   std::optional<uint32_t> reader_;  // of the READs since the last write; 0: several or unknown
   uint32_t suspicions_ = 0;
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped

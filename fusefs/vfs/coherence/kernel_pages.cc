@@ -10,6 +10,18 @@
 #include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::vfs {
+namespace {
+
+uint32_t DigestWithSize(const Inode& inode, int64_t size) {
+  const std::array<int64_t, 4> fields{inode.mode, inode.uid, inode.gid, size};
+  uint64_t digest = 0;
+  for (const int64_t field : fields) {
+    digest = (digest ^ static_cast<uint64_t>(field)) * 0x9E3779B97F4A7C15;
+  }
+  return static_cast<uint32_t>(digest >> 32) | 1;
+}
+
+}  // namespace
 
 int64_t BeginningOf(const Request& request, const Clock& clock) {
   const int64_t now_ns = clock.MonotonicNanos();
@@ -17,13 +29,7 @@ int64_t BeginningOf(const Request& request, const Clock& clock) {
 }
 
 uint32_t DigestOf(const Inode& inode) {
-  const std::array<int64_t, 4> fields{inode.mode, inode.uid, inode.gid,
-                                      inode.IsRegular() ? inode.size : 0};
-  uint64_t digest = 0;
-  for (const int64_t field : fields) {
-    digest = (digest ^ static_cast<uint64_t>(field)) * 0x9E3779B97F4A7C15;
-  }
-  return static_cast<uint32_t>(digest >> 32) | 1;
+  return DigestWithSize(inode, inode.IsRegular() ? inode.size : 0);
 }
 
 std::optional<Covered> KernelPages::LeaseOf(Ino ino) const {
@@ -37,8 +43,9 @@ Observation KernelPages::Observe(const Request& request, const Inode& inode) con
   // out.
   const auto file = parts_.files.Find(inode.ino);
   const bool is_hidden = file && file->HasPending() && !parts_.has_write_lease(inode.ino);
-  return {inode.mtime, is_hidden ? TimeFromNanos(parts_.clock.WallNanos()) : inode.ctime,
-          inode.size, BeginningOf(request, parts_.clock), LeaseOf(inode.ino)};
+  return {inode.mtime,        is_hidden ? TimeFromNanos(parts_.clock.WallNanos()) : inode.ctime,
+          inode.size,         BeginningOf(request, parts_.clock),
+          LeaseOf(inode.ino), DigestWithSize(inode, 0)};
 }
 
 bool KernelPages::IsMappable(Ino ino) const {
@@ -53,6 +60,7 @@ bool KernelPages::AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout) {
   const auto ticket = parts_.invalidator.QueueInOrder(ino, [this, ino] { SendRefresh(ino); });
   if (parts_.invalidator.Await(ticket, timeout)) return true;
   // The caller's reply raises the size anyway.
+  parts_.inodes.WithPages(ino, [](PageState& pages) { pages.NoteSizeForced(); });
   GuardTail(ino);
   return false;
 }
@@ -155,7 +163,13 @@ bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use u
     is_current = is_latest && !is_suspect;
     is_reply_enough = use != Use::kNoReply && pages.NoteReply(request.thread, now.read_ns);
     needs_drop = is_suspect && use != Use::kStat;
-    needs_raise = (has_stale_tail || use == Use::kNoReply) && now.size > pages.kernel_size();
+    // The kernel would raise its size before it drops that page, and a reader could come between.
+    // But a notification makes it discard this reply, which must not happen to new permissions.
+    const bool has_new_permissions = use != Use::kNoReply && pages.NotePermissions(now);
+    const bool is_tail_read = is_open && pages.is_read() && !has_new_permissions;
+    const bool has_grown = now.size > pages.kernel_size();
+    needs_raise = has_grown && (has_stale_tail || is_tail_read || use == Use::kNoReply);
+    if (has_grown && !needs_raise) pages.NoteSizeForced();
     if (is_current && !needs_raise && use != Use::kNoReply) pages.NoteKernelSize(now.size);
   });
   // lseek(2) uses no pages, and would keep a larger size if a notification overtook this reply.
@@ -248,6 +262,12 @@ bool KernelPages::NoteLoaded(const Request& request, const Inode& inode) {
   if (now.lease && now.lease->since_ns <= now.read_ns) return true;
   parts_.inodes.WithPages(inode.ino, [&](PageState& state) { state.Observe(now); });
   return false;
+}
+
+int64_t KernelPages::ForcedSizeOf(Ino ino) const {
+  int64_t size = 0;
+  parts_.inodes.WithPages(ino, [&](const PageState& state) { size = state.forced_size(); });
+  return size;
 }
 
 // A mapping or sendfile(2) goes on to the end of the file without asking for its size. The data may

@@ -76,6 +76,8 @@ class KernelPages {
   void NoteReadBegins(const Request& request, Ino ino, Span pages);
   // `inode` was read no later than the data. False if the file may have grown in between.
   bool NoteLoaded(const Request& request, const Inode& inode);
+  // The kernel may have this size already, so the data of a READ must not end before it.
+  int64_t ForcedSizeOf(Ino ino) const;
   // Before its reply. `inode` is no older than the data. False: no lease covers the pages.
   bool NoteRead(const Request& request, const Inode& inode, Span pages);
   void NoteReadEnds(Ino ino, Span pages);

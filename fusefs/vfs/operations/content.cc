@@ -109,11 +109,16 @@ Result<Content::Loaded> Content::LoadPages(const Request& request, Ino ino,
     if (!is_covered) {
       const auto asked = fiber::Now();
       ASSIGN_OR_RETURN(Inode after, parts_.attributes.Of(ino));
-      const bool lacks_bytes =
-          pages.begin + std::ssize(loaded.data) < std::min(pages.end, after.size);
-      if (!lacks_bytes || loads < kLoadsMax) {
+      const auto ends_before = [&](int64_t size) {
+        return pages.begin + std::ssize(loaded.data) < std::min(pages.end, size);
+      };
+      if (ends_before(parts_.pages.ForcedSizeOf(ino)) ||
+          (ends_before(after.size) && loads < kLoadsMax)) {
+        latest.began = fiber::Now();
+        continue;
+      }
+      if (!ends_before(after.size)) {
         latest.began = asked;
-        if (lacks_bytes) continue;
         loaded.inode = std::move(after);
       }
     }
