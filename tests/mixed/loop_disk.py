@@ -29,7 +29,6 @@ class LoopDisk:
         with open(self._image, 'wb') as image:
             image.truncate(_DISK_BYTES)
         run('mkfs.ext4', '-q', '-m', '0', '-E', 'lazy_journal_init=1', self._image)
-        self.path.mkdir(exist_ok=True)
         self.mount()
 
     def mount(self) -> None:
@@ -41,6 +40,13 @@ class LoopDisk:
                 run('umount', self.path, status=None)
             return not is_mountpoint(self.path)
         wait_until(is_unmounted, f'{self.path} is unmounted')
+        # Another program's mount namespace may have a copy of the mount, which the next `mount`
+        # would share even after a power cut. Removing the mountpoint detaches such copies.
+        if self.path.exists():
+            self.path.rmdir()
+        self.path.mkdir()
+        wait_until(lambda: not run('losetup', '--associated', self._image),
+                   f'the loop device of {self.path} is released')
 
     def destroy(self) -> None:
         if is_mountpoint(self.path):

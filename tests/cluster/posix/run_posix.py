@@ -68,6 +68,9 @@ def stop(process, mountpoint):
     """Unmounts and ends the daemon; True when it went by itself with status 0."""
     if os.path.ismount(mountpoint):
         subprocess.run(["umount", mountpoint], check=False)
+    # This detaches the copies that other programs' mount namespaces have of the mount.
+    with contextlib.suppress(OSError):
+        os.rmdir(mountpoint)
     try:
         return process.wait(timeout=STOP_SECONDS) == 0
     except subprocess.TimeoutExpired:
