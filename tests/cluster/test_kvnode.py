@@ -8,9 +8,10 @@ import signal
 import socket
 import ssl
 import threading
+import unittest
 
 import kv_wire
-from harness import ROOT, main, needs, run, wait_until
+from harness import IS_SANITIZED, ROOT, main, needs, run, wait_until
 from kv_wire import I32, Connection, Refused
 from node_harness import KVNODE, NodeTest
 from rounds import rounds
@@ -370,9 +371,10 @@ class Strangers(NodeTest):
             client.send(b'\x7f\xff\xff\xff')
             with self.assertRaises((ConnectionError, ssl.SSLError)):
                 client.receive()
-        self.assertLess(rss_anon_kib(node), 128 << 10)
+        self.assertLess(rss_anon_kib(node), (1024 if IS_SANITIZED else 128) << 10)
 
 
+@unittest.skipIf(IS_SANITIZED, "a sanitizer's allocator keeps freed memory")
 class Memory(NodeTest):
     def test_large_values_leave_little_behind(self):
         """Not for followers, which a node alone has none of, nor in the allocator's free lists."""
