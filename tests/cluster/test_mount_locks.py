@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """flock, fcntl and OFD locks between the mounts of a volume, also when mounts and nodes fail."""
 
+import errno
 import fcntl
 import os
 import signal
@@ -10,7 +11,8 @@ import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import READY_SECONDS, Worker, main, needs, run, wait_until
+from harness import (MOUNT_OPTIONS, READY_SECONDS, Worker, main, needs, run, sync_directory,
+                     wait_until)
 from lifecycle_harness import LifecycleTest
 from lock_harness import Locker, LockTest
 from mount_harness import ClusterMount
@@ -194,6 +196,8 @@ class Locks(LockTest):
 
     def assert_fenced(self, mount, holder, successor):
         """`successor` has the lock of `holder`, whose mount is paused."""
+        unstored = [name for name in (self.name, self.name + '.data')
+                    if (self.one.path / name).read_text() != 'LATE']
         self.assertIsNone(successor.do('put(path + ".data", "new"); put(path, "new")'))
         self.resume(mount)
         self.assertEqual(holder.do('os.pwrite(fd, b"LATE", 0); os.fsync(fd)'), 'EIO')
@@ -209,6 +213,13 @@ class Locks(LockTest):
         again = self.locker(mount)
         self.assertIsNone(again.do(TAKE))
         again.kill()
+        for name in unstored:
+            wait_until(lambda name=name: any(f'{name}: bytes' in mount.rescue('list', entry)
+                                             for entry in mount.rescue_entries()),
+                       f'the write to {name} is rescued')
+        # A write just after the pause can be lost too. The root reports that, or else the unmount.
+        if 'writeback' in MOUNT_OPTIONS and mount.rescue_entries():
+            self.assertRaisesRegex(OSError, os.strerror(errno.EIO), sync_directory, mount.path)
         mount.end()
         for name in (self.name, self.name + '.data'):
             self.assertEqual((self.one.path / name).read_text(), 'new')
