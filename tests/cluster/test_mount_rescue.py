@@ -5,8 +5,9 @@ import errno
 import json
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
-from harness import FUSEFS, READY_SECONDS, main, run, started, sync_directory, wait_until
+from harness import FUSEFS, READY_SECONDS, main, run, sync_directory, wait_until
 from loss_harness import ATTEMPTS, LossTest, assert_no_loss
 from sharing_harness import FENCED
 from test_mount_coherence import SHORT_LEASE
@@ -192,15 +193,26 @@ class Outage(LossTest):
             self.kvnode.start()
         raise AssertionError('the mounts never buffered their changes')
 
+    def unmount(self, mount):
+        """A program that looks at all mounts of the machine can keep this one busy."""
+        ended = []
+
+        def was_idle():
+            ended.append(subprocess.run([FUSEFS, 'unmount', mount.path], capture_output=True,
+                                        text=True, timeout=READY_SECONDS, check=False))
+            return 'busy' not in ended[-1].stderr
+        wait_until(was_idle, f'nobody uses {mount.path}')
+        self.assertEqual(ended[-1].returncode, 0, ended[-1].stderr)
+        return ended[-1].stderr
+
     def test_an_unmount_in_either_mode_saves_what_it_cannot_store(self):
         mounts = [self.sharing(name, f'{SHORT_LEASE},op_timeout=4,{mode}')
                   for name, mode in (('default', ''), ('buffering', 'writeback'))]
         writer, expected = self.kill_node_with_unflushed_changes(*mounts)
-        with started(FUSEFS, 'unmount', mounts[1].path, stderr=subprocess.PIPE, text=True) as other:
+        with ThreadPoolExecutor() as threads:
+            other = threads.submit(self.unmount, mounts[1])
             self.assertIn(writer.do('os.close(fd)'), ('EIO', 'ETIMEDOUT'))
-            said = [run(FUSEFS, 'unmount', mounts[0].path),
-                    other.communicate(timeout=READY_SECONDS)[1]]
-            self.assertEqual(other.returncode, 0, said[1])
+            said = [self.unmount(mounts[0]), other.result()]
         for mount, text in zip(mounts, said):
             self.assertIn(f'they are saved in {mount.rescue_directory}', text)
             self.assertEqual(mount.process.wait(READY_SECONDS), 1)
