@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint64_t kPieceBytes = 4 << 20;  // more than LMDB writes with one call
 constexpr uint64_t kStatBlockBytes = 512;
+constexpr uint64_t kFreeBytesPerSpareByte = 16;
 constexpr uint32_t kZfsMagic = 0x2fc12fc1;
 constexpr uint32_t kBcachefsMagic = 0xca451a4e;
 
@@ -41,6 +42,8 @@ DiskReserve::~DiskReserve() {
 
 void DiskReserve::Cover(uint64_t data_end_bytes, uint64_t spare_wanted_bytes) {
   const uint64_t needed = data_end_bytes + reserve_bytes_;
+  // On a disk that is nearly full, the log and snapshots need the space more.
+  spare_wanted_bytes = std::min(spare_wanted_bytes, FreeBytes() / kFreeBytesPerSpareByte);
   Outcome outcome = Outcome::kDone;
   if (needed + spare_wanted_bytes > allocated_end_) {
     // A quarter of the reserve more, so that not every flush allocates.
@@ -49,8 +52,9 @@ void DiskReserve::Cover(uint64_t data_end_bytes, uint64_t spare_wanted_bytes) {
       outcome = needed <= allocated_end_ ? Outcome::kDone : Allocate(needed);
   }
   if (outcome == Outcome::kUnsupported) {
-    full_ = !DiskHasFree(reserve_bytes_);
-    spare_bytes_ = DiskHasFree(reserve_bytes_ + spare_wanted_bytes) ? spare_wanted_bytes : 0;
+    const uint64_t free_bytes = FreeBytes();
+    full_ = free_bytes < reserve_bytes_;
+    spare_bytes_ = full_ ? 0 : std::min(spare_wanted_bytes, free_bytes - reserve_bytes_);
     return;
   }
   full_ = outcome == Outcome::kFull;
@@ -62,7 +66,7 @@ bool DiskReserve::DiskHasRoom() {
   if (::fstat(fd_, &file) != 0) return false;
   const uint64_t end = std::max(allocated_end_, static_cast<uint64_t>(file.st_size));
   const Outcome outcome = Allocate(end + kPieceBytes);
-  return outcome == Outcome::kUnsupported ? DiskHasFree(kPieceBytes) : outcome == Outcome::kDone;
+  return outcome == Outcome::kUnsupported ? FreeBytes() >= kPieceBytes : outcome == Outcome::kDone;
 }
 
 DiskReserve::Outcome DiskReserve::Allocate(uint64_t end) {
@@ -107,12 +111,12 @@ DiskReserve::Outcome DiskReserve::AllocateRange(uint64_t begin, uint64_t end) co
   return Outcome::kDone;
 }
 
-bool DiskReserve::DiskHasFree(uint64_t bytes) const {
+uint64_t DiskReserve::FreeBytes() const {
   struct statvfs fs {};
-  if (::fstatvfs(fd_, &fs) != 0) return false;
+  if (::fstatvfs(fd_, &fs) != 0) return 0;
   // On btrfs f_bfree includes space that can only hold metadata.
   const uint64_t blocks = ::geteuid() == 0 && !copy_on_write_ ? fs.f_bfree : fs.f_bavail;
-  return blocks * fs.f_frsize >= bytes;
+  return blocks * fs.f_frsize;
 }
 
 }  // namespace metaring::store

@@ -29,7 +29,7 @@ class DiskReserve {
   DiskReserve& operator=(const DiskReserve&) = delete;
 
   // Allocates the reserve behind `data_end_bytes`, and `spare_wanted_bytes` more if the disk has
-  // them. full() tells whether it refused the reserve itself.
+  // plenty. full() tells whether it refused the reserve itself.
   void Cover(uint64_t data_end_bytes, uint64_t spare_wanted_bytes);
   bool full() const { return full_; }
   // The file can grow by this much and still have its whole reserve.
@@ -46,7 +46,7 @@ class DiskReserve {
   Outcome Allocate(uint64_t end);
   Outcome FillHoles(uint64_t end);
   Outcome AllocateRange(uint64_t begin, uint64_t end) const;
-  bool DiskHasFree(uint64_t bytes) const;
+  uint64_t FreeBytes() const;
 
   const int fd_;
   const uint64_t reserve_bytes_;

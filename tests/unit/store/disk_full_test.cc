@@ -117,6 +117,15 @@ TEST_P(SuddenlyFullDisk, LeavesHalfOfTheReserveForGrantedWritesAndMoreForDeletes
   EXPECT_EQ(store_->usage().keys_flushed, 0u);
 }
 
+TEST_F(DiskFull, ABusyStoreLeavesASmallDisksSpaceToOthers) {
+  store_.reset();
+  options_.overlay_bytes_max = kDiskBytes;
+  store_ = OpenAt(mount_point_.path(), options_);
+  PutOne(*store_, "large", Bytes(kReserveBytes, 'l'));
+  ASSERT_TRUE(store_->Flush().has_value());
+  EXPECT_GT(FreeBytes(), kDiskBytes - 3 * kReserveBytes);
+}
+
 TEST_F(DiskFull, HealsWithoutARestart) {
   Put(1);
   TakeTheRest();
