@@ -354,9 +354,13 @@ class Packages(ClusterTest):
     def the_unit_rescues_changes(self, machine):
         """It is stopped while its node does not answer."""
         node = machine.run('systemctl show -P MainPID metaring-node@7420').strip()
-        machine.run('mkdir /media/volume/new\necho stored >/media/volume/new/first\n'
-                    f'kill -STOP {node}\necho unstored >/media/volume/new/second\n'
-                    f'systemctl stop metaring-fuse@files\nkill -CONT {node}')
+        # A new mount writes through until it has a space grant and a lease.
+        wait_until(lambda: 'is buffered' in machine.run(
+            'cd "$(mktemp -d -p /media/volume)"\necho stored >first\n'
+            f'kill -STOP {node}\n'
+            f'echo unstored >second && echo is buffered || kill -CONT {node}'),
+            'the mount buffers a file')
+        machine.run(f'systemctl stop metaring-fuse@files\nkill -CONT {node}')
         self.assertIn('on /media/volume', machine.run('fusefs rescue list'))
 
     def test_discovery_as_the_manual_says(self):
