@@ -166,7 +166,7 @@ Command AddVolumeEvict(CLI::App& group) {
   AddOption(*app, "NAME", args->volume, "Volume name")->required();
   AddOption(*app, "MOUNT", args->mount,
             "Session number or HOST:MOUNTPOINT, as `volume locks` and `volume show` print them; "
-            "the mount's unflushed writes are lost")
+            "the mount saves its unflushed writes in its rescue directory")
       ->required();
   return {app, [args] {
             return RunOnCluster(args->store, [&](client::RemoteCluster& cluster) {
