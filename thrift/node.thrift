@@ -128,6 +128,7 @@ struct AppendReply {
   6: optional i64 support         // epoch
   7: optional i64 damage
   8: optional bool forgot         // it is not repaired, and votes may be lost with it
+  160: optional bool damaged      // it is not repaired; only delays the promotion of a learner
 }
 struct SnapshotHead {
   1: optional i64 last_index      // that it covers

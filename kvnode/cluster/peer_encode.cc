@@ -124,6 +124,7 @@ struct BodyWriter {
       fields.I64(6, reply.support.value());
       fields.I64(7, reply.damage.value());
       fields.Bool(8, reply.forgot);
+      fields.Bool(160, reply.damaged);
     });
   }
   void operator()(const raft::InstallSnapshot& snapshot) const {

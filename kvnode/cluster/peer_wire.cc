@@ -78,6 +78,7 @@ raft::AppendReply AppendReplyFrom(Checks& checks, const wire::AppendReply& from)
   reply.support = checks.IdOf<raft::SupportEpoch>("append_reply.support", from.support);
   reply.damage = checks.IdOf<raft::RepairId>("append_reply.damage", from.damage);
   reply.forgot = from.forgot;
+  reply.damaged = from.damaged;
   return reply;
 }
 

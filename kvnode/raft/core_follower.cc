@@ -108,6 +108,7 @@ void Core::RejectAppend(const AppendRequest& append) {
   reply.commit = commit_;
   reply.damage = damage_;
   reply.forgot = forgot_;
+  reply.damaged = damaged_;
   Send(following_->leader, term(), reply);
 }
 
@@ -124,6 +125,7 @@ void Core::Acknowledge(bool at_once) {
   reply.commit = commit_;
   reply.damage = damage_;
   reply.forgot = forgot_;
+  reply.damaged = damaged_;
   // Who may have voted for a later leader can promise nothing to this one.
   if (!forgot_ && !LeaderLeaves()) reply.support = host_->given.Current(following_->leader);
   // Without a new promise the last one binds for as long as it is not ended.
@@ -139,6 +141,9 @@ void Core::CheckRepair() {
   if (persistence_.durable_index() < following_->repair_through) return;
   damaged_ = forgot_ = false;
   Pending().repaired = true;
+  // This write holds acknowledgements back until the repair is durable. The leader may promote a
+  // learner that reports it, and a crash must not leave that new voter unable to vote.
+  SetHardState(hard_state_);
 }
 
 Dropped Core::OnInstall(const Message& message, const InstallSnapshot& snapshot) {

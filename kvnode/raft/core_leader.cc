@@ -190,7 +190,8 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
       counts_from_ = AppendNoOp();
     }
   }
-  if (!reply.forgot) member->unrepaired = false;
+  // A rejection does not wait until the repair is durable.
+  if (!reply.rejected) member->unrepaired = reply.damaged || reply.forgot;
   member->silent_ticks = 0;
   member->reachable = true;
   member->support = std::max(member->support, reply.support);

@@ -50,7 +50,8 @@ Result<Proposed> Core::ProposeConfiguration(const Configuration& configuration) 
     const uint64_t has = MatchOf(member.node).value();
     // In a young log nothing lags much, but who has not answered yet may not be there at all.
     const bool lags = has == 0 || has + host_->options.promote_lag_max < commit_.value();
-    // Next to a single voter, a member that cannot vote would block the group and its own repair.
+    // A damaged member cannot vote. With one more voter down, the group could elect no leader to
+    // repair it.
     const Progress* const progress = FindMember(member.node);
     if (joins && (lags || (progress != nullptr && progress->unrepaired))) {
       return Busy("node " + std::to_string(member.node.value()) +

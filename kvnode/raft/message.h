@@ -68,6 +68,8 @@ struct AppendReply {
   RepairId damage{};
   // That damage is not repaired, and votes may have been lost with it.
   bool forgot = false;
+  // That damage is not repaired. Nodes of releases up to 0.2.0 report only `forgot`.
+  bool damaged = false;
 };
 
 // The driver has received a whole snapshot of the leader's and can install it.

@@ -92,7 +92,7 @@ struct Output {
   std::optional<InstallSnapshot> install;
   // Under WriteAck::kAllInSync: what the leader would like; the driver proposes it, or waits.
   std::optional<Configuration> wanted_configuration;
-  // The log holds again all that was lost: make that durable, so that a restart knows it.
+  // The log holds again all that was lost: make that durable, no later than `persist`.
   bool repaired = false;
   // Role, term or leader are new.
   bool role_changed = false;

@@ -75,7 +75,7 @@ class Progress {
   // Bits, since this is kept for each member of each group.
   bool told_commit : 1 = false;  // the commit index, as it is now, was sent once
   bool forgot : 1 = false;       // votes, and nothing younger was committed without it yet
-  bool unrepaired : 1 = false;   // it forgot, and has not reported its repair yet
+  bool unrepaired : 1 = false;   // it is damaged, and has not reported a durable repair yet
   bool flows : 1 = true;         // it lacks more than the newest, and gets it without a pause
   bool deferred : 1 = false;     // Output::deferred has named it, and SendDeferred is yet to come
 

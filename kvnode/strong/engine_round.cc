@@ -76,6 +76,12 @@ void Engine::Parts::PerformAll() {
 void Engine::Parts::Perform(Group& group, raft::Output&& output) {
   // Before anything that this input caused can reach anybody (raft/read_gate.h).
   shared.table.PublishGate(group.id(), group.core.Gate(), group.core.leader());
+  // Before `persist`, whose completion tells the core that the repair is durable.
+  if (output.repaired) {
+    ++shared.counters.repairs;
+    shared.stage.Add(group.id(), RecordType::kRepaired, EncodeRepaired(group.damage));
+    shared.stage.Mark([] {});
+  }
   if (output.persist) {
     const auto& hard_state = output.persist->hard_state;
     if (hard_state && hard_state->vote == shared.host.self) ++shared.counters.campaigns;
@@ -99,9 +105,6 @@ void Engine::Parts::Perform(Group& group, raft::Output&& output) {
     (void)ProposeConfiguration(shared, group, *output.wanted_configuration);
   }
   if (output.repaired) {
-    ++shared.counters.repairs;
-    shared.stage.Add(group.id(), RecordType::kRepaired, EncodeRepaired(group.damage));
-    shared.stage.Mark([] {});
     group.record_due = true;
     applier.Want(group);
   }

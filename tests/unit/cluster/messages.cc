@@ -41,9 +41,9 @@ struct BodyText {
     return text;
   }
   std::string operator()(const raft::AppendReply& reply) const {
-    return fmt::format("ack {} {} {} {} {} {} {} {}", reply.rejected, reply.match.value(),
+    return fmt::format("ack {} {} {} {} {} {} {} {} {}", reply.rejected, reply.match.value(),
                        reply.rejected_base.value(), reply.hint_term.value(), reply.commit.value(),
-                       reply.support.value(), reply.damage.value(), reply.forgot);
+                       reply.support.value(), reply.damage.value(), reply.forgot, reply.damaged);
   }
   std::string operator()(const raft::InstallSnapshot& snapshot) const {
     return fmt::format("install {} {} [{}]", snapshot.index.value(), snapshot.term.value(),
@@ -103,7 +103,7 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
                                    EntryOf(EntryKind::kConfiguration, "members")};
   message.groups.back().history = Bytes("h\0", 2);
   add(raft::AppendReply{true, LogIndex(41), LogIndex(42), Term(7), LogIndex(43),
-                        raft::SupportEpoch(44), raft::RepairId(45), true});
+                        raft::SupportEpoch(44), raft::RepairId(45), true, true});
   add(SnapshotOf(51));
   add(raft::TimeoutNow{});
   add(raft::LeadershipEnded{});

@@ -87,6 +87,40 @@ TEST(RaftMembership, ALearnerThatHasNeverAnsweredIsNotPromoted) {
   EXPECT_TRUE(growing.Change({Voter(1), Voter(2), Voter(3), Voter(4)}));
 }
 
+// Delivers every packet. Only nodes 1 to 3 write to their disks.
+void SettleVoters(Cluster& cluster) {
+  for (cluster.Collect(); !cluster.network().empty(); cluster.Collect()) {
+    for (const Packet& packet : std::exchange(cluster.network(), {})) cluster.Deliver(packet);
+    for (const uint64_t voter : {1, 2, 3}) cluster.at(voter).WriteAll();
+  }
+}
+
+TEST(RaftMembership, ADamagedLearnerIsPromotedOnlyWhenItsRepairIsDurable) {
+  for (const bool forgets : {false, true}) {
+    Growing growing;
+    Cluster& cluster = growing.cluster;
+    ASSERT_TRUE(growing.Change({Voter(1), Voter(2), Voter(3), Learner(4)}));
+    ASSERT_TRUE(cluster.Put(1, 1));
+    Replica& leader = cluster.at(1);
+    Replica& learner = cluster.at(4);
+    learner.Crash();
+    learner.Damage(leader.core().log().last_index(), forgets);
+    cluster.Forget(NodeId(4));
+    learner.Start(cluster.now_ns());
+    leader.Propose(2);
+    const Configuration four({Voter(1), Voter(2), Voter(3), Voter(4)});
+    for (int steps = 0;; ++steps) {
+      ASSERT_LT(steps, 50);
+      SettleVoters(cluster);
+      if (leader.ProposeConfiguration(four)) break;
+      if (!learner.Write()) leader.core().Tick();
+    }
+    learner.Crash();
+    learner.Start(cluster.now_ns());
+    EXPECT_FALSE(learner.core().damaged()) << forgets;
+  }
+}
+
 TEST(RaftMembership, ALearnerThatLagsIsNotPromoted) {
   ReplicaSettings settings = Cluster::VotersTo(3);
   settings.options.promote_lag_max = 10;

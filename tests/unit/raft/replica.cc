@@ -39,6 +39,7 @@ void Replica::Start(int64_t now_ns) {
 }
 
 void Replica::Crash() {
+  repair_due_ = false;
   core_.reset();
   host_.reset();
   entries_.clear();
@@ -98,9 +99,9 @@ void Replica::Drain() {
 void Replica::Perform(Output output) {
   if (output.no_op)
     entries_.insert_or_assign(output.no_op->index, Entry{output.no_op->term, 0, {}});
-  if (output.repaired) disk_.damaged = disk_.forgot = false;
+  repair_due_ = repair_due_ || output.repaired;
   if (output.persist) {
-    QueuedWrite write{*output.persist, {}};
+    QueuedWrite write{*output.persist, {}, std::exchange(repair_due_, false)};
     const auto first = entries_.upper_bound(output.persist->append_after);
     const auto last = entries_.upper_bound(output.persist->append_to);
     if (output.persist->append_to > output.persist->append_after) write.entries.insert(first, last);
@@ -167,6 +168,7 @@ bool Replica::Write() {
   if (writes_.empty()) return false;
   const QueuedWrite write = std::move(writes_.front());
   writes_.pop_front();
+  if (write.repairs) disk_.damaged = disk_.forgot = false;
   if (write.persist.hard_state) disk_.hard_state = *write.persist.hard_state;
   disk_.commit = std::max(disk_.commit, write.persist.commit);
   if (write.persist.truncate_from) {

@@ -102,6 +102,7 @@ class Replica {
   struct QueuedWrite {
     Persist persist;
     std::map<LogIndex, Entry> entries;
+    bool repairs = false;
   };
   struct Disk {
     HardState hard_state;
@@ -132,6 +133,7 @@ class Replica {
   AppliedState applied_;
   std::optional<AppliedState> received_;
   std::deque<QueuedWrite> writes_;
+  bool repair_due_ = false;  // becomes durable with the next write
   std::vector<Packet> packets_;
   std::set<NodeId> deferred_;
   std::vector<ConfirmedReads> reads_;
