@@ -59,8 +59,12 @@ class Disk {
   virtual Status SyncDirectory() = 0;
 };
 
+// A rename can need a new block for its directory. kReserved sets 256 KiB aside for that.
+enum class Renames { kMayLackSpace, kReserved };
+
 // A directory of the system. Made (0700) when it is missing; its parent must exist.
-Result<std::unique_ptr<Disk>> OpenPosixDisk(const std::string& directory);
+Result<std::unique_ptr<Disk>> OpenPosixDisk(const std::string& directory,
+                                            Renames renames = Renames::kMayLackSpace);
 
 }  // namespace metaring
 

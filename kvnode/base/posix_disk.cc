@@ -12,8 +12,10 @@
 #include <cerrno>
 #include <optional>
 
+#include "kvnode/base/descriptor.h"
 #include "kvnode/base/direct_writer.h"
 #include "kvnode/base/disk.h"
+#include "kvnode/base/mutex.h"
 
 namespace metaring {
 namespace {
@@ -118,9 +120,42 @@ class PosixFile : public File {
   std::optional<DirectWriter> direct_;  // since the first WriteThrough
 };
 
+// Thread-safe. Blocks that an unnamed file holds, so that a directory can still grow on a full
+// filesystem. It holds none if the filesystem has no O_TMPFILE.
+class RenameReserve {
+ public:
+  explicit RenameReserve(int directory)
+      : file_(::openat(directory, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600)) {
+    Refill();
+  }
+
+  void Refill() {
+    const MutexLock lock(mutex_);
+    if (file_ && bytes_ < kBytes && ::fallocate(file_.get(), 0, 0, kBytes) == 0) bytes_ = kBytes;
+  }
+  // Only a part at a time, because other writers may take it first. False: nothing is left.
+  bool ReleasePart() {
+    const MutexLock lock(mutex_);
+    if (bytes_ == 0) return false;
+    bytes_ -= kPartBytes;
+    // ext4 reuses freed blocks only after its journal has committed.
+    return ::ftruncate(file_.get(), bytes_) == 0 && ::fsync(file_.get()) == 0;
+  }
+
+ private:
+  static constexpr off_t kPartBytes = 32 << 10;
+  static constexpr off_t kBytes = 8 * kPartBytes;
+
+  const Descriptor file_;
+  Mutex mutex_;  // held across the calls on `file_`, which are rare
+  off_t bytes_ GUARDED_BY(mutex_) = 0;
+};
+
 class PosixDisk : public Disk {
  public:
-  PosixDisk(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
+  PosixDisk(int fd, std::string path, Renames renames) : fd_(fd), path_(std::move(path)) {
+    if (renames == Renames::kReserved) reserve_.emplace(fd);
+  }
   ~PosixDisk() override { ::close(fd_); }
   PosixDisk(const PosixDisk&) = delete;
   PosixDisk& operator=(const PosixDisk&) = delete;
@@ -133,9 +168,12 @@ class PosixDisk : public Disk {
   }
 
   Status Rename(const std::string& from, const std::string& to) override {
-    if (::renameat(fd_, from.c_str(), fd_, to.c_str()) != 0) {
-      return Fail(ErrnoError(errno, "rename " + PathOf(from) + " to " + to));
+    while (::renameat(fd_, from.c_str(), fd_, to.c_str()) != 0) {
+      const int error = errno;
+      if ((error != ENOSPC && error != EDQUOT) || !reserve_ || !reserve_->ReleasePart())
+        return Fail(ErrnoError(error, "rename " + PathOf(from) + " to " + to));
     }
+    if (reserve_) reserve_->Refill();
     return {};
   }
 
@@ -177,17 +215,18 @@ class PosixDisk : public Disk {
 
   const int fd_;
   const std::string path_;
+  std::optional<RenameReserve> reserve_;
 };
 
 }  // namespace
 
-Result<std::unique_ptr<Disk>> OpenPosixDisk(const std::string& directory) {
+Result<std::unique_ptr<Disk>> OpenPosixDisk(const std::string& directory, Renames renames) {
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST) {
     return Fail(ErrnoError(errno, "cannot create directory " + directory));
   }
   const int fd = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (fd < 0) return Fail(ErrnoError(errno, "cannot open directory " + directory));
-  return std::make_unique<PosixDisk>(fd, directory);
+  return std::make_unique<PosixDisk>(fd, directory, renames);
 }
 
 }  // namespace metaring

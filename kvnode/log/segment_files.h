@@ -6,7 +6,7 @@
 //   N.spare  has its size and its blocks, holds nothing: N is only a number
 //   S.log    a segment; S is its start LSN in 16 hex digits
 //
-// new -> spare -> log -> spare: a file is recycled by renaming it, which costs no allocation, so
+// new -> spare -> log -> spare: a file is recycled by renaming it, which allocates no segment, so
 // neither an append nor a truncation needs free space. Each step is durable when its call returns,
 // in an order in which a crash leaves either the old or the new name: a spare gets its header and
 // has it synced before it becomes a segment, and is a segment, durably, before a record is written

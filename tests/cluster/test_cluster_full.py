@@ -54,6 +54,22 @@ class FullDisks(Filling, ClusterTest):
         for node in self.cluster.nodes:
             self.assertIsNone(node.process.poll(), node.said()[-2000:])
 
+    def test_the_directory_of_the_log_cannot_grow(self):
+        """Starting or recycling a segment renames a file, which can need a new block."""
+        ballast = self.fill_with_ballast(self.disks[0])
+        log = self.disks[0] / 'data/log'
+        segments = set(log.glob('*.log'))
+        with self.assertRaises(OSError):
+            for number in range(10_000):
+                (self.disks[0] / f'block{number}').write_bytes(b'x')
+        with self.assertRaises(OSError):
+            for number in range(10_000):
+                (log / f'{number:020}').touch()
+        self.put_all('new')
+        self.assertNotEqual(set(log.glob('*.log')), segments)
+        ballast.unlink()
+        self.assert_heals()
+
     def test_one_disk_is_full(self):
         """Of a node that leads, and then only follows; it is given more than its reserves take."""
         full = self.cluster.leaders()[0]

@@ -188,7 +188,8 @@ Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
                                                const EmbeddedOptions& options, const Clock& clock) {
   Parts parts;
   ASSIGN_OR_RETURN(parts.directory, store::OpenDirectory(directory, options.if_missing));
-  ASSIGN_OR_RETURN(parts.owned_disk, OpenPosixDisk(parts.directory->path() + "/log"));
+  ASSIGN_OR_RETURN(parts.owned_disk,
+                   OpenPosixDisk(parts.directory->path() + "/log", Renames::kReserved));
   ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), options.store));
   Disk& disk = *parts.owned_disk;
   return Finish(std::move(parts), disk, options, clock);

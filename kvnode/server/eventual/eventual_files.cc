@@ -69,7 +69,7 @@ Result<std::unique_ptr<EventualFiles>> EventualFiles::Open(
   const std::string path = PathIn(config);
   ASSIGN_OR_RETURN(files->directory_, OpenPosixDisk(config.data_directory));
   ASSIGN_OR_RETURN(const auto own_disk, OpenPosixDisk(path));
-  ASSIGN_OR_RETURN(files->log_disk_, OpenPosixDisk(path + "/log"));
+  ASSIGN_OR_RETURN(files->log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   store::StoreOptions store_options = setup.store_options;
   // Damage that is met while opening fails the open, and needs no restart.
   store_options.on_damage = [restart = setup.store_options.on_damage, own = files.get(),

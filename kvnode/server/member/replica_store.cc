@@ -88,7 +88,7 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
   if (!state) return Fail(ErrorCode::kCorrupt, path + ": the file MAP is missing");
   state_ = *std::move(state);
   RETURN_IF_ERROR(CheckDirectory(state_.map, identity_, path));
-  ASSIGN_OR_RETURN(log_disk_, OpenPosixDisk(path + "/log"));
+  ASSIGN_OR_RETURN(log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   ASSIGN_OR_RETURN(spool_, OpenPosixDisk(path + "/spool"));
   ASSIGN_OR_RETURN(store_, store::OpenLmdbStore(path, StoreOptionsOf(config_)));
   log::LogOptions log_options = LogOptionsOf(config_, strong::EngineOptions());
