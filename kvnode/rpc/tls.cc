@@ -66,6 +66,9 @@ Status LoadCaBundle(SSL_CTX* context, const std::string& file) {
   X509_STORE* store = SSL_CTX_get_cert_store(context);
   ASSIGN_OR_RETURN(const PemObjects bundle, AsOption("CA bundle", ReadCertificates(file)));
   for (const X509Ptr& ca : bundle.certificates) {
+    // Decodes its extensions now. Otherwise concurrent handshakes do that, under synchronization
+    // that ThreadSanitizer cannot see.
+    static_cast<void>(X509_get_extension_flags(ca.get()));
     if (X509_STORE_add_cert(store, ca.get()) != 1) return BadFile("CA bundle", file);
   }
   for (const X509CrlPtr& crl : bundle.crls) {
