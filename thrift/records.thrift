@@ -93,6 +93,7 @@ struct LeftoverRecord {
   3: optional i64 parent         // ino of the directory that it went to
   4: optional binary name        // in it
   5: optional i64 epoch          // of the session that left it there (unsigned)
+  160: optional bool was_open    // the orphan was open when it lost its name, or has changed since
 }
 
 // A mount of a volume that others may have mounted too.
@@ -104,8 +105,8 @@ struct SessionRecord {
   5: optional i64 lease_ms       // unchanged for so long, the record may be removed by others
   6: optional i64 renewals       // grows with each
   160: optional i64 lease_session  // its session on the nodes (unsigned); default 0: none
-  161: optional i64 grace_ms       // its unlinked files outlive its expiry by so long; default 0
   162: optional i64 expired_ns     // when it expired, by the wall clock; default 0: it has not
+  163: optional i64 daemon         // random (unsigned); default 0: the record goes when it expires
 }
 
 // One of those who may change a volume now.

@@ -10,6 +10,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/sessions.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -149,8 +150,7 @@ Result<uint64_t> EvictSession(client::Kv& kv, SessionId session) {
   // A slot that cannot be read must not prevent the eviction. The sweep reports it.
   static_cast<void>(ForEachLockRecord(kv, count));
   // The session goes first: a mount that misses a fence key looks for the reason there.
-  RETURN_IF_ERROR(kv.Delete(keys::Session(session)));
-  RETURN_IF_ERROR(kv.Delete(keys::ExpiredSession(session)));
+  RETURN_IF_ERROR(DeleteSession(kv, session));
   ASSIGN_OR_RETURN(auto counts, SweepLocks(kv));
   return std::max(held, counts[session]);
 }

@@ -382,6 +382,7 @@ Bytes EncodeLeftover(const LeftoverRecord& leftover) {
     record.__set_name(leftover.moved_to.name);
   }
   record.__set_epoch(static_cast<int64_t>(leftover.epoch));
+  if (leftover.was_open) record.__set_was_open(true);
   return Write(record);
 }
 
@@ -393,6 +394,7 @@ Result<LeftoverRecord> DecodeLeftover(ByteView raw) {
   if (record.__isset.inode) {
     ASSIGN_OR_RETURN(leftover.inode, FromRecord(record.inode));
     leftover.ino = leftover.inode->ino;
+    leftover.was_open = record.was_open;
     return leftover;
   }
   if (!IsInoOfEntry(record.ino) || record.parent <= 0 || !IsEntryName(record.name)) {
@@ -413,7 +415,7 @@ Bytes EncodeSession(const SessionRecord& session) {
   if (session.lease_session != 0) {
     record.__set_lease_session(static_cast<int64_t>(session.lease_session));
   }
-  if (session.grace_ms != 0) record.__set_grace_ms(session.grace_ms);
+  if (session.daemon != 0) record.__set_daemon(static_cast<int64_t>(session.daemon));
   if (session.expired_ns != 0) record.__set_expired_ns(session.expired_ns);
   return Write(record);
 }
@@ -428,10 +430,9 @@ Result<SessionRecord> DecodeSession(ByteView raw) {
   session.lease_ms = record.lease_ms;
   session.renewals = static_cast<uint64_t>(record.renewals);
   session.lease_session = static_cast<uint64_t>(record.lease_session);
-  session.grace_ms = record.grace_ms;
+  session.daemon = static_cast<uint64_t>(record.daemon);
   session.expired_ns = record.expired_ns;
-  if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax ||
-      session.grace_ms < 0 || session.grace_ms > kGraceMsMax) {
+  if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax) {
     return Corrupt("a session field is out of range");
   }
   return session;

@@ -275,7 +275,12 @@ Bytes Session(SessionId session) {
   return key;
 }
 Bytes ExpiredSession(SessionId session) {
-  return Session(session) + 'x';
+  Bytes key = ExpiredSessionPrefix();
+  AppendBase32Fixed(key, session.value());
+  return key;
+}
+Bytes ExpiredSessionPrefix() {
+  return OfVolume('x');
 }
 Bytes SessionPrefix() {
   return OfVolume('m');
@@ -286,8 +291,9 @@ std::optional<SessionId> ParseSession(ByteView key) {
   return SessionId{(*numbers)[0]};
 }
 std::optional<SessionId> ParseExpiredSession(ByteView key) {
-  if (!key.ends_with('x')) return std::nullopt;
-  return ParseSession(key.substr(0, key.size() - 1));
+  const auto numbers = FixedAfter<1>(ExpiredSessionPrefix(), key);
+  if (!numbers) return std::nullopt;
+  return SessionId{(*numbers)[0]};
 }
 
 Bytes Eviction(SessionId session) {

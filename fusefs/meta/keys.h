@@ -27,7 +27,7 @@
 //   /~/0/t                 the epoch of directory moves, i64
 //   /~/0/d<slot13>         directories in a slot of a cluster, roughly (kAdd; directory_counts.h)
 //   /~/0/m<session13>      a mount, SessionRecord
-//   /~/0/m<session13>x     the same after it has expired, during its grace period
+//   /~/0/x<session13>      the same after it has expired (ops/sessions.h)
 //   /~/0/e<session13>      the session was evicted; when, in wall-clock nanoseconds, i64
 //   /~/0/w                 who may change the volume now, WritersRecord
 //   /~/0/o<session13><epoch13><P13>  something was left beside P in that epoch of the session;
@@ -163,6 +163,7 @@ Bytes Session(SessionId session);
 Bytes ExpiredSession(SessionId session);
 // Of both.
 Bytes SessionPrefix();
+Bytes ExpiredSessionPrefix();
 std::optional<SessionId> ParseSession(ByteView key);
 std::optional<SessionId> ParseExpiredSession(ByteView key);
 Bytes Eviction(SessionId session);

@@ -61,7 +61,6 @@ struct DirectoryCounters {
 using SessionId = StrongId<struct SessionIdTag>;
 
 inline constexpr int64_t kLeaseMsMax = 3'600'000;
-inline constexpr int64_t kGraceMsMax = int64_t{30} * 24 * 3'600'000;
 
 struct SessionRecord {
   std::string host;
@@ -70,7 +69,7 @@ struct SessionRecord {
   int64_t lease_ms = 0;        // unchanged for so long, others may remove it
   uint64_t renewals = 0;       // grows with each
   uint64_t lease_session = 0;  // the mount's lease session on the nodes; 0: none
-  int64_t grace_ms = 0;        // its unlinked files outlive its expiry by so long (ops/sessions.h)
+  uint64_t daemon = 0;         // random id of the process; 0: the record goes when it expires
   int64_t expired_ns = 0;      // by the wall clock of the mount that noticed; 0: it has not expired
 };
 
@@ -103,6 +102,7 @@ struct LeftoverRecord {
   std::optional<Inode> inode;  // an orphan: it has lost its last name
   Place moved_to;              // else: where it went
   uint64_t epoch = 0;          // of the session that left it there
+  bool was_open = false;       // the orphan was open when it lost its name, or has changed since
 };
 
 // What stat(2) says of a directory.

@@ -66,15 +66,6 @@ bool SetOpTimeout(MountOptions& options, std::string_view value) {
   return true;
 }
 
-bool SetGrace(MountOptions& options, std::string_view value) {
-  constexpr double kSecondsMax = 30 * 86'400;  // kGraceMsMax
-  MountOptions parsed;
-  if (!SetSeconds<&MountOptions::grace_seconds>(parsed, value)) return false;
-  if (parsed.grace_seconds > kSecondsMax) return false;
-  options.grace_seconds = parsed.grace_seconds;
-  return true;
-}
-
 bool SetLease(MountOptions& options, std::string_view value) {
   constexpr double kSecondsMin = 1;
   constexpr double kSecondsMax = 3600;
@@ -199,10 +190,6 @@ std::vector<Option> SourceOptions() {
         "cluster: session lifetime, 1 to 3600 seconds; other clients wait this long for a mount "
         "that stopped responding, which then loses its leases"},
        SetLease},
-      {{"grace", K::kSeconds, "3600",
-        "cluster: after the session has expired, keep the files that this mount has unlinked or "
-        "created without a name for this long, in case it returns; at most 30 days"},
-       SetGrace},
       {{"delegation", K::kText, "on",
         "cluster: on (cache under leases, and see other mounts' changes at once) or off"},
        SetDelegation},

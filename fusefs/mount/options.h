@@ -58,11 +58,10 @@ struct MountOptions {
   // How long an operation is tried: soft, until op_timeout; hard, until it is answered. Unset:
   // soft.
   std::optional<bool> hard;
-  double lease_seconds = 20;    // of the session; how long others wait for this mount
-  double grace_seconds = 3600;  // for which its unlinked files outlive an expired session
-  bool delegation = true;       // the mount takes leases
-  bool local_locks = false;     // flock and fcntl locks hold within this mount only
-  bool cluster_locks = true;    // they hold across mounts; with neither they fail
+  double lease_seconds = 20;  // of the session; how long others wait for this mount
+  bool delegation = true;     // the mount takes leases
+  bool local_locks = false;   // flock and fcntl locks hold within this mount only
+  bool cluster_locks = true;  // they hold across mounts; with neither they fail
 
   std::string fsname;  // empty: SOURCE
   std::string subtype = "fusefs";

@@ -16,6 +16,8 @@
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/session.h"
 #include "fusefs/mount/utab_entry.h"
+#include "fusefs/ops/sessions.h"
+#include "fusefs/rescue/daemon_lock.h"
 #include "fusefs/rescue/rescue_directory.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/client/remote/lease_session.h"
@@ -99,16 +101,36 @@ std::optional<writeback::BufferOptions> BufferOptionsOf(const MountOptions& opti
   return buffer;
 }
 
+std::string HostName() {
+  std::array<char, 256> host{};
+  ::gethostname(host.data(), host.size() - 1);
+  return host.data();
+}
+
+uint64_t RandomNumber() {
+  std::random_device device;
+  return uint64_t{device()} << 32 | device();
+}
+
+// Ends the sessions of mounts that have crashed on this machine, and lets the next mount do the
+// same for this one. After a failure their unnamed files stay until an operator evicts them.
+void ReplaceDeadMounts(rescue::DaemonLock& lock, uint64_t daemon, client::Kv& kv) {
+  const auto release = [&kv](const std::set<uint64_t>& dead) { return DeleteSessionsOf(kv, dead); };
+  if (const Status released = lock.ReleaseDead(release); !released)
+    LogWarn("mount", "cannot end the session of a crashed mount: {}", released.error().message);
+  if (const Status acquired = lock.Acquire(daemon); !acquired) {
+    LogWarn("mount", "the rescue directory is not usable, see option rescue_dir: {}",
+            acquired.error().message);
+  }
+}
+
 SessionOptions SessionOptionsOf(const MountPlan& plan, LeasedKv* leases) {
   SessionOptions options;
   if (leases != nullptr) options.lease_session = leases->session().session_id();
-  std::array<char, 256> host{};
-  ::gethostname(host.data(), host.size() - 1);
-  options.host = host.data();
+  options.host = HostName();
   options.mountpoint = plan.mountpoint;
   options.lease = LeaseOf(plan.options);
-  options.grace = std::chrono::duration_cast<std::chrono::milliseconds>(
-      std::chrono::duration<double>(plan.options.grace_seconds));
+  options.daemon = RandomNumber() | 1;
   return options;
 }
 
@@ -134,16 +156,17 @@ vfs::Options CoreOptionsOf(const MountPlan& plan, const OpenedVolume& opened, Le
   options.writeback = BufferOptionsOf(given, options.shared, leases != nullptr);
   options.session = SessionOptionsOf(plan, leases);
   options.page_bytes = ::sysconf(_SC_PAGESIZE);
-  std::random_device device;
-  options.seed = uint64_t{device()} << 32 | device();
+  options.seed = RandomNumber();
   return options;
 }
 
 Result<std::unique_ptr<vfs::Filesystem>> OpenCore(const MountPlan& plan, const OpenedVolume& opened,
-                                                  const Clock& clock,
+                                                  const Clock& clock, rescue::DaemonLock& lock,
                                                   const vfs::Environment& environment) {
   ASSIGN_OR_RETURN(auto leases, OpenLeases(opened, plan.options, clock));
   vfs::Options options = CoreOptionsOf(plan, opened, leases.get());
+  if (options.shared && !options.read_only)
+    ReplaceDeadMounts(lock, options.session.daemon, *opened.kv);
   vfs::VolumeAccess volume{*opened.kv, opened.volume, clock, std::move(leases)};
   // As a node does it for its only mount (kvnode/lease/space_grants.h).
   volume.granted_bytes = [store = opened.store.get()] {
@@ -240,8 +263,9 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
       {options.rescue_directory, options.rescue_bytes.value_or(rescue::kDefaultBytesMax),
        SourceWithSubdirectory(plan), plan.mountpoint},
       clock);
+  rescue::DaemonLock daemon_lock(options.rescue_directory, opened.volume.id, HostName());
   ASSIGN_OR_RETURN(const auto filesystem,
-                   OpenCore(plan, opened, clock, {kernel, scheduler, rescue}));
+                   OpenCore(plan, opened, clock, daemon_lock, {kernel, scheduler, rescue}));
   kernel.io().root = RootMapping(filesystem->root());
   MountMetrics metrics({*filesystem, kernel.io(), opened.cluster.get(), plan.source.ToString(),
                         plan.mountpoint, options.rescue_directory});
@@ -264,6 +288,7 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
           Escaped(plan.mountpoint));
 
   Status status = ServeAndStore(plan, opened, *filesystem, *session, control);
+  if (filesystem->has_left_session_behind()) daemon_lock.Abandon();
   LogDebug("mount", "requests: {}", kernel.io().DescribeCounts());
   LogInfo("mount", "unmounted from {}", Escaped(plan.mountpoint));
   return status;

@@ -57,14 +57,16 @@ Result<std::optional<Stored>> LoadOrphan(const Context& ctx, Ino home, Ino ino) 
   return OrphanOf(home, *std::move(leftover));
 }
 
-Stored LeaveOrphan(const Context& ctx, Batch& batch, Stored file) {
+Stored LeaveOrphan(const Context& ctx, Batch& batch, Stored file, bool is_open) {
   const Ino ino = file.inode.ino;
   const Ino home = file.home();
   file.inode.nlink = 0;
   file.epoch = NoteLeftover(ctx, batch, home, ino.value(),
                             {.inodes = 1, .bytes = file.inode.bytes_allocated});
   if (!file.place.own()) file.place = {home, ""};
-  batch.Put(RecordKey(ctx, file), EncodeRecord(file));
+  batch.Put(RecordKey(ctx, file), file.place.own()
+                                      ? EncodeRecord(file)
+                                      : EncodeLeftover({ino, file.inode, {}, file.epoch, is_open}));
   return file;
 }
 

@@ -25,7 +25,7 @@ Result<std::optional<Stored>> LoadOrphan(const Context& ctx, Ino home, Ino ino);
 
 // Turns a file into an orphan: puts its record, without a name, and the note. What lies beside the
 // file stays. The caller compares the record's version.
-Stored LeaveOrphan(const Context& ctx, Batch& batch, Stored file);
+Stored LeaveOrphan(const Context& ctx, Batch& batch, Stored file, bool is_open);
 // A file that lies in its entry gets another one: says so where it was.
 void LeaveForward(const Context& ctx, Batch& batch, Ino from, Ino ino, const Place& to);
 
@@ -34,7 +34,7 @@ Result<std::vector<keys::Note>> LoadNotes(const Context& ctx);
 
 // What of the sessions' claims a sweep knows.
 enum class Claims {
-  kRespect,  // an orphan that a session has claimed stays
+  kRespect,  // an orphan stays if it is claimed, or was open on a mount that has expired
   kIgnore,   // nobody has the volume mounted
 };
 struct Swept {

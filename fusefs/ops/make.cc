@@ -129,7 +129,7 @@ Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequ
   batch.RequireVersion(keys::Header(request.parent), parent.version);
   xattrs.Store(batch, request.parent, inode);
   RETURN_IF_ERROR(TakeSpace(ctx, batch, file.place, {.inodes = 1}));
-  const Stored orphan = LeaveOrphan(ctx, batch, std::move(file));
+  const Stored orphan = LeaveOrphan(ctx, batch, std::move(file), /*is_open=*/true);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (!reply.succeeded) return kLost;
   return Unnamed{orphan.node(), batch.epoch()};

@@ -389,10 +389,6 @@ struct VolumeUsage {
 // Never negative, whatever the counters say.
 Result<VolumeUsage> StatVolume(const Context& ctx);
 
-// The mounts of a shared volume whose sessions have not expired.
-using Sessions = std::map<SessionId, SessionRecord>;
-Result<Sessions> ListSessions(client::Kv& kv);
-
 // Erases orphans and their content, on a volume that is not shared. Nothing for what is none.
 Status ReclaimOrphans(const Context& ctx, const std::vector<Ino>& inos);
 // Finishes what a crash or an Unlink left: with `orphans_too` (at mount, when nobody else has the

@@ -64,7 +64,7 @@ Result<Removed> DropLink(const Context& ctx, Batch& batch, const Stored& file, I
   if (if_last == IfLast::kOrphan || (ctx.shared && file.inode.IsRegular())) {
     Stored orphan = file;
     orphan.inode = removed.inode;
-    removed.place = LeaveOrphan(ctx, batch, std::move(orphan)).place;
+    removed.place = LeaveOrphan(ctx, batch, std::move(orphan), if_last == IfLast::kOrphan).place;
     removed.orphaned = true;
     return removed;
   }

@@ -1,12 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/ops/sessions.h"
 
+#include <chrono>
 #include <utility>
 
 #include "fusefs/meta/batch.h"
 #include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
+#include "fusefs/ops/leftovers.h"
 
 namespace metaring::fusefs {
+namespace {
+
+Result<Sessions> ScanSessions(client::Kv& kv, Bytes prefix,
+                              std::optional<SessionId> (*parse)(ByteView key)) {
+  Sessions sessions;
+  client::ScanRequest scan;
+  scan.one_place = true;
+  scan.begin = std::move(prefix);
+  do {
+    ASSIGN_OR_RETURN(const client::ScanPage page, kv.Scan(scan));
+    for (const client::ScanItem& item : page.items) {
+      ASSIGN_OR_RETURN(SessionRecord session, DecodeSession(item.record.value));
+      if (const auto id = parse(item.key)) sessions.emplace(*id, std::move(session));
+    }
+    scan.cursor = page.cursor;
+  } while (!scan.cursor.empty());
+  return sessions;
+}
+
+}  // namespace
+
+Result<Sessions> ListSessions(client::Kv& kv) {
+  return ScanSessions(kv, keys::SessionPrefix(), keys::ParseSession);
+}
+
+Result<Sessions> ListExpiredSessions(client::Kv& kv) {
+  return ScanSessions(kv, keys::ExpiredSessionPrefix(), keys::ParseExpiredSession);
+}
 
 Result<bool> ExpireSession(client::Kv& kv, SessionId session, const client::Record& raw,
                            const Clock& clock) {
@@ -14,7 +45,7 @@ Result<bool> ExpireSession(client::Kv& kv, SessionId session, const client::Reco
   batch.FreesSpace();
   batch.RequireVersion(keys::Session(session), raw.version);
   batch.Delete(keys::Session(session));
-  if (Result<SessionRecord> record = DecodeSession(raw.value); record && record->grace_ms > 0) {
+  if (Result<SessionRecord> record = DecodeSession(raw.value); record && record->daemon != 0) {
     record->expired_ns = clock.WallNanos();
     batch.Put(keys::ExpiredSession(session), EncodeSession(*record));
   }
@@ -22,47 +53,38 @@ Result<bool> ExpireSession(client::Kv& kv, SessionId session, const client::Reco
   return reply.succeeded;
 }
 
-// By wall clocks, because no single mount may live long enough to measure the period.
-bool IsInGrace(const SessionRecord& expired, const Clock& clock) {
-  return expired.expired_ns > clock.WallNanos() - expired.grace_ms * 1'000'000;
+// Wall clocks are good enough here, because no file depends on such a record.
+Status PruneExpiredSessions(const Context& ctx) {
+  constexpr std::chrono::nanoseconds kKeptFor = std::chrono::days(30);
+  ASSIGN_OR_RETURN(Sessions old, ListExpiredSessions(ctx.kv));
+  std::erase_if(old, [&](const auto& session) {
+    return session.second.expired_ns > ctx.clock.WallNanos() - kKeptFor.count();
+  });
+  if (old.empty()) return {};
+  ASSIGN_OR_RETURN(const std::vector<keys::Note> notes, LoadNotes(ctx));
+  for (const keys::Note& note : notes) old.erase(note.session);
+  for (const auto& [id, session] : old) RETURN_IF_ERROR(DeleteSession(ctx.kv, id));
+  return {};
 }
 
-Result<StoredSessions> LoadSessions(client::Kv& kv, const Clock& clock) {
-  StoredSessions sessions;
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = keys::SessionPrefix();
-  do {
-    ASSIGN_OR_RETURN(const client::ScanPage page, kv.Scan(scan));
-    for (const client::ScanItem& item : page.items) {
-      ASSIGN_OR_RETURN(SessionRecord session, DecodeSession(item.record.value));
-      if (const auto id = keys::ParseSession(item.key)) {
-        sessions.live.emplace(*id, std::move(session));
-      } else if (const auto expired = keys::ParseExpiredSession(item.key)) {
-        if (IsInGrace(session, clock)) sessions.expired.emplace(*expired, std::move(session));
-      }
-    }
-    scan.cursor = page.cursor;
-  } while (!scan.cursor.empty());
-  return sessions;
+Status DeleteSession(client::Kv& kv, SessionId session) {
+  Batch batch;
+  batch.FreesSpace();
+  batch.Delete(keys::Session(session));
+  batch.Delete(keys::ExpiredSession(session));
+  RETURN_IF_ERROR(batch.Commit(kv));
+  return {};
 }
 
-Result<Sessions> ListSessions(client::Kv& kv) {
-  ASSIGN_OR_RETURN(StoredSessions sessions, LoadSessions(kv, SystemClock()));
-  return std::move(sessions.live);
-}
-
-std::unordered_set<uint64_t> EpochsOf(const Sessions& sessions,
-                                      const std::vector<keys::Note>& notes) {
-  std::unordered_set<uint64_t> epochs;
-  for (const keys::Note& note : notes) {
-    if (sessions.contains(note.session)) epochs.insert(note.epoch);
+Status DeleteSessionsOf(client::Kv& kv, const std::set<uint64_t>& daemons) {
+  if (daemons.empty()) return {};
+  ASSIGN_OR_RETURN(Sessions sessions, ListSessions(kv));
+  ASSIGN_OR_RETURN(Sessions expired, ListExpiredSessions(kv));
+  sessions.merge(expired);
+  for (const auto& [id, session] : sessions) {
+    if (daemons.contains(session.daemon)) RETURN_IF_ERROR(DeleteSession(kv, id));
   }
-  return epochs;
-}
-
-void EraseNotesOf(const std::unordered_set<uint64_t>& epochs, std::vector<keys::Note>& notes) {
-  std::erase_if(notes, [&](const keys::Note& note) { return epochs.contains(note.epoch); });
+  return {};
 }
 
 }  // namespace metaring::fusefs

@@ -117,7 +117,8 @@ Bytes RecordKey(const Context& ctx, const Stored& stored) {
 Bytes EncodeRecord(const Stored& stored) {
   if (stored.place.own()) return EncodeInode(stored.inode);
   if (!stored.place.nameless()) return EncodeEntry(stored.inode);
-  return EncodeLeftover({stored.inode.ino, stored.inode, {}, stored.epoch});
+  // Only a mount that has an orphan open changes it.
+  return EncodeLeftover({stored.inode.ino, stored.inode, {}, stored.epoch, /*was_open=*/true});
 }
 
 Result<std::optional<StoredEntry>> DecodeEntryRecord(const std::optional<Record>& record) {

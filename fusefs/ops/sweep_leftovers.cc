@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Erasing what was left beside directories, directory by directory, many files in one transaction.
+#include <algorithm>
 #include <map>
 #include <set>
 #include <unordered_set>
@@ -9,17 +10,44 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/removal.h"
-#include "fusefs/ops/sessions.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
 namespace {
 
+using EpochNumbers = std::unordered_set<uint64_t>;
+
+// The epochs of the sessions that have expired and may return (sessions.h). A mount's next session
+// continues its epochs, so the notes of several sessions can name one.
+Result<EpochNumbers> EpochsOfExpired(const Context& ctx) {
+  std::set<SessionId> expired;
+  client::ScanRequest scan;
+  scan.one_place = true;
+  scan.begin = keys::ExpiredSessionPrefix();
+  scan.keys_only = true;
+  do {
+    ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
+    for (const client::ScanItem& item : page.items) {
+      if (const auto session = keys::ParseExpiredSession(item.key)) expired.insert(*session);
+    }
+    scan.cursor = std::move(page.cursor);
+  } while (!scan.cursor.empty());
+  EpochNumbers epochs;
+  if (expired.empty()) return epochs;
+  ASSIGN_OR_RETURN(const std::vector<keys::Note> notes, LoadNotes(ctx));
+  for (const keys::Note& note : notes) {
+    if (expired.contains(note.session)) epochs.insert(note.epoch);
+  }
+  return epochs;
+}
+
 // What was left beside one directory, or is left of one inode with a place of its own.
 class HomeSweep {
  public:
-  HomeSweep(const Context& ctx, Ino home, std::unordered_set<uint64_t> epochs, Claims claims)
-      : ctx_(ctx), home_(home), epochs_(std::move(epochs)), claims_(claims) {}
+  // Files that were open stay if they are of an `expired` epoch, whose mount cannot claim them.
+  HomeSweep(const Context& ctx, Ino home, EpochNumbers epochs, const EpochNumbers& expired,
+            Claims claims)
+      : ctx_(ctx), home_(home), epochs_(std::move(epochs)), expired_(expired), claims_(claims) {}
 
   // False when something must stay for now.
   Result<bool> Run() {
@@ -49,7 +77,10 @@ class HomeSweep {
     RETURN_IF_ERROR(Commit({home_, ""}));
     if (is_directory) return {};
     ASSIGN_OR_RETURN(const auto own, LoadOrphan(ctx_, home_, home_));
-    if (own) RETURN_IF_ERROR(Erase(*own));
+    if (!own) return {};
+    // The record of such a file does not say whether it was open.
+    const auto is_expired = [this](uint64_t epoch) { return expired_.contains(epoch); };
+    RETURN_IF_ERROR(Erase(*own, std::ranges::any_of(epochs_, is_expired)));
     return Commit({});
   }
 
@@ -57,10 +88,7 @@ class HomeSweep {
   Result<bool> MayHaveFilesOpen(SessionId session) const {
     const std::vector<Bytes> wanted{keys::Session(session), keys::ExpiredSession(session)};
     ASSIGN_OR_RETURN(const auto records, ctx_.kv.MultiGet(wanted));
-    if (records[0]) return true;
-    if (!records[1]) return false;
-    const Result<SessionRecord> expired = DecodeSession(records[1]->value);
-    return expired && IsInGrace(*expired, ctx_.clock);
+    return records[0] || records[1];
   }
 
   // Reads which orphans are open, and deletes the claims of sessions that have ended.
@@ -102,16 +130,19 @@ class HomeSweep {
       return {};
     }
     if (!epochs_.contains(record->epoch)) return {};
-    if (record->inode) return Erase(OrphanOf(home_, {*std::move(record), item.record.version}));
+    if (record->inode) {
+      const bool may_be_open = record->was_open && expired_.contains(record->epoch);
+      return Erase(OrphanOf(home_, {*std::move(record), item.record.version}), may_be_open);
+    }
     RETURN_IF_ERROR(MakeRoom());
     batch_.RequireVersion(item.key, item.record.version);
     batch_.Delete(std::move(item.key));
     return {};
   }
 
-  Status Erase(const Stored& orphan) {
+  Status Erase(const Stored& orphan, bool may_be_open) {
     const Inode& inode = orphan.inode;
-    if (claimed_.contains(inode.ino)) {
+    if (may_be_open || claimed_.contains(inode.ino)) {
       done_ = false;
       return {};
     }
@@ -152,7 +183,8 @@ class HomeSweep {
 
   const Context& ctx_;
   const Ino home_;
-  const std::unordered_set<uint64_t> epochs_;
+  const EpochNumbers epochs_;
+  const EpochNumbers& expired_;
   const Claims claims_;
   bool claims_known_ = false;  // in the second pass
   std::set<Ino> claimed_;
@@ -178,12 +210,16 @@ Status DeleteNotes(const Context& ctx, const std::vector<keys::Note>& notes) {
 Result<Swept> SweepNotes(const Context& ctx, const std::vector<keys::Note>& notes, Claims claims) {
   std::map<Ino, std::vector<keys::Note>> homes;
   for (const keys::Note& note : notes) homes[note.home].push_back(note);
+  EpochNumbers expired;
+  if (claims == Claims::kRespect && !notes.empty()) {
+    ASSIGN_OR_RETURN(expired, EpochsOfExpired(ctx));
+  }
   Swept swept;
   std::vector<keys::Note> over;
   for (const auto& [home, of_home] : homes) {
-    std::unordered_set<uint64_t> epochs;
+    EpochNumbers epochs;
     for (const keys::Note& note : of_home) epochs.insert(note.epoch);
-    HomeSweep sweep(ctx, home, std::move(epochs), claims);
+    HomeSweep sweep(ctx, home, std::move(epochs), expired, claims);
     ASSIGN_OR_RETURN(const bool done, sweep.Run());
     swept.orphans += sweep.orphans();
     std::vector<keys::Note>& to = done ? over : swept.later;

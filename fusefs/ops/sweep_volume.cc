@@ -12,10 +12,10 @@ namespace metaring::fusefs {
 namespace {
 
 // Of a volume that was copied from a cluster.
-Status DropSessions(const Context& ctx) {
+Status DropSessions(const Context& ctx, Bytes prefix) {
   client::ScanRequest scan;
   scan.one_place = true;
-  scan.begin = keys::SessionPrefix();
+  scan.begin = std::move(prefix);
   scan.keys_only = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
@@ -96,7 +96,8 @@ Result<uint64_t> SweepVolume(const Context& ctx, bool orphans_too) {
     ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx));
     ASSIGN_OR_RETURN(const Swept swept, SweepNotes(ctx, notes, Claims::kIgnore));
     finished = swept.orphans;
-    RETURN_IF_ERROR(DropSessions(ctx));
+    RETURN_IF_ERROR(DropSessions(ctx, keys::SessionPrefix()));
+    RETURN_IF_ERROR(DropSessions(ctx, keys::ExpiredSessionPrefix()));
     // Who left them has perhaps not counted there to the end.
     for (const keys::Note& note : notes) ctx.usage.Note(note.home, {});
     RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));
@@ -108,13 +109,12 @@ Result<uint64_t> SweepVolume(const Context& ctx, bool orphans_too) {
 Result<uint64_t> SweepSharedVolume(const Context& ctx) {
   uint64_t finished = 0;
   // The notes first: a mount that has one of their files open has begun its session before.
-  ASSIGN_OR_RETURN(auto notes, LoadNotes(ctx));
+  ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx));
   if (!notes.empty()) {
-    const Result<StoredSessions> sessions = LoadSessions(ctx.kv, ctx.clock);
+    const Result<Sessions> sessions = ListSessions(ctx.kv);
     // A session that cannot be decoded counts as a mount.
     if (!sessions && sessions.error().code != ErrorCode::kCorrupt) return Fail(sessions.error());
-    if (sessions && sessions->live.empty()) {
-      EraseNotesOf(EpochsOf(sessions->expired, notes), notes);
+    if (sessions && sessions->empty()) {
       ASSIGN_OR_RETURN(const Swept swept, SweepNotes(ctx, notes, Claims::kRespect));
       finished = swept.orphans;
     }

@@ -35,19 +35,6 @@ uint64_t BytesBelow(const std::string& directory) {
   return total;
 }
 
-Status MakePrivateDirectory(const fs::path& path) {
-  std::error_code ignored;
-  fs::create_directories(path.parent_path(), ignored);
-  if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST)
-    return Fail(ErrnoError(errno, "create " + Escaped(path.string(), 4096)));
-  struct stat found {};
-  if (::stat(path.c_str(), &found) != 0 || (found.st_uid != ::geteuid() && found.st_uid != 0)) {
-    return Fail(ErrorCode::kPermissionDenied,
-                Escaped(path.string(), 4096) + " belongs to another user");
-  }
-  return {};
-}
-
 Result<Descriptor> CreatePrivateFile(const fs::path& path) {
   Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!file) return Fail(ErrnoError(errno, "create " + Escaped(path.string(), 4096)));
@@ -84,6 +71,19 @@ std::string DefaultDirectory() {
 
 std::string FallbackDirectory() {
   return fmt::format("/var/tmp/{}-{}", kDirectoryName, ::geteuid());
+}
+
+Status MakePrivateDirectory(const fs::path& path) {
+  std::error_code ignored;
+  fs::create_directories(path.parent_path(), ignored);
+  if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST)
+    return Fail(ErrnoError(errno, "create " + Escaped(path.string(), 4096)));
+  struct stat found {};
+  if (::stat(path.c_str(), &found) != 0 || (found.st_uid != ::geteuid() && found.st_uid != 0)) {
+    return Fail(ErrorCode::kPermissionDenied,
+                Escaped(path.string(), 4096) + " belongs to another user");
+  }
+  return {};
 }
 
 Status WriteAll(const Descriptor& file, ByteView data, int64_t offset) {

@@ -9,6 +9,7 @@
 #define METARING_FUSEFS_RESCUE_RESCUE_DIRECTORY_H_
 
 #include <cstdint>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <unordered_set>
@@ -29,6 +30,9 @@ std::string DefaultDirectory();
 // For a mount that hides the default.
 std::string FallbackDirectory();
 
+// Creates it with mode 0700. Fails if it exists and belongs to neither this user nor root.
+Status MakePrivateDirectory(const std::filesystem::path& path);
+
 // Writes all of `data` at `offset`.
 Status WriteAll(const Descriptor& file, ByteView data, int64_t offset);
 
@@ -36,7 +40,7 @@ Status WriteAll(const Descriptor& file, ByteView data, int64_t offset);
 class RescueDirectory final : public vfs::Rescue {
  public:
   struct Options {
-    std::string path;        // is created by the first Save
+    std::string path;        // is created if it does not exist
     uint64_t bytes_max = 0;  // of all entries, also those of other mounts
     std::string source;
     std::string mountpoint;

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "fusefs/rescue/daemon_lock.h"
 #include "fusefs/rescue/recovery.h"
 #include "fusefs/rescue/rescue_directory.h"
 
@@ -50,7 +51,8 @@ int ListEntries(const std::string& directory) {
   std::error_code error;
   for (std::filesystem::directory_iterator at(directory, error), end; !error && at != end;
        at.increment(error)) {
-    entries.push_back(at->path());
+    if (!at->path().filename().string().starts_with(kDaemonLockPrefix))
+      entries.push_back(at->path());
   }
   if (error && error != std::errc::no_such_file_or_directory) {
     fmt::print(stderr, "fusefs: cannot list {}: {}\n", ShownText(directory), error.message());

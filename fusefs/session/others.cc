@@ -29,7 +29,6 @@ Status Others::Look(SessionId own) {
   const int64_t now = ctx_.clock.MonotonicNanos();
   const bool was_away = now - looked_at_ > 2 * look_every_.count();
   std::map<SessionId, Session> found;
-  Sessions expired;
   client::ScanRequest scan;
   scan.one_place = true;
   scan.begin = keys::SessionPrefix();
@@ -37,13 +36,6 @@ Status Others::Look(SessionId own) {
     ASSIGN_OR_RETURN(const client::ScanPage page, ctx_.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {
       const SessionRecord said = Said(item.record);
-      if (const auto id = keys::ParseExpiredSession(item.key)) {
-        if (IsInGrace(said, ctx_.clock)) {
-          expired.emplace(*id, said);
-        } else {
-          RETURN_IF_ERROR(ctx_.kv.Delete(item.key));
-        }
-      }
       const auto id = keys::ParseSession(item.key);
       if (!id || *id == own) continue;
       const auto known = sessions_.find(*id);
@@ -53,7 +45,6 @@ Status Others::Look(SessionId own) {
       }
       if (now - session.changed_at >= said.lease_ms * kNanosPerMs) {
         ASSIGN_OR_RETURN(const bool removed, Remove(*id, item.record, said));
-        if (removed && said.grace_ms > 0) expired.emplace(*id, said);
         if (removed) continue;
       }
       found.emplace(*id, session);
@@ -61,7 +52,6 @@ Status Others::Look(SessionId own) {
     scan.cursor = page.cursor;
   } while (!scan.cursor.empty());
   sessions_ = std::move(found);
-  expired_ = std::move(expired);
   looked_at_ = now;
   return {};
 }
@@ -73,6 +63,8 @@ Result<bool> Others::Remove(SessionId session, const client::Record& record,
     LogInfo("session",
             "mount \"{}\" on {} has not renewed its session for {} ms; the session has expired",
             Escaped(said.mountpoint), Escaped(said.host), said.lease_ms);
+    // The next expiry tries again.
+    static_cast<void>(PruneExpiredSessions(ctx_));
   }
   return removed;
 }

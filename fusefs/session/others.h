@@ -25,15 +25,13 @@ class Others {
   Others(const Context& ctx, std::chrono::nanoseconds look_every)
       : ctx_(ctx), look_every_(look_every) {}
 
-  // Reads the sessions other than `own`. It expires those that were not renewed, and deletes
-  // expired ones after their grace period.
+  // Reads the sessions other than `own`. It expires those that were not renewed.
   Status Look(SessionId own);
 
   // As of the last look.
   bool empty() const { return sessions_.empty(); }
   size_t size() const { return sessions_.size(); }
   bool contains(SessionId session) const { return sessions_.contains(session); }
-  const Sessions& expired() const { return expired_; }  // in their grace period
   Renewals renewals() const;
   // Takes those off `since` that are over, or have renewed twice: all that they did for the second
   // renewal began after the first, and so after `since` was made.
@@ -52,7 +50,6 @@ class Others {
   const std::chrono::nanoseconds look_every_;
   int64_t looked_at_ = 0;
   std::map<SessionId, Session> sessions_;
-  Sessions expired_;
 };
 
 }  // namespace metaring::fusefs

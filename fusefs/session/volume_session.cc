@@ -57,12 +57,12 @@ SessionRecord VolumeSession::RecordOf(uint64_t renewals) const {
           .lease_ms = options_.lease.count(),
           .renewals = renewals,
           .lease_session = options_.lease_session,
-          .grace_ms = options_.reader_seed ? 0 : options_.grace.count()};
+          .daemon = options_.reader_seed ? 0 : options_.daemon};
 }
 
-Status VolumeSession::EndGrace() {
+Status VolumeSession::DeleteFormerSessions() {
   for (; !former_.empty(); former_.pop_back()) {
-    RETURN_IF_ERROR(ctx_.kv.Delete(keys::ExpiredSession(former_.back())));
+    RETURN_IF_ERROR(DeleteSession(ctx_.kv, former_.back()));
   }
   return {};
 }
@@ -133,7 +133,11 @@ Result<uint64_t> VolumeSession::Renew() {
     RETURN_IF_ERROR(SettleEpochs());
     RETURN_IF_ERROR(FollowOpen(notes));
   }
-  RETURN_IF_ERROR(EndGrace());  // the open files are claimed again
+  // The open files are claimed again, unless a removal of a former session is still under way.
+  const auto is_under_way = [this](const Waiting& each) {
+    return !each.settled && each.epoch->session() != id_;
+  };
+  if (std::ranges::none_of(waiting_, is_under_way)) RETURN_IF_ERROR(DeleteFormerSessions());
   RETURN_IF_ERROR(others_.Look(id_));
   if (options_.reader_seed) return 0;
   Inherit(notes);
@@ -278,16 +282,11 @@ void VolumeSession::Lose(const InodeRef& ref) {
 
 void VolumeSession::Inherit(const std::vector<keys::Note>& notes) {
   const auto inherited = [](const Waiting& waiting) { return !waiting.epoch; };
-  const auto kept = EpochsOf(others_.expired(), notes);
-  if (const auto found = std::ranges::find_if(waiting_, inherited); found != waiting_.end()) {
-    EraseNotesOf(kept, found->notes);
-    return;
-  }
+  if (std::ranges::any_of(waiting_, inherited)) return;
   Waiting dead;
   dead.settled = true;
   for (const keys::Note& note : notes) {
     if (note.session == id_ || others_.contains(note.session)) continue;
-    if (kept.contains(note.epoch)) continue;
     dead.notes.push_back(note);
     // Who left it has perhaps not counted there to the end.
     ctx_.usage.Note(note.home, {});
@@ -339,19 +338,17 @@ Result<uint64_t> VolumeSession::Sweep(std::vector<keys::Note>& notes, int64_t de
 Status VolumeSession::End() {
   if (id_ == SessionId{}) return {};
   RETURN_IF_ERROR(DropClaims({}));
+  RETURN_IF_ERROR(DeleteFormerSessions());
   // This session may have expired unnoticed.
-  former_.push_back(id_);
-  RETURN_IF_ERROR(EndGrace());
-  ASSIGN_OR_RETURN(auto notes, LoadNotes(ctx_));
+  RETURN_IF_ERROR(ctx_.kv.Delete(keys::ExpiredSession(id_)));
+  ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx_));
   RETURN_IF_ERROR(others_.Look(id_));
   // Another mount, or the next one, inherits what is not swept here.
   Status swept;
   if (others_.empty() && !options_.reader_seed) {
-    EraseNotesOf(EpochsOf(others_.expired(), notes), notes);
-    const Claims claims = others_.expired().empty() ? Claims::kIgnore : Claims::kRespect;
-    if (auto all = SweepNotes(ctx_, notes, claims); !all) swept = Fail(all.error());
+    if (auto all = SweepNotes(ctx_, notes, Claims::kRespect); !all) swept = Fail(all.error());
   }
-  RETURN_IF_ERROR(ctx_.kv.Delete(keys::Session(std::exchange(id_, {}))));
+  RETURN_IF_ERROR(DeleteSession(ctx_.kv, std::exchange(id_, {})));
   return swept;
 }
 

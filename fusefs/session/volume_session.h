@@ -40,7 +40,7 @@ struct SessionOptions {
   std::string host;
   std::string mountpoint;
   std::chrono::milliseconds lease{20'000};  // 1 to kLeaseMsMax ms
-  std::chrono::milliseconds grace{0};       // as in SessionRecord
+  uint64_t daemon = 1;  // as in SessionRecord; unique if it may be given to DeleteSessionsOf
   // Called after each write of the session's record, with the monotonic time at which it was sent.
   // A new id means that the previous session has ended. Calls are serialized and must not wait.
   std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
@@ -96,8 +96,7 @@ class VolumeSession {
   void NoteWritten(Written written);
   Result<SessionId> NextId();
   SessionRecord RecordOf(uint64_t renewals) const;
-  // Deletes what is left of this mount's expired sessions.
-  Status EndGrace();
+  Status DeleteFormerSessions();
   Status BeginSession();
   Status BeginEpoch();
   // Of epochs that have ended: collects their notes once nothing is under way in them.
@@ -112,7 +111,7 @@ class VolumeSession {
   Status Follow(const InodeRef& ref);
   Status Claim(const InodeRef& ref, const Stored& orphan);
   void Lose(const InodeRef& ref);
-  // Takes over the leftovers of sessions that have ended, unless their grace period still lasts.
+  // Takes over the leftovers of sessions that have ended or expired.
   void Inherit(const std::vector<keys::Note>& notes);
   Result<uint64_t> SweepWaiting();
   // Until `deadline` of the monotonic clock. What must stay for now is in `later`.
@@ -123,7 +122,7 @@ class VolumeSession {
   OpenInodes& open_;
   const SessionOptions options_;
   SessionId id_;                   // zero: none has begun
-  std::vector<SessionId> former_;  // earlier sessions, whose grace period may still last
+  std::vector<SessionId> former_;  // earlier sessions, whose expired record may still exist
   uint64_t sessions_begun_ = 0;
   uint64_t renewals_ = 0;
   Time since_;

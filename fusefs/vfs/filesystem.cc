@@ -211,7 +211,7 @@ Status Filesystem::Store(std::chrono::nanoseconds patience) {
 void Filesystem::Leave() {
   if (std::exchange(has_left_, true)) return;
   locks_.Finish();
-  if (renewal_) renewal_->Finish();
+  has_left_session_behind_ = renewal_ && !renewal_->Finish();
   recalls_.Stop();
   if (stack_.writer() == nullptr) return;
   if (const Status left = stack_.writer()->Leave(); !left) {

@@ -63,6 +63,8 @@ class Filesystem {
   Status Store(std::chrono::nanoseconds patience);
   // Gives up the locks, the session and the leases.
   void Leave();
+  // After Leave: the session could not be ended.
+  bool has_left_session_behind() const { return has_left_session_behind_; }
 
   Names& names() { return names_; }
   Removals& removals() { return removals_; }
@@ -124,6 +126,7 @@ class Filesystem {
   TaskGroup buffer_threads_;
   std::atomic<bool> is_storing_{false};
   bool has_left_ = false;
+  bool has_left_session_behind_ = false;
 
   const OperationParts parts_;
   Names names_{parts_};

@@ -88,11 +88,13 @@ void Renewal::Stop() {
   tasks_.Join();
 }
 
-void Renewal::Finish() {
-  if (const Status ended = session_.End(); !ended) {
+bool Renewal::Finish() {
+  const Status ended = session_.End();
+  if (!ended) {
     LogInfo("mount", "cannot close the session; it will expire with its lease: {}",
             ended.error().message);
   }
+  return ended.has_value();
 }
 
 bool Renewal::AwaitTime(bool behind) {

@@ -43,8 +43,8 @@ class Renewal final : private OpenInodes {
   void RenewNow();
   // Cuts the last renewal short, and returns when it has ended.
   void Stop();
-  // After Stop, when all files are closed and stored.
-  void Finish();
+  // After Stop, when all files are closed and stored. False: the session may still exist.
+  bool Finish();
 
  private:
   // The space of removed files returns this soon if no other mount can need them.

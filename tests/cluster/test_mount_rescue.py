@@ -4,6 +4,7 @@
 import errno
 import json
 import os
+import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -105,14 +106,24 @@ class Rescue(LossTest):
         self.assert_rescued(one, directory, holders, BEFORE, maps=False)
         self.assertIn('an operator evicted this mount', one.said())
 
-    def test_an_eviction_does_not_take_a_new_mount_for_its_crashed_predecessor(self):
+    def test_a_new_mount_ends_the_session_of_its_crashed_predecessor(self):
+        one, _ = self.victim(SHORT_LEASE), self.sharing('two')
+        one.kill()
+        wait_until(self.expired_mounts, 'the session expires')
+        one.start()
+        self.assertEqual(self.expired_mounts(), [])
+        self.evict(one)
+
+    def test_a_name_means_the_running_mount_rather_than_an_expired_one(self):
         one = self.victim(SHORT_LEASE)
         one.kill()
+        shutil.rmtree(one.rescue_directory)  # with the proof that it is dead
         one.start()
         wait_until(self.expired_mounts, 'the session expires')
-        crashed = self.expired_mounts()[0]['session']
-        self.assertIn(f'{crashed} (expired)', self.evict(one, status=2))
-        self.kvctl('volume', 'evict', 'vol', crashed)
+        crashed = self.expired_mounts()
+        self.evict(one)
+        self.assertEqual(self.expired_mounts(), crashed)
+        self.kvctl('volume', 'evict', 'vol', crashed[0]['session'])
         self.assertEqual(self.expired_mounts(), [])
 
     def test_temporary_files_survive_an_expired_session(self):
@@ -125,6 +136,8 @@ class Rescue(LossTest):
             'for each in (fd, unnamed)]'))
         one.pause()
         wait_until(self.expired_mounts, 'the session expires')
+        # A mount on the same machine does not take the paused one for dead.
+        self.sharing('three', f'{SHORT_LEASE},rescue_dir={one.rescue_directory}')
         for _ in range(3):  # each lasts until `two` has swept
             (two.path / 'probe').touch()
             sync_directory(two.path)

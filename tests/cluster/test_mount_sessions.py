@@ -32,7 +32,6 @@ for file in files:
 '''
 LIVING = 'lease=10'
 SILENT = 'lease=1'
-SHORT_GRACE = f'{SILENT},grace=1'
 
 
 class SessionTest(MountTest):
@@ -142,7 +141,7 @@ class OpenFiles(SessionTest):
 
 class Silence(SessionTest):
     def test_a_killed_mount_s_leftovers_are_swept(self):
-        one, two = self.mounted('one', options=SHORT_GRACE), self.mounted('two', options=LIVING)
+        one, two = self.mounted('one', options=SILENT), self.mounted('two', options=LIVING)
         (two.path / 'removed here').write_bytes(bytes(5000))
         (two.path / 'removed there').write_bytes(bytes(5000))
         descriptors = [os.open(one.path / name, os.O_RDWR)
@@ -150,14 +149,20 @@ class Silence(SessionTest):
         os.unlink(one.path / 'removed here')
         os.unlink(two.path / 'removed there')
         sync_directory(one.path)
+        (two.path / 'closed').write_bytes(bytes(5000))
+        os.unlink(one.path / 'closed')
+        sync_directory(one.path)
         self.kill(one, descriptors)
         self.await_mounts(1)
+        # It could be paused, so its open files stay until it is evicted.
+        wait_until(lambda: self.volume()['inodes_used'] in (2, 3), 'the closed file is swept')
+        self.kvctl('volume', 'evict', 'vol', self.volume()['expired_mounts'][0]['session'])
         self.await_inodes(1)
         self.assertEqual(self.volume()['bytes_used'], 0)
         self.assertIn('vol is clean', two.check())
 
     def test_the_next_mount_sweeps_when_there_is_no_other(self):
-        mount = self.mounted(options=SHORT_GRACE)
+        mount = self.mounted(options=SILENT)
         descriptor = os.open(mount.path / 'f', os.O_CREAT | os.O_RDWR)
         os.write(descriptor, bytes(5000))
         os.fsync(descriptor)

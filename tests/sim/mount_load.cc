@@ -23,6 +23,7 @@
 
 #include "fusefs/check/check.h"
 #include "fusefs/locks/lock_admin.h"
+#include "fusefs/ops/sessions.h"
 #include "fusefs/session/evictions.h"
 #include "kvnode/base/check.h"
 #include "kvnode/base/logging.h"

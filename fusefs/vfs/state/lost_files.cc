@@ -46,6 +46,7 @@ class LossDecoder {
   std::map<Ino, Base> bases_;
   std::map<Bytes, Name> names_;
   std::map<Ino, Inode> own_records_;  // of directories, and of files with several links
+  std::map<Ino, Inode> unnamed_;      // open files without a name
   std::map<std::pair<Ino, Ino>, Value> small_content_;           // by file and home
   std::map<std::tuple<Ino, uint64_t, uint64_t>, Value> blocks_;  // by file, generation and index
   std::map<Ino, std::map<std::string, Value>> large_xattrs_;
@@ -54,6 +55,14 @@ class LossDecoder {
 std::optional<EntryRecord> EntryOf(const Value& value) {
   auto entry = value ? DecodeEntry(*value) : Fail(ErrorCode::kNotFound, "");
   return entry ? std::optional(*std::move(entry)) : std::nullopt;
+}
+
+// The inode in the record of an open file that has no name.
+std::optional<Inode> UnnamedOf(const keys::Under& under, ByteView key, const Value& value) {
+  const auto ino = keys::ParseBeside(under.rest);
+  if (!ino || !value || key != keys::Leftover(under.ino, *ino)) return std::nullopt;
+  const Result<LeftoverRecord> record = DecodeLeftover(*value);
+  return record && record->was_open ? record->inode : std::nullopt;
 }
 
 Inode InodeOfHeader(Ino ino, DirectoryHeader header) {
@@ -88,6 +97,8 @@ void LossDecoder::NoteStoredStates(const Step& step) {
     } else if (keys::ParseEntry(under->ino, condition.key)) {
       const auto entry = EntryOf(condition.value);
       if (entry && entry->inode) NoteState(*entry->inode, /*is_stored=*/true);
+    } else if (const auto unnamed = UnnamedOf(*under, condition.key, condition.value)) {
+      NoteState(*unnamed, /*is_stored=*/true);
     }
   }
 }
@@ -106,6 +117,11 @@ void LossDecoder::AddEntry(const Step& step, const Write& write, Place place) {
 }
 
 void LossDecoder::AddRecord(const Step& step, const Write& write, const keys::Under& under) {
+  if (auto unnamed = UnnamedOf(under, write.key, write.value)) {
+    NoteState(*unnamed, /*is_stored=*/false);
+    const Ino ino = unnamed->ino;
+    unnamed_[ino] = *std::move(unnamed);
+  }
   if (const auto beside = keys::ParseBeside(under.rest)) {
     Touch(*beside, step);
     const auto name = keys::ParseLargeXattr(keys::LargeXattrPrefix(under.ino, *beside), write.key);
@@ -185,6 +201,12 @@ LostFiles LossDecoder::Finish(uint32_t block_bytes) {
     lost_.stored_places.try_emplace(name.before->ino, name.place);
   }
   for (auto& [ino, file] : lost_.changed) AddContent(ino, file.content, block_bytes);
+  for (auto& [ino, inode] : unnamed_) {
+    LostFiles::File file;
+    file.content.inode = std::move(inode);
+    AddContent(ino, file.content, block_bytes);
+    if (!file.content.ranges.empty()) lost_.changed.try_emplace(ino, std::move(file));
+  }
   return std::move(lost_);
 }
 

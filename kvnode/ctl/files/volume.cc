@@ -151,10 +151,11 @@ Result<int> Show(Store& store, const VolumeArguments& args) {
   json properties = ToJson(described);
   ASSIGN_OR_RETURN(properties["delegated"], IsDelegated(store, args.name));
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.name));
-  ASSIGN_OR_RETURN(const auto sessions, fusefs::LoadSessions(*kv, SystemClock()));
+  ASSIGN_OR_RETURN(const fusefs::Sessions live, fusefs::ListSessions(*kv));
+  ASSIGN_OR_RETURN(const fusefs::Sessions expired, fusefs::ListExpiredSessions(*kv));
   if (args.store.json()) {
-    properties["mounts"] = MountsJson(sessions.live);
-    properties["expired_mounts"] = MountsJson(sessions.expired);
+    properties["mounts"] = MountsJson(live);
+    properties["expired_mounts"] = MountsJson(expired);
     RETURN_IF_ERROR(PrintJson(properties));
     return kExitOk;
   }
@@ -163,8 +164,8 @@ Result<int> Show(Store& store, const VolumeArguments& args) {
     const bool unbounded = name.starts_with("max_") && text == "0";
     Print(fmt::format("{:<12} {}\n", name, unbounded ? "none" : text));
   }
-  PrintMounts("mounted", MountsJson(sessions.live));
-  PrintMounts("expired", MountsJson(sessions.expired));
+  PrintMounts("mounted", MountsJson(live));
+  PrintMounts("expired", MountsJson(expired));
   return kExitOk;
 }
 

@@ -90,18 +90,19 @@ Result<int> ShowVolumeLocks(client::Kv& kv, const VolumeLockArguments& args) {
   return kExitOk;
 }
 
+// A name means the running mount if there is one, because crashed ones may have had the same name.
 Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
                                         const VolumeLockArguments& args) {
-  std::vector<std::string> matches;
-  fusefs::SessionId chosen;
+  std::vector<fusefs::SessionId> running;
+  std::vector<fusefs::SessionId> expired;
   for (const auto& [id, session] : sessions) {
-    if (args.mount == std::to_string(id.value()) || args.mount == MountName(session)) {
-      matches.push_back(
-          fmt::format("{}{}", id.value(), session.expired_ns != 0 ? " (expired)" : ""));
-      chosen = id;
-    }
+    if (args.mount == std::to_string(id.value()) || args.mount == MountName(session))
+      (session.expired_ns == 0 ? running : expired).push_back(id);
   }
-  if (matches.size() == 1) return chosen;
+  std::vector<uint64_t> matches;
+  for (const fusefs::SessionId id : running.empty() ? expired : running)
+    matches.push_back(id.value());
+  if (matches.size() == 1) return fusefs::SessionId{matches.front()};
   if (matches.empty()) {
     return Fail(ErrorCode::kNotFound, fmt::format("volume \"{0}\" has no mount \"{1}\"; "
                                                   "`kvctl volume show {0}` lists the mounts",
@@ -122,9 +123,9 @@ Status EvictLeases(client::RemoteCluster& cluster, const std::string& volume, ui
 Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments& args) {
   ASSIGN_OR_RETURN(const auto kv, client::OpenRemoteKv(cluster, args.volume));
   RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
-  ASSIGN_OR_RETURN(fusefs::StoredSessions stored, fusefs::LoadSessions(*kv, SystemClock()));
-  fusefs::Sessions& sessions = stored.live;
-  sessions.merge(stored.expired);
+  ASSIGN_OR_RETURN(fusefs::Sessions sessions, fusefs::ListSessions(*kv));
+  ASSIGN_OR_RETURN(fusefs::Sessions expired, fusefs::ListExpiredSessions(*kv));
+  sessions.merge(expired);
   ASSIGN_OR_RETURN(const fusefs::SessionId id, ChooseSession(sessions, args));
   const fusefs::SessionRecord& session = sessions.at(id);
   RETURN_IF_ERROR(fusefs::MarkEvicted(*kv, id, SystemClock()));

@@ -140,6 +140,22 @@ TEST(CodecGolden, VolumeThatNamesItsWriters) {
   EXPECT_FALSE(decoded->read_only);
 }
 
+TEST(CodecGolden, ExpiredSession) {
+  const SessionRecord session{"h", "/m", {5, 0}, 1000, 9, 0, /*daemon=*/3, /*expired_ns=*/7};
+  const Bytes raw = EncodeSession(session);
+  EXPECT_EQ(Hex(raw), "18016818022f6d160a26d00f161206c4020e160600");
+  EXPECT_EQ(DecodeSession(raw).value().daemon, 3u);
+  EXPECT_EQ(DecodeSession(raw).value().expired_ns, 7);
+}
+
+TEST(CodecGolden, OrphanThatWasOpen) {
+  Bytes raw = EncodeLeftover({Ino{42}, FullInode(), {}, 7});
+  EXPECT_FALSE(DecodeLeftover(raw).value().was_open);
+  raw.insert(raw.size() - 1, "\x01\xc0\x02");
+  EXPECT_EQ(Hex(EncodeLeftover({Ino{42}, FullInode(), {}, 7, /*was_open=*/true})), Hex(raw));
+  EXPECT_TRUE(DecodeLeftover(raw).value().was_open);
+}
+
 TEST(CodecGolden, Writers) {
   const WritersRecord writers{{{WritersRecord::Id{5}, 0}, {WritersRecord::Id{7}, 3}},
                               WritersRecord::Delegation::kEnding,

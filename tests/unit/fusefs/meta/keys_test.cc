@@ -32,6 +32,7 @@ TEST(Keys, AreSpelledAsTheTableSays) {
   EXPECT_EQ(Leftover(Ino{32}, Ino{5}), "/10/0/l0000000000005");
   EXPECT_EQ(Claim(Ino{32}, {Ino{5}, SessionId{6}}), "/10/0/c00000000000050000000000006");
   EXPECT_EQ(Session(SessionId{5}), "/~/0/m0000000000005");
+  EXPECT_EQ(ExpiredSession(SessionId{5}), "/~/0/x0000000000005");
   EXPECT_EQ(LeftoverNote({SessionId{5}, 6, Ino{7}}),
             "/~/0/o000000000000500000000000060000000000007");
   EXPECT_EQ(Reclaim({Ino{5}, 2}), "/~/0/r00000000000050000000000002");

@@ -9,6 +9,7 @@
 
 #include "fusefs/check/check.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/random.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/session/test_mount.h"
@@ -147,6 +148,10 @@ TEST_P(RandomMounts, WhatIsOpenStaysAndNothingElseDoes) {
     all.push_back(mount.get());
   }
   RenewAll(fs_, all, 20);  // crashed ones have leases
+  // An operator evicts them.
+  const Sessions crashed = ListExpiredSessions(fs_.kv()).value();
+  for (const auto& [id, session] : crashed) ASSERT_OK(DeleteSession(fs_.kv(), id));
+  RenewAll(fs_, all, 20);
   ASSERT_OK(SweepVolume(fs_.ctx(), false));
   ASSERT_OK(fs_.ctx().usage.Settle(fs_.kv()));
   EXPECT_EQ(StatVolume(fs_.ctx())->inodes_used, 1u);

@@ -7,11 +7,11 @@
 
 namespace metaring::fusefs {
 
-TestMount::TestMount(TestVolume& volume, std::string name, std::chrono::milliseconds grace)
+TestMount::TestMount(TestVolume& volume, const std::string& name)
     : recent_(volume.kv(), volume.clock()),
       ctx_{recent_,        volume.volume(), volume.ctx().inos, volume.ctx().usage,
            volume.clock(), &recent_,        /*shared=*/true,   &epochs_},
-      session_(ctx_, *this, {"host", std::move(name), kLease, grace}) {
+      session_(ctx_, *this, {"host", name, kLease, /*daemon=*/Xxh3(name)}) {
   CHECK(session_.Begin().has_value());
 }
 

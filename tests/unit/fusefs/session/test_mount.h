@@ -20,7 +20,7 @@ class TestMount : private OpenInodes {
   static constexpr std::chrono::milliseconds kLease{20'000};
 
   // It begins its session.
-  TestMount(TestVolume& volume, std::string name, std::chrono::milliseconds grace = {});
+  TestMount(TestVolume& volume, const std::string& name);
   // Without End: as a crash.
   ~TestMount() override = default;
   TestMount(const TestMount&) = delete;

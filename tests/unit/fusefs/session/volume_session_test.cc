@@ -171,7 +171,7 @@ TEST_F(SessionTest, TheLastMountThatEndsLeavesNothing) {
   ExpectNothingLeft();
 }
 
-TEST_F(SessionTest, WhatACrashedMountHadOpenAndRemovedGoesAfterItsLease) {
+TEST_F(SessionTest, WhatACrashedMountHadOpenAndRemovedGoesWithItsSession) {
   auto crashed = std::make_unique<TestMount>(fs_, "/crashed");
   const Node open = fs_.Write(fs_.MakeFile("open"), 0, "x");
   const Node removed = fs_.Write(fs_.MakeFile("removed"), 0, "x");
@@ -180,10 +180,12 @@ TEST_F(SessionTest, WhatACrashedMountHadOpenAndRemovedGoesAfterItsLease) {
   ASSERT_OK(one_.Remove(kRootIno, "open"));
   RenewAll(fs_, {&one_, &two_, crashed.get()}, kEnough);
   ASSERT_OK(crashed->Remove(kRootIno, "removed"));
+  const uint64_t daemon = crashed->session().options().daemon;
   crashed.reset();
-  Renew(2);
-  EXPECT_EQ(Inodes(), 3u);  // it may be alive
-  Renew(4 + 2 * kEnough);
+  Renew(6 + 2 * kEnough);
+  EXPECT_TRUE(LoadOrphan(fs_.ctx(), kRootIno, open.inode.ino).value()) << "it may be alive";
+  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {daemon}));
+  Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);
   EXPECT_EQ(ListSessions(fs_.kv())->size(), 2u);
   ExpectNothingLeft();
@@ -218,10 +220,8 @@ TEST_F(SessionTest, AMountThatWasFrozenPastItsLeaseGoesOn) {
 }
 
 // `paused_` has an unlinked file and an unnamed one open, and its session has expired.
-class GraceTest : public SessionTest {
+class ExpiryTest : public SessionTest {
  protected:
-  static constexpr std::chrono::milliseconds kGrace = std::chrono::hours(1);
-
   void SetUp() override {
     const Node unlinked = fs_.Write(fs_.MakeFile("unlinked"), 0, "unlinked");
     paused_.Open(unlinked);
@@ -241,24 +241,25 @@ class GraceTest : public SessionTest {
   }
   void Expire() {
     Renew(5 + 2 * kEnough);
-    ASSERT_EQ(Stored().live.size(), 2u);
-    ASSERT_EQ(Stored().expired.size(), 1u);
+    ASSERT_EQ(ListSessions(fs_.kv())->size(), 2u);
+    ASSERT_EQ(Expired().size(), 1u);
   }
-  StoredSessions Stored() { return LoadSessions(fs_.kv(), fs_.clock()).value(); }
+  Sessions Expired() { return ListExpiredSessions(fs_.kv()).value(); }
+  void Wait(std::chrono::nanoseconds time) { fs_.clock().Advance(time.count()); }
   void ExpectFilesAfterReturn() {
     ASSERT_OK(paused_.session().Renew());
-    EXPECT_TRUE(Stored().expired.empty());
+    EXPECT_TRUE(Expired().empty());
     EXPECT_TRUE(paused_.lost().empty());
     EXPECT_EQ(paused_.Read(unlinked_).value_or("?"), "unlinked");
     EXPECT_EQ(paused_.Read(unnamed_).value_or("?"), "unnamed");
   }
 
-  TestMount paused_{fs_, "/paused", kGrace};
+  TestMount paused_{fs_, "/paused"};
   Ino unlinked_;
   Ino unnamed_;
 };
 
-TEST_F(GraceTest, AMountThatReturnsKeepsItsFilesHoweverOftenItExpires) {
+TEST_F(ExpiryTest, AMountThatReturnsKeepsItsFilesHoweverOftenItExpires) {
   for (int renewals = 0; renewals <= kEnough; ++renewals) {
     ExpectFilesAfterReturn();
     RenewAll(fs_, {&one_, &two_, &paused_}, renewals);
@@ -272,7 +273,7 @@ TEST_F(GraceTest, AMountThatReturnsKeepsItsFilesHoweverOftenItExpires) {
   ExpectNothingLeft();
 }
 
-TEST_F(GraceTest, NeitherTheLastUnmountNorAProgramSweepsItsFiles) {
+TEST_F(ExpiryTest, NeitherTheLastUnmountNorAProgramSweepsItsFiles) {
   ASSERT_OK(one_.session().End());
   ASSERT_OK(two_.session().End());
   const Context program{fs_.kv(),    fs_.volume(), fs_.ctx().inos, fs_.ctx().usage,
@@ -282,7 +283,7 @@ TEST_F(GraceTest, NeitherTheLastUnmountNorAProgramSweepsItsFiles) {
 }
 
 // What a mount does that was paused after a renewal, before its sweep.
-TEST_F(GraceTest, ItsOwnSweepSparesItsClaims) {
+TEST_F(ExpiryTest, ItsOwnSweepSparesItsClaims) {
   ExpectFilesAfterReturn();
   Expire();
   const auto notes = LoadNotes(paused_.ctx());
@@ -291,15 +292,59 @@ TEST_F(GraceTest, ItsOwnSweepSparesItsClaims) {
   ExpectFilesAfterReturn();
 }
 
-TEST_F(GraceTest, ItsFilesGoAfterTheGracePeriod) {
-  fs_.clock().Advance(std::chrono::nanoseconds(kGrace).count());
+TEST_F(ExpiryTest, ItsFilesStayHoweverLongItIsAway) {
+  Wait(std::chrono::days(400));
+  Renew(2 * kEnough);
+  ASSERT_OK(PruneExpiredSessions(one_.ctx()));
+  Renew(2 * kEnough);
+  ExpectFilesAfterReturn();
+}
+
+TEST_F(ExpiryTest, OnlyFilesThatWereOpenOrChangedStay) {
+  ExpectFilesAfterReturn();
+  const Node open = fs_.Write(fs_.MakeFile("open"), 0, "open");
+  const Node opened_late = fs_.MakeFile("opened late");
+  const Ino closed = fs_.MakeFile("closed").inode.ino;
+  paused_.Open(open);
+  ASSERT_OK(Unlink(paused_.ctx(), {kRootIno, "open", IfLast::kOrphan, {}}));
+  ASSERT_OK(paused_.Remove(kRootIno, "closed"));
+  ASSERT_OK(paused_.Remove(kRootIno, "opened late"));
+  paused_.Open(opened_late);
+  ASSERT_OK(paused_.Write(opened_late.inode.ino, "late"));
+  Expire();
+  EXPECT_FALSE(LoadOrphan(fs_.ctx(), kRootIno, closed).value());
+  ExpectFilesAfterReturn();
+  EXPECT_EQ(paused_.Read(open.inode.ino).value_or("?"), "open");
+  EXPECT_EQ(paused_.Read(opened_late.inode.ino).value_or("?"), "late");
+}
+
+TEST_F(ExpiryTest, ItsFilesGoWhenItsDaemonIsKnownToBeDead) {
+  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {one_.session().options().daemon + 99}));
+  EXPECT_EQ(Expired().size(), 1u);
+  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {paused_.session().options().daemon}));
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);
-  EXPECT_EQ(fs_.CountKeys(keys::SessionPrefix()), 2u);
+  EXPECT_TRUE(Expired().empty());
+  EXPECT_EQ(ListSessions(fs_.kv())->size(), 2u);
   ExpectNothingLeft();
 }
 
-TEST_F(GraceTest, AnUnmountEndsTheGracePeriod) {
+TEST_F(ExpiryTest, ASessionWithoutFilesIsForgottenAfterAMonth) {
+  const auto expire_another = [this] {
+    const TestMount crashed(fs_, "/crashed");
+    Renew(5 + 2 * kEnough);
+  };
+  expire_another();
+  Wait(std::chrono::days(29));
+  expire_another();
+  EXPECT_EQ(Expired().size(), 3u);
+  Wait(std::chrono::days(2));
+  expire_another();
+  EXPECT_EQ(Expired().size(), 3u);
+  EXPECT_EQ(Expired().begin()->second.mountpoint, "/paused");
+}
+
+TEST_F(ExpiryTest, AnUnmountReleasesItsFiles) {
   ASSERT_OK(paused_.session().End());
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);

@@ -98,6 +98,19 @@ TEST_F(LostFilesTest, AFileThatCameAndWentIsOnlyInvalidated) {
   EXPECT_EQ(lost.names.at(0), file.place);
 }
 
+TEST_F(LostFilesTest, OpenFilesWithoutANameHaveTheirContent) {
+  MakeRequest make;
+  make.parent = kRootIno;
+  make.mode = S_IFREG | 0600;
+  const Node unnamed = fs_.Write(MakeUnnamed(fs_.ctx(), make).value().node, 0, "unnamed");
+  fs_.Write(old_, 2 * kBlockBytes + 1, "new");
+  ASSERT_OK(Unlink(fs_.ctx(), {kRootIno, "old", IfLast::kOrphan, {}}));
+  const LostFiles lost = Lose();
+  EXPECT_EQ(RangesIn(lost, unnamed), (Ranges{{0, "unnamed"}}));
+  EXPECT_EQ(RangesIn(lost, old_), (Ranges{{2 * kBlockBytes, "onew"}}));
+  EXPECT_EQ(lost.changed.at(old_.inode.ino).content.notes.base_bytes, old_.inode.size);
+}
+
 TEST_F(LostFilesTest, AnAccessTimeIsNoChangeOfAProgram) {
   fs_.MakeFile("for the lease");
   ASSERT_OK(buffer_.buffer().AwaitDurable());
