@@ -41,11 +41,13 @@ class SessionTest(MountTest):
         self.kvnode.configure(node={'ring_size': 16})
         self.kvnode.start()
 
-    def volume(self):
+    def kvctl(self, *arguments):
         pki = self.kvnode.pki
-        return json.loads(run(KVCTL, 'volume', 'show', 'vol', '-o', 'json', '-e',
-                              self.kvnode.address, '--ca', pki / 'ca.crt', '--cert',
-                              pki / 'root.crt', '--key', pki / 'root.key'))
+        return run(KVCTL, *arguments, '-e', self.kvnode.address, '--ca', pki / 'ca.crt', '--cert',
+                   pki / 'root.crt', '--key', pki / 'root.key')
+
+    def volume(self):
+        return json.loads(self.kvctl('volume', 'show', 'vol', '-o', 'json'))
 
     def await_inodes(self, count):
         wait_until(lambda: self.volume()['inodes_used'] == count, f'{count} inodes are in use')
