@@ -114,11 +114,15 @@ uint64_t RandomNumber() {
 
 // Ends the sessions of mounts that have crashed on this machine, and lets the next mount do the
 // same for this one. After a failure their unnamed files stay until an operator evicts them.
-void ReplaceDeadMounts(rescue::DaemonLock& lock, uint64_t daemon, client::Kv& kv) {
-  const auto release = [&kv](const std::set<uint64_t>& dead) { return DeleteSessionsOf(kv, dead); };
-  if (const Status released = lock.ReleaseDead(release); !released)
-    LogWarn("mount", "cannot end the session of a crashed mount: {}", released.error().message);
-  if (const Status acquired = lock.Acquire(daemon); !acquired) {
+void ReplaceDeadMounts(rescue::DaemonLock& lock, SessionOptions& session, client::Kv& kv) {
+  auto unexpired =
+      lock.ReleaseDead([&kv](const auto& dead) { return DeleteExpiredSessionsOf(kv, dead); });
+  if (unexpired) {
+    session.dead_daemons = *std::move(unexpired);
+  } else {
+    LogWarn("mount", "cannot end the session of a crashed mount: {}", unexpired.error().message);
+  }
+  if (const Status acquired = lock.Acquire(session.daemon); !acquired) {
     LogWarn("mount", "the rescue directory is not usable, see option rescue_dir: {}",
             acquired.error().message);
   }
@@ -165,8 +169,7 @@ Result<std::unique_ptr<vfs::Filesystem>> OpenCore(const MountPlan& plan, const O
                                                   const vfs::Environment& environment) {
   ASSIGN_OR_RETURN(auto leases, OpenLeases(opened, plan.options, clock));
   vfs::Options options = CoreOptionsOf(plan, opened, leases.get());
-  if (options.shared && !options.read_only)
-    ReplaceDeadMounts(lock, options.session.daemon, *opened.kv);
+  if (options.shared && !options.read_only) ReplaceDeadMounts(lock, options.session, *opened.kv);
   vfs::VolumeAccess volume{*opened.kv, opened.volume, clock, std::move(leases)};
   // As a node does it for its only mount (kvnode/lease/space_grants.h).
   volume.granted_bytes = [store = opened.store.get()] {

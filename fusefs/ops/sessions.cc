@@ -76,15 +76,19 @@ Status DeleteSession(client::Kv& kv, SessionId session) {
   return {};
 }
 
-Status DeleteSessionsOf(client::Kv& kv, const std::set<uint64_t>& daemons) {
-  if (daemons.empty()) return {};
-  ASSIGN_OR_RETURN(Sessions sessions, ListSessions(kv));
-  ASSIGN_OR_RETURN(Sessions expired, ListExpiredSessions(kv));
-  sessions.merge(expired);
-  for (const auto& [id, session] : sessions) {
+Result<std::set<uint64_t>> DeleteExpiredSessionsOf(client::Kv& kv,
+                                                   const std::set<uint64_t>& daemons) {
+  std::set<uint64_t> unexpired;
+  if (daemons.empty()) return unexpired;
+  ASSIGN_OR_RETURN(const Sessions live, ListSessions(kv));
+  for (const auto& [id, session] : live) {
+    if (daemons.contains(session.daemon)) unexpired.insert(session.daemon);
+  }
+  ASSIGN_OR_RETURN(const Sessions expired, ListExpiredSessions(kv));
+  for (const auto& [id, session] : expired) {
     if (daemons.contains(session.daemon)) RETURN_IF_ERROR(DeleteSession(kv, id));
   }
-  return {};
+  return unexpired;
 }
 
 }  // namespace metaring::fusefs

@@ -34,8 +34,10 @@ Status PruneExpiredSessions(const Context& ctx);
 // Deletes the live and the expired record of a session.
 Status DeleteSession(client::Kv& kv, SessionId session);
 
-// Deletes all sessions of these daemons (SessionRecord::daemon), which must be dead.
-Status DeleteSessionsOf(client::Kv& kv, const std::set<uint64_t>& daemons);
+// Deletes the expired sessions of these daemons (SessionRecord::daemon), which must be dead.
+// Returns the daemons whose session has yet to expire.
+Result<std::set<uint64_t>> DeleteExpiredSessionsOf(client::Kv& kv,
+                                                   const std::set<uint64_t>& daemons);
 
 }  // namespace metaring::fusefs
 

@@ -3,12 +3,17 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <charconv>
+#include <map>
 #include <utility>
-#include <vector>
 
 #include "fusefs/rescue/rescue_directory.h"
 #include "kvnode/base/bytes.h"
@@ -24,6 +29,16 @@ uint64_t DaemonOf(std::string_view name, std::string_view prefix) {
   return std::from_chars(name.data() + prefix.size(), end, daemon, 16).ptr == end ? daemon : 0;
 }
 
+bool IsLocal(const std::filesystem::path& directory) {
+  constexpr uint32_t kZfsMagic = 0x2fc12fc1;
+  constexpr std::array<uint32_t, 7> kLocal = {
+      EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC, F2FS_SUPER_MAGIC,
+      TMPFS_MAGIC,      OVERLAYFS_SUPER_MAGIC, kZfsMagic};
+  struct statfs found {};
+  return ::statfs(directory.c_str(), &found) == 0 &&
+         std::ranges::count(kLocal, static_cast<uint32_t>(found.f_type)) > 0;
+}
+
 }  // namespace
 
 DaemonLock::DaemonLock(std::filesystem::path directory, std::string_view volume_id,
@@ -36,40 +51,51 @@ DaemonLock::~DaemonLock() {
   if (!path_.empty()) ::unlink(path_.c_str());
 }
 
+std::string DaemonLock::PrefixOf(const Descriptor& file) const {
+  struct stat found {};
+  return fmt::format("{}{:x}-", prefix_, ::fstat(file.get(), &found) == 0 ? found.st_ino : 0);
+}
+
 // The file is locked before it gets its name, so that nobody sees it unlocked while we live.
 Status DaemonLock::Acquire(uint64_t daemon) {
   RETURN_IF_ERROR(MakePrivateDirectory(directory_));
-  const std::filesystem::path path = directory_ / fmt::format("{}{:x}", prefix_, daemon);
-  const std::string unlocked = path.string() + ".new";
-  file_ = Descriptor(::open(unlocked.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (!file_) return Fail(ErrnoError(errno, "create " + Escaped(unlocked, 4096)));
-  if (::flock(file_.get(), LOCK_EX | LOCK_NB) != 0 ||
+  if (!IsLocal(directory_)) return {};
+  const std::string unlocked = directory_ / fmt::format("{}new-{:x}", kDaemonLockPrefix, daemon);
+  Descriptor file(::open(unlocked.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (!file) return Fail(ErrnoError(errno, "create " + Escaped(unlocked, 4096)));
+  const std::filesystem::path path = directory_ / fmt::format("{}{:x}", PrefixOf(file), daemon);
+  if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0 ||
       ::rename(unlocked.c_str(), path.c_str()) != 0) {
     const int error = errno;
     ::unlink(unlocked.c_str());
     return Fail(ErrnoError(error, "lock " + Escaped(unlocked, 4096)));
   }
+  file_ = std::move(file);
   path_ = path;
   return {};
 }
 
-Status DaemonLock::ReleaseDead(
-    const std::function<Status(const std::set<uint64_t>&)>& release) const {
-  std::set<uint64_t> dead;
-  std::vector<std::filesystem::path> paths;
+Result<DaemonLock::Ids> DaemonLock::ReleaseDead(
+    const std::function<Result<Ids>(const Ids&)>& release) const {
+  Ids dead;
+  if (!IsLocal(directory_)) return dead;
+  std::map<uint64_t, std::filesystem::path> paths;
   std::error_code error;
   for (std::filesystem::directory_iterator at(directory_, error), end; !error && at != end;
        at.increment(error)) {
-    const uint64_t daemon = DaemonOf(at->path().filename().string(), prefix_);
-    if (daemon == 0) continue;
+    const std::string name = at->path().filename();
+    if (!name.starts_with(prefix_)) continue;
     const Descriptor file(::open(at->path().c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
-    if (!file || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) continue;
+    const uint64_t daemon = file ? DaemonOf(name, PrefixOf(file)) : 0;
+    if (daemon == 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) continue;
     dead.insert(daemon);
-    paths.push_back(at->path());
+    paths[daemon] = at->path();
   }
-  RETURN_IF_ERROR(release(dead));
-  for (const std::filesystem::path& path : paths) ::unlink(path.c_str());
-  return {};
+  ASSIGN_OR_RETURN(Ids needed, release(dead));
+  for (const auto& [daemon, path] : paths) {
+    if (!needed.contains(daemon)) ::unlink(path.c_str());
+  }
+  return needed;
 }
 
 }  // namespace metaring::fusefs::rescue

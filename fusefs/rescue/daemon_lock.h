@@ -6,8 +6,9 @@
 // it exits. The kernel releases the lock of a process that dies, but not of one that is paused. So
 // an unlocked file is that of a dead daemon, also after a reboot and across PID namespaces.
 //
-// The file is empty and named `.mount-HASH-ID`, with the daemon's id and a hash of the volume's id
-// and the host name, both hexadecimal. The host counts because machines may share a directory.
+// That holds only for the original file on a local filesystem. So the file, which is empty, is
+// named `.mount-HASH-INODE-ID`: a hash of the volume's id and the host name, its own inode number,
+// and the daemon's id, all hexadecimal.
 #ifndef METARING_FUSEFS_RESCUE_DAEMON_LOCK_H_
 #define METARING_FUSEFS_RESCUE_DAEMON_LOCK_H_
 
@@ -33,14 +34,20 @@ class DaemonLock {
   DaemonLock(const DaemonLock&) = delete;
   DaemonLock& operator=(const DaemonLock&) = delete;
 
-  // Creates the directory if needed. `daemon` is random and not 0.
+  // Creates the directory if needed. `daemon` is random and not 0. Does nothing on a filesystem
+  // whose locks can end while their holder lives, such as NFS and FUSE.
   Status Acquire(uint64_t daemon);
-  // Calls `release` with the ids of the dead daemons. If it succeeds, deletes their files.
-  Status ReleaseDead(const std::function<Status(const std::set<uint64_t>&)>& release) const;
+  // Calls `release` with the ids of the dead daemons, and returns its result: the ids that are
+  // still needed. Deletes the files of the others.
+  using Ids = std::set<uint64_t>;
+  Result<Ids> ReleaseDead(const std::function<Result<Ids>(const Ids&)>& release) const;
   // Leaves the file behind, as a crash does, because the daemon could not end its session.
   void Abandon() { path_.clear(); }
 
  private:
+  // The name of an open file, up to the daemon's id.
+  std::string PrefixOf(const Descriptor& file) const;
+
   const std::filesystem::path directory_;
   const std::string prefix_;
   std::filesystem::path path_;  // empty: no file to delete

@@ -40,6 +40,9 @@ Status Others::Look(SessionId own) {
       if (!id || *id == own) continue;
       const auto known = sessions_.find(*id);
       Session session{said.renewals, item.record.version, now};
+      // A daemon that renews is alive, whatever a copy of its machine's disk says.
+      if (known != sessions_.end() && known->second.version != session.version)
+        dead_daemons_.erase(said.daemon);
       if (known != sessions_.end() && known->second.version == session.version && !was_away) {
         session.changed_at = known->second.changed_at;
       }
@@ -53,6 +56,9 @@ Status Others::Look(SessionId own) {
   } while (!scan.cursor.empty());
   sessions_ = std::move(found);
   looked_at_ = now;
+  // After an error the next look tries again.
+  if (auto unexpired = DeleteExpiredSessionsOf(ctx_.kv, dead_daemons_))
+    dead_daemons_ = *std::move(unexpired);
   return {};
 }
 

@@ -10,6 +10,8 @@
 
 #include <chrono>
 #include <map>
+#include <set>
+#include <utility>
 
 #include "fusefs/ops/ops.h"
 
@@ -22,8 +24,9 @@ using Renewals = std::map<SessionId, uint64_t>;
 class Others {
  public:
   // `look_every`: how often Look is called when nothing is wrong.
-  Others(const Context& ctx, std::chrono::nanoseconds look_every)
-      : ctx_(ctx), look_every_(look_every) {}
+  // The sessions of `dead_daemons` are deleted when they expire.
+  Others(const Context& ctx, std::chrono::nanoseconds look_every, std::set<uint64_t> dead_daemons)
+      : ctx_(ctx), look_every_(look_every), dead_daemons_(std::move(dead_daemons)) {}
 
   // Reads the sessions other than `own`. It expires those that were not renewed.
   Status Look(SessionId own);
@@ -48,6 +51,7 @@ class Others {
 
   const Context& ctx_;
   const std::chrono::nanoseconds look_every_;
+  std::set<uint64_t> dead_daemons_;  // whose session may still exist
   int64_t looked_at_ = 0;
   std::map<SessionId, Session> sessions_;
 };

@@ -30,7 +30,7 @@ VolumeSession::VolumeSession(const Context& ctx, OpenInodes& open, SessionOption
       open_(open),
       options_(std::move(options)),
       since_(TimeFromNanos(ctx.clock.WallNanos())),
-      others_(ctx, options_.period()) {
+      others_(ctx, options_.period(), options_.dead_daemons) {
   CHECK(ctx.shared && ctx.epochs != nullptr);
 }
 

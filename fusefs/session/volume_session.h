@@ -40,7 +40,7 @@ struct SessionOptions {
   std::string host;
   std::string mountpoint;
   std::chrono::milliseconds lease{20'000};  // 1 to kLeaseMsMax ms
-  uint64_t daemon = 1;  // as in SessionRecord; unique if it may be given to DeleteSessionsOf
+  uint64_t daemon = 1;                      // as in SessionRecord
   // Called after each write of the session's record, with the monotonic time at which it was sent.
   // A new id means that the previous session has ended. Calls are serialized and must not wait.
   std::function<void(SessionId id, int64_t sent_at)> renewed = [](SessionId, int64_t) {};
@@ -50,6 +50,7 @@ struct SessionOptions {
   // Set for a read-only mount, which follows and claims its open files but sweeps nothing. It does
   // not touch the volume's counter of numbers either, and takes its ids from this random seed.
   std::optional<uint64_t> reader_seed = std::nullopt;
+  std::set<uint64_t> dead_daemons = {};  // as for Others
   // How often the session is renewed.
   std::chrono::nanoseconds period() const { return std::chrono::nanoseconds(lease) / 4; }
 };

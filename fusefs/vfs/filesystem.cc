@@ -109,6 +109,7 @@ Renewal::Parts Filesystem::RenewalParts() {
           inodes_,
           opens_,
           unflushed_.files(),
+          losses_,
           background_,
           environment_.scheduler,
           renewed,

@@ -172,6 +172,14 @@ void Renewal::Moved(const InodeRef& from, const Place& to) {
 }
 
 void Renewal::Lost(const InodeRef& ref) {
+  const bool is_unnamed = parts_.opens.IsUnnamed(ref.ino) || parts_.inodes.FindErased(ref.ino);
+  if (is_unnamed && parts_.opens.handles(ref.ino) > 0) {
+    // Even an fsync with nothing to flush must fail: the stored content is gone.
+    const Error why{ErrorCode::kStale, "the file was deleted when this mount's session was ended"};
+    parts_.losses.FenceHandles(ref.ino, why);
+    return LogError("mount", "inode {} is open here without a name, but {}", ref.ino.value(),
+                    why.message);
+  }
   LogWarn("mount",
           "inode {} \"{}\" is open here, but another mount removed or renamed it after this "
           "mount's session expired; its descriptors now fail with ESTALE",

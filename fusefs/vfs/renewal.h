@@ -13,6 +13,7 @@
 #include "fusefs/session/volume_session.h"
 #include "fusefs/session/writer.h"
 #include "fusefs/vfs/state/background.h"
+#include "fusefs/vfs/state/losses.h"
 
 namespace metaring::fusefs::vfs {
 
@@ -27,6 +28,7 @@ class Renewal final : private OpenInodes {
     InodeTable& inodes;
     OpenCounts& opens;
     OpenFiles& files;
+    Losses& losses;
     Background& background;
     Scheduler& scheduler;
     // As SessionOptions::renewed.

@@ -126,6 +126,33 @@ class Rescue(LossTest):
         self.kvctl('volume', 'evict', 'vol', crashed[0]['session'])
         self.assertEqual(self.expired_mounts(), [])
 
+    def temporary_file(self, mount):
+        """A holder whose `fd` was unlinked while it was empty, and has content now."""
+        holder = self.holder(mount.path / 'unlinked')
+        self.assertIsNone(holder.do(
+            f'os.unlink("{mount.path}/unlinked"); os.write(fd, b"stored"); os.fsync(fd)'))
+        return holder
+
+    def test_an_unlinked_file_does_not_look_empty_during_an_outage(self):
+        holder = self.temporary_file(self.victim(f'{SHORT_LEASE},op_timeout=1'))
+        self.kvnode.kill()
+        asked = 'assert os.lseek(fd, 0, os.SEEK_END) == os.fstat(fd).st_size == 6'
+        self.assertEqual(wait_until(lambda: holder.do(asked), 'its lease ends'), 'EIO')
+        self.kvnode.start()
+        wait_until(lambda: holder.do(asked) is None, 'the node is back')
+
+    def test_an_unlinked_file_of_an_evicted_mount_fails_and_is_rescued(self):
+        one, two = self.victim('lease=8'), self.sharing('two', SHORT_LEASE)
+        stored, dirty = self.temporary_file(one), self.temporary_file(one)
+        self.assertIsNone(dirty.do(f'os.write(fd, b", buffered"); os.kill({one.process.pid}, 19)'))
+        self.evict(one)
+        wait_until(lambda: ' 0 files' in two.check(status=None), 'its files are swept')
+        one.resume()
+        wait_until(lambda: stored.do('os.fsync(fd)') == 'ESTALE', 'it finds its file gone')
+        self.assertEqual(stored.do('os.fstat(fd)'), 'ESTALE')
+        self.assertIn(dirty.do('os.fsync(fd)'), ('EIO', 'ESTALE'))
+        wait_until(one.rescue_entries, 'the buffered write is rescued')
+
     def test_temporary_files_survive_an_expired_session(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)
         holder = self.holder(one.path / 'unlinked')

@@ -215,6 +215,12 @@ void Handles::Release(Ino ino, Handle handle) {
     if (!unflushed.Flush(ino, kNoHandle)) parts_.background.Wake();
     if (handle.is_mappable() && --file->mappable_handles() == 0)
       RefreshBlocks(file->Attributes(), handle);
+    // An O_PATH descriptor can outlive the record of an unlinked file.
+    if (parts_.inodes.FindErased(ino)) {
+      Inode last = file->Attributes();
+      last.nlink = 0;
+      parts_.inodes.MarkErased(ino, last);
+    }
     unflushed.files().Release(ino);
     unflushed.leases().NoteClosed(ino);
   }

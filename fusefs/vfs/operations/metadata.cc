@@ -84,7 +84,7 @@ Result<Node> Metadata::Store(const Request& request, Ino ino, const PendingAttri
 // The inode was unlinked after the caller had resolved its path. Only its attributes in memory are
 // left, and a local filesystem would change those.
 Result<Inode> Metadata::ChangeErased(Ino ino, const PendingAttributes& change, Error error) {
-  auto erased = parts_.inodes.FindErased(ino);
+  auto erased = parts_.locator.FindDiscarded(ino);
   if (error.code != ErrorCode::kStale || !erased) return Fail(std::move(error));
   change.ApplyTo(*erased);
   erased->ctime = Now();

@@ -6,7 +6,7 @@
 namespace metaring::fusefs::vfs {
 
 std::optional<Inode> Attributes::OfRemoved(Ino ino, const Error& error) const {
-  if (auto erased = parts_.inodes.FindErased(ino)) return erased;
+  if (auto erased = parts_.locator.FindDiscarded(ino)) return erased;
   if (error.code != ErrorCode::kStale) return std::nullopt;
   if (auto link = parts_.inodes.FindSymlink(ino)) return link;
   return parts_.directories.AsRemoved(ino);

@@ -12,6 +12,12 @@ InodeRef Locator::RefOf(Ino ino, uint32_t opening) const {
   return ref;
 }
 
+std::optional<Inode> Locator::FindDiscarded(Ino ino) const {
+  std::optional<Inode> last = parts_.inodes.FindErased(ino);
+  if (last && last->IsRegular() && parts_.opens.handles(ino) > 0) last.reset();
+  return last;
+}
+
 Result<bool> Locator::MayHaveMoved(Ino ino, uint64_t moves_before) {
   if (parts_.inodes.FindErased(ino)) return false;
   if (parts_.moves.ended() != moves_before) return true;

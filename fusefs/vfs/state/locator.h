@@ -50,6 +50,10 @@ class Locator {
   // As fusefs::ReadBlocks; it follows the file if that has moved since `node` was read.
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count);
 
+  // The last attributes of an inode that this mount has removed. Nothing while a handle is open:
+  // the file is still in use then, and only its record is current.
+  std::optional<Inode> FindDiscarded(Ino ino) const;
+
   // The directory that the mount shows as its root. Set it before the first request.
   void SetRoot(const Node& root);
   Ino root() const { return root_; }

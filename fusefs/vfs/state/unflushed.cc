@@ -170,8 +170,8 @@ void Unflushed::Rescue(LostChanges changes, const Error& why) {
   const Ino ino = changes.node.inode.ino;
   // The kernel's pages and size include the changes.
   parts_.invalidator.Queue(ino, Stale::kContent);
-  // This mount has removed the file, so nothing is lost.
-  if (parts_.inodes.FindErased(ino) || parts_.opens.IsOrphan(ino)) return;
+  // This mount has removed and closed the file, so nothing is lost.
+  if (parts_.locator.FindDiscarded(ino) || parts_.opens.IsOrphan(ino)) return;
   ++files_lost_;
   if (is_writeback()) MarkWithAncestors({ino}, why);
   parts_.rescuer.Save(std::move(changes), why);
@@ -179,7 +179,7 @@ void Unflushed::Rescue(LostChanges changes, const Error& why) {
 
 void Unflushed::RescuePages(Ino ino, int64_t offset, ByteView data, const Error& why) {
   const auto file = files_.Find(ino);
-  if (!file || parts_.inodes.FindErased(ino)) return;
+  if (!file || parts_.locator.FindDiscarded(ino)) return;
   LostChanges changes{{file->Attributes(), {}},
                       RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
   changes.node.inode.ctime = TimeFromNanos(parts_.context.clock.WallNanos());

@@ -18,13 +18,13 @@ class DaemonLockTest : public testing::Test {
     ASSERT_OK(lock.Acquire(daemon));
     lock.Abandon();
   }
-  Ids Dead(const Status& released = {}) const {
+  Ids Dead(const Result<Ids>& needed = Ids{}) const {
     Ids found;
-    const Status done = DaemonLock(directory_, "volume", "host").ReleaseDead([&](const Ids& dead) {
+    const auto done = DaemonLock(directory_, "volume", "host").ReleaseDead([&](const Ids& dead) {
       found = dead;
-      return released;
+      return needed;
     });
-    EXPECT_EQ(done.has_value(), released.has_value());
+    EXPECT_EQ(done.has_value(), needed.has_value());
     return found;
   }
 
@@ -46,7 +46,16 @@ TEST_F(DaemonLockTest, OnlyADeadDaemonOfThisVolumeAndHostIsReleased) {
 TEST_F(DaemonLockTest, AFailedReleaseIsRepeated) {
   Crash(2, "volume", "host");
   EXPECT_EQ(Dead(Fail(ErrorCode::kIo, "no node")), Ids{2});
+  EXPECT_EQ(Dead(Ids{2}), Ids{2});
   EXPECT_EQ(Dead(), Ids{2});
+}
+
+TEST_F(DaemonLockTest, ACopyOfTheDirectoryProvesNothing) {
+  const std::filesystem::path original = directory_.string() + "-original";
+  DaemonLock alive(original, "volume", "host");
+  ASSERT_OK(alive.Acquire(1));
+  std::filesystem::copy(original, directory_);
+  EXPECT_EQ(Dead(), Ids{});
 }
 
 TEST_F(DaemonLockTest, ACleanExitLeavesNoFile) {

@@ -7,11 +7,16 @@
 
 namespace metaring::fusefs {
 
-TestMount::TestMount(TestVolume& volume, const std::string& name)
+TestMount::TestMount(TestVolume& volume, const std::string& name, std::set<uint64_t> dead_daemons)
     : recent_(volume.kv(), volume.clock()),
       ctx_{recent_,        volume.volume(), volume.ctx().inos, volume.ctx().usage,
            volume.clock(), &recent_,        /*shared=*/true,   &epochs_},
-      session_(ctx_, *this, {"host", name, kLease, /*daemon=*/Xxh3(name)}) {
+      session_(ctx_, *this,
+               {.host = "host",
+                .mountpoint = name,
+                .lease = kLease,
+                .daemon = Xxh3(name),
+                .dead_daemons = std::move(dead_daemons)}) {
   CHECK(session_.Begin().has_value());
 }
 

@@ -20,7 +20,7 @@ class TestMount : private OpenInodes {
   static constexpr std::chrono::milliseconds kLease{20'000};
 
   // It begins its session.
-  TestMount(TestVolume& volume, const std::string& name);
+  TestMount(TestVolume& volume, const std::string& name, std::set<uint64_t> dead_daemons = {});
   // Without End: as a crash.
   ~TestMount() override = default;
   TestMount(const TestMount&) = delete;

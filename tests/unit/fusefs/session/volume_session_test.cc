@@ -184,7 +184,7 @@ TEST_F(SessionTest, WhatACrashedMountHadOpenAndRemovedGoesWithItsSession) {
   crashed.reset();
   Renew(6 + 2 * kEnough);
   EXPECT_TRUE(LoadOrphan(fs_.ctx(), kRootIno, open.inode.ino).value()) << "it may be alive";
-  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {daemon}));
+  ASSERT_OK(DeleteExpiredSessionsOf(fs_.kv(), {daemon}));
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);
   EXPECT_EQ(ListSessions(fs_.kv())->size(), 2u);
@@ -319,9 +319,9 @@ TEST_F(ExpiryTest, OnlyFilesThatWereOpenOrChangedStay) {
 }
 
 TEST_F(ExpiryTest, ItsFilesGoWhenItsDaemonIsKnownToBeDead) {
-  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {one_.session().options().daemon + 99}));
+  ASSERT_OK(DeleteExpiredSessionsOf(fs_.kv(), {one_.session().options().daemon + 99}));
   EXPECT_EQ(Expired().size(), 1u);
-  ASSERT_OK(DeleteSessionsOf(fs_.kv(), {paused_.session().options().daemon}));
+  ASSERT_OK(DeleteExpiredSessionsOf(fs_.kv(), {paused_.session().options().daemon}));
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);
   EXPECT_TRUE(Expired().empty());
@@ -349,6 +349,18 @@ TEST_F(ExpiryTest, AnUnmountReleasesItsFiles) {
   Renew(2 * kEnough);
   EXPECT_EQ(Inodes(), 1u);
   ExpectNothingLeft();
+}
+
+TEST_F(SessionTest, TheSessionOfADeadDaemonGoesWhenItExpiresUnlessItRenews) {
+  const uint64_t crashed = TestMount(fs_, "/crashed").session().options().daemon;
+  const uint64_t alive = two_.session().options().daemon;
+  TestMount next(fs_, "/next", {crashed, alive});
+  RenewAll(fs_, {&one_, &two_, &next}, 2);
+  EXPECT_EQ(ListSessions(fs_.kv())->size(), 4u);
+  RenewAll(fs_, {&one_, &next}, 5 + kEnough);
+  const Sessions expired = ListExpiredSessions(fs_.kv()).value();
+  ASSERT_EQ(expired.size(), 1u);
+  EXPECT_EQ(expired.begin()->second.daemon, alive);
 }
 
 TEST_F(SessionTest, AMountThatWasAwayDoesNotTakeTheOthersForDead) {
