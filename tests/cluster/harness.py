@@ -117,6 +117,18 @@ def is_mountpoint(path):
         return any(line.split()[4] == str(path) for line in mounts)
 
 
+def kill_daemon(daemon):
+    """Kills the process of a Mount or a Kvnode. Fails if it had already crashed."""
+    process, daemon.process = daemon.process, None
+    if not process:
+        return
+    process.kill()
+    if -process.wait() in (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGILL,
+                           signal.SIGFPE, signal.SIGTRAP):
+        name = signal.Signals(-process.returncode).name
+        raise AssertionError(f'{daemon.log}: the daemon died of {name}:\n{daemon.said()[-4000:]}')
+
+
 class Mount:
     """One volume of one data directory, mounted and unmounted any number of times."""
 
@@ -191,10 +203,7 @@ class Mount:
 
     def kill(self):
         """kill -9, and the dead mount removed."""
-        self.process.kill()
-        self.process.wait()
-        self.process = None
-        self._detach()
+        self.destroy()
 
     def _detach(self):
         while is_mountpoint(self.path):
@@ -202,11 +211,10 @@ class Mount:
 
     def destroy(self):
         """Whatever the state, nothing is left."""
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
-        self._detach()
+        try:
+            kill_daemon(self)
+        finally:
+            self._detach()
 
     def check(self, *arguments, status=0):
         """`fusefs check` of the unmounted volume."""
@@ -222,6 +230,14 @@ class Mount:
 
 class ClusterTest(unittest.TestCase):
     """Gives each test a directory, mounts on demand, and cleans up."""
+
+    def run(self, result=None):
+        try:
+            return super().run(result)
+        except KeyboardInterrupt:  # unittest would leave the mounts and daemons behind
+            self.doCleanups()
+            self.doClassCleanups()
+            raise
 
     def setUp(self):
         self.directory = pathlib.Path(tempfile.mkdtemp(

@@ -10,7 +10,7 @@ import re
 import signal
 import subprocess
 
-from harness import READY_SECONDS, ROOT, ClusterTest, held_port, run, wait_until
+from harness import READY_SECONDS, ROOT, ClusterTest, held_port, kill_daemon, run, wait_until
 from kv_wire import Connection, tls_context
 
 KVNODE = os.environ.get('METARING_KVNODE', str(ROOT / 'build/release/bin/kvnode'))
@@ -73,6 +73,8 @@ class Kvnode:
         return self.log.read_text(errors='replace') if self.log.exists() else ''
 
     def start(self, *arguments, **environment):
+        if self.process and self.process.poll() is not None:
+            kill_daemon(self)
         begin = len(self.said())
         with open(self.log, 'ab') as log:
             within = self.host.within if self.host else []
@@ -117,10 +119,7 @@ class Kvnode:
             raise AssertionError(f'kvnode ended with {status}:\n{self.said()}')
 
     def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
+        kill_daemon(self)
 
     def await_said(self, text, count=1):
         wait_until(lambda: self.said().count(text) >= count, f'kvnode says "{text}"')

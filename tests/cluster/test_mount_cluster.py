@@ -329,7 +329,7 @@ class Secrets(MountTest):
             os.kill(pid, signal.SIGABRT)
             self.assertEqual(os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_code,
                              os.CLD_KILLED)
-            holder.kill()
+            self.assertRaisesRegex(AssertionError, 'died of SIGABRT', holder.kill)
 
 
 if __name__ == '__main__':

@@ -29,8 +29,9 @@ class Fuzzer:
     has passed."""
 
     def __init__(self, root):
-        seed = random.randrange(10**9)
-        print(f'{root.name}: seed {seed}', flush=True)
+        seed = os.environ.get('METARING_SEED', str(random.randrange(10**9)))
+        print(f'{root.name}: METARING_SEED={seed}', flush=True)
+        seed += root.name
         self.root, self.model, self.chance = root, manifest.Model(), random.Random(seed)
         self.longest = 0.0
         root.mkdir()

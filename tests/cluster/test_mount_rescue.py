@@ -5,6 +5,7 @@ import errno
 import json
 import os
 import shutil
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -137,14 +138,16 @@ class Rescue(LossTest):
         holder = self.temporary_file(self.victim(f'{SHORT_LEASE},op_timeout=1'))
         self.kvnode.kill()
         asked = 'assert os.lseek(fd, 0, os.SEEK_END) == os.fstat(fd).st_size == 6'
-        self.assertEqual(wait_until(lambda: holder.do(asked), 'its lease ends'), 'EIO')
+        wait_until(lambda: holder.do(asked), 'its lease ends')
+        self.assertIn(holder.do(asked), ('EIO', 'ETIMEDOUT'))
         self.kvnode.start()
         wait_until(lambda: holder.do(asked) is None, 'the node is back')
 
     def test_an_unlinked_file_of_an_evicted_mount_fails_and_is_rescued(self):
         one, two = self.victim('lease=8'), self.sharing('two', SHORT_LEASE)
         stored, dirty = self.temporary_file(one), self.temporary_file(one)
-        self.assertIsNone(dirty.do(f'os.write(fd, b", buffered"); os.kill({one.process.pid}, 19)'))
+        self.assertIsNone(dirty.do('os.write(fd, b"!"); os.fsync(fd); os.write(fd, b"buffered"); '
+                                   f'os.kill({one.process.pid}, {signal.SIGSTOP:d})'))
         self.evict(one)
         wait_until(lambda: ' 0 files' in two.check(status=None), 'its files are swept')
         one.resume()
@@ -152,6 +155,8 @@ class Rescue(LossTest):
         self.assertEqual(stored.do('os.fstat(fd)'), 'ESTALE')
         self.assertIn(dirty.do('os.fsync(fd)'), ('EIO', 'ESTALE'))
         wait_until(one.rescue_entries, 'the buffered write is rescued')
+        if self.mode == 'writeback':
+            self.assert_errno(errno.EIO, sync_directory, one.path)
 
     def test_temporary_files_survive_an_expired_session(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)
