@@ -32,8 +32,15 @@ class ClientProcess:
         os.setpgid(self._pid, self._pid)  # so that `kill` also reaches the programs that it starts
 
     def has_ended(self) -> bool:
+        return self._status() is not None
+
+    def has_succeeded(self) -> bool:
+        return self._status() == 0
+
+    def _status(self) -> int | None:
         # Not reaped yet, so that its id stays valid for `kill`.
-        return os.waitid(os.P_PID, self._pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+        ended = os.waitid(os.P_PID, self._pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        return ended.si_status if ended else None
 
     def kill(self) -> None:
         with contextlib.suppress(ProcessLookupError):

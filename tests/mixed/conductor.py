@@ -6,6 +6,7 @@ client has completed an operation since then.
 """
 
 import collections
+import contextlib
 import subprocess
 import time
 from collections.abc import Callable, Iterable
@@ -24,6 +25,10 @@ HARNESS_FAILURES = (AssertionError, subprocess.TimeoutExpired)
 _CALM_SECONDS = 2.0  # without any error, before a quiet phase begins
 _RECOVERY_SECONDS_MAX = 60.0
 _PROGRESS_SECONDS_MAX = 60.0
+# While one node is out, the others must serve these kinds of client.
+_ONE_NODE_OUT = ('kill', 'pause', 'cut', 'wipe', 'power')
+_SERVED_KINDS = ('strong', 'transaction', 'lww', 'mount-default', 'mount-writeback')
+_SERVICE_SECONDS_MAX = 90.0
 
 
 class Conductor:
@@ -35,7 +40,7 @@ class Conductor:
         self._board = board
         self._clients = clients
         self._processes = processes
-        self._faults = Faults(rig, board, self._hold)
+        self._faults = Faults(rig, board, self._hold_fault)
         self._overhead_seconds = 10.0  # the most that a fault recently took beyond its hold
         self._stuck: set[Client] = set()  # reported already, and not waited for again
 
@@ -75,6 +80,7 @@ class Conductor:
             if node.process and node.process.poll() is not None:
                 self._board.report('node', phase, f'exited with status {node.process.returncode}: '
                                    f'{last_words(node.said())}', tail(node.said()))
+                node.process = None
                 self._restart(node)
         for mount in self._rig.mounts:
             if mount.process and mount.process.poll() is not None:
@@ -84,13 +90,15 @@ class Conductor:
                 self._stuck = set(self._clients)
                 for process in self._processes:
                     process.kill()
+                mount.process = None
                 mount.destroy()
 
     def _restart(self, node: Kvnode) -> None:
         try:
             node.start()
         except HARNESS_FAILURES:
-            node.kill()
+            with contextlib.suppress(AssertionError):
+                node.kill()
             self._board.report('node', self._board.phase().name,
                                f'does not start: {last_words(node.said())}', tail(node.said()))
 
@@ -98,6 +106,23 @@ class Conductor:
         self.wait_for(lambda: False, seconds)
         if not self.has_lost_mount and any(each.has_ended() for each in self._processes):
             raise RuntimeError('a client process has died')
+
+    def _hold_fault(self, seconds: float) -> None:
+        """Prolongs the fault of one node until the cluster has been seen to work without it."""
+        self._hold(seconds / 2)
+        middle = time.monotonic()
+        self._hold(seconds / 2)
+        phase = self._board.phase().name
+        if phase not in _ONE_NODE_OUT:
+            return
+
+        def unserved() -> list[str]:
+            served = {each.kind for each in self._clients
+                      if each.progress.succeeded_at >= middle or each in self._stuck}
+            return [kind for kind in _SERVED_KINDS if kind not in served]
+        self.wait_for(lambda: not unserved(), _SERVICE_SECONDS_MAX)
+        for kind in unserved():
+            self._board.report(kind, phase, 'no operation succeeds while one node is out')
 
     def _survives(self, step: Step) -> bool:
         self._board.enter(step.kind)

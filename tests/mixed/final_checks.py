@@ -45,6 +45,8 @@ def read_back(rig: Rig, board: Board, conductor: Conductor, clients: list[Client
                                   COMMAND_SECONDS):
             raise AssertionError('it did not end in time')
         conductor.check_daemons()
+        if not conductor.has_lost_mount and not all(each.has_succeeded() for each in processes):
+            raise AssertionError('a client process has died')
 
 
 def unmount(rig: Rig, board: Board) -> None:
@@ -53,7 +55,7 @@ def unmount(rig: Rig, board: Board) -> None:
             with _checking(board, 'mount', 'unmounting failed'):
                 mount.end()
             mount.destroy()
-            if mount.rescue_directory.exists():
+            if mount.rescue_entries():
                 board.report('mount', board.phase().name, 'acknowledged changes were not stored',
                              mount.rescue('list', status=None))
 
