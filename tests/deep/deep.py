@@ -15,6 +15,7 @@ import sys
 import time
 from collections.abc import Iterable
 
+import output
 import report
 from execution import Execution
 from history import History
@@ -41,7 +42,7 @@ def parse_arguments() -> argparse.Namespace:
                         help='time after the builds (default: 60, or the share of the parts)')
     parser.add_argument('--seed', type=positive, default=random.choice(SEEDS))
     parser.add_argument('--job', metavar='PRESET/TEST', help='run only this test, once')
-    parser.add_argument('--seconds', type=positive, default=120,
+    parser.add_argument('--seconds', type=positive,
                         help='the duration of that test, if it takes one (default: 120)')
     parser.add_argument('--no-build', action='store_true', help='use the builds as they are')
     parser.add_argument('--check-arguments', action='store_true', help=argparse.SUPPRESS)
@@ -50,13 +51,21 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if unknown := set(arguments.parts) - set(PARTS):
         parser.error(f'unknown part "{min(unknown)}"; the parts are {", ".join(PARTS)}')
-    if arguments.job and arguments.job.partition('/')[0] not in PRESETS:
+    if arguments.job is not None and (arguments.parts or arguments.minutes):
+        parser.error('--job takes --seconds, and neither parts nor --minutes')
+    if arguments.job is None and arguments.seconds:
+        parser.error('--seconds needs --job; use --minutes')
+    if arguments.job is not None and arguments.job.partition('/')[0] not in PRESETS:
         parser.error(f'--job must start with one of {", ".join(f"{each}/" for each in PRESETS)}')
     return arguments
 
 
 def build(presets: Iterable[str], arguments: argparse.Namespace) -> None:
-    for preset in () if arguments.no_build else dict.fromkeys(presets):
+    for preset in dict.fromkeys(presets):
+        if arguments.no_build:
+            if not (ROOT / 'build' / preset).is_dir():
+                sys.exit(f'deep: build/{preset} does not exist; leave out --no-build')
+            continue
         print(f'== build {preset}', flush=True)
         configure = ['cmake', '--preset', preset, '-Wno-dev']
         compile_all = ['cmake', '--build', '--preset', preset, '-j', str(arguments.processors)]
@@ -84,6 +93,8 @@ class Runner:
         self._threads.shutdown()
 
     def start(self, run: Run) -> None:
+        if not run.job.command:
+            sys.exit(f'deep: the program of {run.job.name} is not built')
         execution = Execution(run, STATE / 'logs' / f'{run.job.preset}-{run.job.test}-{run.seed}')
         self._running[self._threads.submit(execution.wait)] = execution
 
@@ -110,10 +121,11 @@ def run_job(arguments: argparse.Namespace, runner: Runner) -> bool:
     job = next((job for job in jobs_of(preset) if job.name == arguments.job), None)
     if job is None:
         sys.exit(f'deep: no test {arguments.job}; `ctest --test-dir build/{preset} -N` lists them')
-    runner.start(Run(job, arguments.seed, arguments.seconds))
+    runner.start(Run(job, arguments.seed, arguments.seconds or 120))
     verdict = runner.await_one()
     assert verdict
-    for line in (*report.failure(verdict),) if verdict.findings else verdict.skips:
+    facts = [*verdict.skips, *output.workload_counts(verdict.ending.output)]
+    for line in (*report.failure(verdict),) if verdict.findings else facts:
         print(line)
     return not verdict.findings
 
@@ -138,7 +150,7 @@ def run_parts(arguments: argparse.Namespace, runner: Runner, history: History,
                 runner.start(run)
             if not (verdict := runner.await_one()):
                 break
-            schedule.end(verdict.ending.run, verdict.ending.seconds)
+            schedule.end(verdict.ending.run, verdict.ending.seconds, bool(verdict.findings))
     finally:
         print(f'\n{heading}; it took {(time.monotonic() - begun) / 60:.1f}',
               *report.summary(suites, runner.verdicts, known_failures), sep='\n', flush=True)
@@ -151,7 +163,8 @@ def main() -> int:
     arguments = parse_arguments()
     if arguments.check_arguments:
         return 0
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, signal.default_int_handler)
     STATE.mkdir(parents=True, exist_ok=True)
     history, known_failures = History(STATE / 'history.json'), read_known_failures()
     try:
@@ -160,7 +173,7 @@ def main() -> int:
                 return 0 if run_job(arguments, runner) else 1
             return 0 if run_parts(arguments, runner, history, known_failures) else 1
     except KeyboardInterrupt:
-        print('deep: interrupted', file=sys.stderr)
+        print('deep: interrupted; the jobs that were running are not judged', file=sys.stderr)
         return STATUS_INTERRUPTED
 
 

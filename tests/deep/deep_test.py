@@ -34,7 +34,10 @@ class Cases(unittest.TestCase):
     def test_zsh(self):
         """Completion."""
     def test_good(self):
-        pass
+        with self.subTest(shell='fish'):
+            self.skipTest('no fish')
+        print('noise', file=sys.stderr)
+        self.skipTest('no root')
 unittest.main(verbosity=2)
 '''
 GTEST = '''[ RUN      ] Disk.Fills
@@ -81,7 +84,7 @@ class Sharing(InDirectory):
             if not running:
                 return runs, now
             now, _, took, run = heapq.heappop(running)
-            schedule.end(run, took)
+            schedule.end(run, took, run.job.test in fails)
             history.record(run.job, took, passed=run.job.test not in fails)
 
     def test_every_timed_job_runs_beside_more_tests_than_fit(self):
@@ -112,11 +115,27 @@ class Sharing(InDirectory):
         third = [run.job.test for run in self.play(suites, 100, seed=3)[0]]
         self.assertEqual(set(third[:4]), everything - set(first))
 
+    def test_a_job_that_hung_runs_first_next_time_even_if_it_passed_later(self):
+        hung, other = jobs('real', 2)
+        history = History(self.directory / 'history.json')
+        history.record(hung, 1200, passed=False)
+        self.assertLessEqual(history.seconds(hung), 100)
+        history.record(hung, 40, passed=True)
+        self.assertEqual(self.play({suite('real'): [other, hung]}, 100)[0][0].job, hung)
+
+    def test_a_timed_job_that_failed_is_not_repeated(self):
+        suites = {suite('sim'): jobs('sim', 2, Kind.SIMULATOR), suite('a', 9): jobs('a', 1)}
+        runs, _ = self.play(suites, 600, slots=1, fails=['sim0'])
+        counts = collections.Counter(run.job.test for run in runs)
+        self.assertEqual(counts['sim0'], 1)
+        self.assertGreater(counts['sim1'], 1)
+
     def test_a_job_that_is_wider_than_the_machine_runs_alone(self):
         self.assertEqual(len(self.play({suite('wide'): jobs('wide', 2, slots=8)}, 100)[0]), 2)
 
     def test_a_damaged_history_is_ignored(self):
-        for text in ('', '[1]', '{"release/a0": 3}', '{"release/a0": [null, "x"]}', '\0'):
+        for text in ('', '[1]', '{"release/a0": 3}', '{"release/a0": [null, "x"]}', '\0',
+                     '{"release/a0": [1, NaN]}', '{"release/a0": [1, 1e999]}'):
             (self.directory / 'history.json').write_text(text)
             self.assertEqual(len(self.play({suite('a'): jobs('a', 1)}, 100)[0]), 1)
 
@@ -137,7 +156,8 @@ class Verdicts(InDirectory):
             'ERROR: test_lost (__main__.Cases.test_lost): OSError: [Errno 5] Input/output error',
             "FAIL: test_wrong (__main__.Cases.test_wrong) (number=3): "
             "AssertionError: 'old' != 'new'"])
-        self.assertEqual(verdict.skips, ['test_zsh: zsh is not installed'])
+        self.assertEqual(verdict.skips, ['test_good: no fish', 'test_good: no root',
+                                         'test_zsh: zsh is not installed'])
         self.assertEqual(output.amounts(verdict.ending.output), {'cases': 4})
 
     def test_a_known_failure_does_not_hide_another(self):
@@ -158,6 +178,17 @@ class Verdicts(InDirectory):
         self.assertEqual(self.verdict('raise SystemExit(77)').word, 'FAILED')
         hang = self.verdict('import signal; signal.pause()', hang_seconds=0.1)
         self.assertRegex(hang.findings[0], '^stopped after')
+
+    def test_a_job_that_has_run_nothing_fails(self):
+        for line in 'Ran 0 tests in 0s', '[==========] 0 tests from 0 test suites ran.':
+            self.assertEqual(self.verdict(f'print({line!r})').word, 'FAILED')
+        self.assertEqual(self.verdict('pass', kind=Kind.FUZZER).word, 'FAILED')
+        self.assertEqual(self.verdict('print("Ran 1 test in 0s")').word, 'passed')
+
+    def test_a_repeat_keeps_the_logs_of_the_failure(self):
+        failed = self.verdict('print("lost"); raise SystemExit(1)')
+        self.verdict('pass')
+        self.assertEqual((failed.ending.directory / 'output').read_text(), 'lost\n')
 
     def test_the_summary_says_what_was_left_out_and_how_to_repeat(self):
         failed = self.verdict('import os; print("seed " + os.environ["METARING_SEED"] + ": lost\\n'

@@ -37,23 +37,28 @@ class Ending:
 
 def _sanitizer_options(reports: str) -> dict[str, str]:
     log = f'log_path={reports}/report'
-    options = {'ASAN_OPTIONS': f'{log}:detect_stack_use_after_return=0',
-               'UBSAN_OPTIONS': f'{log}:print_stacktrace=1:report_error_type=1',
-               'TSAN_OPTIONS': f'{log}:second_deadlock_stack=1'}
-    return {name: ':'.join(filter(None, [value, os.environ.get(name)]))
+    options = {'ASAN_OPTIONS': 'detect_stack_use_after_return=0',
+               'UBSAN_OPTIONS': 'print_stacktrace=1:report_error_type=1',
+               'TSAN_OPTIONS': 'second_deadlock_stack=1'}
+    # The last value of an option wins, so the environment can change all but the path.
+    return {name: ':'.join(filter(None, [value, os.environ.get(name), log]))
             for name, value in options.items()}
 
 
 class Execution:
-    """Starts at once. One thread calls `wait`; any thread may call `stop`."""
+    """Starts at once, with its logs in `directory` and a unique suffix.
+
+    One thread calls `wait`; any thread may call `stop`."""
 
     def __init__(self, run: Run, directory: pathlib.Path) -> None:
         self._run = run
-        self._directory = directory
         self._stopped = threading.Event()
         self._ended = threading.Event()
-        shutil.rmtree(directory, ignore_errors=True)
-        directory.mkdir(parents=True)
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        # A repeat must not replace the logs of the failure.
+        directory = pathlib.Path(tempfile.mkdtemp('', f'{directory.name}-', directory.parent))
+        directory.chmod(0o755)
+        self._directory = directory
         # Some tests run programs as other users, who may not reach the checkout.
         self._reports = tempfile.mkdtemp(prefix='metaring-reports-')
         os.chmod(self._reports, 0o1777)

@@ -2,6 +2,7 @@
 """What earlier runs in this checkout learnt about each job."""
 
 import json
+import math
 import pathlib
 import time
 
@@ -20,6 +21,8 @@ class History:
                           for name, (passed_at, seconds) in json.loads(path.read_text()).items()}
         except (OSError, ValueError, TypeError, AttributeError):
             self._jobs = {}
+        self._jobs = {name: each for name, each in self._jobs.items() if math.isfinite(sum(each))}
+        self._failed: set[str] = set()  # in this run
 
     def seconds(self, job: Job) -> float:
         """How long it took the last time, or a guess."""
@@ -30,5 +33,8 @@ class History:
         return self._jobs.get(job.name, (0, 0))[0]
 
     def record(self, job: Job, seconds: float, passed: bool) -> None:
-        self._jobs[job.name] = (time.time() if passed else -1, seconds)
+        if not passed:
+            self._failed.add(job.name)
+            seconds = min(seconds, SECONDS_UNKNOWN)  # or a job that hung would not fit again
+        self._jobs[job.name] = (-1 if job.name in self._failed else time.time(), seconds)
         self._path.write_text(json.dumps(self._jobs, indent=0))

@@ -4,11 +4,14 @@
 import collections
 import re
 
+from jobs import Kind
+
 _UNITTEST_FAILURE = re.compile(r'^={70}\n((?:FAIL|ERROR): .*)\n(?:.*\n)*?-{70}\n'
                                r'((?:(?![=-]{70}$).*\n)*)', re.M)
 _FAILURE_LINE = re.compile(r'^(FINDING: .*|seed \d+: .*|\[  FAILED  \] \S+\.[^\s,]+)', re.M)
 _SANITIZER_SUMMARY = re.compile(r'^SUMMARY: (.*)', re.M)
-_UNITTEST_SKIP = re.compile(r"^(\w+) \(\S+\)(?:\n.*)? \.\.\. skipped ['\"](.*)['\"]$", re.M)
+_UNITTEST_SKIP = re.compile(r"^(?: *(\w+) \(\S+\).*?(?:\n.*)?? \.\.\. )?skipped ['\"](.*)['\"]$",
+                            re.M)
 _GTEST_SKIP = re.compile(r'^(\S+): Skipped\n([^[\n].*)?', re.M)
 _HISTORY_NOT_JUDGED = re.compile(r'^\[[ 0-9.]+\] (not judged: .*)', re.M)
 _AMOUNTS = {'cases': re.compile(r'^(?:Ran|\[=+\](?=.* ran\.)) (\d+) tests?\b', re.M),
@@ -45,7 +48,7 @@ def skips(output: str) -> list[str]:
     """One line for each reason why cases were skipped."""
     cases = collections.defaultdict(list)
     for case, reason in _UNITTEST_SKIP.findall(output):
-        cases[reason].append(case)
+        cases[reason].append(case or 'a case')
     for place, reason in _GTEST_SKIP.findall(output):
         cases[reason or 'no reason given'].append(place)
     lines = [f'{names[0] if len(names) == 1 else f"{len(names)} cases"}: {reason}'
@@ -61,6 +64,12 @@ def amounts(output: str) -> collections.Counter[str]:
     """How many cases, seeds and inputs ran."""
     return +collections.Counter({unit: sum(map(int, pattern.findall(output)))
                                  for unit, pattern in _AMOUNTS.items()})
+
+
+def has_run_nothing(output: str, kind: Kind) -> bool:
+    """A test that prints no count gets the benefit of the doubt, unless its kind always does."""
+    has_count = any(pattern.search(output) for pattern in _AMOUNTS.values())
+    return not amounts(output) and (has_count or kind in (Kind.SIMULATOR, Kind.FUZZER))
 
 
 def workload_counts(output: str) -> list[str]:

@@ -66,8 +66,13 @@ class Schedule:
                     return self._begin(queue, job, seconds) if fits else None
         return None
 
-    def end(self, run: Run, seconds: float) -> None:
-        self._running.pop(run).used += (seconds - run.seconds) * self._slots_of(run.job)
+    def end(self, run: Run, seconds: float, has_failed: bool = False) -> None:
+        """A job that has failed is not repeated."""
+        queue = self._running.pop(run)
+        queue.used += (seconds - run.seconds) * self._slots_of(run.job)
+        if has_failed:
+            queue.jobs = [job for job in queue.jobs if job != run.job]
+            queue.waiting = [job for job in queue.waiting if job != run.job]
         self._free += self._slots_of(run.job)
 
     def _slots_of(self, job: Job) -> int:

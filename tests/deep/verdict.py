@@ -62,4 +62,6 @@ def judge(ending: Ending, known_failures: list[KnownFailure]) -> Verdict:
         findings.append(f'stopped after {ending.seconds:.0f} s')
     elif ending.status != 0 and (ending.status != STATUS_FAILED or not failures):
         findings.append(f'exit status {ending.status}: {output.last_line(ending.output)}')
+    if ending.status == 0 and output.has_run_nothing(ending.output, ending.run.job.kind):
+        findings.append('it has run no case, seed or input')
     return Verdict(ending, list(dict.fromkeys(findings)), known, output.skips(ending.output))
