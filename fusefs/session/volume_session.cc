@@ -268,9 +268,13 @@ Status VolumeSession::Claim(const InodeRef& ref, const Stored& orphan) {
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   if (reply.succeeded) {
     claims_[ref.ino] = orphan.home();
-  } else {
-    Lose(ref);
+    return {};
   }
+  // It was swept, or it is a temporary file that has just been linked.
+  const Result<Stored> linked = LoadByRef(ctx_, orphan.node().ref());
+  if (linked) return {};
+  if (linked.error().code != ErrorCode::kStale) return Fail(linked.error());
+  Lose(ref);
   return {};
 }
 

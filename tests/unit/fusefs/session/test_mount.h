@@ -33,6 +33,8 @@ class TestMount : private OpenInodes {
   void Close(Ino ino) { open_.erase(ino); }
   const std::map<Ino, InodeRef>& open() const { return open_; }
   const std::set<Ino>& lost() const { return lost_; }
+  // Runs once, when the session has found an open file in a new place and before it claims it.
+  void WhenMoved(std::function<void()> action) { when_moved_ = std::move(action); }
 
   // Of what is open.
   Result<Node> Stat(Ino ino) const { return GetAttr(ctx_, open_.at(ino)); }
@@ -44,7 +46,10 @@ class TestMount : private OpenInodes {
 
  private:
   std::vector<InodeRef> List() override;
-  void Moved(const InodeRef& from, const Place& to) override { open_[from.ino].place = to; }
+  void Moved(const InodeRef& from, const Place& to) override {
+    if (when_moved_) std::exchange(when_moved_, nullptr)();
+    open_[from.ino].place = to;
+  }
   void Lost(const InodeRef& ref) override { lost_.insert(ref.ino); }
 
   Epochs epochs_;
@@ -53,6 +58,7 @@ class TestMount : private OpenInodes {
   VolumeSession session_;
   std::map<Ino, InodeRef> open_;
   std::set<Ino> lost_;
+  std::function<void()> when_moved_;
 };
 
 // The time between two renewals passes, and then each renews, `times` times.

@@ -363,6 +363,15 @@ TEST_F(SessionTest, TheSessionOfADeadDaemonGoesWhenItExpiresUnlessItRenews) {
   EXPECT_EQ(expired.begin()->second.daemon, alive);
 }
 
+TEST_F(SessionTest, AFileThatIsLinkedJustBeforeItsClaimIsNotLost) {
+  const Node file = OpenFile("a");
+  ASSERT_OK(two_.Remove(kRootIno, "a"));
+  two_.WhenMoved([&] { EXPECT_OK(Link(two_.ctx(), {file.ref(), kRootIno, "linked", true})); });
+  ASSERT_OK(two_.session().Renew());
+  EXPECT_OK(Lookup(fs_.ctx(), kRootIno, "linked"));
+  EXPECT_TRUE(two_.lost().empty());
+}
+
 TEST_F(SessionTest, AMountThatWasAwayDoesNotTakeTheOthersForDead) {
   const Ino ino = OpenFile("a").inode.ino;
   // Nobody reached the store for an hour.
