@@ -482,7 +482,8 @@ class FailedMounts(Sharing):
         one, two = self.sharing('one', 'max_bytes=1M'), self.sharing('two')
         size = 200 << 10
         (one.path / 'filler').write_bytes(b'x' * (900 << 10))
-        writes = {'buffered': f'os.write(fd, b"x" * {size}); os.fsync(fd)',
+        # The first write takes the lease again if it was idle. Without it nothing is buffered.
+        writes = {'buffered': f'os.write(fd, b"x"); os.pwrite(fd, b"x" * {size}, 0); os.fsync(fd)',
                   'mapped': f'import mmap; os.ftruncate(fd, {size}); pages = mmap.mmap(fd, 0); '
                             f'pages[:] = b"x" * {size}; pages.flush()'}
         writers = {(kind, fate): Locker(self, one.path / f'{kind}-{fate}')
