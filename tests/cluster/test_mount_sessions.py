@@ -163,6 +163,13 @@ class Silence(SessionTest):
         self.assertEqual(self.volume()['bytes_used'], 0)
         self.assertIn('vol is clean', two.check())
 
+    def test_a_restored_volume_has_no_mounts(self):
+        self.mounted()
+        self.kvctl('backup', self.directory / 'backup', '--keyspace', 'vol')
+        self.kvctl('restore', self.directory / 'backup', '--keyspace', 'copy')
+        shown = json.loads(self.kvctl('volume', 'show', 'copy', '-o', 'json'))
+        self.assertEqual(shown['mounts'], [])
+
     def test_the_next_mount_sweeps_when_there_is_no_other(self):
         mount = self.mounted(options=SILENT)
         descriptor = os.open(mount.path / 'f', os.O_CREAT | os.O_RDWR)

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/placement/slot.h"
 
@@ -13,6 +14,15 @@ namespace {
 // Of one transaction; a larger record goes by itself.
 constexpr size_t kSinkBytesMax = 512 << 10;
 constexpr size_t kSinkItemsMax = 1000;
+
+// A record about a client of the original volume, which the new one does not have. The value is
+// checked too, because a keyspace that is no volume can have any key.
+bool DescribesClient(const client::ScanItem& item) {
+  if (item.key == fusefs::keys::Writers())
+    return fusefs::DecodeWriters(item.record.value).has_value();
+  return (fusefs::keys::ParseSession(item.key) || fusefs::keys::ParseExpiredSession(item.key)) &&
+         fusefs::DecodeSession(item.record.value);
+}
 
 }  // namespace
 
@@ -35,7 +45,7 @@ std::vector<RecordSink::PlacedItem> RecordSink::Place(std::vector<client::ScanIt
       volume_ = std::move(item);
       continue;
     }
-    if (item.key == fusefs::keys::Writers()) continue;  // nobody has the new one yet
+    if (DescribesClient(item)) continue;
     const SlotId slot = placement::SlotOf(target_.info, item.key, ring_size_);
     placed.push_back({slot, std::move(item)});
   }
