@@ -17,6 +17,12 @@
 namespace metaring::store {
 namespace {
 
+// LMDB puts a value that does not fit into a leaf on adjacent pages, after one header.
+uint64_t PagesOfValue(size_t bytes) {
+  constexpr size_t kHeaderBytesMax = 16;
+  return (bytes + kHeaderBytesMax + kPageBytes - 1) / kPageBytes;
+}
+
 Status SyncDirectory(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (fd < 0) return Fail(ErrnoError(errno, "open directory " + path));
@@ -146,13 +152,13 @@ Status DataFile::Write(const Overlay& overlay, uint64_t applied) {
   RETURN_IF_ERROR(env_->CheckHeaders());
   // For two overlays of twice this size, so that an idle store allocates little.
   spare_wanted_bytes_ = 2 * std::min(2 * overlay.pages_max() * kPageBytes, options_.reserve_bytes);
+  if (!use_.tight) run_pages_ = 1;
   Status written = WriteOnce(overlay, applied);
   // Where there was no room before, somebody may have made some while it was written.
   const bool cut = !written && written.error().code == ErrorCode::kIo && use_.disk_full;
   if (cut && reserve_->DiskHasRoom()) written = WriteOnce(overlay, applied);
   if (written || !WasForWantOfSpace(written.error())) return written;
-  use_.tight = true;
-  use_.disk_full = true;
+  is_stuck_ = use_.tight = use_.disk_full = true;
   return Fail(ErrorCode::kNoSpace, written.error().message);
 }
 
@@ -175,11 +181,13 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
     for (write.SeekFirst(); write.Valid(); write.Next()) {
       RETURN_IF_ERROR(write.deleted() ? writer.Delete(write.key())
                                       : writer.Put(write.key(), write.value()));
+      if (!write.deleted()) run_pages_ = std::max(run_pages_, PagesOfValue(write.value().size()));
     }
     RETURN_IF_ERROR(cursor.Put(kMetaKey, EncodeMeta(meta)));
   }
   ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
   RETURN_IF_ERROR(txn.Commit());
+  is_stuck_ = false;
   meta_ = meta;
   commit_ = commit;
   use_.keys = entries - 1 - meta.branches;
@@ -198,18 +206,25 @@ Status DataFile::CountUse() {
   data_end_bytes_ = end_bytes;
   use_.free_bytes = pages.pages_free * pages.page_bytes;
   use_.bytes = end_bytes - use_.free_bytes;
-  JudgeRoom();
-  return {};
+  usable_bytes_.reset();
+  return JudgeRoom();
 }
 
-// A disk that refuses the reserve is full for clients unless the file has free pages of its own to
-// go on with: what was deleted is room again, although the file does not shrink.
-void DataFile::JudgeRoom() {
+// If the disk refuses the reserve, clients may go on writing only into the file's own free pages,
+// such as those of deleted values. Scattered pages do not count for large values, which would grow
+// the file until the reserve is gone and not even a delete can be flushed.
+Status DataFile::JudgeRoom() {
   constexpr uint64_t kFreeDivisor = 4;
   reserve_->Cover(data_end_bytes_, spare_wanted_bytes_);
   use_.spare_bytes = reserve_->spare_bytes();
   use_.tight = reserve_->full();
-  use_.disk_full = use_.tight && use_.free_bytes < reserve_->bytes() / kFreeDivisor;
+  if (use_.tight && run_pages_ > 1 && !usable_bytes_) {
+    ASSIGN_OR_RETURN(const uint64_t pages, env_->FreePagesInRuns(run_pages_));
+    usable_bytes_ = pages * kPageBytes;
+  }
+  const bool has_room = usable_bytes_.value_or(use_.free_bytes) >= reserve_->bytes() / kFreeDivisor;
+  use_.disk_full = use_.tight && (is_stuck_ || !has_room);
+  return {};
 }
 
 Status DataFile::Care(bool quiet) {
@@ -218,7 +233,7 @@ Status DataFile::Care(bool quiet) {
   env_->CheckReaders();
   if (use_.tight) {
     const bool was_full = use_.disk_full;
-    JudgeRoom();
+    RETURN_IF_ERROR(JudgeRoom());
     if (was_full && !use_.disk_full) LogInfo("store", "the disk has free space again");
   }
   if (quiet && retained_pages_ > kRetainedPagesMax) {

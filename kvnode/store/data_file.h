@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -73,7 +74,7 @@ class DataFile {
   Status WriteOnce(const Overlay& overlay, uint64_t applied);
   Status Load();
   Status CountUse();
-  void JudgeRoom();
+  Status JudgeRoom();
 
   const std::string directory_;
   const StoreOptions options_;
@@ -87,7 +88,12 @@ class DataFile {
   DataUse use_;
   uint64_t data_end_bytes_ = 0;
   uint64_t spare_wanted_bytes_ = 0;  // for the overlays that follow the last one written
-  uint64_t written_pages_ = 0;       // buffers that the last Write took, at most
+  // Adjacent pages that the largest value needs: of the last overlay, or of all since the disk has
+  // been tight.
+  uint64_t run_pages_ = 1;
+  std::optional<uint64_t> usable_bytes_;  // free in such runs; nothing: not counted since the Write
+  bool is_stuck_ = false;                 // the last Write found no space
+  uint64_t written_pages_ = 0;            // buffers that the last Write took, at most
   uint64_t retained_pages_ = 0;  // page buffers that LMDB keeps, at most; 0 again after a reopen
 };
 

@@ -9,8 +9,10 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <span>
 #include <stdexcept>
 #include <utility>
+#include <vector>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/base/sanitizers.h"
@@ -370,20 +372,13 @@ Result<WriteTxn> LmdbEnv::BeginWrite() {
   return WriteTxn(*this, txn);
 }
 
-Result<PageUse> LmdbEnv::pages() {
-  ASSIGN_OR_RETURN(const ReadTxn txn, BeginRead());
-  MDB_envinfo info;
-  MDB_stat stat;
-  mdb_env_info(env_, &info);
-  int code = mdb_stat(txn.txn_, kFreeList, &stat);
+// Each entry of the free list is a transaction id with the pages that it set free: count, then
+// numbers.
+template <typename Visit>
+Status LmdbEnv::VisitFreeList(const ReadTxn& txn, const Visit& visit) {
   MDB_cursor* cursor = nullptr;
-  if (code == 0) code = mdb_cursor_open(txn.txn_, kFreeList, &cursor);
+  int code = mdb_cursor_open(txn.txn_, kFreeList, &cursor);
   if (code != 0) return Fail(LmdbError(code, "read the free list of data.mdb"));
-  PageUse use;
-  use.page_bytes = stat.ms_psize;
-  use.pages_end = info.me_last_pgno + 1;
-  // Each entry of the free list is a transaction id with the pages that it set free: count, then
-  // numbers.
   MDB_val key;
   MDB_val value;
   const auto next = [&] {
@@ -391,14 +386,48 @@ Result<PageUse> LmdbEnv::pages() {
     return moved == 0 && !IsFreeListRecord(key, value) ? MDB_CORRUPTED : moved;
   };
   while ((code = Guarded(next)) == 0) {
-    const size_t count = *static_cast<const size_t*>(value.mv_data);
-    use.pages_free += count;
-    if (*static_cast<const size_t*>(key.mv_data) == txn.id()) use.pages_retired = count;
+    const auto* const words = static_cast<const size_t*>(value.mv_data);
+    visit(*static_cast<const size_t*>(key.mv_data), std::span(words + 1, words[0]));
   }
   mdb_cursor_close(cursor);
   if (code != MDB_NOTFOUND)
     return Fail(PageError(txn.txn_, code, "read the free list of data.mdb"));
+  return {};
+}
+
+Result<PageUse> LmdbEnv::pages() {
+  ASSIGN_OR_RETURN(const ReadTxn txn, BeginRead());
+  MDB_envinfo info;
+  MDB_stat stat;
+  mdb_env_info(env_, &info);
+  const int code = mdb_stat(txn.txn_, kFreeList, &stat);
+  if (code != 0) return Fail(LmdbError(code, "read the free list of data.mdb"));
+  PageUse use;
+  use.page_bytes = stat.ms_psize;
+  use.pages_end = info.me_last_pgno + 1;
+  const auto count = [&](uint64_t commit, std::span<const size_t> pages) {
+    use.pages_free += pages.size();
+    if (commit == txn.id()) use.pages_retired = pages.size();
+  };
+  RETURN_IF_ERROR(VisitFreeList(txn, count));
   return use;
+}
+
+Result<uint64_t> LmdbEnv::FreePagesInRuns(uint64_t run_pages) {
+  ASSIGN_OR_RETURN(const ReadTxn txn, BeginRead());
+  std::vector<size_t> free;
+  const auto collect = [&](uint64_t, std::span<const size_t> pages) {
+    free.insert(free.end(), pages.begin(), pages.end());
+  };
+  RETURN_IF_ERROR(VisitFreeList(txn, collect));
+  std::ranges::sort(free);
+  uint64_t usable = 0;
+  uint64_t adjacent = 0;  // pages that end with this one and are not counted yet
+  for (size_t i = 0; i < free.size(); ++i) {
+    adjacent = i > 0 && free[i] == free[i - 1] + 1 ? adjacent + 1 : 1;
+    if (adjacent == run_pages) usable += std::exchange(adjacent, 0);
+  }
+  return usable;
 }
 
 void LmdbEnv::CheckReaders() {

@@ -148,6 +148,8 @@ class LmdbEnv {
   // That are open.
   size_t readers();
   Result<PageUse> pages();
+  // The free pages that values of `run_pages` adjacent pages could take. Reads the whole free list.
+  Result<uint64_t> FreePagesInRuns(uint64_t run_pages);
   // Frees the reader slots of threads and processes that died.
   void CheckReaders();
   // kCorrupt if one of the two header pages is damaged. LMDB only notices when it opens the file.
@@ -174,6 +176,9 @@ class LmdbEnv {
   void Close();
   Result<MDB_txn*> TakeIdle(Shard& shard) REQUIRES(shard.mutex);
   bool MayHaveLaterRoots(MDB_txn* txn);
+  // Calls `visit(commit, pages)` with the numbers of the free pages that each commit has left.
+  template <typename Visit>
+  Status VisitFreeList(const ReadTxn& txn, const Visit& visit);
   void Return(size_t index, MDB_txn* txn);
   void LockAllShards() NO_THREAD_SAFETY_ANALYSIS;
   void UnlockAllShards() NO_THREAD_SAFETY_ANALYSIS;

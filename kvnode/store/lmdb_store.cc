@@ -279,6 +279,9 @@ bool LmdbStore::IsFull(const Overlay& overlay) const {
   if (overlay.bytes_used() >= std::max(options_.overlay_bytes_max, kOverlayBytesMin)) return true;
   if (options_.reserve_bytes == 0) return false;
   const uint64_t reserve = options_.reserve_bytes;
+  // Free pages may be too scattered for its values.
+  if (use_.tight && overlay.bytes_used() >= std::max(reserve / kDiskFullDivisor, kOverlayBytesMin))
+    return true;
   const uint64_t taken = frozen_ == nullptr ? 0 : frozen_->pages_max() * kPageBytes;
   const uint64_t spare = use_.spare_bytes - std::min(use_.spare_bytes, taken);
   const uint64_t room = use_.tight ? (reserve + use_.free_bytes) / kDiskFullDivisor

@@ -117,6 +117,50 @@ TEST_P(SuddenlyFullDisk, LeavesHalfOfTheReserveForGrantedWritesAndMoreForDeletes
   EXPECT_EQ(store_->usage().keys_flushed, 0u);
 }
 
+// Every second page is free, and the disk has just refused the reserve.
+class ScatteredFreePages : public DiskFull {
+ protected:
+  void SetUp() override {
+    DiskFull::SetUp();
+    if (IsSkipped()) return;
+    for (uint64_t i = 0; i < 2000; ++i) Put(i);
+    ASSERT_TRUE(store_->Flush().has_value());
+    auto txn = BeginOf(*store_);
+    for (auto each = model_.begin(); each != model_.end(); std::advance(each, 1)) {
+      txn->Delete(each->first);
+      each = model_.erase(each);
+    }
+    txn->Commit(store_->applied() + 1);
+    txn.reset();
+    ASSERT_TRUE(store_->Flush().has_value());
+    ASSERT_GT(store_->usage().bytes_free, kReserveBytes / 2);
+    TakeTheRest();
+  }
+};
+
+TEST_F(ScatteredFreePages, DoNotLetLargeValuesUseUpTheReserve) {
+  const Bytes large(128 << 10, 'l');
+  const auto put_large = [&] {
+    const Bytes key = "large" + std::to_string(model_.size());
+    PutOne(*store_, key, model_[key] = large);
+    return store_->Flush().has_value();
+  };
+  while (!store_->usage().Full()) ASSERT_TRUE(put_large());
+  for (uint64_t granted = 0; granted < kReserveBytes / 2; granted += large.size())
+    ASSERT_TRUE(put_large()) << granted;
+  DeleteAll();
+  ASSERT_TRUE(store_->Flush().has_value());
+  EXPECT_FALSE(store_->usage().Full());
+}
+
+TEST_F(ScatteredFreePages, AreRoomForSmallValues) {
+  for (uint64_t i = 0; i < 400; ++i) {
+    ASSERT_FALSE(store_->usage().Full()) << i;
+    Put(10'000 + i);
+  }
+  ASSERT_TRUE(store_->Flush().has_value());
+}
+
 TEST_F(DiskFull, ABusyStoreLeavesASmallDisksSpaceToOthers) {
   store_.reset();
   options_.overlay_bytes_max = kDiskBytes;
