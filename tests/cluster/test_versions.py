@@ -104,6 +104,14 @@ class Embedded(ClusterTest):
         self.assertEqual(before['expires_at'], after['expires_at'])
         self.assertTrue(0 < after['ttl_ms'] < HOUR * 1000)
 
+    def test_a_restore_keeps_a_key_that_a_volume_would_use_for_its_writers(self):
+        for name, options in (('plain', ()), ('versioned', ('--keep-versions', 2))):
+            self.kvctl('keyspace', 'create', name, *options)
+            self.put(name, '/~/0/w', 'mine')
+            self.magic_of_backup(name)
+            self.kvctl('restore', self.directory / f'{name}.backup', '--keyspace', f'{name}-copy')
+            self.assertEqual(self.kvctl('get', f'{name}-copy', '/~/0/w'), 'mine')
+
     def test_bad_input(self):
         self.kvctl('keyspace', 'create', 'ks')
         self.kvctl('volume', 'create', 'files')

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/placement/slot.h"
 
@@ -15,16 +14,12 @@ namespace {
 constexpr size_t kSinkBytesMax = 512 << 10;
 constexpr size_t kSinkItemsMax = 1000;
 
-// A record about a client of the original volume, which the new one does not have. The value is
-// checked too, because a keyspace that is no volume can have any key.
-bool DescribesClient(const client::ScanItem& item) {
-  if (item.key == fusefs::keys::Writers())
-    return fusefs::DecodeWriters(item.record.value).has_value();
-  return (fusefs::keys::ParseSession(item.key) || fusefs::keys::ParseExpiredSession(item.key)) &&
-         fusefs::DecodeSession(item.record.value);
-}
-
 }  // namespace
+
+bool IsClientKey(ByteView key) {
+  return key == fusefs::keys::Writers() || fusefs::keys::ParseSession(key) ||
+         fusefs::keys::ParseExpiredSession(key);
+}
 
 Status RecordSink::Write(client::Transaction& transaction) const {
   if (transaction.then_ops.empty()) return {};
@@ -45,8 +40,12 @@ std::vector<RecordSink::PlacedItem> RecordSink::Place(std::vector<client::ScanIt
       volume_ = std::move(item);
       continue;
     }
-    if (DescribesClient(item)) continue;
     const SlotId slot = placement::SlotOf(target_.info, item.key, ring_size_);
+    if (IsClientKey(item.key)) {
+      const MutexLock lock(mutex_);
+      clients_.push_back({slot, std::move(item)});
+      continue;
+    }
     placed.push_back({slot, std::move(item)});
   }
   std::stable_sort(placed.begin(), placed.end(),
@@ -61,6 +60,10 @@ Status RecordSink::Add(std::vector<client::ScanItem> items) {
     ASSIGN_OR_RETURN(const auto last, target_.kv->Get(placed.back().item.key));
     if (last) return {};
   }
+  return WriteAll(std::move(placed));
+}
+
+Status RecordSink::WriteAll(std::vector<PlacedItem> placed) const {
   client::Transaction batch;
   size_t batch_bytes = 0;
   SlotId slot;
@@ -92,11 +95,16 @@ Status RecordSink::Add(std::vector<client::ScanItem> items) {
 
 Result<bool> RecordSink::End() {
   std::optional<client::ScanItem> volume;
+  std::vector<PlacedItem> clients;
   {
     const MutexLock lock(mutex_);
     volume.swap(volume_);
+    clients.swap(clients_);
   }
-  if (!volume) return false;
+  if (!volume) {
+    RETURN_IF_ERROR(WriteAll(std::move(clients)));
+    return false;
+  }
   state::Encoded value{std::move(volume->record.value), volume->record.codec};
   RETURN_IF_ERROR(target_.kv->Put(volume->key, std::move(value), std::nullopt));
   return true;

@@ -24,6 +24,11 @@ struct Copied {
   uint64_t bytes = 0;  // of keys and values as they are stored
 };
 
+// Whether a volume uses this key for one of its clients, which a copy of it does not have. Any
+// other keyspace can have such keys too, so a sink holds them back until it knows which kind it
+// writes.
+bool IsClientKey(ByteView key);
+
 enum class Sink : uint8_t {
   kEmpty,
   kResumed,  // another sink has begun with the same items, in the same groups
@@ -36,7 +41,7 @@ class RecordSink {
   RecordSink(const client::OpenedKeyspace& target, uint32_t ring_size, Sink sink)
       : target_(target), ring_size_(ring_size), sink_(sink) {}
 
-  // They are there when it returns, but for a volume's own.
+  // They are stored when it returns, except for a volume's own record and client keys.
   Status Add(std::vector<client::ScanItem> items);
   // After all others. Whether it is a volume now.
   Result<bool> End();
@@ -48,6 +53,7 @@ class RecordSink {
     client::ScanItem item;
   };
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
+  Status WriteAll(std::vector<PlacedItem> placed) const;
   Status Write(client::Transaction& transaction) const;
 
   const client::OpenedKeyspace& target_;
@@ -57,6 +63,7 @@ class RecordSink {
   std::atomic<uint64_t> bytes_{0};
   Mutex mutex_;
   std::optional<client::ScanItem> volume_ GUARDED_BY(mutex_);
+  std::vector<PlacedItem> clients_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::ctl

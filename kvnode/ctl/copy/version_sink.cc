@@ -24,7 +24,10 @@ Status VersionSink::Add(std::vector<client::KeyVersion> versions) {
     if (may_be_volume && each.key == fusefs::keys::Volume()) {
       const MutexLock lock(mutex_);
       volume_.push_back(std::move(each));
-    } else if (!may_be_volume || each.key != fusefs::keys::Writers()) {
+    } else if (may_be_volume && IsClientKey(each.key)) {
+      const MutexLock lock(mutex_);
+      clients_.push_back(std::move(each));
+    } else {
       now.push_back(std::move(each));
     }
   }
@@ -35,7 +38,7 @@ Status VersionSink::End() {
   std::vector<client::KeyVersion> last;
   {
     const MutexLock lock(mutex_);
-    last.swap(volume_);
+    last.swap(volume_.empty() ? clients_ : volume_);
   }
   return Import(std::move(last));
 }

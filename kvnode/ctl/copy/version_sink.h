@@ -4,7 +4,7 @@
 // lww. They keep their numbers, times and deadlines. Order and repetition do not matter, so a
 // resumed restore simply writes everything again.
 //
-// As in RecordSink, a volume's own record is written last.
+// As in RecordSink, a volume's own record is written last, and its clients are left out.
 #ifndef METARING_KVNODE_CTL_COPY_VERSION_SINK_H_
 #define METARING_KVNODE_CTL_COPY_VERSION_SINK_H_
 
@@ -37,6 +37,7 @@ class VersionSink {
   std::atomic<uint64_t> bytes_{0};
   Mutex mutex_;
   std::vector<client::KeyVersion> volume_ GUARDED_BY(mutex_);
+  std::vector<client::KeyVersion> clients_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::ctl
