@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fusefs/meta/codec.h"
+#include "fusefs/meta/scan_place.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -78,17 +79,11 @@ void LeaveForward(const Context& ctx, Batch& batch, Ino from, Ino ino, const Pla
 
 Result<std::vector<keys::Note>> LoadNotes(const Context& ctx) {
   std::vector<keys::Note> notes;
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = keys::LeftoverNotePrefix();
-  scan.keys_only = true;
-  do {
-    ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    for (const client::ScanItem& item : page.items) {
-      if (const auto note = keys::ParseLeftoverNote(item.key)) notes.push_back(*note);
-    }
-    scan.cursor = std::move(page.cursor);
-  } while (!scan.cursor.empty());
+  const auto add = [&](const client::ScanItem& item) {
+    if (const auto note = keys::ParseLeftoverNote(item.key)) notes.push_back(*note);
+    return Status{};
+  };
+  RETURN_IF_ERROR(ScanPlace(ctx.kv, keys::LeftoverNotePrefix(), ScanFor::kKeys, add));
   return notes;
 }
 

@@ -3,10 +3,12 @@
 
 #include <chrono>
 #include <utility>
+#include <vector>
 
 #include "fusefs/meta/batch.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/meta/scan_place.h"
 #include "fusefs/ops/leftovers.h"
 
 namespace metaring::fusefs {
@@ -15,17 +17,12 @@ namespace {
 Result<Sessions> ScanSessions(client::Kv& kv, Bytes prefix,
                               std::optional<SessionId> (*parse)(ByteView key)) {
   Sessions sessions;
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = std::move(prefix);
-  do {
-    ASSIGN_OR_RETURN(const client::ScanPage page, kv.Scan(scan));
-    for (const client::ScanItem& item : page.items) {
-      ASSIGN_OR_RETURN(SessionRecord session, DecodeSession(item.record.value));
-      if (const auto id = parse(item.key)) sessions.emplace(*id, std::move(session));
-    }
-    scan.cursor = page.cursor;
-  } while (!scan.cursor.empty());
+  const auto add = [&](const client::ScanItem& item) -> Status {
+    ASSIGN_OR_RETURN(SessionRecord session, DecodeSession(item.record.value));
+    if (const auto id = parse(item.key)) sessions.emplace(*id, std::move(session));
+    return {};
+  };
+  RETURN_IF_ERROR(ScanPlace(kv, std::move(prefix), ScanFor::kRecords, add));
   return sessions;
 }
 
@@ -37,6 +34,12 @@ Result<Sessions> ListSessions(client::Kv& kv) {
 
 Result<Sessions> ListExpiredSessions(client::Kv& kv) {
   return ScanSessions(kv, keys::ExpiredSessionPrefix(), keys::ParseExpiredSession);
+}
+
+Result<bool> HasSessionRecord(client::Kv& kv, SessionId session) {
+  const std::vector<Bytes> wanted{keys::Session(session), keys::ExpiredSession(session)};
+  ASSIGN_OR_RETURN(const auto records, kv.MultiGet(wanted));
+  return records[0] || records[1];
 }
 
 Result<bool> ExpireSession(client::Kv& kv, SessionId session, const client::Record& raw,

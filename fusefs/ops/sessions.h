@@ -24,6 +24,9 @@ using Sessions = std::map<SessionId, SessionRecord>;
 Result<Sessions> ListSessions(client::Kv& kv);
 Result<Sessions> ListExpiredSessions(client::Kv& kv);
 
+// Whether it is live or expired. Only then are the unnamed files that it has open kept.
+Result<bool> HasSessionRecord(client::Kv& kv, SessionId session);
+
 // Expires a session whose record `raw` has not changed for its lease. False: it has just changed.
 Result<bool> ExpireSession(client::Kv& kv, SessionId session, const client::Record& raw,
                            const Clock& clock);

@@ -8,8 +8,10 @@
 #include <utility>
 
 #include "fusefs/meta/codec.h"
+#include "fusefs/meta/scan_place.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/removal.h"
+#include "fusefs/ops/sessions.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
@@ -21,17 +23,11 @@ using EpochNumbers = std::unordered_set<uint64_t>;
 // continues its epochs, so the notes of several sessions can name one.
 Result<EpochNumbers> EpochsOfExpired(const Context& ctx) {
   std::set<SessionId> expired;
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = keys::ExpiredSessionPrefix();
-  scan.keys_only = true;
-  do {
-    ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    for (const client::ScanItem& item : page.items) {
-      if (const auto session = keys::ParseExpiredSession(item.key)) expired.insert(*session);
-    }
-    scan.cursor = std::move(page.cursor);
-  } while (!scan.cursor.empty());
+  const auto add = [&](const client::ScanItem& item) {
+    if (const auto session = keys::ParseExpiredSession(item.key)) expired.insert(*session);
+    return Status{};
+  };
+  RETURN_IF_ERROR(ScanPlace(ctx.kv, keys::ExpiredSessionPrefix(), ScanFor::kKeys, add));
   EpochNumbers epochs;
   if (expired.empty()) return epochs;
   ASSIGN_OR_RETURN(const std::vector<keys::Note> notes, LoadNotes(ctx));
@@ -64,16 +60,12 @@ class HomeSweep {
 
  private:
   Status Pass() {
-    client::ScanRequest scan;
-    scan.one_place = true;
-    scan.begin = keys::LeftoverPrefix(home_);
     bool is_directory = false;
-    do {
-      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
-      is_directory = is_directory || !page.items.empty();
-      for (client::ScanItem& item : page.items) RETURN_IF_ERROR(Take(item));
-      scan.cursor = std::move(page.cursor);
-    } while (!scan.cursor.empty());
+    const auto take = [&](client::ScanItem& item) {
+      is_directory = true;
+      return Take(item);
+    };
+    RETURN_IF_ERROR(ScanPlace(ctx_.kv, keys::LeftoverPrefix(home_), ScanFor::kRecords, take));
     RETURN_IF_ERROR(Commit({home_, ""}));
     if (is_directory) return {};
     ASSIGN_OR_RETURN(const auto own, LoadOrphan(ctx_, home_, home_));
@@ -84,33 +76,21 @@ class HomeSweep {
     return Commit({});
   }
 
-  // An expired session may be this mount's own, if it was paused just before this sweep.
-  Result<bool> MayHaveFilesOpen(SessionId session) const {
-    const std::vector<Bytes> wanted{keys::Session(session), keys::ExpiredSession(session)};
-    ASSIGN_OR_RETURN(const auto records, ctx_.kv.MultiGet(wanted));
-    return records[0] || records[1];
-  }
-
   // Reads which orphans are open, and deletes the claims of sessions that have ended.
   Status LoadClaims() {
     claims_known_ = true;
     std::vector<keys::OpenedBy> found;
-    client::ScanRequest scan;
-    scan.one_place = true;
-    scan.begin = keys::ClaimPrefix(home_);
-    scan.keys_only = true;
-    do {
-      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
-      for (const client::ScanItem& item : page.items) {
-        if (const auto claim = keys::ParseClaim(home_, item.key)) found.push_back(*claim);
-      }
-      scan.cursor = std::move(page.cursor);
-    } while (!scan.cursor.empty());
+    const auto add = [&](const client::ScanItem& item) {
+      if (const auto claim = keys::ParseClaim(home_, item.key)) found.push_back(*claim);
+      return Status{};
+    };
+    RETURN_IF_ERROR(ScanPlace(ctx_.kv, keys::ClaimPrefix(home_), ScanFor::kKeys, add));
     std::map<SessionId, bool> alive;
     for (const keys::OpenedBy& claim : found) {
       const auto [known, fresh] = alive.try_emplace(claim.session);
       if (fresh && claims_ == Claims::kRespect) {
-        ASSIGN_OR_RETURN(known->second, MayHaveFilesOpen(claim.session));
+        // An expired session may be this mount's own, if it was paused just before this sweep.
+        ASSIGN_OR_RETURN(known->second, HasSessionRecord(ctx_.kv, claim.session));
       }
       if (known->second) {
         claimed_.insert(claim.ino);
