@@ -3,6 +3,7 @@
 // The sharded hash map behind InodeTable.
 #include "fusefs/cache/inode_table.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace metaring::fusefs {
@@ -53,6 +54,7 @@ void InodeTable::Forget(Ino ino, uint64_t count) {
   s.symlinks.erase(ino);
   s.pages.erase(ino);
   s.seen.erase(ino);
+  s.names.erase(ino);
 }
 
 std::optional<InodeRef> InodeTable::Find(Ino ino) const {
@@ -63,19 +65,25 @@ std::optional<InodeRef> InodeTable::Find(Ino ino) const {
   return InodeRef{ino, it->second.place, it->second.directory};
 }
 
+void InodeTable::SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) {
+  if (place.own() && !entry.directory) AddName(s, ino, entry.place);
+  entry.place = place;
+}
+
 void InodeTable::Move(Ino ino, const Place& place) {
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
   // A file of O_TMPFILE gets a place of its own with its first name.
-  if (it != s.entries.end() && (IsName(it->second.place) || place.own())) it->second.place = place;
+  if (it != s.entries.end() && (IsName(it->second.place) || place.own()))
+    SetPlace(s, ino, it->second, place);
 }
 
 void InodeTable::MoveFrom(Ino ino, const Place& from, const Place& to) {
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
-  if (it != s.entries.end() && it->second.place == from) it->second.place = to;
+  if (it != s.entries.end() && it->second.place == from) SetPlace(s, ino, it->second, to);
 }
 
 bool InodeTable::TryLastSeen(Ino ino) {
@@ -84,7 +92,7 @@ bool InodeTable::TryLastSeen(Ino ino) {
   const auto seen = s.seen.extract(ino);
   const auto it = s.entries.find(ino);
   if (seen.empty() || it == s.entries.end() || !IsName(it->second.place)) return false;
-  it->second.place = seen.mapped();
+  SetPlace(s, ino, it->second, seen.mapped());
   return true;
 }
 
@@ -93,6 +101,36 @@ void InodeTable::Distrust(Ino ino) {
   const MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
   if (it != s.entries.end() && ino != kRootIno) it->second.is_distrusted = true;
+}
+
+void InodeTable::AddName(Shard& s, Ino ino, const Place& name) {
+  if (!IsName(name)) return;
+  std::vector<Place>& names = s.names[ino];
+  if (std::ranges::find(names, name) != names.end()) return;
+  if (names.size() == kNamesMax) names.pop_back();
+  names.push_back(name);
+}
+
+void InodeTable::NoteName(Ino ino, const Place& name) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  if (s.entries.contains(ino)) AddName(s, ino, name);
+}
+
+void InodeTable::DropName(Ino ino, const Place& name) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  if (const auto names = s.names.find(ino); names != s.names.end()) std::erase(names->second, name);
+}
+
+Place InodeTable::NameOf(Ino ino) const {
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto entry = s.entries.find(ino);
+  if (entry == s.entries.end()) return {};
+  const auto names = s.names.find(ino);
+  const bool has_name = names != s.names.end() && !names->second.empty();
+  return entry->second.place.own() && has_name ? names->second.front() : entry->second.place;
 }
 
 void InodeTable::MarkErased(Ino ino, const Inode& last) {

@@ -20,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <unordered_map>
+#include <vector>
 
 #include "fusefs/cache/page_state.h"
 #include "fusefs/meta/inode.h"
@@ -51,6 +52,13 @@ class InodeTable {
   // A move or removal of this mount may have been lost. The next lookup says where it is.
   void Distrust(Ino ino);
 
+  // The record of a file with several links lies under none of its names. A few of the names that
+  // the kernel has used are kept, so that its lost changes can be saved under one.
+  void NoteName(Ino ino, const Place& name);
+  void DropName(Ino ino, const Place& name);
+  // Where an inode is, or the oldest of those names. Another client may have removed it.
+  Place NameOf(Ino ino) const;
+
   // The object is gone from the volume. `last` (nlink 0) goes on answering for it until it is
   // forgotten: a process may still hold it as its working directory or by O_PATH.
   void MarkErased(Ino ino, const Inode& last);
@@ -78,6 +86,7 @@ class InodeTable {
 
  private:
   static constexpr size_t kShards = 64;
+  static constexpr size_t kNamesMax = 4;
   struct Entry {
     Place place;
     uint64_t references = 0;
@@ -94,9 +103,13 @@ class InodeTable {
         GUARDED_BY(mutex);  // such a subset too
     // Where the last lookup has found them, if not where `entries` has them; such a subset too.
     std::unordered_map<Ino, Place> seen GUARDED_BY(mutex);
+    // Of NoteName, the oldest first; such a subset too.
+    std::unordered_map<Ino, std::vector<Place>> names GUARDED_BY(mutex);
     // Of files on a cluster volume that were opened; such a subset too.
     std::unordered_map<Ino, PageState> pages GUARDED_BY(mutex);
   };
+  static void AddName(Shard& s, Ino ino, const Place& name) REQUIRES(s.mutex);
+  static void SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) REQUIRES(s.mutex);
   Shard& shard(Ino ino) { return shards_[ShardIndex(ino)]; }
   const Shard& shard(Ino ino) const { return shards_[ShardIndex(ino)]; }
   static size_t ShardIndex(Ino ino) { return (ino.value() * 0x9E3779B97F4A7C15) >> 58; }

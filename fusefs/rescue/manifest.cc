@@ -114,6 +114,12 @@ Item ItemOf(const Json& line, Fields& fields) {
   }
   if (line.contains("base_bytes")) item.notes.base_bytes = fields.Offset(line["base_bytes"]);
   item.notes.was_under_locks = line.contains("under_locks") && line["under_locks"] != false;
+  if (line.contains("links")) {
+    for (const Json& link : fields.Array(line["links"])) {
+      item.notes.links.push_back(fields.Text(link));
+      fields.Require(StaysInside(item.notes.links.back()));
+    }
+  }
   return item;
 }
 
@@ -152,6 +158,7 @@ std::string FormatItem(const Item& item) {
   if (!item.notes.old_path.empty()) line["old_path"] = PercentEncoded(item.notes.old_path);
   if (item.notes.base_bytes < kFileBytesMax) line["base_bytes"] = item.notes.base_bytes;
   if (item.notes.was_under_locks) line["under_locks"] = true;
+  for (const std::string& link : item.notes.links) line["links"].push_back(PercentEncoded(link));
   for (const auto& [name, value] : inode.xattrs)
     line["xattrs"][PercentEncoded(name)] = PercentEncoded(value);
   for (const Item::Range& range : item.ranges) {

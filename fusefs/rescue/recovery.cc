@@ -122,6 +122,7 @@ class Recovery {
   static Result<NewFile> CreateFile(const Name& name, bool skips_own_name);
   // If another kind of file has the name, the directory gets the name of a copy.
   static Result<Directory> FindOrCreateDirectory(const Name& name);
+  Result<Recovered> Create(const Item& item);
   Result<Recovered> WriteFile(const Item& item);
   Result<Recovered> Continue(const Item& item, Written& earlier);
   // Whether writing the item into `file` would replace or cut off bytes that `earlier` has there.
@@ -299,7 +300,7 @@ Result<Recovered> Recovery::WriteFile(const Item& item) {
   return (written_[item.inode.ino] = std::move(written)).recovered;
 }
 
-Result<Recovered> Recovery::Write(const Item& item) {
+Result<Recovered> Recovery::Create(const Item& item) {
   const Inode& inode = item.inode;
   const Recovered skipped{item.path, Recovered::Outcome::kSkipped};
   if (item.is_removal || (!inode.IsRegular() && !inode.IsDirectory() && !inode.IsSymlink()))
@@ -321,6 +322,23 @@ Result<Recovered> Recovery::Write(const Item& item) {
   SetAttributes(Descriptor(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags)),
                 writable);
   return Recovered{name.parent_path / directory.name};
+}
+
+Result<Recovered> Recovery::Write(const Item& item) {
+  ASSIGN_OR_RETURN(Recovered recovered, Create(item));
+  if (recovered.outcome == Recovered::Outcome::kSkipped) return recovered;
+  const bool skips_own_name =
+      item.notes.was_under_locks || recovered.outcome == Recovered::Outcome::kPartial;
+  for (const std::string& path : item.notes.links) {
+    ASSIGN_OR_RETURN(const Name file, Resolve(recovered.path));
+    ASSIGN_OR_RETURN(const Name name, Resolve(path, &item.inode));
+    const auto link = [&](const char* candidate) {
+      return ::linkat(file.parent.get(), file.last.c_str(), name.parent.get(), candidate, 0) == 0;
+    };
+    ASSIGN_OR_RETURN(const std::string last, CreateUnused(name, skips_own_name, link));
+    recovered.links.push_back(name.parent_path / last);
+  }
+  return recovered;
 }
 
 // An open file can lose its changes before the write-back buffer loses older ones of that file.

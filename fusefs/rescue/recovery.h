@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "fusefs/rescue/manifest.h"
 
@@ -26,6 +27,7 @@ struct Recovered {
   };
   std::string path;  // that was written, relative to the tree
   Outcome outcome = Outcome::kWhole;
+  std::vector<std::string> links = {};  // further hard links that were created
 };
 
 // Reports each item, and goes on after an error. Follows no symbolic link below `tree`. Fails only

@@ -91,12 +91,19 @@ std::string DescribeItem(const Item& item) {
   return parts.empty() ? "name or attributes" : fmt::format("{}", fmt::join(parts, ", "));
 }
 
+void PrintLinks(const std::vector<std::string>& links, const std::string& file) {
+  for (const std::string& link : links)
+    fmt::print("{}: hard link to {}\n", ShownText(link), ShownText(file));
+}
+
 int ListEntry(const std::string& entry) {
   const auto manifest = ReadManifest(entry);
   if (!manifest) return ComplainOfEntry(entry, manifest.error());
   PrintEntry(entry, *manifest);
-  for (const Item& item : manifest->items)
+  for (const Item& item : manifest->items) {
     fmt::print("{}: {}\n", ShownText(item.path), DescribeItem(item));
+    PrintLinks(item.notes.links, item.path);
+  }
   return 0;
 }
 
@@ -116,15 +123,17 @@ std::string DescribeRecovered(const Item& item, const Recovered& recovered) {
 
 int RecoverEntry(const RescueArguments& arguments) {
   int status = 0;
-  const Status begun = Recover(arguments.entry_path(), arguments.tree,
-                               [&](const Item& item, const Result<Recovered>& recovered) {
-                                 if (recovered)
-                                   return fmt::print("{}: {}\n", ShownText(recovered->path),
-                                                     DescribeRecovered(item, *recovered));
-                                 fmt::print(stderr, "fusefs: cannot recover {}: {}\n",
-                                            ShownText(item.path), recovered.error().message);
-                                 status = 1;
-                               });
+  const auto report = [&](const Item& item, const Result<Recovered>& recovered) {
+    if (recovered) {
+      fmt::print("{}: {}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered));
+      PrintLinks(recovered->links, recovered->path);
+    } else {
+      fmt::print(stderr, "fusefs: cannot recover {}: {}\n", ShownText(item.path),
+                 recovered.error().message);
+      status = 1;
+    }
+  };
+  const Status begun = Recover(arguments.entry_path(), arguments.tree, report);
   return begun ? status : ComplainOfEntry(arguments.entry_path(), begun.error());
 }
 

@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "fusefs/meta/keys.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/fiber/now.h"
 
@@ -61,7 +62,8 @@ Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& 
               invalidator_, environment.kernel, environment.scheduler}),
       background_({background_context_.context, options_, stack_.buffer(), inodes_, opens_, atimes_,
                    attributes_, unflushed_, environment.scheduler}),
-      orphans_({options_, inodes_, opens_, unflushed_.files(), atimes_, background_}),
+      orphans_({options_, inodes_, opens_, unflushed_.files(), atimes_, background_,
+                [this](Ino directory) { return AwaitSession(directory); }}),
       doubts_(context_, inodes_, orphans_, environment.scheduler),
       buffer_threads_(environment.scheduler),
       parts_{context_,
@@ -114,6 +116,15 @@ Renewal::Parts Filesystem::RenewalParts() {
           environment_.scheduler,
           renewed,
           [this](std::string_view why) { locks_.NoteNoSession(why); }};
+}
+
+// A change in a place that the buffer owns need not ask a node. An eviction would have ended the
+// lease on that place too, and the change would be rescued.
+Status Filesystem::AwaitSession(Ino directory) {
+  if (!renewal_) return {};
+  writeback::Buffer* const buffer = stack_.buffer();
+  const auto owned = buffer != nullptr ? buffer->Covers(keys::PlaceOf(directory)) : std::nullopt;
+  return renewal_->AwaitSession(owned ? owned->since_ns : context_.clock.MonotonicNanos());
 }
 
 // --- starting ------------------------------------------------------------------------------------

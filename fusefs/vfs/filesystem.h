@@ -91,6 +91,7 @@ class Filesystem {
 
   Status FindRoot();
   Renewal::Parts RenewalParts();
+  Status AwaitSession(Ino directory);
   void StartBuffer();
 
   const Options options_;

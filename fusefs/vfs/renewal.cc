@@ -2,10 +2,12 @@
 #include "fusefs/vfs/renewal.h"
 
 #include <algorithm>
+#include <memory>
 #include <set>
 #include <utility>
 
 #include "fusefs/meta/quota.h"
+#include "fusefs/ops/sessions.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/vfs/cluster_refusals.h"
 #include "kvnode/base/logging.h"
@@ -75,6 +77,29 @@ void Renewal::RenewNow() {
   changed_.NotifyAll();
 }
 
+Status Renewal::AwaitSession(int64_t since_ns) {
+  constexpr std::chrono::milliseconds kLookAgainAfter{20};
+  if (confirmed_ns_ > since_ns) return {};
+  const auto deadline = fiber::Now() + parts_.options.wait_max;
+  for (;;) {
+    std::shared_ptr<const Epoch> epoch = parts_.context.epochs->current();
+    if (!epoch) return {};  // the mount is read-only
+    const SessionId session = std::exchange(epoch, nullptr)->session();
+    const int64_t asked_ns = parts_.context.clock.MonotonicNanos();
+    ASSIGN_OR_RETURN(const bool exists, HasSessionRecord(parts_.raw_kv, session));
+    if (exists) {
+      confirmed_ns_ = asked_ns;
+      return {};
+    }
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled, "interrupted while waiting for a new session");
+    if (fiber::Now() >= deadline)
+      return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for a new session");
+    RenewNow();
+    fiber::SleepFor(kLookAgainAfter);
+  }
+}
+
 void Renewal::Stop() {
   {
     const MutexLock lock(mutex_);
@@ -116,7 +141,9 @@ bool Renewal::AwaitTime(bool behind) {
 
 void Renewal::RenewSession() {
   for (bool behind = false; AwaitTime(behind);) {
+    const int64_t began_ns = parts_.context.clock.MonotonicNanos();
     const Result<uint64_t> erased = session_.Renew();
+    if (erased) confirmed_ns_ = began_ns;
     behind = erased && session_.behind();
     parts_.context.quota->SetMounts(session_.mounts());
     if (!erased && NoteIfRefused(erased.error())) break;

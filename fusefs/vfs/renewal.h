@@ -6,6 +6,7 @@
 #ifndef METARING_FUSEFS_VFS_RENEWAL_H_
 #define METARING_FUSEFS_VFS_RENEWAL_H_
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <vector>
@@ -17,7 +18,7 @@
 
 namespace metaring::fusefs::vfs {
 
-// One caller, except for RenewNow. All that it refers to outlives it.
+// One caller, except for RenewNow and AwaitSession. All that it refers to outlives it.
 class Renewal final : private OpenInodes {
  public:
   struct Parts {
@@ -43,6 +44,9 @@ class Renewal final : private OpenInodes {
   Status Start();
   // The next renewal does not wait for its time.
   void RenewNow();
+  // Returns when the mount is known to have had a session at or after that monotonic time. If it
+  // was evicted, this starts a new one.
+  Status AwaitSession(int64_t since_ns);
   // Cuts the last renewal short, and returns when it has ended.
   void Stop();
   // After Stop, when all files are closed and stored. False: the session may still exist.
@@ -76,6 +80,8 @@ class Renewal final : private OpenInodes {
   VolumeSession session_;
   TaskGroup tasks_;
   bool has_begun_ = false;  // a session; then of the renewing fiber
+  // The record of the current epoch's session has existed at or after this monotonic time.
+  std::atomic<int64_t> confirmed_ns_{INT64_MIN};
 
   Mutex mutex_;
   fiber::CondVar changed_;

@@ -56,8 +56,7 @@ class Rescue(LossTest):
         self.assertEqual(mount.rescue_directory.stat().st_mode & 0o777, 0o700)
         self.assertIn(f'{directory.name}/file: bytes ',
                       mount.rescue('list', mount.rescue_entries()[0]))
-        if self.mode == 'writeback':
-            self.assert_errno(errno.EIO, sync_directory, mount.path)
+        self.consume_loss(mount)
         sync_directory(mount.path)
 
         self.recover(mount, mount.path)
@@ -94,6 +93,64 @@ class Rescue(LossTest):
         directory, holders = self.evict_after(one, lambda top: self.write_file(top, maps=True))
         self.assert_rescued(one, directory, holders, BEFORE, maps=True)
         self.assertIn('an operator evicted this mount', one.said())
+
+    def test_a_write_is_unreadable_once_fsync_has_reported_its_loss(self):
+        one = self.victim(LONG_LEASE)
+        for name in map(str, range(10)):
+            (one.path / name).mkdir()
+            writer, _ = self.write_file(one.path / name)
+            self.assertIsNone(writer.do('os.pread(fd, 99, 0)'))
+            one.pause()
+            self.evict(one)
+            is_lost = self.is_unflushed(name)
+            one.resume()
+            if is_lost:
+                self.assertIsNone(writer.do(
+                    'import contextlib\nwith contextlib.suppress(OSError): os.fsync(fd)\n'
+                    f'assert os.pread(fd, 99, 0) == {BEFORE[:99]!r}'))
+            self.end_holders()
+            self.await_new_session(one)
+        self.assertGreater(one.rescued(), 0)
+        self.consume_loss(one)
+
+    def consume_loss(self, mount):
+        if self.mode == 'writeback':
+            self.assert_errno(errno.EIO, sync_directory, mount.path)
+
+    def await_new_session(self, mount):
+        """A temporary file needs a session, so an evicted mount starts one at once."""
+        os.close(os.open(mount.path, os.O_TMPFILE | os.O_RDWR))
+
+    def test_temporary_files_made_just_after_an_eviction_survive(self):
+        one, two = self.victim(LONG_LEASE), self.sharing('two', SHORT_LEASE)
+        self.evict(one)
+        holder = self.temporary_file(one)
+        mounts = json.loads(self.kvctl('volume', 'show', 'vol', '-o', 'json'))['mounts']
+        self.assertCountEqual([each['mountpoint'] for each in mounts], [str(one.path), str(two.path)])
+        self.assertIsNone(holder.do('os.fsync(fd); assert os.pread(fd, 99, 0) == b"stored"'))
+        assert_no_loss(self, one)
+
+    def test_a_file_with_several_links_is_rescued_under_a_name_that_it_has(self):
+        def change(directory):
+            (directory / 'first').write_bytes(BEFORE)
+            os.link(directory / 'first', directory / 'second')
+            os.link(directory / 'first', directory / 'third')
+            (directory / 'first').unlink()
+            (directory / 'second').rename(directory / 'file')
+            writer = self.holder(directory / 'file')
+            self.assertIsNone(writer.do('os.pwrite(fd, b"\\0", 0); os.fsync(fd); '
+                                        f'os.pwrite(fd, b"mine", {WRITTEN_AT})'))
+            return writer
+        one = self.victim(LONG_LEASE)
+        directory, writer = self.evict_after(one, change)
+        one.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        self.end_holders()
+        wait_until(one.rescued, 'the metric counts the file')
+        self.consume_loss(one)
+        self.recover(one, one.path)
+        copies = [path.read_bytes() for path in directory.glob('*.rescued')]
+        self.assertTrue(copies == [edited(BEFORE, WRITTEN_AT, b'mine')], os.listdir(one.path))
 
     def expired_mounts(self):
         return json.loads(self.kvctl('volume', 'show', 'vol', '-o', 'json'))['expired_mounts']
@@ -155,8 +212,7 @@ class Rescue(LossTest):
         self.assertEqual(stored.do('os.fstat(fd)'), 'ESTALE')
         self.assertIn(dirty.do('os.fsync(fd)'), ('EIO', 'ESTALE'))
         wait_until(one.rescue_entries, 'the buffered write is rescued')
-        if self.mode == 'writeback':
-            self.assert_errno(errno.EIO, sync_directory, one.path)
+        self.consume_loss(one)
 
     def test_temporary_files_survive_an_expired_session(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)

@@ -21,6 +21,7 @@ struct RescueNotes {
   int64_t base_bytes = kFileBytesMax;
   // The mount used locks. A file such as a database's journal must not appear without them.
   bool was_under_locks = false;
+  std::vector<std::string> links = {};  // the paths of further hard links that were lost
 };
 
 struct RescuedFile {

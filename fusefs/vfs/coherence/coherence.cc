@@ -69,6 +69,7 @@ AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, 
 Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
                                         const Place& name) {
   parts_.inodes.Remember(node.ref());
+  if (node.place.own() && !node.inode.IsDirectory()) parts_.inodes.NoteName(node.inode.ino, name);
   Result<Inode> inode = parts_.attributes.Current(node.inode, mark);
   if (!inode) {
     parts_.inodes.Forget(node.inode.ino, 1);

@@ -251,10 +251,18 @@ Status Content::WriteData(const Request& request, const Access& access, int64_t 
   return WriteAt(request, access, file, offset, data);
 }
 
+// Fails if the file has lost changes since the handle was opened.
+Status Content::CheckHandle(const Access& access) {
+  Status status = parts_.losses.CheckHandle(access.ino, access.handle.id());
+  if (!status && !access.is_mapping)
+    parts_.unflushed.AwaitLossVisible(access.ino, Stale::kAttributes);
+  return status;
+}
+
 Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
   const Ino ino = access.ino;
   Status status = parts_.locks.AdmitChange(request, ino);
-  if (status) status = parts_.losses.CheckHandle(ino, access.handle.id());
+  if (status) status = CheckHandle(access);
   if (!status && access.is_mapping) parts_.unflushed.RescuePages(ino, offset, data, status.error());
   RETURN_IF_ERROR(status);
   const int64_t end = offset + std::ssize(data);
@@ -264,7 +272,7 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
   parts_.pages.NoteWrite(request, ino, status ? end : 0);
   parts_.background.Wake();
   // A flush also succeeds if the change has just been lost.
-  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, access.handle.id()));
+  RETURN_IF_ERROR(CheckHandle(access));
   return status;
 }
 
@@ -274,7 +282,7 @@ Status Content::Fallocate(const Request& request, const Access& access,
                           FallocateRequest fallocate) {
   const Ino ino = access.ino;
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
-  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, access.handle.id()));
+  RETURN_IF_ERROR(CheckHandle(access));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(ino));
   if (request.uid != 0) DropPrivileges(request, writer.file());
   const auto node = writer.file().Alter(/*write_back_first=*/true, {}, [&] {
@@ -287,14 +295,14 @@ Status Content::Fallocate(const Request& request, const Access& access,
   RETURN_IF_ERROR(node);
   parts_.pages.NoteWrite(request, ino,
                          fallocate.keep_size ? 0 : fallocate.offset + fallocate.length);
-  return parts_.losses.CheckHandle(ino, access.handle.id());
+  return CheckHandle(access);
 }
 
 Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t from_offset,
                              const Access& to, int64_t to_offset, size_t length) {
   RETURN_IF_ERROR(parts_.locks.AdmitRead(from.ino, from.handle));
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, to.ino));
-  RETURN_IF_ERROR(parts_.losses.CheckHandle(to.ino, to.handle.id()));
+  RETURN_IF_ERROR(CheckHandle(to));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(to.ino));
   Request writing = request;
   writing.kill_suidgid = request.uid != 0;
@@ -323,7 +331,7 @@ Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t
   if (source && from.ino != to.ino)
     parts_.pages.PrepareReply(request, *source, KernelPages::Use::kNoReply);
   if (MustBeDurable(to)) RETURN_IF_ERROR(parts_.unflushed.Sync(to.ino, to.handle.id()));
-  RETURN_IF_ERROR(parts_.losses.CheckHandle(to.ino, to.handle.id()));
+  RETURN_IF_ERROR(CheckHandle(to));
   return copied;
 }
 

@@ -44,6 +44,7 @@ class Content {
   Result<Loaded> LoadPages(const Request& request, Ino ino, KernelPages::Span pages);
   Result<Writer> WriterOf(Ino ino);
   void DropPrivileges(const Request& request, OpenFile& file);
+  Status CheckHandle(const Access& access);
   bool MustBeDurable(const Access& access) const;
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,

@@ -187,6 +187,7 @@ Result<CreateReply> Handles::Create(const Request& request, const Place& name, u
 Result<CreateReply> Handles::CreateUnnamed(const Request& request, Ino directory, uint32_t mode,
                                            int flags) {
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, directory));
+  RETURN_IF_ERROR(parts_.orphans.AwaitSession(directory));
   ASSIGN_OR_RETURN(const Unnamed made,
                    MakeUnnamed(parts_.context, NewFileRequest(request, {directory, ""}, mode)));
   // On a shared volume the session reclaims orphans.
@@ -198,13 +199,18 @@ Result<CreateReply> Handles::CreateUnnamed(const Request& request, Ino directory
 
 Status Handles::Flush(Ino ino, Handle handle, uint64_t lock_owner) {
   Status flushed = handle.writes() ? parts_.unflushed.Flush(ino, handle.id()) : Status{};
+  if (!flushed && !parts_.losses.CheckHandle(ino, handle.id()))
+    parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
   Status unlocked = parts_.locks.Close(ino, handle, lock_owner);
   return flushed ? unlocked : flushed;
 }
 
 Status Handles::Fsync(const Request& request, Ino ino, Handle handle) {
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
-  return parts_.unflushed.Fsync(ino, handle.id());
+  Status synced = parts_.unflushed.Fsync(ino, handle.id());
+  if (!synced && !parts_.losses.CheckHandle(ino, handle.id()))
+    parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
+  return synced;
 }
 
 void Handles::Release(Ino ino, Handle handle) {

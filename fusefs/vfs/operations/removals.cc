@@ -42,7 +42,7 @@ Status Removals::UnlinkOnce(const Place& name, const EntryCheck& check) {
   unlink.expected = ino;
   unlink.check = check;
   parts_.unflushed.leases().Surrender(ino);
-  ASSIGN_OR_RETURN(unlink.if_last, parts_.orphans.BeginRemoval(ino));
+  ASSIGN_OR_RETURN(unlink.if_last, parts_.orphans.BeginRemoval(ino, name.parent));
 
   auto moving = std::make_unique<MoveGate::Moving>(parts_.moves);
   const Result<Removed> removed = fusefs::Unlink(parts_.context, unlink);
@@ -55,6 +55,7 @@ Status Removals::UnlinkOnce(const Place& name, const EntryCheck& check) {
   parts_.orphans.EndRemoval(ino, removed ? &*removed : nullptr);
   parts_.unflushed.leases().Surrender(ino);
   RETURN_IF_ERROR(removed);
+  parts_.inodes.DropName(ino, name);
   return {};
 }
 
@@ -115,6 +116,10 @@ void Removals::FollowRename(const Request& request, const Place& from, const Pla
                             const Node& moved) {
   parts_.unflushed.leases().Surrender(moved.inode.ino);
   parts_.recalls.NoteRenamed(request, from, to, moved);
+  if (moved.place.own() && !moved.inode.IsDirectory()) {
+    parts_.inodes.DropName(moved.inode.ino, from);
+    parts_.inodes.NoteName(moved.inode.ino, to);
+  }
   // The kernel's listing of a directory has the old "..".
   if (moved.inode.IsDirectory() && from.parent != to.parent) {
     parts_.invalidator.ContentChanged(moved.inode.ino);
@@ -131,7 +136,7 @@ Status Removals::RenameOnce(const Request& request, RenameRequest rename) {
     rename.expected_target = target.value_or(Ino{});
   }
   if (target) {
-    ASSIGN_OR_RETURN(rename.if_last, parts_.orphans.BeginRemoval(*target));
+    ASSIGN_OR_RETURN(rename.if_last, parts_.orphans.BeginRemoval(*target, to.parent));
   }
 
   auto moving = std::make_unique<MoveGate::Moving>(parts_.moves);
@@ -147,7 +152,10 @@ Status Removals::RenameOnce(const Request& request, RenameRequest rename) {
   if (!renamed) return Fail(renamed.error());
   FollowRename(request, from, to, renamed->moved);
   if (renamed->exchanged) FollowRename(request, to, from, *renamed->exchanged);
-  if (replaced != nullptr) parts_.unflushed.leases().Surrender(replaced->inode.ino);
+  if (replaced != nullptr) {
+    parts_.unflushed.leases().Surrender(replaced->inode.ino);
+    parts_.inodes.DropName(replaced->inode.ino, to);
+  }
   return {};
 }
 

@@ -183,10 +183,16 @@ void LossDecoder::AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes) {
 
 LostFiles LossDecoder::Finish(uint32_t block_bytes) {
   for (auto& [ino, inode] : own_records_) lost_.changed[ino].content.inode = std::move(inode);
+  std::unordered_set<Ino> renamed;  // the files that have a new name
   for (auto& [key, name] : names_) {
     if (name.after) {
       LostFiles::File& file = lost_.changed[name.after->ino];
-      file.place = name.place;
+      const bool is_new = !name.before || name.before->ino != name.after->ino;
+      if (is_new && !renamed.insert(name.after->ino).second) {
+        file.links.push_back(name.place);
+      } else if (is_new || file.place.own()) {
+        file.place = name.place;
+      }
       if (name.after->inode) file.content.inode = *name.after->inode;
       file.content.inode.ino = name.after->ino;
       file.content.inode.mode |= name.after->type;

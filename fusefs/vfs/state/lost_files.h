@@ -16,8 +16,9 @@ namespace metaring::fusefs::vfs {
 
 struct LostFiles {
   struct File {
-    Place place = {};          // own(): unknown
-    RescuedFile content = {};  // without a path
+    Place place = {};               // own(): unknown
+    RescuedFile content = {};       // without a path
+    std::vector<Place> links = {};  // its new names besides `place`
   };
 
   std::map<Ino, File> changed = {};         // as the last step has left them

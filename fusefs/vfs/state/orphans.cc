@@ -3,9 +3,14 @@
 
 namespace metaring::fusefs::vfs {
 
-Result<IfLast> Orphans::BeginRemoval(Ino ino) {
+Result<IfLast> Orphans::BeginRemoval(Ino ino, Ino directory) {
   ASSIGN_OR_RETURN(const bool is_open, parts_.opens.BeginRemoval(ino));
-  return is_open ? IfLast::kOrphan : IfLast::kErase;
+  if (!is_open) return IfLast::kErase;
+  if (const Status has_session = AwaitSession(directory); !has_session) {
+    EndRemoval(ino, nullptr);
+    return Fail(has_session.error());
+  }
+  return IfLast::kOrphan;
 }
 
 void Orphans::NoteRemoved(const Removed& removed) {

@@ -7,6 +7,8 @@
 #ifndef METARING_FUSEFS_VFS_STATE_ORPHANS_H_
 #define METARING_FUSEFS_VFS_STATE_ORPHANS_H_
 
+#include <functional>
+
 #include "fusefs/vfs/state/background.h"
 
 namespace metaring::fusefs::vfs {
@@ -21,10 +23,15 @@ class Orphans {
     OpenFiles& files;
     PendingAtimes& atimes;
     Background& background;
+    std::function<Status(Ino directory)> await_session;
   };
-  explicit Orphans(const Parts& parts) : parts_(parts) {}
+  explicit Orphans(Parts parts) : parts_(std::move(parts)) {}
 
-  Result<IfLast> BeginRemoval(Ino ino);
+  // Before a file of `directory` is left open without a name. Only the mount's session keeps other
+  // mounts from deleting it, and a running mount may not have noticed its eviction yet.
+  Status AwaitSession(Ino directory) const { return parts_.await_session(directory); }
+  // After an error there is no removal to end.
+  Result<IfLast> BeginRemoval(Ino ino, Ino directory);
   // After Unlink, Rmdir and Rename, while the move is still announced.
   void NoteRemoved(const Removed& removed);
   // After NoteRemoved and the end of the move. `removed` is null if nothing was removed.

@@ -15,7 +15,7 @@ std::string Rescuer::PathOf(Ino ino, Place place, const Places& places) const {
   std::string path;
   while (ino != locator_.root()) {
     if (place.name.empty() && places.contains(ino)) place = places.at(ino);
-    if (place.name.empty()) place = inodes_.Find(ino).value_or(InodeRef{}).place;
+    if (place.name.empty()) place = inodes_.NameOf(ino);
     if (place.name.empty() || path.size() > kPathBytesMax) {
       return fmt::format("lost+found/inode-{}{}", ino.value(), path);
     }
@@ -48,6 +48,7 @@ void Rescuer::Save(LostFiles& lost, const Error& why) {
   for (auto& [ino, file] : lost.changed) {
     RescuedFile& saved = files.emplace_back(std::move(file.content));
     saved.path = PathOf(ino, file.place, places);
+    for (const Place& link : file.links) saved.notes.links.push_back(PathOf(ino, link, places));
     // The inode table has the buffered place of a new file, which is of no use here.
     if (!saved.inode.IsRegular() || saved.notes.base_bytes == 0) continue;
     const std::string old_path = PathOf(ino, {}, lost.stored_places);

@@ -153,11 +153,9 @@ Status Unflushed::CheckComplete(Ino ino) {
 void Unflushed::MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why) {
   std::vector<Ino> next(inodes.begin(), inodes.end());
   while (!next.empty()) {
-    const auto ref = parts_.inodes.Find(next.back());
+    const Place name = parts_.inodes.NameOf(next.back());
     next.pop_back();
-    if (ref && !ref->place.own() && inodes.insert(ref->place.parent).second) {
-      next.push_back(ref->place.parent);
-    }
+    if (!name.own() && inodes.insert(name.parent).second) next.push_back(name.parent);
   }
   parts_.losses.Mark(inodes, parts_.locator.root(), LossErrorOf(why));
 }
@@ -204,6 +202,13 @@ void Unflushed::NoteBufferLoss(const writeback::Loss& loss) {
   for (const Ino directory : lost.counted) context.usage.Note(directory, {});
   // Nobody waits for this: an fsync of a directory holds the lock that it needs.
   parts_.invalidator.QueueLoss({lost.inodes.begin(), lost.inodes.end()}, std::move(lost.names));
+}
+
+void Unflushed::AwaitLossVisible(Ino ino, Stale what) {
+  // Handles are fenced before the turn that gives up the changes has ended.
+  if (const auto file = files_.Find(ino)) static_cast<void>(file->InTurn([] { return Status{}; }));
+  parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
+  parts_.invalidator.Await(parts_.invalidator.Queue(ino, what), Invalidator::kWaitMax);
 }
 
 size_t Unflushed::StoreOrRescueFiles() {

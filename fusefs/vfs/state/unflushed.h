@@ -86,6 +86,9 @@ class Unflushed final : private FileStore {
   // --- Losses ---
   // As BufferEvents::lost.
   void NoteBufferLoss(const writeback::Loss& loss);
+  // Before a request reports that the file has lost changes: waits for a limited time until reads
+  // no longer return them. A request that holds locked pages passes Stale::kAttributes.
+  void AwaitLossVisible(Ino ino, Stale what);
   // At the end of the mount: flushes once more, and rescues what remains. Returns the number of
   // files whose writers have not been told.
   size_t StoreOrRescueFiles();

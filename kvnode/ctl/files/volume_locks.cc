@@ -114,6 +114,7 @@ Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
 }
 
 Status EvictLeases(client::RemoteCluster& cluster, const std::string& volume, uint64_t session) {
+  if (session == 0) return {};  // the mount takes no leases
   ASSIGN_OR_RETURN(const client::KeyspaceInfo keyspace,
                    client::RemoteAdmin(cluster).FindKeyspace(volume, cluster.DefaultDeadline()));
   RETURN_IF_ERROR(client::EvictLeaseSession(cluster, keyspace, session));
@@ -130,10 +131,10 @@ Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments
   const fusefs::SessionRecord& session = sessions.at(id);
   RETURN_IF_ERROR(fusefs::MarkEvicted(*kv, id, SystemClock()));
   // The leases go first: if this fails, the command can be repeated, because the session is there.
-  if (session.lease_session != 0) {
-    RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));
-  }
+  RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));
   ASSIGN_OR_RETURN(const uint64_t locks, fusefs::EvictSession(*kv, id));
+  // A running mount may have taken new leases meanwhile, and would trust its session under them.
+  RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"session", std::to_string(id.value())},
                                {"host", EscapedAscii(session.host)},

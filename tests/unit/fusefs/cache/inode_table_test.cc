@@ -20,6 +20,19 @@ TEST(InodeTable, AForgottenInodeIsUnknown) {
   EXPECT_EQ(table.size(), 1u);  // the root
 }
 
+TEST(InodeTable, AFileWithSeveralLinksKeepsItsOldestName) {
+  InodeTable table;
+  table.Remember({Ino{5}, kHere});
+  table.Move(Ino{5}, Place{});
+  table.NoteName(Ino{5}, kThere);
+  EXPECT_EQ(table.NameOf(Ino{5}), kHere);
+  table.DropName(Ino{5}, kHere);
+  EXPECT_EQ(table.NameOf(Ino{5}), kThere);
+  table.Forget(Ino{5}, 1);
+  table.Remember({Ino{5}, Place{}});
+  EXPECT_TRUE(table.NameOf(Ino{5}).own());
+}
+
 TEST(InodeTable, ForgetCountsExactly) {
   InodeTable table;
   for (int i = 0; i < 3; ++i) table.Remember({Ino{5}, kHere});

@@ -112,6 +112,18 @@ TEST_F(RescueTest, EveryByteSurvivesInNamesAndValues) {
   EXPECT_EQ(ContentOf(tree_ / file.path), odd + '\0');
 }
 
+TEST_F(RescueTest, LostHardLinksAreCreatedAndReplaceNothing) {
+  Existing("taken", "theirs");
+  RescuedFile file = FileOf("f", "mine");
+  file.notes.links = {"d/100%", "taken"};
+  EXPECT_EQ(RecoverAll(Save({file})), Lines{"whole f"});
+  EXPECT_TRUE(fs::equivalent(tree_ / "f", tree_ / "d/100%"));
+  EXPECT_TRUE(fs::equivalent(tree_ / "f", tree_ / "taken.rescued"));
+  EXPECT_EQ(ContentOf(tree_ / "taken"), "theirs");
+  file.notes.links = {"../outside"};
+  EXPECT_FALSE(ReadManifest(Save({file})).has_value());
+}
+
 TEST_F(RescueTest, OnlyTheOwnerCanReadAnEntry) {
   Save({FileOf("f", "secret")});
   for (const auto& each : fs::recursive_directory_iterator(root_ / "rescue")) {

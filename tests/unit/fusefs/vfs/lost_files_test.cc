@@ -5,6 +5,8 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/writeback/test_buffer.h"
 
@@ -88,6 +90,18 @@ TEST_F(LostFilesTest, ContentFollowsItsFileThroughARenameAndALink) {
   EXPECT_EQ(RangesIn(lost, moved), (Ranges{{0, "later"}}));
   EXPECT_EQ(lost.changed.at(moved.inode.ino).content.inode.size, 5);
   EXPECT_TRUE(lost.removed.empty());
+}
+
+TEST_F(LostFilesTest, EveryNewNameOfAFileIsKept) {
+  const Node file = Link(fs_.ctx(), {fs_.MakeFile("f").ref(), directory_, "g"}).value();
+  ASSERT_OK(Link(fs_.ctx(), {old_.ref(), directory_, "alias"}));
+  const LostFiles lost = Lose();
+  const LostFiles::File& created = lost.changed.at(file.inode.ino);
+  ASSERT_EQ(created.links.size(), 1U);
+  EXPECT_EQ((std::set{created.place.name, created.links[0].name}),
+            (std::set<std::string>{"f", "g"}));
+  EXPECT_EQ(lost.changed.at(old_.inode.ino).place, (Place{directory_, "alias"}));
+  EXPECT_TRUE(lost.changed.at(old_.inode.ino).links.empty());
 }
 
 TEST_F(LostFilesTest, AFileThatCameAndWentIsOnlyInvalidated) {
