@@ -67,10 +67,14 @@ class MountLocks : public WriteFence {
   // `signs` counts events that an eviction would explain. When it has changed, the session's record
   // is read, so that the locks are lost now and not at the next renewal.
   Status VerifySession(uint64_t signs);
+  // Reads the session's record. False: it has ended, and its locks are lost.
+  Result<bool> SessionExists();
   // For changes of any file that were acknowledged since that monotonic time and are sent late.
   // Returns a key that must exist when they commit, or an empty one. kIo if an exclusive lock was
   // lost meanwhile, because it may have protected them.
   Result<Bytes> FenceKeySince(int64_t since_ns);
+  // Whether the mount holds or requests a lock on the file.
+  bool IsUsed(Ino ino) const { return Find(ino) != nullptr; }
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.
@@ -93,8 +97,6 @@ class MountLocks : public WriteFence {
   bool Pause(LockedFile& file, uint64_t seen, std::chrono::nanoseconds time,
              const std::function<bool()>& keep_waiting);
   Status StoreRelease(LockedFile& file, bool was_lost);
-  // False: it has ended, and its locks are lost.
-  Result<bool> SessionExists();
   void Lose(SessionId session) REQUIRES(mutex_);
 
   LockSession session_;

@@ -40,9 +40,9 @@ Status CopyBytes(const Descriptor& from, Piece piece, const Descriptor& to, int6
   return {};
 }
 
-// Whether the ranges replace all that is left of the stored content.
-bool IsWhole(const Item& item) {
-  int64_t end = 0;
+// Whether the ranges replace all that is left of the stored content, from `begin` on.
+bool IsWhole(const Item& item, int64_t begin = 0) {
+  int64_t end = begin;
   for (const Item::Range& range : item.ranges) {
     if (range.offset <= end) end = std::max(end, range.offset + range.piece.length);
   }
@@ -296,6 +296,7 @@ Result<Recovered> Recovery::WriteFile(const Item& item) {
                    CreateFile(name, item.notes.was_under_locks || outcome == kPartial));
   if (base) RETURN_IF_ERROR(CopyWholeFile(base, made.file));
   Written written{item.path, {name.parent_path / made.name, outcome}};
+  written.recovered.has_gap = base && !IsWhole(item, ::lseek(base.get(), 0, SEEK_END));
   RETURN_IF_ERROR(WriteChanges(item, made.file, written));
   return (written_[item.inode.ino] = std::move(written)).recovered;
 }

@@ -27,6 +27,7 @@ struct Recovered {
   };
   std::string path;  // that was written, relative to the tree
   Outcome outcome = Outcome::kWhole;
+  bool has_gap = false;  // kCopy: the existing file was too short, so some bytes read as zeros
   std::vector<std::string> links = {};  // further hard links that were created
 };
 

@@ -112,7 +112,9 @@ std::string DescribeRecovered(const Item& item, const Recovered& recovered) {
     case Recovered::Outcome::kWhole:
       return "recovered";
     case Recovered::Outcome::kCopy:
-      return "recovered over a copy of the existing file";
+      return recovered.has_gap ? "recovered over a copy of the existing file, which is shorter; "
+                                 "the gaps read as zeros"
+                               : "recovered over a copy of the existing file";
     case Recovered::Outcome::kPartial:
       return "recovered only " + DescribeItem(item) + "; the file that they belong to is not there";
     case Recovered::Outcome::kSkipped:

@@ -46,6 +46,10 @@ class Rescue(LossTest):
         mount.resume()
         for statement in ('os.fsync(fd)', 'os.pwrite(fd, b"late", 0)', 'os.fsync(fd)'):
             self.assertEqual(writer.do(statement), 'EIO', statement)
+        self.assertTrue((directory / 'file').read_bytes() == stored)
+        for statement in ('os.pread(fd, 1, 0)', f'os.pread(fd, 1, {len(stored)})',
+                          'os.lseek(fd, 0, os.SEEK_END)', 'os.lseek(fd, 0, os.SEEK_DATA)'):
+            self.assertEqual(writer.do(statement), 'EIO', statement)
         self.assertIsNone(bystander.do('os.write(fd, b", later"); os.fsync(fd)'))
         (directory / 'new').write_bytes(b'new')
         self.end_holders()
@@ -107,7 +111,7 @@ class Rescue(LossTest):
             if is_lost:
                 self.assertIsNone(writer.do(
                     'import contextlib\nwith contextlib.suppress(OSError): os.fsync(fd)\n'
-                    f'assert os.pread(fd, 99, 0) == {BEFORE[:99]!r}'))
+                    f'with open(path, "rb") as again: assert again.read(99) == {BEFORE[:99]!r}'))
             self.end_holders()
             self.await_new_session(one)
         self.assertGreater(one.rescued(), 0)
@@ -213,6 +217,43 @@ class Rescue(LossTest):
         self.assertIn(dirty.do('os.fsync(fd)'), ('EIO', 'ESTALE'))
         wait_until(one.rescue_entries, 'the buffered write is rescued')
         self.consume_loss(one)
+
+    def test_a_temporary_file_that_has_lost_writes_does_not_read_short(self):
+        one = self.victim(LONG_LEASE)
+        for _ in range(ATTEMPTS):
+            holder = self.temporary_file(one)
+            self.assertIsNone(holder.do(
+                'os.write(fd, b"!"); os.fsync(fd); os.write(fd, b"buffered"); '
+                f'os.kill({one.process.pid}, {signal.SIGSTOP:d})'))
+            self.evict(one)
+            one.resume()
+            if holder.do('os.fsync(fd)'):
+                break
+        for statement in ('os.pread(fd, 99, 0)', 'os.pread(fd, 99, 7)', 'os.fstat(fd)'):
+            self.assertIn(holder.do(statement), ('EIO', 'ESTALE'), statement)
+        self.end_holders()
+        self.consume_loss(one)
+
+    def test_a_lost_shared_lock_never_reads_what_it_should_have_excluded(self):
+        one, two = self.victim(LONG_LEASE), self.sharing('two')
+        for name, later in (('changed', b'later'), ('emptied', b'')):
+            (two.path / name).write_bytes(b'first')
+            reader = self.holder(one.path / name, 'os.O_RDONLY')
+            neighbour = self.holder(one.path / name, 'os.O_RDONLY')
+            self.assertIsNone(reader.do('flock(fd, LOCK_SH); os.pread(fd, 9, 0)'))
+            self.evict(one)  # it runs on, and renews its session only after 15 minutes
+            self.assertIsNone(self.holder(two.path / name).do(
+                f'flock(fd, LOCK_EX); os.ftruncate(fd, 0); os.write(fd, {later!r}); os.fsync(fd); '
+                'flock(fd, LOCK_UN)'))
+            # Others share the kernel's pages and attributes with the reader.
+            unchanged_or_failed = 'assert os.pread(fd, 9, 0) == b"first"'
+            neighbour.do('os.fstat(fd); os.pread(fd, 9, 0)')
+            wait_until(lambda: reader.do(unchanged_or_failed) == 'EIO', 'its reads fail')
+            self.assertEqual((one.path / name).read_bytes(), later)
+            neighbour.do('os.pread(fd, 9, 0)')
+            self.assertEqual(reader.do('os.pread(fd, 9, 0)'), 'EIO')
+            self.assertEqual(reader.do('flock(fd, LOCK_UN)'), 'EIO')
+            self.assertIsNone(neighbour.do(f'assert os.pread(fd, 9, 0) == {later!r}'))
 
     def test_temporary_files_survive_an_expired_session(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two', SHORT_LEASE)

@@ -163,11 +163,11 @@ void SimKernel::NoteWritten(CachedInode& inode, int64_t end) {
 }
 
 // fuse_permission, and fuse_update_attributes before a read
-Status SimKernel::Refresh(uint32_t pid, CachedInode& inode, bool before_read) {
+Status SimKernel::Refresh(uint32_t pid, CachedInode& inode, std::optional<vfs::Handle> reader) {
   const Sent sent = Now();
-  if (sent.at_ns < inode.valid_until_ns && !(before_read && inode.is_size_stale)) return {};
+  if (sent.at_ns < inode.valid_until_ns && !(reader && inode.is_size_stale)) return {};
   const auto get = [&](const vfs::Request& request) {
-    return filesystem_->metadata().Get(request, inode.ino, before_read);
+    return filesystem_->metadata().Get(request, inode.ino, reader);
   };
   ASSIGN_OR_RETURN(const vfs::AttributeReply reply, Call(pid, inode.ino, get));
   ChangeAttributes(inode, reply, sent);
@@ -226,9 +226,9 @@ Result<SimKernel::InodePtr> SimKernel::Lookup(const Walk& walk, CachedInode& dir
 }
 
 Result<SimKernel::InodePtr> SimKernel::FindDirectory(const Walk& walk, const std::string& name) {
-  RETURN_IF_ERROR(Refresh(walk.pid, *root_, /*before_read=*/false));
+  RETURN_IF_ERROR(Refresh(walk.pid, *root_, std::nullopt));
   ASSIGN_OR_RETURN(InodePtr directory, Lookup(walk, *root_, name));
-  RETURN_IF_ERROR(Refresh(walk.pid, *directory, /*before_read=*/false));
+  RETURN_IF_ERROR(Refresh(walk.pid, *directory, std::nullopt));
   return directory;
 }
 
@@ -282,7 +282,7 @@ Status SimKernel::Unlink(uint32_t pid, const SimPath& path) {
 Result<SimKernel::Descriptor> SimKernel::OpenExisting(const Walk& walk, CachedInode& directory,
                                                       const std::string& name, int flags) {
   ASSIGN_OR_RETURN(const InodePtr inode, Lookup(walk, directory, name));
-  RETURN_IF_ERROR(Refresh(walk.pid, *inode, /*before_read=*/false));
+  RETURN_IF_ERROR(Refresh(walk.pid, *inode, std::nullopt));
   const auto open = [&](const vfs::Request& request) {
     return filesystem_->handles().Open(request, inode->ino, flags);
   };
@@ -396,7 +396,7 @@ Status SimKernel::FillPages(const Descriptor& file, int64_t first_page) {
 // fuse_cache_read_iter and filemap_read
 Result<Bytes> SimKernel::ReadAll(const Descriptor& file) {
   CachedInode& inode = *file.inode;
-  RETURN_IF_ERROR(Refresh(file.pid, inode, /*before_read=*/true));
+  RETURN_IF_ERROR(Refresh(file.pid, inode, file.access.handle));
   Bytes data;
   for (int64_t page = 0; std::ssize(data) == page * kSimPageBytes; ++page) {
     Await([&] { return inode.pages.contains(page) || !inode.locked_pages.contains(page); });

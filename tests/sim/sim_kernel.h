@@ -121,7 +121,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   InodePtr Instantiate(const fusefs::vfs::EntryReply& reply, Sent sent);
   void ChangeAttributes(CachedInode& inode, const fusefs::vfs::AttributeReply& reply, Sent sent);
   void NoteWritten(CachedInode& inode, int64_t end);
-  Status Refresh(uint32_t pid, CachedInode& inode, bool before_read);
+  Status Refresh(uint32_t pid, CachedInode& inode, std::optional<fusefs::vfs::Handle> reader);
   // `end` is exclusive.
   void Invalidate(CachedInode& inode, int64_t first_page = 0, int64_t end_page = INT64_MAX);
   Status FillPages(const Descriptor& file, int64_t first_page);

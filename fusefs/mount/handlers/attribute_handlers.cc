@@ -11,9 +11,8 @@ namespace {
 
 void HandleGetattr(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
-  // The kernel names a handle when it revalidates for a read.
-  call.Answer(
-      call.filesystem.metadata().Get(call.request, Ino{ino}, /*before_read=*/file != nullptr));
+  const auto reader = file != nullptr ? std::optional(HandleOf(*file)) : std::nullopt;
+  call.Answer(call.filesystem.metadata().Get(call.request, Ino{ino}, reader));
 }
 
 PendingAttributes Requested(const struct stat& attributes, int to_set, Time now) {

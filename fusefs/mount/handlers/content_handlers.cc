@@ -19,12 +19,15 @@ vfs::Access AccessOf(fuse_ino_t ino, const fuse_file_info& file) {
 
 void HandleRead(fuse_req_t raw, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* file) {
   Call call(raw);
+  vfs::Access access = AccessOf(ino, *file);
+  // A mapping fills pages even through a direct handle. Only fuse_direct_io names a lock owner.
+  access.is_direct_read = file->lock_owner != 0;
   if (offset < 0) {
     call.reply.Errno(EINVAL);
   } else if (offset >= kFileBytesMax) {
     call.reply.Bytes({});
   } else if (const auto bytes =
-                 call.filesystem.content().Read(call.request, AccessOf(ino, *file), offset, size)) {
+                 call.filesystem.content().Read(call.request, access, offset, size)) {
     call.reply.Bytes(*bytes);
   } else {
     call.reply.Fail(bytes.error());
@@ -46,16 +49,16 @@ void HandleWrite(fuse_req_t raw, fuse_ino_t ino, const char* data, size_t size, 
   }
 }
 
-void HandleLseek(fuse_req_t raw, fuse_ino_t ino, off_t offset, int whence,
-                 fuse_file_info* /*file*/) {
+void HandleLseek(fuse_req_t raw, fuse_ino_t ino, off_t offset, int whence, fuse_file_info* file) {
   Call call(raw);
   if (whence != SEEK_DATA && whence != SEEK_HOLE) {
     call.reply.Errno(EINVAL);
     return;
   }
   const Seek what = whence == SEEK_DATA ? Seek::kData : Seek::kHole;
-  const Result<int64_t> found = offset < 0 ? Fail(ErrorCode::kNoData, "")
-                                           : call.filesystem.content().Seek(Ino{ino}, offset, what);
+  const Result<int64_t> found =
+      offset < 0 ? Fail(ErrorCode::kNoData, "")
+                 : call.filesystem.content().Seek(AccessOf(ino, *file), offset, what);
   if (found) {
     call.reply.Offset(*found);
   } else if (found.error().code == ErrorCode::kNoData) {

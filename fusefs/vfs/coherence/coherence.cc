@@ -35,10 +35,11 @@ Inode Coherence::WithBlocksShown(Inode inode) const {
 }
 
 double Coherence::GrantAttributes(const Request& request, const Inode& inode, const Place& record) {
-  const double timeout_seconds = parts_.options.attr_timeout_seconds;
+  const double timeout_seconds =
+      parts_.must_ask(inode.ino) ? 0 : parts_.options.attr_timeout_seconds;
   if (!parts_.options.shared) return timeout_seconds;
   const bool differs = parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
-  if (parts_.leases == nullptr) return timeout_seconds;
+  if (parts_.leases == nullptr || timeout_seconds == 0) return timeout_seconds;
   // The kernel discards a reply that an invalidation overtakes, and goes on with the size and mode
   // that it had. So a reply that changes them is not cached, and no recall has to invalidate it.
   const Ino home = HomeOfRecord(inode.ino, inode.IsDirectory(), record);
@@ -60,7 +61,8 @@ AttributeReply Coherence::GiveAttributes(const Request& request, Inode inode, bo
 AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, bool sets_size) {
   if (parts_.options.shared) parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
   parts_.pages.PrepareSetattrReply(request, inode, sets_size);
-  const double timeout = parts_.leases != nullptr ? 0 : parts_.options.attr_timeout_seconds;
+  const bool may_cache = parts_.leases == nullptr && !parts_.must_ask(inode.ino);
+  const double timeout = may_cache ? parts_.options.attr_timeout_seconds : 0;
   return {WithBlocksShown(std::move(inode)), timeout};
 }
 

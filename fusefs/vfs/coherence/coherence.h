@@ -9,6 +9,8 @@
 #ifndef METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 #define METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 
+#include <functional>
+
 #include "fusefs/cache/kernel_grants.h"
 #include "fusefs/cache/stale_retries.h"
 #include "fusefs/vfs/coherence/kernel_pages.h"
@@ -39,8 +41,10 @@ class Coherence {
     Attributes& attributes;
     KernelPages& pages;
     Kernel& kernel;
+    // A handle of the file may have to fail, so the kernel must ask before each read.
+    std::function<bool(Ino)> must_ask;
   };
-  explicit Coherence(const Parts& parts) : parts_(parts) {}
+  explicit Coherence(Parts parts) : parts_(std::move(parts)) {}
 
   // Counts one reference of the kernel, unless it fails. `node` was read after `mark`. `name` is
   // the place of the entry; an empty one is never cached under leases.

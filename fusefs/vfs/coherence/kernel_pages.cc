@@ -343,9 +343,13 @@ std::vector<TailGuards::Part> KernelPages::FilterPages(Ino ino, TailGuards::Part
 
 // --- leases --------------------------------------------------------------------------------------
 
-bool KernelPages::NoteIfLeased(Ino ino, int64_t since_ns) {
+bool KernelPages::IsLeasedSince(Ino ino, int64_t since_ns) const {
   const auto lease = LeaseOf(ino);
-  if (!lease || lease->since_ns > since_ns) return false;
+  return lease && lease->since_ns <= since_ns;
+}
+
+bool KernelPages::NoteIfLeased(Ino ino, int64_t since_ns) {
+  if (!IsLeasedSince(ino, since_ns)) return false;
   parts_.inodes.WithPages(ino, [](PageState& pages) { pages.NoteLeasedPages(); });
   return true;
 }

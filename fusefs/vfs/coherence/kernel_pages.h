@@ -94,7 +94,9 @@ class KernelPages {
   bool IsMappable(Ino ino) const;
   // After a lock was granted: drops the pages and raises the size, whatever is known about them.
   bool Revalidate(const Request& request, const Inode& inode, std::chrono::nanoseconds timeout);
-  // Whether a read lease has covered the file since then. If so, its recall will drop the pages.
+  // Whether a read lease has covered the file since then.
+  bool IsLeasedSince(Ino ino, int64_t since_ns) const;
+  // The same. If so, its recall will drop the pages.
   bool NoteIfLeased(Ino ino, int64_t since_ns);
   // For the recall of a read lease: returns the files in `home` that are open for reading.
   std::vector<Ino> DropLeasedPages(Ino home, std::chrono::nanoseconds timeout);

@@ -129,22 +129,38 @@ Result<Content::Loaded> Content::LoadPages(const Request& request, Ino ino,
   }
 }
 
+// All handles of a file share its pages, so nobody may fill them while a lock on it is lost.
+Status Content::AdmitRead(const Access& access, bool fills_pages) {
+  if (fills_pages && parts_.locks.IsLost(access.ino)) return Fail(LostLockError());
+  RETURN_IF_ERROR(parts_.locks.AdmitRead(access.ino, access.handle));
+  return parts_.losses.CheckHandle(access.ino, access.handle.id());
+}
+
 Result<Bytes> Content::Read(const Request& request, const Access& access, int64_t offset,
                             size_t length) {
-  RETURN_IF_ERROR(parts_.locks.AdmitRead(access.ino, access.handle));
+  const bool fills_pages = !access.is_direct_read;
+  RETURN_IF_ERROR(AdmitRead(access, fills_pages));
   const KernelPages::Span pages{offset, offset + static_cast<int64_t>(length)};
-  const bool fills_pages = !BypassesPages(access);
   if (fills_pages) parts_.pages.NoteReadBegins(request, access.ino, pages);
   auto loaded =
       fills_pages ? LoadPages(request, access.ino, pages) : Load(access.ino, offset, length);
+  const Status verified = loaded ? parts_.locks.VerifyLocks(access.ino) : Fail(loaded.error());
   if (fills_pages) parts_.pages.NoteReadEnds(access.ino, pages);
-  RETURN_IF_ERROR(loaded);
+  RETURN_IF_ERROR(verified);
+  RETURN_IF_ERROR(AdmitRead(access, fills_pages));
   if (loaded->inode) NoteAccess(parts_, *loaded->inode);
   return std::move(loaded->data);
 }
 
+Result<int64_t> Content::Seek(const Access& access, int64_t offset, fusefs::Seek what) {
+  Result<int64_t> found = FindContent(access.ino, offset, what);
+  RETURN_IF_ERROR(parts_.locks.VerifyLocks(access.ino));
+  RETURN_IF_ERROR(AdmitRead(access, /*fills_pages=*/false));
+  return found;
+}
+
 // The kernel does not write a mapping's dirty pages before lseek, and they may fill any hole.
-Result<int64_t> Content::Seek(Ino ino, int64_t offset, fusefs::Seek what) {
+Result<int64_t> Content::FindContent(Ino ino, int64_t offset, fusefs::Seek what) {
   const bool knows_holes = !parts_.pages.IsMappable(ino) || parts_.invalidator.ContentChanged(ino);
   if (const auto file = parts_.unflushed.files().Find(ino)) RETURN_IF_ERROR(file->WriteBack());
   return parts_.locator.WithRef(ino, [&](const InodeRef& ref) -> Result<int64_t> {
@@ -300,7 +316,7 @@ Status Content::Fallocate(const Request& request, const Access& access,
 
 Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t from_offset,
                              const Access& to, int64_t to_offset, size_t length) {
-  RETURN_IF_ERROR(parts_.locks.AdmitRead(from.ino, from.handle));
+  RETURN_IF_ERROR(AdmitRead(from, /*fills_pages=*/false));
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, to.ino));
   RETURN_IF_ERROR(CheckHandle(to));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(to.ino));
@@ -313,6 +329,8 @@ Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t
     const auto done = static_cast<int64_t>(copied);
     ASSIGN_OR_RETURN(Loaded loaded,
                      Load(from.ino, from_offset + done, std::min(length - copied, kCopyStepBytes)));
+    RETURN_IF_ERROR(parts_.locks.VerifyLocks(from.ino));
+    RETURN_IF_ERROR(AdmitRead(from, /*fills_pages=*/false));
     source = std::move(loaded.inode);
     if (loaded.data.empty()) return 0;
     if (copied == 0 && writing.kill_suidgid) DropPrivileges(request, writer.file());

@@ -15,8 +15,9 @@ namespace metaring::fusefs::vfs {
 struct Access {
   Ino ino;
   Handle handle;
-  int flags = 0;            // of open(2), as fcntl(2) and RWF_* have changed them
-  bool is_mapping = false;  // the kernel writes dirty pages back, through any handle
+  int flags = 0;                // of open(2), as fcntl(2) and RWF_* have changed them
+  bool is_mapping = false;      // the kernel writes dirty pages back, through any handle
+  bool is_direct_read = false;  // its data does not go into the page cache
 };
 
 // Offsets are not negative, and no range ends beyond kFileBytesMax.
@@ -27,7 +28,7 @@ class Content {
   Result<Bytes> Read(const Request& request, const Access& access, int64_t offset, size_t length);
   Status Write(const Request& request, const Access& access, int64_t offset, ByteView data);
   // kNoData: there is no such place.
-  Result<int64_t> Seek(Ino ino, int64_t offset, fusefs::Seek what);
+  Result<int64_t> Seek(const Access& access, int64_t offset, fusefs::Seek what);
   Status Fallocate(const Request& request, const Access& access, FallocateRequest fallocate);
   // Copies as much as it can, and fails only if that is nothing.
   Result<size_t> Copy(const Request& request, const Access& from, int64_t from_offset,
@@ -44,7 +45,9 @@ class Content {
   Result<Loaded> LoadPages(const Request& request, Ino ino, KernelPages::Span pages);
   Result<Writer> WriterOf(Ino ino);
   void DropPrivileges(const Request& request, OpenFile& file);
+  Result<int64_t> FindContent(Ino ino, int64_t offset, fusefs::Seek what);
   Status CheckHandle(const Access& access);
+  Status AdmitRead(const Access& access, bool fills_pages);
   bool MustBeDurable(const Access& access) const;
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,

@@ -34,6 +34,8 @@ OpenReply Handles::Register(const Node& node, int flags) {
   const bool may_be_direct =
       access == O_WRONLY || (access == O_RDWR && parts_.kernel.maps_direct_io());
   if (parts_.options.shared && (flags & O_APPEND) != 0 && may_be_direct) bits |= Handle::kDirect;
+  // The pages of a file with a lost lock stay empty (Content::AdmitRead).
+  if (access == O_RDONLY && parts_.locks.IsLost(node.inode.ino)) bits |= Handle::kDirect;
   const Handle handle(parts_.losses.NewHandle(), bits);
   if (handle.writes()) {
     const auto file = parts_.unflushed.files().Acquire(node);

@@ -19,6 +19,7 @@ void LockService::NoteRenewal(SessionId id, int64_t sent_at) {
   const int64_t valid_nanos =
       std::chrono::nanoseconds(parts_.options.session.lease).count() / 10 * 9;
   locks_.SetSession(id, sent_at + valid_nanos);
+  verified_ns_ = sent_at;
 }
 
 void LockService::NoteNoSession(std::string_view why) {
@@ -74,6 +75,20 @@ Status LockService::AdmitRead(Ino ino, Handle handle) const {
   if (locks_.in_use() && locks_.IsLostHandle(ino, handle.id().value()))
     return Fail(LostLockError());
   return {};
+}
+
+Status LockService::VerifyLocks(Ino ino) {
+  if (!locks_.IsUsed(ino) || locks_.IsLost(ino)) return {};
+  const int64_t asked_ns = parts_.clock.MonotonicNanos();
+  ASSIGN_OR_RETURN(const bool exists, locks_.SessionExists());
+  if (exists) verified_ns_ = asked_ns;
+  return {};
+}
+
+// Nobody else has changed the file during a lease that began while the session still existed.
+bool LockService::AreAttributesVerified(Ino ino) const {
+  if (!locks_.IsUsed(ino)) return true;
+  return !locks_.IsLost(ino) && parts_.pages.IsLeasedSince(ino, verified_ns_);
 }
 
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,

@@ -6,6 +6,7 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_LOCK_SERVICE_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_LOCK_SERVICE_H_
 
+#include <atomic>
 #include <functional>
 #include <optional>
 #include <string_view>
@@ -55,6 +56,12 @@ class LockService final : private LockHost {
   // expired.
   Status AdmitChange(const Request& request, Ino ino);
   Status AdmitRead(Ino ino, Handle handle) const;
+  bool IsLost(Ino ino) const { return locks_.IsLost(ino); }
+  // Call it after reading a file's content, and then admit the read again. If the file is locked,
+  // this asks a node whether the session still exists: the mount may have been evicted or paused.
+  Status VerifyLocks(Ino ino);
+  // False if the file's attributes may show a change that its locks should have prevented.
+  bool AreAttributesVerified(Ino ino) const;
   // As writeback::ReplayGate.
   Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
 
@@ -85,6 +92,7 @@ class LockService final : private LockHost {
   const Parts parts_;
   MountLocks locks_;
   TaskGroup tasks_;
+  std::atomic<int64_t> verified_ns_{INT64_MIN};  // the session existed at or after this time
 
   Mutex wake_mutex_;  // innermost
   fiber::CondVar woke_;

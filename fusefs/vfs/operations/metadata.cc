@@ -9,12 +9,28 @@
 
 namespace metaring::fusefs::vfs {
 
-Result<AttributeReply> Metadata::Get(const Request& request, Ino ino, bool before_read) {
+// A read from cached pages, or at the end of the file, sends no other request that could fail.
+Status Metadata::AdmitGet(Ino ino, std::optional<Handle> reader) {
+  if (!reader) {
+    // fstat(2) names no handle, but nothing else reaches a file without a name.
+    const bool is_unnamed = parts_.losses.has_fences() &&
+                            (parts_.opens.IsUnnamed(ino) || parts_.inodes.FindErased(ino));
+    return is_unnamed ? parts_.losses.CheckFile(ino) : Status{};
+  }
+  if (!parts_.locks.AreAttributesVerified(ino)) RETURN_IF_ERROR(parts_.locks.VerifyLocks(ino));
+  RETURN_IF_ERROR(parts_.locks.AdmitRead(ino, *reader));
+  return parts_.losses.CheckHandle(ino, reader->id());
+}
+
+Result<AttributeReply> Metadata::Get(const Request& request, Ino ino,
+                                     std::optional<Handle> reader) {
+  const bool before_read = reader.has_value();
   if (auto known = parts_.attributes.OfRecentDirectory(ino)) {
     return AttributeReply{std::move(known->inode), known->timeout_seconds};
   }
   const auto load = [&]() -> Result<AttributeReply> {
     ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
+    RETURN_IF_ERROR(AdmitGet(ino, reader));
     return parts_.coherence.GiveAttributes(request, std::move(inode), before_read);
   };
   if (before_read) parts_.pages.NoteAskBegins(ino);

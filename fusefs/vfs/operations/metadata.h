@@ -26,8 +26,8 @@ class Metadata {
  public:
   explicit Metadata(const OperationParts& parts) : parts_(parts) {}
 
-  // `before_read`: the kernel revalidates the file for a read.
-  Result<AttributeReply> Get(const Request& request, Ino ino, bool before_read);
+  // The kernel names a handle when it revalidates the file for a read or a seek.
+  Result<AttributeReply> Get(const Request& request, Ino ino, std::optional<Handle> reader);
   // The kernel names a handle only for ftruncate.
   Result<AttributeReply> Set(const Request& request, Ino ino, PendingAttributes change,
                              std::optional<Handle> handle);
@@ -41,6 +41,7 @@ class Metadata {
   Result<Space> StatVolume();
 
  private:
+  Status AdmitGet(Ino ino, std::optional<Handle> reader);
   bool MayBuffer(const Request& request, OpenFile& file, const PendingAttributes& change,
                  bool by_handle);
   // Nothing: the change must go to the store.

@@ -27,6 +27,8 @@ class Losses {
   // All handles of the file that exist now fail with `why`.
   void FenceHandles(Ino ino, const Error& why);
   Status CheckHandle(Ino ino, HandleId handle) const;
+  // Fails from FenceHandles until the file has no handle any more.
+  Status CheckFile(Ino ino) const { return CheckHandle(ino, HandleId{}); }
   // The file has no handle any more. `opened_later`: drawn by NewHandle before that was checked.
   void NoteClosed(Ino ino, HandleId opened_later);
   bool has_fences() const { return has_fences_; }

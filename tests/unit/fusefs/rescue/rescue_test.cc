@@ -124,6 +124,19 @@ TEST_F(RescueTest, LostHardLinksAreCreatedAndReplaceNothing) {
   EXPECT_FALSE(ReadManifest(Save({file})).has_value());
 }
 
+TEST_F(RescueTest, ZerosThatStandForBytesOfAShortenedFileAreReported) {
+  for (const Bytes existing : {"B\n", "two\n"}) {
+    RescuedFile file = FileOf(std::to_string(existing.size()), "ONE");
+    file.inode.size = 4;
+    file.inode.ino = Existing(file.path, existing);
+    bool has_gap = false;
+    EXPECT_OK(Recover(
+        Save({file}, existing), tree_,
+        [&](const Item&, const Result<Recovered>& done) { has_gap = done.value().has_gap; }));
+    EXPECT_EQ(has_gap, existing.size() < 4);
+  }
+}
+
 TEST_F(RescueTest, OnlyTheOwnerCanReadAnEntry) {
   Save({FileOf("f", "secret")});
   for (const auto& each : fs::recursive_directory_iterator(root_ / "rescue")) {

@@ -88,7 +88,7 @@ class OvertakenRead : public CoreTest, public testing::WithParamInterface<bool> 
 INSTANTIATE_TEST_SUITE_P(Closing, OvertakenRead, ::testing::Bool());
 
 TEST_P(OvertakenRead, AttributesHaveTheFlushedSize) {
-  EXPECT_EQ(core_.metadata().Get({}, file_.ino, false).value().inode.size, 4);
+  EXPECT_EQ(core_.metadata().Get({}, file_.ino, std::nullopt).value().inode.size, 4);
 }
 
 TEST_P(OvertakenRead, AnEntryHasTheFlushedSize) {
