@@ -133,6 +133,42 @@ Place InodeTable::NameOf(Ino ino) const {
   return entry->second.place.own() && has_name ? names->second.front() : entry->second.place;
 }
 
+void InodeTable::Retire(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  if (const auto it = s.entries.find(ino); it != s.entries.end()) it->second.is_retired = true;
+}
+
+void InodeTable::Unretire(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  if (const auto it = s.entries.find(ino); it != s.entries.end()) it->second.is_retired = false;
+}
+
+bool InodeTable::IsRetired(Ino ino) const {
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  return it != s.entries.end() && it->second.is_retired;
+}
+
+void InodeTable::Replace(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  if (it == s.entries.end() || !std::exchange(it->second.is_retired, false)) return;
+  ++it->second.generation;
+  it->second.digest = 0;
+  s.pages.erase(ino);
+}
+
+uint8_t InodeTable::GenerationOf(Ino ino) const {
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  return it == s.entries.end() ? 0 : it->second.generation;
+}
+
 void InodeTable::MarkErased(Ino ino, const Inode& last) {
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);

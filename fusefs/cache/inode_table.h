@@ -59,6 +59,15 @@ class InodeTable {
   // Where an inode is, or the oldest of those names. Another client may have removed it.
   Place NameOf(Ino ino) const;
 
+  // The kernel's inode must not be used any more, because its pages and size belong to handles that
+  // have failed. That ends with Replace, or with Unretire when those handles are closed.
+  void Retire(Ino ino);
+  void Unretire(Ino ino);
+  bool IsRetired(Ino ino) const;
+  // Gives a retired inode the next generation, for which the kernel creates another inode.
+  void Replace(Ino ino);
+  uint8_t GenerationOf(Ino ino) const;
+
   // The object is gone from the volume. `last` (nlink 0) goes on answering for it until it is
   // forgotten: a process may still hold it as its working directory or by O_PATH.
   void MarkErased(Ino ino, const Inode& last);
@@ -92,6 +101,8 @@ class InodeTable {
     uint64_t references = 0;
     bool directory = false;
     bool is_distrusted = false;
+    bool is_retired = false;
+    uint8_t generation = 0;  // it only has to differ from the previous one
     uint32_t digest = 0;
   };
   struct Shard {

@@ -74,6 +74,7 @@ class PageState {
     if (now.read_ns < last_.read_ns) return !is_changed;
     if (is_changed && !IsUninterrupted(now)) ++suspicions_;
     has_shrunk_ = has_shrunk_ || now.size < std::max(last_.size, kernel_size_);
+    peak_size_ = peak_size();
     last_ = now;
     kernel_size_ = std::min(kernel_size_, now.size);
     forced_size_ = std::min(forced_size_, now.size);
@@ -81,6 +82,9 @@ class PageState {
   }
   // The file's size as last observed.
   int64_t size() const { return last_.size; }
+  // The largest that it has had since ResetPeak.
+  int64_t peak_size() const { return std::max({peak_size_, last_.size, kernel_size_}); }
+  void ResetPeak() { peak_size_ = 0; }
   // This mount has appended up to there.
   void NoteAppended(int64_t end) { last_.size = std::max(last_.size, end); }
 
@@ -164,6 +168,7 @@ class PageState {
   Observation last_;
   int64_t kernel_size_;
   int64_t forced_size_ = 0;
+  int64_t peak_size_ = 0;
   uint32_t permissions_;            // of the last reply
   std::optional<uint32_t> reader_;  // of the READs since the last write; 0: several or unknown
   uint32_t suspicions_ = 0;

@@ -56,9 +56,8 @@ Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& 
       revalidator_({context_.clock, opens_, attributes_, pages_, environment.scheduler}),
       coherence_({options_, context_.clock, stack_.leases(), grants_.get(), inodes_, retries_,
                   attributes_, pages_, environment.kernel,
-                  [this](Ino ino) {
-                    return !losses_.CheckFile(ino) || !locks_.AreAttributesVerified(ino);
-                  }}),
+                  [this](Ino ino) { return !locks_.AreAttributesVerified(ino); },
+                  [this](const Inode& inode) { return locks_.AdmitSize(inode); }}),
       recalls_({context_.clock, stack_.leases(), grants_.get(), inodes_, unflushed_.leases(),
                 pages_, revalidator_, invalidator_, environment.kernel, environment.scheduler}),
       locks_({options_, stack_.raw_kv(), context_.clock, inodes_, attributes_, unflushed_, pages_,

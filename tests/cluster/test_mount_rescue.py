@@ -234,6 +234,28 @@ class Rescue(LossTest):
         self.end_holders()
         self.consume_loss(one)
 
+    def test_failed_descriptors_share_no_pages_and_no_size_with_new_ones(self):
+        def change(directory):
+            writer, _ = self.write_file(directory, maps=True)
+            self.assertIsNone(writer.do(f'os.pwrite(fd, b"longer", {len(BEFORE)})'))
+            return writer
+        one = self.victim(LONG_LEASE)
+        directory, writer = self.evict_after(one, change)
+        one.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        self.assertEqual(writer.do('os.fstat(fd)'), 'ESTALE')
+        self.assertIsNone(self.holder(directory / 'file').do(
+            f'assert len(os.read(fd, 10**6)) == os.lseek(fd, 0, os.SEEK_END) == {len(BEFORE)}; '
+            'os.write(fd, b"new"); os.fsync(fd); os.close(fd)'))
+        for offset in (0, len(BEFORE) + 3):
+            self.assertEqual(writer.do(f'os.sendfile(os.pipe()[1], fd, {offset}, 1)'), 'EIO')
+        self.assertIsNone(writer.do(
+            'child = os.fork() or os._exit(pages[0])\n'
+            'assert os.WTERMSIG(os.waitpid(child, 0)[1]) == signal.SIGBUS'))
+        self.assertTrue(self.stored(f'{directory.name}/file') == BEFORE + b'new')
+        self.end_holders()
+        self.consume_loss(one)
+
     def test_a_lost_shared_lock_never_reads_what_it_should_have_excluded(self):
         one, two = self.victim(LONG_LEASE), self.sharing('two')
         for name, later in (('changed', b'later'), ('emptied', b'')):
@@ -249,9 +271,13 @@ class Rescue(LossTest):
             unchanged_or_failed = 'assert os.pread(fd, 9, 0) == b"first"'
             neighbour.do('os.fstat(fd); os.pread(fd, 9, 0)')
             wait_until(lambda: reader.do(unchanged_or_failed) == 'EIO', 'its reads fail')
-            self.assertEqual((one.path / name).read_bytes(), later)
+            if later:
+                self.assertEqual((one.path / name).read_bytes(), later)
+            else:
+                self.assert_errno(errno.EIO, os.stat, one.path / name)
             neighbour.do('os.pread(fd, 9, 0)')
-            self.assertEqual(reader.do('os.pread(fd, 9, 0)'), 'EIO')
+            for statement in ('os.pread(fd, 9, 0)', 'os.sendfile(os.pipe()[1], fd, 0, 9)'):
+                self.assertEqual(reader.do(statement), 'EIO', statement)
             self.assertEqual(reader.do('flock(fd, LOCK_UN)'), 'EIO')
             self.assertIsNone(neighbour.do(f'assert os.pread(fd, 9, 0) == {later!r}'))
 

@@ -17,6 +17,9 @@ namespace vfs = fusefs::vfs;
 struct SimKernel::CachedInode {
   fusefs::Ino ino = {};
   uint64_t lookups = 0;
+  uint8_t generation = 0;
+  // Of an inode that another generation has replaced. That one has taken over its lookups.
+  std::shared_ptr<CachedInode> successor;
   bool is_regular = false;
   int64_t size = 0;
   fusefs::Time mtime = {};
@@ -132,7 +135,15 @@ void SimKernel::ForgetUnused() {
 SimKernel::InodePtr SimKernel::Instantiate(const vfs::EntryReply& reply, Sent sent) {
   const fusefs::Inode& given = reply.attributes.inode;
   InodePtr inode = Find(given.ino);
-  if (!inode) inode = inodes_[given.ino] = std::make_shared<CachedInode>();
+  if (!inode || inode->generation != reply.generation) {
+    const InodePtr old = std::exchange(inode, std::make_shared<CachedInode>());
+    inodes_[given.ino] = inode;
+    inode->generation = reply.generation;
+    if (old) {
+      old->successor = inode;
+      inode->lookups = old->lookups;
+    }
+  }
   inode->ino = given.ino;
   inode->is_regular = given.IsRegular();
   ++inode->lookups;
@@ -164,6 +175,7 @@ void SimKernel::NoteWritten(CachedInode& inode, int64_t end) {
 
 // fuse_permission, and fuse_update_attributes before a read
 Status SimKernel::Refresh(uint32_t pid, CachedInode& inode, std::optional<vfs::Handle> reader) {
+  if (inode.successor) return Fail(ErrorCode::kIo, "the kernel has replaced the inode");
   const Sent sent = Now();
   if (sent.at_ns < inode.valid_until_ns && !(reader && inode.is_size_stale)) return {};
   const auto get = [&](const vfs::Request& request) {
@@ -202,9 +214,11 @@ Result<SimKernel::InodePtr> SimKernel::Lookup(const Walk& walk, CachedInode& dir
   if (const auto cached = entries_.find(key); cached != entries_.end()) {
     const std::shared_ptr<Entry> entry = cached->second;
     const Sent sent = Now();
-    if (!walk.revalidates && sent.at_ns < entry->valid_until_ns) return entry->inode;
+    const bool is_bad = entry->inode->successor != nullptr;
+    if (!is_bad && !walk.revalidates && sent.at_ns < entry->valid_until_ns) return entry->inode;
     const Result<vfs::EntryReply> reply = SendLookup(walk.pid, key);
-    if (reply && reply->attributes.inode.ino == entry->inode->ino) {
+    if (reply && reply->attributes.inode.ino == entry->inode->ino && !entry->inode->successor &&
+        reply->generation == entry->inode->generation) {
       Instantiate(*reply, sent);
       entry->valid_until_ns = TimeoutEnd(sent.at_ns, reply->timeout);
       return entry->inode;

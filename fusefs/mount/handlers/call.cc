@@ -40,7 +40,7 @@ struct stat Call::ToStat(const Inode& inode) const {
 fuse_entry_param Call::ToEntry(const vfs::EntryReply& entry) const {
   fuse_entry_param param{};
   param.ino = entry.attributes.inode.ino.value();
-  param.generation = 1;  // numbers are never reused
+  param.generation = 1 + uint64_t{entry.generation};
   param.attr = ToStat(entry.attributes.inode);
   param.attr_timeout = entry.attributes.timeout;
   param.entry_timeout = entry.timeout;

@@ -68,11 +68,25 @@ AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, 
 
 // --- entries -------------------------------------------------------------------------------------
 
+// Handles that have failed keep the kernel's old inode, so they share no pages and no size with new
+// ones. The kernel does not write back the pages of an inode that it has replaced.
+Result<Inode> Coherence::PrepareEntry(const Node& node, FlushMark mark) {
+  const Ino ino = node.inode.ino;
+  ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Current(node.inode, mark));
+  if (!inode.IsRegular()) return inode;
+  RETURN_IF_ERROR(parts_.admit_size(inode));
+  if (!parts_.inodes.IsRetired(ino)) return inode;
+  if (!parts_.pages.Drop(ino))
+    return Fail(ErrorCode::kIo, "the kernel still has pages of a file that has lost changes");
+  parts_.inodes.Replace(ino);
+  return parts_.attributes.Of(ino);
+}
+
 Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
                                         const Place& name) {
   parts_.inodes.Remember(node.ref());
   if (node.place.own() && !node.inode.IsDirectory()) parts_.inodes.NoteName(node.inode.ino, name);
-  Result<Inode> inode = parts_.attributes.Current(node.inode, mark);
+  Result<Inode> inode = PrepareEntry(node, mark);
   if (!inode) {
     parts_.inodes.Forget(node.inode.ino, 1);
     return Fail(std::move(inode).error());
@@ -82,7 +96,8 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
   const bool may_cache = parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kStat);
   const double timeout = may_cache ? GrantAttributes(request, *inode, node.place) : 0;
   return EntryReply{{WithBlocksShown(*std::move(inode)), timeout},
-                    GrantEntry(request, name, parts_.options.entry_timeout_seconds)};
+                    GrantEntry(request, name, parts_.options.entry_timeout_seconds),
+                    parts_.inodes.GenerationOf(node.inode.ino)};
 }
 
 double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {

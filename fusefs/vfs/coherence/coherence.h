@@ -26,6 +26,7 @@ struct AttributeReply {
 struct EntryReply {
   AttributeReply attributes;  // inode number 0: the name is missing
   double timeout = 0;
+  uint8_t generation = 0;  // as InodeTable::GenerationOf
 };
 
 // Thread-safe. All that it refers to outlives it. Call it just before the reply.
@@ -43,6 +44,7 @@ class Coherence {
     Kernel& kernel;
     // A handle of the file may have to fail, so the kernel must ask before each read.
     std::function<bool(Ino)> must_ask;
+    std::function<Status(const Inode&)> admit_size;  // as LockService::AdmitSize
   };
   explicit Coherence(Parts parts) : parts_(std::move(parts)) {}
 
@@ -59,6 +61,7 @@ class Coherence {
   bool WouldEscapeLease(const Place& from, const Place& to) const;
 
  private:
+  Result<Inode> PrepareEntry(const Node& node, FlushMark mark);
   double GrantAttributes(const Request& request, const Inode& inode, const Place& record);
   double GrantEntry(const Request& request, const Place& name, double timeout_seconds);
   Inode WithBlocksShown(Inode inode) const;

@@ -209,6 +209,7 @@ void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode
   parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
     pages.Observe(now);
     pages.NoteKernelSize(now.size);
+    if (sets_size) pages.ResetPeak();
   });
 }
 
@@ -218,8 +219,15 @@ bool KernelPages::Revalidate(const Request& request, const Inode& inode,
   parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
     pages.Observe(now);
     pages.Suspect();
+    pages.ResetPeak();
   });
   return AwaitRefresh(inode.ino, timeout);
+}
+
+bool KernelPages::HasShrunkSinceLock(const Inode& inode) const {
+  int64_t peak = 0;
+  parts_.inodes.WithPages(inode.ino, [&](const PageState& pages) { peak = pages.peak_size(); });
+  return inode.size < peak;
 }
 
 // --- reads and writes ----------------------------------------------------------------------------

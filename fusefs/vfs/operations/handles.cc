@@ -110,7 +110,9 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
   const FlushMark mark = parts_.attributes.Mark();
   ASSIGN_OR_RETURN(Node node, OpenExisting(request, ino, flags));
   OpenReply reply = Register(node, flags);
-  const Result<Inode> inode = parts_.attributes.Current(std::move(node.inode), mark);
+  const Status is_usable = CheckNotRetired(parts_, ino);
+  const Result<Inode> inode =
+      is_usable ? parts_.attributes.Current(std::move(node.inode), mark) : Fail(is_usable.error());
   if (!inode) {
     Release(ino, reply.handle);
     return Fail(inode.error());
@@ -235,7 +237,8 @@ void Handles::Release(Ino ino, Handle handle) {
   parts_.orphans.Close(ino);
   if (!parts_.losses.has_fences()) return;
   const HandleId later = parts_.losses.NewHandle();
-  if (parts_.opens.handles(ino) == 0) parts_.losses.NoteClosed(ino, later);
+  if (parts_.opens.handles(ino) == 0 && parts_.losses.NoteClosed(ino, later))
+    parts_.inodes.Unretire(ino);
 }
 
 }  // namespace metaring::fusefs::vfs

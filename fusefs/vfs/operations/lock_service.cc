@@ -91,6 +91,13 @@ bool LockService::AreAttributesVerified(Ino ino) const {
   return !locks_.IsLost(ino) && parts_.pages.IsLeasedSince(ino, verified_ns_);
 }
 
+Status LockService::AdmitSize(const Inode& inode) {
+  if (!locks_.IsUsed(inode.ino) || !parts_.pages.HasShrunkSinceLock(inode)) return {};
+  RETURN_IF_ERROR(VerifyLocks(inode.ino));
+  if (locks_.IsLost(inode.ino)) return Fail(LostLockError());
+  return {};
+}
+
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
   if (locks_.in_use()) static_cast<void>(VerifySession());

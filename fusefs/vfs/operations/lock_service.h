@@ -62,6 +62,9 @@ class LockService final : private LockHost {
   Status VerifyLocks(Ino ino);
   // False if the file's attributes may show a change that its locks should have prevented.
   bool AreAttributesVerified(Ino ino) const;
+  // Before attributes go to the kernel. sendfile(2) stops at the kernel's size without a request,
+  // so a file must not become shorter there while a lock on it is lost.
+  Status AdmitSize(const Inode& inode);
   // As writeback::ReplayGate.
   Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
 

@@ -10,13 +10,10 @@
 namespace metaring::fusefs::vfs {
 
 // A read from cached pages, or at the end of the file, sends no other request that could fail.
-Status Metadata::AdmitGet(Ino ino, std::optional<Handle> reader) {
-  if (!reader) {
-    // fstat(2) names no handle, but nothing else reaches a file without a name.
-    const bool is_unnamed = parts_.losses.has_fences() &&
-                            (parts_.opens.IsUnnamed(ino) || parts_.inodes.FindErased(ino));
-    return is_unnamed ? parts_.losses.CheckFile(ino) : Status{};
-  }
+Status Metadata::AdmitGet(const Inode& inode, std::optional<Handle> reader) {
+  const Ino ino = inode.ino;
+  RETURN_IF_ERROR(parts_.locks.AdmitSize(inode));
+  if (!reader) return CheckNotRetired(parts_, ino);
   if (!parts_.locks.AreAttributesVerified(ino)) RETURN_IF_ERROR(parts_.locks.VerifyLocks(ino));
   RETURN_IF_ERROR(parts_.locks.AdmitRead(ino, *reader));
   return parts_.losses.CheckHandle(ino, reader->id());
@@ -30,7 +27,7 @@ Result<AttributeReply> Metadata::Get(const Request& request, Ino ino,
   }
   const auto load = [&]() -> Result<AttributeReply> {
     ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
-    RETURN_IF_ERROR(AdmitGet(ino, reader));
+    RETURN_IF_ERROR(AdmitGet(inode, reader));
     return parts_.coherence.GiveAttributes(request, std::move(inode), before_read);
   };
   if (before_read) parts_.pages.NoteAskBegins(ino);
@@ -135,6 +132,7 @@ Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAtt
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
   const HandleId id = handle ? handle->id() : kNoHandle;
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
+  RETURN_IF_ERROR(CheckNotRetired(parts_, ino));
   ASSIGN_OR_RETURN(Inode inode, Change(request, ino, change, handle.has_value()));
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
   return parts_.coherence.GiveSetattrReply(request, std::move(inode), change.size.has_value());

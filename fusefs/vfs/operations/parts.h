@@ -46,6 +46,13 @@ inline Caller CallerOf(const Request& request) {
   return {request.uid, request.gid, request.umask, /*privileged=*/true};
 }
 
+// For requests that name no handle. After ESTALE the kernel looks the path up again, and gets
+// another inode (Coherence::GiveEntry).
+inline Status CheckNotRetired(const OperationParts& parts, Ino ino) {
+  if (!parts.inodes.IsRetired(ino) || parts.opens.handles(ino) == 0) return {};
+  return Fail(ErrorCode::kStale, "the file has lost changes; open it again");
+}
+
 inline void NoteAccess(const OperationParts& parts, const Inode& inode) {
   if (parts.attributes.NoteAccess(inode)) parts.background.Wake();
 }

@@ -20,11 +20,13 @@ Status Losses::CheckHandle(Ino ino, HandleId handle) const {
   return Fail(fence->second.why);
 }
 
-void Losses::NoteClosed(Ino ino, HandleId opened_later) {
+bool Losses::NoteClosed(Ino ino, HandleId opened_later) {
   const MutexLock lock(mutex_);
   const auto fence = fences_.find(ino);
-  if (fence != fences_.end() && fence->second.first_valid <= opened_later) fences_.erase(fence);
+  if (fence == fences_.end() || fence->second.first_valid > opened_later) return false;
+  fences_.erase(fence);
   has_fences_ = !fences_.empty();
+  return true;
 }
 
 void Losses::Mark(const std::unordered_set<Ino>& inodes, Ino root, const Error& why) {

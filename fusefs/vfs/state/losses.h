@@ -27,10 +27,9 @@ class Losses {
   // All handles of the file that exist now fail with `why`.
   void FenceHandles(Ino ino, const Error& why);
   Status CheckHandle(Ino ino, HandleId handle) const;
-  // Fails from FenceHandles until the file has no handle any more.
-  Status CheckFile(Ino ino) const { return CheckHandle(ino, HandleId{}); }
   // The file has no handle any more. `opened_later`: drawn by NewHandle before that was checked.
-  void NoteClosed(Ino ino, HandleId opened_later);
+  // True if this has ended its fence.
+  bool NoteClosed(Ino ino, HandleId opened_later);
   bool has_fences() const { return has_fences_; }
 
   // `root` is always kept, even if there are too many marks.

@@ -161,7 +161,10 @@ void Unflushed::MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& w
 }
 
 void Unflushed::FenceHandles(Ino ino, const Error& why) {
-  if (parts_.opens.handles(ino) > 0) parts_.losses.FenceHandles(ino, LossErrorOf(why));
+  if (parts_.opens.handles(ino) == 0) return;
+  // First, so that an open which escapes the fence finds the inode retired.
+  parts_.inodes.Retire(ino);
+  parts_.losses.FenceHandles(ino, LossErrorOf(why));
 }
 
 void Unflushed::Rescue(LostChanges changes, const Error& why) {
