@@ -263,11 +263,17 @@ Link::Written Link::Write(size_t share) {
   }
 }
 
-// Of who sends, on any thread. What keeps it from writing all is the loop's to see to, and so is
-// what is sent there: the turns that are ready may have more.
+// Runs on the sender's thread, and leaves to the loop what it cannot write at once. The loop's own
+// thread defers everything, because the turns that are ready may send more.
 void Link::FlushHere() {
   bool all = false;
-  const bool on_loop = loop_.context.get_executor().running_in_this_thread();
+  bool on_loop = false;
+  {
+    // Once closed_ is set, the loop may be gone.
+    const MutexLock lock(mutex_);
+    if (closed_) return;
+    on_loop = loop_.context.get_executor().running_in_this_thread();
+  }
   if (!on_loop && queued_bytes() <= kFlushHereBytes) {
     const MutexLock lock(stream_mutex_);
     if (!stream_) return;
