@@ -66,6 +66,7 @@ struct Span {
 
 Status CopyWholeFile(const Descriptor& from, const Descriptor& to) {
   const int64_t size = ::lseek(from.get(), 0, SEEK_END);
+  if (size < 0) return Fail(ErrnoError(errno, "seek"));
   RETURN_IF_ERROR(CopyBytes(from, {0, size}, to, 0, /*is_sparse=*/true));
   if (::ftruncate(to.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
   return {};
@@ -115,7 +116,7 @@ class Recovery {
   // Creates missing parents for the owner of `created`, if that is given.
   Result<Name> Resolve(const std::string& path, const Inode* created = nullptr) const;
   // The file that the changes were made to; none if its path leads to another one.
-  Descriptor OpenBase(const Item& item) const;
+  Result<Descriptor> OpenBase(const Item& item) const;
   // Calls `create(name)` for the name itself and then for its copies' names, until one is free.
   static Result<std::string> CreateUnused(const Name& name, bool skips_own_name,
                                           const std::function<bool(const char*)>& create);
@@ -146,7 +147,10 @@ Result<Recovery::Name> Recovery::Resolve(const std::string& path, const Inode* c
       ASSIGN_OR_RETURN(directory, FindOrCreateDirectory(name));
     }
     Descriptor next(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags));
-    if (!next) return Fail(ErrnoError(errno, "open directory " + Escaped(directory.name)));
+    if (!next) {
+      const int failure = errno == ENOTDIR || errno == ELOOP ? ENOENT : errno;
+      return Fail(ErrnoError(failure, "open directory " + Escaped(directory.name)));
+    }
     if (created != nullptr && directory.is_new)
       std::ignore = ::fchown(next.get(), created->uid, created->gid);
     name.parent = std::move(next);
@@ -171,16 +175,20 @@ Result<Recovery::Directory> Recovery::FindOrCreateDirectory(const Name& name) {
   return directory;
 }
 
-Descriptor Recovery::OpenBase(const Item& item) const {
+Result<Descriptor> Recovery::OpenBase(const Item& item) const {
   const Result<Name> name = Resolve(item.notes.old_path.empty() ? item.path : item.notes.old_path);
+  if (!name && name.error().code == ErrorCode::kNotFound) return Descriptor();
+  if (!name) return Fail(name.error());
   struct stat found {};
-  if (!name ||
-      ::fstatat(name->parent.get(), name->last.c_str(), &found, AT_SYMLINK_NOFOLLOW) != 0 ||
-      !S_ISREG(found.st_mode) || found.st_ino != item.inode.ino.value()) {
-    return Descriptor();
+  if (::fstatat(name->parent.get(), name->last.c_str(), &found, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (errno == ENOENT) return Descriptor();
+    return Fail(ErrnoError(errno, "look up the existing file"));
   }
-  return Descriptor(::openat(name->parent.get(), name->last.c_str(),
-                             O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!S_ISREG(found.st_mode) || found.st_ino != item.inode.ino.value()) return Descriptor();
+  Descriptor base(::openat(name->parent.get(), name->last.c_str(),
+                           O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!base) return Fail(ErrnoError(errno, "open the existing file"));
+  return base;
 }
 
 Result<std::string> Recovery::CreateUnused(const Name& name, bool skips_own_name,
@@ -288,13 +296,16 @@ Result<Recovered> Recovery::WriteFile(const Item& item) {
   using enum Recovered::Outcome;
   if (const auto earlier = written_.find(item.inode.ino); earlier != written_.end())
     return Continue(item, earlier->second);
-  const Descriptor base = IsWhole(item) ? Descriptor() : OpenBase(item);
+  ASSIGN_OR_RETURN(const Descriptor base, IsWhole(item) ? Descriptor() : OpenBase(item));
   const Recovered::Outcome outcome = IsWhole(item) ? kWhole : base ? kCopy : kPartial;
   if (outcome == kPartial && item.bytes() == 0) return Recovered{item.path, kSkipped};
   ASSIGN_OR_RETURN(const Name name, Resolve(item.path, &item.inode));
   ASSIGN_OR_RETURN(const NewFile made,
                    CreateFile(name, item.notes.was_under_locks || outcome == kPartial));
-  if (base) RETURN_IF_ERROR(CopyWholeFile(base, made.file));
+  if (const Status copied = base ? CopyWholeFile(base, made.file) : Status{}; !copied) {
+    ::unlinkat(name.parent.get(), made.name.c_str(), 0);
+    return Fail(copied.error());
+  }
   Written written{item.path, {name.parent_path / made.name, outcome}};
   written.recovered.has_gap = base && !IsWhole(item, ::lseek(base.get(), 0, SEEK_END));
   RETURN_IF_ERROR(WriteChanges(item, made.file, written));

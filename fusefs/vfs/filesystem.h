@@ -117,9 +117,9 @@ class Filesystem {
   Attributes attributes_;
   KernelPages pages_;
   Revalidator revalidator_;
+  LockService locks_;
   Coherence coherence_;
   Recalls recalls_;
-  LockService locks_;
   Background background_;
   Orphans orphans_;
   Doubts doubts_;

@@ -256,6 +256,34 @@ class Rescue(LossTest):
         self.end_holders()
         self.consume_loss(one)
 
+    def lose_an_append(self, mount, locking):
+        """Returns the file and its holder, who has lost the append together with a lock."""
+        def change(directory):
+            writer, _ = self.write_file(directory, locking)
+            self.assertIsNone(writer.do(f'os.pwrite(fd, b"longer", {len(BEFORE)})'))
+            return writer
+        directory, writer = self.evict_after(mount, change)
+        mount.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        wait_until(mount.rescued, 'the append is rescued')
+        self.consume_loss(mount)
+        return directory / 'file', writer
+
+    def test_a_file_that_has_lost_an_append_under_flock_can_be_read(self):
+        file, _ = self.lose_an_append(self.victim(LONG_LEASE), 'flock(fd, LOCK_EX)')
+        self.assertTrue(file.read_bytes() == BEFORE)
+
+    def test_a_close_releases_the_fcntl_locks_of_a_file_that_has_lost_changes(self):
+        one = self.victim(LONG_LEASE)
+        file, writer = self.lose_an_append(one, 'kept = os.dup(fd); lock(fd, F_WRLCK)')
+        self.assert_errno(errno.EIO, os.stat, file)
+        self.assertIn('cannot recover', run(FUSEFS, 'rescue', '--dir', one.rescue_directory,
+                                            'recover', one.rescue_entries()[0], one.path, status=1))
+        self.assertEqual(writer.do('os.close(fd)'), 'EIO')
+        self.assertEqual(writer.do('lock(kept, F_WRLCK)'), 'EIO')
+        self.assertIsNone(self.holder(file).do('lock(fd, F_WRLCK); os.pread(fd, 1, 0)'))
+        self.assertCountEqual(os.listdir(file.parent), ['file', 'clean'])
+
     def test_a_lost_shared_lock_never_reads_what_it_should_have_excluded(self):
         one, two = self.victim(LONG_LEASE), self.sharing('two')
         for name, later in (('changed', b'later'), ('emptied', b'')):

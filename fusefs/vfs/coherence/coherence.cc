@@ -36,7 +36,7 @@ Inode Coherence::WithBlocksShown(Inode inode) const {
 
 double Coherence::GrantAttributes(const Request& request, const Inode& inode, const Place& record) {
   const double timeout_seconds =
-      parts_.must_ask(inode.ino) ? 0 : parts_.options.attr_timeout_seconds;
+      parts_.gate.AreAttributesVerified(inode.ino) ? parts_.options.attr_timeout_seconds : 0;
   if (!parts_.options.shared) return timeout_seconds;
   const bool differs = parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
   if (parts_.leases == nullptr || timeout_seconds == 0) return timeout_seconds;
@@ -61,7 +61,7 @@ AttributeReply Coherence::GiveAttributes(const Request& request, Inode inode, bo
 AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, bool sets_size) {
   if (parts_.options.shared) parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
   parts_.pages.PrepareSetattrReply(request, inode, sets_size);
-  const bool may_cache = parts_.leases == nullptr && !parts_.must_ask(inode.ino);
+  const bool may_cache = parts_.leases == nullptr && parts_.gate.AreAttributesVerified(inode.ino);
   const double timeout = may_cache ? parts_.options.attr_timeout_seconds : 0;
   return {WithBlocksShown(std::move(inode)), timeout};
 }
@@ -74,8 +74,11 @@ Result<Inode> Coherence::PrepareEntry(const Node& node, FlushMark mark) {
   const Ino ino = node.inode.ino;
   ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Current(node.inode, mark));
   if (!inode.IsRegular()) return inode;
-  RETURN_IF_ERROR(parts_.admit_size(inode));
-  if (!parts_.inodes.IsRetired(ino)) return inode;
+  if (!parts_.inodes.IsRetired(ino)) {
+    RETURN_IF_ERROR(parts_.gate.AdmitSize(inode));
+    return inode;
+  }
+  RETURN_IF_ERROR(parts_.gate.AdmitReplacement(ino));
   if (!parts_.pages.Drop(ino))
     return Fail(ErrorCode::kIo, "the kernel still has pages of a file that has lost changes");
   parts_.inodes.Replace(ino);

@@ -9,11 +9,10 @@
 #ifndef METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 #define METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 
-#include <functional>
-
 #include "fusefs/cache/kernel_grants.h"
 #include "fusefs/cache/stale_retries.h"
 #include "fusefs/vfs/coherence/kernel_pages.h"
+#include "fusefs/vfs/coherence/reply_gate.h"
 #include "fusefs/vfs/state/attributes.h"
 
 namespace metaring::fusefs::vfs {
@@ -42,11 +41,9 @@ class Coherence {
     Attributes& attributes;
     KernelPages& pages;
     Kernel& kernel;
-    // A handle of the file may have to fail, so the kernel must ask before each read.
-    std::function<bool(Ino)> must_ask;
-    std::function<Status(const Inode&)> admit_size;  // as LockService::AdmitSize
+    ReplyGate& gate;
   };
-  explicit Coherence(Parts parts) : parts_(std::move(parts)) {}
+  explicit Coherence(const Parts& parts) : parts_(parts) {}
 
   // Counts one reference of the kernel, unless it fails. `node` was read after `mark`. `name` is
   // the place of the entry; an empty one is never cached under leases.

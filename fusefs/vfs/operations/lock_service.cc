@@ -98,9 +98,15 @@ Status LockService::AdmitSize(const Inode& inode) {
   return {};
 }
 
+Status LockService::AdmitReplacement(Ino ino) const {
+  if (!locks_.HasFcntlLocks(ino)) return {};
+  return Fail(ErrorCode::kIo, "the file has lost changes, and fails until its locks are released");
+}
+
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
   if (locks_.in_use()) static_cast<void>(VerifySession());
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   std::string no_session;
   {
     const MutexLock lock(wake_mutex_);

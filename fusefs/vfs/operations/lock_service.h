@@ -14,6 +14,7 @@
 #include "fusefs/locks/mount_locks.h"
 #include "fusefs/vfs/base/handle.h"
 #include "fusefs/vfs/coherence/kernel_pages.h"
+#include "fusefs/vfs/coherence/reply_gate.h"
 #include "fusefs/vfs/state/attributes.h"
 #include "fusefs/vfs/state/unflushed.h"
 
@@ -21,7 +22,7 @@ namespace metaring::fusefs::vfs {
 
 // Thread-safe; Start, Stop and Finish are for one caller. All that it refers to outlives it.
 // If locks do not hold across mounts, it admits everything and refuses all lock requests.
-class LockService final : private LockHost {
+class LockService final : public ReplyGate, private LockHost {
  public:
   struct Parts {
     const Options& options;
@@ -29,6 +30,7 @@ class LockService final : private LockHost {
     const Clock& clock;
     InodeTable& inodes;
     Attributes& attributes;
+    Losses& losses;
     Unflushed& unflushed;
     KernelPages& pages;
     Invalidator& invalidator;
@@ -60,11 +62,9 @@ class LockService final : private LockHost {
   // Call it after reading a file's content, and then admit the read again. If the file is locked,
   // this asks a node whether the session still exists: the mount may have been evicted or paused.
   Status VerifyLocks(Ino ino);
-  // False if the file's attributes may show a change that its locks should have prevented.
-  bool AreAttributesVerified(Ino ino) const;
-  // Before attributes go to the kernel. sendfile(2) stops at the kernel's size without a request,
-  // so a file must not become shorter there while a lock on it is lost.
-  Status AdmitSize(const Inode& inode);
+  bool AreAttributesVerified(Ino ino) const override;
+  Status AdmitSize(const Inode& inode) override;
+  Status AdmitReplacement(Ino ino) const override;
   // As writeback::ReplayGate.
   Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
 

@@ -12,8 +12,9 @@ namespace metaring::fusefs::vfs {
 // A read from cached pages, or at the end of the file, sends no other request that could fail.
 Status Metadata::AdmitGet(const Inode& inode, std::optional<Handle> reader) {
   const Ino ino = inode.ino;
+  if (!reader) RETURN_IF_ERROR(CheckNotRetired(parts_, ino));
   RETURN_IF_ERROR(parts_.locks.AdmitSize(inode));
-  if (!reader) return CheckNotRetired(parts_, ino);
+  if (!reader) return {};
   if (!parts_.locks.AreAttributesVerified(ino)) RETURN_IF_ERROR(parts_.locks.VerifyLocks(ino));
   RETURN_IF_ERROR(parts_.locks.AdmitRead(ino, *reader));
   return parts_.losses.CheckHandle(ino, reader->id());

@@ -137,6 +137,8 @@ TEST_F(WritebackLoss, FencesTheOpenHandlesOfItsFileOnly) {
   EXPECT_OK(Fsync(kept_));
   EXPECT_CODE(core_.content().Write({}, lost_, 0, "more"), ErrorCode::kIo);
   for (int i = 0; i < 2; ++i) EXPECT_CODE(Fsync(lost_), ErrorCode::kIo);
+  EXPECT_CODE(core_.handles().Open({}, lost_.ino, O_RDWR), ErrorCode::kStale);
+  EXPECT_EQ(core_.names().Lookup({}, directory_, "lost").value().generation, 1);
   const Access again{lost_.ino, core_.handles().Open({}, lost_.ino, O_RDWR).value().handle};
   EXPECT_EQ(core_.content().Read({}, again, 0, 10).value(), "old");
   EXPECT_OK(core_.content().Write({}, again, 0, "more"));
