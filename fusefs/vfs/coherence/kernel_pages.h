@@ -94,7 +94,7 @@ class KernelPages {
   bool IsMappable(Ino ino) const;
   // After a lock was granted: drops the pages and raises the size, whatever is known about them.
   bool Revalidate(const Request& request, const Inode& inode, std::chrono::nanoseconds timeout);
-  // Whether the file was longer at some time since that, or since this mount has truncated it.
+  // Whether the file was longer at some time since the last Revalidate and truncation.
   bool HasShrunkSinceLock(const Inode& inode) const;
   // Has the kernel write back and drop all pages. False if that takes too long.
   bool Drop(Ino ino) { return parts_.invalidator.ContentChanged(ino); }

@@ -107,6 +107,7 @@ Result<Node> Handles::OpenExisting(const Request& request, Ino ino, int flags) {
 }
 
 Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
+  RETURN_IF_ERROR(parts_.locks.PrepareOpen(ino));
   const FlushMark mark = parts_.attributes.Mark();
   ASSIGN_OR_RETURN(Node node, OpenExisting(request, ino, flags));
   OpenReply reply = Register(node, flags);

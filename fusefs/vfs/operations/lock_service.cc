@@ -46,10 +46,19 @@ void LockService::Stop() {
 
 // --- requests ------------------------------------------------------------------------------------
 
-// An eviction also ends the write leases, and the mount may notice that first.
+// An eviction also ends the leases, and the mount may notice that first.
 Status LockService::VerifySession() {
   Unflushed& unflushed = parts_.unflushed;
-  return locks_.VerifySession(unflushed.files_lost() + unflushed.leases().late_flushes());
+  const uint64_t leases_lost = parts_.leases != nullptr ? parts_.leases->session().stats().lost : 0;
+  return locks_.VerifySession(leases_lost + unflushed.files_lost() +
+                              unflushed.leases().late_flushes());
+}
+
+void LockService::AwaitAbandoned() const {
+  constexpr std::chrono::seconds kWaitMax{5};
+  const auto deadline = fiber::Now() + kWaitMax;
+  while (locks_.is_abandoning() && fiber::Now() < deadline && !fiber::Cancelled())
+    fiber::SleepFor(Invalidator::kPollEvery);
 }
 
 Status LockService::AdmitChange(const Request& request, Ino ino) {
@@ -62,12 +71,7 @@ Status LockService::AdmitChange(const Request& request, Ino ino) {
   if (!writers.empty() && parts_.kernel.DescendsFromAny(request, writers))
     return Fail(LostLockError());
   // A new change would be abandoned with the old ones. That waits for the kernel's own writes.
-  constexpr std::chrono::seconds kAbandonWaitMax{5};
-  const auto deadline = fiber::Now() + kAbandonWaitMax;
-  while (request.thread != 0 && locks_.is_abandoning() && fiber::Now() < deadline &&
-         !fiber::Cancelled()) {
-    fiber::SleepFor(Invalidator::kPollEvery);
-  }
+  if (request.thread != 0) AwaitAbandoned();
   return {};
 }
 
@@ -82,6 +86,16 @@ Status LockService::VerifyLocks(Ino ino) {
   const int64_t asked_ns = parts_.clock.MonotonicNanos();
   ASSIGN_OR_RETURN(const bool exists, locks_.SessionExists());
   if (exists) verified_ns_ = asked_ns;
+  return {};
+}
+
+Status LockService::PrepareOpen(Ino ino) {
+  if (AreAttributesVerified(ino)) return {};
+  RETURN_IF_ERROR(VerifyLocks(ino));
+  if (!locks_.IsLost(ino)) return {};
+  AwaitAbandoned();
+  // The write-back buffer gives its changes up when it fails to commit them.
+  static_cast<void>(FlushFile(ino));
   return {};
 }
 
@@ -105,7 +119,8 @@ Status LockService::AdmitReplacement(Ino ino) const {
 
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
-  if (locks_.in_use()) static_cast<void>(VerifySession());
+  // A lock that is recorded for an evicted session would keep nobody out.
+  static_cast<void>(VerifySession());
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   std::string no_session;
   {

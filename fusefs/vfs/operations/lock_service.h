@@ -27,6 +27,7 @@ class LockService final : public ReplyGate, private LockHost {
   struct Parts {
     const Options& options;
     client::Kv& raw_kv;
+    LeasedKv* leases;  // may be null
     const Clock& clock;
     InodeTable& inodes;
     Attributes& attributes;
@@ -62,6 +63,9 @@ class LockService final : public ReplyGate, private LockHost {
   // Call it after reading a file's content, and then admit the read again. If the file is locked,
   // this asks a node whether the session still exists: the mount may have been evicted or paused.
   Status VerifyLocks(Ino ino);
+  // Call it before an open. Afterwards IsLost is current, and the changes that were made under a
+  // lost lock are no longer readable.
+  Status PrepareOpen(Ino ino);
   bool AreAttributesVerified(Ino ino) const override;
   Status AdmitSize(const Inode& inode) override;
   Status AdmitReplacement(Ino ino) const override;
@@ -83,6 +87,7 @@ class LockService final : public ReplyGate, private LockHost {
   static constexpr std::chrono::milliseconds kRetryEvery{250};
 
   Status VerifySession();
+  void AwaitAbandoned() const;
   void Run(const std::function<void()>& renew_now);
 
   Status FlushFile(Ino file) override;
