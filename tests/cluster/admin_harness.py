@@ -65,6 +65,14 @@ class AdminTest(Kvctl, ClusterTest):
                     and all(len(each[VOTERS]) == count for each in reports))
         wait_until(is_settled, f'every group has {count} voters')
 
+    def await_removed_replicas(self):
+        """Until only voters have a replica. A node keeps one for a while after it has moved."""
+        def are_gone():
+            reports = [each for node in self.nodes if node.process for each in self.reports(node)]
+            groups = [each[GROUP] for each in reports]
+            return all(groups.count(each[GROUP]) == len(each[VOTERS]) for each in reports)
+        wait_until(are_gone, 'the replicas that have moved are deleted')
+
     def transfers(self, name, workers=2, **options):
         """Workers that move money between slots, and the list of their acknowledged transfers."""
         moves = []

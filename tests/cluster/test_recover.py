@@ -75,6 +75,7 @@ class Recover(RecoverTest):
         mount.end()
         mount.start()
         self.alter('vol', 3)
+        self.await_removed_replicas()
         self.lose(2, 3)
         with subprocess.Popen([KVCTL, 'cluster', 'recover', '--lost', '2,3', '--yes'], text=True,
                               env={**os.environ, **self.environment},
