@@ -130,7 +130,8 @@ class Rescue(LossTest):
         self.evict(one)
         holder = self.temporary_file(one)
         mounts = json.loads(self.kvctl('volume', 'show', 'vol', '-o', 'json'))['mounts']
-        self.assertCountEqual([each['mountpoint'] for each in mounts], [str(one.path), str(two.path)])
+        self.assertCountEqual([each['mountpoint'] for each in mounts],
+                              [str(one.path), str(two.path)])
         self.assertIsNone(holder.do('os.fsync(fd); assert os.pread(fd, 99, 0) == b"stored"'))
         assert_no_loss(self, one)
 
