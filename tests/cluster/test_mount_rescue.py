@@ -243,7 +243,9 @@ class Rescue(LossTest):
         one = self.victim(LONG_LEASE)
         directory, writer = self.evict_after(one, change)
         one.resume()
-        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        # Write-back mode fails one more fsync if the first came before the loss was complete.
+        for _ in range(2):
+            self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
         self.assertEqual(writer.do('os.fstat(fd)'), 'ESTALE')
         self.assertIsNone(self.holder(directory / 'file').do(
             f'assert len(os.read(fd, 10**6)) == os.lseek(fd, 0, os.SEEK_END) == {len(BEFORE)}; '
