@@ -130,7 +130,7 @@ Result<Content::Loaded> Content::LoadPages(const Request& request, Ino ino,
 }
 
 // All handles of a file share its pages, so nobody may fill them while a lock on it is lost.
-Status Content::AdmitRead(const Access& access, bool fills_pages) {
+Status Content::AdmitRead(const Access& access, bool fills_pages) const {
   if (fills_pages && parts_.locks.IsLost(access.ino)) return Fail(LostLockError());
   RETURN_IF_ERROR(parts_.locks.AdmitRead(access.ino, access.handle));
   return parts_.losses.CheckHandle(access.ino, access.handle.id());

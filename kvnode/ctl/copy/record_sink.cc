@@ -60,10 +60,10 @@ Status RecordSink::Add(std::vector<client::ScanItem> items) {
     ASSIGN_OR_RETURN(const auto last, target_.kv->Get(placed.back().item.key));
     if (last) return {};
   }
-  return WriteAll(std::move(placed));
+  return WriteAll(placed);
 }
 
-Status RecordSink::WriteAll(std::vector<PlacedItem> placed) const {
+Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
   client::Transaction batch;
   size_t batch_bytes = 0;
   SlotId slot;
@@ -102,7 +102,7 @@ Result<bool> RecordSink::End() {
     clients.swap(clients_);
   }
   if (!volume) {
-    RETURN_IF_ERROR(WriteAll(std::move(clients)));
+    RETURN_IF_ERROR(WriteAll(clients));
     return false;
   }
   state::Encoded value{std::move(volume->record.value), volume->record.codec};

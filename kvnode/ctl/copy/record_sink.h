@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "kvnode/base/mutex.h"
@@ -53,7 +54,8 @@ class RecordSink {
     client::ScanItem item;
   };
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
-  Status WriteAll(std::vector<PlacedItem> placed) const;
+  // Moves the items out.
+  Status WriteAll(std::span<PlacedItem> placed) const;
   Status Write(client::Transaction& transaction) const;
 
   const client::OpenedKeyspace& target_;
