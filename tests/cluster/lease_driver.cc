@@ -118,6 +118,7 @@ class Driver {
     while (use.lease->is_provisional() && use.lease->state() == lease::Lease::State::kHeld) {
       fiber::SleepFor(std::chrono::milliseconds(10));
     }
+    if (use.lease->is_provisional()) return "0";
     return leases_.try_emplace(std::to_string(use.lease->id()), use.lease).first->first;
   }
 

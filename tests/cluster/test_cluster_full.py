@@ -3,6 +3,7 @@
 majority can store is refused as NO_SPACE, the rest goes on, and all of it heals without a
 restart."""
 
+import itertools
 import os
 import subprocess
 
@@ -109,17 +110,16 @@ class FullDisks(Filling, ClusterTest):
 
     def test_all_disks_are_full(self):
         ballasts = [self.fill_with_ballast(disk) for disk in self.disks]
-        for attempt in range(200):
-            if self.put_all(f'new-{attempt}') == 0:
-                break
-        else:
-            self.fail('the disks are never full')
-        self.assert_old_is_there()
+        attempts = itertools.count()
 
         def is_read_only():
+            # Writes are also refused until the followers have trimmed their logs.
+            if self.put_all(f'new-{next(attempts)}') > 0:
+                return False
             health = self.client.health_check()
             return not health and health.readable and 'full' in health.data_message
-        wait_until(is_read_only, 'the health check says so')
+        wait_until(is_read_only, 'every write is refused and the health check says so')
+        self.assert_old_is_there()
         # Deletes go on.
         for number in range(KEYS // 2, KEYS):
             self.assertTrue(self.keyspace.delete(f'old-{number}'))
