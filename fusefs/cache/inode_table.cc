@@ -55,6 +55,7 @@ void InodeTable::Forget(Ino ino, uint64_t count) {
   s.pages.erase(ino);
   s.seen.erase(ino);
   s.names.erase(ino);
+  aliases_.Forget(ino);
 }
 
 std::optional<InodeRef> InodeTable::Find(Ino ino) const {
@@ -145,28 +146,22 @@ void InodeTable::Unretire(Ino ino) {
   if (const auto it = s.entries.find(ino); it != s.entries.end()) it->second.is_retired = false;
 }
 
-bool InodeTable::IsRetired(Ino ino) const {
-  const Shard& s = shard(ino);
-  const MutexLock lock(s.mutex);
-  const auto it = s.entries.find(ino);
-  return it != s.entries.end() && it->second.is_retired;
-}
-
 void InodeTable::Replace(Ino ino) {
   Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
   if (it == s.entries.end() || !std::exchange(it->second.is_retired, false)) return;
-  ++it->second.generation;
+  aliases_.Add(ino);
   it->second.digest = 0;
   s.pages.erase(ino);
 }
 
-uint8_t InodeTable::GenerationOf(Ino ino) const {
+std::optional<uint64_t> InodeTable::UsableNodeId(Ino ino) const {
   const Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
-  return it == s.entries.end() ? 0 : it->second.generation;
+  if (it != s.entries.end() && it->second.is_retired) return std::nullopt;
+  return aliases_.NodeIdOf(ino);
 }
 
 void InodeTable::MarkErased(Ino ino, const Inode& last) {

@@ -22,6 +22,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "fusefs/cache/node_aliases.h"
 #include "fusefs/cache/page_state.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
@@ -63,10 +64,11 @@ class InodeTable {
   // have failed. That ends with Replace, or with Unretire when those handles are closed.
   void Retire(Ino ino);
   void Unretire(Ino ino);
-  bool IsRetired(Ino ino) const;
-  // Gives a retired inode the next generation, for which the kernel creates another inode.
+  // Gives a retired inode another node id, for which the kernel creates another inode.
   void Replace(Ino ino);
-  uint8_t GenerationOf(Ino ino) const;
+  // Nothing while the inode is retired.
+  std::optional<uint64_t> UsableNodeId(Ino ino) const;
+  const NodeAliases& aliases() const { return aliases_; }
 
   // The object is gone from the volume. `last` (nlink 0) goes on answering for it until it is
   // forgotten: a process may still hold it as its working directory or by O_PATH.
@@ -102,7 +104,6 @@ class InodeTable {
     bool directory = false;
     bool is_distrusted = false;
     bool is_retired = false;
-    uint8_t generation = 0;  // it only has to differ from the previous one
     uint32_t digest = 0;
   };
   struct Shard {
@@ -126,6 +127,7 @@ class InodeTable {
   static size_t ShardIndex(Ino ino) { return (ino.value() * 0x9E3779B97F4A7C15) >> 58; }
 
   std::array<Shard, kShards> shards_;
+  NodeAliases aliases_;  // changed under the mutex of the inode's shard
 };
 
 }  // namespace metaring::fusefs

@@ -85,8 +85,6 @@ class LockedFile {
   // From Lose until all lost locks are released and Settle has dropped the buffered changes.
   bool lost() const;
   bool IsLostHandle(uint64_t handle) const;
-  // Held or waited for, also if they are lost.
-  bool HasFcntlLocks() const;
   // Appends the processes whose exclusive locks are lost.
   void AddLostWriters(std::vector<int32_t>& pids) const;
   // As WriteFence::FenceKey.

@@ -51,12 +51,6 @@ bool LockedFile::IsLostHandle(uint64_t handle) const {
                               [&](const auto& item) { return item.second.handle == handle; });
 }
 
-bool LockedFile::HasFcntlLocks() const {
-  const auto is_fcntl = [](const FileLock& own) { return own.owner.family == LockFamily::kFcntl; };
-  const MutexLock lock(mutex_);
-  return std::ranges::any_of(held_, is_fcntl) || std::ranges::any_of(waiting_, is_fcntl);
-}
-
 void LockedFile::AddLostWriters(std::vector<int32_t>& pids) const {
   const MutexLock lock(mutex_);
   if (!lost_) return;

@@ -276,11 +276,6 @@ Status MountLocks::AwaitSession() {
   return {};
 }
 
-bool MountLocks::HasFcntlLocks(Ino ino) const {
-  const auto file = Find(ino);
-  return file && file->HasFcntlLocks();
-}
-
 bool MountLocks::IsLost(Ino ino) const {
   const auto file = Find(ino);
   return file && file->lost();

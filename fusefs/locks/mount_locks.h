@@ -75,7 +75,6 @@ class MountLocks : public WriteFence {
   Result<Bytes> FenceKeySince(int64_t since_ns);
   // Whether the mount holds or requests a lock on the file.
   bool IsUsed(Ino ino) const { return Find(ino) != nullptr; }
-  bool HasFcntlLocks(Ino ino) const;
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.

@@ -162,7 +162,7 @@ Result<std::unique_ptr<Session>> Session::Mount(Served& served, const MountOptio
     return Fail(ErrorCode::kInvalidArgument,
                 "libfuse rejected the mount options; see its message in the log");
   std::unique_ptr<Session> session(new Session(raw, served.kernel.io()));
-  served.kernel.Attach(raw);
+  served.kernel.Attach(raw, served.filesystem.aliases());
   if (fuse_session_mount(raw, mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(mountpoint, 4096) +
                                     " failed; see libfuse's message in the log");

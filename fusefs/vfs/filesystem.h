@@ -78,6 +78,7 @@ class Filesystem {
   const Options& options() const { return options_; }
   const VolumeStack& volume() const { return stack_; }
   Ino root() const { return locator_.root(); }
+  const NodeAliases& aliases() const { return inodes_.aliases(); }
   // Thread-safe.
   Statistics statistics();
 

@@ -279,13 +279,44 @@ class Rescue(LossTest):
     def test_a_close_releases_the_fcntl_locks_of_a_file_that_has_lost_changes(self):
         one = self.victim(LONG_LEASE)
         file, writer = self.lose_an_append(one, 'kept = os.dup(fd); lock(fd, F_WRLCK)')
-        self.assert_errno(errno.EIO, os.stat, file)
-        self.assertIn('cannot recover', run(FUSEFS, 'rescue', '--dir', one.rescue_directory,
-                                            'recover', one.rescue_entries()[0], one.path, status=1))
+        self.assertTrue(file.read_bytes() == BEFORE)
         self.assertEqual(writer.do('os.close(fd)'), 'EIO')
         self.assertEqual(writer.do('lock(kept, F_WRLCK)'), 'EIO')
         self.assertIsNone(self.holder(file).do('lock(fd, F_WRLCK); os.pread(fd, 1, 0)'))
         self.assertCountEqual(os.listdir(file.parent), ['file', 'clean'])
+
+    def test_recovery_fails_while_the_existing_file_cannot_be_read(self):
+        one = self.victim(LONG_LEASE)
+        file, _ = self.lose_an_append(one, 'flock(fd, LOCK_EX)')
+        self.end_holders()
+        reader = self.holder(file, 'os.O_RDONLY')
+        self.assertIsNone(reader.do('flock(fd, LOCK_SH); os.pread(fd, 1, 0)'))
+        self.evict(one)
+        os.truncate(self.sharing('two').path / file.relative_to(one.path), 0)
+        wait_until(lambda: reader.do('os.pread(fd, 1, 0)') == 'EIO', 'the lock is lost')
+        self.assertIn('cannot recover', run(FUSEFS, 'rescue', '--dir', one.rescue_directory,
+                                            'recover', one.rescue_entries()[0], one.path, status=1))
+        self.assertCountEqual(os.listdir(file.parent), ['file', 'clean'])
+
+    def test_all_names_of_a_file_that_has_lost_changes_agree(self):
+        def change(directory):
+            (directory / 'file').touch()
+            for name in ('second', 'third'):
+                os.link(directory / 'file', directory / name)
+            return self.write_file(directory)[0]
+        one = self.victim(LONG_LEASE)
+        directory, writer = self.evict_after(one, change)
+        one.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        self.assertEqual(os.stat(directory / 'file').st_nlink, 3)
+        os.setxattr(directory / 'second', 'user.name', b'value')
+        (directory / 'third').unlink()
+        self.assertEqual(os.stat(directory / 'file').st_nlink, 2)
+        self.assertEqual(os.stat(directory / 'second'), os.stat(directory / 'file'))
+        self.assertEqual(os.getxattr(directory / 'file', 'user.name'), b'value')
+        self.assertTrue((directory / 'second').read_bytes() == BEFORE)
+        self.end_holders()
+        self.consume_loss(one)
 
     def test_a_lost_shared_lock_never_reads_what_it_should_have_excluded(self):
         one, two = self.victim(LONG_LEASE), self.sharing('two')

@@ -12,7 +12,7 @@ namespace {
 void HandleGetattr(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
   const auto reader = file != nullptr ? std::optional(HandleOf(*file)) : std::nullopt;
-  call.Answer(call.filesystem.metadata().Get(call.request, Ino{ino}, reader));
+  call.Answer(call.filesystem.metadata().Get(call.request, call.InoOf(ino), reader));
 }
 
 PendingAttributes Requested(const struct stat& attributes, int to_set, Time now) {
@@ -44,7 +44,7 @@ void HandleSetattr(fuse_req_t raw, fuse_ino_t ino, struct stat* attributes, int 
     return;
   }
   const auto handle = file != nullptr ? std::optional(HandleOf(*file)) : std::nullopt;
-  call.Answer(metadata.Set(call.request, Ino{ino}, change, handle));
+  call.Answer(metadata.Set(call.request, call.InoOf(ino), change, handle));
 }
 
 }  // namespace

@@ -9,7 +9,8 @@ namespace {
 vfs::Request RequestOf(fuse_req_t raw) {
   const fuse_ctx& caller = *fuse_req_ctx(raw);
   const RequestExtras& extras = CurrentRequestExtras();
-  return {caller.uid, caller.gid, caller.umask, extras.thread, extras.began, extras.kill_suidgid};
+  return {caller.uid,   caller.gid,          caller.umask, extras.thread,
+          extras.began, extras.kill_suidgid, extras.inode};
 }
 
 }  // namespace
@@ -39,8 +40,8 @@ struct stat Call::ToStat(const Inode& inode) const {
 
 fuse_entry_param Call::ToEntry(const vfs::EntryReply& entry) const {
   fuse_entry_param param{};
-  param.ino = entry.attributes.inode.ino.value();
-  param.generation = 1 + uint64_t{entry.generation};
+  param.ino = entry.node_id;
+  param.generation = 1;
   param.attr = ToStat(entry.attributes.inode);
   param.attr_timeout = entry.attributes.timeout;
   param.entry_timeout = entry.timeout;

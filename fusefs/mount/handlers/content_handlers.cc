@@ -13,13 +13,13 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-vfs::Access AccessOf(fuse_ino_t ino, const fuse_file_info& file) {
-  return {Ino{ino}, HandleOf(file), file.flags, file.writepage != 0};
+vfs::Access AccessOf(const Call& call, fuse_ino_t ino, const fuse_file_info& file) {
+  return {call.InoOf(ino), HandleOf(file), file.flags, file.writepage != 0};
 }
 
 void HandleRead(fuse_req_t raw, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* file) {
   Call call(raw);
-  vfs::Access access = AccessOf(ino, *file);
+  vfs::Access access = AccessOf(call, ino, *file);
   // A mapping fills pages even through a direct handle. Only fuse_direct_io names a lock owner.
   access.is_direct_read = file->lock_owner != 0;
   if (offset < 0) {
@@ -42,7 +42,7 @@ void HandleWrite(fuse_req_t raw, fuse_ino_t ino, const char* data, size_t size, 
   } else if (offset > kFileBytesMax - static_cast<off_t>(size)) {
     call.reply.Errno(EFBIG);
   } else if (const Status written = call.filesystem.content().Write(
-                 call.request, AccessOf(ino, *file), offset, {data, size})) {
+                 call.request, AccessOf(call, ino, *file), offset, {data, size})) {
     call.reply.Written(size);
   } else {
     call.reply.Fail(written.error());
@@ -58,7 +58,7 @@ void HandleLseek(fuse_req_t raw, fuse_ino_t ino, off_t offset, int whence, fuse_
   const Seek what = whence == SEEK_DATA ? Seek::kData : Seek::kHole;
   const Result<int64_t> found =
       offset < 0 ? Fail(ErrorCode::kNoData, "")
-                 : call.filesystem.content().Seek(AccessOf(ino, *file), offset, what);
+                 : call.filesystem.content().Seek(AccessOf(call, ino, *file), offset, what);
   if (found) {
     call.reply.Offset(*found);
   } else if (found.error().code == ErrorCode::kNoData) {
@@ -107,7 +107,7 @@ void HandleFallocate(fuse_req_t raw, fuse_ino_t ino, int mode, off_t offset, off
     call.reply.Errno(EFBIG);
   } else {
     call.Answer(
-        call.filesystem.content().Fallocate(call.request, AccessOf(ino, *file), *fallocate));
+        call.filesystem.content().Fallocate(call.request, AccessOf(call, ino, *file), *fallocate));
   }
 }
 
@@ -125,8 +125,8 @@ void HandleCopyFileRange(fuse_req_t raw, fuse_ino_t from, off_t from_offset,
   }
   length = std::min(length, static_cast<size_t>(kFileBytesMax - to_offset));
   const auto copied =
-      call.filesystem.content().Copy(call.request, AccessOf(from, *from_file), from_offset,
-                                     AccessOf(to, *to_file), to_offset, length);
+      call.filesystem.content().Copy(call.request, AccessOf(call, from, *from_file), from_offset,
+                                     AccessOf(call, to, *to_file), to_offset, length);
   if (copied) {
     call.reply.Written(*copied);
   } else {

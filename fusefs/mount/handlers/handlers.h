@@ -38,6 +38,8 @@ void AddInit(fuse_lowlevel_ops& handlers);             // init: what is asked of
 struct Call {
   explicit Call(fuse_req_t raw);
 
+  // For a node id that may be a regular file's. Any other is its inode number.
+  Ino InoOf(fuse_ino_t node_id) const { return filesystem.aliases().InoOf(node_id); }
   struct stat ToStat(const Inode& inode) const;
   fuse_entry_param ToEntry(const vfs::EntryReply& entry) const;
 

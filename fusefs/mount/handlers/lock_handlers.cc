@@ -43,8 +43,9 @@ int ErrnoOfLock(LockOutcome outcome) {
   return ENOLCK;
 }
 
-void ChangeLock(fuse_req_t request, Ino ino, const LockRequest& wanted, bool unlock) {
+void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const LockRequest& wanted, bool unlock) {
   Call call(request);
+  const Ino ino = call.InoOf(node_id);
   vfs::LockService& locks = call.filesystem.locks();
   Reply& reply = call.reply;
   if (!locks.is_enabled()) {
@@ -75,7 +76,7 @@ void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struc
     reply.Errno(ENOLCK);
     return;
   }
-  const auto conflict = locks.Test(Ino{ino}, ToFileLock(*range, *file));
+  const auto conflict = locks.Test(call.InoOf(ino), ToFileLock(*range, *file));
   if (!conflict) {
     reply.Fail(conflict.error());
     return;
@@ -94,7 +95,7 @@ void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struc
 void HandleSetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range,
                  int sleep) {
   const LockRequest wanted{ToFileLock(*range, *file), HandleOf(*file).id().value(), sleep != 0};
-  ChangeLock(request, Ino{ino}, wanted, range->l_type == F_UNLCK);
+  ChangeLock(request, ino, wanted, range->l_type == F_UNLCK);
 }
 
 void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int operation) {
@@ -102,7 +103,7 @@ void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int o
   wanted.lock.owner = {.id = file->lock_owner, .family = LockFamily::kFlock};
   wanted.lock.mode = (operation & LOCK_EX) != 0 ? LockMode::kExclusive : LockMode::kShared;
   wanted.lock.pid = CurrentRequestExtras().lock_pid;
-  ChangeLock(request, Ino{ino}, wanted, (operation & LOCK_UN) != 0);
+  ChangeLock(request, ino, wanted, (operation & LOCK_UN) != 0);
 }
 
 }  // namespace

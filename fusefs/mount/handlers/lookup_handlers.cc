@@ -17,19 +17,19 @@ constexpr uint64_t kFragmentBytes = 4096;
 
 void HandleLookup(fuse_req_t raw, fuse_ino_t parent, const char* name) {
   Call call(raw);
-  call.Answer(call.filesystem.names().Lookup(call.request, Ino{parent}, name));
+  call.Answer(call.filesystem.names().Lookup(call.request, call.InoOf(parent), name));
 }
 
 void HandleForget(fuse_req_t raw, fuse_ino_t ino, uint64_t count) {
   Call call(raw);
-  call.filesystem.names().Forget(Ino{ino}, count);
+  call.filesystem.names().Forget(call.InoOf(ino), count);
   call.reply.None();
 }
 
 void HandleForgetMulti(fuse_req_t raw, size_t count, fuse_forget_data* forgets) {
   Call call(raw);
   for (size_t i = 0; i < count; ++i)
-    call.filesystem.names().Forget(Ino{forgets[i].ino}, forgets[i].nlookup);
+    call.filesystem.names().Forget(call.InoOf(forgets[i].ino), forgets[i].nlookup);
   call.reply.None();
 }
 

@@ -41,7 +41,8 @@ void HandleSymlink(fuse_req_t raw, const char* target, fuse_ino_t parent, const 
 
 void HandleLink(fuse_req_t raw, fuse_ino_t ino, fuse_ino_t new_parent, const char* new_name) {
   Call call(raw);
-  call.Answer(call.filesystem.names().Link(call.request, Ino{ino}, {Ino{new_parent}, new_name}));
+  call.Answer(
+      call.filesystem.names().Link(call.request, call.InoOf(ino), {Ino{new_parent}, new_name}));
 }
 
 void HandleReadlink(fuse_req_t raw, fuse_ino_t ino) {

@@ -16,13 +16,13 @@ void FillFileInfo(const vfs::OpenReply& opened, fuse_file_info& file) {
 void HandleOpen(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
   vfs::Handles& handles = call.filesystem.handles();
-  const Result<vfs::OpenReply> opened = handles.Open(call.request, Ino{ino}, file->flags);
+  const Result<vfs::OpenReply> opened = handles.Open(call.request, call.InoOf(ino), file->flags);
   if (!opened) {
     call.reply.Fail(opened.error());
     return;
   }
   FillFileInfo(*opened, *file);
-  if (!call.reply.Open(*file)) handles.Release(Ino{ino}, opened->handle);
+  if (!call.reply.Open(*file)) handles.Release(call.InoOf(ino), opened->handle);
 }
 
 // KernelIo passes TMPFILE on as a CREATE, whose arguments and reply it has.
@@ -47,17 +47,17 @@ void HandleCreate(fuse_req_t raw, fuse_ino_t parent, const char* name, mode_t mo
 
 void HandleFlush(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
-  call.Answer(call.filesystem.handles().Flush(Ino{ino}, HandleOf(*file), file->lock_owner));
+  call.Answer(call.filesystem.handles().Flush(call.InoOf(ino), HandleOf(*file), file->lock_owner));
 }
 
 void HandleFsync(fuse_req_t raw, fuse_ino_t ino, int /*datasync*/, fuse_file_info* file) {
   Call call(raw);
-  call.Answer(call.filesystem.handles().Fsync(call.request, Ino{ino}, HandleOf(*file)));
+  call.Answer(call.filesystem.handles().Fsync(call.request, call.InoOf(ino), HandleOf(*file)));
 }
 
 void HandleRelease(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
-  call.filesystem.handles().Release(Ino{ino}, HandleOf(*file));
+  call.filesystem.handles().Release(call.InoOf(ino), HandleOf(*file));
   call.reply.Ok();
 }
 

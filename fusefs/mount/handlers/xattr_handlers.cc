@@ -27,7 +27,7 @@ void HandleSetxattr(fuse_req_t raw, fuse_ino_t ino, const char* name, const char
   set.create = (flags & XATTR_CREATE) != 0;
   set.replace = (flags & XATTR_REPLACE) != 0;
   set.clear_sgid = CurrentRequestExtras().acl_kill_sgid;
-  call.Answer(call.filesystem.metadata().SetXattr(call.request, Ino{ino}, std::move(set)));
+  call.Answer(call.filesystem.metadata().SetXattr(call.request, call.InoOf(ino), std::move(set)));
 }
 
 // `size` 0 asks for the length alone.
@@ -43,7 +43,7 @@ void AnswerSized(Reply& reply, ByteView data, size_t size) {
 
 void HandleGetxattr(fuse_req_t raw, fuse_ino_t ino, const char* name, size_t size) {
   Call call(raw);
-  if (const auto value = call.filesystem.metadata().GetXattr(Ino{ino}, name)) {
+  if (const auto value = call.filesystem.metadata().GetXattr(call.InoOf(ino), name)) {
     AnswerSized(call.reply, *value, size);
   } else {
     call.reply.Fail(value.error());
@@ -52,7 +52,7 @@ void HandleGetxattr(fuse_req_t raw, fuse_ino_t ino, const char* name, size_t siz
 
 void HandleListxattr(fuse_req_t raw, fuse_ino_t ino, size_t size) {
   Call call(raw);
-  const auto names = call.filesystem.metadata().ListXattrs(call.request, Ino{ino});
+  const auto names = call.filesystem.metadata().ListXattrs(call.request, call.InoOf(ino));
   if (!names) {
     call.reply.Fail(names.error());
     return;
@@ -64,7 +64,7 @@ void HandleListxattr(fuse_req_t raw, fuse_ino_t ino, size_t size) {
 
 void HandleRemovexattr(fuse_req_t raw, fuse_ino_t ino, const char* name) {
   Call call(raw);
-  call.Answer(call.filesystem.metadata().RemoveXattr(call.request, Ino{ino}, name));
+  call.Answer(call.filesystem.metadata().RemoveXattr(call.request, call.InoOf(ino), name));
 }
 
 }  // namespace

@@ -84,11 +84,12 @@ void FuseKernel::Notify(std::span<iovec> parts) const {
 }
 
 bool FuseKernel::DropAttributes(Ino ino) {
-  return fuse_lowlevel_notify_inval_inode(session_, ino.value(), /*off=*/-1, 0) != -ENOENT;
+  return fuse_lowlevel_notify_inval_inode(session_, aliases_->NodeIdOf(ino), /*off=*/-1, 0) !=
+         -ENOENT;
 }
 
 void FuseKernel::DropPages(Ino ino, int64_t offset, int64_t length) {
-  fuse_lowlevel_notify_inval_inode(session_, ino.value(), offset, length);
+  fuse_lowlevel_notify_inval_inode(session_, aliases_->NodeIdOf(ino), offset, length);
 }
 
 // Stores the last byte of the file, from a null address. The kernel raises the size first and then
@@ -96,7 +97,7 @@ void FuseKernel::DropPages(Ino ino, int64_t offset, int64_t length) {
 void FuseKernel::RaiseSize(Ino ino, int64_t size) {
   if (size <= 0) return;
   fuse_notify_store_out store{};
-  store.nodeid = ino.value();
+  store.nodeid = aliases_->NodeIdOf(ino);
   store.offset = static_cast<uint64_t>(size - 1);
   store.size = 1;
   fuse_out_header header{};

@@ -5,6 +5,7 @@
 #ifndef METARING_FUSEFS_MOUNT_KERNEL_FUSE_KERNEL_H_
 #define METARING_FUSEFS_MOUNT_KERNEL_FUSE_KERNEL_H_
 
+#include "fusefs/cache/node_aliases.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/kernel_io.h"
 #include "fusefs/vfs/base/kernel.h"
@@ -16,8 +17,11 @@ class FuseKernel final : public vfs::Kernel {
  public:
   KernelIo& io() { return io_; }
   const KernelIo& io() const { return io_; }
-  // Before the first notification. `session` is used until the last one.
-  void Attach(fuse_session* session) { session_ = session; }
+  // Before the first notification. Both are used until the last one.
+  void Attach(fuse_session* session, const NodeAliases& aliases) {
+    session_ = session;
+    aliases_ = &aliases;
+  }
 
   bool expires_entries() const override { return io_.expires_entries(); }
   bool maps_direct_io() const override { return io_.maps_direct_io(); }
@@ -45,6 +49,7 @@ class FuseKernel final : public vfs::Kernel {
 
   KernelIo io_;
   fuse_session* session_ = nullptr;
+  const NodeAliases* aliases_ = nullptr;
 };
 
 }  // namespace metaring::fusefs::mount

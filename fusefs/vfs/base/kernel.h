@@ -25,6 +25,8 @@ struct Request {
   std::chrono::steady_clock::time_point began = {};  // by fiber::Now
   // The caller may not keep set-user-ID and set-group-ID bits. Only for writes and truncations.
   bool kill_suidgid = false;
+  // Of the kernel's inode that the request is for (NodeAliases). 0: the newest one.
+  uint64_t node_id = 0;
 };
 
 // Thread-safe.

@@ -2,6 +2,8 @@
 #include "fusefs/vfs/coherence/coherence.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 
 #include "fusefs/meta/keys.h"
 
@@ -34,9 +36,17 @@ Inode Coherence::WithBlocksShown(Inode inode) const {
   return inode;
 }
 
+// Another name of a replaced inode can still lead to the old one, and the kernel would apply an
+// unlink or rename of that name only there.
+bool Coherence::MayCacheAttributes(const Inode& inode) const {
+  if (inode.nlink > 1 && parts_.inodes.aliases().NodeIdOf(inode.ino) != inode.ino.value())
+    return false;
+  return parts_.gate.AreAttributesVerified(inode.ino);
+}
+
 double Coherence::GrantAttributes(const Request& request, const Inode& inode, const Place& record) {
   const double timeout_seconds =
-      parts_.gate.AreAttributesVerified(inode.ino) ? parts_.options.attr_timeout_seconds : 0;
+      MayCacheAttributes(inode) ? parts_.options.attr_timeout_seconds : 0;
   if (!parts_.options.shared) return timeout_seconds;
   const bool differs = parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
   if (parts_.leases == nullptr || timeout_seconds == 0) return timeout_seconds;
@@ -61,7 +71,7 @@ AttributeReply Coherence::GiveAttributes(const Request& request, Inode inode, bo
 AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, bool sets_size) {
   if (parts_.options.shared) parts_.inodes.ExchangeDigest(inode.ino, DigestOf(inode));
   parts_.pages.PrepareSetattrReply(request, inode, sets_size);
-  const bool may_cache = parts_.leases == nullptr && parts_.gate.AreAttributesVerified(inode.ino);
+  const bool may_cache = parts_.leases == nullptr && MayCacheAttributes(inode);
   const double timeout = may_cache ? parts_.options.attr_timeout_seconds : 0;
   return {WithBlocksShown(std::move(inode)), timeout};
 }
@@ -69,38 +79,39 @@ AttributeReply Coherence::GiveSetattrReply(const Request& request, Inode inode, 
 // --- entries -------------------------------------------------------------------------------------
 
 // Handles that have failed keep the kernel's old inode, so they share no pages and no size with new
-// ones. The kernel does not write back the pages of an inode that it has replaced.
-Result<Inode> Coherence::PrepareEntry(const Node& node, FlushMark mark) {
+// ones. No later notification reaches that inode, so its pages are dropped first.
+Result<Coherence::KernelInode> Coherence::PrepareEntry(const Node& node, FlushMark mark) {
   const Ino ino = node.inode.ino;
   ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Current(node.inode, mark));
-  if (!inode.IsRegular()) return inode;
-  if (!parts_.inodes.IsRetired(ino)) {
+  if (!inode.IsRegular()) return KernelInode{std::move(inode), ino.value()};
+  if (const std::optional<uint64_t> node_id = parts_.inodes.UsableNodeId(ino)) {
     RETURN_IF_ERROR(parts_.gate.AdmitSize(inode));
-    return inode;
+    return KernelInode{std::move(inode), *node_id};
   }
-  RETURN_IF_ERROR(parts_.gate.AdmitReplacement(ino));
   if (!parts_.pages.Drop(ino))
     return Fail(ErrorCode::kIo, "the kernel still has pages of a file that has lost changes");
   parts_.inodes.Replace(ino);
-  return parts_.attributes.Of(ino);
+  ASSIGN_OR_RETURN(inode, parts_.attributes.Of(ino));
+  return KernelInode{std::move(inode), parts_.inodes.aliases().NodeIdOf(ino)};
 }
 
 Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
                                         const Place& name) {
   parts_.inodes.Remember(node.ref());
   if (node.place.own() && !node.inode.IsDirectory()) parts_.inodes.NoteName(node.inode.ino, name);
-  Result<Inode> inode = PrepareEntry(node, mark);
-  if (!inode) {
+  Result<KernelInode> given = PrepareEntry(node, mark);
+  if (!given) {
     parts_.inodes.Forget(node.inode.ino, 1);
-    return Fail(std::move(inode).error());
+    return Fail(std::move(given).error());
   }
-  if (parts_.options.shared && inode->IsSymlink()) parts_.inodes.KeepSymlink(*inode);
+  Inode& inode = given->inode;
+  if (parts_.options.shared && inode.IsSymlink()) parts_.inodes.KeepSymlink(inode);
   // Without a timeout, the next read of suspect pages sends GETATTR first.
-  const bool may_cache = parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kStat);
-  const double timeout = may_cache ? GrantAttributes(request, *inode, node.place) : 0;
-  return EntryReply{{WithBlocksShown(*std::move(inode)), timeout},
+  const bool may_cache = parts_.pages.PrepareReply(request, inode, KernelPages::Use::kStat);
+  const double timeout = may_cache ? GrantAttributes(request, inode, node.place) : 0;
+  return EntryReply{{WithBlocksShown(std::move(inode)), timeout},
                     GrantEntry(request, name, parts_.options.entry_timeout_seconds),
-                    parts_.inodes.GenerationOf(node.inode.ino)};
+                    given->node_id};
 }
 
 double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {

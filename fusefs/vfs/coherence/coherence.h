@@ -25,7 +25,7 @@ struct AttributeReply {
 struct EntryReply {
   AttributeReply attributes;  // inode number 0: the name is missing
   double timeout = 0;
-  uint8_t generation = 0;  // as InodeTable::GenerationOf
+  uint64_t node_id = 0;
 };
 
 // Thread-safe. All that it refers to outlives it. Call it just before the reply.
@@ -58,7 +58,13 @@ class Coherence {
   bool WouldEscapeLease(const Place& from, const Place& to) const;
 
  private:
-  Result<Inode> PrepareEntry(const Node& node, FlushMark mark);
+  struct KernelInode {
+    Inode inode;
+    uint64_t node_id = 0;
+  };
+
+  Result<KernelInode> PrepareEntry(const Node& node, FlushMark mark);
+  bool MayCacheAttributes(const Inode& inode) const;
   double GrantAttributes(const Request& request, const Inode& inode, const Place& record);
   double GrantEntry(const Request& request, const Place& name, double timeout_seconds);
   Inode WithBlocksShown(Inode inode) const;

@@ -20,9 +20,6 @@ class ReplyGate {
   // sendfile(2) stops at the kernel's size without a request, so a file must not become shorter
   // there while a lock on it is lost.
   virtual Status AdmitSize(const Inode& inode) = 0;
-  // Before the kernel gets another inode for the file. It sends no FLUSH for the old one, so
-  // neither a close nor an exit would release the fcntl locks there.
-  virtual Status AdmitReplacement(Ino ino) const = 0;
 };
 
 }  // namespace metaring::fusefs::vfs

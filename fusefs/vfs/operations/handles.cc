@@ -111,7 +111,7 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
   const FlushMark mark = parts_.attributes.Mark();
   ASSIGN_OR_RETURN(Node node, OpenExisting(request, ino, flags));
   OpenReply reply = Register(node, flags);
-  const Status is_usable = CheckNotRetired(parts_, ino);
+  const Status is_usable = CheckNotRetired(parts_, request, ino);
   const Result<Inode> inode =
       is_usable ? parts_.attributes.Current(std::move(node.inode), mark) : Fail(is_usable.error());
   if (!inode) {

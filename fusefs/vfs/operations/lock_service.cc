@@ -112,11 +112,6 @@ Status LockService::AdmitSize(const Inode& inode) {
   return {};
 }
 
-Status LockService::AdmitReplacement(Ino ino) const {
-  if (!locks_.HasFcntlLocks(ino)) return {};
-  return Fail(ErrorCode::kIo, "the file has lost changes, and fails until its locks are released");
-}
-
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
   // A lock that is recorded for an evicted session would keep nobody out.

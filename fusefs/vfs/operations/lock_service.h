@@ -68,7 +68,6 @@ class LockService final : public ReplyGate, private LockHost {
   Status PrepareOpen(Ino ino);
   bool AreAttributesVerified(Ino ino) const override;
   Status AdmitSize(const Inode& inode) override;
-  Status AdmitReplacement(Ino ino) const override;
   // As writeback::ReplayGate.
   Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
 

@@ -10,9 +10,10 @@
 namespace metaring::fusefs::vfs {
 
 // A read from cached pages, or at the end of the file, sends no other request that could fail.
-Status Metadata::AdmitGet(const Inode& inode, std::optional<Handle> reader) {
+Status Metadata::AdmitGet(const Request& request, const Inode& inode,
+                          std::optional<Handle> reader) {
   const Ino ino = inode.ino;
-  if (!reader) RETURN_IF_ERROR(CheckNotRetired(parts_, ino));
+  if (!reader) RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
   RETURN_IF_ERROR(parts_.locks.AdmitSize(inode));
   if (!reader) return {};
   if (!parts_.locks.AreAttributesVerified(ino)) RETURN_IF_ERROR(parts_.locks.VerifyLocks(ino));
@@ -28,7 +29,7 @@ Result<AttributeReply> Metadata::Get(const Request& request, Ino ino,
   }
   const auto load = [&]() -> Result<AttributeReply> {
     ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
-    RETURN_IF_ERROR(AdmitGet(inode, reader));
+    RETURN_IF_ERROR(AdmitGet(request, inode, reader));
     return parts_.coherence.GiveAttributes(request, std::move(inode), before_read);
   };
   if (before_read) parts_.pages.NoteAskBegins(ino);
@@ -133,7 +134,7 @@ Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAtt
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
   const HandleId id = handle ? handle->id() : kNoHandle;
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
-  RETURN_IF_ERROR(CheckNotRetired(parts_, ino));
+  RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
   ASSIGN_OR_RETURN(Inode inode, Change(request, ino, change, handle.has_value()));
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
   return parts_.coherence.GiveSetattrReply(request, std::move(inode), change.size.has_value());
@@ -146,6 +147,7 @@ Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAtt
 Status Metadata::ChangeXattr(const Request& request, Ino ino,
                              const std::function<Result<Node>(const InodeRef&)>& change) {
   RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
   const auto store = [&] { return parts_.locator.WithRef(ino, change); };
   const auto file = parts_.unflushed.files().Find(ino);
   RETURN_IF_ERROR(file ? file->Alter(/*write_back_first=*/true, {}, store) : store());

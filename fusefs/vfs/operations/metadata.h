@@ -41,7 +41,7 @@ class Metadata {
   Result<Space> StatVolume();
 
  private:
-  Status AdmitGet(const Inode& inode, std::optional<Handle> reader);
+  Status AdmitGet(const Request& request, const Inode& inode, std::optional<Handle> reader);
   bool MayBuffer(const Request& request, OpenFile& file, const PendingAttributes& change,
                  bool by_handle);
   // Nothing: the change must go to the store.

@@ -52,6 +52,8 @@ void Names::NoteDirectoryFound(const Request& request, const Node& directory) {
 }
 
 Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::string& name) {
+  // An NFS file handle names a node id.
+  if (name == ".") RETURN_IF_ERROR(CheckNotRetired(parts_, request, parent));
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};

@@ -48,8 +48,13 @@ inline Caller CallerOf(const Request& request) {
 
 // For requests that name no handle. After ESTALE the kernel looks the path up again, and gets
 // another inode (Coherence::GiveEntry).
-inline Status CheckNotRetired(const OperationParts& parts, Ino ino) {
-  if (!parts.inodes.IsRetired(ino) || parts.opens.handles(ino) == 0) return {};
+inline Status CheckNotRetired(const OperationParts& parts, const Request& request, Ino ino) {
+  const bool is_retired = !parts.inodes.UsableNodeId(ino) && parts.opens.handles(ino) > 0;
+  // Second, because a replacement ends the retirement.
+  const uint64_t newest = parts.inodes.aliases().NodeIdOf(ino);
+  const bool is_replaced =
+      newest != ino.value() && request.node_id != 0 && request.node_id != newest;
+  if (!is_retired && !is_replaced) return {};
   return Fail(ErrorCode::kStale, "the file has lost changes; open it again");
 }
 

@@ -138,11 +138,27 @@ TEST_F(WritebackLoss, FencesTheOpenHandlesOfItsFileOnly) {
   EXPECT_CODE(core_.content().Write({}, lost_, 0, "more"), ErrorCode::kIo);
   for (int i = 0; i < 2; ++i) EXPECT_CODE(Fsync(lost_), ErrorCode::kIo);
   EXPECT_CODE(core_.handles().Open({}, lost_.ino, O_RDWR), ErrorCode::kStale);
-  EXPECT_EQ(core_.names().Lookup({}, directory_, "lost").value().generation, 1);
+  EXPECT_NE(core_.names().Lookup({}, directory_, "lost").value().node_id, lost_.ino.value());
   const Access again{lost_.ino, core_.handles().Open({}, lost_.ino, O_RDWR).value().handle};
   EXPECT_EQ(core_.content().Read({}, again, 0, 10).value(), "old");
   EXPECT_OK(core_.content().Write({}, again, 0, "more"));
   EXPECT_OK(Fsync(again));
+}
+
+// The kernel may send a request for the old inode after the reply that replaces it.
+TEST_F(WritebackLoss, NeverGivesTheOldInodeAnotherSize) {
+  const Request old_inode{.node_id = lost_.ino.value()};
+  const Request new_inode{.node_id = core_.names().Lookup({}, directory_, "lost").value().node_id};
+  EXPECT_EQ(core_.aliases().InoOf(new_inode.node_id), lost_.ino);
+  EXPECT_CODE(core_.metadata().Get(old_inode, lost_.ino, std::nullopt), ErrorCode::kStale);
+  EXPECT_CODE(core_.handles().Open(old_inode, lost_.ino, O_RDWR), ErrorCode::kStale);
+  EXPECT_OK(core_.metadata().Get(new_inode, lost_.ino, std::nullopt));
+
+  core_.handles().Release(lost_.ino, lost_.handle);
+  EXPECT_CODE(core_.handles().Open(old_inode, lost_.ino, O_RDWR), ErrorCode::kStale);
+  core_.names().Forget(lost_.ino, UINT64_MAX);
+  EXPECT_NE(core_.aliases().InoOf(new_inode.node_id), lost_.ino);
+  EXPECT_EQ(core_.names().Lookup({}, directory_, "lost").value().node_id, lost_.ino.value());
 }
 
 TEST_F(WritebackLoss, FailsOneLinkOfTheFileAndOneFsyncOfEachAncestor) {
