@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fusefs/locks/lock_rules.h"
+#include "fusefs/meta/keys.h"
 #include "fusefs/ops/retry.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/fiber/now.h"
@@ -142,9 +143,10 @@ Result<bool> LockedFile::Publish(const View& view, bool downgrades) {
   if (view.session != SessionId{}) {
     if (downgrades || view.releases != flushed_) RETURN_IF_ERROR(FlushBeforeRelease());
     flushed_ = view.releases;
+    bool ends_fence = false;
     if (!HasSession(view.record.held, view.session)) {
       const MutexLock lock(mutex_);
-      fenced_ = false;
+      ends_fence = std::exchange(fenced_, false);
     }
     const int64_t sent_at = ctx_.clock.MonotonicNanos();
     Result<LocksSwap> swap = StoreLocks(ctx_.kv, ino_, stored_, view.record);
@@ -156,6 +158,11 @@ Result<bool> LockedFile::Publish(const View& view, bool downgrades) {
     if (!swap) return Fail(std::move(swap).error());
     stored_ = std::move(swap->now);
     seen_at_ = sent_at;
+    if (!swap->succeeded && ends_fence && !stored_.fences.contains(view.session)) {
+      // Another client has broken the lock before its release.
+      flush_error_ = LostLockError();
+      ctx_.lose(view.session);
+    }
     if (!swap->succeeded) return false;
   }
   const MutexLock lock(mutex_);
@@ -243,6 +250,20 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Step(const Attempt& attem
   }
 }
 
+// The record accepts a lock of an ended session too, but that lock would keep nobody out.
+Status LockedFile::ConfirmFirstLock(SessionId session) {
+  {
+    const MutexLock lock(mutex_);
+    if (fenced_ || session == SessionId{}) return {};
+  }
+  const auto record = ctx_.kv.Get(keys::Session(session));
+  if (record && !*record) ctx_.lose(session);
+  if (record) return {};
+  const MutexLock lock(mutex_);
+  ++edits_;
+  return Fail(record.error());
+}
+
 Result<std::optional<LockedFile::Verdict>> LockedFile::Grant(const LockRequest& request,
                                                              View view) {
   const FileLock wanted = InSession(request.lock, view.session);
@@ -256,6 +277,7 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Grant(const LockRequest& 
   view.record.place = ctx_.host.PlaceOfFile(ino_);
   const Result<bool> published = Publish(view, !downgraded.empty());
   if (published && !*published) return kLost;
+  if (published) RETURN_IF_ERROR(ConfirmFirstLock(view.session));
 
   const MutexLock lock(mutex_);
   if (!published) {

@@ -107,6 +107,7 @@ class LockedFile {
   Status Read();
   View MakeView();
   Result<std::optional<Verdict>> Step(const Attempt& attempt);
+  Status ConfirmFirstLock(SessionId session);
   Result<std::optional<Verdict>> Grant(const LockRequest& request, View view);
   Result<std::optional<Verdict>> Refuse(const LockRequest& request, View view,
                                         const FileLock& blocker);

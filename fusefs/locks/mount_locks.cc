@@ -324,6 +324,14 @@ Result<bool> MountLocks::SessionExists() {
   return false;
 }
 
+Status MountLocks::Confirm() {
+  if (!in_use()) return {};
+  const uint64_t losses = losses_;
+  RETURN_IF_ERROR(SessionExists());
+  if (losses_ != losses) return Fail(LostLockError());
+  return {};
+}
+
 Status MountLocks::VerifySession(uint64_t signs) {
   if (signs == signs_verified_) return {};
   RETURN_IF_ERROR(SessionExists());

@@ -69,6 +69,9 @@ class MountLocks : public WriteFence {
   Status VerifySession(uint64_t signs);
   // Reads the session's record. False: it has ended, and its locks are lost.
   Result<bool> SessionExists();
+  // Call it before a change is sent, or buffered under a new lease, because a lock file may protect
+  // it. Reads the session's record if any lock is in use. kIo: an exclusive lock is lost.
+  Status Confirm();
   // For changes of any file that were acknowledged since that monotonic time and are sent late.
   // Returns a key that must exist when they commit, or an empty one. kIo if an exclusive lock was
   // lost meanwhile, because it may have protected them.

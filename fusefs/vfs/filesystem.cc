@@ -31,7 +31,7 @@ Filesystem::BackgroundContext::BackgroundContext(const VolumeStack& stack, clien
 Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
-      stack_(std::move(volume), options_),
+      stack_(std::move(volume), options_, [this] { return locks_.ConfirmLocks(); }),
       context_(stack_.context()),
       background_context_(stack_),
       // The lease session of a read-only mount may not write.
@@ -163,6 +163,7 @@ void Filesystem::StartBuffer() {
   writeback::Buffer& buffer = *stack_.buffer();
   writeback::BufferEvents events;
   events.lost = [this](const writeback::Loss& loss) { unflushed_.NoteBufferLoss(loss); };
+  events.may_own = [this] { return locks_.ConfirmLocks(); };
   events.may_replay = [this](int64_t since_ns) -> Result<Bytes> {
     ASSIGN_OR_RETURN(const bool was_evicted, evictions_.HappenedSince(since_ns));
     if (was_evicted) return Fail(EvictedError());

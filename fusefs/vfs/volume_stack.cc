@@ -14,7 +14,7 @@ writeback::BufferOptions WithClientId(writeback::BufferOptions options, uint64_t
 
 }  // namespace
 
-VolumeStack::VolumeStack(VolumeAccess access, const Options& options)
+VolumeStack::VolumeStack(VolumeAccess access, const Options& options, GatedKv::Gate gate)
     : random_(options.seed),
       raw_kv_(access.kv),
       leases_(access.leases.get()),
@@ -26,6 +26,7 @@ VolumeStack::VolumeStack(VolumeAccess access, const Options& options)
                   : nullptr),
       writer_kv_(writer_ ? std::make_unique<WriterKv>(leased_kv_ ? *leased_kv_ : raw_kv_, *writer_)
                          : nullptr),
+      gated_kv_(writer_kv_ ? std::make_unique<GatedKv>(*writer_kv_, std::move(gate)) : nullptr),
       buffer_store_(options.writeback ? NewBufferStore(access, options.shared) : nullptr),
       buffer_(options.writeback ? std::make_unique<writeback::Buffer>(
                                       *buffer_store_, access.clock,
@@ -68,7 +69,7 @@ std::unique_ptr<writeback::Store> VolumeStack::NewBufferStore(const VolumeAccess
 }
 
 client::Kv& VolumeStack::BelowCaches() const {
-  if (writer_kv_) return *writer_kv_;
+  if (gated_kv_) return *gated_kv_;
   return leased_kv_ ? *leased_kv_ : raw_kv_;
 }
 

@@ -2,7 +2,7 @@
 //
 // VolumeStack: the layers between the operations of a mount (ops/ops.h) and its volume.
 //
-//   ops -> RecentRecords or BufferedKv -> WriterKv -> LeasedKv -> the cluster
+//   ops -> RecentRecords or BufferedKv -> GatedKv -> WriterKv -> LeasedKv -> the cluster
 //   ops -> (BufferedKv) -> an embedded store
 #ifndef METARING_FUSEFS_VFS_VOLUME_STACK_H_
 #define METARING_FUSEFS_VFS_VOLUME_STACK_H_
@@ -16,6 +16,7 @@
 #include "fusefs/session/leased_kv.h"
 #include "fusefs/session/writer_kv.h"
 #include "fusefs/vfs/base/options.h"
+#include "fusefs/vfs/gated_kv.h"
 #include "fusefs/writeback/buffered_kv.h"
 #include "fusefs/writeback/leased_store.h"
 
@@ -34,8 +35,9 @@ struct VolumeAccess {
 // Constant, and made of thread-safe parts.
 class VolumeStack {
  public:
-  // With Options::writeback, a shared volume must have leases.
-  VolumeStack(VolumeAccess access, const Options& options);
+  // With Options::writeback, a shared volume must have leases. `gate` admits each change of a
+  // shared volume that is not buffered.
+  VolumeStack(VolumeAccess access, const Options& options, GatedKv::Gate gate);
   ~VolumeStack();
   VolumeStack(const VolumeStack&) = delete;
   VolumeStack& operator=(const VolumeStack&) = delete;
@@ -60,6 +62,7 @@ class VolumeStack {
   const std::unique_ptr<client::Kv> leased_kv_;  // owns `leases_`
   const std::unique_ptr<Writer> writer_;
   const std::unique_ptr<WriterKv> writer_kv_;
+  const std::unique_ptr<GatedKv> gated_kv_;
   writeback::LeasedStore* leased_store_ = nullptr;  // is `buffer_store_`, or null
   const std::unique_ptr<writeback::Store> buffer_store_;
   const std::unique_ptr<writeback::Buffer> buffer_;

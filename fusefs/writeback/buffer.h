@@ -53,6 +53,8 @@ struct Loss {
 struct BufferEvents {
   // Runs on the flusher, while barriers and changes wait. It must not use the buffer.
   std::function<void(const Loss&)> lost = [](const Loss&) {};
+  // Runs after a lease is granted, and before a change is buffered under it. It may wait.
+  std::function<Status()> may_own = [] { return Status(); };
   ReplayGate may_replay = [](int64_t) { return Bytes(); };
   // Runs on the releaser: other clients can reach these places once it returns. Whatever was cached
   // under Buffer::Covers alone must be dropped. It may wait for a limited time.

@@ -234,13 +234,15 @@ Status Buffer::Satisfy(const Need& need, const client::Transaction& transaction,
 
 Status Buffer::Acquire(Ino home) {
   ASSIGN_OR_RETURN(const lease::LeasePtr granted, store_.Acquire(keys::PlaceOf(home)));
+  Status admitted = granted ? events_.may_own() : Status();
   const MutexLock lock(mutex_);
-  if (granted && phase_ == Phase::kBuffering && !is_replaying_ && Install(home, granted)) return {};
+  const bool may_install = granted && admitted && phase_ == Phase::kBuffering && !is_replaying_;
+  if (may_install && Install(home, granted)) return {};
   // Concurrent requests get the same lease. None may install it while another releases it.
-  if (granted && owned_.Has(home, granted)) return {};
+  if (granted && owned_.Has(home, granted)) return admitted;
   if (granted) store_.Release(granted);
   owned_.HoldOff(home, kRefusedHoldOffNanos, Now());
-  return {};
+  return admitted;
 }
 
 bool Buffer::Install(Ino home, const lease::LeasePtr& lease) {

@@ -285,6 +285,34 @@ class Rescue(LossTest):
         self.assertIsNone(self.holder(file).do('lock(fd, F_WRLCK); os.pread(fd, 1, 0)'))
         self.assertCountEqual(os.listdir(file.parent), ['file', 'clean'])
 
+    def test_a_lock_that_is_taken_after_an_eviction_excludes_others(self):
+        one, two = self.victim(LONG_LEASE), self.sharing('two')
+        first = self.holder(one.path / 'opened')
+        (two.path / 'opened').rename(two.path / 'lock')  # which ends the mount's leases
+        self.evict(one)
+        self.assertIsNone(first.do('flock(fd, LOCK_EX)'))
+        second = self.holder(two.path / 'lock')
+        self.assertEqual(second.do('flock(fd, LOCK_EX | LOCK_NB)'), 'EAGAIN')
+
+    def test_an_evicted_mount_changes_nothing_that_its_lock_file_protected(self):
+        one, two = self.victim(LONG_LEASE), self.sharing('two')
+        changes = ('os.mkdir(top + "/new")', 'os.unlink(top + "/file")',
+                   'os.write(os.open(top + "/file", os.O_WRONLY | os.O_SYNC), b"late")')
+        for number, change in enumerate(changes):
+            directory, lock = two.path / str(number), f'lock-{number}'
+            directory.mkdir()
+            (directory / 'file').write_bytes(b'theirs')
+            (two.path / lock).touch()
+            holder = self.holder(one.path / lock)
+            self.assertIsNone(holder.do('flock(fd, LOCK_EX)'))
+            # Without leases, only the session's record can tell the mount of its eviction.
+            (two.path / lock).rename(two.path / f'{lock}.held')
+            self.evict(one)
+            self.assertEqual(holder.do(f'top = "{one.path}/{number}"; {change}'), 'EIO', change)
+            self.end_holders()
+            self.assertEqual(os.listdir(directory), ['file'])
+            self.assertEqual((directory / 'file').read_bytes(), b'theirs')
+
     def test_recovery_fails_while_the_existing_file_cannot_be_read(self):
         one = self.victim(LONG_LEASE)
         file, _ = self.lose_an_append(one, 'flock(fd, LOCK_EX)')

@@ -114,8 +114,8 @@ Status LockService::AdmitSize(const Inode& inode) {
 
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
-  // A lock that is recorded for an evicted session would keep nobody out.
-  static_cast<void>(VerifySession());
+  // A lock that the process holds already is granted again without a request.
+  if (locks_.in_use()) static_cast<void>(VerifySession());
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   std::string no_session;
   {

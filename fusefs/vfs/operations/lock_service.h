@@ -68,6 +68,8 @@ class LockService final : public ReplyGate, private LockHost {
   Status PrepareOpen(Ino ino);
   bool AreAttributesVerified(Ino ino) const override;
   Status AdmitSize(const Inode& inode) override;
+  // As MountLocks::Confirm.
+  Status ConfirmLocks() { return locks_.Confirm(); }
   // As writeback::ReplayGate.
   Result<Bytes> AdmitReplay(int64_t since_ns) { return locks_.FenceKeySince(since_ns); }
 

@@ -158,7 +158,7 @@ TEST_F(MountLocksTest, AnUncontendedLockAndUnlockAreOneWriteEachAndLeaveNothing)
   EXPECT_EQ(a.Lock(Exclusive()), kDone);
   EXPECT_EQ(a.revalidations, 1);
   EXPECT_EQ(a.Unlock(Exclusive()), kDone);
-  EXPECT_EQ(std::pair(a.kv.writes, a.kv.reads), std::pair(2, 0));
+  EXPECT_EQ(std::pair(a.kv.writes, a.kv.reads), std::pair(2, 1));  // the session is read
   EXPECT_EQ(LockKeys(), 0U);
   EXPECT_FALSE(a.locks.in_use());
 }
@@ -253,8 +253,38 @@ TEST_F(MountLocksTest, AnEvictedMountDoesNotWriteItsLocksBack) {
   EXPECT_EQ(LockKeys(), 0U);
 }
 
+TEST_F(MountLocksTest, AnEvictedMountGetsNoLockBeforeItHasANewSession) {
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(a.Lock(Exclusive()));
+  EXPECT_TRUE(a.locks.needs_renewal());
+  a.Renew(103);
+  EXPECT_EQ(a.Lock(Exclusive()), kDone);
+  EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+}
+
+TEST_F(MountLocksTest, AnEvictedHolderChangesNoOtherFile) {
+  EXPECT_TRUE(a.locks.Confirm());
+  EXPECT_EQ(a.kv.reads, 0);
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  EXPECT_TRUE(a.locks.Confirm());
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_EQ(a.locks.Confirm().error().code, ErrorCode::kIo);
+}
+
+TEST_F(MountLocksTest, AnUnlockReportsThatTheLockWasBroken) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  ASSERT_EQ(b.Lock(Exclusive()), kDone);
+  const Result<LockOutcome> unlocked = a.Unlock(Exclusive());
+  ASSERT_FALSE(unlocked);
+  EXPECT_EQ(unlocked.error().code, ErrorCode::kIo);
+  a.Renew(103);
+  EXPECT_EQ(a.Lock(Exclusive()), kBusy);
+}
+
 TEST_F(MountLocksTest, ASignOfEvictionIsVerifiedOnce) {
   ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  a.kv.reads = 0;
   EXPECT_TRUE(a.locks.VerifySession(1));
   EXPECT_TRUE(a.locks.VerifySession(1));
   EXPECT_EQ(a.kv.reads, 1);
