@@ -281,6 +281,19 @@ Result<bool> IsSettled(const Context& ctx, const Stored& stored, const PendingAp
   return std::equal(blocks.begin(), blocks.end(), ranges.begin(), ranges.end(), holds);
 }
 
+// For an attempt that IsSettled. Another client may have appended equal bytes at that offset,
+// unless the file is still as the attempt left it. The mount then rescues the acknowledged bytes.
+Status CheckBytesAreOwn(WriteBasis& basis, const Inode& inode,
+                        const PendingAppend::Attempt& attempt) {
+  const bool is_cut_off = inode.generation != attempt.generation || inode.size < attempt.offset;
+  const auto& sent = basis.sent;
+  if (is_cut_off || (sent && sent->mtime == inode.mtime && sent->size == inode.size)) return {};
+  basis.was_rejected = true;
+  return Fail(ErrorCode::kIo,
+              "an append may or may not be stored: the cluster has forgotten its outcome, and "
+              "another client has changed the file");
+}
+
 Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest& changes,
                                       PendingAppend& append) {
   ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, changes.ref));
@@ -291,6 +304,8 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
     const Result<bool> settled = IsSettled(ctx, stored, append);
     if (!settled && settled.error().code == ErrorCode::kStale) return kLost;
     if (!settled) return Fail(settled.error());
+    if (*settled && changes.basis != nullptr)
+      RETURN_IF_ERROR(CheckBytesAreOwn(*changes.basis, stored.inode, *append.unconfirmed));
     if (*settled) data = {};
   }
   const int64_t offset = stored.inode.size;

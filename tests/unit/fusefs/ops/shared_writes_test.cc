@@ -34,8 +34,10 @@ class ScriptedKv : public client::PassingKv {
 // The parameter is the size of the file at the start: small content, or blocks.
 class SharedWrites : public ::testing::TestWithParam<size_t> {
  protected:
-  Result<Node> AppendBy(const Context& ctx, PendingAppend& append) const {
+  Result<Node> AppendBy(const Context& ctx, PendingAppend& append,
+                        WriteBasis* basis = nullptr) const {
     WriteBackRequest changes;
+    changes.basis = basis;
     changes.ref = file_.ref();
     return Append(ctx, changes, append);
   }
@@ -50,13 +52,13 @@ class SharedWrites : public ::testing::TestWithParam<size_t> {
     };
   }
   // An append of "mine" whose reply is lost. Its transaction is kept in `sent_`, not applied.
-  PendingAppend Unanswered() {
+  PendingAppend Unanswered(WriteBasis* basis = nullptr) {
     kv_.next = [this](const client::Transaction& transaction) -> Status {
       sent_ = transaction;
       return Fail(ErrorCode::kUnknownOutcome, "no reply");
     };
     PendingAppend append{"mine"};
-    EXPECT_CODE(AppendBy(mine_, append), ErrorCode::kUnknownOutcome);
+    EXPECT_CODE(AppendBy(mine_, append, basis), ErrorCode::kUnknownOutcome);
     return append;
   }
   bool Deliver() { return fs_.kv().Transact(sent_)->succeeded; }
@@ -187,6 +189,25 @@ TEST_P(SharedWrites, AnAppendWhoseOutcomeWasForgottenIsFoundByItsBytes) {
   fs_.clock().Advance(2 * kAppendOutcomeKeptNanos);
   ASSERT_OK(AppendBy(mine_, append));
   EXPECT_EQ(Content(), start_ + "mine");
+}
+
+TEST_P(SharedWrites, AForgottenFlushIsRecognisedOnlyWhileTheFileIsAsItLeftIt) {
+  AppendIds ids(1);
+  mine_.append_ids = &ids;
+  WriteBasis basis{.is_append = true};
+  PendingAppend stored = Unanswered(&basis);
+  sent_.request_id.reset();
+  ASSERT_TRUE(Deliver());
+  fs_.clock().Advance(2 * kAppendOutcomeKeptNanos);
+  ASSERT_OK(AppendBy(mine_, stored, &basis));
+  EXPECT_EQ(Content(), start_ + "mine");
+
+  PendingAppend missing = Unanswered(&basis);
+  fs_.clock().Advance(2 * kAppendOutcomeKeptNanos);
+  OtherAppends("mine");
+  EXPECT_CODE(AppendBy(mine_, missing, &basis), ErrorCode::kIo);
+  EXPECT_TRUE(basis.was_rejected);
+  EXPECT_EQ(missing.data, "mine");
 }
 
 TEST_P(SharedWrites, AnEntryCheckSeesTheObjectThatWouldBeRemoved) {
