@@ -17,9 +17,7 @@ namespace vfs = fusefs::vfs;
 struct SimKernel::CachedInode {
   fusefs::Ino ino = {};
   uint64_t lookups = 0;
-  uint8_t generation = 0;
-  // Of an inode that another generation has replaced. That one has taken over its lookups.
-  std::shared_ptr<CachedInode> successor;
+  uint64_t node_id = 0;
   bool is_regular = false;
   int64_t size = 0;
   fusefs::Time mtime = {};
@@ -73,8 +71,9 @@ fusefs::FileLock FlockOf(const SimKernel::Descriptor& file) {
 
 void SimKernel::Attach(vfs::Filesystem& filesystem) {
   filesystem_ = &filesystem;
-  root_ = inodes_[fusefs::kRootIno] = std::make_shared<CachedInode>();
+  root_ = inodes_[fusefs::kRootIno.value()] = std::make_shared<CachedInode>();
   root_->ino = fusefs::kRootIno;
+  root_->node_id = fusefs::kRootIno.value();
 }
 
 // --- requests ------------------------------------------------------------------------------------
@@ -114,7 +113,7 @@ bool SimKernel::DescendsFromAny(const vfs::Request& request,
 // --- inodes --------------------------------------------------------------------------------------
 
 SimKernel::InodePtr SimKernel::Find(fusefs::Ino ino) const {
-  const auto found = inodes_.find(ino);
+  const auto found = inodes_.find(filesystem_->aliases().NodeIdOf(ino));
   return found == inodes_.end() ? nullptr : found->second;
 }
 
@@ -123,27 +122,20 @@ void SimKernel::ForgetUnused() {
   std::erase_if(entries_, [this](const auto& each) {
     return each.second->inode.use_count() == 2 && random_.OneIn(64);
   });
-  std::vector<std::pair<fusefs::Ino, uint64_t>> unused;
-  for (const auto& [ino, inode] : inodes_) {
-    if (inode.use_count() == 1) unused.emplace_back(ino, inode->lookups);
+  std::vector<InodePtr> unused;
+  for (const auto& [node_id, inode] : inodes_) {
+    if (inode.use_count() == 1) unused.push_back(inode);
   }
-  for (const auto& [ino, lookups] : unused) inodes_.erase(ino);
-  for (const auto& [ino, lookups] : unused) filesystem_->names().Forget(ino, lookups);
+  for (const InodePtr& inode : unused) inodes_.erase(inode->node_id);
+  for (const InodePtr& inode : unused) filesystem_->names().Forget(inode->ino, inode->lookups);
 }
 
 // fuse_iget
 SimKernel::InodePtr SimKernel::Instantiate(const vfs::EntryReply& reply, Sent sent) {
   const fusefs::Inode& given = reply.attributes.inode;
-  InodePtr inode = Find(given.ino);
-  if (!inode || inode->generation != reply.generation) {
-    const InodePtr old = std::exchange(inode, std::make_shared<CachedInode>());
-    inodes_[given.ino] = inode;
-    inode->generation = reply.generation;
-    if (old) {
-      old->successor = inode;
-      inode->lookups = old->lookups;
-    }
-  }
+  InodePtr inode =
+      inodes_.try_emplace(reply.node_id, std::make_shared<CachedInode>()).first->second;
+  inode->node_id = reply.node_id;
   inode->ino = given.ino;
   inode->is_regular = given.IsRegular();
   ++inode->lookups;
@@ -175,10 +167,10 @@ void SimKernel::NoteWritten(CachedInode& inode, int64_t end) {
 
 // fuse_permission, and fuse_update_attributes before a read
 Status SimKernel::Refresh(uint32_t pid, CachedInode& inode, std::optional<vfs::Handle> reader) {
-  if (inode.successor) return Fail(ErrorCode::kIo, "the kernel has replaced the inode");
   const Sent sent = Now();
   if (sent.at_ns < inode.valid_until_ns && !(reader && inode.is_size_stale)) return {};
-  const auto get = [&](const vfs::Request& request) {
+  const auto get = [&](vfs::Request request) {
+    request.node_id = inode.node_id;
     return filesystem_->metadata().Get(request, inode.ino, reader);
   };
   ASSIGN_OR_RETURN(const vfs::AttributeReply reply, Call(pid, inode.ino, get));
@@ -214,11 +206,9 @@ Result<SimKernel::InodePtr> SimKernel::Lookup(const Walk& walk, CachedInode& dir
   if (const auto cached = entries_.find(key); cached != entries_.end()) {
     const std::shared_ptr<Entry> entry = cached->second;
     const Sent sent = Now();
-    const bool is_bad = entry->inode->successor != nullptr;
-    if (!is_bad && !walk.revalidates && sent.at_ns < entry->valid_until_ns) return entry->inode;
+    if (!walk.revalidates && sent.at_ns < entry->valid_until_ns) return entry->inode;
     const Result<vfs::EntryReply> reply = SendLookup(walk.pid, key);
-    if (reply && reply->attributes.inode.ino == entry->inode->ino && !entry->inode->successor &&
-        reply->generation == entry->inode->generation) {
+    if (reply && reply->node_id == entry->inode->node_id) {
       Instantiate(*reply, sent);
       entry->valid_until_ns = TimeoutEnd(sent.at_ns, reply->timeout);
       return entry->inode;
@@ -297,7 +287,8 @@ Result<SimKernel::Descriptor> SimKernel::OpenExisting(const Walk& walk, CachedIn
                                                       const std::string& name, int flags) {
   ASSIGN_OR_RETURN(const InodePtr inode, Lookup(walk, directory, name));
   RETURN_IF_ERROR(Refresh(walk.pid, *inode, std::nullopt));
-  const auto open = [&](const vfs::Request& request) {
+  const auto open = [&](vfs::Request request) {
+    request.node_id = inode->node_id;
     return filesystem_->handles().Open(request, inode->ino, flags);
   };
   ASSIGN_OR_RETURN(const vfs::OpenReply reply, Call(walk.pid, inode->ino, open));

@@ -147,7 +147,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   fiber::CondVar unlocked_;
   uint64_t attr_version_ = 1;
   InodePtr root_;
-  std::map<fusefs::Ino, InodePtr> inodes_;
+  std::map<uint64_t, InodePtr> inodes_;  // by node id
   std::map<Name, std::shared_ptr<Entry>> entries_;
   std::multiset<fusefs::Ino> serving_;
   int releases_ = 0;  // not answered yet
