@@ -78,7 +78,8 @@ ALLOWED = {
                      'fusefs/ops', 'fusefs/meta', 'kvnode/client'],
     # vfs is the mount without libfuse, which the simulator runs too. It never includes mount.
     'fusefs/vfs': ['fusefs/cache', 'fusefs/locks', 'fusefs/writeback', 'fusefs/session',
-                   'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h', 'kvnode/fiber'],
+                   'fusefs/ops', 'fusefs/meta', 'kvnode/client/kv.h', 'kvnode/fiber',
+                   'kvnode/client/passing_kv.h'],
     # rescue -> rescue.h: it implements that interface of the core.
     'fusefs/rescue': ['fusefs/vfs/base/rescue.h', 'fusefs/meta'],
     # mount -> http, metrics: /metrics of a mount is as that of a node.
