@@ -218,6 +218,10 @@ class Faults(MountTest):
         with self.assertRaises(OSError) as caught:
             os.mkdir(mount.path / 'd')
         self.assertIn(caught.exception.errno, (errno.ETIMEDOUT, errno.EIO))
+        # The broken connection has been noticed, so this request is surely not sent.
+        with self.assertRaises(OSError) as caught:
+            os.mkdir(mount.path / 'e')
+        self.assertEqual(caught.exception.errno, errno.ETIMEDOUT)
         self.kvnode.start()
         self.assertEqual(patiently((mount.path / 'f').read_text), 'content')
         mount.end()

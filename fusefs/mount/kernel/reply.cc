@@ -3,6 +3,7 @@
 // Reply over libfuse's reply functions, which return 0 or a negated errno.
 #include "fusefs/mount/kernel/reply.h"
 
+#include <cerrno>
 #include <utility>
 
 #include "kvnode/base/check.h"
@@ -32,7 +33,7 @@ bool Reply::Errno(int error_number) {
 
 namespace {
 
-// What a wait comes to that was cut short; what a store or a node has said stays what it is.
+// The errors of an interrupted wait. Any other error is a real answer, which is passed on.
 bool MayBeOfCancel(ErrorCode code) {
   return code == ErrorCode::kCancelled || code == ErrorCode::kUnknownOutcome ||
          code == ErrorCode::kDeadlineExceeded || code == ErrorCode::kUnavailable;
@@ -46,6 +47,10 @@ bool Reply::Fail(const Error& error) {
     return Errno(ToErrno(ErrorCode::kCancelled));
   }
   switch (error.code) {
+    // Nothing was changed, and the client has retried until its deadline. EIO would suggest a loss.
+    case ErrorCode::kUnavailable:
+      LogError("mount", "{}: {}", ErrorCodeName(error.code), error.message);
+      return Errno(ETIMEDOUT);
     case ErrorCode::kCorrupt:
     case ErrorCode::kIo:
     case ErrorCode::kInternal:
