@@ -53,6 +53,8 @@ LeaseOutage::LeaseOutage(SimKeyspace& keyspace, Invariants& invariants, NodeId a
       slow_(keyspace, invariants, NodeId(address.value() + 2), OutageOptions(), random_.Next()),
       other_(keyspace, invariants, NodeId(address.value() + 3), OutageOptions(), random_.Next()) {
   for (SimLeaseKv* const session : {&dead_, &paused_, &slow_}) session->Heal();
+  // Its writes measure the wait for leases, not the search for a leader.
+  other_.KnowLeaders();
 }
 
 void LeaseOutage::Stop() {

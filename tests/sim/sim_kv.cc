@@ -21,6 +21,14 @@ server::ReadWay WayWith(lease::Claim& claim, strong::ReadMode mode = strong::Rea
   return way;
 }
 
+std::optional<NodeId> LeaderOf(const SimCluster& cluster, GroupId group) {
+  for (const auto& [id, node] : cluster.nodes) {
+    const auto status = node->up() ? node->engine().Look(group) : std::nullopt;
+    if (status && status->role == raft::Role::kLeader) return id;
+  }
+  return std::nullopt;
+}
+
 template <typename T>
 Result<SimKv::Granted<T>> WithGrant(Result<T> result, const lease::Claim& claim) {
   if (!result) return Fail(std::move(result).error());
@@ -159,6 +167,7 @@ Result<T> SimKv::Call(GroupId group, client::Repeatable repeatable, const Reques
                       {std::chrono::milliseconds(2), std::chrono::milliseconds(200)});
   for (;;) {
     NodeId& to = leaders_[group];
+    if (knows_leaders_) to = LeaderOf(keyspace_.parts().cluster, group).value_or(to);
     if (to == NodeId()) to = NodeId(1 + random_.Below(nodes));
     retry.Begin(AsTime(time.now_ns()));
     const std::unique_ptr<Result<T>> answer = Attempt<T>(to, request);

@@ -49,6 +49,9 @@ class SimKv {
                                                  const lease::Claim& claim);
   // No request is repeated from now on.
   void Stop() { stopped_ = true; }
+  // Each attempt goes straight to the leader, if there is one. Otherwise the client guesses, and a
+  // node that has left the group makes it wait for a leader that this node never learns of.
+  void KnowLeaders() { knows_leaders_ = true; }
 
  private:
   Result<Granted<std::vector<MaybeRecord>>> MultiGet(std::span<const Bytes> keys,
@@ -71,6 +74,7 @@ class SimKv {
   const int64_t patience_ns_;  // for one answer
   client::RequestIds request_ids_;
   std::map<GroupId, NodeId> leaders_;  // as it believes
+  bool knows_leaders_ = false;
   bool stopped_ = false;
 };
 

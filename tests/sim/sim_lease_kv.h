@@ -59,6 +59,7 @@ class SimLeaseKv final : public client::LeaseKv {
   // Whether a transaction of it may have been on its way at any time since then.
   bool WasWritingSince(int64_t at_ns) const { return writes_ > 0 || written_ns_ >= at_ns; }
   void Heal() { link_->Heal(); }
+  void KnowLeaders() { kv_.KnowLeaders(); }
 
  private:
   void AwaitResume() const;
