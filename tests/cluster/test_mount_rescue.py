@@ -2,6 +2,7 @@
 """Acknowledged changes that cannot be stored give EIO, and are saved in the rescue directory."""
 
 import errno
+import functools
 import json
 import os
 import shutil
@@ -10,7 +11,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import FUSEFS, READY_SECONDS, main, run, sync_directory, wait_until
-from loss_harness import ATTEMPTS, LossTest, assert_no_loss
+from loss_harness import ATTEMPTS, ATTEMPTS, LossTest, assert_no_loss
 from sharing_harness import FENCED
 from test_mount_coherence import SHORT_LEASE
 from test_writeback import files_of, fill
@@ -18,6 +19,7 @@ from test_writeback import files_of, fill
 BEFORE = bytes(range(256)) * 800  # several blocks
 WRITTEN_AT, MAPPED_AT = 10, 150_000
 LONG_LEASE = 'lease=3600'
+WRITES = 'metaring_mount_operations_total{operation="write",outcome="done"}'
 
 
 def edited(content, offset, data):
@@ -25,17 +27,32 @@ def edited(content, offset, data):
 
 
 class Rescue(LossTest):
-    def write_file(self, directory, first='pass', maps=False):
-        """Returns a process with an unflushed write to `file`, and one that has `clean` open."""
+    def open_file(self, directory, first):
         (directory / 'file').write_bytes(BEFORE)
         writer, bystander = self.holder(directory / 'file'), self.holder(directory / 'clean')
         self.assertIsNone(bystander.do('os.write(fd, b"stored"); os.fsync(fd)'))
         self.assertIsNone(writer.do(f'{first}; os.pwrite(fd, b"\\0", 0); os.fsync(fd)'))
-        if maps:
-            self.assertIsNone(writer.do('import mmap; pages = mmap.mmap(fd, 0); '
-                                        f'pages[{MAPPED_AT}:{MAPPED_AT + 6}] = b"mapped"'))
+        return writer, bystander
+
+    def write_file(self, directory, first='pass'):
+        """Returns a process with an unflushed write to `file`, and one that has `clean` open."""
+        writer, bystander = self.open_file(directory, first)
         self.assertIsNone(writer.do(f'os.pwrite(fd, b"mine", {WRITTEN_AT})'))
         return writer, bystander
+
+    def write_mapped_file(self, mount, directory, first='pass'):
+        """As write_file, and the kernel has not sent the mapped page yet. If it sent the page
+        between the fault and the store, two versions of it would be rescued."""
+        for _ in range(ATTEMPTS):
+            writer, bystander = self.open_file(directory, first)
+            writes = mount.metric(WRITES)
+            self.assertIsNone(writer.do('import mmap; pages = mmap.mmap(fd, 0); '
+                                        f'pages[{MAPPED_AT}:{MAPPED_AT + 6}] = b"mapped"'))
+            if mount.metric(WRITES) == writes:
+                self.assertIsNone(writer.do(f'os.pwrite(fd, b"mine", {WRITTEN_AT})'))
+                return writer, bystander
+            self.end_holders()
+        raise AssertionError('the kernel never kept the page')
 
     def is_unflushed(self, name):
         return self.stored(f'{name}/file') == BEFORE
@@ -58,8 +75,8 @@ class Rescue(LossTest):
         self.assertEqual(mount.rescued('lost'), 0)
         self.assertIn(f'changes to "{directory.name}/file" could not be stored', mount.said())
         self.assertEqual(mount.rescue_directory.stat().st_mode & 0o777, 0o700)
-        self.assertIn(f'{directory.name}/file: bytes ',
-                      mount.rescue('list', mount.rescue_entries()[0]))
+        listed = mount.rescue('list', mount.rescue_entries()[0])
+        self.assertIn(f'{directory.name}/file: bytes ', listed)
         self.consume_loss(mount)
         sync_directory(mount.path)
 
@@ -67,15 +84,15 @@ class Rescue(LossTest):
         mine = edited(BEFORE, WRITTEN_AT, b'mine')
         expected = {'file': stored, 'clean': b'stored, later', 'new': b'new',
                     'file.rescued': edited(mine, MAPPED_AT, b'mapped') if maps else mine}
-        self.assertCountEqual(os.listdir(directory), expected)
+        self.assertCountEqual(os.listdir(directory), expected, listed)
         for name, content in expected.items():
             self.assertTrue(self.stored(f'{directory.name}/{name}') == content, name)
             self.assertTrue((directory / name).read_bytes() == content, name)
 
     def conflict(self, maps):
         one, two = self.victim(SHORT_LEASE), self.sharing('two')
-        directory, holders = self.pause_after(one, lambda top: self.write_file(top, maps=maps),
-                                              self.is_unflushed)
+        change = functools.partial(self.write_mapped_file, one) if maps else self.write_file
+        directory, holders = self.pause_after(one, change, self.is_unflushed)
         with open(two.path / directory.name / 'file', 'r+b') as file:
             os.pwrite(file.fileno(), b'THEM', WRITTEN_AT)
         self.assert_rescued(one, directory, holders, edited(BEFORE, WRITTEN_AT, b'THEM'), maps)
@@ -94,7 +111,7 @@ class Rescue(LossTest):
 
     def test_an_eviction_with_dirty_mapped_pages(self):
         one = self.victim(LONG_LEASE)
-        directory, holders = self.evict_after(one, lambda top: self.write_file(top, maps=True))
+        directory, holders = self.evict_after(one, lambda top: self.write_mapped_file(one, top))
         self.assert_rescued(one, directory, holders, BEFORE, maps=True)
         self.assertIn('an operator evicted this mount', one.said())
 
@@ -237,7 +254,7 @@ class Rescue(LossTest):
 
     def test_failed_descriptors_share_no_pages_and_no_size_with_new_ones(self):
         def change(directory):
-            writer, _ = self.write_file(directory, maps=True)
+            writer, _ = self.write_mapped_file(one, directory)
             self.assertIsNone(writer.do(f'os.pwrite(fd, b"longer", {len(BEFORE)})'))
             return writer
         one = self.victim(LONG_LEASE)
@@ -401,7 +418,7 @@ class Rescue(LossTest):
     def test_a_lost_lock_with_dirty_mapped_pages(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two')
         directory, holders = self.pause_after(
-            one, lambda top: self.write_file(top, 'flock(fd, LOCK_EX)', maps=True),
+            one, lambda top: self.write_mapped_file(one, top, 'flock(fd, LOCK_EX)'),
             self.is_unflushed)
         successor = self.holder(two.path / directory.name / 'file')
         self.assertIsNone(successor.do('flock(fd, LOCK_EX)'))
