@@ -144,7 +144,7 @@ Result<LockOutcome> MountLocks::Acquire(LockedFile& file, const LockRequest& req
     if (!waiter.Enter()) return request.wait ? LockOutcome::kTooMany : LockOutcome::kBusy;
     if (Pause(file, seen, LockPollInterval(waited, verdict->position), keep_waiting)) continue;
     if (!request.wait) return LockOutcome::kBusy;
-    if (ending_) return Fail(ErrorCode::kUnavailable, "the volume is being unmounted");
+    if (ending_) return Fail(ErrorCode::kIo, "the volume is being unmounted");
     return LockOutcome::kInterrupted;
   }
 }
