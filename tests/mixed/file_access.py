@@ -8,11 +8,19 @@ the whole change.
 import contextlib
 import stat
 import threading
+from typing import NamedTuple
 
 from client import calling
 from cluster_harness import metaring
 from rig import VOLUME, Addresses
 from tree_model import Change, Tree
+
+
+class Attributes(NamedTuple):
+    mode: int  # the permission bits
+    uid: int
+    gid: int
+    mtime_ns: int
 
 
 class Access:
@@ -32,6 +40,13 @@ class Access:
 
     def entries(self, path: str) -> dict[str, bool] | None:
         """For each name, whether it is a directory. None if the directory does not exist."""
+        raise NotImplementedError
+
+    def copy_in(self, path: str, data: bytes, attributes: Attributes) -> None:
+        """Writes a file and then sets its attributes, as `cp -p` does."""
+        raise NotImplementedError
+
+    def attributes(self, path: str) -> Attributes:
         raise NotImplementedError
 
     def sync(self, directory: str) -> None:
@@ -90,6 +105,19 @@ class ApiAccess(Access):
             return {entry.name: entry.type == stat.S_IFDIR
                     for entry in self._client().volume(VOLUME).list(f'/{path}')}
         return None
+
+    def copy_in(self, path: str, data: bytes, attributes: Attributes) -> None:
+        volume, path = self._client().volume(VOLUME), f'/{path}'
+        with calling('copy'):
+            volume.write_bytes(path, data)
+            volume.utime(path, ns=(0, attributes.mtime_ns))
+            volume.chown(path, attributes.uid, attributes.gid)
+            volume.chmod(path, attributes.mode)
+
+    def attributes(self, path: str) -> Attributes:
+        with calling('stat'):
+            found = self._client().volume(VOLUME).stat(f'/{path}')
+        return Attributes(stat.S_IMODE(found.mode), found.uid, found.gid, found.mtime_ns)
 
     def _client(self) -> metaring.Client:
         if not hasattr(self._local, 'client'):

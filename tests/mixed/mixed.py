@@ -15,6 +15,7 @@ import sys
 import tempfile
 import traceback
 
+import janitor
 from board import Board
 from schedule import KINDS
 
@@ -69,7 +70,7 @@ def _run(arguments: argparse.Namespace) -> int:
         prefix='metaring-mixed-', dir=os.environ.get('METARING_TEST_DIR'))).resolve()
     has_passed = False
     try:
-        with contextlib.ExitStack() as cleanup:
+        with janitor.watching(directory), contextlib.ExitStack() as cleanup:
             try:
                 workload.run(directory, cleanup, board, arguments.seed, arguments.seconds,
                              arguments.faults)

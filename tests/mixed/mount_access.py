@@ -11,11 +11,12 @@ import errno
 import os
 import pathlib
 import re
+import stat
 import time
 from collections.abc import Iterator
 
 from client import Failed
-from file_access import Access
+from file_access import Access, Attributes
 from outcome import Outcome
 from tree_model import Change
 
@@ -82,6 +83,19 @@ class MountAccess(Access):
             with os.scandir(self._path / path) as entries:
                 return {entry.name: entry.is_dir() for entry in entries}
         return None
+
+    def copy_in(self, path: str, data: bytes, attributes: Attributes) -> None:
+        with self.opened(path, os.O_WRONLY | os.O_CREAT) as descriptor, system_call('copy'):
+            os.write(descriptor, data)
+            os.utime(descriptor, ns=(0, attributes.mtime_ns))
+            os.fchown(descriptor, attributes.uid, attributes.gid)
+            os.fchmod(descriptor, attributes.mode)
+
+    def attributes(self, path: str) -> Attributes:
+        with system_call('stat'):
+            found = os.stat(self._path / path)
+        return Attributes(stat.S_IMODE(found.st_mode), found.st_uid, found.st_gid,
+                          found.st_mtime_ns)
 
     def sync(self, directory: str) -> None:
         with self.opened(directory, os.O_RDONLY) as descriptor:

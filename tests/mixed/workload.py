@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 import final_checks
 import schedule
+from attribute_client import AttributeClient
 from board import Board
 from client import Client, Setting
 from client_process import ClientProcess
@@ -81,11 +82,12 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
         volume = client.volume(VOLUME)
         shared.create(volume)
         for access in accesses:
-            volume.makedirs(f'/private/{access.name}')
-            volume.makedirs(f'/logs/{access.name}')
-    # Only one mount of each mode has logs, which keeps the load low.
+            for top in 'private', 'logs', 'attributes':
+                volume.makedirs(f'/{top}/{access.name}')
+    # Only one mount of each mode has logs and sets attributes, which keeps the load low.
     return [*(TreeClient(setting, access, accesses) for access in accesses),
             *(SharedClient(setting, access, shared) for access in accesses),
+            *(AttributeClient(setting, access, accesses) for access in [accesses[0], *mounts[::2]]),
             *(LogClient(setting, mount, number, number == 0, accesses)
               for mount in mounts[::2] for number in range(4))]
 
