@@ -10,6 +10,7 @@ import re
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 import output
 import report
@@ -48,6 +49,15 @@ needs root
 [==========] 12 tests from 2 test suites ran. (9 ms total)
 [  FAILED  ] 1 test, listed below:
 [  FAILED  ] All/Plant.IsFound/One, where GetParam() = One
+'''
+DAEMONIZE = '''
+import os
+ready, says_ready = os.pipe()
+if os.fork():
+    os.read(ready, 1)
+    os._exit(0)
+os.setsid()
+os.write(says_ready, b'.')
 '''
 SANITIZED_DAEMON = '''
 import os, re
@@ -139,6 +149,13 @@ class Sharing(InDirectory):
             (self.directory / 'history.json').write_text(text)
             self.assertEqual(len(self.play({suite('a'): jobs('a', 1)}, 100)[0]), 1)
 
+    def test_two_runs_at_once_keep_each_others_entries(self):
+        path, (first, second) = self.directory / 'history.json', jobs('a', 2)
+        one, other = History(path), History(path)
+        one.record(first, 5, passed=True)
+        other.record(second, 7, passed=True)
+        self.assertEqual([History(path).seconds(job) for job in (first, second)], [5, 7])
+
     def test_the_default_is_an_hour(self):
         self.assertEqual(sum(each.minutes for each in SUITES), 60)
 
@@ -172,6 +189,13 @@ class Verdicts(InDirectory):
     def test_a_sanitizer_report_fails_a_test_that_exits_with_0(self):
         self.assertEqual(self.verdict(SANITIZED_DAEMON, [('.*', '')]).findings,
                          ['ThreadSanitizer: data race a.cc:1 in F'])
+
+    def test_a_daemon_that_outlives_the_job_is_awaited(self):
+        late = DAEMONIZE + 'import time; time.sleep(0.3)' + SANITIZED_DAEMON
+        self.assertEqual(self.verdict(late).findings, ['ThreadSanitizer: data race a.cc:1 in F'])
+        with mock.patch('execution.CLEANUP_SECONDS', 0.1):
+            stray = self.verdict(DAEMONIZE + 'import signal; signal.pause()')
+        self.assertRegex(stray.findings[0], '^it left a process running: ')
 
     def test_a_silent_failure_and_a_hang_fail(self):
         self.assertEqual(self.verdict('raise SystemExit(1)').findings, ['exit status 1: '])

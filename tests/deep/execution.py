@@ -8,6 +8,7 @@ import contextlib
 import dataclasses
 import os
 import pathlib
+import select
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,7 @@ import time
 
 from jobs import Kind, Run
 
-CLEANUP_SECONDS = 60  # between SIGTERM and SIGKILL
+CLEANUP_SECONDS = 60  # between SIGTERM and SIGKILL, and for daemons that outlive their job
 
 
 @dataclasses.dataclass(frozen=True)
@@ -29,6 +30,7 @@ class Ending:
     output: str
     reports: tuple[str, ...]  # of sanitizers, one text for each process
     directory: pathlib.Path
+    strays: tuple[str, ...] = ()  # the commands of processes that the job left running
 
     @property
     def is_skipped(self) -> bool:
@@ -43,6 +45,24 @@ def _sanitizer_options(reports: str) -> dict[str, str]:
     # The last value of an option wins, so the environment can change all but the path.
     return {name: ':'.join(filter(None, [value, os.environ.get(name), log]))
             for name, value in options.items()}
+
+
+def _end_strays(reports: str, seconds: float) -> tuple[str, ...]:
+    """Waits for the processes that report to `reports`, and kills and names those that stay.
+
+    A daemon leaves the job's process group, and may write its report as it exits."""
+    deadline, strays = time.monotonic() + seconds, []
+    for process in pathlib.Path('/proc').glob('[0-9]*'):
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            pidfd = os.pidfd_open(int(process.name))
+            stack.callback(os.close, pidfd)
+            if f'log_path={reports}/'.encode() not in (process / 'environ').read_bytes():
+                continue
+            if not select.select([pidfd], [], [], max(deadline - time.monotonic(), 0))[0]:
+                command = (process / 'cmdline').read_text(errors='replace')
+                strays.append(command.replace('\0', ' ').strip())
+                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+    return tuple(strays)
 
 
 class Execution:
@@ -91,10 +111,11 @@ class Execution:
         self._process.returncode = os.waitstatus_to_exitcode(status)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._process.pid, signal.SIGKILL)
+        strays = _end_strays(self._reports, CLEANUP_SECONDS)
         reports = [pathlib.Path(shutil.move(path, self._directory)).read_text(errors='replace')
                    for path in sorted(pathlib.Path(self._reports).iterdir())]
         shutil.rmtree(self._reports, ignore_errors=True)
         return Ending(self._run, None if self._stopped.is_set() else self._process.returncode,
                       time.monotonic() - self._begun, usage.ru_utime + usage.ru_stime,
                       (self._directory / 'output').read_text(errors='replace'), tuple(reports),
-                      self._directory)
+                      self._directory, strays)

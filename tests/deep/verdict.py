@@ -49,6 +49,7 @@ def judge(ending: Ending, known_failures: list[KnownFailure]) -> Verdict:
     findings, known = output.sanitizer_summaries(ending.output), []
     for report in ending.reports:
         findings += output.sanitizer_summaries(report) or ['a sanitizer wrote a report']
+    findings += [f'it left a process running: {command}' for command in ending.strays]
     if ending.is_skipped:
         return Verdict(ending, findings, [], [output.last_line(ending.output)])
     failures = output.failures(ending.output) if ending.status != 0 else []
