@@ -81,9 +81,10 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   renumber("\"inode\":11,", Existing("was 100%", "abcdef"));
   renumber("\"inode\":10,", Existing("log", "old old"));
   std::ofstream(entry / kManifestName) << manifest;
-  EXPECT_EQ(RecoverAll(entry), (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link",
-                                      "skipped gone", "copy log.rescued", "copy moved",
-                                      "whole db-journal.rescued", "whole twice", "whole twice"}));
+  EXPECT_EQ(RecoverAll(entry),
+            (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link", "skipped gone",
+                   "copy log.rescued", "copy moved", "whole db-journal.rescued", "whole twice",
+                   "whole twice", "whole first"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -92,9 +93,10 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   EXPECT_EQ(found.st_mtime, 1798279999);
   EXPECT_EQ(fs::read_symlink(tree_ / "d/link"), "log");
   EXPECT_EQ(ContentOf(tree_ / "log.rescued"), "old new+tail\n");
-  EXPECT_EQ(ContentOf(tree_ / "moved"), Bytes("ab\0\0z", 5));   // old_path and base_bytes
-  EXPECT_EQ(ContentOf(tree_ / "db-journal.rescued"), "pages");  // under_locks
-  EXPECT_EQ(ContentOf(tree_ / "twice"), "one two");             // changed
+  EXPECT_EQ(ContentOf(tree_ / "moved"), Bytes("ab\0\0z", 5));             // old_path and base_bytes
+  EXPECT_EQ(ContentOf(tree_ / "db-journal.rescued"), "pages");            // under_locks
+  EXPECT_EQ(ContentOf(tree_ / "twice"), "one two");                       // changed
+  EXPECT_TRUE(fs::equivalent(tree_ / "first", tree_ / "d/second 100%"));  // links
 }
 
 TEST_F(RescueTest, EveryByteSurvivesInNamesAndValues) {
@@ -282,7 +284,7 @@ TEST(RescueManifest, ACutAnywhereKeepsTheWholeLines) {
     const auto manifest = ParseManifest(text.substr(0, size));
     ASSERT_EQ(manifest ? 1 + manifest->items.size() : 0, lines) << size;
   }
-  EXPECT_EQ(lines, 10U);
+  EXPECT_EQ(lines, 11U);
 }
 
 TEST(RescueManifest, Format1IsWrittenAsItIsRead) {
