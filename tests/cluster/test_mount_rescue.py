@@ -11,7 +11,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import FUSEFS, READY_SECONDS, main, run, sync_directory, wait_until
-from loss_harness import ATTEMPTS, ATTEMPTS, LossTest, assert_no_loss
+from loss_harness import ATTEMPTS, LossTest, assert_no_loss
 from sharing_harness import FENCED
 from test_mount_coherence import SHORT_LEASE
 from test_writeback import files_of, fill
