@@ -37,6 +37,8 @@ struct Observation {
   int64_t read_ns = 0;  // no later than the start of their read
   std::optional<Covered> lease = {};
   uint32_t permissions = 0;  // a digest of mode, owner and group
+  // Orders the observations. `read_ns` may be too early by any amount, which only leases allow.
+  int64_t began_ns = read_ns;
 };
 
 // The offsets of the running READs that fill a file's pages.
@@ -71,7 +73,7 @@ class PageState {
   bool Observe(const Observation& now) {
     const bool is_changed =
         now.mtime != last_.mtime || now.ctime != last_.ctime || now.size != last_.size;
-    if (now.read_ns < last_.read_ns) return !is_changed;
+    if (now.began_ns < last_.began_ns) return !is_changed;
     if (is_changed && !IsUninterrupted(now)) ++suspicions_;
     has_shrunk_ = has_shrunk_ || now.size < std::max(last_.size, kernel_size_);
     peak_size_ = peak_size();

@@ -58,13 +58,14 @@ double Coherence::GrantAttributes(const Request& request, const Inode& inode, co
       home, inode.ino, {BeginningOf(request, parts_.clock), GrantNanos(timeout_seconds)}));
 }
 
-AttributeReply Coherence::GiveAttributes(const Request& request, Inode inode, bool before_read) {
+Result<AttributeReply> Coherence::GiveAttributes(const Request& request, Inode inode,
+                                                 bool before_read) {
   using enum KernelPages::Use;
-  const bool may_cache =
-      parts_.pages.PrepareReply(request, inode, before_read ? kBeforeRead : kStat);
+  ASSIGN_OR_RETURN(const bool may_cache,
+                   parts_.pages.PrepareReply(request, inode, before_read ? kBeforeRead : kStat));
   const auto ref = parts_.leases != nullptr ? parts_.inodes.Find(inode.ino) : InodeRef{};
   const double timeout = may_cache && ref ? GrantAttributes(request, inode, ref->place) : 0;
-  return {WithBlocksShown(std::move(inode)), timeout};
+  return AttributeReply{WithBlocksShown(std::move(inode)), timeout};
 }
 
 // The kernel applies this reply even if an invalidation has overtaken it, so it is never cached.
@@ -107,7 +108,8 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
   Inode& inode = given->inode;
   if (parts_.options.shared && inode.IsSymlink()) parts_.inodes.KeepSymlink(inode);
   // Without a timeout, the next read of suspect pages sends GETATTR first.
-  const bool may_cache = parts_.pages.PrepareReply(request, inode, KernelPages::Use::kStat);
+  const bool may_cache =
+      parts_.pages.PrepareReply(request, inode, KernelPages::Use::kStat).value_or(false);
   const double timeout = may_cache ? GrantAttributes(request, inode, node.place) : 0;
   return EntryReply{{WithBlocksShown(std::move(inode)), timeout},
                     GrantEntry(request, name, parts_.options.entry_timeout_seconds),

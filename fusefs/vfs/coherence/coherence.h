@@ -51,7 +51,7 @@ class Coherence {
                                const Place& name);
   double MissingEntryTimeout(const Request& request, const Place& name);
   // `before_read`: the kernel is about to read cached pages; this may wait for it to drop them.
-  AttributeReply GiveAttributes(const Request& request, Inode inode, bool before_read);
+  Result<AttributeReply> GiveAttributes(const Request& request, Inode inode, bool before_read);
   AttributeReply GiveSetattrReply(const Request& request, Inode inode, bool sets_size);
 
   // The kernel would carry the cached entry `from` into a directory that has no lease.

@@ -43,9 +43,13 @@ Observation KernelPages::Observe(const Request& request, const Inode& inode) con
   // out.
   const auto file = parts_.files.Find(inode.ino);
   const bool is_hidden = file && file->HasPending() && !parts_.has_write_lease(inode.ino);
-  return {inode.mtime,        is_hidden ? TimeFromNanos(parts_.clock.WallNanos()) : inode.ctime,
-          inode.size,         BeginningOf(request, parts_.clock),
-          LeaseOf(inode.ino), DigestWithSize(inode, 0)};
+  return {.mtime = inode.mtime,
+          .ctime = is_hidden ? TimeFromNanos(parts_.clock.WallNanos()) : inode.ctime,
+          .size = inode.size,
+          .read_ns = BeginningOf(request, parts_.clock),
+          .lease = LeaseOf(inode.ino),
+          .permissions = DigestWithSize(inode, 0),
+          .began_ns = std::chrono::nanoseconds(request.began.time_since_epoch()).count()};
 }
 
 bool KernelPages::IsMappable(Ino ino) const {
@@ -63,6 +67,12 @@ bool KernelPages::AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout) {
   parts_.inodes.WithPages(ino, [](PageState& pages) { pages.NoteSizeForced(); });
   GuardTail(ino);
   return false;
+}
+
+Status KernelPages::RequireRefresh(Ino ino) {
+  if (AwaitRefresh(ino, parts_.options.wait_max)) return {};
+  return Fail(ErrorCode::kDeadlineExceeded,
+              "the kernel did not drop a changed file's cached pages");
 }
 
 void KernelPages::GuardTail(Ino ino) {
@@ -109,7 +119,7 @@ bool KernelPages::SendRaise(Ino ino, int64_t size) {
 
 // --- replies -------------------------------------------------------------------------------------
 
-bool KernelPages::NoteOpen(const Request& request, const Inode& inode, bool reads) {
+Result<bool> KernelPages::NoteOpen(const Request& request, const Inode& inode, bool reads) {
   if (!parts_.options.shared) return true;
   const Ino ino = inode.ino;
   const Observation now = Observe(request, inode);
@@ -120,7 +130,7 @@ bool KernelPages::NoteOpen(const Request& request, const Inode& inode, bool read
     has_grown = pages.size() > pages.kernel_size();
   });
   // sendfile(2) and mappings use the size without asking.
-  if (reads && has_grown) AwaitRefresh(ino, Invalidator::kWaitMax);
+  if (reads && has_grown) RETURN_IF_ERROR(RequireRefresh(ino));
   if (!reads) return true;
   const bool is_only_handle = parts_.opens.handles(ino) <= 1;
   bool keep = false;
@@ -140,7 +150,7 @@ void KernelPages::NoteCreate(const Request& request, const Inode& inode, bool re
                           [](PageState& pages) { pages.KeepAtOpen(/*is_only_handle=*/false); });
 }
 
-bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use use) {
+Result<bool> KernelPages::PrepareReply(const Request& request, const Inode& inode, Use use) {
   const Ino ino = inode.ino;
   bool is_tracked = false;
   if (parts_.options.shared && inode.IsRegular()) {
@@ -176,7 +186,12 @@ bool KernelPages::PrepareReply(const Request& request, const Inode& inode, Use u
   if (needs_drop && use == Use::kBeforeRead) {
     needs_drop = !parts_.kernel.IsSeeking(request).value_or(is_reply_enough);
   }
-  if (needs_drop || needs_raise) AwaitRefresh(ino, Invalidator::kWaitMax);
+  if (!needs_drop && !needs_raise) return is_current;
+  if (use == Use::kBeforeRead) {
+    RETURN_IF_ERROR(RequireRefresh(ino));
+  } else {
+    AwaitRefresh(ino, Invalidator::kWaitMax);
+  }
   return is_current;
 }
 
@@ -204,7 +219,7 @@ bool KernelPages::WouldSpoilReply(const Inode& inode) const {
 void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size) {
   if (!parts_.options.shared || !inode.IsRegular()) return;
   // After a truncation, the zeros in the kernel's last page are right.
-  if (!sets_size) PrepareReply(request, inode, Use::kStat);
+  if (!sets_size) static_cast<void>(PrepareReply(request, inode, Use::kStat));
   const Observation now = Observe(request, inode);
   parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
     pages.Observe(now);

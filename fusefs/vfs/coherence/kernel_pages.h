@@ -25,7 +25,7 @@ inline Ino HomeOfRecord(Ino ino, bool is_directory, const Place& record) {
   return is_directory || record.own() ? ino : record.parent;
 }
 
-// When the request began, by `clock`.
+// When the request began by `clock`, or earlier.
 int64_t BeginningOf(const Request& request, const Clock& clock);
 // Of the attributes that the kernel acts on, for reads and permission checks. Never 0.
 uint32_t DigestOf(const Inode& inode);
@@ -51,8 +51,9 @@ class KernelPages {
 
   explicit KernelPages(const Parts& parts) : parts_(parts) {}
 
-  // At each open. Returns whether the kernel may keep the pages for a reader.
-  bool NoteOpen(const Request& request, const Inode& inode, bool reads);
+  // At each open. Returns whether the kernel may keep the pages for a reader. Fails if the
+  // kernel's size could not be raised in time.
+  Result<bool> NoteOpen(const Request& request, const Inode& inode, bool reads);
   // The same for a create, whose reply has the attributes.
   void NoteCreate(const Request& request, const Inode& inode, bool reads);
 
@@ -62,8 +63,8 @@ class KernelPages {
     kNoReply,     // it may use them at any time, and learns the size only by notifications
   };
   // Before a reply with attributes; never for READ or WRITE, whose pages are locked. False: the
-  // kernel must not cache the reply.
-  bool PrepareReply(const Request& request, const Inode& inode, Use use);
+  // kernel must not cache the reply. Only kBeforeRead fails, if the pages stay outdated too long.
+  Result<bool> PrepareReply(const Request& request, const Inode& inode, Use use);
   // Around a GETATTR that names a handle.
   void NoteAskBegins(Ino ino);
   void NoteAskEnds(Ino ino);
@@ -109,6 +110,8 @@ class KernelPages {
   Observation Observe(const Request& request, const Inode& inode) const;
   std::optional<Covered> LeaseOf(Ino ino) const;
   bool AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout);
+  // For a caller that holds no lock which the refresh needs.
+  Status RequireRefresh(Ino ino);
   void SendRefresh(Ino ino);
   // True if it has set a guard, whose page must be dropped.
   bool SendRaise(Ino ino, int64_t size);

@@ -70,7 +70,7 @@ bool Revalidator::Look(Ino ino) {
   const Result<Inode> inode = parts_.attributes.Of(ino);
   if (!inode) return inode.error().code == ErrorCode::kStale;
   if (parts_.pages.WouldSpoilReply(*inode)) return false;
-  parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kNoReply);
+  static_cast<void>(parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kNoReply));
   return parts_.pages.NoteIfLeased(ino, began_ns);
 }
 

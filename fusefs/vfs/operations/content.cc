@@ -347,7 +347,7 @@ Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t
   if (source) NoteAccess(parts_, *source);
   // The kernel has cut the request at its cached size, and would take that for the end next time.
   if (source && from.ino != to.ino)
-    parts_.pages.PrepareReply(request, *source, KernelPages::Use::kNoReply);
+    static_cast<void>(parts_.pages.PrepareReply(request, *source, KernelPages::Use::kNoReply));
   if (MustBeDurable(to)) RETURN_IF_ERROR(parts_.unflushed.Sync(to.ino, to.handle.id()));
   RETURN_IF_ERROR(CheckHandle(to));
   return copied;

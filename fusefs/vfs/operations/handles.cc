@@ -121,10 +121,14 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
   // What another mount has published by its close is seen from here on.
   if (parts_.options.shared && !parts_.has_leases) parts_.invalidator.AttributesChanged(ino);
   RefreshBlocks(*inode, reply.handle);
-  const bool are_current = parts_.pages.NoteOpen(request, *inode, reply.handle.reads());
+  const Result<bool> are_current = parts_.pages.NoteOpen(request, *inode, reply.handle.reads());
+  if (!are_current) {
+    Release(ino, reply.handle);
+    return Fail(are_current.error());
+  }
   if (!reply.handle.reads()) return reply;
   // If an access time is due, the pages are dropped once, so that the next read reaches the mount.
-  reply.keeps_pages = are_current && !parts_.attributes.IsAccessDue(*inode);
+  reply.keeps_pages = *are_current && !parts_.attributes.IsAccessDue(*inode);
   if (parts_.has_leases && !parts_.pages.NoteIfLeased(ino, INT64_MAX))
     parts_.revalidator.Watch(ino);
   return reply;

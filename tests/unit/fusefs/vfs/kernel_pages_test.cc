@@ -8,11 +8,13 @@
 #include <sys/stat.h>
 
 #include <atomic>
+#include <utility>
 
 #include "fusefs/mount/kernel/thread_scheduler.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/fiber/now.h"
 #include "tests/unit/fusefs/cache/memory_file_store.h"
+#include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/vfs/test_kernel.h"
 
 namespace metaring::fusefs::vfs {
@@ -27,7 +29,7 @@ class GrowingFile : public testing::Test {
     inodes_.Remember({inode_.ino, {kRootIno, "f"}});
     inodes_.ExchangeDigest(inode_.ino, DigestOf(inode_));
     ASSERT_TRUE(opens_.Open(inode_.ino));
-    pages_.NoteOpen({.began = fiber::Now()}, inode_, /*reads=*/true);
+    ASSERT_TRUE(pages_.NoteOpen({.began = fiber::Now()}, inode_, /*reads=*/true));
     kernel_.told = [this](Ino, Stale) { ++drops_; };
     invalidator_.Start();
   }
@@ -35,10 +37,10 @@ class GrowingFile : public testing::Test {
   void Stat(int64_t size) {
     inode_.size = size;
     clock_.Advance(std::chrono::nanoseconds(std::chrono::hours(1)).count());
-    pages_.PrepareReply({.began = fiber::Now()}, inode_, KernelPages::Use::kStat);
+    EXPECT_TRUE(pages_.PrepareReply({.began = fiber::Now()}, inode_, KernelPages::Use::kStat));
   }
 
-  const Options options_{.shared = true};
+  const Options options_{.shared = true, .wait_max = std::chrono::milliseconds(50)};
   ManualClock clock_;
   InodeTable inodes_;
   OpenCounts opens_{options_.wait_max};
@@ -74,6 +76,29 @@ TEST_F(GrowingFile, RunningReadsMustCoverTheNewSizeIfTheDropWaitsTooLong) {
   Stat(7);
   EXPECT_EQ(pages_.ForcedSizeOf(inode_.ino), 7);
   read_ends.Post();
+  invalidator_.Stop();
+}
+
+// A thread that is preempted between reading two clocks takes its request for an older one.
+TEST_F(GrowingFile, RequestsAreOrderedByOneClock) {
+  Stat(4);
+  clock_.Advance(-1'000'000'000);
+  inode_.size = 7;
+  EXPECT_TRUE(pages_.PrepareReply({.began = fiber::Now()}, inode_, KernelPages::Use::kStat));
+  EXPECT_EQ(drops_, 1);
+}
+
+TEST_F(GrowingFile, AReadAndAnOpenFailRatherThanUseTheOldSize) {
+  fiber::Baton write_ends;
+  kernel_.told = [&write_ends, is_first = true](Ino, Stale) mutable {
+    if (std::exchange(is_first, false)) write_ends.Wait();
+  };
+  inode_.size = 7;
+  EXPECT_CODE(pages_.PrepareReply({.began = fiber::Now()}, inode_, KernelPages::Use::kBeforeRead),
+              ErrorCode::kDeadlineExceeded);
+  EXPECT_CODE(pages_.NoteOpen({.began = fiber::Now()}, inode_, /*reads=*/true),
+              ErrorCode::kDeadlineExceeded);
+  write_ends.Post();
   invalidator_.Stop();
 }
 

@@ -11,6 +11,7 @@
 
 #include "fusefs/mount/kernel/thread_scheduler.h"
 #include "fusefs/vfs/filesystem.h"
+#include "kvnode/fiber/now.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
 #include "tests/unit/fusefs/vfs/test_kernel.h"
@@ -80,8 +81,9 @@ TEST_F(LeasedMount, AWriteThatIsPendingWithoutALeaseDoesNotHideAnotherClientsWri
   const auto reopen = [&] {
     // The core subtracts a request's real age from this clock, so a step must exceed any delay.
     volume_.clock().Advance(TestLeaseKv::kTermNanos / 8);
-    const OpenReply opened = core_.handles().Open({}, writer.ino, O_RDONLY).value();
-    Bytes content = core_.content().Read({}, {writer.ino, opened.handle}, 0, 4096).value();
+    const Request request{.began = fiber::Now()};
+    const OpenReply opened = core_.handles().Open(request, writer.ino, O_RDONLY).value();
+    Bytes content = core_.content().Read(request, {writer.ino, opened.handle}, 0, 4096).value();
     core_.handles().Release(writer.ino, opened.handle);
     return std::pair(opened.keeps_pages, std::move(content));
   };
