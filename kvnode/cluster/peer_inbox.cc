@@ -120,7 +120,7 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
     if (!valid) return Fail(valid.error());
   }
   parts_.presence.Heard(from, parts_.clock.MonotonicNanos(), request.map_epoch);
-  // "Where the map has me" is about a map that may not be here yet.
+  // Older releases omit addresses that their map has, and that map may not be here yet.
   if (!request.peer_address.empty() || request.map_epoch <= parts_.map.epoch()) {
     parts_.presence.IsAt(from, {request.address, request.peer_address});
   }

@@ -292,14 +292,12 @@ void PeerLink::CallHeartbeat(Done done) {
   request.__set_cluster_version_max(static_cast<int32_t>(envelope.version_max));
   if (options_.process != 0) request.__set_process(options_.process);
   if (!options_.founded.empty()) request.__set_founded(options_.founded);
-  const Whereabouts& own = options_.whereabouts;
-  const auto view = parts_.map.Get();
-  const placement::ClusterNode* const self = view == nullptr ? nullptr : view->Find(options_.self);
-  if (!own.peer_address.empty() && self != nullptr &&
-      own != Whereabouts{self->address, self->peer_address}) {
+  // Also if this node's map has them: a peer with an older map needs them to fetch the new one.
+  if (const Whereabouts& own = options_.whereabouts; !own.peer_address.empty()) {
     request.__set_address(own.address);
     request.__set_peer_address(own.peer_address);
   }
+  const auto view = parts_.map.Get();
   if (view != nullptr && view->map().version >= placement::kClusterVersion2) {
     request.__set_report(ToWire(options_.report));
   }

@@ -64,7 +64,7 @@ struct PeerLinksOptions {
   NodeId self;
   uint64_t directory = 0;  // placement::ClusterNode::directory of this node
   int64_t process = 0;     // a random number above 0 of this process
-  // Where this node is found; told to others while their map has it elsewhere. Empty: never.
+  // The addresses of this node, which each heartbeat carries unless they are empty.
   Whereabouts whereabouts = {};
   int64_t lease_ms = 0;  // of this node's promises; others must have the same. 0: not looked at
   // Without: plain text, which needs the next option and loopback addresses.

@@ -166,6 +166,27 @@ class Differing(PeersTest):
         nodes = self.await_well(first)['nodes']
         self.assertEqual(nodes[2]['address'], third.address)
 
+    def test_a_node_that_was_down_while_the_others_moved_catches_up(self):
+        *moving, absent = self.nodes
+        absent.stop()
+        absent.configure(listen=absent.own_ports())
+        self.init(*moving, absent.start())
+        self.await_well(absent)
+        absent.stop()
+
+        def await_addresses(asked):
+            wanted = {node.address for node in self.nodes}
+            self.await_status('-e', asked.address, what=f'{asked.name} knows all addresses',
+                              such=lambda it: {each['address'] for each in it['nodes']} == wanted)
+        for node in moving:
+            node.stop()
+            node.start()  # on new ports
+            for each in moving:
+                await_addresses(each)
+        absent.start()
+        await_addresses(absent)
+        self.await_well(absent)
+
 
 class DevTest(Kvctl, ClusterTest):
     """A cluster of `kvctl dev`."""

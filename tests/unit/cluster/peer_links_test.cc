@@ -366,18 +366,33 @@ TEST_F(PeerLinksTest, SignsOfLifeSayWhereANodeIsAndAnswersHowItIs) {
   EXPECT_EQ(two.presence.TakeWhereabouts().at(one.id()), options.whereabouts);
   const Statement said = one.presence.TakeStatements().at(two.id());
   EXPECT_EQ(said.settings.at("node.read_mode"), "\"lease\"");
-  // The map has it now. That it is right there means something to who has that map.
+  // The other node cannot fetch the map with the new addresses unless it is told them.
   placement::ClusterMap map = MapOf(All(), 2);
   map.nodes[0].address = options.whereabouts.address;
   map.nodes[0].peer_address = options.whereabouts.peer_address;
   one.SetMap(map);
   beat();
   fetched.Await(2);
-  EXPECT_TRUE(two.presence.TakeWhereabouts().empty());
+  EXPECT_EQ(two.presence.TakeWhereabouts().at(one.id()), options.whereabouts);
+}
+
+TEST_F(PeerLinksTest, AHeartbeatWithoutAddressesRefersToTheSendersMap) {
+  LinkNode& one = Add(1, "node-1");
+  LinkNode& two = Add(2, "node-2");
+  Connect(PeerLinksOptions());
+  Diary fetched;
+  const auto beat = [&](size_t count) {
+    one.loop.Run([&] { one.links->Beat(two.id()); });
+    Fetch(one, two.id(), 9, fetched);
+    fetched.Await(count);
+    return two.presence.TakeWhereabouts();
+  };
+  beat(1);
+  const placement::ClusterMap map = MapOf(All(), 2);
+  one.SetMap(map);
+  EXPECT_TRUE(beat(2).empty());
   two.SetMap(map);
-  beat();
-  fetched.Await(3);
-  EXPECT_EQ(two.presence.TakeWhereabouts().at(one.id()), Whereabouts());
+  EXPECT_EQ(beat(3).at(one.id()), Whereabouts());
 }
 
 TEST_F(PeerLinksTest, WhatIsNoNewerMapOfThisClusterIsRefused) {
