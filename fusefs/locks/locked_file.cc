@@ -161,6 +161,11 @@ Result<bool> LockedFile::Publish(const View& view, bool downgrades) {
     if (!swap->succeeded && ends_fence && !stored_.fences.contains(view.session)) {
       // Another client has broken the lock before its release.
       flush_error_ = LostLockError();
+      {
+        // The kernel may still have dirty pages from under that lock.
+        const MutexLock lock(mutex_);
+        MarkLost();
+      }
       ctx_.lose(view.session);
     }
     if (!swap->succeeded) return false;
@@ -194,8 +199,9 @@ Status LockedFile::Settle() {
     return true;
   };
   RETURN_IF_ERROR(Retry<bool>("unlock", publish));
-  if (flush_error_) return Fail(*flush_error_);
-  return {};
+  if (!flush_error_) return {};
+  static_cast<void>(Recover());  // the background tries again
+  return Fail(*flush_error_);
 }
 
 // --- locking -------------------------------------------------------------------------------------

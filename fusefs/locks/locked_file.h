@@ -84,6 +84,8 @@ class LockedFile {
   std::optional<LockMode> Lose(SessionId session);
   // From Lose until all lost locks are released and Settle has dropped the buffered changes.
   bool lost() const;
+  // How often the file's locks have been lost. A release can end the fence of a loss at once.
+  uint64_t losses() const;
   bool IsLostHandle(uint64_t handle) const;
   // Appends the processes whose exclusive locks are lost.
   void AddLostWriters(std::vector<int32_t>& pids) const;
@@ -115,6 +117,7 @@ class LockedFile {
   // False: the record had changed, and stored_ has the new one.
   Result<bool> Publish(const View& view, bool downgrades);
   Status FlushBeforeRelease();
+  void MarkLost() REQUIRES(mutex_);
   Status Recover();
   bool Release(const FileLock& range) REQUIRES(mutex_);
   void NoteChange() REQUIRES(mutex_);
@@ -132,6 +135,7 @@ class LockedFile {
   SessionId session_ GUARDED_BY(mutex_);              // of this mount's entries in the record
   bool fenced_ GUARDED_BY(mutex_) = false;            // the record has a held lock of session_
   bool lost_ GUARDED_BY(mutex_) = false;
+  uint64_t losses_ GUARDED_BY(mutex_) = 0;
   bool abandoned_ GUARDED_BY(mutex_) = false;  // since the loss
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
   uint64_t edits_ GUARDED_BY(mutex_) = 0;      // changes that did not go through the record

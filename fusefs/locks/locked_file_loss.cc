@@ -8,13 +8,18 @@
 
 namespace metaring::fusefs {
 
+void LockedFile::MarkLost() {
+  fenced_ = false;
+  lost_ = true;
+  ++losses_;
+  abandoned_ = false;
+  ++edits_;
+}
+
 std::optional<LockMode> LockedFile::Lose(SessionId session) {
   const MutexLock lock(mutex_);
   if (!fenced_ || session_ != session) return std::nullopt;
-  fenced_ = false;
-  lost_ = true;
-  abandoned_ = false;
-  ++edits_;
+  MarkLost();
   const bool exclusive = std::any_of(held_.begin(), held_.end(), [](const FileLock& own) {
     return own.mode == LockMode::kExclusive;
   });
@@ -43,6 +48,11 @@ Status LockedFile::Recover() {
 bool LockedFile::lost() const {
   const MutexLock lock(mutex_);
   return lost_;
+}
+
+uint64_t LockedFile::losses() const {
+  const MutexLock lock(mutex_);
+  return losses_;
 }
 
 bool LockedFile::IsLostHandle(uint64_t handle) const {

@@ -174,9 +174,11 @@ Status MountLocks::StoreRelease(LockedFile& file, bool was_lost) {
 Result<LockOutcome> MountLocks::Unlock(Ino ino, const FileLock& range) {
   if (!Find(ino)) return LockOutcome::kDone;
   const Pin file(*this, ino);
+  const uint64_t losses = file->losses();
   const bool was_lost = file->lost();
   if (!file->Unlock(range)) return LockOutcome::kTooMany;
   RETURN_IF_ERROR(StoreRelease(*file, was_lost));
+  if (file->losses() != losses) return Fail(LostLockError());
   return LockOutcome::kDone;
 }
 
@@ -188,8 +190,12 @@ Result<std::optional<FileLock>> MountLocks::Test(Ino ino, const FileLock& wanted
 Status MountLocks::Close(Ino ino, uint64_t handle, uint64_t process) {
   if (!Find(ino)) return {};
   const Pin file(*this, ino);
+  const uint64_t losses = file->losses();
   const bool was_lost = file->IsLostHandle(handle);
-  if (file->NoteClose(handle, process)) return StoreRelease(*file, was_lost);
+  if (file->NoteClose(handle, process)) {
+    RETURN_IF_ERROR(StoreRelease(*file, was_lost));
+    return file->losses() == losses ? Status{} : Fail(LostLockError());
+  }
   if (was_lost) return Fail(LostLockError());
   return {};
 }

@@ -41,7 +41,7 @@ Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& 
                   ? std::make_unique<KernelGrants>(*stack_.leases(), context_.clock)
                   : nullptr),
       evictions_(stack_.raw_kv(), context_.clock),
-      invalidator_(environment.kernel, environment.scheduler),
+      invalidator_(environment.kernel, environment.scheduler, options_.wait_max),
       locator_({context_, inodes_, moves_, opens_, grants_ != nullptr, options_.wait_max,
                 [this](Ino ino) { return unflushed_.files().Find(ino) != nullptr; }}),
       rescuer_(environment.rescue, inodes_, locator_, context_.volume.options.block_bytes,

@@ -424,6 +424,25 @@ class Rescue(LossTest):
         self.assertIsNone(successor.do('flock(fd, LOCK_EX)'))
         self.assert_rescued(one, directory, holders, BEFORE, maps=True)
 
+    def test_a_lost_lock_stays_fenced_until_a_large_mapping_is_rescued(self):
+        """The kernel sends the pages one by one, which takes longer than an unlock waits."""
+        size = 24 << 20
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        holder = self.holder(one.path / 'file')
+        self.assertIsNone(holder.do(f'os.ftruncate(fd, {size}); flock(fd, LOCK_EX); import mmap; '
+                                    f'pages = mmap.mmap(fd, 0); pages[:] = b"x" * {size}'))
+        one.pause()
+        successor = self.holder(two.path / 'file')
+        self.assertIsNone(successor.do(f'flock(fd, LOCK_EX); os.pwrite(fd, b"THEM", {size - 4}); '
+                                       'flock(fd, LOCK_UN)'))
+        one.resume()
+        self.assertEqual(holder.do('flock(fd, LOCK_UN)'), 'EIO')
+        holder.do('pages.flush()')
+        self.end_holders()
+        self.assertIsNone(self.holder(two.path / 'file').do(
+            f'flock(fd, LOCK_EX); assert os.pread(fd, 9, {size - 4}) == b"THEM"'))
+        self.consume_loss(one)
+
     def test_what_exceeds_rescue_size_is_reported_as_lost(self):
         def change(directory):
             writer, _ = self.write_file(directory)

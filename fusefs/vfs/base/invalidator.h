@@ -33,7 +33,9 @@ class Invalidator {
   struct Job;
   using Ticket = std::shared_ptr<const Job>;  // null: nothing to wait for
 
-  Invalidator(Kernel& kernel, Scheduler& scheduler) : kernel_(kernel), threads_(scheduler) {}
+  Invalidator(Kernel& kernel, Scheduler& scheduler,
+              std::chrono::nanoseconds attributes_wait_max = kWaitMax)
+      : kernel_(kernel), attributes_wait_max_(attributes_wait_max), threads_(scheduler) {}
   ~Invalidator() { Stop(); }
   Invalidator(const Invalidator&) = delete;
   Invalidator& operator=(const Invalidator&) = delete;
@@ -42,9 +44,12 @@ class Invalidator {
   // Drops what is queued. Calls `unblock` repeatedly while a thread is still sending.
   void Stop(const std::function<void()>& unblock = nullptr);
 
-  // Each returns true when the kernel has been told, and false after kWaitMax or when the calling
-  // task is cancelled. They return at once when it is not running.
-  bool AttributesChanged(Ino ino) { return Await(Queue(ino, Stale::kAttributes), kWaitMax); }
+  // Each returns true when the kernel has been told, and false after a timeout or when the calling
+  // task is cancelled. They return at once when it is not running. Dropping attributes waits for no
+  // request, so its timeout can be long.
+  bool AttributesChanged(Ino ino) {
+    return Await(Queue(ino, Stale::kAttributes), attributes_wait_max_);
+  }
   bool ContentChanged(Ino ino) { return Await(Queue(ino, Stale::kContent), kWaitMax); }
 
   // Equal invalidations that have not started share one job, which limits the queue.
@@ -74,6 +79,7 @@ class Invalidator {
   void NoteSent(Job& job);
 
   Kernel& kernel_;
+  const std::chrono::nanoseconds attributes_wait_max_;
   TaskGroup threads_;
 
   Mutex mutex_;

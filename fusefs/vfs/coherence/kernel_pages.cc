@@ -348,7 +348,8 @@ void KernelPages::NoteWrite(const Request& request, Ino ino, int64_t end) {
 
 void KernelPages::NoteDirectWrite(Ino ino, int64_t end) {
   if (!IsMappable(ino)) {
-    parts_.invalidator.ContentChanged(ino);
+    // Otherwise the next read waits for the drop.
+    if (!Drop(ino)) parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
     return;
   }
   parts_.inodes.WithPages(ino, [end](PageState& pages) {

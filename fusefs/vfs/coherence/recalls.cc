@@ -21,8 +21,7 @@ template <typename Map>
 std::chrono::nanoseconds RecallWaitFor(const Map& grants, int64_t now_ns) {
   int64_t until_ns = now_ns;
   for (const auto& [key, period] : grants) until_ns = std::max(until_ns, period.until_ns);
-  return std::min<std::chrono::nanoseconds>(std::chrono::nanoseconds(until_ns - now_ns),
-                                            kRecallWaitMax);
+  return std::chrono::nanoseconds(until_ns - now_ns);
 }
 
 // The kernel revalidates an entry without the directory's lock, and applies the reply even if an
@@ -108,7 +107,8 @@ void Recalls::SendExpiry(const Place& name, int64_t until_ns) {
 // wait therefore also ends when the entries have expired by themselves.
 void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
   AwaitReplies(grants->entries, Now());
-  const std::chrono::nanoseconds wait = RecallWaitFor(grants->entries, Now());
+  const auto wait =
+      std::min<std::chrono::nanoseconds>(RecallWaitFor(grants->entries, Now()), kRecallWaitMax);
   if (!parts_.kernel.expires_entries()) {
     fiber::SleepFor(wait);
     return;

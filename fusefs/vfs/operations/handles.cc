@@ -118,10 +118,14 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
     Release(ino, reply.handle);
     return Fail(inode.error());
   }
-  // What another mount has published by its close is seen from here on.
-  if (parts_.options.shared && !parts_.has_leases) parts_.invalidator.AttributesChanged(ino);
-  RefreshBlocks(*inode, reply.handle);
-  const Result<bool> are_current = parts_.pages.NoteOpen(request, *inode, reply.handle.reads());
+  const auto refresh = [&]() -> Result<bool> {
+    // What another mount has published by its close is seen from here on.
+    if (parts_.options.shared && !parts_.has_leases && !parts_.invalidator.AttributesChanged(ino))
+      return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not drop a file's attributes");
+    RefreshBlocks(*inode, reply.handle);
+    return parts_.pages.NoteOpen(request, *inode, reply.handle.reads());
+  };
+  const Result<bool> are_current = refresh();
   if (!are_current) {
     Release(ino, reply.handle);
     return Fail(are_current.error());

@@ -190,12 +190,16 @@ Status LockService::AbandonFile(Ino file, const Error& why) {
     RETURN_IF_ERROR(open->Abandon(why));
     return true;
   };
+  // A page that is still dirty when the fence ends would be stored, so the caller must try again.
+  const auto drop_pages = [&]() -> Status {
+    if (parts_.invalidator.ContentChanged(file)) return {};
+    return Fail(ErrorCode::kDeadlineExceeded, "the kernel is still writing a file's dirty pages");
+  };
   // The kernel writes the dirty pages of a mapping before it drops them. They are the newer data.
   RETURN_IF_ERROR(abandon());
-  parts_.invalidator.ContentChanged(file);
+  RETURN_IF_ERROR(drop_pages());
   ASSIGN_OR_RETURN(const bool had_pages, abandon());
-  if (had_pages) parts_.invalidator.ContentChanged(file);
-  return {};
+  return had_pages ? drop_pages() : Status{};
 }
 
 Status LockService::AbandonAll(const Error& why) {

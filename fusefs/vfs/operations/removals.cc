@@ -122,7 +122,8 @@ void Removals::FollowRename(const Request& request, const Place& from, const Pla
   }
   // The kernel's listing of a directory has the old "..".
   if (moved.inode.IsDirectory() && from.parent != to.parent) {
-    parts_.invalidator.ContentChanged(moved.inode.ino);
+    parts_.invalidator.Await(parts_.invalidator.Queue(moved.inode.ino, Stale::kContent),
+                             parts_.options.wait_max);
   }
 }
 
