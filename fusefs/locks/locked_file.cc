@@ -194,12 +194,13 @@ Status LockedFile::Settle() {
   }
   flush_error_.reset();
   const auto publish = [this]() -> Result<std::optional<bool>> {
-    ASSIGN_OR_RETURN(const bool published, Publish(MakeView(), /*downgrades=*/false));
-    if (!published) return kLost;
+    ASSIGN_OR_RETURN(const bool is_stored, Publish(MakeView(), /*downgrades=*/false));
+    if (!is_stored) return kLost;
     return true;
   };
-  RETURN_IF_ERROR(Retry<bool>("unlock", publish));
-  if (!flush_error_) return {};
+  const Result<bool> published = Retry<bool>("unlock", publish);
+  // Lost changes are reported even if the release itself must be repeated.
+  if (!flush_error_) return published ? Status{} : Fail(published.error());
   static_cast<void>(Recover());  // the background tries again
   return Fail(*flush_error_);
 }

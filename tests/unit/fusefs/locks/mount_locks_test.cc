@@ -102,6 +102,7 @@ class LockingMount : private LockHost {
   MountLocks locks;
   Bytes buffered;
   std::optional<Error> flush_error;
+  bool has_dirty_pages = false;
   int revalidations = 0;
 
  private:
@@ -119,7 +120,7 @@ class LockingMount : private LockHost {
   Status AbandonFile(Ino /*file*/, const Error& why) override { return AbandonAll(why); }
   Status AbandonAll(const Error& /*why*/) override {
     buffered.clear();
-    return {};
+    return has_dirty_pages ? Fail(ErrorCode::kDeadlineExceeded, "dirty pages") : Status{};
   }
   Place PlaceOfFile(Ino /*file*/) override { return file_.place; }
   void Wake() override {}
@@ -193,6 +194,20 @@ TEST_F(MountLocksTest, WhatCanNeverBeFlushedIsDroppedAndReported) {
   a.flush_error = Error{ErrorCode::kNoSpace, "full"};
   EXPECT_EQ(a.Unlock(Exclusive()).error().code, ErrorCode::kNoSpace);
   EXPECT_EQ(a.buffered, "");
+  EXPECT_EQ(b.Lock(Exclusive()), kDone);
+}
+
+TEST_F(MountLocksTest, AFailedFlushIsReportedEvenIfTheReleaseWaitsForDirtyPages) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  a.buffered = "too much";
+  a.flush_error = Error{ErrorCode::kNoSpace, "full"};
+  a.has_dirty_pages = true;
+  const auto unlocked = a.Unlock(Exclusive());
+  ASSERT_FALSE(unlocked);
+  EXPECT_EQ(unlocked.error().code, ErrorCode::kNoSpace);
+  EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+  a.has_dirty_pages = false;
+  EXPECT_TRUE(a.locks.Settle());
   EXPECT_EQ(b.Lock(Exclusive()), kDone);
 }
 
