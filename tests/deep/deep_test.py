@@ -7,6 +7,8 @@ import json
 import pathlib
 import random
 import re
+import select
+import signal
 import sys
 import tempfile
 import unittest
@@ -51,7 +53,8 @@ needs root
 [  FAILED  ] All/Plant.IsFound/One, where GetParam() = One
 '''
 DAEMONIZE = '''
-import os
+import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 ready, says_ready = os.pipe()
 if os.fork():
     os.read(ready, 1)
@@ -191,10 +194,14 @@ class Verdicts(InDirectory):
                          ['ThreadSanitizer: data race a.cc:1 in F'])
 
     def test_a_daemon_that_outlives_the_job_is_awaited(self):
-        late = DAEMONIZE + 'import time; time.sleep(0.3)' + SANITIZED_DAEMON
-        self.assertEqual(self.verdict(late).findings, ['ThreadSanitizer: data race a.cc:1 in F'])
+        def wake_and_wait(pidfds, *others, wait=select.select):
+            signal.pidfd_send_signal(pidfds[0], signal.SIGUSR1)
+            return wait(pidfds, *others)
+        with mock.patch('select.select', wake_and_wait):
+            late = self.verdict(DAEMONIZE + 'signal.sigwait([signal.SIGUSR1])' + SANITIZED_DAEMON)
+        self.assertEqual(late.findings, ['ThreadSanitizer: data race a.cc:1 in F'])
         with mock.patch('execution.CLEANUP_SECONDS', 0.1):
-            stray = self.verdict(DAEMONIZE + 'import signal; signal.pause()')
+            stray = self.verdict(DAEMONIZE + 'signal.pause()')
         self.assertRegex(stray.findings[0], '^it left a process running: ')
 
     def test_a_silent_failure_and_a_hang_fail(self):
