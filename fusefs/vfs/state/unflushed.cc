@@ -184,6 +184,7 @@ void Unflushed::RescuePages(Ino ino, int64_t offset, ByteView data, const Error&
   LostChanges changes{{file->Attributes(), {}},
                       RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
   changes.node.inode.ctime = TimeFromNanos(parts_.context.clock.WallNanos());
+  if (is_writeback()) MarkWithAncestors({ino}, why);
   parts_.rescuer.Save(std::move(changes), why);
 }
 
