@@ -8,8 +8,15 @@ metaring_binary(library_driver
 metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client)
 metaring_binary(volume_driver SOURCES volume_driver.cc DEPS metaring_fs_path)
 if(METARING_ANALYSIS_ONLY)
+  add_library(held_notifications OBJECT held_notifications.cc)
   return()
 endif()
+# The programs that fusefs starts load it too, and they have no sanitizer's runtime.
+add_library(held_notifications MODULE held_notifications.cc)
+target_compile_options(held_notifications PRIVATE -fno-sanitize=all)
+target_link_options(held_notifications PRIVATE -fno-sanitize=all)
+set_target_properties(held_notifications PROPERTIES
+  PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
 set(environment
   METARING_BUILD=${CMAKE_BINARY_DIR}

@@ -141,6 +141,7 @@ class Mount:
         self.rescue_directory = self.state / 'metaring-rescue'
         self.process = None
         self.program = FUSEFS
+        self.environment = {}  # added to that of the daemon
 
     @property
     def source(self):
@@ -156,9 +157,10 @@ class Mount:
         chosen = self.options if options is None else options
         chosen = ','.join(filter(None, [MOUNT_OPTIONS, chosen]))
         words = [self.program, '-f', *(['-o', chosen] if chosen else []), self.source, self.path]
+        environment = {**os.environ, 'XDG_STATE_HOME': str(self.state), **self.environment}
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env={**os.environ, 'XDG_STATE_HOME': str(self.state)})
+                                            env=environment)
         wait_until(self._started, f'{self.path} is mounted')
         if self.process.poll() is not None:
             raise AssertionError(f'fusefs ended with {self.process.returncode}:\n{self.said()}')

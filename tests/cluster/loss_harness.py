@@ -4,8 +4,10 @@
 # tries again. Files are held open by other processes (lock_harness.py).
 """Mounts that are stopped while they have unflushed changes, in either mode."""
 
+import errno
 import socket
 
+from harness import sync_directory
 from lock_harness import Locker
 from sharing_harness import FENCED
 from test_mount_coherence import Sharing
@@ -62,6 +64,10 @@ class LossTest(Sharing):
             mount.resume()
             self.end_holders()
         raise AssertionError('the mount never buffered the change')
+
+    def consume_loss(self, mount):
+        if self.mode == 'writeback':
+            self.assert_errno(errno.EIO, sync_directory, mount.path)
 
     def recover(self, mount, tree):
         """Recovers and deletes every entry. The log must have named each."""

@@ -134,10 +134,6 @@ class Rescue(LossTest):
         self.assertGreater(one.rescued(), 0)
         self.consume_loss(one)
 
-    def consume_loss(self, mount):
-        if self.mode == 'writeback':
-            self.assert_errno(errno.EIO, sync_directory, mount.path)
-
     def await_new_session(self, mount):
         """A temporary file needs a session, so an evicted mount starts one at once."""
         os.close(os.open(mount.path, os.O_TMPFILE | os.O_RDWR))

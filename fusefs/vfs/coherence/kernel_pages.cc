@@ -57,6 +57,12 @@ bool KernelPages::IsMappable(Ino ino) const {
   return file && file->mappable_handles() > 0;
 }
 
+std::vector<Ino> KernelPages::MappableFiles() const {
+  std::vector<Ino> files = parts_.opens.OpenInodes();
+  std::erase_if(files, [this](Ino ino) { return !IsMappable(ino); });
+  return files;
+}
+
 // --- notifications -------------------------------------------------------------------------------
 
 // The refreshes of a file run one after the other, so that the second finds nothing to do.
@@ -381,9 +387,9 @@ bool KernelPages::NoteIfLeased(Ino ino, int64_t since_ns) {
 // For mappings and splice, which use pages without revalidating them. Closed files are checked at
 // their next open. Files that are open for writing are not waited for: their pages can be locked by
 // a write that waits for the other client.
-std::vector<Ino> KernelPages::DropLeasedPages(Ino home, std::chrono::nanoseconds timeout) {
+std::vector<Ino> KernelPages::DropLeasedPages(Ino home, std::chrono::nanoseconds blocked_max) {
   std::vector<Ino> read;
-  std::vector<Invalidator::Ticket> tickets;
+  std::vector<PendingDrop> drops;
   for (const Ino ino : parts_.opens.OpenInodes()) {
     const auto ref = parts_.inodes.Find(ino);
     if (!ref || HomeOfRecord(ino, false, ref->place) != home) continue;
@@ -393,11 +399,35 @@ std::vector<Ino> KernelPages::DropLeasedPages(Ino home, std::chrono::nanoseconds
       if (pages.is_read()) read.push_back(ino);
       has_pages = !is_written && pages.TakeLeasedPages();
     });
-    if (has_pages) tickets.push_back(parts_.invalidator.Queue(ino, Stale::kContent));
+    if (has_pages) drops.push_back({ino, parts_.invalidator.Queue(ino, Stale::kContent)});
   }
-  const auto deadline = fiber::Now() + timeout;
-  for (const auto& ticket : tickets) parts_.invalidator.Await(ticket, deadline - fiber::Now());
+  AwaitDrops(std::move(drops), blocked_max);
   return read;
+}
+
+// The kernel locks each page that it drops (invalidate_inode_pages2_range in mm/truncate.c). A
+// request that holds the page can be waiting for the client that waits for this recall. A drop that
+// is only slow, as that of a large file, is awaited.
+void KernelPages::AwaitDrops(std::vector<PendingDrop> drops, std::chrono::nanoseconds blocked_max) {
+  const auto deadline = fiber::Now() + parts_.options.wait_max;
+  while (!drops.empty() && !fiber::Cancelled() && fiber::Now() < deadline) {
+    for (PendingDrop& drop : drops) {
+      parts_.inodes.WithPages(drop.ino,
+                              [&](PageState& pages) { drop.reads_ended = pages.reads().ended(); });
+    }
+    const auto until = fiber::Now() + blocked_max;
+    std::erase_if(drops, [&](const PendingDrop& drop) {
+      return parts_.invalidator.Await(drop.ticket, until - fiber::Now()) || MayBeBlocked(drop);
+    });
+  }
+}
+
+bool KernelPages::MayBeBlocked(const PendingDrop& drop) const {
+  bool has_stuck_read = false;
+  parts_.inodes.WithPages(drop.ino, [&](PageState& pages) {
+    has_stuck_read = pages.reads().HasBelow(INT64_MAX) && pages.reads().ended() == drop.reads_ended;
+  });
+  return has_stuck_read || parts_.files.Find(drop.ino) != nullptr;
 }
 
 }  // namespace metaring::fusefs::vfs

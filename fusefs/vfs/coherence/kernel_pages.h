@@ -93,6 +93,7 @@ class KernelPages {
 
   // Whether a mapping on this mount may have dirty pages of the file.
   bool IsMappable(Ino ino) const;
+  std::vector<Ino> MappableFiles() const;
   // After a lock was granted: drops the pages and raises the size, whatever is known about them.
   bool Revalidate(const Request& request, const Inode& inode, std::chrono::nanoseconds timeout);
   // Whether the file was longer at some time since the last Revalidate and truncation.
@@ -103,10 +104,17 @@ class KernelPages {
   bool IsLeasedSince(Ino ino, int64_t since_ns) const;
   // The same. If so, its recall will drop the pages.
   bool NoteIfLeased(Ino ino, int64_t since_ns);
-  // For the recall of a read lease: returns the files in `home` that are open for reading.
-  std::vector<Ino> DropLeasedPages(Ino home, std::chrono::nanoseconds timeout);
+  // For the recall of a read lease: returns the files in `home` that are open for reading. Waits
+  // for the kernel, except for a file whose pages a request may have kept locked for `blocked_max`.
+  std::vector<Ino> DropLeasedPages(Ino home, std::chrono::nanoseconds blocked_max);
 
  private:
+  struct PendingDrop {
+    Ino ino;
+    Invalidator::Ticket ticket;
+    uint32_t reads_ended = 0;  // at the start of the last wait
+  };
+
   Observation Observe(const Request& request, const Inode& inode) const;
   std::optional<Covered> LeaseOf(Ino ino) const;
   bool AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout);
@@ -117,6 +125,8 @@ class KernelPages {
   bool SendRaise(Ino ino, int64_t size);
   void GuardTail(Ino ino);
   void AwaitLowerReads(Ino ino, int64_t offset);
+  void AwaitDrops(std::vector<PendingDrop> drops, std::chrono::nanoseconds blocked_max);
+  bool MayBeBlocked(const PendingDrop& drop) const;
 
   const Parts parts_;
 };

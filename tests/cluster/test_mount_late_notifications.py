@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A mount's notifications reach the kernel late. Calls then wait or fail, and none is wrong."""
+
+import contextlib
+import errno
+import pathlib
+
+from harness import FUSEFS, main, wait_until
+from loss_harness import LossTest
+from sharing_harness import SharingMount
+from test_mount_coherence import SHORT_LEASE
+
+LIBRARY = pathlib.Path(FUSEFS).with_name('held_notifications.so')
+SHORT_TIMEOUT = 'op_timeout=5'
+TIMED_OUT = errno.errorcode[errno.ETIMEDOUT]
+READ = 'os.pread(fd, 99, 0).decode()'
+# Longer than a recall waits for pages that a request has locked.
+HELD_SECONDS = 3
+
+
+class LateNotifications(LossTest):
+    def victim(self, options=''):
+        self.hold = self.directory / 'hold'
+        mount = SharingMount(self, self.kvnode, 'one', ','.join(filter(None, [self.mode, options])))
+        mount.environment = {'LD_PRELOAD': str(LIBRARY),
+                             'METARING_HOLD_NOTIFICATIONS': str(self.hold)}
+        mount.start()
+        self.assertIn(LIBRARY.name, pathlib.Path(f'/proc/{mount.process.pid}/maps').read_text())
+        return mount
+
+    @contextlib.contextmanager
+    def notifications_held(self):
+        self.hold.touch()
+        try:
+            yield
+        finally:
+            self.hold.unlink()
+
+    def cached_file(self, options):
+        """Returns the file's path on another mount, and a reader that has cached it."""
+        two = self.sharing('two')
+        (two.path / 'file').write_text('old')
+        reader = self.holder(self.victim(options).path / 'file', 'os.O_RDONLY')
+        for _ in range(3):
+            self.assertEqual(reader.ask(READ), 'old')
+        return two.path / 'file', reader
+
+    def assert_reads_in_the_end(self, reader, expression, expected):
+        wait_until(lambda: reader.ask(expression) != TIMED_OUT, 'the call does not time out')
+        self.assertEqual(reader.ask(expression), expected)
+
+    def test_a_write_returns_after_the_pages_of_a_mapping_are_dropped(self):
+        path, reader = self.cached_file('attr_timeout=0,entry_timeout=0')
+        mapped = 'pages[:].decode()'
+        self.assertIsNone(reader.do('import mmap; pages = mmap.mmap(fd, 0, prot=mmap.PROT_READ)'))
+        self.assertEqual(reader.ask(mapped), 'old')
+        writer = self.holder(path)
+        with self.notifications_held():
+            writer.begin('os.pwrite(fd, b"new", 0)')
+            if writer.has_answered(HELD_SECONDS):
+                self.assertEqual(reader.ask(mapped), 'new')
+        self.assertIsNone(writer.answer())
+        self.assertEqual(reader.ask(mapped), 'new')
+
+    def test_a_chmod_returns_after_cached_attributes_have_expired(self):
+        path, reader = self.cached_file(f'attr_timeout={HELD_SECONDS},entry_timeout=0')
+        mode = 'os.fstat(fd).st_mode & 0o777'
+        self.assertNotEqual(reader.ask(mode), 0o604)
+        with self.notifications_held():
+            path.chmod(0o604)
+            self.assertEqual(reader.ask(mode), 0o604)
+
+    def after_growth(self, expression, options=''):
+        path, reader = self.cached_file(f'{SHORT_TIMEOUT},{options}'.rstrip(','))
+        with self.notifications_held():
+            with open(path, 'a', encoding='ascii') as file:
+                file.write('er')
+            self.assertEqual(reader.ask(expression), TIMED_OUT)
+        self.assert_reads_in_the_end(reader, expression, 'older')
+
+    def test_a_read_fails_while_the_kernel_has_the_old_size(self):
+        self.after_growth(READ)
+
+    def test_an_open_without_leases_fails_while_the_kernel_has_old_attributes(self):
+        if self.mode:
+            self.skipTest('write-back mode needs leases')
+        self.after_growth('open(path).read()', 'delegation=off')
+
+    def test_a_read_does_not_miss_an_append_of_the_same_mount(self):
+        _, reader = self.cached_file(SHORT_TIMEOUT)
+        appender = self.holder(reader.ask('path'), 'os.O_WRONLY | os.O_APPEND')
+        with self.notifications_held():
+            self.assertIsNone(appender.do('os.write(fd, b"er")'))
+            self.assertIn(reader.ask(READ), ('older', TIMED_OUT))
+        self.assert_reads_in_the_end(reader, READ, 'older')
+
+    def test_a_dirty_page_of_a_lost_lock_is_not_stored(self):
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        holder = self.holder(one.path / 'file')
+        self.assertIsNone(holder.do('os.write(fd, b"none"); os.fsync(fd); flock(fd, LOCK_EX); '
+                                    'import mmap; pages = mmap.mmap(fd, 0); pages[:] = b"mine"'))
+        one.pause()
+        self.assertIsNone(self.holder(two.path / 'file').do(
+            'flock(fd, LOCK_EX); os.pwrite(fd, b"THEM", 0); flock(fd, LOCK_UN)'))
+        with self.notifications_held():
+            one.resume()
+            self.assertEqual(holder.do('flock(fd, LOCK_UN)'), 'EIO')
+            holder.do('pages.flush()')
+        self.end_holders()
+        self.assertIsNone(self.holder(two.path / 'file').do('flock(fd, LOCK_EX)'))
+        self.assertEqual(self.stored('file'), b'THEM')
+        self.consume_loss(one)
+
+
+class LateNotificationsWriteBack(LateNotifications):
+    mode = 'writeback'
+
+
+if __name__ == '__main__':
+    main()
