@@ -400,6 +400,27 @@ bool LockedFile::Unlock(const FileLock& range) {
   return true;
 }
 
+std::vector<FileLock> LockedFile::HeldWithin(const FileLock& range) const {
+  std::vector<FileLock> parts;
+  const MutexLock lock(mutex_);
+  for (FileLock part : held_) {
+    part.first = std::max(part.first, range.first);
+    part.last = std::min(part.last, range.last);
+    if (part.owner == range.owner && part.first <= part.last) parts.push_back(part);
+  }
+  return parts;
+}
+
+void LockedFile::Undo(const LockRequest& granted, const std::vector<FileLock>& before) {
+  const MutexLock lock(mutex_);
+  if (!Release(granted.lock)) return;
+  for (FileLock part : before) {
+    if (granted.lock.mode == LockMode::kShared) part.mode = LockMode::kShared;
+    AddLock(held_, part);
+    uses_.try_emplace(part.owner, Use{granted.handle});
+  }
+}
+
 bool LockedFile::NoteClose(uint64_t handle, uint64_t process) {
   const MutexLock lock(mutex_);
   for (auto& [owner, use] : uses_) {

@@ -60,7 +60,10 @@ class LockedFile {
   // F_GETLK. The lock of another mount has no pid.
   Result<std::optional<FileLock>> Test(FileLock wanted);
 
-  // These four act in memory and at once; Settle stores the result. The first is false if a split
+  // The parts of its owner's locks that lie within `range`.
+  std::vector<FileLock> HeldWithin(const FileLock& range) const;
+
+  // These five act in memory and at once; Settle stores the result. The first is false if a split
   // would exceed kLocksPerFileMax.
   bool Unlock(const FileLock& range);
   // A process has closed one descriptor of `handle`. False: no lock was released.
@@ -68,6 +71,8 @@ class LockedFile {
   // The last descriptor of `handle` is closed; nothing: of every handle.
   bool NoteRelease(std::optional<uint64_t> handle);
   void Withdraw(uint64_t ticket);
+  // Takes a granted request back. `before` is from HeldWithin; a downgrade is not reversed.
+  void Undo(const LockRequest& granted, const std::vector<FileLock>& before);
 
   // Flushes the file if a lock was released, and brings the record up to date. After an error
   // settled() is false, unless the error is that of a flush which can never succeed.

@@ -112,14 +112,18 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
   has_locked_ = true;
   const Pin file(*this, ino);
   if (request.wait) request.lock.ticket = ++tickets_;
+  const std::vector<FileLock> before = file->HeldWithin(request.lock);
   Result<LockOutcome> outcome = Acquire(*file, request, keep_waiting);
   file->Withdraw(request.lock.ticket);
   if (!outcome) return outcome;
   if (*outcome == LockOutcome::kDone) {
-    RETURN_IF_ERROR(ctx_.host.RevalidateFile(ino));
-  } else if (!file->settled()) {
-    (void)file->Settle();  // after an error the background repeats it
+    const Status revalidated = ctx_.host.RevalidateFile(ino);
+    if (revalidated) return outcome;
+    // A caller that gets an error does not unlock.
+    file->Undo(request, before);
+    outcome = Fail(revalidated.error());
   }
+  if (!file->settled()) (void)file->Settle();  // after an error the background repeats it
   return outcome;
 }
 

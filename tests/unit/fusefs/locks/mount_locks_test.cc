@@ -103,6 +103,7 @@ class LockingMount : private LockHost {
   Bytes buffered;
   std::optional<Error> flush_error;
   bool has_dirty_pages = false;
+  bool can_revalidate = true;
   int revalidations = 0;
 
  private:
@@ -115,7 +116,7 @@ class LockingMount : private LockHost {
   }
   Status RevalidateFile(Ino /*file*/) override {
     ++revalidations;
-    return {};
+    return can_revalidate ? Status{} : Fail(ErrorCode::kDeadlineExceeded, "stale pages");
   }
   Status AbandonFile(Ino /*file*/, const Error& why) override { return AbandonAll(why); }
   Status AbandonAll(const Error& /*why*/) override {
@@ -173,6 +174,19 @@ TEST_F(MountLocksTest, ADowngradeAndAnUnlockFlushFirst) {
   a.buffered = "two";
   ASSERT_EQ(a.Unlock(Exclusive()), kDone);
   EXPECT_EQ(Content(), "two");
+}
+
+TEST_F(MountLocksTest, ARequestThatFailsAfterItsGrantLeavesTheEarlierLocks) {
+  a.can_revalidate = false;
+  EXPECT_FALSE(a.Lock(Exclusive()));
+  EXPECT_EQ(LockKeys(), 0U);
+
+  a.can_revalidate = true;
+  ASSERT_EQ(a.Lock(Shared()), kDone);
+  a.can_revalidate = false;
+  EXPECT_FALSE(a.Lock(Exclusive()));
+  EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+  EXPECT_EQ(b.Lock(Shared()), kDone);
 }
 
 TEST_F(MountLocksTest, TheLockIsKeptUntilAFailedFlushSucceeds) {
