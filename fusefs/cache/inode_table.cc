@@ -125,13 +125,18 @@ void InodeTable::DropName(Ino ino, const Place& name) {
 }
 
 Place InodeTable::NameOf(Ino ino) const {
+  std::vector<Place> names = NamesOf(ino);
+  return names.empty() ? Place{} : std::move(names.front());
+}
+
+std::vector<Place> InodeTable::NamesOf(Ino ino) const {
   const Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
   const auto entry = s.entries.find(ino);
   if (entry == s.entries.end()) return {};
   const auto names = s.names.find(ino);
   const bool has_name = names != s.names.end() && !names->second.empty();
-  return entry->second.place.own() && has_name ? names->second.front() : entry->second.place;
+  return entry->second.place.own() && has_name ? names->second : std::vector{entry->second.place};
 }
 
 void InodeTable::Retire(Ino ino) {

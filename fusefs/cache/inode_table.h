@@ -59,6 +59,8 @@ class InodeTable {
   void DropName(Ino ino, const Place& name);
   // Where an inode is, or the oldest of those names. Another client may have removed it.
   Place NameOf(Ino ino) const;
+  // The same, with all of those names.
+  std::vector<Place> NamesOf(Ino ino) const;
 
   // The kernel's inode must not be used any more, because its pages and size belong to handles that
   // have failed. That ends with Replace, or with Unretire when those handles are closed.

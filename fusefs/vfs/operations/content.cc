@@ -235,7 +235,7 @@ Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset,
   for (const TailGuards::Part& part : parts_.pages.FilterPages(access.ino, {offset, data})) {
     Status kept = file.Write(part.offset, part.data, false, access.handle.id());
     if (kept) continue;
-    parts_.unflushed.RescuePages(access.ino, offset, data, kept.error());
+    parts_.unflushed.RescuePages(access.ino, access.handle.id(), offset, data, kept.error());
     return kept;
   }
   if (is_durable) return parts_.unflushed.Sync(access.ino, access.handle.id());
@@ -275,16 +275,31 @@ Status Content::CheckHandle(const Access& access) {
   return status;
 }
 
+// Rescues the pages of a mapping if it refuses them.
+Status Content::AdmitPages(const Request& request, const Access& access, int64_t offset,
+                           ByteView data) {
+  const Status admitted = parts_.locks.AdmitPages(request, access.ino);
+  Status status = CheckHandle(access);
+  const bool fences = status && !admitted;
+  if (fences) status = admitted;
+  if (status) return {};
+  parts_.unflushed.RescuePages(access.ino, access.handle.id(), offset, data, status.error());
+  if (fences) parts_.locks.NoteHandlesFenced(access.ino);
+  return status;
+}
+
 Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
   const Ino ino = access.ino;
-  Status status = parts_.locks.AdmitChange(request, ino);
-  if (status) status = CheckHandle(access);
-  if (!status && access.is_mapping) parts_.unflushed.RescuePages(ino, offset, data, status.error());
-  RETURN_IF_ERROR(status);
+  if (access.is_mapping) {
+    RETURN_IF_ERROR(AdmitPages(request, access, offset, data));
+  } else {
+    RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+    RETURN_IF_ERROR(CheckHandle(access));
+  }
   const int64_t end = offset + std::ssize(data);
   if (!access.is_mapping && !BypassesPages(access))
     parts_.pages.NoteWriteBegins(ino, {offset, end});
-  status = WriteData(request, access, offset, data);
+  Status status = WriteData(request, access, offset, data);
   parts_.pages.NoteWrite(request, ino, status ? end : 0);
   parts_.background.Wake();
   // A flush also succeeds if the change has just been lost.

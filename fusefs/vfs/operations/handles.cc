@@ -25,7 +25,7 @@ MakeRequest NewFileRequest(const Request& request, const Place& name, uint32_t m
 // Appends to a shared volume bypass the page cache, which would keep them at a guessed offset and
 // split them at page boundaries. Before Linux 6.6 direct I/O forbids shared mappings, so there a
 // handle that can be mapped keeps the cache.
-OpenReply Handles::Register(const Node& node, int flags) {
+OpenReply Handles::Register(const Request& request, const Node& node, int flags) {
   const int access = flags & O_ACCMODE;
   uint64_t bits = 0;
   if (access != O_RDONLY) bits |= Handle::kWrites;
@@ -41,6 +41,7 @@ OpenReply Handles::Register(const Node& node, int flags) {
     const auto file = parts_.unflushed.files().Acquire(node);
     if (handle.is_mappable()) ++file->mappable_handles();
   }
+  if (handle.is_mappable()) parts_.locks.NoteMappableOpen(request, node.inode.ino);
   // Any close ends the fcntl locks of its process.
   return {handle, /*keeps_pages=*/true, handle.writes() || parts_.locks.is_enabled()};
 }
@@ -110,7 +111,7 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
   RETURN_IF_ERROR(parts_.locks.PrepareOpen(ino));
   const FlushMark mark = parts_.attributes.Mark();
   ASSIGN_OR_RETURN(Node node, OpenExisting(request, ino, flags));
-  OpenReply reply = Register(node, flags);
+  OpenReply reply = Register(request, node, flags);
   const Status is_usable = CheckNotRetired(parts_, request, ino);
   const Result<Inode> inode =
       is_usable ? parts_.attributes.Current(std::move(node.inode), mark) : Fail(is_usable.error());
@@ -143,7 +144,7 @@ Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
 // The handle is counted. `node` was read after `mark`.
 Result<CreateReply> Handles::Answer(const Request& request, const Node& node, FlushMark mark,
                                     int flags, const Place& name) {
-  const OpenReply file = Register(node, flags);
+  const OpenReply file = Register(request, node, flags);
   Result<EntryReply> entry = parts_.coherence.GiveEntry(request, node, mark, name);
   if (!entry) {
     Release(node.inode.ino, file.handle);

@@ -40,7 +40,7 @@ class Handles {
 
  private:
   // The handle is counted in OpenCounts already.
-  OpenReply Register(const Node& node, int flags);
+  OpenReply Register(const Request& request, const Node& node, int flags);
   Result<Node> LoadForOpen(const Request& request, Ino ino);
   Result<Node> Truncate(const Request& request, const Node& node);
   Result<Node> OpenExisting(const Request& request, Ino ino, int flags);

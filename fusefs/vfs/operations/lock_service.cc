@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/vfs/operations/lock_service.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -54,6 +55,12 @@ Status LockService::VerifySession() {
                               unflushed.leases().late_flushes());
 }
 
+// flock(1) takes the lock, and its child does the work.
+bool LockService::IsLostWriter(const Request& request) const {
+  const std::vector<int32_t> writers = locks_.LostWriters();
+  return !writers.empty() && parts_.kernel.DescendsFromAny(request, writers);
+}
+
 void LockService::AwaitAbandoned() const {
   constexpr std::chrono::seconds kWaitMax{5};
   const auto deadline = fiber::Now() + kWaitMax;
@@ -65,14 +72,58 @@ Status LockService::AdmitChange(const Request& request, Ino ino) {
   if (!locks_.in_use()) return {};
   RETURN_IF_ERROR(VerifySession());
   if (!locks_.IsLost(ino)) RETURN_IF_ERROR(locks_.AwaitSession());
-  if (locks_.IsLost(ino)) return Fail(LostLockError());
-  // flock(1) takes the lock, and its child does the work.
-  const std::vector<int32_t> writers = locks_.LostWriters();
-  if (!writers.empty() && parts_.kernel.DescendsFromAny(request, writers))
-    return Fail(LostLockError());
-  // A new change would be abandoned with the old ones. That waits for the kernel's own writes.
-  if (request.thread != 0) AwaitAbandoned();
+  if (locks_.IsLost(ino) || IsLostWriter(request)) return Fail(LostLockError());
+  // A new change would be abandoned with the old ones.
+  AwaitAbandoned();
   return {};
+}
+
+// If the session's state is unknown, the pages are buffered like those that came earlier. Their
+// flush waits for the session.
+Status LockService::AdmitPages(const Request& request, Ino ino) {
+  if (locks_.in_use()) {
+    if (VerifySession() && !locks_.IsLost(ino)) static_cast<void>(locks_.AwaitSession());
+    if (locks_.IsLost(ino) || locks_.is_abandoning() || IsLostWriter(request))
+      return Fail(LostLockError());
+  }
+  const MutexLock lock(mappings_mutex_);
+  if (suspect_mappings_.contains(ino)) return Fail(LostLockError());
+  return {};
+}
+
+void LockService::NoteMappableOpen(const Request& request, Ino ino) {
+  if (!locks_.in_use() || !IsLostWriter(request)) return;
+  {
+    const MutexLock lock(mappings_mutex_);
+    suspect_mappings_.insert(ino);
+  }
+  Wake();
+}
+
+void LockService::NoteHandlesFenced(Ino ino) {
+  const MutexLock lock(mappings_mutex_);
+  suspect_mappings_.erase(ino);
+}
+
+// The kernel writes dirty pages before it drops them, and AdmitPages refuses those.
+bool LockService::ClearSuspectMappings() {
+  std::vector<Ino> files;
+  {
+    const MutexLock lock(mappings_mutex_);
+    std::erase_if(suspect_mappings_, [this](Ino ino) { return !parts_.pages.IsMappable(ino); });
+    if (suspect_mappings_.empty()) return true;
+    files.assign(suspect_mappings_.begin(), suspect_mappings_.end());
+  }
+  std::ranges::sort(files);
+  const auto has_lost_writers = [this] {
+    return locks_.is_abandoning() || !locks_.LostWriters().empty();
+  };
+  for (const Ino ino : files) {
+    if (has_lost_writers() || !parts_.pages.Drop(ino) || has_lost_writers()) return false;
+    const MutexLock lock(mappings_mutex_);
+    suspect_mappings_.erase(ino);
+  }
+  return true;
 }
 
 Status LockService::AdmitRead(Ino ino, Handle handle) const {
@@ -129,7 +180,11 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
         "wait for other mounts but do not keep them out",
         no_session);
   }
-  return locks_.Lock(ino, wanted, keep_waiting);
+  ClearSuspectMappings();
+  ASSIGN_OR_RETURN(const LockOutcome outcome, locks_.Lock(ino, wanted, keep_waiting));
+  // A downgrade flushes the file, and gives up the changes that cannot be stored.
+  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
+  return outcome;
 }
 
 // The lock must be released even if the session cannot be read.
@@ -158,7 +213,8 @@ void LockService::Run(const std::function<void()>& renew_now) {
   while (!fiber::Cancelled()) {
     const bool needs_renewal = locks_.needs_renewal();
     if (needs_renewal) renew_now();
-    const bool is_settled = locks_.Settle() && !needs_renewal;
+    const bool are_stored = locks_.Settle();
+    const bool is_settled = ClearSuspectMappings() && are_stored && !needs_renewal;
     const MutexLock lock(wake_mutex_);
     if (!woken_)
       woke_.WaitFor(wake_mutex_,
@@ -203,6 +259,11 @@ Status LockService::AbandonFile(Ino file, const Error& why) {
 }
 
 Status LockService::AbandonAll(const Error& why) {
+  const std::vector<Ino> mappable = parts_.pages.MappableFiles();
+  {
+    const MutexLock lock(mappings_mutex_);
+    suspect_mappings_.insert(mappable.begin(), mappable.end());
+  }
   for (const auto& open : parts_.unflushed.files().Pending()) {
     RETURN_IF_ERROR(AbandonFile(open->ino(), why));
   }

@@ -10,6 +10,7 @@
 #include <functional>
 #include <optional>
 #include <string_view>
+#include <unordered_set>
 
 #include "fusefs/locks/mount_locks.h"
 #include "fusefs/vfs/base/handle.h"
@@ -58,6 +59,13 @@ class LockService final : public ReplyGate, private LockHost {
   // Call it before every change of `ino`, or of a name in it. It waits while the session may have
   // expired.
   Status AdmitChange(const Request& request, Ino ino);
+  // The same for the pages of a mapping, which an outage does not refuse. FUSE does not say which
+  // process wrote them, so it refuses them if a process that lost an exclusive lock can have.
+  Status AdmitPages(const Request& request, Ino ino);
+  // Call it after the handle is counted as mappable.
+  void NoteMappableOpen(const Request& request, Ino ino);
+  // No mapping that exists now can write to the file any more.
+  void NoteHandlesFenced(Ino ino);
   Status AdmitRead(Ino ino, Handle handle) const;
   bool IsLost(Ino ino) const { return locks_.IsLost(ino); }
   // Call it after reading a file's content, and then admit the read again. If the file is locked,
@@ -88,7 +96,10 @@ class LockService final : public ReplyGate, private LockHost {
   static constexpr std::chrono::milliseconds kRetryEvery{250};
 
   Status VerifySession();
+  bool IsLostWriter(const Request& request) const;
   void AwaitAbandoned() const;
+  // True if no file is left in suspect_mappings_.
+  bool ClearSuspectMappings();
   void Run(const std::function<void()>& renew_now);
 
   Status FlushFile(Ino file) override;
@@ -102,6 +113,11 @@ class LockService final : public ReplyGate, private LockHost {
   MountLocks locks_;
   TaskGroup tasks_;
   std::atomic<int64_t> verified_ns_{INT64_MIN};  // the session existed at or after this time
+
+  Mutex mappings_mutex_;  // before the locks of OpenFiles
+  // Files that a process which lost an exclusive lock may have mapped. A file stays until its
+  // handles are fenced or closed, or its pages were dropped after the lost locks were released.
+  std::unordered_set<Ino> suspect_mappings_ GUARDED_BY(mappings_mutex_);
 
   Mutex wake_mutex_;  // innermost
   fiber::CondVar woke_;

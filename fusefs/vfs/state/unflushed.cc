@@ -153,9 +153,11 @@ Status Unflushed::CheckComplete(Ino ino) {
 void Unflushed::MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why) {
   std::vector<Ino> next(inodes.begin(), inodes.end());
   while (!next.empty()) {
-    const Place name = parts_.inodes.NameOf(next.back());
+    const std::vector<Place> names = parts_.inodes.NamesOf(next.back());
     next.pop_back();
-    if (!name.own() && inodes.insert(name.parent).second) next.push_back(name.parent);
+    for (const Place& name : names) {
+      if (!name.own() && inodes.insert(name.parent).second) next.push_back(name.parent);
+    }
   }
   parts_.losses.Mark(inodes, parts_.locator.root(), LossErrorOf(why));
 }
@@ -178,7 +180,12 @@ void Unflushed::Rescue(LostChanges changes, const Error& why) {
   parts_.rescuer.Save(std::move(changes), why);
 }
 
-void Unflushed::RescuePages(Ino ino, int64_t offset, ByteView data, const Error& why) {
+void Unflushed::RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView data,
+                            const Error& why) {
+  if (parts_.losses.CheckHandle(ino, handle)) {
+    FenceHandles(ino, why);
+    parts_.invalidator.Queue(ino, Stale::kContent);
+  }
   const auto file = files_.Find(ino);
   if (!file || parts_.locator.FindDiscarded(ino)) return;
   LostChanges changes{{file->Attributes(), {}},

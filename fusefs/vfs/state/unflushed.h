@@ -58,8 +58,9 @@ class Unflushed final : private FileStore {
   bool MayBuffer(OpenFile& file, size_t bytes);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
-  // Saves pages of a mapping that were refused. The kernel does not write them again.
-  void RescuePages(Ino ino, int64_t offset, ByteView data, const Error& why);
+  // Saves pages of a mapping that were refused. The kernel does not write them again, so the
+  // file's handles are fenced, unless `handle` is already.
+  void RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView data, const Error& why);
 
   // --- Barriers ---
   // close: stores the file's changes, or hands them to the buffer.
