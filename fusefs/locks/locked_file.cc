@@ -169,6 +169,7 @@ Result<bool> LockedFile::Publish(const View& view, bool downgrades) {
       ctx_.lose(view.session);
     }
     if (!swap->succeeded) return false;
+    RETURN_IF_ERROR(EndExclusive(view, ends_fence));
   }
   const MutexLock lock(mutex_);
   published_ = view.edits;
@@ -304,6 +305,7 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Grant(const LockRequest& 
   std::erase(waiting_, request.lock);
   uses_[request.lock.owner] = {request.handle};
   fenced_ = view.session != SessionId{};
+  was_exclusive_ = was_exclusive_ || request.lock.mode == LockMode::kExclusive;
   NoteChange();
   return Verdict{};
 }

@@ -122,6 +122,7 @@ class LockedFile {
   // False: the record had changed, and stored_ has the new one.
   Result<bool> Publish(const View& view, bool downgrades);
   Status FlushBeforeRelease();
+  Status EndExclusive(const View& stored, bool has_ended_fence);
   void MarkLost() REQUIRES(mutex_);
   Status Recover();
   bool Release(const FileLock& range) REQUIRES(mutex_);
@@ -139,6 +140,8 @@ class LockedFile {
   std::map<LockOwner, Use> uses_ GUARDED_BY(mutex_);  // of the owners in held_
   SessionId session_ GUARDED_BY(mutex_);              // of this mount's entries in the record
   bool fenced_ GUARDED_BY(mutex_) = false;            // the record has a held lock of session_
+  // From the grant of an exclusive lock until its release is stored or its loss is reported.
+  bool was_exclusive_ GUARDED_BY(mutex_) = false;
   bool lost_ GUARDED_BY(mutex_) = false;
   uint64_t losses_ GUARDED_BY(mutex_) = 0;
   bool abandoned_ GUARDED_BY(mutex_) = false;  // since the loss

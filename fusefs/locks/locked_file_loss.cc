@@ -2,6 +2,7 @@
 //
 // LockedFile: from the loss of the session until the owners have released their lost locks.
 #include <algorithm>
+#include <utility>
 
 #include "fusefs/locks/locked_file.h"
 #include "fusefs/meta/keys.h"
@@ -18,12 +19,30 @@ void LockedFile::MarkLost() {
 
 std::optional<LockMode> LockedFile::Lose(SessionId session) {
   const MutexLock lock(mutex_);
-  if (!fenced_ || session_ != session) return std::nullopt;
+  if ((!fenced_ && !was_exclusive_) || session_ != session) return std::nullopt;
   MarkLost();
-  const bool exclusive = std::any_of(held_.begin(), held_.end(), [](const FileLock& own) {
-    return own.mode == LockMode::kExclusive;
-  });
-  return exclusive ? LockMode::kExclusive : LockMode::kShared;
+  return std::exchange(was_exclusive_, false) ? LockMode::kExclusive : LockMode::kShared;
+}
+
+// A repeated release cannot tell from the record whether its first attempt removed the fence, or
+// a client that broke the lock. The session tells.
+Status LockedFile::EndExclusive(const View& stored, bool has_ended_fence) {
+  bool holds_any = false;
+  for (const FileLock& lock : stored.record.held) {
+    if (lock.owner.session != stored.session) continue;
+    if (lock.mode == LockMode::kExclusive) return {};
+    holds_any = true;
+  }
+  {
+    const MutexLock lock(mutex_);
+    if (has_ended_fence || holds_any) was_exclusive_ = false;
+    if (!was_exclusive_) return {};
+  }
+  ASSIGN_OR_RETURN(const auto session, ctx_.kv.Get(keys::Session(stored.session)));
+  if (!session) ctx_.lose(stored.session);
+  const MutexLock lock(mutex_);
+  was_exclusive_ = false;
+  return {};
 }
 
 // Changes are dropped after the loss, and again before the file can be written: a write that was

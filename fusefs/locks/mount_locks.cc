@@ -335,10 +335,9 @@ Result<bool> MountLocks::SessionExists() {
 }
 
 Status MountLocks::Confirm() {
-  if (!in_use()) return {};
-  const uint64_t losses = losses_;
-  RETURN_IF_ERROR(SessionExists());
-  if (losses_ != losses) return Fail(LostLockError());
+  const uint64_t handled = losses_handled_;
+  if (in_use()) RETURN_IF_ERROR(SessionExists());
+  if (losses_ != handled) return Fail(LostLockError());
   return {};
 }
 

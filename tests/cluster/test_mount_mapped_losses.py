@@ -20,12 +20,13 @@ class MappedLosses(LossTest):
             f'lock_fd = fd; flock(lock_fd, LOCK_EX); path = "{one.path}/data"; {mapping}'))
         return one, two, holder
 
-    def take_over(self, one, two):
+    def take_over(self, one, two, before_resume=lambda: None):
         one.pause()
         self.evict(one)
         self.assertIsNone(self.holder(two.path / 'lock').do(
             f'flock(fd, LOCK_EX); data = os.open("{two.path}/data", os.O_WRONLY); '
             'os.write(data, b"THEM"); os.close(data); flock(fd, LOCK_UN)'))
+        before_resume()
         one.resume()
 
     @staticmethod
@@ -48,6 +49,21 @@ class MappedLosses(LossTest):
         self.assertEqual(holder.do('os.fsync(fd)'), 'EIO')
         self.assertEqual(holder.do('os.pread(fd, 4, 0)'), 'EIO')
         self.assert_only_rescued(one)
+
+    def release_first(self, release):
+        """The release waits for the paused mount, so nothing else reveals the loss before it."""
+        one, two, holder = self.locked_and_mapped()
+        self.assertIsNone(holder.do('pages[:] = b"mine"'))
+        self.take_over(one, two, lambda: holder.begin(release))
+        holder.answer()
+        self.assertEqual(holder.do('os.fsync(fd)'), 'EIO')
+        self.assert_only_rescued(one)
+
+    def test_an_unlock_that_reveals_the_loss_fences_other_files(self):
+        self.release_first('flock(lock_fd, LOCK_UN)')
+
+    def test_a_close_that_reveals_the_loss_fences_other_files(self):
+        self.release_first('os.close(lock_fd)')
 
     def change_after_the_loss(self, one, holder, change):
         self.await_loss(one)

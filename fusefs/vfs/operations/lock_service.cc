@@ -69,10 +69,11 @@ void LockService::AwaitAbandoned() const {
 }
 
 Status LockService::AdmitChange(const Request& request, Ino ino) {
-  if (!locks_.in_use()) return {};
-  RETURN_IF_ERROR(VerifySession());
-  if (!locks_.IsLost(ino)) RETURN_IF_ERROR(locks_.AwaitSession());
-  if (locks_.IsLost(ino) || IsLostWriter(request)) return Fail(LostLockError());
+  if (locks_.in_use()) {
+    RETURN_IF_ERROR(VerifySession());
+    if (!locks_.IsLost(ino)) RETURN_IF_ERROR(locks_.AwaitSession());
+    if (locks_.IsLost(ino) || IsLostWriter(request)) return Fail(LostLockError());
+  }
   // A new change would be abandoned with the old ones.
   AwaitAbandoned();
   return {};
@@ -83,9 +84,9 @@ Status LockService::AdmitChange(const Request& request, Ino ino) {
 Status LockService::AdmitPages(const Request& request, Ino ino) {
   if (locks_.in_use()) {
     if (VerifySession() && !locks_.IsLost(ino)) static_cast<void>(locks_.AwaitSession());
-    if (locks_.IsLost(ino) || locks_.is_abandoning() || IsLostWriter(request))
-      return Fail(LostLockError());
+    if (locks_.IsLost(ino) || IsLostWriter(request)) return Fail(LostLockError());
   }
+  if (locks_.is_abandoning()) return Fail(LostLockError());
   const MutexLock lock(mappings_mutex_);
   if (suspect_mappings_.contains(ino)) return Fail(LostLockError());
   return {};
@@ -180,6 +181,7 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
         "wait for other mounts but do not keep them out",
         no_session);
   }
+  AwaitAbandoned();
   ClearSuspectMappings();
   ASSIGN_OR_RETURN(const LockOutcome outcome, locks_.Lock(ino, wanted, keep_waiting));
   // A downgrade flushes the file, and gives up the changes that cannot be stored.
@@ -190,7 +192,13 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
 // The lock must be released even if the session cannot be read.
 Result<LockOutcome> LockService::Unlock(Ino ino, const FileLock& range) {
   if (locks_.in_use()) static_cast<void>(VerifySession());
-  return locks_.Unlock(ino, range);
+  Result<LockOutcome> outcome = locks_.Unlock(ino, range);
+  // What the process writes next is no longer fenced.
+  if (!outcome) {
+    AwaitAbandoned();
+    ClearSuspectMappings();
+  }
+  return outcome;
 }
 
 Status LockService::Close(Ino ino, Handle handle, uint64_t owner) {

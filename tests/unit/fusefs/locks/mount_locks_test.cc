@@ -273,6 +273,34 @@ TEST_F(MountLocksTest, ALostExclusiveLockForbidsTheReplayOfEarlierChanges) {
   EXPECT_TRUE(a.locks.FenceKeySince(fs.clock().MonotonicNanos() + 1));
 }
 
+TEST_F(MountLocksTest, AnUnlockThatFindsItsLockBrokenGivesUpAllChanges) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(a.Unlock(Exclusive()));
+  EXPECT_TRUE(a.locks.is_abandoning());
+  EXPECT_FALSE(a.locks.Confirm());
+  a.locks.Settle();
+  EXPECT_TRUE(a.locks.Confirm());
+}
+
+TEST_F(MountLocksTest, ARepeatedUnlockFindsThatItsLockWasBroken) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  const int64_t locked_ns = fs.clock().MonotonicNanos();
+  a.kv.fault = Fault::kDelayed;
+  ASSERT_EQ(a.Unlock(Exclusive()), kDone);
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  a.locks.Settle();
+  EXPECT_FALSE(a.locks.FenceKeySince(locked_ns));
+}
+
+TEST_F(MountLocksTest, AnExclusiveLockThatWasReleasedIsNotLostLater) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  ASSERT_EQ(a.Lock(Shared()), kDone);
+  ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
+  EXPECT_FALSE(a.Unlock(Exclusive()));
+  EXPECT_FALSE(a.locks.is_abandoning());
+}
+
 TEST_F(MountLocksTest, AnEvictedMountDoesNotWriteItsLocksBack) {
   ASSERT_EQ(a.Lock(Exclusive(1, 0, 0)), kDone);
   ASSERT_TRUE(EvictSession(fs.kv(), SessionId{101}));
