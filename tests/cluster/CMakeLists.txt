@@ -54,7 +54,8 @@ foreach(name content directories git links programs users mount_coherence mount_
 endforeach()
 
 metaring_cluster_test(mixed_workload "../mixed/mixed.py;--seed;1;--seconds;300" "soak;mixed")
-set_tests_properties(mixed_workload PROPERTIES PROCESSORS 2)
+# It saturates two processors and fails if a call times out, so no other busy job runs beside it.
+set_tests_properties(mixed_workload PROPERTIES PROCESSORS 3)
 if(METARING_SANITIZE)
   return()
 endif()
