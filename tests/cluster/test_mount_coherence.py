@@ -102,6 +102,26 @@ class TwoMounts(Sharing):
                 self.run_cases(one, two, self.replaced_symlink_is_never_missing,
                                self.moved_directory_is_renamed)
 
+    def test_a_moved_directory_is_found_while_an_unrelated_rename_waits(self):
+        one, two, slow = (self.sharing(name) for name in ('one', 'two', 'slow'))
+        for path in ('top/old/moved', 'from', 'to'):
+            (two.path / path).mkdir(parents=True)
+        for path in ('top/old/moved/f', 'from/f'):
+            (two.path / path).write_bytes(b'content')
+        warm(one.path / 'top/old/moved/f', slow.path / 'from/f')
+        renamer = Locker(self, one.path, 'os.O_RDONLY')
+        os.rename(two.path / 'top/old/moved', two.path / 'top/moved')
+        slow.pause()
+        try:
+            renamer.begin('os.rename(path + "/from/f", path + "/to/f")')
+            renamer.has_answered(1)  # it holds the kernel's rename lock until `slow` answers
+            self.assertEqual(os.listdir(one.path / 'top/moved'), ['f'])
+        finally:
+            slow.resume()
+            answer = renamer.answer()
+            renamer.kill()
+        self.assertIsNone(answer)
+
     def test_long_timeouts_stay_within_the_lease(self):
         options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
         self.run_cases(self.sharing('one', options), self.sharing('two', options), self.names,

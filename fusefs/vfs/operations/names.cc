@@ -38,17 +38,47 @@ Result<Node> Names::Find(Ino parent, std::string_view name) {
 }
 
 // The kernel moves its entry of a directory that another client has moved, but it needs the rename
-// lock for that (__d_unalias in fs/dcache.c). Inside a rename it fails with ESTALE instead, unless
-// the old entry is gone.
+// lock for that (__d_unalias in fs/dcache.c). While any rename holds that lock, it fails with
+// ESTALE and retries once. The retry succeeds if the old entry is gone.
 void Names::NoteDirectoryFound(const Request& request, const Node& directory) {
-  constexpr std::chrono::milliseconds kDropWaitMax{20};
+  constexpr std::chrono::milliseconds kRenameWaitMax{20};
+  constexpr size_t kMovesMax = 1024;
   const auto known = parts_.inodes.Find(directory.inode.ino);
-  if (!known || known->place == directory.place) return;
+  if (!known) return;
+  if (known->place == directory.place) {
+    if (const auto old_name = TakeOldName(request, known->ino))
+      DropEntry(*old_name, Invalidator::kWaitMax);
+    return;
+  }
   parts_.inodes.MoveFrom(known->ino, known->place, directory.place);
-  if (known->place.name.empty() || !parts_.kernel.IsRenaming(request)) return;
+  if (known->place.name.empty()) return;
   // If the rename holds the old parent's lock, this takes effect before the kernel's retry.
-  const auto drop = [this, old_name = known->place] { parts_.kernel.DropEntry(old_name); };
-  parts_.invalidator.Await(parts_.invalidator.Queue(drop), kDropWaitMax);
+  if (parts_.kernel.IsRenaming(request)) return DropEntry(known->place, kRenameWaitMax);
+  if (known->place.parent == directory.place.parent) return;
+  const MutexLock lock(mutex_);
+  if (moves_.size() >= kMovesMax) moves_.clear();
+  moves_[known->ino] = {known->place, request.thread};
+}
+
+void Names::DropEntry(const Place& name, std::chrono::nanoseconds timeout) {
+  const auto drop = [this, name] { parts_.kernel.DropEntry(name); };
+  parts_.invalidator.Await(parts_.invalidator.Queue(drop), timeout);
+}
+
+// Dropping the entry of an inode that is in use would detach the mounts below it.
+std::optional<Place> Names::TakeOldName(const Request& request, Ino directory) {
+  Place name;
+  {
+    const MutexLock lock(mutex_);
+    const auto move = moves_.find(directory);
+    if (move == moves_.end() || move->second.thread != request.thread) return std::nullopt;
+    name = std::move(move->second.old_name);
+    moves_.erase(move);
+  }
+  const Result<Node> successor = Find(name.parent, name.name);
+  const bool is_unused = successor ? !parts_.inodes.Find(successor->inode.ino)
+                                   : successor.error().code == ErrorCode::kNotFound;
+  return is_unused ? std::optional(std::move(name)) : std::nullopt;
 }
 
 Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::string& name) {

@@ -4,8 +4,11 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
 
+#include <chrono>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "fusefs/vfs/operations/parts.h"
@@ -48,8 +51,17 @@ class Names {
   Status SyncDirectory(Ino ino) { return parts_.unflushed.FsyncDirectory(ino); }
 
  private:
+  // A directory that a thread's lookup has found under another parent.
+  struct Move {
+    Place old_name;
+    decltype(Request::thread) thread = 0;
+  };
+
   Result<Node> Find(Ino parent, std::string_view name);
   void NoteDirectoryFound(const Request& request, const Node& directory);
+  void DropEntry(const Place& name, std::chrono::nanoseconds timeout);
+  // For the second lookup of `directory` by that thread, if the name is of no other known inode.
+  std::optional<Place> TakeOldName(const Request& request, Ino directory);
   Result<Node> LinkRecord(Ino ino, LinkRequest link);
   Ino ParentOf(Ino directory);
   void AddDots(Ino directory, Cookie after, Listing& listing);
@@ -57,6 +69,9 @@ class Names {
                 Listing& listing);
 
   const OperationParts& parts_;
+
+  Mutex mutex_;  // innermost
+  std::unordered_map<Ino, Move> moves_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs::vfs
