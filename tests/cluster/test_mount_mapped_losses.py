@@ -90,13 +90,15 @@ class MappedLosses(LossTest):
     def test_a_file_that_is_mapped_after_the_loss_is_rescued(self):
         self.change_after_the_loss('pass', MAP_AND_CHANGE)
 
-    def test_a_clean_mapping_works_after_the_lock_is_taken_again(self):
+    def test_a_file_can_be_mapped_again_after_it_was_closed(self):
         holder = self.take_over(MAP)
         self.resume_until_the_loss_is_known()
+        (self.one.path / 'other').write_bytes(b'none')
         other = self.holder(self.one.path / 'other')
-        self.assertIsNone(other.do(f'os.write(fd, b"none"); {MAP_AND_CHANGE}; pages.flush()'))
+        self.assertIsNone(other.do(f'{MAP_AND_CHANGE}; pages.flush()'))
         self.assertEqual(holder.do('flock(lock_fd, LOCK_UN)'), 'EIO')
-        self.assertIsNone(holder.do('flock(lock_fd, LOCK_EX); pages[:] = b"next"; pages.flush()'))
+        self.assertIsNone(holder.do('pages.close(); os.close(fd); flock(lock_fd, LOCK_EX)'))
+        self.assertIsNone(holder.do(f'{MAP}; pages[:] = b"next"; pages.flush()'))
         self.assertEqual((self.stored(self.data), self.stored('other')), (b'next', b'mine'))
         assert_no_loss(self, self.one)
 

@@ -276,26 +276,23 @@ Status Content::CheckHandle(const Access& access) {
 }
 
 // Rescues the pages of a mapping if it refuses them.
-Status Content::AdmitPages(const Request& request, const Access& access, int64_t offset,
-                           ByteView data) {
-  const Status admitted = parts_.locks.AdmitPages(request, access.ino);
-  Status status = CheckHandle(access);
-  const bool fences = status && !admitted;
-  if (fences) status = admitted;
-  if (status) return {};
-  parts_.unflushed.RescuePages(access.ino, access.handle.id(), offset, data, status.error());
-  if (fences) parts_.locks.NoteHandlesFenced(access.ino);
-  return status;
+Result<LockService::Admission> Content::AdmitWrite(const Request& request, const Access& access,
+                                                   int64_t offset, ByteView data) {
+  const Ino ino = access.ino;
+  auto admission = access.is_mapping ? parts_.locks.AdmitPages(request, ino)
+                                     : parts_.locks.AdmitChange(request, ino);
+  if (!admission && !access.is_mapping) return admission;
+  const Status usable = CheckHandle(access);
+  if (!usable) admission = Fail(usable.error());
+  if (admission || !access.is_mapping) return admission;
+  parts_.unflushed.RescuePages(ino, access.handle.id(), offset, data, admission.error());
+  if (usable) parts_.locks.NoteHandlesFenced(ino);
+  return admission;
 }
 
 Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
   const Ino ino = access.ino;
-  if (access.is_mapping) {
-    RETURN_IF_ERROR(AdmitPages(request, access, offset, data));
-  } else {
-    RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
-    RETURN_IF_ERROR(CheckHandle(access));
-  }
+  ASSIGN_OR_RETURN(const auto admission, AdmitWrite(request, access, offset, data));
   const int64_t end = offset + std::ssize(data);
   if (!access.is_mapping && !BypassesPages(access))
     parts_.pages.NoteWriteBegins(ino, {offset, end});
@@ -312,7 +309,7 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
 Status Content::Fallocate(const Request& request, const Access& access,
                           FallocateRequest fallocate) {
   const Ino ino = access.ino;
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   RETURN_IF_ERROR(CheckHandle(access));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(ino));
   if (request.uid != 0) DropPrivileges(request, writer.file());
@@ -332,7 +329,7 @@ Status Content::Fallocate(const Request& request, const Access& access,
 Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t from_offset,
                              const Access& to, int64_t to_offset, size_t length) {
   RETURN_IF_ERROR(AdmitRead(from, /*fills_pages=*/false));
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, to.ino));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, to.ino));
   RETURN_IF_ERROR(CheckHandle(to));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(to.ino));
   Request writing = request;

@@ -47,7 +47,8 @@ class Content {
   void DropPrivileges(const Request& request, OpenFile& file);
   Result<int64_t> FindContent(Ino ino, int64_t offset, fusefs::Seek what);
   Status CheckHandle(const Access& access);
-  Status AdmitPages(const Request& request, const Access& access, int64_t offset, ByteView data);
+  Result<LockService::Admission> AdmitWrite(const Request& request, const Access& access,
+                                            int64_t offset, ByteView data);
   Status AdmitRead(const Access& access, bool fills_pages) const;
   bool MustBeDurable(const Access& access) const;
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);

@@ -178,7 +178,7 @@ Result<CreateReply> Handles::CreateExisting(const Request& request, const Node& 
 
 Result<CreateReply> Handles::Create(const Request& request, const Place& name, uint32_t mode,
                                     int flags) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, name.parent));
   const MakeRequest make = NewFileRequest(request, name, mode);
   const bool wants_lease = (flags & O_ACCMODE) != O_RDONLY && !parts_.options.sync;
   Result<Node> node =
@@ -200,7 +200,7 @@ Result<CreateReply> Handles::Create(const Request& request, const Place& name, u
 
 Result<CreateReply> Handles::CreateUnnamed(const Request& request, Ino directory, uint32_t mode,
                                            int flags) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, directory));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, directory));
   RETURN_IF_ERROR(parts_.orphans.AwaitSession(directory));
   ASSIGN_OR_RETURN(const Unnamed made,
                    MakeUnnamed(parts_.context, NewFileRequest(request, {directory, ""}, mode)));
@@ -220,7 +220,7 @@ Status Handles::Flush(Ino ino, Handle handle, uint64_t lock_owner) {
 }
 
 Status Handles::Fsync(const Request& request, Ino ino, Handle handle) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   Status synced = parts_.unflushed.Fsync(ino, handle.id());
   if (!synced && !parts_.losses.CheckHandle(ino, handle.id()))
     parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
@@ -233,8 +233,10 @@ void Handles::Release(Ino ino, Handle handle) {
   if (const auto file = handle.writes() ? unflushed.files().Find(ino) : nullptr) {
     // Pages of a mapping can arrive after the last FLUSH. If this fails, the background goes on.
     if (!unflushed.Flush(ino, kNoHandle)) parts_.background.Wake();
-    if (handle.is_mappable() && --file->mappable_handles() == 0)
+    if (handle.is_mappable() && --file->mappable_handles() == 0) {
+      parts_.locks.NoteUnmappable(ino);
       RefreshBlocks(file->Attributes(), handle);
+    }
     // An O_PATH descriptor can outlive the record of an unlinked file.
     if (parts_.inodes.FindErased(ino)) {
       Inode last = file->Attributes();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/vfs/operations/lock_service.h"
 
-#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -68,7 +67,17 @@ void LockService::AwaitAbandoned() const {
     fiber::SleepFor(Invalidator::kPollEvery);
 }
 
-Status LockService::AdmitChange(const Request& request, Ino ino) {
+// It counts first, so AbandonAll waits for every change that has not seen the loss here.
+Result<LockService::Admission> LockService::Enter(const Request& request, Ino ino) {
+  ++admissions_;
+  Admission admission(&admissions_);
+  if (locks_.is_abandoning()) return Fail(LostLockError());
+  if (locks_.in_use() && (locks_.IsLost(ino) || IsLostWriter(request)))
+    return Fail(LostLockError());
+  return admission;
+}
+
+Result<LockService::Admission> LockService::AdmitChange(const Request& request, Ino ino) {
   if (locks_.in_use()) {
     RETURN_IF_ERROR(VerifySession());
     if (!locks_.IsLost(ino)) RETURN_IF_ERROR(locks_.AwaitSession());
@@ -76,55 +85,35 @@ Status LockService::AdmitChange(const Request& request, Ino ino) {
   }
   // A new change would be abandoned with the old ones.
   AwaitAbandoned();
-  return {};
+  return Enter(request, ino);
 }
 
 // If the session's state is unknown, the pages are buffered like those that came earlier. Their
 // flush waits for the session.
-Status LockService::AdmitPages(const Request& request, Ino ino) {
-  if (locks_.in_use()) {
-    if (VerifySession() && !locks_.IsLost(ino)) static_cast<void>(locks_.AwaitSession());
-    if (locks_.IsLost(ino) || IsLostWriter(request)) return Fail(LostLockError());
-  }
-  if (locks_.is_abandoning()) return Fail(LostLockError());
+Result<LockService::Admission> LockService::AdmitPages(const Request& request, Ino ino) {
+  if (locks_.in_use() && VerifySession() && !locks_.IsLost(ino))
+    static_cast<void>(locks_.AwaitSession());
+  Result<Admission> admission = Enter(request, ino);
   const MutexLock lock(mappings_mutex_);
   if (suspect_mappings_.contains(ino)) return Fail(LostLockError());
-  return {};
+  return admission;
 }
 
 void LockService::NoteMappableOpen(const Request& request, Ino ino) {
   if (!locks_.in_use() || !IsLostWriter(request)) return;
-  {
-    const MutexLock lock(mappings_mutex_);
-    suspect_mappings_.insert(ino);
-  }
-  Wake();
+  const MutexLock lock(mappings_mutex_);
+  suspect_mappings_.insert(ino);
+}
+
+void LockService::NoteUnmappable(Ino ino) {
+  const MutexLock lock(mappings_mutex_);
+  if (suspect_mappings_.contains(ino) && !parts_.pages.IsMappable(ino))
+    suspect_mappings_.erase(ino);
 }
 
 void LockService::NoteHandlesFenced(Ino ino) {
   const MutexLock lock(mappings_mutex_);
   suspect_mappings_.erase(ino);
-}
-
-// The kernel writes dirty pages before it drops them, and AdmitPages refuses those.
-bool LockService::ClearSuspectMappings() {
-  std::vector<Ino> files;
-  {
-    const MutexLock lock(mappings_mutex_);
-    std::erase_if(suspect_mappings_, [this](Ino ino) { return !parts_.pages.IsMappable(ino); });
-    if (suspect_mappings_.empty()) return true;
-    files.assign(suspect_mappings_.begin(), suspect_mappings_.end());
-  }
-  std::ranges::sort(files);
-  const auto has_lost_writers = [this] {
-    return locks_.is_abandoning() || !locks_.LostWriters().empty();
-  };
-  for (const Ino ino : files) {
-    if (has_lost_writers() || !parts_.pages.Drop(ino) || has_lost_writers()) return false;
-    const MutexLock lock(mappings_mutex_);
-    suspect_mappings_.erase(ino);
-  }
-  return true;
 }
 
 Status LockService::AdmitRead(Ino ino, Handle handle) const {
@@ -181,8 +170,6 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
         "wait for other mounts but do not keep them out",
         no_session);
   }
-  AwaitAbandoned();
-  ClearSuspectMappings();
   ASSIGN_OR_RETURN(const LockOutcome outcome, locks_.Lock(ino, wanted, keep_waiting));
   // A downgrade flushes the file, and gives up the changes that cannot be stored.
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
@@ -193,11 +180,8 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
 Result<LockOutcome> LockService::Unlock(Ino ino, const FileLock& range) {
   if (locks_.in_use()) static_cast<void>(VerifySession());
   Result<LockOutcome> outcome = locks_.Unlock(ino, range);
-  // What the process writes next is no longer fenced.
-  if (!outcome) {
-    AwaitAbandoned();
-    ClearSuspectMappings();
-  }
+  // The files that the process opens next are not suspect.
+  if (!outcome) AwaitAbandoned();
   return outcome;
 }
 
@@ -221,8 +205,7 @@ void LockService::Run(const std::function<void()>& renew_now) {
   while (!fiber::Cancelled()) {
     const bool needs_renewal = locks_.needs_renewal();
     if (needs_renewal) renew_now();
-    const bool are_stored = locks_.Settle();
-    const bool is_settled = ClearSuspectMappings() && are_stored && !needs_renewal;
+    const bool is_settled = locks_.Settle() && !needs_renewal;
     const MutexLock lock(wake_mutex_);
     if (!woken_)
       woke_.WaitFor(wake_mutex_,
@@ -267,15 +250,19 @@ Status LockService::AbandonFile(Ino file, const Error& why) {
 }
 
 Status LockService::AbandonAll(const Error& why) {
+  const bool is_idle = admissions_ == 0;
   const std::vector<Ino> mappable = parts_.pages.MappableFiles();
   {
     const MutexLock lock(mappings_mutex_);
-    suspect_mappings_.insert(mappable.begin(), mappable.end());
+    for (const Ino ino : mappable) {
+      if (parts_.pages.IsMappable(ino)) suspect_mappings_.insert(ino);  // it may be closed by now
+    }
   }
   for (const auto& open : parts_.unflushed.files().Pending()) {
     RETURN_IF_ERROR(AbandonFile(open->ino(), why));
   }
-  return {};
+  if (is_idle) return {};
+  return Fail(ErrorCode::kDeadlineExceeded, "changes from before the loss are still running");
 }
 
 Place LockService::PlaceOfFile(Ino file) {

@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string_view>
 #include <unordered_set>
@@ -39,6 +40,13 @@ class LockService final : public ReplyGate, private LockHost {
     Kernel& kernel;
     Scheduler& scheduler;
   };
+  struct EndAdmission {
+    void operator()(std::atomic<int>* count) const { --*count; }
+  };
+  // While it exists, the loss of an exclusive lock does not count as handled. So a change that was
+  // admitted before the loss was known is refused or abandoned, however slow it is.
+  using Admission = std::unique_ptr<std::atomic<int>, EndAdmission>;
+
   explicit LockService(const Parts& parts);
 
   bool is_enabled() const { return parts_.options.shared && parts_.options.cluster_locks; }
@@ -57,13 +65,15 @@ class LockService final : public ReplyGate, private LockHost {
   void Finish() { locks_.ReleaseAll(); }
 
   // Call it before every change of `ino`, or of a name in it. It waits while the session may have
-  // expired.
-  Status AdmitChange(const Request& request, Ino ino);
+  // expired. Keep the result until the change is stored or buffered.
+  Result<Admission> AdmitChange(const Request& request, Ino ino);
   // The same for the pages of a mapping, which an outage does not refuse. FUSE does not say which
   // process wrote them, so it refuses them if a process that lost an exclusive lock can have.
-  Status AdmitPages(const Request& request, Ino ino);
+  Result<Admission> AdmitPages(const Request& request, Ino ino);
   // Call it after the handle is counted as mappable.
   void NoteMappableOpen(const Request& request, Ino ino);
+  // Call it after the last mappable handle is no longer counted.
+  void NoteUnmappable(Ino ino);
   // No mapping that exists now can write to the file any more.
   void NoteHandlesFenced(Ino ino);
   Status AdmitRead(Ino ino, Handle handle) const;
@@ -98,8 +108,7 @@ class LockService final : public ReplyGate, private LockHost {
   Status VerifySession();
   bool IsLostWriter(const Request& request) const;
   void AwaitAbandoned() const;
-  // True if no file is left in suspect_mappings_.
-  bool ClearSuspectMappings();
+  Result<Admission> Enter(const Request& request, Ino ino);
   void Run(const std::function<void()>& renew_now);
 
   Status FlushFile(Ino file) override;
@@ -114,9 +123,12 @@ class LockService final : public ReplyGate, private LockHost {
   TaskGroup tasks_;
   std::atomic<int64_t> verified_ns_{INT64_MIN};  // the session existed at or after this time
 
+  std::atomic<int> admissions_{0};
+
   Mutex mappings_mutex_;  // before the locks of OpenFiles
   // Files that a process which lost an exclusive lock may have mapped. A file stays until its
-  // handles are fenced or closed, or its pages were dropped after the lost locks were released.
+  // handles are fenced or closed. Dropping its pages would not do: some kernels end a page's
+  // write-back before the mount has seen the WRITE (fuse_writepage_locked in Linux 6.1).
   std::unordered_set<Ino> suspect_mappings_ GUARDED_BY(mappings_mutex_);
 
   Mutex wake_mutex_;  // innermost

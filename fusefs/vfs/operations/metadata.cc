@@ -131,7 +131,7 @@ Result<Inode> Metadata::Change(const Request& request, Ino ino, PendingAttribute
 
 Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAttributes change,
                                      std::optional<Handle> handle) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   const HandleId id = handle ? handle->id() : kNoHandle;
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
   RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
@@ -146,7 +146,7 @@ Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAtt
 // the changed record.
 Status Metadata::ChangeXattr(const Request& request, Ino ino,
                              const std::function<Result<Node>(const InodeRef&)>& change) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, ino));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
   const auto store = [&] { return parts_.locator.WithRef(ino, change); };
   const auto file = parts_.unflushed.files().Find(ino);

@@ -100,7 +100,7 @@ Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::
 }
 
 Result<EntryReply> Names::Make(const Request& request, MakeRequest make) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, make.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, make.parent));
   make.caller = CallerOf(request);
   ASSIGN_OR_RETURN(const Node node, fusefs::Make(parts_.context, make));
   return parts_.coherence.GiveEntry(request, node, parts_.attributes.Mark(),
@@ -120,7 +120,7 @@ Result<Node> Names::LinkRecord(Ino ino, LinkRequest link) {
 }
 
 Result<EntryReply> Names::Link(const Request& request, Ino ino, const Place& name) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, name.parent));
   LinkRequest link;
   link.new_parent = name.parent;
   link.new_name = name.name;

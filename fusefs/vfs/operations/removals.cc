@@ -60,14 +60,14 @@ Status Removals::UnlinkOnce(const Place& name, const EntryCheck& check) {
 }
 
 Status Removals::Unlink(const Request& request, const Place& name) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, name.parent));
   const EntryCheck check = EntryCheckFor(parts_, request);
   parts_.unflushed.StoreLeasedData();
   return WhileNamesChange([&] { return UnlinkOnce(name, check); });
 }
 
 Status Removals::Rmdir(const Request& request, const Place& name) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, name.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, name.parent));
   ASSIGN_OR_RETURN(const Removed removed, fusefs::Rmdir(parts_.context, name.parent, name.name,
                                                         EntryCheckFor(parts_, request)));
   parts_.orphans.NoteRemoved(removed);
@@ -162,7 +162,7 @@ Status Removals::RenameOnce(const Request& request, RenameRequest rename) {
 
 Status Removals::Rename(const Request& request, const Place& from, const Place& to,
                         RenameFlags flags) {
-  RETURN_IF_ERROR(parts_.locks.AdmitChange(request, from.parent));
+  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, from.parent));
   RenameRequest rename;
   rename.old_parent = from.parent;
   rename.old_name = from.name;
