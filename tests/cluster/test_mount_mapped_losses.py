@@ -59,7 +59,8 @@ class MappedLosses(LossTest):
         holder = self.take_over(MAP_AND_CHANGE)
         self.one.resume()
         self.assertEqual(holder.do('os.fsync(fd)'), 'EIO')
-        self.assertEqual(holder.do('os.pread(fd, 4, 0)'), 'EIO')
+        # The descriptor fails a moment later (docs/known-faults.md).
+        wait_until(lambda: holder.do('os.pread(fd, 4, 0)') == 'EIO', 'the descriptor fails')
         self.assert_only_rescued()
 
     def release_first(self, release):
