@@ -17,6 +17,13 @@ struct LockRequest {
   bool wait = false;
 };
 
+// A locked file, and the process that took the lock.
+struct LockHolder {
+  Ino file = {};
+  int32_t pid = 0;  // 0: in another PID namespace
+  bool operator==(const LockHolder&) const = default;
+};
+
 enum class LockOutcome {
   kDone,
   kBusy,         // another owner has a conflicting lock

@@ -93,7 +93,7 @@ class LockedFile {
   uint64_t losses() const;
   bool IsLostHandle(uint64_t handle) const;
   // Appends the processes whose exclusive locks are lost.
-  void AddLostWriters(std::vector<int32_t>& pids) const;
+  void AddLostWriters(std::vector<LockHolder>& writers) const;
   // As WriteFence::FenceKey.
   Result<Bytes> FenceKey() const;
 

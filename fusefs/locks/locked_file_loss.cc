@@ -80,11 +80,11 @@ bool LockedFile::IsLostHandle(uint64_t handle) const {
                               [&](const auto& item) { return item.second.handle == handle; });
 }
 
-void LockedFile::AddLostWriters(std::vector<int32_t>& pids) const {
+void LockedFile::AddLostWriters(std::vector<LockHolder>& writers) const {
   const MutexLock lock(mutex_);
   if (!lost_) return;
   for (const FileLock& own : held_) {
-    if (own.mode == LockMode::kExclusive && own.pid != 0) pids.push_back(own.pid);
+    if (own.mode == LockMode::kExclusive) writers.push_back({ino_, own.pid});
   }
 }
 

@@ -296,14 +296,14 @@ bool MountLocks::IsLostHandle(Ino ino, uint64_t handle) const {
   return file && file->IsLostHandle(handle);
 }
 
-std::vector<int32_t> MountLocks::LostWriters() const {
-  std::vector<int32_t> pids;
+std::vector<LockHolder> MountLocks::LostWriters() const {
+  std::vector<LockHolder> writers;
   const MutexLock lock(mutex_);
   for (const Ino ino : lost_files_) {
     const auto entry = files_.find(ino);
-    if (entry != files_.end()) entry->second.file->AddLostWriters(pids);
+    if (entry != files_.end()) entry->second.file->AddLostWriters(writers);
   }
-  return pids;
+  return writers;
 }
 
 Result<Bytes> MountLocks::FenceKey(Ino ino) {

@@ -81,7 +81,7 @@ class MountLocks : public WriteFence {
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.
-  std::vector<int32_t> LostWriters() const;
+  std::vector<LockHolder> LostWriters() const;
 
   Result<Bytes> FenceKey(Ino ino) override;
   Status CheckFence() override;

@@ -59,8 +59,7 @@ class MappedLosses(LossTest):
         holder = self.take_over(MAP_AND_CHANGE)
         self.one.resume()
         self.assertEqual(holder.do('os.fsync(fd)'), 'EIO')
-        # The descriptor fails a moment later (docs/known-faults.md).
-        wait_until(lambda: holder.do('os.pread(fd, 4, 0)') == 'EIO', 'the descriptor fails')
+        self.assertEqual(holder.do('os.pread(fd, 4, 0)'), 'EIO')
         self.assert_only_rescued()
 
     def release_first(self, release):

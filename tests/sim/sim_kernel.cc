@@ -105,9 +105,10 @@ void SimKernel::Await(const std::function<bool()>& condition) {
   while (!condition()) unlocked_.Wait(mutex_);
 }
 
-bool SimKernel::DescendsFromAny(const vfs::Request& request,
-                                std::span<const int32_t> processes) const {
-  return std::ranges::count(processes, static_cast<int32_t>(request.thread)) > 0;
+bool SimKernel::MayWorkUnderAny(const vfs::Request& request,
+                                std::span<const fusefs::LockHolder> locks) const {
+  return std::ranges::count(locks, static_cast<int32_t>(request.thread), &fusefs::LockHolder::pid) >
+         0;
 }
 
 // --- inodes --------------------------------------------------------------------------------------

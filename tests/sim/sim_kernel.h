@@ -79,8 +79,8 @@ class SimKernel final : public fusefs::vfs::Kernel {
   bool CallsThroughDescriptor(const fusefs::vfs::Request&) const override { return false; }
   bool IsRenaming(const fusefs::vfs::Request&) const override { return false; }
   std::optional<bool> IsSeeking(const fusefs::vfs::Request&) const override { return false; }
-  bool DescendsFromAny(const fusefs::vfs::Request& request,
-                       std::span<const int32_t> processes) const override;
+  bool MayWorkUnderAny(const fusefs::vfs::Request& request,
+                       std::span<const fusefs::LockHolder> locks) const override;
   void PrepareToNotify() override {}
   bool DropAttributes(fusefs::Ino ino) override;
   void DropPages(fusefs::Ino ino, int64_t offset, int64_t length) override;

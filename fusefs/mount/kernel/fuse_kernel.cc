@@ -4,15 +4,13 @@
 #include <linux/fuse.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdlib>
-#include <fstream>
 #include <string>
 
 #include "fusefs/mount/kernel/caller_credentials.h"
 #include "fusefs/mount/kernel/calling_syscall.h"
+#include "fusefs/mount/kernel/lock_holders.h"
 #include "fusefs/mount/kernel/request_loop.h"
 
 namespace metaring::fusefs::mount {
@@ -49,22 +47,9 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
   return NamesSeek(line);
 }
 
-bool FuseKernel::DescendsFromAny(const vfs::Request& request,
-                                 std::span<const int32_t> processes) const {
-  constexpr int kGenerationsMax = 64;
-  auto thread = static_cast<pid_t>(request.thread);
-  for (int generation = 0; thread > 0 && generation < kGenerationsMax; ++generation) {
-    std::ifstream status("/proc/" + std::to_string(thread) + "/status");
-    pid_t process = thread;
-    thread = 0;
-    for (std::string line; std::getline(status, line);) {
-      const auto number = [&] { return static_cast<pid_t>(std::strtol(&line[5], nullptr, 10)); };
-      if (line.starts_with("Tgid:")) process = number();
-      if (line.starts_with("PPid:")) thread = number();
-    }
-    if (std::ranges::count(processes, process) > 0) return true;
-  }
-  return false;
+bool FuseKernel::MayWorkUnderAny(const vfs::Request& request,
+                                 std::span<const LockHolder> locks) const {
+  return mount::MayWorkUnderAny(static_cast<pid_t>(request.thread), locks, device_);
 }
 
 // --- notifications -------------------------------------------------------------------------------

@@ -22,6 +22,8 @@ class FuseKernel final : public vfs::Kernel {
     session_ = session;
     aliases_ = &aliases;
   }
+  // Before the first request. As DeviceAt returns it for the mountpoint.
+  void set_device(uint64_t device) { device_ = device; }
 
   bool expires_entries() const override { return io_.expires_entries(); }
   bool maps_direct_io() const override { return io_.maps_direct_io(); }
@@ -33,8 +35,8 @@ class FuseKernel final : public vfs::Kernel {
   bool CallsThroughDescriptor(const vfs::Request& request) const override;
   bool IsRenaming(const vfs::Request& request) const override;
   std::optional<bool> IsSeeking(const vfs::Request& request) const override;
-  bool DescendsFromAny(const vfs::Request& request,
-                       std::span<const int32_t> processes) const override;
+  bool MayWorkUnderAny(const vfs::Request& request,
+                       std::span<const LockHolder> locks) const override;
 
   void PrepareToNotify() override;
   bool DropAttributes(Ino ino) override;
@@ -50,6 +52,7 @@ class FuseKernel final : public vfs::Kernel {
   KernelIo io_;
   fuse_session* session_ = nullptr;
   const NodeAliases* aliases_ = nullptr;
+  uint64_t device_ = 0;
 };
 
 }  // namespace metaring::fusefs::mount

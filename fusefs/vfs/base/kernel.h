@@ -12,6 +12,7 @@
 #include <optional>
 #include <span>
 
+#include "fusefs/locks/lock_request.h"
 #include "fusefs/meta/inode.h"
 
 namespace metaring::fusefs::vfs {
@@ -52,9 +53,9 @@ class Kernel {
   virtual bool IsRenaming(const Request& request) const = 0;
   // Nothing if the caller cannot be inspected.
   virtual std::optional<bool> IsSeeking(const Request& request) const = 0;
-  // Whether it belongs to one of these processes, or to a descendant.
-  virtual bool DescendsFromAny(const Request& request,
-                               std::span<const int32_t> processes) const = 0;
+  // Whether it belongs to a holder of one of these locks, or to a descendant. True if it cannot be
+  // seen.
+  virtual bool MayWorkUnderAny(const Request& request, std::span<const LockHolder> locks) const = 0;
 
   // --- Notifications. They can wait for a request, so only the Invalidator's threads send them.
   // --- Each such thread calls it first.

@@ -270,8 +270,7 @@ Status Content::WriteData(const Request& request, const Access& access, int64_t 
 // Fails if the file has lost changes since the handle was opened.
 Status Content::CheckHandle(const Access& access) {
   Status status = parts_.losses.CheckHandle(access.ino, access.handle.id());
-  if (!status && !access.is_mapping)
-    parts_.unflushed.AwaitLossVisible(access.ino, Stale::kAttributes);
+  if (!status) parts_.unflushed.AwaitLossVisible(access.ino, Stale::kAttributes);
   return status;
 }
 
@@ -282,12 +281,15 @@ Result<LockService::Admission> Content::AdmitWrite(const Request& request, const
   auto admission = access.is_mapping ? parts_.locks.AdmitPages(request, ino)
                                      : parts_.locks.AdmitChange(request, ino);
   if (!admission && !access.is_mapping) return admission;
-  const Status usable = CheckHandle(access);
-  if (!usable) admission = Fail(usable.error());
-  if (admission || !access.is_mapping) return admission;
-  parts_.unflushed.RescuePages(ino, access.handle.id(), offset, data, admission.error());
-  if (usable) parts_.locks.NoteHandlesFenced(ino);
-  return admission;
+  const Status usable = parts_.losses.CheckHandle(ino, access.handle.id());
+  if (admission && usable) return admission;
+  const Error& why = usable ? admission.error() : usable.error();
+  if (access.is_mapping) {
+    parts_.unflushed.RescuePages(ino, access.handle.id(), offset, data, why);
+    if (usable) parts_.locks.NoteHandlesFenced(ino);
+  }
+  parts_.unflushed.AwaitLossVisible(ino, Stale::kAttributes);
+  return Fail(why);
 }
 
 Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
@@ -299,6 +301,7 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
   Status status = WriteData(request, access, offset, data);
   parts_.pages.NoteWrite(request, ino, status ? end : 0);
   parts_.background.Wake();
+  if (!status) parts_.locks.RescueIfLost(admission, ino);
   // A flush also succeeds if the change has just been lost.
   RETURN_IF_ERROR(CheckHandle(access));
   return status;

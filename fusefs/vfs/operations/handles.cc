@@ -211,19 +211,28 @@ Result<CreateReply> Handles::CreateUnnamed(const Request& request, Ino directory
 
 // --- close ---------------------------------------------------------------------------------------
 
+// If the flush has failed because changes are lost, no read may return them after the reply.
+void Handles::HideLostChanges(Ino ino, Handle handle, const Error& why) {
+  const auto is_fenced = [&] { return !parts_.losses.CheckHandle(ino, handle.id()); };
+  if (why.code == LostLockError().code && !is_fenced()) parts_.locks.AwaitRescue(ino);
+  if (parts_.locks.IsLost(ino) || is_fenced())
+    parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
+}
+
 Status Handles::Flush(Ino ino, Handle handle, uint64_t lock_owner) {
   Status flushed = handle.writes() ? parts_.unflushed.Flush(ino, handle.id()) : Status{};
-  if (!flushed && !parts_.losses.CheckHandle(ino, handle.id()))
-    parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
+  if (!flushed) HideLostChanges(ino, handle, flushed.error());
   Status unlocked = parts_.locks.Close(ino, handle, lock_owner);
   return flushed ? unlocked : flushed;
 }
 
 Status Handles::Fsync(const Request& request, Ino ino, Handle handle) {
-  ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
-  Status synced = parts_.unflushed.Fsync(ino, handle.id());
-  if (!synced && !parts_.losses.CheckHandle(ino, handle.id()))
-    parts_.unflushed.AwaitLossVisible(ino, Stale::kContent);
+  const auto sync = [&]() -> Status {
+    ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
+    return parts_.unflushed.Fsync(ino, handle.id());
+  };
+  Status synced = sync();
+  if (!synced) HideLostChanges(ino, handle, synced.error());
   return synced;
 }
 

@@ -48,6 +48,7 @@ class Handles {
   Result<CreateReply> Answer(const Request& request, const Node& node, FlushMark mark, int flags,
                              const Place& name);
   void RefreshBlocks(const Inode& inode, Handle handle);
+  void HideLostChanges(Ino ino, Handle handle, const Error& why);
 
   const OperationParts& parts_;
 };

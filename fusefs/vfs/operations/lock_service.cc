@@ -54,10 +54,9 @@ Status LockService::VerifySession() {
                               unflushed.leases().late_flushes());
 }
 
-// flock(1) takes the lock, and its child does the work.
 bool LockService::IsLostWriter(const Request& request) const {
-  const std::vector<int32_t> writers = locks_.LostWriters();
-  return !writers.empty() && parts_.kernel.DescendsFromAny(request, writers);
+  const std::vector<LockHolder> writers = locks_.LostWriters();
+  return !writers.empty() && parts_.kernel.MayWorkUnderAny(request, writers);
 }
 
 void LockService::AwaitAbandoned() const {
@@ -133,11 +132,20 @@ Status LockService::VerifyLocks(Ino ino) {
 Status LockService::PrepareOpen(Ino ino) {
   if (AreAttributesVerified(ino)) return {};
   RETURN_IF_ERROR(VerifyLocks(ino));
-  if (!locks_.IsLost(ino)) return {};
+  if (locks_.IsLost(ino)) AwaitRescue(ino);
+  return {};
+}
+
+void LockService::AwaitRescue(Ino ino) {
   AwaitAbandoned();
   // The write-back buffer gives its changes up when it fails to commit them.
   static_cast<void>(FlushFile(ino));
-  return {};
+}
+
+// The admission keeps new changes out until the loss is handled, so only older ones are rescued.
+void LockService::RescueIfLost(const Admission&, Ino ino) {
+  if (locks_.is_abandoning() || locks_.IsLost(ino))
+    static_cast<void>(AbandonChanges(ino, LostLockError()));
 }
 
 // Nobody else has changed the file during a lease that began while the session still existed.
@@ -230,22 +238,24 @@ Status LockService::RevalidateFile(Ino file) {
   return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not drop a locked file's cached pages");
 }
 
+// False if there were none.
+Result<bool> LockService::AbandonChanges(Ino file, const Error& why) {
+  const auto open = parts_.unflushed.files().Find(file);
+  if (!open || !open->HasPending()) return false;
+  RETURN_IF_ERROR(open->Abandon(why));
+  return true;
+}
+
 Status LockService::AbandonFile(Ino file, const Error& why) {
-  const auto abandon = [&]() -> Result<bool> {
-    const auto open = parts_.unflushed.files().Find(file);
-    if (!open || !open->HasPending()) return false;
-    RETURN_IF_ERROR(open->Abandon(why));
-    return true;
-  };
   // A page that is still dirty when the fence ends would be stored, so the caller must try again.
   const auto drop_pages = [&]() -> Status {
     if (parts_.invalidator.ContentChanged(file)) return {};
     return Fail(ErrorCode::kDeadlineExceeded, "the kernel is still writing a file's dirty pages");
   };
   // The kernel writes the dirty pages of a mapping before it drops them. They are the newer data.
-  RETURN_IF_ERROR(abandon());
+  RETURN_IF_ERROR(AbandonChanges(file, why));
   RETURN_IF_ERROR(drop_pages());
-  ASSIGN_OR_RETURN(const bool had_pages, abandon());
+  ASSIGN_OR_RETURN(const bool had_pages, AbandonChanges(file, why));
   return had_pages ? drop_pages() : Status{};
 }
 

@@ -84,6 +84,11 @@ class LockService final : public ReplyGate, private LockHost {
   // Call it before an open. Afterwards IsLost is current, and the changes that were made under a
   // lost lock are no longer readable.
   Status PrepareOpen(Ino ino);
+  // Before a request reports a lost lock: waits until the file's unflushed changes are rescued. The
+  // request must hold neither an admission nor pages.
+  void AwaitRescue(Ino ino);
+  // The same for a write that has failed. It cannot wait, because the rescue waits for its pages.
+  void RescueIfLost(const Admission& admission, Ino ino);
   bool AreAttributesVerified(Ino ino) const override;
   Status AdmitSize(const Inode& inode) override;
   // As MountLocks::Confirm.
@@ -109,6 +114,7 @@ class LockService final : public ReplyGate, private LockHost {
   bool IsLostWriter(const Request& request) const;
   void AwaitAbandoned() const;
   Result<Admission> Enter(const Request& request, Ino ino);
+  Result<bool> AbandonChanges(Ino file, const Error& why);
   void Run(const std::function<void()>& renew_now);
 
   Status FlushFile(Ino file) override;

@@ -235,7 +235,7 @@ TEST_F(MountLocksTest, AWriteThatIsOnItsWayWhenTheLockIsBrokenNeverLands) {
   EXPECT_EQ(a.Write("later").error().code, ErrorCode::kIo);
   EXPECT_EQ(Content(), "");
   EXPECT_TRUE(a.locks.IsLostHandle(a.ino(), 1));
-  EXPECT_EQ(a.locks.LostWriters(), std::vector<int32_t>{77});
+  EXPECT_EQ(a.locks.LostWriters(), (std::vector<LockHolder>{{a.ino(), 77}}));
 }
 
 TEST_F(MountLocksTest, AnEvictedHolderCannotChangeXattrs) {
