@@ -20,6 +20,7 @@
 #include <sstream>
 #include <vector>
 
+#include "fusefs/mount/kernel/device_number.h"
 #include "kvnode/base/bytes.h"
 
 namespace metaring::fusefs::mount {
@@ -141,7 +142,7 @@ std::optional<uint64_t> DeviceAt(const std::string& path) {
   if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &found) != 0) {
     return std::nullopt;
   }
-  return (uint64_t{found.stx_dev_major} << 32) | found.stx_dev_minor;
+  return DeviceOf(found);
 }
 
 bool SelinuxIsEnabled() {

@@ -218,7 +218,10 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
     EndRequestsWithin(opened, patience);
     filesystem.BeginEnd(patience);
   };
-  const Status served = session.Serve(std::move(options));
+  constexpr std::chrono::seconds kPagesWaitMax{10};
+  Status collected;
+  const Status served = session.Serve(
+      std::move(options), [&] { collected = filesystem.CollectMappedPages(kPagesWaitMax); });
   filesystem.StopNotifying([&session] { session.RefuseRequest(); });
   control.Stop();
   EndRequestsWithin(opened, patience);
@@ -227,7 +230,8 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   filesystem.Leave();
   control.AnswerAll(
       AnswerOf(stored, told, filesystem.statistics().rescued, plan.options.rescue_directory));
-  return served ? stored : served;
+  RETURN_IF_ERROR(served);
+  return stored ? collected : stored;
 }
 
 // The paths in a rescue entry are relative to this.

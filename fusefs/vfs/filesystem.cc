@@ -189,6 +189,18 @@ void Filesystem::Start() {
 
 // --- ending --------------------------------------------------------------------------------------
 
+Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience) {
+  const auto deadline = fiber::Now() + patience;
+  std::vector<Invalidator::Ticket> drops;
+  for (const Ino ino : pages_.MappableFiles())
+    drops.push_back(invalidator_.Queue(ino, Stale::kContent));
+  for (const Invalidator::Ticket& drop : drops) {
+    if (!invalidator_.Await(drop, deadline - fiber::Now()))
+      return Fail(ErrorCode::kDeadlineExceeded, "changed pages of a mapped file may not be stored");
+  }
+  return {};
+}
+
 void Filesystem::BeginEnd(std::chrono::nanoseconds patience) {
   doubts_.EndSoon();
   locks_.EndWithin(kLockWaitAtEnd);

@@ -53,6 +53,9 @@ class Filesystem {
   Status Open();
   // After the kernel has mounted it, and before the first request.
   void Start();
+  // Makes the kernel send the dirty pages of all mappings. Call it while requests are still served,
+  // if the mount ends with files open. Thread-safe.
+  Status CollectMappedPages(std::chrono::nanoseconds patience);
   // No further request will come. Those that are running should end within `patience`.
   // Thread-safe.
   void BeginEnd(std::chrono::nanoseconds patience);

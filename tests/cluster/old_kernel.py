@@ -27,7 +27,7 @@ HERE = pathlib.Path(__file__).resolve()
 TESTS = {
     'coherence': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
     'growth': [], 'readonly': [], 'rescue': ['-k', 'mapped_pages'],
-    'mapped_losses': ['-k', 'MappedLosses.'],
+    'mapped_losses': ['-k', 'MappedLosses.'], 'lock_holders': ['-k', 'whose_child'],
     'writers': ['-k', 'test_append_handles', '-k', 'test_appends_in_turns'],
 }
 # In the guest: a directory of the host that holds the job and receives the result.

@@ -10,6 +10,12 @@ from sharing_harness import SharingMount
 RUN = 'import subprocess; result = subprocess.call({}, stderr=subprocess.DEVNULL, {})'
 # As `flock 9` in a shell: the process that takes the lock ends at once.
 LOCK_IN_A_CHILD = RUN.format('["flock", str(fd)]', 'pass_fds=[fd]')
+LOCK_IN_A_RUNNING_CHILD = (
+    'from subprocess import PIPE, Popen; '
+    'code = f"import fcntl; fcntl.flock({fd}, fcntl.LOCK_EX); print(flush=True); open(0).read()"; '
+    'child = Popen([sys.executable, "-c", code], pass_fds=[fd], stdin=PIPE, stdout=PIPE); '
+    'child.stdout.readline()')
+FORBID_INSPECTION = 'import ctypes; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)'  # PR_SET_DUMPABLE
 
 
 class LockHolders(LossTest):
@@ -21,9 +27,12 @@ class LockHolders(LossTest):
         self.assertFalse(holder.do(take))
         sync_directory(one.path)
         self.evict(one)
+        self.take_lock_and_write(two)
+        return holder
+
+    def take_lock_and_write(self, two):
         self.assertIsNone(self.holder(two.path / 'lock').do(
             f'flock(fd, LOCK_EX); put("{two.path}/data", "THEM"); flock(fd, LOCK_UN)'))
-        return holder
 
     def assert_fenced(self, one, holder):
         data = str(one.path / 'data')
@@ -42,28 +51,50 @@ class LockHolders(LossTest):
         one = self.victim()
         holder = self.lose_lock(one, LOCK_IN_A_CHILD)
         self.assert_fenced(one, holder)
-        (one.path / 'other').write_text('unrelated')
+        (one.path / 'other').write_text('none')
+        self.assertIsNone(self.holder(one.path / 'other').do(
+            'import mmap; pages = mmap.mmap(fd, 0); pages[:] = b"mine"; pages.flush()'))
+        self.assertEqual(self.stored('other'), b'mine')
         self.assert_unlock_ends_the_fence(one, holder)
 
-    def test_a_process_that_only_has_the_lock_file_open_goes_on(self):
+    def test_a_process_whose_running_child_took_the_lock_is_fenced(self):
         one = self.victim()
-        bystander = self.holder(one.path / 'lock')
-        holder = self.lose_lock(one, 'flock(fd, LOCK_EX)')
+        holder = self.lose_lock(one, LOCK_IN_A_RUNNING_CHILD)
         self.assert_fenced(one, holder)
-        self.assertIsNone(bystander.do(f'put("{one.path}/other", "unrelated")'))
         self.assert_unlock_ends_the_fence(one, holder)
+        self.assertIsNone(holder.do('child.communicate()'))
+
+    def test_a_lock_on_a_new_file_excludes_others_after_a_pause(self):
+        one, two = self.victim('lease=2'), self.sharing('two')
+        holder = self.holder(one.path, 'os.O_RDONLY')
+        self.assertIsNone(holder.do(
+            'fd = os.open(path + "/lock", os.O_RDWR | os.O_CREAT); flock(fd, LOCK_EX)'))
+        one.pause()
+        self.take_lock_and_write(two)
+        one.resume()
+        self.assert_fenced(one, holder)
+
+    def confined(self, prefix):
+        """A mount whose daemon is started by the command `prefix`."""
+        if not IS_ROOT:
+            self.skipTest('confining the daemon needs root')
+        one = SharingMount(self, self.kvnode, 'one', self.mode)
+        one.program = self.directory / 'confined-fusefs'
+        one.program.write_text(f'#!/bin/sh\nexec {prefix} {shlex.quote(str(FUSEFS))} "$@"\n')
+        one.program.chmod(0o755)
+        # LeakSanitizer needs ptrace and the /proc of its own namespace.
+        one.environment = {'LSAN_OPTIONS': 'detect_leaks=0'}
+        return one.start()
 
     def test_a_process_in_another_pid_namespace_is_fenced(self):
-        if not IS_ROOT:
-            self.skipTest('a PID namespace needs root')
-        one = SharingMount(self, self.kvnode, 'one', self.mode)
-        one.program = self.directory / 'fusefs-in-namespace'
-        one.program.write_text('#!/bin/sh\nexec unshare --pid --fork --kill-child '
-                               f'{shlex.quote(str(FUSEFS))} "$@"\n')
-        one.program.chmod(0o755)
-        # LeakSanitizer needs the /proc of its own namespace.
-        one.environment = {'LSAN_OPTIONS': 'detect_leaks=0'}
-        holder = self.lose_lock(one.start(), 'flock(fd, LOCK_EX)')
+        one = self.confined('unshare --pid --fork --kill-child')
+        holder = self.lose_lock(one, 'flock(fd, LOCK_EX)')
+        self.assert_fenced(one, holder)
+        self.assert_unlock_ends_the_fence(one, holder)
+
+    def test_a_process_whose_descriptors_cannot_be_inspected_is_fenced(self):
+        one = self.confined('setpriv --bounding-set=-sys_ptrace --inh-caps=-sys_ptrace')
+        holder = self.lose_lock(one, f'{FORBID_INSPECTION}; {LOCK_IN_A_CHILD}')
         self.assert_fenced(one, holder)
         self.assert_unlock_ends_the_fence(one, holder)
 

@@ -9,6 +9,7 @@ import subprocess
 
 from harness import (FUSEFS, IS_ROOT, READY_SECONDS, ClusterTest, is_mountpoint, main, needs_root,
                      run, started, wait_until)
+from lock_harness import Locker
 from loss_harness import ATTEMPTS, LossTest
 from test_writeback import files_of, fill
 
@@ -99,6 +100,16 @@ class Unmount(ClusterTest):
         mount.check()
         mount.start()
         self.assertEqual((mount.path / 'open').read_text(), 'content\n')
+
+    def test_signal_while_a_file_is_mapped_keeps_its_changed_pages(self):
+        mount = self.mount()
+        (mount.path / 'mapped').write_bytes(bytes(1 << 20))
+        writer = Locker(self, mount.path / 'mapped')
+        self.assertIsNone(writer.do('import mmap; pages = mmap.mmap(fd, 0); '
+                                    'pages[:] = b"x" * len(pages)'))
+        mount.end(by_signal(signal.SIGTERM))
+        writer.kill()
+        self.assertEqual((mount.start().path / 'mapped').read_bytes().count(b'x'), 1 << 20)
 
 
 class EmbeddedCommand(ClusterTest):

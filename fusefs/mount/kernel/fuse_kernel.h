@@ -22,7 +22,7 @@ class FuseKernel final : public vfs::Kernel {
     session_ = session;
     aliases_ = &aliases;
   }
-  // Before the first request. As DeviceAt returns it for the mountpoint.
+  // Before the first request. As DeviceOf returns it.
   void set_device(uint64_t device) { device_ = device; }
 
   bool expires_entries() const override { return io_.expires_entries(); }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -14,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/kernel/device_number.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -45,21 +46,23 @@ std::vector<pid_t> LineageOf(pid_t thread) {
 std::optional<bool> HasOpen(pid_t process, Ino file, uint64_t device) {
   std::error_code error;
   std::filesystem::directory_iterator entry(fmt::format("/proc/{}/fd", process), error);
+  bool is_denied = false;
   for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
     struct statx found {};
-    if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, STATX_INO, &found) == 0 &&
-        found.stx_ino == file.value() && DeviceAt(entry->path()) == device) {
+    // Following these links takes more privileges than listing them.
+    if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, STATX_INO, &found) != 0) {
+      is_denied = is_denied || errno == EACCES || errno == EPERM;
+    } else if (found.stx_ino == file.value() && DeviceOf(found) == device) {
       return true;
     }
   }
-  if (error && error != std::errc::no_such_file_or_directory) return std::nullopt;
+  if (is_denied || (error && error != std::errc::no_such_file_or_directory)) return std::nullopt;
   return false;
 }
 
 bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uint64_t device) {
   if (lock.pid == 0 || std::ranges::count(lineage, lock.pid) > 0) return true;
-  if (HasOpen(lock.pid, lock.file, device).value_or(true)) return false;
-  if (lineage.empty() || HasOpen(lineage.front(), lock.file, device).value_or(true)) return true;
+  if (HasOpen(lineage.front(), lock.file, device).value_or(true)) return true;
   // Without privileges, the ancestors that belong to root can never be inspected.
   return std::any_of(lineage.begin() + 1, lineage.end(), [&](pid_t ancestor) {
     return HasOpen(ancestor, lock.file, device).value_or(false);
@@ -69,12 +72,9 @@ bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uin
 }  // namespace
 
 bool MayWorkUnderAny(pid_t thread, std::span<const LockHolder> locks, uint64_t device) {
-  if (!ProcUsesOwnPids()) return !locks.empty();
-  const std::vector<pid_t> lineage = LineageOf(thread);
-  // A caller outside this PID namespace is thread 0. It cannot descend from a process inside.
-  const bool is_hidden = thread > 0 && lineage.empty();
+  const std::vector<pid_t> lineage = ProcUsesOwnPids() ? LineageOf(thread) : std::vector<pid_t>();
   return std::ranges::any_of(locks, [&](const LockHolder& lock) {
-    return is_hidden || MayWorkUnder(lineage, lock, device);
+    return lineage.empty() || MayWorkUnder(lineage, lock, device);
   });
 }
 

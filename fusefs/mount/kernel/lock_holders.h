@@ -14,10 +14,10 @@
 namespace metaring::fusefs::mount {
 
 // Whether `thread` belongs to a holder of one of these locks, or to a descendant. True if that
-// cannot be ruled out. `device` is the mount's, as DeviceAt returns it.
+// cannot be ruled out. `device` is the mount's, as DeviceOf returns it.
 //
-// The holder is the process that took the lock. If that has closed the file or ended, the lock
-// lives on in an inherited descriptor, so every process that has the file open is a holder.
+// The holders are the process that took the lock, and every process that has the file open: a lock
+// can belong to a descriptor that several processes share, as after `flock 9` in a shell.
 bool MayWorkUnderAny(pid_t thread, std::span<const LockHolder> locks, uint64_t device);
 
 }  // namespace metaring::fusefs::mount

@@ -13,6 +13,8 @@ struct Invalidator::Job {
   std::optional<std::pair<Ino, Stale>> key;  // in waiting_
   std::optional<Ino> ordered;                // in ordered_
   bool is_sent = false;                      // guarded by mutex_
+
+  bool may_block() const { return !key || key->second != Stale::kAttributes; }
 };
 
 void Invalidator::Start() {
@@ -24,6 +26,7 @@ void Invalidator::Stop(const std::function<void()>& unblock) {
   {
     const MutexLock lock(mutex_);
     running_ = false;
+    attributes_.clear();
     queue_.clear();
     waiting_.clear();
     ordered_.clear();
@@ -116,9 +119,10 @@ bool Invalidator::AwaitIdleDirectory(Ino directory, std::chrono::nanoseconds tim
 }
 
 bool Invalidator::Push(const std::shared_ptr<Job>& job) {
-  queue_.push_back(job);
+  (job->may_block() ? queue_ : attributes_).push_back(job);
   queued_.NotifyAll();
-  const bool needs_thread = sending_ + queue_.size() > started_ && started_ < kThreadsMax;
+  const size_t jobs = sending_ + attributes_.size() + queue_.size();
+  const bool needs_thread = jobs > started_ && started_ <= kBlockingMax;
   if (needs_thread) ++started_;
   return needs_thread;
 }
@@ -142,14 +146,18 @@ bool Invalidator::Await(const Ticket& ticket, std::chrono::nanoseconds timeout) 
 
 std::shared_ptr<Invalidator::Job> Invalidator::Pop() {
   const MutexLock lock(mutex_);
-  while (running_ && queue_.empty()) queued_.Wait(mutex_);
+  while (running_ && attributes_.empty() && (queue_.empty() || blocking_ == kBlockingMax))
+    queued_.Wait(mutex_);
   if (!running_) {
     --started_;
     sent_.NotifyAll();
     return nullptr;
   }
-  std::shared_ptr<Job> job = std::move(queue_.front());
-  queue_.pop_front();
+  // Blocking jobs go first, so that a flood of the others cannot starve them.
+  auto& source = queue_.empty() || blocking_ == kBlockingMax ? attributes_ : queue_;
+  std::shared_ptr<Job> job = std::move(source.front());
+  source.pop_front();
+  if (job->may_block()) ++blocking_;
   if (job->key) waiting_.erase(*job->key);
   if (job->ordered) ordered_[*job->ordered] = nullptr;
   ++sending_;
@@ -160,6 +168,7 @@ void Invalidator::NoteSent(Job& job) {
   const MutexLock lock(mutex_);
   job.is_sent = true;
   --sending_;
+  if (job.may_block()) --blocking_;
   sent_.NotifyAll();
   const auto next = job.ordered ? ordered_.find(*job.ordered) : ordered_.end();
   if (next == ordered_.end()) return;

@@ -68,8 +68,9 @@ class Invalidator {
   bool AwaitIdleDirectory(Ino directory, std::chrono::nanoseconds timeout) const;
 
  private:
-  // Threads start on demand, so that one blocked notification does not delay the others.
-  static constexpr size_t kThreadsMax = 16;
+  // Threads start on demand, so that one blocked notification does not delay the others. One more
+  // drops only attributes: requests wait for that while the other threads wait for those requests.
+  static constexpr size_t kBlockingMax = 16;
 
   // True if a thread must be started.
   bool Push(const std::shared_ptr<Job>& job) REQUIRES(mutex_);
@@ -85,12 +86,14 @@ class Invalidator {
   Mutex mutex_;
   fiber::CondVar queued_;
   fiber::CondVar sent_;
-  std::deque<std::shared_ptr<Job>> queue_ GUARDED_BY(mutex_);
-  std::map<std::pair<Ino, Stale>, std::shared_ptr<Job>> waiting_ GUARDED_BY(mutex_);  // in queue_
+  std::deque<std::shared_ptr<Job>> attributes_ GUARDED_BY(mutex_);  // these jobs never block
+  std::deque<std::shared_ptr<Job>> queue_ GUARDED_BY(mutex_);       // all other jobs
+  std::map<std::pair<Ino, Stale>, std::shared_ptr<Job>> waiting_ GUARDED_BY(mutex_);  // queued
   // Of QueueInOrder. An inode is listed while it has a job; the value is one that has not started.
   std::map<Ino, std::shared_ptr<Job>> ordered_ GUARDED_BY(mutex_);
   size_t started_ GUARDED_BY(mutex_) = 0;  // threads that have not ended
   size_t sending_ GUARDED_BY(mutex_) = 0;
+  size_t blocking_ GUARDED_BY(mutex_) = 0;  // of those, the jobs from queue_
   bool running_ GUARDED_BY(mutex_) = false;
 };
 

@@ -278,16 +278,13 @@ Status Content::CheckHandle(const Access& access) {
 Result<LockService::Admission> Content::AdmitWrite(const Request& request, const Access& access,
                                                    int64_t offset, ByteView data) {
   const Ino ino = access.ino;
-  auto admission = access.is_mapping ? parts_.locks.AdmitPages(request, ino)
-                                     : parts_.locks.AdmitChange(request, ino);
+  auto admission =
+      access.is_mapping ? parts_.locks.AdmitPages(ino) : parts_.locks.AdmitChange(request, ino);
   if (!admission && !access.is_mapping) return admission;
   const Status usable = parts_.losses.CheckHandle(ino, access.handle.id());
   if (admission && usable) return admission;
   const Error& why = usable ? admission.error() : usable.error();
-  if (access.is_mapping) {
-    parts_.unflushed.RescuePages(ino, access.handle.id(), offset, data, why);
-    if (usable) parts_.locks.NoteHandlesFenced(ino);
-  }
+  if (access.is_mapping) parts_.unflushed.RescuePages(ino, access.handle.id(), offset, data, why);
   parts_.unflushed.AwaitLossVisible(ino, Stale::kAttributes);
   return Fail(why);
 }

@@ -67,12 +67,10 @@ void LockService::AwaitAbandoned() const {
 }
 
 // It counts first, so AbandonAll waits for every change that has not seen the loss here.
-Result<LockService::Admission> LockService::Enter(const Request& request, Ino ino) {
+Result<LockService::Admission> LockService::Enter(Ino ino) {
   ++admissions_;
   Admission admission(&admissions_);
-  if (locks_.is_abandoning()) return Fail(LostLockError());
-  if (locks_.in_use() && (locks_.IsLost(ino) || IsLostWriter(request)))
-    return Fail(LostLockError());
+  if (locks_.is_abandoning() || locks_.IsLost(ino)) return Fail(LostLockError());
   return admission;
 }
 
@@ -84,35 +82,36 @@ Result<LockService::Admission> LockService::AdmitChange(const Request& request, 
   }
   // A new change would be abandoned with the old ones.
   AwaitAbandoned();
-  return Enter(request, ino);
+  Result<Admission> admission = Enter(ino);
+  // Another loss may have been handled during the wait.
+  if (locks_.in_use() && IsLostWriter(request)) return Fail(LostLockError());
+  return admission;
 }
 
 // If the session's state is unknown, the pages are buffered like those that came earlier. Their
 // flush waits for the session.
-Result<LockService::Admission> LockService::AdmitPages(const Request& request, Ino ino) {
+Result<LockService::Admission> LockService::AdmitPages(Ino ino) {
   if (locks_.in_use() && VerifySession() && !locks_.IsLost(ino))
     static_cast<void>(locks_.AwaitSession());
-  Result<Admission> admission = Enter(request, ino);
+  Result<Admission> admission = Enter(ino);
   const MutexLock lock(mappings_mutex_);
-  if (suspect_mappings_.contains(ino)) return Fail(LostLockError());
+  const auto suspect = suspect_mappings_.find(ino);
+  // After a fence, new handles belong to another inode of the kernel, which has its own pages.
+  if (suspect != suspect_mappings_.end() && parts_.losses.CheckHandle(ino, suspect->second))
+    return Fail(LostLockError());
   return admission;
 }
 
 void LockService::NoteMappableOpen(const Request& request, Ino ino) {
   if (!locks_.in_use() || !IsLostWriter(request)) return;
   const MutexLock lock(mappings_mutex_);
-  suspect_mappings_.insert(ino);
+  suspect_mappings_[ino] = parts_.losses.NewHandle();
 }
 
 void LockService::NoteUnmappable(Ino ino) {
   const MutexLock lock(mappings_mutex_);
   if (suspect_mappings_.contains(ino) && !parts_.pages.IsMappable(ino))
     suspect_mappings_.erase(ino);
-}
-
-void LockService::NoteHandlesFenced(Ino ino) {
-  const MutexLock lock(mappings_mutex_);
-  suspect_mappings_.erase(ino);
 }
 
 Status LockService::AdmitRead(Ino ino, Handle handle) const {
@@ -165,6 +164,9 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
   // A lock that the process holds already is granted again without a request.
   if (locks_.in_use()) static_cast<void>(VerifySession());
+  // While the file's name is only buffered, another mount can create and lock a different file
+  // under it, once this mount's leases have expired.
+  if (!locks_.IsUsed(ino)) RETURN_IF_ERROR(parts_.unflushed.AwaitBuffer());
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   std::string no_session;
   {
@@ -265,7 +267,8 @@ Status LockService::AbandonAll(const Error& why) {
   {
     const MutexLock lock(mappings_mutex_);
     for (const Ino ino : mappable) {
-      if (parts_.pages.IsMappable(ino)) suspect_mappings_.insert(ino);  // it may be closed by now
+      // It may be closed by now.
+      if (parts_.pages.IsMappable(ino)) suspect_mappings_[ino] = parts_.losses.NewHandle();
     }
   }
   for (const auto& open : parts_.unflushed.files().Pending()) {

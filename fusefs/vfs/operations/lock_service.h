@@ -11,7 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
-#include <unordered_set>
+#include <unordered_map>
 
 #include "fusefs/locks/mount_locks.h"
 #include "fusefs/vfs/base/handle.h"
@@ -69,13 +69,11 @@ class LockService final : public ReplyGate, private LockHost {
   Result<Admission> AdmitChange(const Request& request, Ino ino);
   // The same for the pages of a mapping, which an outage does not refuse. FUSE does not say which
   // process wrote them, so it refuses them if a process that lost an exclusive lock can have.
-  Result<Admission> AdmitPages(const Request& request, Ino ino);
+  Result<Admission> AdmitPages(Ino ino);
   // Call it after the handle is counted as mappable.
   void NoteMappableOpen(const Request& request, Ino ino);
   // Call it after the last mappable handle is no longer counted.
   void NoteUnmappable(Ino ino);
-  // No mapping that exists now can write to the file any more.
-  void NoteHandlesFenced(Ino ino);
   Status AdmitRead(Ino ino, Handle handle) const;
   bool IsLost(Ino ino) const { return locks_.IsLost(ino); }
   // Call it after reading a file's content, and then admit the read again. If the file is locked,
@@ -113,7 +111,7 @@ class LockService final : public ReplyGate, private LockHost {
   Status VerifySession();
   bool IsLostWriter(const Request& request) const;
   void AwaitAbandoned() const;
-  Result<Admission> Enter(const Request& request, Ino ino);
+  Result<Admission> Enter(Ino ino);
   Result<bool> AbandonChanges(Ino file, const Error& why);
   void Run(const std::function<void()>& renew_now);
 
@@ -131,11 +129,12 @@ class LockService final : public ReplyGate, private LockHost {
 
   std::atomic<int> admissions_{0};
 
-  Mutex mappings_mutex_;  // before the locks of OpenFiles
-  // Files that a process which lost an exclusive lock may have mapped. A file stays until its
-  // handles are fenced or closed. Dropping its pages would not do: some kernels end a page's
-  // write-back before the mount has seen the WRITE (fuse_writepage_locked in Linux 6.1).
-  std::unordered_set<Ino> suspect_mappings_ GUARDED_BY(mappings_mutex_);
+  Mutex mappings_mutex_;  // before the locks of OpenFiles and Losses
+  // Files that a process which lost an exclusive lock may have mapped, through handles older than
+  // the given one. Their pages are refused until those handles are fenced or closed. Dropping the
+  // pages would not do: kernels that copy them to temporary pages end their write-back before the
+  // mount has seen the WRITE (fuse_writepages_send in fs/fuse/file.c).
+  std::unordered_map<Ino, HandleId> suspect_mappings_ GUARDED_BY(mappings_mutex_);
 
   Mutex wake_mutex_;  // innermost
   fiber::CondVar woke_;

@@ -75,6 +75,8 @@ std::optional<Place> Names::TakeOldName(const Request& request, Ino directory) {
     name = std::move(move->second.old_name);
     moves_.erase(move);
   }
+  // A rename may hold the old parent's lock, and may be about to use the name.
+  if (parts_.kernel.IsRenaming(request)) return std::nullopt;
   const Result<Node> successor = Find(name.parent, name.name);
   const bool is_unused = successor ? !parts_.inodes.Find(successor->inode.ino)
                                    : successor.error().code == ErrorCode::kNotFound;

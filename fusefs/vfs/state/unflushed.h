@@ -73,6 +73,8 @@ class Unflushed final : private FileStore {
   Status FsyncDirectory(Ino ino);
   // Makes all changes of the mount durable, in either mode.
   Status StoreAll();
+  // In write-back mode, waits until all changes in the buffer are durable or lost.
+  Status AwaitBuffer() const;
 
   // --- Order in write-back mode ---
   // Before an unlink or rename, which must not overtake data that files keep under their leases.
@@ -109,7 +111,6 @@ class Unflushed final : private FileStore {
   }
 
   Status StoreFiles();
-  Status AwaitBuffer() const;
   void MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why);
 
   const Parts parts_;

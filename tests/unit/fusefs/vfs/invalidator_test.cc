@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <ctime>
+#include <latch>
 #include <thread>
 #include <vector>
 
@@ -74,6 +75,21 @@ TEST_F(InvalidatorTest, NothingIsDroppedAndABlockedOneDelaysNoOther) {
   EXPECT_FALSE(invalidator.Await(blocked, std::chrono::seconds(0)));
   kernel_answers.Post();
   EXPECT_TRUE(invalidator.Await(blocked, std::chrono::hours(1)));
+}
+
+TEST_F(InvalidatorTest, AttributesAreDroppedHoweverManyPageDropsAreBlocked) {
+  constexpr uint64_t kInodes = 100;
+  std::latch kernel_answers(1);
+  Start([&](Ino, Stale stale) {
+    if (stale == Stale::kContent) kernel_answers.wait();
+  });
+  std::vector<Invalidator::Ticket> blocked;
+  for (uint64_t ino = 1; ino <= kInodes; ++ino)
+    blocked.push_back(invalidator.Queue(Ino{ino}, Stale::kContent));
+  EXPECT_TRUE(Await(invalidator.Queue(Ino{1}, Stale::kAttributes)));
+  kernel_answers.count_down();
+  for (const auto& ticket : blocked) EXPECT_TRUE(Await(ticket));
+  invalidator.Stop();
 }
 
 TEST_F(InvalidatorTest, JobsOfOneInodeRunInOrderAndThoseThatWaitAreOne) {
