@@ -91,6 +91,14 @@ def exchange(one, other):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), one, None, other)
 
 
+def remove(path):
+    # os.path.isdir would hide the error of a mount that has just been killed.
+    if stat.S_ISDIR(os.lstat(path).st_mode):
+        os.rmdir(path)
+    else:
+        os.unlink(path)
+
+
 def perform(root, change):
     """The change as system calls."""
     at = {key: os.path.join(root, change[key]) for key in ('path', 'new') if key in change}
@@ -101,8 +109,7 @@ def perform(root, change):
         'write': lambda: write_content(path, change['content'], True),
         'symlink': lambda: os.symlink(change['target'], path),
         'link': lambda: os.link(path, at['new']),
-        'remove': lambda: os.rmdir(path) if os.path.isdir(path) and not os.path.islink(path)
-                  else os.unlink(path),
+        'remove': lambda: remove(path),
         'chmod': lambda: os.chmod(path, change['mode']),
         'setxattr': lambda: os.setxattr(path, 'user.a', change['value'].encode()),
         'truncate': lambda: os.truncate(path, change['size']),
