@@ -75,7 +75,10 @@ class PageState {
         now.mtime != last_.mtime || now.ctime != last_.ctime || now.size != last_.size;
     if (now.began_ns < last_.began_ns) return !is_changed;
     if (is_changed && !IsUninterrupted(now)) ++suspicions_;
-    has_shrunk_ = has_shrunk_ || now.size < std::max(last_.size, kernel_size_);
+    if (now.size < std::max(last_.size, kernel_size_)) {
+      has_shrunk_ = true;
+      shrunk_ns_ = shrunk_ns_.value_or(now.read_ns);
+    }
     peak_size_ = peak_size();
     last_ = now;
     kernel_size_ = std::min(kernel_size_, now.size);
@@ -140,7 +143,10 @@ class PageState {
   uint32_t suspicions() const { return suspicions_; }
   void NoteDropped(uint32_t suspicions_before) {
     if (suspicions_before == suspicions_) cleared_ = suspicions_;
+    shrunk_ns_.reset();
   }
+  // When the file was first seen to be shorter, since the pages were last dropped.
+  std::optional<int64_t> shrunk_ns() const { return shrunk_ns_; }
 
   // The kernel has read or kept pages under the current lease, so its recall must drop them.
   void NoteLeasedPages() { has_leased_pages_ = true; }
@@ -179,6 +185,7 @@ class PageState {
   int64_t asked_ns_ = INT64_MIN;
   std::optional<uint32_t> asker_;     // the thread of the last reply
   int64_t contended_ns_ = INT64_MIN;  // when that last changed
+  std::optional<int64_t> shrunk_ns_;
   bool has_shrunk_ = false;
   bool has_leased_pages_ = false;
   bool is_read_ = false;

@@ -192,12 +192,14 @@ class TwoMounts(Sharing):
                         other.join()
 
     def seeks_to_the_current_end(self, a, b):
-        with open(a / 'f', 'w+b', 0) as here, open(b / 'f', 'r+b', 0) as there:
-            for size in (0, 50, 9000, 100, 4097, 1, 0):
-                os.pwrite(here.fileno(), b'x' * 100, 0)
-                there.truncate(size)
-                self.assertEqual(here.seek(0, os.SEEK_END), size)
-                self.assertEqual(read_at_start(here), (b'x' * 100).ljust(size, b'\0')[:size])
+        """The mount revalidates a newly opened file in the background, which races with lseek."""
+        for name in map(str, range(40)):
+            with open(a / name, 'w+b', 0) as here, open(b / name, 'r+b', 0) as there:
+                for size in (0, 50, 9000, 100, 4097, 1, 0):
+                    os.pwrite(here.fileno(), b'x' * 100, 0)
+                    there.truncate(size)
+                    self.assertEqual(here.seek(0, os.SEEK_END), size)
+                    self.assertEqual(read_at_start(here), (b'x' * 100).ljust(size, b'\0')[:size])
 
     def own_writes_beside_readers(self, a, _):
         """A read can fill a page with the old bytes while a write to it is on its way."""

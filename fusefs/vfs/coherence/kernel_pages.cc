@@ -212,14 +212,34 @@ void KernelPages::NoteAskEnds(Ino ino) {
   parts_.inodes.WithPages(ino, [now_ns](PageState& pages) { pages.NoteAskEnds(now_ns); });
 }
 
-bool KernelPages::WouldSpoilReply(const Inode& inode) const {
+// Only a reply lowers the kernel's size, so no notification should be sent while a program asks for
+// the size after a truncation. A read of the attributes waits for a running truncation, and ends at
+// just that time. Under a lease, the next truncation waits for the notification (AwaitPush).
+bool KernelPages::Push(const Request& request, const Inode& inode, bool is_overdue) {
   constexpr int64_t kAppliedWithinNanos = 15'000'000;
-  const int64_t since_ns = parts_.clock.MonotonicNanos() - kAppliedWithinNanos;
-  bool spoils = false;
-  parts_.inodes.WithPages(inode.ino, [&](const PageState& pages) {
-    spoils = pages.WasAskedSince(since_ns) && inode.size <= pages.kernel_size();
+  constexpr int64_t kAskedWithinNanos = 1'000'000'000;
+  pushed_ = inode.ino.value();
+  const Observation now = Observe(request, inode);
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  bool may_push = true;
+  parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
+    pages.Observe(now);
+    const bool may_be_asked = pages.shrunk_ns() > now_ns - kAskedWithinNanos ||
+                              pages.WasAskedSince(now_ns - kAppliedWithinNanos);
+    may_push = inode.size > pages.kernel_size() || (!may_be_asked && (now.lease || is_overdue));
   });
-  return spoils;
+  if (may_push) static_cast<void>(PrepareReply(request, inode, Use::kNoReply));
+  pushed_ = 0;
+  return may_push;
+}
+
+// The wait is short, because the notification can wait for a write that waits for the other client.
+// It only has to start: that is when the kernel marks the running requests as overtaken.
+void KernelPages::AwaitPush(Ino ino) const {
+  constexpr std::chrono::milliseconds kStartsWithin{100};
+  const auto deadline = fiber::Now() + kStartsWithin;
+  while (pushed_ == ino.value() && !fiber::Cancelled() && fiber::Now() < deadline)
+    fiber::SleepFor(Invalidator::kPollEvery);
 }
 
 void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size) {
@@ -393,6 +413,7 @@ std::vector<Ino> KernelPages::DropLeasedPages(Ino home, std::chrono::nanoseconds
   for (const Ino ino : parts_.opens.OpenInodes()) {
     const auto ref = parts_.inodes.Find(ino);
     if (!ref || HomeOfRecord(ino, false, ref->place) != home) continue;
+    AwaitPush(ino);
     const bool is_written = parts_.files.Find(ino) != nullptr;
     bool has_pages = false;
     parts_.inodes.WithPages(ino, [&](PageState& pages) {

@@ -7,6 +7,7 @@
 #ifndef METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 #define METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 
+#include <atomic>
 #include <functional>
 #include <optional>
 #include <vector>
@@ -68,8 +69,9 @@ class KernelPages {
   // Around a GETATTR that names a handle.
   void NoteAskBegins(Ino ino);
   void NoteAskEnds(Ino ino);
-  // Whether a notification could overtake such a reply, and the size needs no raise.
-  bool WouldSpoilReply(const Inode& inode) const;
+  // Updates the kernel's pages and size without a request. False if it has not, because that could
+  // overtake such a reply. Unless `is_overdue`, it then needs a lease. One caller.
+  bool Push(const Request& request, const Inode& inode, bool is_overdue);
   // The kernel never discards the reply to SETATTR.
   void PrepareSetattrReply(const Request& request, const Inode& inode, bool sets_size);
 
@@ -126,9 +128,11 @@ class KernelPages {
   void GuardTail(Ino ino);
   void AwaitLowerReads(Ino ino, int64_t offset);
   void AwaitDrops(std::vector<PendingDrop> drops, std::chrono::nanoseconds blocked_max);
+  void AwaitPush(Ino ino) const;
   bool MayBeBlocked(const PendingDrop& drop) const;
 
   const Parts parts_;
+  std::atomic<uint64_t> pushed_{0};  // the inode of a running Push
 };
 
 }  // namespace metaring::fusefs::vfs

@@ -58,20 +58,21 @@ std::optional<std::vector<Ino>> Revalidator::AwaitDue() {
 }
 
 bool Revalidator::Look(Ino ino) {
+  constexpr int64_t kOverdueNanos = 1'000'000'000;
+  bool is_overdue = false;
   {
     const MutexLock lock(mutex_);
     if (parts_.opens.handles(ino) == 0) {
       watched_.erase(ino);
       return true;
     }
+    is_overdue = watched_[ino].delay_ns >= kOverdueNanos;
   }
   const Request request{.began = fiber::Now()};
   const int64_t began_ns = parts_.clock.MonotonicNanos();
   const Result<Inode> inode = parts_.attributes.Of(ino);
   if (!inode) return inode.error().code == ErrorCode::kStale;
-  if (parts_.pages.WouldSpoilReply(*inode)) return false;
-  static_cast<void>(parts_.pages.PrepareReply(request, *inode, KernelPages::Use::kNoReply));
-  return parts_.pages.NoteIfLeased(ino, began_ns);
+  return parts_.pages.Push(request, *inode, is_overdue) && parts_.pages.NoteIfLeased(ino, began_ns);
 }
 
 void Revalidator::Run() {
