@@ -458,6 +458,11 @@ bool LockedFile::settled() const {
   return published_ == edits_ && doubt_until_ == 0 && !must_recover;
 }
 
+bool LockedFile::held() const {
+  const MutexLock lock(mutex_);
+  return !held_.empty();
+}
+
 bool LockedFile::unused() const {
   if (!settled()) return false;
   const MutexLock lock(mutex_);

@@ -78,6 +78,7 @@ class LockedFile {
   // settled() is false, unless the error is that of a flush which can never succeed.
   Status Settle();
   bool settled() const;
+  bool held() const;
   // Nothing is held, waits or has to be stored.
   bool unused() const;
 

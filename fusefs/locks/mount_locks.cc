@@ -286,6 +286,11 @@ Status MountLocks::AwaitSession() {
   return {};
 }
 
+bool MountLocks::IsHeld(Ino ino) const {
+  const auto file = Find(ino);
+  return file && file->held();
+}
+
 bool MountLocks::IsLost(Ino ino) const {
   const auto file = Find(ino);
   return file && file->lost();

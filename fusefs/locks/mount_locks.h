@@ -78,6 +78,7 @@ class MountLocks : public WriteFence {
   Result<Bytes> FenceKeySince(int64_t since_ns);
   // Whether the mount holds or requests a lock on the file.
   bool IsUsed(Ino ino) const { return Find(ino) != nullptr; }
+  bool IsHeld(Ino ino) const;
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.

@@ -229,9 +229,12 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   EndRequestsWithin(opened, kGoodbyeTime);
   filesystem.Leave();
   control.AnswerAll(
-      AnswerOf(stored, told, filesystem.statistics().rescued, plan.options.rescue_directory));
+      collected
+          ? AnswerOf(stored, told, filesystem.statistics().rescued, plan.options.rescue_directory)
+          : FlushAnswer{FlushAnswer::Outcome::kFailed, collected.error().message});
+  if (!collected) LogError("mount", "{}", collected.error().message);
   RETURN_IF_ERROR(served);
-  return stored ? collected : stored;
+  return collected ? stored : collected;
 }
 
 // The paths in a rescue entry are relative to this.

@@ -3,7 +3,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/logging.h"
@@ -191,12 +193,22 @@ void Filesystem::Start() {
 
 Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience) {
   const auto deadline = fiber::Now() + patience;
+  const Error too_slow{ErrorCode::kDeadlineExceeded,
+                       "changed pages of a mapped file may be neither stored nor saved"};
+  const std::vector<Ino> files = pages_.MappableFiles();
   std::vector<Invalidator::Ticket> drops;
-  for (const Ino ino : pages_.MappableFiles())
-    drops.push_back(invalidator_.Queue(ino, Stale::kContent));
+  drops.reserve(files.size());
+  for (const Ino ino : files) drops.push_back(invalidator_.Queue(ino, Stale::kContent));
   for (const Invalidator::Ticket& drop : drops) {
-    if (!invalidator_.Await(drop, deadline - fiber::Now()))
-      return Fail(ErrorCode::kDeadlineExceeded, "changed pages of a mapped file may not be stored");
+    if (!invalidator_.Await(drop, deadline - fiber::Now())) return Fail(too_slow);
+  }
+  // Some kernels do not wait for the WRITEs that they had queued before the drop.
+  constexpr std::chrono::milliseconds kQuietTime{50};
+  const auto is_served = [this](Ino ino) { return environment_.kernel.IsServing(ino); };
+  for (auto busy = fiber::Now();
+       !files.empty() && fiber::Now() < std::min(busy + kQuietTime, deadline);) {
+    if (std::ranges::any_of(files, is_served)) busy = fiber::Now();
+    fiber::SleepFor(Invalidator::kPollEvery);
   }
   return {};
 }

@@ -15,6 +15,7 @@ LOCK_IN_A_RUNNING_CHILD = (
     'code = f"import fcntl; fcntl.flock({fd}, fcntl.LOCK_EX); print(flush=True); open(0).read()"; '
     'child = Popen([sys.executable, "-c", code], pass_fds=[fd], stdin=PIPE, stdout=PIPE); '
     'child.stdout.readline()')
+LOCK_NEW = 'fd = os.open("{}", os.O_RDWR | os.O_CREAT); flock(fd, LOCK_EX)'
 FORBID_INSPECTION = 'import ctypes; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)'  # PR_SET_DUMPABLE
 
 
@@ -30,8 +31,8 @@ class LockHolders(LossTest):
         self.take_lock_and_write(two)
         return holder
 
-    def take_lock_and_write(self, two):
-        self.assertIsNone(self.holder(two.path / 'lock').do(
+    def take_lock_and_write(self, two, lock='lock'):
+        self.assertIsNone(self.holder(two.path / lock).do(
             f'flock(fd, LOCK_EX); put("{two.path}/data", "THEM"); flock(fd, LOCK_UN)'))
 
     def assert_fenced(self, one, holder):
@@ -64,15 +65,29 @@ class LockHolders(LossTest):
         self.assert_unlock_ends_the_fence(one, holder)
         self.assertIsNone(holder.do('child.communicate()'))
 
-    def test_a_lock_on_a_new_file_excludes_others_after_a_pause(self):
+    def pause_after_naming(self, take, lock='lock'):
+        """`take` locks a new file that ends up with the name `lock`."""
         one, two = self.victim('lease=2'), self.sharing('two')
         holder = self.holder(one.path, 'os.O_RDONLY')
-        self.assertIsNone(holder.do(
-            'fd = os.open(path + "/lock", os.O_RDWR | os.O_CREAT); flock(fd, LOCK_EX)'))
+        self.assertIsNone(holder.do(f'os.chdir(path); {take}'))
         one.pause()
-        self.take_lock_and_write(two)
+        (two.path / lock).parent.mkdir(exist_ok=True)
+        self.take_lock_and_write(two, lock)
         one.resume()
         self.assert_fenced(one, holder)
+
+    def test_a_lock_on_a_new_file_excludes_others_after_a_pause(self):
+        self.pause_after_naming(LOCK_NEW.format('lock'))
+
+    def test_a_lock_on_a_renamed_file_excludes_others_after_a_pause(self):
+        self.pause_after_naming(LOCK_NEW.format('new') + '; os.rename("new", "lock")')
+
+    def test_a_lock_on_a_linked_file_excludes_others_after_a_pause(self):
+        self.pause_after_naming(LOCK_NEW.format('new') + '; os.link("new", "lock")')
+
+    def test_a_lock_in_a_renamed_directory_excludes_others_after_a_pause(self):
+        self.pause_after_naming(
+            f'os.mkdir("new"); {LOCK_NEW.format("new/lock")}; os.rename("new", "job")', 'job/lock')
 
     def confined(self, prefix):
         """A mount whose daemon is started by the command `prefix`."""

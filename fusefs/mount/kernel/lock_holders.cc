@@ -50,9 +50,15 @@ std::optional<bool> HasOpen(pid_t process, Ino file, uint64_t device) {
   for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
     struct statx found {};
     // Following these links takes more privileges than listing them.
-    if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, STATX_INO, &found) != 0) {
+    const auto inspect = [&](unsigned fields) {
+      if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, fields, &found) == 0)
+        return true;
       is_denied = is_denied || errno == EACCES || errno == EPERM;
-    } else if (found.stx_ino == file.value() && DeviceOf(found) == device) {
+      return false;
+    };
+    // Another user's FUSE mount tells only its device, and only if no field is asked for.
+    if (inspect(0) && DeviceOf(found) == device && inspect(STATX_INO) &&
+        found.stx_ino == file.value()) {
       return true;
     }
   }

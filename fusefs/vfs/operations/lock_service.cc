@@ -166,7 +166,7 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
   if (locks_.in_use()) static_cast<void>(VerifySession());
   // While the file's name is only buffered, another mount can create and lock a different file
   // under it, once this mount's leases have expired.
-  if (!locks_.IsUsed(ino)) RETURN_IF_ERROR(parts_.unflushed.AwaitBuffer());
+  if (!locks_.IsHeld(ino)) RETURN_IF_ERROR(parts_.unflushed.AwaitBuffer());
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   std::string no_session;
   {
@@ -184,6 +184,17 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
   // A downgrade flushes the file, and gives up the changes that cannot be stored.
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
   return outcome;
+}
+
+// The mount does not know which directories have locked files below them.
+Status LockService::StoreNewName(const Inode& inode, std::vector<Place> names) {
+  const bool may_lead_to_lock = inode.IsDirectory() ? locks_.in_use() : locks_.IsUsed(inode.ino);
+  if (!may_lead_to_lock || !parts_.unflushed.is_writeback()) return {};
+  Status stored = parts_.unflushed.AwaitBuffer();
+  if (stored) stored = parts_.unflushed.CheckComplete(inode.ino);
+  // After an error the kernel keeps its old entries, although the change may still be stored.
+  if (!stored) parts_.invalidator.QueueLoss({inode.ino}, std::move(names));
+  return stored;
 }
 
 // The lock must be released even if the session cannot be read.

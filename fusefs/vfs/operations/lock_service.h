@@ -12,6 +12,7 @@
 #include <optional>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 #include "fusefs/locks/mount_locks.h"
 #include "fusefs/vfs/base/handle.h"
@@ -89,6 +90,9 @@ class LockService final : public ReplyGate, private LockHost {
   void RescueIfLost(const Admission& admission, Ino ino);
   bool AreAttributesVerified(Ino ino) const override;
   Status AdmitSize(const Inode& inode) override;
+  // Call it after a rename or link that has changed `names`. If the new name can lead to a locked
+  // file, this waits until it is stored: another mount could lock another file under that name.
+  Status StoreNewName(const Inode& inode, std::vector<Place> names);
   // As MountLocks::Confirm.
   Status ConfirmLocks() { return locks_.Confirm(); }
   // As writeback::ReplayGate.

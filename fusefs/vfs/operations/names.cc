@@ -139,6 +139,7 @@ Result<EntryReply> Names::Link(const Request& request, Ino ino, const Place& nam
   const Result<Node> node = LinkRecord(ino, std::move(link));
   parts_.unflushed.leases().Surrender(ino);
   if (!node) return Fail(node.error());
+  RETURN_IF_ERROR(parts_.locks.StoreNewName(node->inode, {name}));
   ASSIGN_OR_RETURN(EntryReply entry, parts_.coherence.GiveEntry(request, *node, mark, name));
   // The kernel applies the reply to LINK even if an invalidation has overtaken it.
   if (parts_.has_leases) entry.attributes.timeout = 0;

@@ -157,6 +157,8 @@ Status Removals::RenameOnce(const Request& request, RenameRequest rename) {
     parts_.unflushed.leases().Surrender(replaced->inode.ino);
     parts_.inodes.DropName(replaced->inode.ino, to);
   }
+  RETURN_IF_ERROR(parts_.locks.StoreNewName(renamed->moved.inode, {from, to}));
+  if (renamed->exchanged) return parts_.locks.StoreNewName(renamed->exchanged->inode, {from, to});
   return {};
 }
 
