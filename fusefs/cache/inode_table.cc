@@ -206,14 +206,20 @@ bool InodeTable::ExchangeDigest(Ino ino, uint32_t digest) {
   const auto it = s.entries.find(ino);
   if (it == s.entries.end()) return false;
   const uint32_t before = std::exchange(it->second.digest, digest);
-  return before != 0 && before != digest;
+  const bool differs = before != 0 && before != digest;
+  if (differs) it->second.had_other_digest = true;
+  return differs;
 }
 
 void InodeTable::TrackPages(Ino ino, const Observation& first, uint32_t digest) {
   Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
   const auto it = s.entries.find(ino);
-  if (it != s.entries.end()) s.pages.try_emplace(ino, first, it->second.digest == digest);
+  if (it == s.entries.end()) return;
+  const bool has_size = it->second.digest == digest;
+  const auto [pages, is_new] = s.pages.try_emplace(ino, first, has_size);
+  // The kernel may have discarded the latest reply.
+  if (is_new && (!has_size || it->second.had_other_digest)) pages->second.DoubtSize();
 }
 
 size_t InodeTable::size() const {

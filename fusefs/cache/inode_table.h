@@ -106,6 +106,7 @@ class InodeTable {
     bool directory = false;
     bool is_distrusted = false;
     bool is_retired = false;
+    bool had_other_digest = false;
     uint32_t digest = 0;
   };
   struct Shard {

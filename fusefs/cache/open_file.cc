@@ -117,6 +117,15 @@ void OpenFile::NoteWrite(std::optional<int64_t> end, bool clear_suid_sgid) {
 }
 
 Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid, HandleId handle) {
+  return Buffer({offset, data, clear_suid_sgid, handle}, /*heeds_limits=*/true);
+}
+
+Status OpenFile::WriteBeyondLimits(int64_t offset, ByteView data, HandleId handle) {
+  return Buffer({offset, data, /*clear_suid_sgid=*/false, handle}, /*heeds_limits=*/false);
+}
+
+Status OpenFile::Buffer(const NewWrite& write, bool heeds_limits) {
+  const auto& [offset, data, clear_suid_sgid, handle] = write;
   if (offset > kFileBytesMax - static_cast<int64_t>(data.size())) {
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
@@ -125,8 +134,8 @@ Status OpenFile::Write(int64_t offset, ByteView data, bool clear_suid_sgid, Hand
   {
     const fiber::PreemptibleLock lock(mutex_);
     // An earlier append needs its offset first, since this write may overlap it.
-    flush_first =
-        IsUnderPressure(data.size()) || !append_.data.empty() || append_leaving_ || is_doomed_;
+    flush_first = (heeds_limits && IsUnderPressure(data.size())) || !append_.data.empty() ||
+                  append_leaving_ || is_doomed_;
   }
   if (flush_first) RETURN_IF_ERROR(WriteBack());
   const fiber::PreemptibleLock lock(mutex_);

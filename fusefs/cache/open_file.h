@@ -70,6 +70,8 @@ class OpenFile {
   // At `offset` >= 0. `clear_suid_sgid`: the writer may not keep those bits. kFileTooBig; kNoSpace
   // only after a write-back found none; the error of a fenced handle. On error nothing is changed.
   Status Write(int64_t offset, ByteView data, bool clear_suid_sgid, HandleId handle = kNoHandle);
+  // The same for data that has no other way to go: it is kept whatever the pressure.
+  Status WriteBeyondLimits(int64_t offset, ByteView data, HandleId handle);
   // Stores what is pending, and then this write. After an error `data` is never sent again,
   // although a transaction in flight may still commit.
   Status WriteThrough(int64_t offset, ByteView data, bool clear_suid_sgid,
@@ -146,6 +148,7 @@ class OpenFile {
     WriteBasis basis = {};
   };
 
+  Status Buffer(const NewWrite& write, bool heeds_limits);
   Status TakeTurn();
   void EndTurn();
   Status WriteBackInTurn();

@@ -13,7 +13,8 @@
 // the mount drops them and raises the size by notifications, which the kernel never discards. No
 // notification lowers the size. The kernel does that itself when a READ comes back short
 // (fuse_read_update_size in fs/fuse/file.c), unless a notification overtakes that READ. Each change
-// therefore causes only one drop, and all readers wait for it.
+// therefore causes only one drop, and all readers wait for it. Where it can, the mount also lowers
+// the size by a request of its own (vfs::SizeUpdater).
 #ifndef METARING_FUSEFS_CACHE_PAGE_STATE_H_
 #define METARING_FUSEFS_CACHE_PAGE_STATE_H_
 
@@ -77,6 +78,7 @@ class PageState {
     if (is_changed && !IsUninterrupted(now)) ++suspicions_;
     if (now.size < std::max(last_.size, kernel_size_)) {
       has_shrunk_ = true;
+      DoubtSize();
       shrunk_ns_ = shrunk_ns_.value_or(now.read_ns);
     }
     peak_size_ = peak_size();
@@ -110,6 +112,25 @@ class PageState {
   int64_t kernel_size() const { return kernel_size_; }
   void NoteKernelSize(int64_t size) { kernel_size_ = size; }
   void NoteKernelSizeRaised(int64_t size) { kernel_size_ = std::max(kernel_size_, size); }
+  // The kernel's size may be larger than the file's, until NoteSizeLowered.
+  void DoubtSize() { ++size_doubts_; }
+  // Nothing if there is no such doubt.
+  std::optional<uint32_t> size_doubts() const {
+    return size_doubts_ != size_doubts_cleared_ ? std::optional(size_doubts_) : std::nullopt;
+  }
+  void NoteSizeLowered(std::optional<uint32_t> doubts_before) {
+    if (doubts_before == size_doubts_) size_doubts_cleared_ = size_doubts_;
+  }
+  // Around a notification that raises the size.
+  void NoteRaiseBegins(int64_t size) { raises_.push_back(size); }
+  void NoteRaiseEnds(int64_t size) {
+    if (const auto at = std::ranges::find(raises_, size); at != raises_.end()) raises_.erase(at);
+    if (size > last_.size) DoubtSize();
+  }
+  // Whether the file has become shorter than one of those that are running.
+  bool IsRaisedTooFar() const {
+    return std::ranges::any_of(raises_, [this](int64_t size) { return size > last_.size; });
+  }
   // A reply has given the kernel this size without waiting for the running READs.
   int64_t forced_size() const { return forced_size_; }
   void NoteSizeForced() { forced_size_ = last_.size; }
@@ -181,6 +202,8 @@ class PageState {
   std::optional<uint32_t> reader_;  // of the READs since the last write; 0: several or unknown
   uint32_t suspicions_ = 0;
   uint32_t cleared_ = 0;  // suspicions_ when the pages were last dropped
+  uint32_t size_doubts_ = 0;
+  uint32_t size_doubts_cleared_ = 0;
   uint32_t asking_ = 0;
   int64_t asked_ns_ = INT64_MIN;
   std::optional<uint32_t> asker_;     // the thread of the last reply
@@ -189,6 +212,7 @@ class PageState {
   bool has_shrunk_ = false;
   bool has_leased_pages_ = false;
   bool is_read_ = false;
+  std::vector<int64_t> raises_;
   RunningReads reads_;
   TailGuards tails_;
 };

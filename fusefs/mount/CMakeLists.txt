@@ -8,7 +8,7 @@ metaring_library(metaring_fs_mount
           handlers/xattr_handlers.cc
           kernel/caller_credentials.cc kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
-          kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
+          kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3 PkgConfig::MOUNT)

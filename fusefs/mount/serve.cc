@@ -211,6 +211,8 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
                      Session& session, ControlServer& control) {
   const auto patience = PatienceAtEnd(plan.options);
   ServeOptions options = ServeOptionsOf(plan, opened);
+  // Those that wait for the cluster end first, with its error.
+  options.drain_max = patience + std::chrono::seconds(1);
   vfs::Rescuer::Counts told;
   options.ending = [&] {
     told = filesystem.statistics().rescued;
@@ -218,10 +220,10 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
     EndRequestsWithin(opened, patience);
     filesystem.BeginEnd(patience);
   };
-  constexpr std::chrono::seconds kPagesWaitMax{10};
   Status collected;
-  const Status served = session.Serve(
-      std::move(options), [&] { collected = filesystem.CollectMappedPages(kPagesWaitMax); });
+  const Status served = session.Serve(std::move(options), [&](RequestLoop& loop) {
+    collected = filesystem.CollectMappedPages(patience, [&loop] { loop.CancelAll(); });
+  });
   filesystem.StopNotifying([&session] { session.RefuseRequest(); });
   control.Stop();
   EndRequestsWithin(opened, patience);

@@ -88,7 +88,8 @@ std::string LibfuseOptions(const MountOptions& options, const std::string& fsnam
 // read(2): they are interrupted until they have noticed.
 class SignalWaiter {
  public:
-  SignalWaiter(fuse_session* session, RequestLoop& loop, const std::function<void()>& signalled)
+  SignalWaiter(fuse_session* session, RequestLoop& loop,
+               const std::function<void(RequestLoop&)>& signalled)
       : session_(session), loop_(loop), signalled_(signalled), thread_([this] { Run(); }) {}
   ~SignalWaiter() {
     ended_ = true;
@@ -108,14 +109,14 @@ class SignalWaiter {
       const int number = sigtimedwait(&signals, nullptr, &patience);
       if (number <= 0) continue;
       LogInfo("mount", "signal {}: unmounting", number);
-      if (!ending) signalled_();
+      if (!ending) signalled_(loop_);
       fuse_session_exit(session_);
     }
   }
 
   fuse_session* const session_;
   RequestLoop& loop_;
-  const std::function<void()>& signalled_;
+  const std::function<void(RequestLoop&)>& signalled_;
   std::atomic<bool> ended_{false};
   std::thread thread_;
 };
@@ -190,7 +191,7 @@ Session::~Session() {
   fuse_session_destroy(session_);
 }
 
-Status Session::Serve(ServeOptions options, const std::function<void()>& signalled) {
+Status Session::Serve(ServeOptions options, const std::function<void(RequestLoop&)>& signalled) {
   if (options.threads == 0) options.threads = DefaultThreads();
   RequestLoop loop(session_, kernel_io_, std::move(options));
   const SignalWaiter signals(session_, loop, signalled);

@@ -36,7 +36,7 @@ class Session {
   // Serves requests until the filesystem is unmounted or SIGTERM, SIGINT or SIGHUP arrives.
   // `threads` 0: as many as the machine suggests. After a signal, another thread calls `signalled`
   // while requests are still served.
-  Status Serve(ServeOptions options, const std::function<void()>& signalled);
+  Status Serve(ServeOptions options, const std::function<void(RequestLoop&)>& signalled);
 
   uint64_t device() const { return device_.value_or(0); }
   // True once no further request can come, also if Serve has not noticed that yet. Thread-safe.

@@ -5,7 +5,7 @@ metaring_library(metaring_fs_vfs
           state/locator.cc state/losses.cc state/lost_files.cc state/orphans.cc state/rescuer.cc
           state/unflushed.cc
           coherence/coherence.cc coherence/kernel_pages.cc coherence/recalls.cc
-          coherence/revalidator.cc
+          coherence/revalidator.cc coherence/size_updater.cc
           operations/content.cc operations/handles.cc operations/lock_service.cc
           operations/metadata.cc operations/names.cc operations/permission_rules.cc
           operations/removals.cc

@@ -191,26 +191,27 @@ void Filesystem::Start() {
 
 // --- ending --------------------------------------------------------------------------------------
 
-Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience) {
-  const auto deadline = fiber::Now() + patience;
-  const Error too_slow{ErrorCode::kDeadlineExceeded,
-                       "changed pages of a mapped file may be neither stored nor saved"};
+Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience,
+                                      const std::function<void()>& cancel_requests) {
+  constexpr std::chrono::seconds kWaitAfterCancel{20};
+  unflushed_.CollectPages();
   const std::vector<Ino> files = pages_.MappableFiles();
   std::vector<Invalidator::Ticket> drops;
   drops.reserve(files.size());
   for (const Ino ino : files) drops.push_back(invalidator_.Queue(ino, Stale::kContent));
-  for (const Invalidator::Ticket& drop : drops) {
-    if (!invalidator_.Await(drop, deadline - fiber::Now())) return Fail(too_slow);
-  }
-  // Some kernels do not wait for the WRITEs that they had queued before the drop.
-  constexpr std::chrono::milliseconds kQuietTime{50};
-  const auto is_served = [this](Ino ino) { return environment_.kernel.IsServing(ino); };
-  for (auto busy = fiber::Now();
-       !files.empty() && fiber::Now() < std::min(busy + kQuietTime, deadline);) {
-    if (std::ranges::any_of(files, is_served)) busy = fiber::Now();
-    fiber::SleepFor(Invalidator::kPollEvery);
-  }
-  return {};
+  const auto await = [&](std::chrono::nanoseconds timeout) {
+    const auto deadline = fiber::Now() + timeout;
+    const auto is_sent = [&](const Invalidator::Ticket& drop) {
+      return invalidator_.Await(drop, deadline - fiber::Now());
+    };
+    // Some kernels do not wait for the WRITEs that they had queued before the drop.
+    return std::ranges::all_of(drops, is_sent) && content_.AwaitPageWrites(deadline - fiber::Now());
+  };
+  if (files.empty() || await(patience)) return {};
+  cancel_requests();
+  if (await(kWaitAfterCancel)) return {};
+  return Fail(ErrorCode::kDeadlineExceeded,
+              "changed pages of a mapped file may be neither stored nor saved");
 }
 
 void Filesystem::BeginEnd(std::chrono::nanoseconds patience) {

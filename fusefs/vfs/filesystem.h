@@ -54,8 +54,10 @@ class Filesystem {
   // After the kernel has mounted it, and before the first request.
   void Start();
   // Makes the kernel send the dirty pages of all mappings. Call it while requests are still served,
-  // if the mount ends with files open. Thread-safe.
-  Status CollectMappedPages(std::chrono::nanoseconds patience);
+  // if the mount ends with files open. A request that waits for the cluster can hold a page, so it
+  // calls `cancel_requests` after `patience`. Thread-safe.
+  Status CollectMappedPages(std::chrono::nanoseconds patience,
+                            const std::function<void()>& cancel_requests);
   // No further request will come. Those that are running should end within `patience`.
   // Thread-safe.
   void BeginEnd(std::chrono::nanoseconds patience);

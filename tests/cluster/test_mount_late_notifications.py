@@ -3,9 +3,10 @@
 
 import contextlib
 import errno
+import os
 import pathlib
 
-from harness import FUSEFS, main, wait_until
+from harness import FUSEFS, READY_SECONDS, main, wait_until
 from loss_harness import LossTest
 from sharing_harness import SharingMount
 from test_mount_coherence import SHORT_LEASE
@@ -14,6 +15,7 @@ LIBRARY = pathlib.Path(FUSEFS).with_name('held_notifications.so')
 SHORT_TIMEOUT = 'op_timeout=5'
 TIMED_OUT = errno.errorcode[errno.ETIMEDOUT]
 READ = 'os.pread(fd, 99, 0).decode()'
+SEEK = 'os.lseek(fd, 0, os.SEEK_END)'
 # Longer than a recall waits for pages that a request has locked.
 HELD_SECONDS = 3
 
@@ -21,9 +23,11 @@ HELD_SECONDS = 3
 class LateNotifications(LossTest):
     def victim(self, options=''):
         self.hold = self.directory / 'hold'
+        self.overtake = self.directory / 'overtake'
         mount = SharingMount(self, self.kvnode, 'one', ','.join(filter(None, [self.mode, options])))
         mount.environment = {'LD_PRELOAD': str(LIBRARY),
-                             'METARING_HOLD_NOTIFICATIONS': str(self.hold)}
+                             'METARING_HOLD_NOTIFICATIONS': str(self.hold),
+                             'METARING_OVERTAKE_REPLIES': str(self.overtake)}
         mount.start()
         self.assertIn(LIBRARY.name, pathlib.Path(f'/proc/{mount.process.pid}/maps').read_text())
         return mount
@@ -93,6 +97,40 @@ class LateNotifications(LossTest):
             self.assertIsNone(appender.do('os.write(fd, b"er")'))
             self.assertIn(reader.ask(READ), ('older', TIMED_OUT))
         self.assert_reads_in_the_end(reader, READ, 'older')
+
+    def seeks_after_truncations(self, options):
+        two = self.sharing('two')
+        path = two.path / 'file'
+        path.write_bytes(b'x' * 10_000)
+        seeker = self.holder(self.victim(options).path / 'file')
+        self.assertEqual(seeker.ask(SEEK), 10_000)
+        for size in (9000, 4096, 100, 0):
+            os.truncate(path, size)
+            self.overtake.touch()
+            self.assertEqual(seeker.ask(SEEK), size)
+            self.overtake.unlink()
+
+    def test_lseek_has_the_shorter_size_although_replies_are_overtaken(self):
+        self.seeks_after_truncations('')
+
+    def test_so_it_has_without_leases(self):
+        if self.mode:
+            self.skipTest('write-back mode needs leases')
+        self.seeks_after_truncations('delegation=off,attr_timeout=0')
+
+    def test_sigterm_ends_a_hard_mount_whose_read_waits_for_a_notification(self):
+        path, reader = self.cached_file('hard,op_timeout=1')
+        one = self.mounts[-1]
+        with self.notifications_held():
+            with open(path, 'a', encoding='ascii') as file:
+                file.write('er')
+            reader.begin(READ)
+            self.assertFalse(reader.has_answered(1))
+            one.process.terminate()
+            self.assertIsNotNone(reader.answer())
+        self.assertEqual(one.process.wait(READY_SECONDS), 0)
+        self.end_holders()
+        one.destroy()
 
     def test_a_dirty_page_of_a_lost_lock_is_not_stored(self):
         one, two = self.victim(SHORT_LEASE), self.sharing('two')

@@ -274,5 +274,68 @@ class WritebackCommand(Command):
     mode = 'writeback'
 
 
+class SignalWhileMapped(LossTest):
+    def test_a_program_that_never_stops_syncing_does_not_keep_the_mount(self):
+        one = self.victim(f'hard,op_timeout={2 * READY_SECONDS}')
+        writer = self.holder(one.path / 'mapped')
+        synced = one.path.parent / 'synced'
+        synced.touch()
+        self.assertIsNone(writer.do('os.ftruncate(fd, 9); import mmap; pages = mmap.mmap(fd, 0)'))
+        writer.begin('for i in range(10**9): pages[:] = b"%09d" % i; pages.flush(); '
+                     f'os.truncate("{synced}", i)')
+        wait_until(lambda: synced.stat().st_size > 0, 'the program syncs')
+        one.process.send_signal(signal.SIGTERM)
+        self.assertEqual(one.process.wait(READY_SECONDS), 0)
+        self.end_holders()
+        one.kill()
+        stored = int((self.sharing('two').path / 'mapped').read_bytes())
+        self.assertGreaterEqual(stored, synced.stat().st_size)
+
+
+class SignalDuringOutage(LossTest):
+    # More than the mount buffers while it runs.
+    BYTES = 40 << 20
+    STEP = 4096
+
+    def saves_mapped_pages(self, before='pass', after='None'):
+        one = self.victim('hard,op_timeout=1')
+        writer = self.holder(one.path / 'mapped')
+        progress = one.path.parent / 'progress'
+        progress.touch()
+        self.assertIsNone(writer.do(
+            f'os.ftruncate(fd, {self.BYTES}); os.fsync(fd); {before}; import mmap; '
+            'pages = mmap.mmap(fd, 0); pages[:]'))
+        self.kvnode.freeze()
+        writer.begin(
+            f'[(pages.write(b"x" * {self.STEP}), os.truncate("{progress}", pages.tell())) '
+            f'for _ in range({self.BYTES // self.STEP})]; {after}')
+        # The kernel may stop the writer early, at a limit that depends on the machine's memory.
+        wait_until(lambda: progress.stat().st_size > 16 * self.STEP, 'pages are changed')
+        writer.has_answered(2)
+        written = progress.stat().st_size
+        one.process.send_signal(signal.SIGTERM)
+        self.assertNotEqual(one.process.wait(READY_SECONDS), 0)
+        self.end_holders()
+        one.kill()
+        self.kvnode.thaw()
+        self.assertNotIn('neither stored nor saved', one.said())
+        self.assertLess(one.said().count('they are saved in'), 5, 'not one entry for each page')
+        self.evict(one, status=None)
+        two = self.sharing('two')
+        self.recover(one, two.path)
+        rescued = (two.path / 'mapped.rescued').read_bytes()
+        self.assertEqual(rescued[:written].count(b'x'), written)
+
+    def test_all_changed_pages_are_saved(self):
+        self.saves_mapped_pages()
+
+    def test_so_they_are_under_a_lock_and_behind_a_stuck_msync(self):
+        self.saves_mapped_pages('flock(fd, LOCK_EX)', after='pages.flush()')
+
+
+class WritebackSignalDuringOutage(SignalDuringOutage):
+    mode = 'writeback'
+
+
 if __name__ == '__main__':
     main()

@@ -82,6 +82,9 @@ class SimKernel final : public fusefs::vfs::Kernel {
   bool MayWorkUnderAny(const fusefs::vfs::Request& request,
                        std::span<const fusefs::LockHolder> locks) const override;
   void PrepareToNotify() override {}
+  SizeUpdate UpdateSize(const fusefs::vfs::Request&, fusefs::Ino) override {
+    return SizeUpdate::kUnavailable;
+  }
   bool DropAttributes(fusefs::Ino ino) override;
   void DropPages(fusefs::Ino ino, int64_t offset, int64_t length) override;
   void RaiseSize(fusefs::Ino ino, int64_t size) override;

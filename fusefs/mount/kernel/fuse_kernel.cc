@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/mount/kernel/fuse_kernel.h"
 
+#include <fcntl.h>
 #include <linux/fuse.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
@@ -11,6 +13,7 @@
 #include "fusefs/mount/kernel/caller_credentials.h"
 #include "fusefs/mount/kernel/calling_syscall.h"
 #include "fusefs/mount/kernel/lock_holders.h"
+#include "fusefs/mount/kernel/open_descriptors.h"
 #include "fusefs/mount/kernel/request_loop.h"
 
 namespace metaring::fusefs::mount {
@@ -18,6 +21,12 @@ namespace {
 
 CallerCredentials CredentialsOf(const vfs::Request& request) {
   return {request.uid, request.gid, static_cast<pid_t>(request.thread)};
+}
+
+std::optional<uint64_t> SizeBehind(const std::filesystem::path& link, int sync) {
+  struct statx found {};
+  if (::statx(AT_FDCWD, link.c_str(), sync, STATX_SIZE, &found) != 0) return std::nullopt;
+  return found.stx_size;
 }
 
 }  // namespace
@@ -91,6 +100,21 @@ void FuseKernel::RaiseSize(Ino ino, int64_t size) {
   std::array<iovec, 3> parts{
       {{&header, sizeof(header)}, {&store, sizeof(store)}, {nullptr, store.size}}};
   Notify(parts);
+}
+
+// The first statx returns the reply's size even if the kernel discards it, and the second the size
+// that the kernel has. The caller's request keeps the mount busy, so this delays no unmount.
+vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino) {
+  if (!ProcUsesOwnPids()) return SizeUpdate::kUnavailable;
+  const auto links = DescriptorsOf(static_cast<pid_t>(request.thread), ino, device_);
+  if (!links) return SizeUpdate::kUnavailable;
+  for (const std::filesystem::path& link : *links) {
+    // This fails for a descriptor of the file's retired inode.
+    const auto replied = SizeBehind(link, AT_STATX_FORCE_SYNC);
+    const auto cached = replied ? SizeBehind(link, AT_STATX_DONT_SYNC) : std::nullopt;
+    if (cached) return cached <= replied ? SizeUpdate::kApplied : SizeUpdate::kOvertaken;
+  }
+  return SizeUpdate::kUnavailable;
 }
 
 void FuseKernel::ExpireEntry(const Place& name) {

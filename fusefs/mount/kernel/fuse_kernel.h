@@ -42,6 +42,7 @@ class FuseKernel final : public vfs::Kernel {
   bool DropAttributes(Ino ino) override;
   void DropPages(Ino ino, int64_t offset, int64_t length) override;
   void RaiseSize(Ino ino, int64_t size) override;
+  SizeUpdate UpdateSize(const vfs::Request& request, Ino ino) override;
   void ExpireEntry(const Place& name) override;
   void DropEntry(const Place& name) override { InvalidateEntry(name, 0); }
 

@@ -1,30 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/mount/kernel/lock_holders.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstdlib>
-#include <filesystem>
 #include <fstream>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "fusefs/mount/kernel/device_number.h"
+#include "fusefs/mount/kernel/open_descriptors.h"
 
 namespace metaring::fusefs::mount {
 namespace {
-
-// FUSE numbers processes as this process's PID namespace does. /proc may belong to another one.
-bool ProcUsesOwnPids() {
-  std::error_code error;
-  return std::filesystem::read_symlink("/proc/self", error) == std::to_string(::getpid());
-}
 
 // The thread's process and its ancestors. It ends before the first one that cannot be inspected.
 std::vector<pid_t> LineageOf(pid_t thread) {
@@ -42,28 +31,10 @@ std::vector<pid_t> LineageOf(pid_t thread) {
   return lineage;
 }
 
-// Nothing if the process cannot be inspected. It sends no request to any mount.
+// Nothing if the process cannot be inspected.
 std::optional<bool> HasOpen(pid_t process, Ino file, uint64_t device) {
-  std::error_code error;
-  std::filesystem::directory_iterator entry(fmt::format("/proc/{}/fd", process), error);
-  bool is_denied = false;
-  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
-    struct statx found {};
-    // Following these links takes more privileges than listing them.
-    const auto inspect = [&](unsigned fields) {
-      if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, fields, &found) == 0)
-        return true;
-      is_denied = is_denied || errno == EACCES || errno == EPERM;
-      return false;
-    };
-    // Another user's FUSE mount tells only its device, and only if no field is asked for.
-    if (inspect(0) && DeviceOf(found) == device && inspect(STATX_INO) &&
-        found.stx_ino == file.value()) {
-      return true;
-    }
-  }
-  if (is_denied || (error && error != std::errc::no_such_file_or_directory)) return std::nullopt;
-  return false;
+  const auto links = DescriptorsOf(process, file, device);
+  return links ? std::optional(!links->empty()) : std::nullopt;
 }
 
 bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uint64_t device) {

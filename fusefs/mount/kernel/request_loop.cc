@@ -70,6 +70,7 @@ class Request : public fiber::Task {
       const MutexLock lock(mutex_);
       waiting_ = {header.unique, header.opcode, static_cast<pid_t>(header.pid), now, {}};
     }
+    if (loop_.cancels_all_) Cancel();
     // Whoever interrupts it has noted that before looking for it.
     if (loop_.early_count_ > 0 && loop_.TakeEarlyInterrupt(header.unique)) Interrupt(header.unique);
     if (header.opcode == FUSE_FLUSH) loop_.watch_.Wake();
@@ -334,6 +335,14 @@ void RequestLoop::Cancel(uint64_t unique) {
   }
 }
 
+void RequestLoop::CancelAll() {
+  cancels_all_ = true;
+  MutexLock lock(mutex_);
+  for (const auto& request : requests_) {
+    if (const auto waiting = request->Waits()) request->CancelIf(waiting->unique);
+  }
+}
+
 // --- serving -------------------------------------------------------------------------------------
 
 Status RequestLoop::Serve() {
@@ -366,15 +375,21 @@ void RequestLoop::NoteEnding() {
   {
     MutexLock lock(mutex_);
     if (std::exchange(draining_, true)) return;
+    draining_since_ = std::chrono::steady_clock::now();
   }
   options_.ending();
   watch_.Wake();
 }
 
 void RequestLoop::Interrupt() {
-  MutexLock lock(mutex_);
-  fewer_.NotifyAll();
-  for (const auto& worker : workers_) worker->Interrupt();
+  {
+    MutexLock lock(mutex_);
+    fewer_.NotifyAll();
+    for (const auto& worker : workers_) worker->Interrupt();
+    if (!draining_ || std::chrono::steady_clock::now() - draining_since_ < options_.drain_max)
+      return;
+  }
+  CancelAll();
 }
 
 ssize_t RequestLoop::Write(int session_device, iovec* parts, int count) {

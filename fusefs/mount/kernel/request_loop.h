@@ -52,13 +52,16 @@ struct ServeOptions {
   // Called once, by a worker, as soon as one has seen that the session ends: what was read is
   // waited for.
   std::function<void()> ending = [] {};
+  // Requests that still run this long after that are cancelled. One can wait for a notification,
+  // and that for a request which nobody reads any more.
+  std::chrono::nanoseconds drain_max = std::chrono::minutes(1);
 };
 
 // For a request that may wait without limit: its operation_max begins anew. False once its caller
 // has got a signal.
 bool ProlongCurrentRequest();
 
-// One caller, but for Interrupt.
+// One caller, except for Interrupt and CancelAll.
 class RequestLoop : private InterruptWatch::Requests {
  public:
   // Both outlive it.
@@ -74,6 +77,8 @@ class RequestLoop : private InterruptWatch::Requests {
   // look whether the session ends. Thread-safe; repeated until Serve has returned, since a worker
   // may be about to wait.
   void Interrupt();
+  // From now on no request waits: each ends as if its caller had been killed. Thread-safe.
+  void CancelAll();
 
   // Writes an answer to where its request came from, a notification to `session_device`.
   static ssize_t Write(int session_device, iovec* parts, int count);
@@ -100,6 +105,7 @@ class RequestLoop : private InterruptWatch::Requests {
   const ServeOptions options_;
   fiber::Pool pool_;
   std::atomic<int> error_number_{0};  // of the first worker that failed
+  std::atomic<bool> cancels_all_{false};
 
   Mutex mutex_;
   metaring::CondVar fewer_;
@@ -108,6 +114,7 @@ class RequestLoop : private InterruptWatch::Requests {
   std::vector<Request*> idle_ GUARDED_BY(mutex_);
   size_t taken_ GUARDED_BY(mutex_) = 0;
   bool draining_ GUARDED_BY(mutex_) = false;  // from when the first worker has seen the end
+  std::chrono::steady_clock::time_point draining_since_ GUARDED_BY(mutex_);
   // Interrupts that came before their requests; the oldest gives way. 0: none.
   std::array<uint64_t, kEarlyMax> early_ GUARDED_BY(mutex_){};
   size_t next_early_ GUARDED_BY(mutex_) = 0;

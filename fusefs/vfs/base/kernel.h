@@ -67,6 +67,14 @@ class Kernel {
   virtual void DropPages(Ino ino, int64_t offset, int64_t length) = 0;
   // Does nothing if the kernel has this size or a larger one. May wait for the last page.
   virtual void RaiseSize(Ino ino, int64_t size) = 0;
+  enum class SizeUpdate : uint8_t {
+    kApplied,      // the kernel's size is not larger than the reply's
+    kOvertaken,    // the kernel has discarded the reply
+    kUnavailable,  // the caller cannot be inspected, or the request has failed
+  };
+  // Makes the kernel send GETATTR, through a descriptor that the request's caller has for the file.
+  // Only a reply lowers the size. Waits for that reply, and for locked pages.
+  virtual SizeUpdate UpdateSize(const Request& request, Ino ino) = 0;
   // Makes the kernel look the name up again. Waits for the lock of its directory. The entry stays
   // hashed, so working directories and mounts below it are not affected. Needs expires_entries.
   virtual void ExpireEntry(const Place& name) = 0;

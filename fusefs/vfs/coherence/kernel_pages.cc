@@ -111,6 +111,7 @@ bool KernelPages::SendRaise(Ino ino, int64_t size) {
   parts_.inodes.WithPages(ino, [&](PageState& pages) {
     is_tracked = true;
     size = std::min(size, pages.size());  // it may have been truncated meanwhile
+    pages.NoteRaiseBegins(size);
     is_guarded = is_mappable && size > pages.kernel_size();
     if (is_guarded) pages.tails().BeginRaise(pages.kernel_size(), size, parts_.options.page_bytes);
   });
@@ -119,6 +120,7 @@ bool KernelPages::SendRaise(Ino ino, int64_t size) {
   parts_.inodes.WithPages(ino, [&](PageState& pages) {
     pages.NoteKernelSizeRaised(std::min(size, pages.size()));
     pages.tails().EndRaise(size);
+    pages.NoteRaiseEnds(size);
   });
   return is_guarded;
 }
@@ -188,6 +190,7 @@ Result<bool> KernelPages::PrepareReply(const Request& request, const Inode& inod
     if (has_grown && !needs_raise) pages.NoteSizeForced();
     if (is_current && !needs_raise && use != Use::kNoReply) pages.NoteKernelSize(now.size);
   });
+  if (use == Use::kBeforeRead) RETURN_IF_ERROR(sizes_.Lower(request, ino));
   // lseek(2) uses no pages, and would keep a larger size if a notification overtook this reply.
   if (needs_drop && use == Use::kBeforeRead) {
     needs_drop = !parts_.kernel.IsSeeking(request).value_or(is_reply_enough);
@@ -250,7 +253,9 @@ void KernelPages::PrepareSetattrReply(const Request& request, const Inode& inode
   parts_.inodes.WithPages(inode.ino, [&](PageState& pages) {
     pages.Observe(now);
     pages.NoteKernelSize(now.size);
-    if (sets_size) pages.ResetPeak();
+    if (!sets_size) return;
+    pages.ResetPeak();
+    if (pages.size() == now.size) pages.NoteSizeLowered(pages.size_doubts());
   });
 }
 

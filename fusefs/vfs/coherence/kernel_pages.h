@@ -18,6 +18,7 @@
 #include "fusefs/session/leased_kv.h"
 #include "fusefs/vfs/base/invalidator.h"
 #include "fusefs/vfs/base/options.h"
+#include "fusefs/vfs/coherence/size_updater.h"
 
 namespace metaring::fusefs::vfs {
 
@@ -50,7 +51,9 @@ class KernelPages {
     int64_t end = 0;
   };
 
-  explicit KernelPages(const Parts& parts) : parts_(parts) {}
+  explicit KernelPages(const Parts& parts)
+      : parts_(parts),
+        sizes_({parts.inodes, parts.invalidator, parts.kernel, parts.options.wait_max}) {}
 
   // At each open. Returns whether the kernel may keep the pages for a reader. Fails if the
   // kernel's size could not be raised in time.
@@ -64,7 +67,7 @@ class KernelPages {
     kNoReply,     // it may use them at any time, and learns the size only by notifications
   };
   // Before a reply with attributes; never for READ or WRITE, whose pages are locked. False: the
-  // kernel must not cache the reply. Only kBeforeRead fails, if the pages stay outdated too long.
+  // kernel must not cache the reply. Only kBeforeRead fails, if the kernel stays outdated too long.
   Result<bool> PrepareReply(const Request& request, const Inode& inode, Use use);
   // Around a GETATTR that names a handle.
   void NoteAskBegins(Ino ino);
@@ -132,6 +135,7 @@ class KernelPages {
   bool MayBeBlocked(const PendingDrop& drop) const;
 
   const Parts parts_;
+  SizeUpdater sizes_;
   std::atomic<uint64_t> pushed_{0};  // the inode of a running Push
 };
 

@@ -228,16 +228,26 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   return {};
 }
 
+Status Content::KeepPages(const Access& access, OpenFile& file, TailGuards::Part part) const {
+  if (!parts_.unflushed.collects_pages()) {
+    Status kept = file.Write(part.offset, part.data, false, access.handle.id());
+    // The mount may have begun to end while this waited for a flush.
+    if (kept || !parts_.unflushed.collects_pages()) return kept;
+  }
+  return file.WriteBeyondLimits(part.offset, part.data, access.handle.id());
+}
+
 // Nobody would repeat the write of a mapped page, so it is kept even if its flush fails.
 Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data) {
   const bool is_durable = MustBeDurable(access);
   const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size());
   for (const TailGuards::Part& part : parts_.pages.FilterPages(access.ino, {offset, data})) {
-    Status kept = file.Write(part.offset, part.data, false, access.handle.id());
+    Status kept = KeepPages(access, file, part);
     if (kept) continue;
     parts_.unflushed.RescuePages(access.ino, access.handle.id(), offset, data, kept.error());
     return kept;
   }
+  if (parts_.unflushed.collects_pages()) return {};
   if (is_durable) return parts_.unflushed.Sync(access.ino, access.handle.id());
   return parts_.unflushed.Publish(file, may_buffer);
 }
@@ -290,6 +300,31 @@ Result<LockService::Admission> Content::AdmitWrite(const Request& request, const
 }
 
 Status Content::Write(const Request& request, const Access& access, int64_t offset, ByteView data) {
+  if (access.is_mapping) ++page_writes_begun_;
+  Status status = AdmitAndWrite(request, access, offset, data);
+  if (access.is_mapping) ++page_writes_ended_;
+  return status;
+}
+
+bool Content::AwaitPageWrites(std::chrono::nanoseconds timeout) const {
+  constexpr std::chrono::milliseconds kQuietTime{50};
+  // A program may never stop changing its pages. Time in which a write is stuck does not count.
+  constexpr std::chrono::seconds kBusyTimeMax{5};
+  const auto deadline = fiber::Now() + timeout;
+  std::chrono::milliseconds busy_time{0};
+  while (fiber::Now() < deadline) {
+    const uint64_t ended_before = page_writes_ended_;
+    fiber::SleepFor(kQuietTime);
+    const uint64_t ended = page_writes_ended_;
+    if (page_writes_begun_ != ended) continue;
+    busy_time += kQuietTime;
+    if (ended == ended_before || busy_time >= kBusyTimeMax) return true;
+  }
+  return false;
+}
+
+Status Content::AdmitAndWrite(const Request& request, const Access& access, int64_t offset,
+                              ByteView data) {
   const Ino ino = access.ino;
   ASSIGN_OR_RETURN(const auto admission, AdmitWrite(request, access, offset, data));
   const int64_t end = offset + std::ssize(data);

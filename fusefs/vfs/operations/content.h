@@ -4,6 +4,8 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_CONTENT_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_CONTENT_H_
 
+#include <atomic>
+#include <chrono>
 #include <cstdint>
 
 #include "fusefs/vfs/base/handle.h"
@@ -27,6 +29,8 @@ class Content {
 
   Result<Bytes> Read(const Request& request, const Access& access, int64_t offset, size_t length);
   Status Write(const Request& request, const Access& access, int64_t offset, ByteView data);
+  // Waits until the kernel has no backlog of mapped pages to write back. False after `timeout`.
+  bool AwaitPageWrites(std::chrono::nanoseconds timeout) const;
   // kNoData: there is no such place.
   Result<int64_t> Seek(const Access& access, int64_t offset, fusefs::Seek what);
   Status Fallocate(const Request& request, const Access& access, FallocateRequest fallocate);
@@ -51,14 +55,18 @@ class Content {
                                             int64_t offset, ByteView data);
   Status AdmitRead(const Access& access, bool fills_pages) const;
   bool MustBeDurable(const Access& access) const;
+  Status AdmitAndWrite(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,
                  ByteView data);
+  Status KeepPages(const Access& access, OpenFile& file, TailGuards::Part part) const;
   Status WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data);
   Status Append(const Request& request, const Access& access, OpenFile& file, int64_t offset,
                 ByteView data);
 
   const OperationParts& parts_;
+  std::atomic<uint64_t> page_writes_begun_{0};
+  std::atomic<uint64_t> page_writes_ended_{0};
 };
 
 }  // namespace metaring::fusefs::vfs

@@ -62,6 +62,11 @@ class Unflushed final : private FileStore {
   // file's handles are fenced, unless `handle` is already.
   void RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView data, const Error& why);
 
+  // The mount is about to end. Pages of mappings then wait in memory for StoreOrRescueFiles,
+  // because the kernel sends each only after the reply to the last.
+  void CollectPages() { collects_pages_ = true; }
+  bool collects_pages() const { return collects_pages_; }
+
   // --- Barriers ---
   // close: stores the file's changes, or hands them to the buffer.
   Status Flush(Ino ino, HandleId handle);
@@ -117,6 +122,7 @@ class Unflushed final : private FileStore {
   OpenFiles files_;
   FileLeases leases_;
   std::atomic<uint64_t> files_lost_{0};
+  std::atomic<bool> collects_pages_{false};
 };
 
 }  // namespace metaring::fusefs::vfs
