@@ -8,6 +8,7 @@
 #include <array>
 #include <cmath>
 #include <memory>
+#include <mutex>
 #include <random>
 
 #include "fusefs/mount/control_socket.h"
@@ -214,29 +215,42 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   // Those that wait for the cluster end first, with its error.
   options.drain_max = patience + std::chrono::seconds(1);
   vfs::Rescuer::Counts told;
-  options.ending = [&] {
+  bool ends_by_signal = false;
+  std::once_flag has_begun;
+  const auto note_end = [&](bool is_signalled) {
     told = filesystem.statistics().rescued;
+    ends_by_signal = is_signalled;
+  };
+  options.ending = [&] {
+    std::call_once(has_begun, note_end, false);
     control.BeginStop();
     EndRequestsWithin(opened, patience);
     filesystem.BeginEnd(patience);
   };
   Status collected;
   const Status served = session.Serve(std::move(options), [&](RequestLoop& loop) {
+    std::call_once(has_begun, note_end, true);
     collected = filesystem.CollectMappedPages(patience, [&loop] { loop.CancelAll(); });
   });
   filesystem.StopNotifying([&session] { session.RefuseRequest(); });
   control.Stop();
   EndRequestsWithin(opened, patience);
-  Status stored = filesystem.Store(patience);
+  const Status stored = filesystem.Store(patience);
   EndRequestsWithin(opened, kGoodbyeTime);
   filesystem.Leave();
-  control.AnswerAll(
+  const FlushAnswer answer =
       collected
           ? AnswerOf(stored, told, filesystem.statistics().rescued, plan.options.rescue_directory)
-          : FlushAnswer{FlushAnswer::Outcome::kFailed, collected.error().message});
+          : FlushAnswer{FlushAnswer::Outcome::kFailed, collected.error().message};
+  control.AnswerAll(answer);
   if (!collected) LogError("mount", "{}", collected.error().message);
   RETURN_IF_ERROR(served);
-  return collected ? stored : collected;
+  RETURN_IF_ERROR(collected);
+  RETURN_IF_ERROR(stored);
+  // Before an unmount, close(2) has reported the changes that are only saved.
+  const bool is_reported = answer.outcome == FlushAnswer::Outcome::kSaved && !ends_by_signal;
+  if (answer.outcome == FlushAnswer::Outcome::kStored || is_reported) return {};
+  return Fail(ErrorCode::kIo, answer.message);
 }
 
 // The paths in a rescue entry are relative to this.

@@ -291,6 +291,28 @@ class SignalWhileMapped(LossTest):
         stored = int((self.sharing('two').path / 'mapped').read_bytes())
         self.assertGreaterEqual(stored, synced.stat().st_size)
 
+    def ends_over_its_quota(self, options=''):
+        """Returns the mount, which has got SIGTERM while 4 MiB of its pages were changed."""
+        one = self.victim(f'max_bytes=1M{options}')
+        self.assertIsNone(self.holder(one.path / 'mapped').do(
+            'os.ftruncate(fd, 4 << 20); os.fsync(fd); import mmap; pages = mmap.mmap(fd, 0); '
+            'pages[:] = b"x" * len(pages)'))
+        one.process.send_signal(signal.SIGTERM)
+        status = one.process.wait(READY_SECONDS)
+        self.end_holders()
+        one.kill()
+        self.assertEqual(status, 1)
+        return one
+
+    def test_it_fails_if_pages_are_only_saved(self):
+        one = self.ends_over_its_quota()
+        self.assertTrue(one.rescue_entries())
+        self.assertIn('see `fusefs rescue`', one.said().splitlines()[-1])
+
+    def test_it_fails_if_pages_are_lost(self):
+        one = self.ends_over_its_quota(',rescue_size=1M')
+        self.assertIn('neither stored nor saved', one.said().splitlines()[-1])
+
 
 class SignalDuringOutage(LossTest):
     # More than the mount buffers while it runs.
