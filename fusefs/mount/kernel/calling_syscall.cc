@@ -9,6 +9,7 @@
 
 #include <array>
 #include <charconv>
+#include <climits>
 #include <cstdio>
 #include <optional>
 
@@ -55,6 +56,14 @@ bool NamesRename(std::string_view line) {
 
 bool NamesSeek(std::string_view line) {
   return SignedNumber<10>(NextWord(line)) == SYS_lseek;
+}
+
+std::optional<int> FirstArgumentOf(std::string_view line) {
+  NextWord(line);  // the call's number
+  const std::string_view word = NextWord(line);
+  const auto value = word.starts_with("0x") ? SignedNumber<16>(word.substr(2)) : std::nullopt;
+  if (!value || *value < 0 || *value > INT_MAX) return std::nullopt;
+  return static_cast<int>(*value);
 }
 
 std::string SyscallLineOf(pid_t tid) {

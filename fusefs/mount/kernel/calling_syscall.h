@@ -16,6 +16,7 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -28,6 +29,8 @@ bool NamesDescriptorChange(std::string_view line);
 // Whether the line is that of rename(2) or one of its variants.
 bool NamesRename(std::string_view line);
 bool NamesSeek(std::string_view line);
+// Nothing unless it can be a descriptor.
+std::optional<int> FirstArgumentOf(std::string_view line);
 
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);

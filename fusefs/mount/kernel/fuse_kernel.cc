@@ -106,15 +106,17 @@ void FuseKernel::RaiseSize(Ino ino, int64_t size) {
 // that the kernel has. The caller's request keeps the mount busy, so this delays no unmount.
 vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino) {
   if (!ProcUsesOwnPids()) return SizeUpdate::kUnavailable;
-  const auto links = DescriptorsOf(static_cast<pid_t>(request.thread), ino, device_);
-  if (!links) return SizeUpdate::kUnavailable;
-  for (const std::filesystem::path& link : *links) {
+  SizeUpdate outcome = SizeUpdate::kUnavailable;
+  const auto update = [&outcome](const std::filesystem::path& link) {
     // This fails for a descriptor of the file's retired inode.
     const auto replied = SizeBehind(link, AT_STATX_FORCE_SYNC);
     const auto cached = replied ? SizeBehind(link, AT_STATX_DONT_SYNC) : std::nullopt;
-    if (cached) return cached <= replied ? SizeUpdate::kApplied : SizeUpdate::kOvertaken;
-  }
-  return SizeUpdate::kUnavailable;
+    if (cached) outcome = cached <= replied ? SizeUpdate::kApplied : SizeUpdate::kOvertaken;
+    return cached.has_value();
+  };
+  const auto caller = static_cast<pid_t>(request.thread);
+  HasDescriptor(caller, ino, device_, update, FirstArgumentOf(SyscallLineOf(caller)));
+  return outcome;
 }
 
 void FuseKernel::ExpireEntry(const Place& name) {

@@ -31,18 +31,12 @@ std::vector<pid_t> LineageOf(pid_t thread) {
   return lineage;
 }
 
-// Nothing if the process cannot be inspected.
-std::optional<bool> HasOpen(pid_t process, Ino file, uint64_t device) {
-  const auto links = DescriptorsOf(process, file, device);
-  return links ? std::optional(!links->empty()) : std::nullopt;
-}
-
 bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uint64_t device) {
   if (lock.pid == 0 || std::ranges::count(lineage, lock.pid) > 0) return true;
-  if (HasOpen(lineage.front(), lock.file, device).value_or(true)) return true;
+  if (HasDescriptor(lineage.front(), lock.file, device).value_or(true)) return true;
   // Without privileges, the ancestors that belong to root can never be inspected.
   return std::any_of(lineage.begin() + 1, lineage.end(), [&](pid_t ancestor) {
-    return HasOpen(ancestor, lock.file, device).value_or(false);
+    return HasDescriptor(ancestor, lock.file, device).value_or(false);
   });
 }
 

@@ -18,30 +18,30 @@ bool ProcUsesOwnPids() {
   return std::filesystem::read_symlink("/proc/self", error) == std::to_string(::getpid());
 }
 
-std::optional<std::vector<std::filesystem::path>> DescriptorsOf(pid_t process, Ino file,
-                                                                uint64_t device) {
-  std::vector<std::filesystem::path> links;
-  std::error_code error;
-  std::filesystem::directory_iterator entry(fmt::format("/proc/{}/fd", process), error);
+std::optional<bool> HasDescriptor(pid_t process, Ino file, uint64_t device,
+                                  const LinkFilter& accept, std::optional<int> likely) {
   bool is_denied = false;
-  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+  const auto matches = [&](const std::filesystem::path& link) {
     struct statx found {};
     // Following these links takes more privileges than listing them.
     const auto inspect = [&](unsigned fields) {
-      if (::statx(AT_FDCWD, entry->path().c_str(), AT_STATX_DONT_SYNC, fields, &found) == 0)
-        return true;
+      if (::statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, fields, &found) == 0) return true;
       is_denied = is_denied || errno == EACCES || errno == EPERM;
       return false;
     };
     // Another user's FUSE mount tells only its device, and only if no field is asked for.
-    if (inspect(0) && DeviceOf(found) == device && inspect(STATX_INO) &&
-        found.stx_ino == file.value()) {
-      links.push_back(entry->path());
-    }
+    return inspect(0) && DeviceOf(found) == device && inspect(STATX_INO) &&
+           found.stx_ino == file.value() && (!accept || accept(link));
+  };
+  const std::filesystem::path directory = fmt::format("/proc/{}/fd", process);
+  if (likely && matches(directory / std::to_string(*likely))) return true;
+  std::error_code error;
+  std::filesystem::directory_iterator entry(directory, error);
+  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+    if (matches(entry->path())) return true;
   }
-  const bool is_hidden = is_denied || (error && error != std::errc::no_such_file_or_directory);
-  if (links.empty() && is_hidden) return std::nullopt;
-  return links;
+  if (is_denied || (error && error != std::errc::no_such_file_or_directory)) return std::nullopt;
+  return false;
 }
 
 }  // namespace metaring::fusefs::mount

@@ -8,8 +8,8 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <optional>
-#include <vector>
 
 #include "fusefs/meta/inode.h"
 
@@ -18,10 +18,14 @@ namespace metaring::fusefs::mount {
 // FUSE numbers processes as this process's PID namespace does. /proc may belong to another one.
 bool ProcUsesOwnPids();
 
-// The links in /proc that lead to `file`. Nothing if there is none and the process cannot be
-// inspected. `device` is the mount's, as DeviceOf returns it. It sends no request to any mount.
-std::optional<std::vector<std::filesystem::path>> DescriptorsOf(pid_t process, Ino file,
-                                                                uint64_t device);
+using LinkFilter = std::function<bool(const std::filesystem::path&)>;
+
+// Whether a link in /proc leads to `file` and passes `accept`. Nothing if there is none and the
+// process cannot be inspected. `device` is the mount's, as DeviceOf returns it. `likely` is tried
+// first. The search itself sends no request to any mount.
+std::optional<bool> HasDescriptor(pid_t process, Ino file, uint64_t device,
+                                  const LinkFilter& accept = nullptr,
+                                  std::optional<int> likely = std::nullopt);
 
 }  // namespace metaring::fusefs::mount
 

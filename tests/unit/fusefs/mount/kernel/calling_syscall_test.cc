@@ -39,6 +39,15 @@ TEST(NamesDescriptorChange, WhatIsNotASystemCallDoesNot) {
   }
 }
 
+TEST(FirstArgumentOf, IsOnlyWhatCanBeADescriptor) {
+  EXPECT_EQ(FirstArgumentOf("8 0x3a98 0x0 0x2 0x0 0x0 0x0 0x7ffc 0x7f12\n"), 15000);
+  EXPECT_EQ(FirstArgumentOf("4 0x7ffc12345678 0x0"), std::nullopt);
+  EXPECT_EQ(FirstArgumentOf("8 0x-1 0x0"), std::nullopt);
+  EXPECT_EQ(FirstArgumentOf("8 0x"), std::nullopt);
+  EXPECT_EQ(FirstArgumentOf("running\n"), std::nullopt);
+  EXPECT_EQ(FirstArgumentOf(""), std::nullopt);
+}
+
 TEST(NamesRename, OnlyTheVariantsOfRenameDo) {
   EXPECT_TRUE(NamesRename(Line(SYS_renameat, "0x0")));
   EXPECT_TRUE(NamesRename(Line(SYS_renameat2, "0x0")));
