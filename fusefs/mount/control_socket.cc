@@ -96,15 +96,15 @@ void ControlServer::AcceptAll() {
   }
 }
 
-Status ControlServer::Flush() {
+FlushAnswer ControlServer::Flush() {
   Mutex mutex;
   fiber::CondVar ended;
-  std::optional<Status> flushed;
+  std::optional<FlushAnswer> flushed;
   vfs::TaskGroup task(scheduler_);
   task.SpawnCancellable([&] {
-    Status status = mount_.flush();
+    FlushAnswer answer = mount_.flush();
     const MutexLock lock(mutex);
-    flushed = std::move(status);
+    flushed = std::move(answer);
     ended.NotifyAll();
   });
   {
@@ -115,21 +115,15 @@ Status ControlServer::Flush() {
   }
   task.Cancel();
   task.Join();
-  return flushed.value_or(Status{});
+  return flushed.value_or(FlushAnswer{FlushAnswer::Outcome::kFailed, "the flush did not run"});
 }
 
 bool ControlServer::Serve(Descriptor& client) {
   char request = 0;
   if (::recv(client.get(), &request, 1, 0) == 1) {
-    const Status flushed = mount_.is_unmounted() ? Status{} : Flush();
+    const FlushAnswer answer = mount_.is_unmounted() ? FlushAnswer{} : Flush();
     if (mount_.is_unmounted()) return false;
-    SendAnswer(
-        client,
-        flushed
-            ? FlushAnswer{}
-            : FlushAnswer{FlushAnswer::Outcome::kFailed,
-                          "the filesystem is still in use, and its changes are not stored yet: " +
-                              flushed.error().message});
+    SendAnswer(client, answer);
   }
   client = Descriptor();
   return true;

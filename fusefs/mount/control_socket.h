@@ -37,7 +37,8 @@ class ControlServer {
   struct Mount {
     uint64_t device = 0;
     std::function<bool()> is_unmounted;
-    std::function<Status()> flush;  // runs on a fiber, which is cancelled after `flush_wait_max`
+    // Runs on a fiber, which is cancelled after `flush_wait_max`.
+    std::function<FlushAnswer()> flush;
     std::chrono::nanoseconds flush_wait_max;
   };
 
@@ -62,7 +63,7 @@ class ControlServer {
   void AcceptAll();
   // False: the mount ends, and the answer has to wait for that.
   bool Serve(Descriptor& client);
-  Status Flush();
+  FlushAnswer Flush();
 
   const Mount mount_;
   vfs::Scheduler& scheduler_;

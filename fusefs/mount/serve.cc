@@ -208,6 +208,17 @@ FlushAnswer AnswerOf(const Status& stored, vfs::Rescuer::Counts told, vfs::Rescu
                       rescue_directory)};
 }
 
+// For an unmount that leaves the filesystem in use.
+FlushAnswer StoreWhileInUse(const MountOptions& options, vfs::Filesystem& filesystem) {
+  const vfs::Rescuer::Counts told = filesystem.ReportedLosses();
+  if (const Status stored = filesystem.Sync(PatienceAtEnd(options)); !stored) {
+    return {FlushAnswer::Outcome::kFailed,
+            "the filesystem is still in use, and its changes are not stored yet: " +
+                stored.error().message};
+  }
+  return AnswerOf({}, told, filesystem.statistics().rescued, options.rescue_directory);
+}
+
 Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Filesystem& filesystem,
                      Session& session, ControlServer& control) {
   const auto patience = PatienceAtEnd(plan.options);
@@ -218,7 +229,7 @@ Status ServeAndStore(const MountPlan& plan, const OpenedVolume& opened, vfs::Fil
   bool ends_by_signal = false;
   std::once_flag has_begun;
   const auto note_end = [&](bool is_signalled) {
-    told = filesystem.statistics().rescued;
+    told = is_signalled ? filesystem.ReportedLosses() : filesystem.statistics().rescued;
     ends_by_signal = is_signalled;
   };
   options.ending = [&] {
@@ -303,9 +314,10 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
                    Session::Mount(served, options, plan.fsname, plan.mountpoint));
   utab_entry.Add(plan.fsname, plan.mountpoint, !plan.source.embedded());
   filesystem->Start();
-  ControlServer control({session->device(), [&session] { return session->IsUnmounted(); },
-                         [&filesystem] { return filesystem->Sync(); }, PatienceAtEnd(options)},
-                        scheduler);
+  ControlServer control(
+      {session->device(), [&session] { return session->IsUnmounted(); },
+       [&] { return StoreWhileInUse(options, *filesystem); }, PatienceAtEnd(options)},
+      scheduler);
   // Only from here on. What the mount needs to start is had in time or not at all.
   if (opened.cluster) opened.cluster->SetDeadline(OpTimeoutOf(options));
   if (options.hard.value_or(false)) opened.cluster->Persist();

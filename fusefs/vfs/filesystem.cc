@@ -191,25 +191,45 @@ void Filesystem::Start() {
 
 // --- ending --------------------------------------------------------------------------------------
 
-Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience,
-                                      const std::function<void()>& cancel_requests) {
-  constexpr std::chrono::seconds kWaitAfterCancel{20};
-  unflushed_.CollectPages();
+std::vector<Invalidator::Ticket> Filesystem::RequestMappedPages() {
   const std::vector<Ino> files = pages_.MappableFiles();
   std::vector<Invalidator::Ticket> drops;
   drops.reserve(files.size());
   for (const Ino ino : files) drops.push_back(invalidator_.Queue(ino, Stale::kContent));
-  const auto await = [&](std::chrono::nanoseconds timeout) {
-    const auto deadline = fiber::Now() + timeout;
-    const auto is_sent = [&](const Invalidator::Ticket& drop) {
-      return invalidator_.Await(drop, deadline - fiber::Now());
-    };
-    // Some kernels do not wait for the WRITEs that they had queued before the drop.
-    return std::ranges::all_of(drops, is_sent) && content_.AwaitPageWrites(deadline - fiber::Now());
+  return drops;
+}
+
+bool Filesystem::AwaitMappedPages(std::span<const Invalidator::Ticket> drops,
+                                  std::chrono::nanoseconds timeout) {
+  if (drops.empty()) return true;
+  const auto deadline = fiber::Now() + timeout;
+  const auto is_sent = [&](const Invalidator::Ticket& drop) {
+    return invalidator_.Await(drop, deadline - fiber::Now());
   };
-  if (files.empty() || await(patience)) return {};
+  // Some kernels do not wait for the WRITEs that they had queued before the drop.
+  return std::ranges::all_of(drops, is_sent) && content_.AwaitPageWrites(deadline - fiber::Now());
+}
+
+Status Filesystem::Sync(std::chrono::nanoseconds patience) {
+  const bool has_pages = AwaitMappedPages(RequestMappedPages(), patience);
+  RETURN_IF_ERROR(unflushed_.StoreAll());
+  if (has_pages) return {};
+  return Fail(ErrorCode::kDeadlineExceeded, "the kernel still has changed pages of a mapped file");
+}
+
+Rescuer::Counts Filesystem::ReportedLosses() const {
+  const Rescuer::Counts counts = rescuer_.counts();
+  return losses_.has_fences() || !losses_.Peek(root()) ? Rescuer::Counts{} : counts;
+}
+
+Status Filesystem::CollectMappedPages(std::chrono::nanoseconds patience,
+                                      const std::function<void()>& cancel_requests) {
+  constexpr std::chrono::seconds kWaitAfterCancel{20};
+  unflushed_.CollectPages();
+  const std::vector<Invalidator::Ticket> drops = RequestMappedPages();
+  if (AwaitMappedPages(drops, patience)) return {};
   cancel_requests();
-  if (await(kWaitAfterCancel)) return {};
+  if (AwaitMappedPages(drops, kWaitAfterCancel)) return {};
   return Fail(ErrorCode::kDeadlineExceeded,
               "changed pages of a mapped file may be neither stored nor saved");
 }

@@ -14,6 +14,8 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
+#include <vector>
 
 #include "fusefs/vfs/operations/content.h"
 #include "fusefs/vfs/operations/handles.h"
@@ -77,8 +79,12 @@ class Filesystem {
   Handles& handles() { return handles_; }
   Content& content() { return content_; }
   LockService& locks() { return locks_; }
-  // Makes all acknowledged changes durable. Thread-safe.
-  Status Sync() { return unflushed_.StoreAll(); }
+  // Stores or rescues all acknowledged changes, those in shared mappings too. It waits `patience`
+  // for the kernel to send their pages. Thread-safe.
+  Status Sync(std::chrono::nanoseconds patience);
+  // The losses so far. None while an open descriptor or the root has yet to report one, since the
+  // counts do not say which. Thread-safe.
+  Rescuer::Counts ReportedLosses() const;
 
   const Options& options() const { return options_; }
   const VolumeStack& volume() const { return stack_; }
@@ -99,6 +105,9 @@ class Filesystem {
   Renewal::Parts RenewalParts();
   Status AwaitSession(Ino directory);
   void StartBuffer();
+  std::vector<Invalidator::Ticket> RequestMappedPages();
+  bool AwaitMappedPages(std::span<const Invalidator::Ticket> drops,
+                        std::chrono::nanoseconds timeout);
 
   const Options options_;
   const Environment environment_;

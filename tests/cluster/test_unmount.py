@@ -168,6 +168,43 @@ class Command(LossTest):
         self.assertEqual(run(FUSEFS, 'unmount', '--lazy', self.one.path), '')
         self.assert_stored(expected)
 
+    def test_a_lazy_one_stores_changed_pages_of_mappings(self):
+        self.assertIsNone(self.holder(self.one.path / 'mapped').do(
+            'os.write(fd, b"old"); os.fsync(fd); import mmap; pages = mmap.mmap(fd, 0); '
+            'pages[:] = b"new"'))
+        self.assertEqual(run(FUSEFS, 'unmount', '--lazy', self.one.path), '')
+        self.assert_stored({'mapped': b'new'})
+
+    def lose_a_write_to_an_open_file(self, options=''):
+        def write(directory):
+            writer = self.holder(directory / 'open')
+            self.assertIsNone(writer.do('os.fsync(fd); os.write(fd, b"x" * (2 << 20))'))
+
+        self.one.end()
+        self.one = self.victim(f'lease=2{options}')
+        self.pause_after(self.one, write, lambda name: len(self.stored(f'{name}/open')) < 2 << 20)
+        self.evict(self.one)
+        self.one.resume()
+        wait_until(lambda: self.one.rescued() + self.one.rescued('lost') > 0, 'the write is lost')
+
+    def test_a_lazy_one_says_where_earlier_changes_are_saved(self):
+        self.lose_a_write_to_an_open_file()
+        self.assertIn(f'saved in {self.one.rescue_directory}',
+                      run(FUSEFS, 'unmount', '--lazy', self.one.path))
+        self.one.kill()
+
+    def test_a_lazy_one_fails_if_earlier_changes_are_lost(self):
+        self.lose_a_write_to_an_open_file(',rescue_size=1M')
+        self.assertIn('neither stored nor saved',
+                      run(FUSEFS, 'unmount', '--lazy', self.one.path, status=32))
+        self.one.kill()
+
+    def test_a_signal_reports_earlier_losses_of_open_files_too(self):
+        self.lose_a_write_to_an_open_file()
+        self.one.process.send_signal(signal.SIGTERM)
+        self.assertEqual(self.one.process.wait(READY_SECONDS), 1)
+        self.one.kill()
+
     @needs_root
     def test_it_stores_all_although_a_bind_mount_is_left(self):
         bound = self.directory / 'bound'

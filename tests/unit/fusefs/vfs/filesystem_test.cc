@@ -107,10 +107,10 @@ class WritebackLoss : public CoreTest {
     directory_ = made.value().attributes.inode.ino;
     lost_ = Written({directory_, "lost"}, "old");
     kept_ = Written({kRootIno, "kept"}, "kept");
-    ASSERT_OK(core_.Sync());
+    ASSERT_OK(core_.Sync(std::chrono::seconds(10)));
     ASSERT_OK(core_.content().Write({}, lost_, 0, "new"));
     kv_.is_broken = true;
-    ASSERT_OK(core_.Sync());
+    ASSERT_OK(core_.Sync(std::chrono::seconds(10)));
     kv_.is_broken = false;
   }
   void TearDown() override {
