@@ -22,6 +22,7 @@
 #include "fusefs/rescue/rescue_directory.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/client/remote/lease_session.h"
+#include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -214,7 +215,7 @@ FlushAnswer StoreWhileInUse(const MountOptions& options, vfs::Filesystem& filesy
   if (const Status stored = filesystem.Sync(PatienceAtEnd(options)); !stored) {
     return {FlushAnswer::Outcome::kFailed,
             "the filesystem is still in use, and its changes are not stored yet: " +
-                stored.error().message};
+                (fiber::Cancelled() ? "the wait for them timed out" : stored.error().message)};
   }
   return AnswerOf({}, told, filesystem.statistics().rescued, options.rescue_directory);
 }
