@@ -14,6 +14,9 @@ from parts import Suite
 # A suite that should run completely gets its share within this part of the run, so that its last
 # job is not squeezed out at the end.
 HEAD_START = 0.75
+# The same for a suite of timed jobs, which needs all of its share. Slots stand empty while a wide
+# job waits, so the shares are never used up.
+TIMED_HEAD_START = 0.45
 # The simulator's seeds below this are left to CI. libFuzzer takes 32 bits.
 SEEDS = range(1_000_000, 2**31)
 
@@ -26,10 +29,12 @@ class _Queue:
         self.is_repeating = False
         self.budget = budget  # in slot-seconds, like `used`
         self.used = 0.0
+        self.head_start = 1 if suite.is_sampled else HEAD_START
+        if all(job.is_timed for job in jobs):
+            self.head_start = TIMED_HEAD_START
 
     def rank(self) -> tuple[bool, float]:
-        head_start = 1 if self.suite.is_sampled else HEAD_START
-        return self.is_repeating, head_start * self.used / self.budget
+        return self.is_repeating, self.head_start * self.used / self.budget
 
     def take(self, job: Job) -> None:
         self.waiting.remove(job)
