@@ -83,14 +83,14 @@ class InDirectory(unittest.TestCase):
 
 
 class Sharing(InDirectory):
-    def play(self, suites, seconds, seed=1, slots=4, fails=()):
-        """The runs and the total time, in virtual time. A fixed job takes 40 s."""
+    def play(self, suites, seconds, seed=1, slots=4, fails=(), fixed_seconds=40):
+        """The runs and the total time, in virtual time."""
         history = History(self.directory / 'history.json')
         schedule = Schedule(suites, seconds, slots, seed, history)
         now, running, runs = 0, [], []
         while True:
             while run := schedule.start(seconds - now):
-                took = run.seconds if run.job.is_timed else 40
+                took = run.seconds if run.job.is_timed else fixed_seconds
                 heapq.heappush(running, (now + took, len(runs), took, run))
                 runs.append(run)
                 self.assertLessEqual(sum(min(each[3].job.slots, slots) for each in running), slots)
@@ -110,6 +110,14 @@ class Sharing(InDirectory):
             self.assertEqual(len({run.job for run in runs if run.job.is_timed}), 17)
             self.assertAlmostEqual(counts[Kind.FIXED] * 40, 4 * 3600 * 4 / 6, delta=1200)
             self.assertAlmostEqual(seconds, 3600, delta=60)
+
+    def test_so_it_does_if_long_and_wide_jobs_leave_slots_empty(self):
+        suites = {suite('real', 16, is_sampled=True): jobs('real', 200),
+                  suite('unit', 22): jobs('unit', 100, slots=3),
+                  suite('fuzz', 5): jobs('fuzz', 18, Kind.FUZZER, slots=2),
+                  suite('sim', 5): jobs('sim', 13, Kind.SIMULATOR, slots=2)}
+        runs, _ = self.play(suites, 3600, fixed_seconds=200)
+        self.assertEqual(len({run.job for run in runs if run.job.is_timed}), 31)
 
     def test_spare_time_repeats_timed_jobs_with_new_seeds(self):
         suites = {suite('unit', 5): jobs('unit', 2), suite('sim'): jobs('sim', 3, Kind.SIMULATOR)}
