@@ -20,8 +20,10 @@ struct ClusterMap;
 inline constexpr uint32_t kClusterVersion1 = 1;
 // Adds node removal, automatic healing, forced recovery, replica verification and map format 2.
 inline constexpr uint32_t kClusterVersion2 = 2;
+// Adds the formats and messages listed in docs/upgrading.md under "Cluster version 3".
+inline constexpr uint32_t kClusterVersion3 = 3;
 // The highest version that this build supports.
-inline constexpr uint32_t kClusterVersionMax = kClusterVersion2;
+inline constexpr uint32_t kClusterVersionMax = kClusterVersion3;
 
 // Succeeds if the cluster is at version `needed` or later. Otherwise kUnsupported, with a message
 // that begins with `feature` ("removing a node") and names `kvctl cluster upgrade`.
