@@ -413,8 +413,8 @@ struct HealthCheckReply {
   // expires soon. One sentence each; absent: none.
   4: optional list<string> warnings
   // With check_data. Absent: not checked, as by an older node.
-  140: optional bool readable     // every slot has a leader that a majority follows
-  141: optional bool writable     // besides, a majority of each slot's replicas has free space
+  140: optional bool readable     // every slot has a leader, or meets its default Consistency
+  141: optional bool writable     // besides, enough replicas of each slot have free space
   142: optional string data_message  // why not, for a person
 }
 
@@ -529,6 +529,8 @@ struct EventualPlacement {
   1: optional i64 epoch              // of the map in which a move last began or ended
   2: optional EventualLayout current_layout  // holds the data
   3: optional EventualLayout next_layout     // the data is being copied to it; absent: no move
+  300: optional binary pinned  // slots that could not move yet; kvnode/placement/slot_lists.h
+  301: optional binary strays  // former replicas that may still have a copy; absent: any node may
 }
 struct ClusterMapRequest {
 }
@@ -729,6 +731,7 @@ struct EventualStatus {
   4: optional i64 incoming         // slots that are being refilled after it lost its data
   5: optional i64 outgoing         // slots that it still has to copy to other nodes, or to erase
   6: optional string failure       // why it does not serve these keyspaces; absent: it does
+  300: optional binary unfilled    // slots that `incoming` counts; kvnode/placement/slot_lists.h
 }
 struct NodeStatusRequest {
   1: optional bool settings       // the reply is to have them; absent: false

@@ -44,6 +44,9 @@ struct NodeReport {
   111: optional i64 eventual_moving   // slots that it is refilling, copying or erasing
   112: optional bool eventual_copied  // it has done its part of the move
   113: optional bool eventual_stray   // it holds slots that it is no replica of
+  // From cluster version 3 on, and only while the node makes no progress: the slots that it still
+  // has to copy, to receive or to hand over (kvnode/placement/slot_lists.h).
+  300: optional binary eventual_stuck
 }
 struct HeartbeatRequest {
   1: optional string cluster_id

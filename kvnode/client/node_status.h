@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "kvnode/base/ids.h"
+#include "kvnode/placement/by_keyspace.h"
 
 namespace metaring::client {
 
@@ -50,6 +51,7 @@ struct EventualStatus {
   uint64_t incoming = 0;  // slots that are being refilled after it lost its data
   uint64_t outgoing = 0;  // slots that it still has to copy to other nodes, or to erase
   std::string failure{};  // why it does not serve these keyspaces; empty: it does
+  placement::ByKeyspace<placement::SlotSet> unfilled{};  // the slots that `incoming` counts
 };
 
 struct NodeStatus {

@@ -63,10 +63,13 @@ struct MapChange {
   bool ends_maintenance = false;
   EventualStep eventual = EventualStep::kNone;
   bool retires_classes = false;
+  placement::ByKeyspace<placement::SlotSet> stuck{};  // kFinishMove leaves these slots in place
+  std::optional<placement::ByKeyspace<placement::SlotNodes>> strays{};  // as in EventualPlacement
 
   bool empty() const {
     return founded.empty() && out.empty() && in.empty() && up.empty() && removed.empty() &&
-           !full_nodes && !ends_maintenance && !retires_classes && eventual == EventualStep::kNone;
+           !full_nodes && !ends_maintenance && !retires_classes &&
+           eventual == EventualStep::kNone && !strays;
   }
 };
 

@@ -12,6 +12,7 @@
 #include <cstdint>
 
 #include "kvnode/base/ids.h"
+#include "kvnode/placement/by_keyspace.h"
 
 namespace metaring::cluster {
 
@@ -19,8 +20,10 @@ namespace metaring::cluster {
 struct EventualReport {
   int64_t map_epoch = 0;  // of the map that the rest refers to; 0: there is no report
   uint64_t moving = 0;    // slots that it is refilling, copying or erasing
-  bool copied = false;    // it has copied its moving slots to their next replicas
+  bool copied = false;    // its moving slots are filled, and copied to their next replicas
   bool stray = false;     // it holds slots that it is no replica of
+  // Empty while it makes progress. Otherwise the slots that keep `copied` false or `stray` true.
+  placement::ByKeyspace<placement::SlotSet> stuck{};
   friend bool operator==(const EventualReport&, const EventualReport&) = default;
 };
 

@@ -62,6 +62,9 @@ struct Options {
   bool hinted_handoff = true;
   bool read_repair = true;
   bool anti_entropy = true;
+
+  // A replica that too few intact ones can refill serves what is left, instead of failing reads.
+  bool gives_up_lost_slots = false;
 };
 
 // The log and the store belong to the driver alone. Everything here outlives it.

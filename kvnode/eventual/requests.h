@@ -13,6 +13,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/placement/by_keyspace.h"
 #include "kvnode/placement/keyspace.h"
 #include "kvnode/state/command.h"
 #include "kvnode/state/versions.h"
@@ -89,12 +90,12 @@ struct Counters {
   uint64_t stamps_refused = 0;  // beyond the skew limit
   uint64_t records_damaged = 0;
   uint64_t packets_malformed = 0;
+  uint64_t slots_given_up = 0;  // Options::gives_up_lost_slots
 };
 
 struct DriverStatus {
-  // Equals EventualPlacement::epoch once this node has copied each moving slot that it is a current
-  // replica of to all next replicas. A move may end when every node that is neither out nor removed
-  // reports its epoch here. 0 before that.
+  // Equals EventualPlacement::epoch once this node's moving slots are filled, and copied to their
+  // next replicas. 0 before that.
   int64_t streamed_epoch = 0;
   // It holds slots that it is no replica of. They may contain the only copy of a write, so the node
   // must not be removed yet. True until the first map is set.
@@ -103,6 +104,10 @@ struct DriverStatus {
   uint64_t hint_bytes = 0;
   std::vector<KeyspaceStatus> keyspaces{};
   Counters counters{};
+  placement::ByKeyspace<placement::SlotSet> unfilled{};  // KeyspaceStatus::slots_filling
+  // Empty while the move makes progress here. Otherwise the slots that are left to copy, to receive
+  // or to hand over.
+  placement::ByKeyspace<placement::SlotSet> stuck{};
 };
 
 }  // namespace metaring::eventual

@@ -15,6 +15,7 @@
 
 #include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
+#include "kvnode/placement/by_keyspace.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/keyspace.h"
 #include "kvnode/placement/slot.h"
@@ -126,6 +127,12 @@ struct EventualPlacement {
   int64_t epoch = 0;                     // of the map in which a move last began or ended
   EventualLayout current{};              // these replicas hold the data
   std::optional<EventualLayout> next{};  // the data is being copied to these
+  // The rest needs cluster version 3.
+  // Slots that could not move with the others, and their replicas, which override `current`. While
+  // there are any, `next` is set.
+  ByKeyspace<SlotNodes> pinned{};
+  // Former replicas that may still have a copy of a slot. None: not tracked, so any node may.
+  std::optional<ByKeyspace<SlotNodes>> strays{};
   friend bool operator==(const EventualPlacement&, const EventualPlacement&) = default;
 };
 

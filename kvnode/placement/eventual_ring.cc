@@ -20,6 +20,12 @@ std::vector<NodeId> ReplicaSets::All() const {
   return all;
 }
 
+UsedSlots::UsedSlots(const KeyspaceInfo& keyspace, uint32_t ring_size) : end(ring_size) {
+  if (keyspace.options.placement != Placement::kWhole) return;
+  begin = SlotOf(keyspace, "", ring_size).value();
+  end = begin + 1;
+}
+
 EventualRing::EventualRing(const ClusterMap& map) : placement_(map.eventual) {
   if (placement_.current.replicas.empty()) placement_.current = WantedLayout(map);
   if (placement_.current.replicas.empty()) return;
@@ -43,9 +49,23 @@ std::vector<NodeId> EventualRing::ListOf(const Ring& ring, const EventualLayout&
 ReplicaSets EventualRing::Of(KeyspaceId keyspace, SlotId slot) const {
   ReplicaSets sets;
   if (current_) sets.current = ListOf(*current_, placement_.current, keyspace, slot);
+  if (const SlotNodes* pinned = placement_.pinned.Find(keyspace);
+      pinned && pinned->contains(slot)) {
+    sets.current = pinned->at(slot);
+    std::erase_if(sets.current, [this](NodeId node) { return removed_.contains(node); });
+  }
   if (next_ && placement_.next) sets.next = ListOf(*next_, *placement_.next, keyspace, slot);
   if (std::ranges::is_permutation(sets.current, sets.next)) sets.next.clear();
   return sets;
+}
+
+EventualRing::Shape EventualRing::ShapeOf(KeyspaceId keyspace) const {
+  const auto factor_in = [keyspace](const EventualLayout& layout) {
+    const auto factor = layout.replicas.find(keyspace);
+    return factor == layout.replicas.end() ? 0 : factor->second;
+  };
+  return {factor_in(placement_.current), placement_.next ? factor_in(*placement_.next) : 0,
+          placement_.pinned.Find(keyspace)};
 }
 
 }  // namespace metaring::placement

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <vector>
 
 #include "kvnode/base/ids.h"
@@ -29,6 +30,24 @@ struct ReplicaSets {
   friend bool operator==(const ReplicaSets&, const ReplicaSets&) = default;
 };
 
+// How many intact replicas, out of `replicas`, together have every write that was acknowledged at
+// level quorum. 0 if there are no replicas.
+constexpr size_t SourcesNeeded(size_t replicas) {
+  return replicas - replicas / 2;
+}
+
+// The slots that can hold keys of the keyspace: all, or one under Placement::kWhole.
+struct UsedSlots {
+  UsedSlots(const KeyspaceInfo& keyspace, uint32_t ring_size);
+
+  bool Contains(SlotId slot) const { return slot.value() >= begin && slot.value() < end; }
+  // NOLINTNEXTLINE(modernize-use-nullptr): version 14 takes the literal 0 of the default for one.
+  auto operator<=>(const UsedSlots&) const = default;
+
+  uint32_t begin = 0;
+  uint32_t end = 0;
+};
+
 // Immutable. It is cheap to build for a map without eventual keyspaces.
 class EventualRing {
  public:
@@ -40,6 +59,10 @@ class EventualRing {
   bool is_moving() const { return next_.has_value(); }
   // Both sets are empty if the keyspace is not an eventual one. `slot` is within the ring.
   ReplicaSets Of(KeyspaceId keyspace, SlotId slot) const;
+
+  // Keyspaces of equal shape have the same replicas in every slot, so results can be shared.
+  using Shape = std::tuple<uint32_t, uint32_t, const SlotNodes*>;
+  Shape ShapeOf(KeyspaceId keyspace) const;
 
  private:
   std::vector<NodeId> ListOf(const Ring& ring, const EventualLayout& layout, KeyspaceId keyspace,
