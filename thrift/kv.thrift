@@ -276,7 +276,8 @@ struct WriteOrder {
   // from overwriting later writes. Absent: no limit.
   2: optional i64 stamp_max
   // This is a retry after a lost reply. Its stamp is exactly `stamp_min`, which is that of the
-  // first attempt, so it cannot overwrite a later write. Absent: false.
+  // first attempt, so it cannot overwrite a later write. With siblings, a put is not stored twice:
+  // UNKNOWN_OUTCOME if the replicas cannot tell what became of the first attempt. Absent: false.
   3: optional bool replay
   // Siblings: from a read of the key, at most 64 KiB. The write replaces the values that the read
   // returned. Absent: it replaces none.
@@ -732,6 +733,12 @@ struct EventualStatus {
   5: optional i64 outgoing         // slots that it still has to copy to other nodes, or to erase
   6: optional string failure       // why it does not serve these keyspaces; absent: it does
   300: optional binary unfilled    // slots that `incoming` counts; kvnode/placement/slot_lists.h
+  310: optional i64 damaged        // records with a wrong checksum that are not repaired yet
+  311: optional string damaged_keyspace  // of one of them
+  312: optional binary damaged_key       // its first 256 bytes
+  // The time of the highest stored stamp, in ms since 1970, if it is beyond the skew limit.
+  313: optional i64 future_stamp_ms
+  314: optional string future_keyspace   // that has this stamp
 }
 struct NodeStatusRequest {
   1: optional bool settings       // the reply is to have them; absent: false
@@ -777,6 +784,9 @@ struct KeyspaceRepairReply {
   4: optional i64 slots_failed     // the peer did not answer, or the slot moved
   5: optional i64 records          // that the node sent
   6: optional i64 bytes            // the same, digests included
+  7: optional i64 records_checked  // against their checksums. Absent: the node is too old to check.
+  8: optional i64 damage_found     // records that the node found damaged or missing in this pass
+  9: optional i64 damaged          // its damaged records that are not repaired yet
 }
 
 // Compares the replicas of the groups that the node leads, at the same log index. A group is one

@@ -52,6 +52,12 @@ struct EventualStatus {
   uint64_t outgoing = 0;  // slots that it still has to copy to other nodes, or to erase
   std::string failure{};  // why it does not serve these keyspaces; empty: it does
   placement::ByKeyspace<placement::SlotSet> unfilled{};  // the slots that `incoming` counts
+  uint64_t damaged = 0;            // records with a wrong checksum that are not repaired yet
+  std::string damaged_keyspace{};  // of one of them
+  std::string damaged_key{};       // its first 256 bytes
+  // The wall-clock time of the highest stored stamp, if it is beyond the skew limit.
+  std::optional<std::chrono::milliseconds> future_stamp{};
+  std::string future_keyspace{};  // that has this stamp
 };
 
 struct NodeStatus {

@@ -90,8 +90,17 @@ Result<RepairProgress> RemoteRepair::Repair(const std::string& keyspace, bool st
   return AskNode<RepairProgress>(
       node_, kKeyspaceRepair, std::move(request), Repeatable::kAlways, node_.DefaultDeadline(),
       [](const wire::KeyspaceRepairReply& reply) -> Result<RepairProgress> {
-        return RepairProgress{reply.__isset.slots, reply.running, reply.slots, reply.slots_done,
-                              reply.slots_failed,  reply.records, reply.bytes};
+        return RepairProgress{.started = reply.__isset.slots,
+                              .running = reply.running,
+                              .slots = reply.slots,
+                              .slots_done = reply.slots_done,
+                              .slots_failed = reply.slots_failed,
+                              .records = reply.records,
+                              .bytes = reply.bytes,
+                              .checks_records = reply.__isset.records_checked,
+                              .records_checked = reply.records_checked,
+                              .damage_found = reply.damage_found,
+                              .damaged = reply.damaged};
       });
 }
 

@@ -57,6 +57,10 @@ struct RepairProgress {
   int64_t slots_failed = 0;
   int64_t records = 0;
   int64_t bytes = 0;
+  bool checks_records = false;  // a node of release 0.2.0 does not
+  int64_t records_checked = 0;
+  int64_t damage_found = 0;
+  int64_t damaged = 0;
 };
 
 // Thread-safe. Its cluster outlives it.

@@ -50,6 +50,15 @@ wire::EventualStatus EventualStatusToWire(const EventualStatus& from) {
   to.__set_incoming(static_cast<int64_t>(from.incoming));
   to.__set_outgoing(static_cast<int64_t>(from.outgoing));
   if (!from.failure.empty()) to.__set_failure(from.failure);
+  if (from.damaged > 0) {
+    to.__set_damaged(static_cast<int64_t>(from.damaged));
+    to.__set_damaged_keyspace(from.damaged_keyspace);
+    to.__set_damaged_key(from.damaged_key);
+  }
+  if (from.future_stamp) {
+    to.__set_future_stamp_ms(from.future_stamp->count());
+    to.__set_future_keyspace(from.future_keyspace);
+  }
   return to;
 }
 
@@ -62,6 +71,14 @@ Result<EventualStatus> EventualStatusFromWire(const wire::EventualStatus& from) 
   if (from.agreed_at_ms < 0) return Wrong("eventual.agreed_at_ms", "must not be negative");
   if (from.__isset.agreed_at_ms) to.agreed_at = std::chrono::milliseconds(from.agreed_at_ms);
   to.failure = from.failure;
+  RETURN_IF_ERROR(SetFigure("eventual.damaged", from.damaged, to.damaged));
+  to.damaged_keyspace = from.damaged_keyspace;
+  to.damaged_key = from.damaged_key;
+  if (from.future_stamp_ms < 0) return Wrong("eventual.future_stamp_ms", "must not be negative");
+  if (from.__isset.future_stamp_ms) {
+    to.future_stamp = std::chrono::milliseconds(from.future_stamp_ms);
+  }
+  to.future_keyspace = from.future_keyspace;
   return to;
 }
 
