@@ -249,6 +249,7 @@ class Core {
   Dropped Dispatch(const Message& message, Stepped& stepped);
 
   // core_election.cc
+  Term TermAfter(Term term) const;
   bool IsElectable() const;
   bool MayCampaign() const;
   bool SoleVoter() const;

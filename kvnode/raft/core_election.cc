@@ -7,8 +7,15 @@
 
 #include "kvnode/base/random.h"
 #include "kvnode/raft/core.h"
+#include "kvnode/raft/term.h"
 
 namespace metaring::raft {
+
+// A group that has used an id keeps doing so, even on a node whose cluster map is outdated.
+Term Core::TermAfter(Term term) const {
+  if (!host_->uses_term_ids && !HasId(term)) return Term(term.value() + 1);
+  return NextTermWithId(term, host_->term_seed + group_.value());
+}
 
 bool Core::IsElectable() const {
   if (configurations_.latest().IsVoter(host_->self)) return true;
@@ -111,7 +118,7 @@ void Core::TickFollower() {
     // It cannot campaign, but only who seems to want to gets the leader of an idle group to speak.
     const VoteRequest request{true, false, log_.last_index(), log_.last_term()};
     for (const Member& member : configurations_.latest().members()) {
-      if (member.node != host_->self) Send(member.node, Term(term().value() + 1), request);
+      if (member.node != host_->self) Send(member.node, TermAfter(term()), request);
     }
   }
   if (!MayCampaign()) return;
@@ -165,7 +172,7 @@ void Core::Campaign(bool pre_vote, bool transfer) {
   election->transfer = transfer;
   following_.reset();
   election_ = std::move(election);
-  if (!pre_vote) SetHardState({Term(term().value() + 1), host_->self});
+  if (!pre_vote) SetHardState({TermAfter(term()), host_->self});
   // A rehearsal that failed is repeated soon: it costs nobody anything.
   ResetTimeout(pre_vote ? host_->options.rank_ticks : host_->options.election_ticks);
   Pending().role_changed = true;
@@ -179,7 +186,7 @@ void Core::AskForVotes() {
   if (!election_->pre_vote && !persistence_.HardStateDurable()) return;
   election_->asked = true;
   election_->votes.Grant(host_->self);
-  const Term asked_for(election_->pre_vote ? term().value() + 1 : term().value());
+  const Term asked_for = election_->pre_vote ? TermAfter(term()) : term();
   const VoteRequest request{election_->pre_vote, election_->transfer, log_.last_index(),
                             log_.last_term()};
   for (const Member& member : configurations_.latest().members()) {
@@ -260,7 +267,7 @@ Dropped Core::OnVoteReply(const Message& message, const VoteReply& reply) {
     }
     return Dropped::kNo;
   }
-  const Term asked_for(election_->pre_vote ? term().value() + 1 : term().value());
+  const Term asked_for = election_->pre_vote ? TermAfter(term()) : term();
   if (message.term != asked_for || !election_->asked) return Dropped::kStale;
   election_->votes.Grant(message.from);
   CountVotes();

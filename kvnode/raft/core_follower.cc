@@ -122,6 +122,7 @@ void Core::Acknowledge(bool at_once) {
   if (match == following_->matched || at_once) following_->reply_owed = false;
   AppendReply reply;
   reply.match = match;
+  reply.hint_term = log_.TermAt(match).value_or(Term());
   reply.commit = commit_;
   reply.damage = damage_;
   reply.forgot = forgot_;

@@ -22,7 +22,7 @@ Result<Proposed> Core::ForceConfiguration(const Configuration& configuration, Te
     return Fail(ErrorCode::kBusy, "this replica is installing a snapshot");
   }
   // No survivor has an entry of this term, so the new entry matches nothing in their logs.
-  const Term forced(std::max(above, term()).value() + 1);
+  const Term forced = TermAfter(std::max(above, term()));
   if (!log_.HasRoomFor(forced)) return Fail(ErrorCode::kBusy, "the log holds too many terms");
 
   BecomeFollower(forced, NodeId());

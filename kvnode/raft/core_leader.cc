@@ -9,6 +9,16 @@
 #include "kvnode/raft/core.h"
 
 namespace metaring::raft {
+namespace {
+
+// A follower acknowledges its committed entries without comparing them, because in Raft every later
+// leader has them. That does not hold once a node has started from an old copy of its disk.
+bool Contradicts(const LogView& log, const AppendReply& acknowledgement) {
+  const Term own = log.TermAt(acknowledgement.match).value_or(Term());
+  return own != Term() && acknowledgement.hint_term != Term() && own != acknowledgement.hint_term;
+}
+
+}  // namespace
 
 void Core::BecomeLeader() {
   leading_ = std::make_unique<Leadership>();
@@ -182,6 +192,7 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
     return Dropped::kAbsurd;
   }
   if (reply.damage < member->repair) return Dropped::kStale;
+  if (!reply.rejected && Contradicts(log_, reply)) return Dropped::kContradiction;
   if (reply.damage > member->repair) {
     member->ForgetMatch(reply.damage);
     member->notify = true;
@@ -202,7 +213,8 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
         member->Rejected(reply.rejected_base, log_.LastAtMost(reply.match, reply.hint_term));
     return news ? Dropped::kNo : Dropped::kStale;
   }
-  // One whose disk takes nothing answers all the same.
+  member->has_matched = true;
+  // A member whose disk is stuck still replies, so only progress resets this.
   if (reply.match > member->match()) member->behind_ticks = 0;
   if (member->Acknowledged(reply.match)) MaybeCommit();
   if (leading_) MaybeHandOver();

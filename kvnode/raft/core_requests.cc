@@ -100,7 +100,10 @@ Result<ReadJoin> Core::ReadIndex(RoundId round) {
 bool Core::Confirmed(NodeId peer, RoundId round, Term answered) {
   if (!leading_ || answered != term() || !leading_->reads) return false;
   Progress* member = FindMember(peer);
-  if (member == nullptr || !leading_->reads->Confirmed(round, peer)) return false;
+  // A member whose log has not been compared yet may have committed another history. Before the
+  // leader is established its reads wait anyway, until a majority has been compared.
+  if (member == nullptr || (IsEstablished() && !member->has_matched)) return false;
+  if (!leading_->reads->Confirmed(round, peer)) return false;
   member->silent_ticks = 0;
   MaybeConfirmReads();
   return true;

@@ -35,6 +35,9 @@ struct Host {
   SupportReceived received;
   // Who answers later than others do. Nothing is asked of them alone that others can do.
   std::set<NodeId> late{};
+  // Whether candidates choose terms with an id (term.h). Every node of the cluster must support it.
+  bool uses_term_ids = false;
+  uint64_t term_seed = 0;  // of those ids; it differs in each process
 };
 
 }  // namespace metaring::raft

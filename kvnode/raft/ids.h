@@ -25,8 +25,8 @@ using RepairId = StrongId<struct RepairIdTag>;
 // Of a message. What is above is dropped.
 inline constexpr uint64_t kTermMax = uint64_t{1} << 62;
 inline constexpr uint64_t kLogIndexMax = uint64_t{1} << 62;
-// How far a message's term may be ahead of the receiver's: nobody misses that many elections.
-inline constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
+// How far a message's term may be ahead of the receiver's: 2^28 elections (term.h).
+inline constexpr uint64_t kTermLeapMax = uint64_t{1} << 56;
 
 constexpr LogIndex Next(LogIndex index) {
   return LogIndex(index.value() + 1);

@@ -21,7 +21,7 @@ namespace metaring::raft {
 
 // RequestVote (Raft 5.2), or its rehearsal, which changes no state (dissertation 9.6).
 struct VoteRequest {
-  // A rehearsal: Message::term is the term that the candidate would have, its own plus one.
+  // Message::term is then the term that the candidate would campaign for.
   bool pre_vote = false;
   // The leader asked for this election (TimeoutNow): promises to it do not stand in the way.
   bool transfer = false;
@@ -55,8 +55,9 @@ struct AppendReply {
   // Accepted: the log is durable, and the leader's, up to here. Rejected: the hint, an index at
   // which the two logs may agree.
   LogIndex match{};
-  // Of a rejection: the base that did not match, and the term of entry `match`.
+  // Of a rejection: the base that did not match.
   LogIndex rejected_base{};
+  // The term of entry `match`. Nodes of releases up to 0.2.0 send it only with a rejection.
   Term hint_term{};
   // What the follower knows to be committed.
   LogIndex commit{};

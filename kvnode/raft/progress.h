@@ -78,6 +78,7 @@ class Progress {
   bool unrepaired : 1 = false;   // it is damaged, and has not reported a durable repair yet
   bool flows : 1 = true;         // it lacks more than the newest, and gets it without a pause
   bool deferred : 1 = false;     // Output::deferred has named it, and SendDeferred is yet to come
+  bool has_matched : 1 = false;  // it has accepted an append of this leader
 
  private:
   struct Append {

@@ -28,6 +28,7 @@ void Engine::Parts::RunRound() {
   if (shared.failed) return;
   ++shared.counters.rounds;
   shared.read_back_bytes = 0;
+  shared.UpdateTermIds();
   disk.Run();
   ProposeDeferredSplits(shared);
   lifecycle.StartChildren();

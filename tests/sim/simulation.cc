@@ -61,6 +61,7 @@ class Simulation {
   const bool rots_;      // a log, once
   const bool replaces_;  // disks by empty ones, one after the other
   const bool checks_;    // the scrub runs, with all else of strong/integrity
+  const bool term_ids_;  // raft/term.h
   const raft::WriteAck write_ack_;
   placement::KeyspaceOptions keyspace_;
   std::vector<GroupId> groups_;
@@ -111,6 +112,7 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       rots_(random_.OneIn(3) && !changes_),
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
       checks_(seed > 500),
+      term_ids_(checks_ ? seed % 3 != 0 : seed % 5 == 0),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load, seed)),
       groups_(SomeGroups(keyspace_, load, nodes, random_)),
@@ -199,6 +201,7 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   if (keyspace_.history.IsOn()) options.wall_error_ns /= 200;  // so that keys expire within a run
   options.seed = random.Next();
   options.lmdb = lmdb_;
+  if (term_ids_) engine.integrity.peers_accept_term_ids = [] { return true; };
   if (checks_) {
     engine.integrity.peers_take_part = [] { return true; };
     engine.integrity.scrub_interval_ns = 3 * lease_ns_;

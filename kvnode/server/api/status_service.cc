@@ -6,6 +6,7 @@
 #include <kv_types.tcc>
 
 #include "kvnode/client/wire/wire_status.h"
+#include "kvnode/raft/term.h"
 #include "kvnode/server/api/eventual_service.h"
 
 namespace metaring::server {
@@ -94,7 +95,7 @@ Result<wire::SlotStatusReply> SlotStatus(const Exchange& exchange, Membership& m
   if (!replica) return client::ToWire(status);
   status.role = RoleOf(replica->role);
   if (replica->leader != NodeId()) status.leader = replica->leader;
-  status.term = replica->term.value();
+  status.term = raft::ElectionOf(replica->term);
   status.applied = replica->applied_index.value();
   status.members = MembersOf(*replica);
   const auto record = kv.Get(request.key, ReadMode::kStale);

@@ -29,10 +29,14 @@ std::vector<KeyspaceId> KeyspacesOfGroup(const placement::ClusterMap& map, Group
 
 strong::IntegrityOptions IntegrityOptionsOf(const Config& config, const cluster::CurrentMap& map) {
   strong::IntegrityOptions options;
-  options.peers_take_part = [&map] {
-    const auto view = map.Get();
-    return view != nullptr && view->map().version >= placement::kClusterVersion2;
+  const auto is_at_least = [&map](uint32_t version) {
+    return [&map, version] {
+      const auto view = map.Get();
+      return view != nullptr && view->map().version >= version;
+    };
   };
+  options.peers_take_part = is_at_least(placement::kClusterVersion2);
+  options.peers_accept_term_ids = is_at_least(placement::kClusterVersion3);
   options.keyspaces_of = [&map](GroupId group) {
     const auto view = map.Get();
     return view == nullptr ? std::vector<KeyspaceId>() : KeyspacesOfGroup(view->map(), group);

@@ -4,9 +4,9 @@
 // snapshots and some messages, so a replica can tell whether the sender continues its own state or
 // lacks entries that are committed here (integrity/divergence.h).
 //
-// A node that was rolled back may help to elect a second leader for a term. Each term therefore
-// also has a fingerprint, the hash of its first command. Replicas start a history at cluster
-// version 2, each at the entry that it has reached.
+// A term without an id (raft/term.h) can have two leaders after a node was rolled back. Each term
+// therefore also has a fingerprint, the hash of its first command. Replicas start a history at
+// cluster version 2, each at the entry that it has reached.
 //
 //   key     = 0xff 0xff 'h' group(u32 BE)
 //   history = checksum(u64 LE) format(u8 = 1) run*     checksum = xxh3(the rest, seed = group)

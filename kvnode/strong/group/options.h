@@ -19,6 +19,8 @@ namespace metaring::strong {
 struct IntegrityOptions {
   // Whether every node of the cluster knows marks, reports and scrub markers. Null: no.
   std::function<bool()> peers_take_part;
+  // Whether every node of the cluster accepts terms with an id (raft/term.h). Null: no.
+  std::function<bool()> peers_accept_term_ids;
   // The keyspaces, ascending, that must be equal in all replicas of the group. Null: all.
   std::function<std::vector<KeyspaceId>(GroupId)> keyspaces_of;
   // Durably saves the replica's records outside the store, before a history that is too far ahead
@@ -32,7 +34,7 @@ struct IntegrityOptions {
 // Bounds are of the whole engine, unless they say otherwise.
 struct EngineOptions {
   NodeId self;
-  uint64_t seed = 0;  // of jitter: another one on each node
+  uint64_t seed = 0;  // of jitter and term ids; it differs in each process
   // Numbers that this node counts, of its lives, its promises and its damages, begin above this.
   // Zero, unless the node had another log and store before, whose numbers are all below.
   uint64_t numbers_from = 0;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/random.h"
 
 namespace metaring::strong {
 namespace {
@@ -29,7 +30,10 @@ Shared::Shared(const EngineOptions& engine_options, const World& engine_world,
       table(world.clock, options.lease),
       node(found),
       store_txns(world.store.applied()),
-      reader(world.log.NewReader()) {}
+      reader(world.log.NewReader()) {
+  host.term_seed = Random(options.seed).Next() ^ static_cast<uint64_t>(Now());
+  UpdateTermIds();
+}
 
 Shared::~Shared() {
   if (scheduled_) world.timers.Cancel(round_timer_);
@@ -45,6 +49,11 @@ bool Shared::ChecksAllowed() {
   const auto& peers_take_part = options.integrity.peers_take_part;
   checks_allowed = checks_allowed || (peers_take_part && peers_take_part());
   return checks_allowed;
+}
+
+void Shared::UpdateTermIds() {
+  const auto& accepted = options.integrity.peers_accept_term_ids;
+  host.uses_term_ids = host.uses_term_ids || (accepted && accepted());
 }
 
 DiskState Shared::DiskOf(NodeId of) const {

@@ -37,6 +37,8 @@ struct Shared {
   Group* Find(GroupId group);
   // IntegrityOptions::peers_take_part. Once true it stays so.
   bool ChecksAllowed();
+  // Copies IntegrityOptions::peers_accept_term_ids to `host`. Once true it stays so.
+  void UpdateTermIds();
   DiskState DiskOf(NodeId of) const;
   bool IsBlocked(NodeId of) const { return DiskOf(of) != DiskState::kWell; }
   // After each input to a core: what it says is done in the next round. Brings the entries in line

@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/raft/term.h"
 #include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/group/stop.h"
 
@@ -59,6 +60,16 @@ bool SaysReceiverLeft(const raft::Message& message) {
   return reply != nullptr && reply->left_at != raft::LogIndex();
 }
 
+// Log matching compares the logs, unless the member is behind the leader's log or two leaders may
+// have shared one of its terms.
+bool EscapesLogMatching(const raft::LogView& log, const raft::Progress& member) {
+  if (member.state() == raft::ProgressState::kSnapshot) return true;
+  return member.state() == raft::ProgressState::kProbe &&
+         std::ranges::any_of(log.runs(), [](const raft::TermRun& run) {
+           return run.term != raft::Term() && !raft::HasId(run.term);
+         });
+}
+
 bool NeedsHistory(const raft::Core& core, const raft::Message& message) {
   if (SaysReceiverLeft(message)) return !core.HasLeft();
   // Of the replicas that have entries, only raft::Core::AskIfLeft claims an empty log.
@@ -67,7 +78,7 @@ bool NeedsHistory(const raft::Core& core, const raft::Message& message) {
   }
   return std::holds_alternative<raft::AppendRequest>(message.body) &&
          std::ranges::any_of(core.progress(), [&](const raft::Progress& member) {
-           return member.node() == message.to && member.state() == raft::ProgressState::kProbe;
+           return member.node() == message.to && EscapesLogMatching(core.log(), member);
          });
 }
 

@@ -6,13 +6,15 @@
 // writes. So no side wins by itself: every replica stops (group/stop.h), durably, and keeps its
 // data until an operator chooses a copy.
 //
-// Three things reveal it: a Raft message that contradicts committed entries, the scrub
-// (scrubber.h), and a comparison of histories (group/history.h). The last is needed because both
-// sides may use the same terms and indexes. It precedes every step that could destroy a copy:
+// Log matching reveals it, because no two leaders share a term (raft/term.h): a Raft message
+// contradicts a committed entry. Where no logs can be compared, histories are (group/history.h):
 //
-//   - A leader's history accompanies its appends until the follower has accepted one.
-//   - A snapshot contains its history.
+//   - A snapshot contains its history, and so do the heartbeats to a member that waits for one.
 //   - A replica that has left its group is erased only after a member has sent its history.
+//   - While a leader's log has terms without an id, as it has at cluster version 2, its history
+//     accompanies its appends until the follower has accepted one.
+//
+// The scrub (scrubber.h) finds replicas that applied the same entries with different results.
 //
 // A replica that is older than the other's whole history cannot be compared. Its records are saved
 // to a file, and it then counts as equal.

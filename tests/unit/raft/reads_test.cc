@@ -278,6 +278,14 @@ TEST(RaftReadIndex, IsConfirmedByAMajority) {
             ReadVerdict::kServe);
 }
 
+TEST(RaftReadIndex, IsNotConfirmedByAMemberWhoseLogWasNeverCompared) {
+  Cluster cluster(3);
+  cluster.Isolate(3);
+  Core& leader = cluster.at(cluster.Elect()).core();
+  ASSERT_TRUE(leader.ReadIndex(RoundId(1)));
+  EXPECT_FALSE(leader.Confirmed(NodeId(3), RoundId(1), leader.term()));
+}
+
 TEST(RaftReadIndex, NothingIsServedBeforeTheOwnTermEntryIsCommitted) {
   Cluster cluster(3);
   Idle(cluster);

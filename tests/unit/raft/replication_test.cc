@@ -274,6 +274,25 @@ TEST(RaftReplication, WhatAPeerCannotKnowIsDropped) {
   EXPECT_EQ(leader.core().term(), Term(term));
 }
 
+TEST(RaftReplication, AnAcknowledgementOfAnotherTermsEntryCommitsNothing) {
+  Cluster cluster(3);
+  ASSERT_EQ(cluster.Elect(), 1u);
+  cluster.Lead(2);
+  const Term former = cluster.at(2).core().log().runs()[1].term;
+  cluster.Isolate(2);
+  Replica& leader = cluster.at(2);
+  const LogIndex index = leader.Propose(5)->index;
+  cluster.Settle();
+  const Term term = leader.core().term();
+  const auto acknowledge = [&](Term of) {
+    return leader.Receive(From(3, 2, term.value(), AppendReply{.match = index, .hint_term = of}));
+  };
+  EXPECT_EQ(acknowledge(former), Dropped::kContradiction);
+  EXPECT_LT(leader.core().commit_index(), index);
+  EXPECT_EQ(acknowledge(term), Dropped::kNo);
+  EXPECT_EQ(leader.core().commit_index(), index);
+}
+
 TEST(RaftReplication, ALeaderOfThePastLearnsOfThePresent) {
   Cluster cluster(3);
   Replica& follower = cluster.at(2);
