@@ -145,7 +145,9 @@ class PageState {
   void NoteWrite(uint32_t thread) {
     if (reader_ && (*reader_ == 0 || *reader_ != thread)) ++suspicions_;
     reader_.reset();
+    ++writes_;
   }
+  uint32_t writes() const { return writes_; }
 
   // Whether an open may keep the pages. If not, the caller has the kernel drop them. Other handles
   // can read before it has done so.
@@ -205,6 +207,7 @@ class PageState {
   uint32_t size_doubts_ = 0;
   uint32_t size_doubts_cleared_ = 0;
   uint32_t asking_ = 0;
+  uint32_t writes_ = 0;
   int64_t asked_ns_ = INT64_MIN;
   std::optional<uint32_t> asker_;     // the thread of the last reply
   int64_t contended_ns_ = INT64_MIN;  // when that last changed

@@ -9,6 +9,7 @@ metaring_library(metaring_fs_mount
           kernel/caller_credentials.cc kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
           kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
+          kernel/own_files.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3 PkgConfig::MOUNT)

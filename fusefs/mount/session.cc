@@ -172,7 +172,7 @@ Result<std::unique_ptr<Session>> Session::Mount(Served& served, const MountOptio
   }
   session->mountpoint_ = mountpoint;
   session->device_ = DeviceAt(mountpoint);
-  served.kernel.set_device(session->device());
+  served.kernel.set_own_files({mountpoint, session->device()});
   fuse_custom_io io{};
   io.read = ReadRequest;
   io.writev = WriteReply;

@@ -21,13 +21,19 @@ HELD_SECONDS = 3
 
 
 class LateNotifications(LossTest):
-    def victim(self, options=''):
+    def victim(self, options='', without=''):
+        """`without`: the capabilities that its daemon lacks, as setpriv(1) names them."""
         self.hold = self.directory / 'hold'
         self.overtake = self.directory / 'overtake'
         mount = SharingMount(self, self.kvnode, 'one', ','.join(filter(None, [self.mode, options])))
         mount.environment = {'LD_PRELOAD': str(LIBRARY),
                              'METARING_HOLD_NOTIFICATIONS': str(self.hold),
                              'METARING_OVERTAKE_REPLIES': str(self.overtake)}
+        if without:
+            mount.program = self.directory / 'restricted'
+            mount.program.write_text(
+                f'#!/bin/sh\nexec setpriv --bounding-set={without} {FUSEFS} "$@"\n')
+            mount.program.chmod(0o755)
         mount.start()
         self.assertIn(LIBRARY.name, pathlib.Path(f'/proc/{mount.process.pid}/maps').read_text())
         return mount
@@ -98,20 +104,29 @@ class LateNotifications(LossTest):
             self.assertIn(reader.ask(READ), ('older', TIMED_OUT))
         self.assert_reads_in_the_end(reader, READ, 'older')
 
-    def seeks_after_truncations(self, options):
-        two = self.sharing('two')
-        path = two.path / 'file'
+    def seeks_after_truncations(self, options='', without='', is_unlinked=False):
+        path = self.sharing('two').path / 'directory/file'
+        path.parent.mkdir()
         path.write_bytes(b'x' * 10_000)
-        seeker = self.holder(self.victim(options).path / 'file')
+        truncator = self.holder(path)
+        seeker = self.holder(self.victim(options, without).path / 'directory/file')
         self.assertEqual(seeker.ask(SEEK), 10_000)
+        if is_unlinked:
+            self.assertIsNone(seeker.do('os.unlink(path)'))
         for size in (9000, 4096, 100, 0):
-            os.truncate(path, size)
+            self.assertIsNone(truncator.do(f'os.ftruncate(fd, {size}); os.fsync(fd)'))
             self.overtake.touch()
             self.assertEqual(seeker.ask(SEEK), size)
             self.overtake.unlink()
 
     def test_lseek_has_the_shorter_size_although_replies_are_overtaken(self):
-        self.seeks_after_truncations('')
+        self.seeks_after_truncations()
+
+    def test_so_it_has_if_the_daemon_can_reach_the_file_only_by_handle(self):
+        self.seeks_after_truncations(without='-sys_ptrace', is_unlinked=True)
+
+    def test_so_it_has_if_the_daemon_can_reach_the_file_only_by_path(self):
+        self.seeks_after_truncations(without='-sys_ptrace,-dac_read_search')
 
     def test_so_it_has_without_leases(self):
         if self.mode:

@@ -41,7 +41,7 @@ struct stat Call::ToStat(const Inode& inode) const {
 fuse_entry_param Call::ToEntry(const vfs::EntryReply& entry) const {
   fuse_entry_param param{};
   param.ino = entry.node_id;
-  param.generation = 1;
+  param.generation = kNodeGeneration;
   param.attr = ToStat(entry.attributes.inode);
   param.attr_timeout = entry.attributes.timeout;
   param.entry_timeout = entry.timeout;

@@ -7,4 +7,13 @@
 #define FUSE_USE_VERSION 314
 #include <fuse3/fuse_lowlevel.h>
 
+#include <cstdint>
+
+namespace metaring::fusefs::mount {
+
+// Of every inode but the root. Node ids are never reused.
+inline constexpr uint32_t kNodeGeneration = 1;
+
+}  // namespace metaring::fusefs::mount
+
 #endif  // METARING_FUSEFS_MOUNT_KERNEL_FUSE_API_H_

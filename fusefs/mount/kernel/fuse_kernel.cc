@@ -23,10 +23,20 @@ CallerCredentials CredentialsOf(const vfs::Request& request) {
   return {request.uid, request.gid, static_cast<pid_t>(request.thread)};
 }
 
-std::optional<uint64_t> SizeBehind(const std::filesystem::path& link, int sync) {
+std::optional<uint64_t> SizeOf(const Descriptor& file, int sync) {
   struct statx found {};
-  if (::statx(AT_FDCWD, link.c_str(), sync, STATX_SIZE, &found) != 0) return std::nullopt;
+  if (::statx(file.get(), "", AT_EMPTY_PATH | sync, STATX_SIZE, &found) != 0) return std::nullopt;
   return found.stx_size;
+}
+
+// The first statx returns the reply's size even if the kernel discards it, and the second the size
+// that the kernel has. It fails for a file's retired inode.
+vfs::Kernel::SizeUpdate UpdateSizeOf(const Descriptor& file) {
+  using enum vfs::Kernel::SizeUpdate;
+  const auto replied = file ? SizeOf(file, AT_STATX_FORCE_SYNC) : std::nullopt;
+  const auto cached = replied ? SizeOf(file, AT_STATX_DONT_SYNC) : std::nullopt;
+  if (!cached) return kUnavailable;
+  return cached <= replied ? kApplied : kOvertaken;
 }
 
 }  // namespace
@@ -51,6 +61,7 @@ bool FuseKernel::IsRenaming(const vfs::Request& request) const {
 }
 
 std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
+  if (!ProcUsesOwnPids()) return std::nullopt;
   const std::string line = AwaitSyscallLineOf(static_cast<pid_t>(request.thread));
   if (line.empty() || line.starts_with("running")) return std::nullopt;
   return NamesSeek(line);
@@ -58,7 +69,7 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
 
 bool FuseKernel::MayWorkUnderAny(const vfs::Request& request,
                                  std::span<const LockHolder> locks) const {
-  return mount::MayWorkUnderAny(static_cast<pid_t>(request.thread), locks, device_);
+  return mount::MayWorkUnderAny(static_cast<pid_t>(request.thread), locks, own_files_.device());
 }
 
 // --- notifications -------------------------------------------------------------------------------
@@ -102,21 +113,22 @@ void FuseKernel::RaiseSize(Ino ino, int64_t size) {
   Notify(parts);
 }
 
-// The first statx returns the reply's size even if the kernel discards it, and the second the size
-// that the kernel has. The caller's request keeps the mount busy, so this delays no unmount.
-vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino) {
-  if (!ProcUsesOwnPids()) return SizeUpdate::kUnavailable;
+// The caller's request keeps the mount busy, so these descriptors delay no unmount.
+vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino,
+                                               const std::string& path) {
   SizeUpdate outcome = SizeUpdate::kUnavailable;
-  const auto update = [&outcome](const std::filesystem::path& link) {
-    // This fails for a descriptor of the file's retired inode.
-    const auto replied = SizeBehind(link, AT_STATX_FORCE_SYNC);
-    const auto cached = replied ? SizeBehind(link, AT_STATX_DONT_SYNC) : std::nullopt;
-    if (cached) outcome = cached <= replied ? SizeUpdate::kApplied : SizeUpdate::kOvertaken;
-    return cached.has_value();
+  const auto update_through = [&outcome](const std::filesystem::path& link) {
+    outcome = UpdateSizeOf(Descriptor(::open(link.c_str(), O_PATH | O_CLOEXEC)));
+    return outcome != SizeUpdate::kUnavailable;
   };
   const auto caller = static_cast<pid_t>(request.thread);
-  HasDescriptor(caller, ino, device_, update, FirstArgumentOf(SyscallLineOf(caller)));
-  return outcome;
+  if (caller != 0 && ProcUsesOwnPids()) {
+    const auto likely = FirstArgumentOf(SyscallLineOf(caller));
+    if (HasDescriptor(caller, ino, own_files_.device(), update_through, likely) == true) {
+      return outcome;
+    }
+  }
+  return UpdateSizeOf(own_files_.Open(ino, aliases_->NodeIdOf(ino), path));
 }
 
 void FuseKernel::ExpireEntry(const Place& name) {

@@ -8,6 +8,7 @@
 #include "fusefs/cache/node_aliases.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/kernel_io.h"
+#include "fusefs/mount/kernel/own_files.h"
 #include "fusefs/vfs/base/kernel.h"
 
 namespace metaring::fusefs::mount {
@@ -22,8 +23,8 @@ class FuseKernel final : public vfs::Kernel {
     session_ = session;
     aliases_ = &aliases;
   }
-  // Before the first request. As DeviceOf returns it.
-  void set_device(uint64_t device) { device_ = device; }
+  // Before the first request.
+  void set_own_files(OwnFiles files) { own_files_ = std::move(files); }
 
   bool expires_entries() const override { return io_.expires_entries(); }
   bool maps_direct_io() const override { return io_.maps_direct_io(); }
@@ -42,7 +43,7 @@ class FuseKernel final : public vfs::Kernel {
   bool DropAttributes(Ino ino) override;
   void DropPages(Ino ino, int64_t offset, int64_t length) override;
   void RaiseSize(Ino ino, int64_t size) override;
-  SizeUpdate UpdateSize(const vfs::Request& request, Ino ino) override;
+  SizeUpdate UpdateSize(const vfs::Request& request, Ino ino, const std::string& path) override;
   void ExpireEntry(const Place& name) override;
   void DropEntry(const Place& name) override { InvalidateEntry(name, 0); }
 
@@ -53,7 +54,7 @@ class FuseKernel final : public vfs::Kernel {
   KernelIo io_;
   fuse_session* session_ = nullptr;
   const NodeAliases* aliases_ = nullptr;
-  uint64_t device_ = 0;
+  OwnFiles own_files_;
 };
 
 }  // namespace metaring::fusefs::mount

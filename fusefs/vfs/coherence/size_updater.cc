@@ -17,23 +17,36 @@ bool SizeUpdater::MayBeTooLarge(Ino ino) const {
   return is_doubted;
 }
 
+uint32_t SizeUpdater::WritesTo(Ino ino) const {
+  uint32_t writes = 0;
+  parts_.inodes.WithPages(ino, [&](const PageState& pages) { writes = pages.writes(); });
+  return writes;
+}
+
 // lseek(2) keeps writes out, so only notifications overtake its updates. A read may run beside a
-// stream of writes, and then relies on a short READ (cache/page_state.h).
+// stream of writes, and then relies on a short READ (cache/page_state.h). A caller that cannot be
+// inspected counts as seeking until a write shows that it is not.
 Status SizeUpdater::Lower(const Request& request, Ino ino) {
   constexpr int kReaderAttemptsMax = 2;
-  if (request.thread == 0 || !MayBeTooLarge(ino)) return {};
-  const bool is_seeking = parts_.kernel.IsSeeking(request).value_or(false);
-  const auto deadline = fiber::Now() + (is_seeking ? parts_.wait_max : Invalidator::kWaitMax);
-  for (int attempts = 0; !fiber::Cancelled() && fiber::Now() < deadline;) {
-    if (const auto outcome = Attempt(request, ino, deadline - fiber::Now())) {
+  if (!MayBeTooLarge(ino)) return {};
+  const std::optional<bool> is_seeking = parts_.kernel.IsSeeking(request);
+  const uint32_t writes = WritesTo(ino);
+  const auto began = fiber::Now();
+  for (int attempts = 0;;) {
+    const bool must_apply = is_seeking.value_or(WritesTo(ino) == writes);
+    const auto left = began + (must_apply ? parts_.wait_max : Invalidator::kWaitMax) - fiber::Now();
+    const bool is_over = fiber::Cancelled() || left <= std::chrono::nanoseconds::zero();
+    if (!must_apply && (is_over || attempts >= kReaderAttemptsMax)) return {};
+    if (is_over) {
+      return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not take a shortened file's size");
+    }
+    if (const auto outcome = Attempt(request, ino, left)) {
       if (*outcome != Kernel::SizeUpdate::kOvertaken) return {};
-      if (!is_seeking && ++attempts == kReaderAttemptsMax) return {};
+      ++attempts;
     }
     fiber::SleepFor(Invalidator::kPollEvery);
     if (!MayBeTooLarge(ino)) return {};
   }
-  if (!is_seeking) return {};
-  return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not take a shortened file's size");
 }
 
 std::optional<Kernel::SizeUpdate> SizeUpdater::Attempt(const Request& request, Ino ino,
@@ -61,7 +74,8 @@ Kernel::SizeUpdate SizeUpdater::Send(const Request& request, Ino ino) {
     is_raised = pages.IsRaisedTooFar();
   });
   if (is_raised) return Kernel::SizeUpdate::kOvertaken;
-  const Kernel::SizeUpdate outcome = parts_.kernel.UpdateSize(request, ino);
+  const Kernel::SizeUpdate outcome =
+      parts_.kernel.UpdateSize(request, ino, parts_.inodes.PathOf(ino, parts_.root));
   if (outcome == Kernel::SizeUpdate::kApplied)
     parts_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteSizeLowered(doubts); });
   return outcome;

@@ -25,11 +25,12 @@ class SizeUpdater {
     Invalidator& invalidator;
     Kernel& kernel;
     std::chrono::nanoseconds wait_max;
+    Ino root;  // of the mount
   };
   explicit SizeUpdater(const Parts& parts) : parts_(parts) {}
 
-  // Before the reply to a GETATTR that names a handle, after its attributes were observed. It does
-  // nothing for a caller that cannot be inspected, and fails only for lseek(2).
+  // Before the reply to a GETATTR that names a handle, after its attributes were observed. It fails
+  // only for a call that may be lseek(2).
   Status Lower(const Request& request, Ino ino);
 
  private:
@@ -37,6 +38,7 @@ class SizeUpdater {
   static constexpr size_t kRunningMax = 4;
 
   bool MayBeTooLarge(Ino ino) const;
+  uint32_t WritesTo(Ino ino) const;
   // Nothing if it cannot start now, or has not ended within `timeout`.
   std::optional<Kernel::SizeUpdate> Attempt(const Request& request, Ino ino,
                                             std::chrono::nanoseconds timeout);
