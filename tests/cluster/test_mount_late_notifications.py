@@ -3,7 +3,6 @@
 
 import contextlib
 import errno
-import os
 import pathlib
 
 from harness import FUSEFS, READY_SECONDS, main, wait_until
