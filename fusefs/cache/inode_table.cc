@@ -129,19 +129,6 @@ Place InodeTable::NameOf(Ino ino) const {
   return names.empty() ? Place{} : std::move(names.front());
 }
 
-std::string InodeTable::PathOf(Ino ino, Ino root) const {
-  // Outdated places can form a cycle.
-  constexpr int kDepthMax = 4096;
-  std::string path;
-  for (int depth = 0; ino != root; ++depth) {
-    const Place place = NameOf(ino);
-    if (place.name.empty() || depth == kDepthMax) return {};
-    path.insert(0, path.empty() ? place.name : place.name + '/');
-    ino = place.parent;
-  }
-  return path;
-}
-
 std::vector<Place> InodeTable::NamesOf(Ino ino) const {
   const Shard& s = shard(ino);
   const MutexLock lock(s.mutex);

@@ -19,7 +19,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -62,8 +61,6 @@ class InodeTable {
   Place NameOf(Ino ino) const;
   // The same, with all of those names.
   std::vector<Place> NamesOf(Ino ino) const;
-  // The path from `root` by NameOf. Empty if a name is missing.
-  std::string PathOf(Ino ino, Ino root) const;
 
   // The kernel's inode must not be used any more, because its pages and size belong to handles that
   // have failed. That ends with Replace, or with Unretire when those handles are closed.

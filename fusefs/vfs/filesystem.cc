@@ -54,7 +54,7 @@ Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& 
                    directories_, atimes_}),
       pages_({options_, context_.clock, stack_.leases(), inodes_, opens_, unflushed_.files(),
               invalidator_, environment.kernel,
-              [this](Ino ino) { return unflushed_.leases().IsValid(ino); }, locator_.root()}),
+              [this](Ino ino) { return unflushed_.leases().IsValid(ino); }}),
       revalidator_({context_.clock, opens_, attributes_, pages_, environment.scheduler}),
       locks_({options_, stack_.raw_kv(), stack_.leases(), context_.clock, inodes_, attributes_,
               losses_, unflushed_, pages_, invalidator_, environment.kernel,

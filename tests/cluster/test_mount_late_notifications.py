@@ -121,11 +121,8 @@ class LateNotifications(LossTest):
     def test_lseek_has_the_shorter_size_although_replies_are_overtaken(self):
         self.seeks_after_truncations()
 
-    def test_so_it_has_if_the_daemon_can_reach_the_file_only_by_handle(self):
+    def test_so_it_has_for_an_unlinked_file_if_the_daemon_cannot_inspect_the_caller(self):
         self.seeks_after_truncations(without='-sys_ptrace', is_unlinked=True)
-
-    def test_so_it_has_if_the_daemon_can_reach_the_file_only_by_path(self):
-        self.seeks_after_truncations(without='-sys_ptrace,-dac_read_search')
 
     def test_so_it_has_without_leases(self):
         if self.mode:

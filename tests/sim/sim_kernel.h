@@ -82,7 +82,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   bool MayWorkUnderAny(const fusefs::vfs::Request& request,
                        std::span<const fusefs::LockHolder> locks) const override;
   void PrepareToNotify() override {}
-  SizeUpdate UpdateSize(const fusefs::vfs::Request&, fusefs::Ino, const std::string&) override {
+  SizeUpdate UpdateSize(const fusefs::vfs::Request&, fusefs::Ino) override {
     return SizeUpdate::kUnavailable;
   }
   bool DropAttributes(fusefs::Ino ino) override;

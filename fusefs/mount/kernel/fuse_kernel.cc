@@ -114,8 +114,7 @@ void FuseKernel::RaiseSize(Ino ino, int64_t size) {
 }
 
 // The caller's request keeps the mount busy, so these descriptors delay no unmount.
-vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino,
-                                               const std::string& path) {
+vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino) {
   SizeUpdate outcome = SizeUpdate::kUnavailable;
   const auto update_through = [&outcome](const std::filesystem::path& link) {
     outcome = UpdateSizeOf(Descriptor(::open(link.c_str(), O_PATH | O_CLOEXEC)));
@@ -128,7 +127,7 @@ vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino 
       return outcome;
     }
   }
-  return UpdateSizeOf(own_files_.Open(ino, aliases_->NodeIdOf(ino), path));
+  return UpdateSizeOf(own_files_.Open(aliases_->NodeIdOf(ino)));
 }
 
 void FuseKernel::ExpireEntry(const Place& name) {

@@ -43,7 +43,7 @@ class FuseKernel final : public vfs::Kernel {
   bool DropAttributes(Ino ino) override;
   void DropPages(Ino ino, int64_t offset, int64_t length) override;
   void RaiseSize(Ino ino, int64_t size) override;
-  SizeUpdate UpdateSize(const vfs::Request& request, Ino ino, const std::string& path) override;
+  SizeUpdate UpdateSize(const vfs::Request& request, Ino ino) override;
   void ExpireEntry(const Place& name) override;
   void DropEntry(const Place& name) override { InvalidateEntry(name, 0); }
 

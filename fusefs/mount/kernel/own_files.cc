@@ -7,7 +7,6 @@
 #include <array>
 #include <cstddef>
 #include <cstring>
-#include <filesystem>
 #include <new>
 
 #include "fusefs/mount/kernel/device_number.h"
@@ -21,12 +20,6 @@ bool IsOnDevice(const Descriptor& file, uint64_t device) {
   struct statx found {};
   return file && ::statx(file.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &found) == 0 &&
          DeviceOf(found) == device;
-}
-
-bool HasInodeNumber(const Descriptor& file, Ino ino) {
-  struct statx found {};
-  return ::statx(file.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) == 0 &&
-         found.stx_ino == ino.value();
 }
 
 // The handle is that of fuse_encode_fh in fs/fuse/inode.c. NFS clients store handles, so the kernel
@@ -46,23 +39,11 @@ Descriptor OpenByHandle(const Descriptor& root, uint64_t node_id) {
   return Descriptor(::open_by_handle_at(directory.get(), handle, O_PATH | O_CLOEXEC));
 }
 
-// One name at a time, so that it follows no symbolic link and enters no other mount.
-Descriptor OpenByPath(Descriptor at, const std::string& path, uint64_t device) {
-  for (const std::filesystem::path& name : std::filesystem::path(path)) {
-    at = Descriptor(::openat(at.get(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
-    if (!IsOnDevice(at, device)) return Descriptor();
-  }
-  return at;
-}
-
 }  // namespace
 
-Descriptor OwnFiles::Open(Ino file, uint64_t node_id, const std::string& path) const {
-  Descriptor root(::open(mountpoint_.c_str(), O_PATH | O_CLOEXEC));
-  if (!IsOnDevice(root, device_)) return Descriptor();
-  Descriptor opened = OpenByHandle(root, node_id);
-  if (!opened) opened = OpenByPath(std::move(root), path, device_);
-  return opened && HasInodeNumber(opened, file) ? std::move(opened) : Descriptor();
+Descriptor OwnFiles::Open(uint64_t node_id) const {
+  const Descriptor root(::open(mountpoint_.c_str(), O_PATH | O_CLOEXEC));
+  return IsOnDevice(root, device_) ? OpenByHandle(root, node_id) : Descriptor();
 }
 
 }  // namespace metaring::fusefs::mount

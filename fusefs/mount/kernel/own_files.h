@@ -2,6 +2,10 @@
 //
 // OwnFiles: opens a file of this daemon's own mount with O_PATH, without help from a process that
 // has it open. The kernel sends requests for that, so no thread that serves requests may call it.
+//
+// It uses open_by_handle_at(2). A lookup by path can deadlock: it takes the directory's lock
+// (lookup_slow in fs/namei.c), and rename(2) holds that lock while it waits for the file's, which
+// lseek(2) holds until the daemon replies.
 #ifndef METARING_FUSEFS_MOUNT_KERNEL_OWN_FILES_H_
 #define METARING_FUSEFS_MOUNT_KERNEL_OWN_FILES_H_
 
@@ -9,7 +13,6 @@
 #include <string>
 #include <utility>
 
-#include "fusefs/meta/inode.h"
 #include "kvnode/base/descriptor.h"
 
 namespace metaring::fusefs::mount {
@@ -24,10 +27,8 @@ class OwnFiles {
 
   uint64_t device() const { return device_; }
 
-  // Tries open_by_handle_at(2), which needs CAP_DAC_READ_SEARCH, and then `path`, which is relative
-  // to the mount's root and may be empty or outdated. No descriptor if neither leads to `file`, or
-  // if the mountpoint no longer leads to this mount.
-  Descriptor Open(Ino file, uint64_t node_id, const std::string& path) const;
+  // No descriptor without CAP_DAC_READ_SEARCH, or if the mountpoint no longer leads to this mount.
+  Descriptor Open(uint64_t node_id) const;
 
  private:
   std::string mountpoint_;

@@ -73,8 +73,8 @@ class Kernel {
     kUnavailable,  // the daemon cannot open the file, or the request has failed
   };
   // Makes the kernel send GETATTR for a file that the request's caller has open, because only a
-  // reply lowers the size. `path` is InodeTable::PathOf. Waits for the reply, and for locked pages.
-  virtual SizeUpdate UpdateSize(const Request& request, Ino ino, const std::string& path) = 0;
+  // reply lowers the size. Waits for the reply, and for locked pages.
+  virtual SizeUpdate UpdateSize(const Request& request, Ino ino) = 0;
   // Makes the kernel look the name up again. Waits for the lock of its directory. The entry stays
   // hashed, so working directories and mounts below it are not affected. Needs expires_entries.
   virtual void ExpireEntry(const Place& name) = 0;

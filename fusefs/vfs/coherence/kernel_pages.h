@@ -45,7 +45,6 @@ class KernelPages {
     Invalidator& invalidator;
     Kernel& kernel;
     std::function<bool(Ino)> has_write_lease;
-    Ino root = kRootIno;  // of the mount
   };
   struct Span {
     int64_t begin = 0;
@@ -54,8 +53,7 @@ class KernelPages {
 
   explicit KernelPages(const Parts& parts)
       : parts_(parts),
-        sizes_(
-            {parts.inodes, parts.invalidator, parts.kernel, parts.options.wait_max, parts.root}) {}
+        sizes_({parts.inodes, parts.invalidator, parts.kernel, parts.options.wait_max}) {}
 
   // At each open. Returns whether the kernel may keep the pages for a reader. Fails if the
   // kernel's size could not be raised in time.

@@ -74,8 +74,7 @@ Kernel::SizeUpdate SizeUpdater::Send(const Request& request, Ino ino) {
     is_raised = pages.IsRaisedTooFar();
   });
   if (is_raised) return Kernel::SizeUpdate::kOvertaken;
-  const Kernel::SizeUpdate outcome =
-      parts_.kernel.UpdateSize(request, ino, parts_.inodes.PathOf(ino, parts_.root));
+  const Kernel::SizeUpdate outcome = parts_.kernel.UpdateSize(request, ino);
   if (outcome == Kernel::SizeUpdate::kApplied)
     parts_.inodes.WithPages(ino, [&](PageState& pages) { pages.NoteSizeLowered(doubts); });
   return outcome;

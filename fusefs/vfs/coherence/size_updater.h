@@ -25,7 +25,6 @@ class SizeUpdater {
     Invalidator& invalidator;
     Kernel& kernel;
     std::chrono::nanoseconds wait_max;
-    Ino root;  // of the mount
   };
   explicit SizeUpdater(const Parts& parts) : parts_(parts) {}
 

@@ -24,9 +24,7 @@ class TestKernel final : public Kernel {
   bool MayWorkUnderAny(const Request&, std::span<const LockHolder>) const override { return false; }
 
   void PrepareToNotify() override {}
-  SizeUpdate UpdateSize(const Request&, Ino, const std::string&) override {
-    return SizeUpdate::kUnavailable;
-  }
+  SizeUpdate UpdateSize(const Request&, Ino) override { return SizeUpdate::kUnavailable; }
   bool DropAttributes(Ino ino) override {
     told(ino, Stale::kAttributes);
     return true;
