@@ -19,7 +19,7 @@ Status Force(Shared& shared, Group& group, const ForceOrder& order) {
   if (group.erasing) return Fail(ErrorCode::kBusy, "this replica is installing a snapshot");
   if (group.incomplete) {
     return Fail(ErrorCode::kCorrupt,
-                fmt::format("this replica has lost records with a damaged page; accept that first "
+                fmt::format("this replica has lost records; accept that first "
                             "with `kvctl cluster resolve --group {:#x} --keep {} --yes`",
                             group.id().value(), shared.host.self.value()));
   }

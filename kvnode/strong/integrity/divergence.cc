@@ -34,6 +34,19 @@ void StoreMarks(Shared& shared, Group& group) {
   });
 }
 
+void CloseIncomplete(Shared& shared, Group& group) {
+  group.incomplete = group.distrusted = group.stuck = true;
+  shared.table.Close(group.id());
+  if (!IsLastCopy(group.core.configuration(), shared.host.self)) {
+    ++shared.counters.damages;
+    return shared.Tick(group);
+  }
+  StopGroup(shared, group,
+            "records were lost with a damaged page of data.mdb or an old copy of the data "
+            "directory, and there is no other replica; restore a backup, or accept the loss with "
+            "`kvctl cluster resolve`");
+}
+
 // If the replica is older than the whole of `theirs`, FindFork has nothing to compare.
 Status SaveIfOutOfReach(Shared& shared, Group& group, const History& theirs) {
   constexpr int64_t kRetryNanos = 10'000'000'000;
@@ -139,16 +152,12 @@ bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message) {
 
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record) {
   if (record.diverged) StopDiverged(shared, group, "found before this node restarted");
-  if (!record.incomplete) return;
-  group.incomplete = group.distrusted = group.stuck = true;
-  shared.table.Close(group.id());
-  if (!IsLastCopy(group.core.configuration(), shared.host.self)) {
-    ++shared.counters.damages;
-    return shared.Tick(group);
-  }
-  StopGroup(shared, group,
-            "records were lost with a damaged page of data.mdb, and there is no other replica; "
-            "restore a backup, or accept the loss with `kvctl cluster resolve`");
+  if (record.incomplete) CloseIncomplete(shared, group);
+}
+
+void StopRolledBackCopy(Shared& shared, Group& group) {
+  CloseIncomplete(shared, group);
+  StoreMarks(shared, group);
 }
 
 void KeepCopy(Shared& shared, Group& group) {

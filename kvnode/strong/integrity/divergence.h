@@ -46,6 +46,10 @@ bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message);
 // At the start: stops or closes a replica whose record is marked as diverged or incomplete.
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record);
 
+// For a group's only replica, on a node that runs from an old copy of its directory. It may lack
+// acknowledged writes that no other node has, so it stops durably as incomplete.
+void StopRolledBackCopy(Shared& shared, Group& group);
+
 // The operator has chosen this copy: it serves again as it is.
 void KeepCopy(Shared& shared, Group& group);
 

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/strong/group/renewal.h"
+#include "kvnode/strong/integrity/divergence.h"
 
 namespace metaring::strong {
 namespace {
@@ -53,8 +55,8 @@ void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {
   if (starting_era_ || !IsSameProcess(notice.about, own_)) return;
   LogError("strong",
            "node {} has seen a longer log of this node: the data directory is an older copy. Its "
-           "replicas do not vote until their leaders have brought them up to date. Keyspaces with "
-           "one replica have lost the writes made since the copy",
+           "replicas do not vote until their leaders have brought them up to date. Its slots of "
+           "keyspaces with one replica have lost the writes made since the copy, and stop",
            from.value());
   ++shared_.counters.rollbacks;
   StartEra(std::max(notice.era_heard, shared_.node.incarnation >> kEraShift) + 1);
@@ -66,6 +68,9 @@ void RollbackWatch::StartEra(uint64_t era) {
   for (auto& [id, group] : shared_.groups) {
     group.damage = raft::RepairId(std::max(group.damage.value(), floor) + 1);
     group.core.RolledBack(group.damage);
+    if (IsLastCopy(group.core.configuration(), shared_.host.self)) {
+      StopRolledBackCopy(shared_, group);
+    }
     stage_facts_(group);
     shared_.Touch(group);
   }

@@ -8,8 +8,9 @@
 // started (LogMark). A log never gets shorter. So if a new process of a peer started behind what
 // was heard from an earlier one, its messages are dropped and it is sent a notice. It then treats
 // its replicas as it does after damage in its log: they keep their data, and neither vote nor count
-// towards a majority until their leaders have repaired them. Its counters jump to the next era,
-// above every number that the lost incarnations used, and peers accept it again.
+// towards a majority until their leaders have repaired them. A group's only replica stops. The
+// node's counters jump to the next era, above every number that the lost incarnations used, and
+// peers accept it again.
 //
 // Marks are kept in memory only. A cluster that is restored as a whole, from copies of different
 // ages, must be able to start.

@@ -88,6 +88,25 @@ TEST_P(OldCopy, DivergenceStopsTheGroupBeforeAReadIsWrong) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, OldCopy, testing::Range<uint64_t>(1, 101));
 
+TEST_F(Integrity, TheOnlyReplicaOfAGroupStopsOnAnOldCopyUntilItIsKept) {
+  constexpr GroupId kSole = GroupOf(ClassId(2), SlotId(8));
+  const auto is_stopped = [&] { return cluster.engine(second).Look(kSole)->stopped; };
+  cluster.Create({second}, kSole);
+  ASSERT_EQ(cluster.Leader(kSole), second);
+  const NodeImage image = ImageOf(second);
+  Write("new", 10);
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  ExpectEverywhere("new");
+  EXPECT_TRUE(is_stopped());
+  cluster.node(second).Crash();
+  cluster.node(second).Start();
+  EXPECT_TRUE(is_stopped());
+  ASSERT_TRUE(cluster.engine(second).KeepCopy(kSole));
+  EXPECT_EQ(cluster.Leader(kSole), second);
+}
+
 class TermIds : public Integrity {
  protected:
   TermIds() : Integrity(AcceptingIf(&is_upgraded)) {}
