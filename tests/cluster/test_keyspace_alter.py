@@ -128,5 +128,25 @@ class Alter(AdminTest):
         self.await_status()
 
 
+class Recreated(AdminTest):
+    def test_a_running_client_follows_each_new_placement_and_mode(self):
+        self.start(ring_size=8)
+        running = self.keyspace('ks')
+        records = {f'dir/{number}'.encode(): b'value' for number in range(30)}
+        eventual = ('--mode', 'eventual')
+        for options in (('--placement', 'whole'), (), ('--placement', 'parent'), (),
+                        ('--placement', 'parent', *eventual), eventual, ('--placement', 'whole')):
+            self.kvctl('keyspace', 'create', 'ks', *options)
+            for node in self.nodes:
+                wait_until(lambda: self.kvctl('scan', 'ks', '-e', node.address, status=None) == b''
+                           and not self.said, 'the node serves it')
+            self.keyspace('ks').put_many(records)
+            scanned = running.scan('dir/', one_place=True)
+            self.assertEqual({item.key: item.value for item in scanned},
+                             records, options)
+            self.assertEqual(running.multi_get(list(records)), list(records.values()), options)
+            self.kvctl('keyspace', 'drop', 'ks')
+
+
 if __name__ == '__main__':
     main()

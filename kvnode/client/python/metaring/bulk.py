@@ -100,6 +100,7 @@ class BulkWriter:
             for write in batch:
                 if write.result is None:
                     self._leaders.clear()
+                    self._nodes.router.want_map()  # the keyspace may have another placement now
                     self._repeat(write, began, deadline)
                     deadline = time.monotonic() + self._seconds
 

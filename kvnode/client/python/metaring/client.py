@@ -11,15 +11,15 @@ import os
 import random
 import threading
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 from . import admin, fork
 from .any_keyspace import EventualOptions, Keyspace, Level
 from .bulk import BulkWriter
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
-from .errors import InvalidArgument, Unsupported
+from .errors import InvalidArgument, Stale, Unsupported
 from .eventual import EventualState
 from .history import Version
 from .keyspace import Item
@@ -33,11 +33,13 @@ from .router import Place
 from .scan_pages import Scan
 from .session import Session
 from .siblings import Merge
-from .slot_reads import SlotReads, multi_get, scan_page, scan_request
+from .slot_reads import SlotReads, bound_target, multi_get, scan_page, scan_request
 from .transaction import Duration, Text, Transaction, TransactReply, to_millis
 from .volume import Volume
 from .watch import Watcher
 from .wire.kv import ttypes
+
+_Value = TypeVar('_Value')
 
 VERSION = '0.2.0'
 _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
@@ -333,18 +335,30 @@ class Client:
 
     def multi_get_records(self, request: Any, timeout: float | None) -> list[Any]:
         """The records of a MultiGetRequest, split by the nodes that lead its keys."""
-        reads = self._slot_reads(request, timeout)
-        return multi_get(self._nodes, reads, request)
+        return self._by_placement(
+            lambda: multi_get(self._nodes, self._slot_reads(request, timeout), request))
 
     def scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         """The next items of a scan, of all nodes that have some, and whether there are more."""
+        return self._by_placement(lambda: self._scan_page(request, scan, timeout))
+
+    def _by_placement(self, read: Callable[[], _Value]) -> _Value:
+        """Repeats a read with a new cluster map if its keyspace was dropped and created again."""
+        try:
+            return read()
+        except Stale:
+            self._nodes.router.want_map(now=True)
+        return read()
+
+    def _scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         self._nodes.refresh_map(self.seconds(timeout))
-        known = self._nodes.router.places_of(request.target.keyspace)
+        known = self._nodes.router.places_of(request.target.keyspace, request.target.keyspace_id)
         if known is None or known[1].placement is not admin.Placement.WHOLE:
             return scan_page(self._nodes, self._slot_reads(request, timeout), request, scan)
         step = scan.step(by_key=True)
-        reply = self.call_by_key('scan', scan_request(request, step), Repeatable.ALWAYS, timeout,
-                                 b'')
+        whole = scan_request(request, step)
+        whole.target = bound_target(request.target, known[1])
+        reply = self.call_by_key('scan', whole, Repeatable.ALWAYS, timeout, b'')
         items = reply.items or []
         return items, scan.went_on(step, items, None, bool(reply.cursor))
 
@@ -378,7 +392,7 @@ class Client:
         return self._nodes.router.place_of(target.keyspace, key)
 
     def _slot_reads(self, request: Any, timeout: float | None) -> SlotReads:
-        return SlotReads(self._nodes, request.target.keyspace, self._is_stale(request),
+        return SlotReads(self._nodes, request.target, self._is_stale(request),
                          self.seconds(timeout))
 
     @staticmethod

@@ -59,10 +59,12 @@ class Router:
 
     # --- the map ---
 
-    def want_map(self) -> None:
-        """A newer one would be of use, when it is time."""
+    def want_map(self, now: bool = False) -> None:
+        """Asks for a newer map. `now`: without the pause between fetches."""
         with self._lock:
             self._wanted = True
+            if now:
+                self._not_before = 0.0
 
     def is_due(self, at_once: bool = False) -> bool:
         """Whether the caller is to fetch a map now. `at_once`: it cannot do without one. Without
@@ -100,9 +102,13 @@ class Router:
             return None
         return place_in(info, ring.slot_of(info, key))
 
-    def places_of(self, keyspace: str) -> tuple[Ring, KeyspaceInfo] | None:
+    def places_of(self, keyspace: str, keyspace_id: int | None = None
+                  ) -> tuple[Ring, KeyspaceInfo] | None:
         """What is needed to split a request by slots; None: it is not to be split."""
         ring, info = self._known(keyspace)
+        if info is not None and keyspace_id not in (None, info.id):  # it was created again
+            self.want_map()
+            return None
         return None if ring is None or info is None else (ring, info)
 
     def _known(self, keyspace: str) -> tuple[Ring | None, KeyspaceInfo | None]:

@@ -45,12 +45,21 @@ class _Part:
     replanned: bool = False   # what it brings is news
 
 
+def bound_target(target: Any, info: KeyspaceInfo | None) -> Any:
+    """A copy of the target that names the keyspace by which the slots were chosen. A keyspace that
+    was created again may place its keys differently, so the node must answer Stale."""
+    bound = copy.copy(target)
+    if info is not None:
+        bound.keyspace_id = info.id
+    return bound
+
+
 class SlotReads:
     """One read. One caller."""
 
-    def __init__(self, nodes: NodeSet, keyspace: str, any_replica: bool, seconds: float) -> None:
+    def __init__(self, nodes: NodeSet, target: Any, any_replica: bool, seconds: float) -> None:
         self._nodes = nodes
-        self._keyspace = keyspace
+        self._target = target
         self._any_replica = any_replica
         self._began = time.monotonic()
         self._deadline = self._began + seconds
@@ -75,10 +84,14 @@ class SlotReads:
 
         run_parts([_Part(None, Retry(Repeatable.ALWAYS, self._began, self._deadline))], read)
 
+    def bound_target(self, target: Any) -> Any:
+        """The target for one request of this read."""
+        return bound_target(target, self._info)
+
     def _first_plan(self, slots_in: Callable[[Ring, KeyspaceInfo], Slots], retry: Retry
                     ) -> list[_Part]:
         self._nodes.refresh_map(self._deadline - time.monotonic(), at_once=True)
-        known = self._nodes.router.places_of(self._keyspace)
+        known = self._nodes.router.places_of(self._target.keyspace, self._target.keyspace_id)
         if known is None:
             return []
         self._ring, self._info = known
@@ -147,7 +160,7 @@ def multi_get(nodes: NodeSet, reads: SlotReads, request: Any) -> list[Any]:
     def ask(slots: Slots | None, route: Route, seconds: float) -> None:
         wanted = range(len(keys)) if slots is None else [
             at for slot in slots for at in by_slot[slot]]
-        part = ttypes.MultiGetRequest(target=copy.copy(request.target),
+        part = ttypes.MultiGetRequest(target=reads.bound_target(request.target),
                                       keys=[keys[at] for at in wanted])
         reply = nodes.call('multi_get', part, Repeatable.ALWAYS, seconds, route)
         records = reply.records or []
@@ -191,6 +204,7 @@ def scan_page(nodes: NodeSet, reads: SlotReads, request: Any, scan: Scan
     def ask(slots: Slots | None, route: Route, seconds: float) -> None:
         step = scan.step(slots is not None or request.target.consistency is not None)
         part = scan_request(request, step)
+        part.target = reads.bound_target(request.target)
         if slots is not None:
             share = request.limit * len(slots) // asked
             part.limit = min(request.limit, share + share // 4 + _MORE_RECORDS)
