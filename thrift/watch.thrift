@@ -56,6 +56,10 @@ struct WatchReply {
 }
 
 // The rest is for clients that route: they send one long poll to each node.
+//
+// From cluster version 3 on, each position has a hash, which identifies the history of its slot. A
+// caller that gets two hashes for one position must end the watch, because the slot was rewound. An
+// absent hash is 0.
 
 struct WatchOrigin {
   1: optional i32 keyspace  // a hash of the cluster id and the keyspace id
@@ -93,11 +97,14 @@ struct WatchCommit {
   3: optional i64 version
   4: optional WatchPart part
   5: optional list<WatchEvent> events
+  6: optional i32 previous_hash     // of the position before it
+  7: optional i32 hash
 }
 struct WatchProgress {
   1: optional i32 slot
   2: optional i64 position          // every commit up to it is in this reply or does not match
   3: optional bool more             // the slot has later commits; absent: false
+  4: optional i32 hash              // of `position`
 }
 // Slots that this node cannot serve.
 struct WatchMove {
@@ -109,6 +116,9 @@ struct WatchSlotsReply {
   2: optional list<WatchCommit> commits
   3: optional list<WatchProgress> progress  // of the slots that advanced
   4: optional list<WatchMove> moves
+  // The hashes of the requested positions: for each slot that was read, its number and position as
+  // LEB128, and the hash as four little-endian bytes. A busy long poll may leave slots out.
+  5: optional binary starts
 }
 
 service Watches {

@@ -49,6 +49,10 @@ class Footprint {
   std::set<Ino> lifetimes_of_;
 };
 
+watch::Commit EmptyCommit(SlotId slot, uint64_t position, watch::ChainHash hash) {
+  return {.slot = slot, .position = position, .hash = hash};
+}
+
 size_t MemoryOf(const watch::Commit& commit) {
   size_t bytes = sizeof commit;
   for (const watch::Change& change : commit.changes) {
@@ -69,9 +73,10 @@ void MergedCommits::Advance(FileCursor& cursor) const {
     const watch::Commit& commit = commits[i];
     if (is_ahead[i]) {
       cursor.ahead.emplace(commit.slot, commit.position);
+      cursor.keyspace.Pin(commit);
     } else {
       cursor.ahead.erase({commit.slot, commit.position});
-      cursor.keyspace.positions[commit.slot.value()] = commit.position;
+      cursor.keyspace.Advance(commit.slot, commit.position, commit.hash);
     }
   }
 }
@@ -90,7 +95,7 @@ CommitMerger::CommitMerger(const FileCursor& cursor, const Clock& clock)
     : clock_(clock),
       started_ms_(cursor.started_ms),
       has_split_(cursor.has_split),
-      read_to_(cursor.keyspace.positions),
+      read_to_(cursor.keyspace),
       ahead_(cursor.ahead) {
   if (cursor.partial_events != 0) first_ = cursor.partial_slot;
 }
@@ -99,9 +104,10 @@ CommitMerger::CommitMerger(const FileCursor& cursor, const Clock& clock)
 
 void CommitMerger::Push(watch::Commit commit) {
   const SlotId slot = commit.slot;
-  if (slot.value() >= read_to_.size() || commit.position <= position(slot)) return;
-  read_to_[slot.value()] = commit.position;
-  if (ahead_.contains({slot, commit.position})) commit = {slot, commit.position};
+  if (slot.value() >= read_to_.positions.size() || commit.position <= position(slot)) return;
+  read_to_.Advance(slot, commit.position, commit.hash);
+  if (ahead_.contains({slot, commit.position}))
+    commit = EmptyCommit(slot, commit.position, commit.hash);
   Queued& queued = queues_[slot].emplace_back();
   queued.time = SlimCommit(commit);
   queued.bytes = MemoryOf(commit);
@@ -118,12 +124,14 @@ void CommitMerger::Push(watch::Commit commit) {
   transaction.parts[slot] = &queued;
   if (slot != part->home) return;
   transaction.others = part->others;
-  std::erase_if(*transaction.others, [&](SlotId each) { return each.value() >= read_to_.size(); });
+  std::erase_if(*transaction.others,
+                [&](SlotId each) { return each.value() >= read_to_.positions.size(); });
 }
 
 void CommitMerger::Add(watch::Batch batch) {
   for (watch::Commit& commit : batch.commits) Push(std::move(commit));
-  for (const watch::Progress& progress : batch.progress) Push({progress.slot, progress.position});
+  for (const watch::Progress& progress : batch.progress)
+    Push(EmptyCommit(progress.slot, progress.position, progress.hash));
 }
 
 void CommitMerger::AddSlotPage(watch::Batch page) {
@@ -168,7 +176,7 @@ bool CommitMerger::CanOvertake(const Transaction& transaction) const {
 // Whether the slot was read to its end after the transaction's last known part was seen.
 bool CommitMerger::IsExhausted(SlotId slot, const Transaction& transaction) const {
   const auto ended = ended_at_page_.find(slot);
-  return slot.value() >= read_to_.size() ||
+  return slot.value() >= read_to_.positions.size() ||
          (ended != ended_at_page_.end() && ended->second > transaction.seen_at_page);
 }
 
@@ -283,7 +291,9 @@ CommitMerger::Step CommitMerger::Deliver(SlotId lead) {
     Queue& queue = queues_.at(slot);
     const std::pair<SlotId, uint64_t> where{slot, part->commit.position};
     // A part that is ahead leaves an empty commit, which moves the cursor later.
-    step.merged.commits.push_back(std::exchange(part->commit, {slot, where.second}));
+    step.merged.commits.push_back(
+        std::exchange(part->commit, EmptyCommit(slot, where.second, part->commit.hash)));
+    step.merged.time = std::max(step.merged.time, part->time);
     step.merged.is_ahead.push_back(part != &queue.front());
     bytes_ -= std::exchange(part->bytes, 0);
     if (step.merged.is_ahead.back()) {

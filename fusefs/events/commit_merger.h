@@ -32,6 +32,7 @@ struct MergedCommits {
   std::vector<bool> is_ahead;  // for each commit: earlier ones of its slot are still to come
   SlotId lead;                 // of a commit that is not ahead
   bool has_split = false;      // as FileCursor::has_split, after this transaction
+  int64_t time = 0;            // the latest of its commits, as SlimCommit returns it
 
   void Advance(FileCursor& cursor) const;
 };
@@ -55,6 +56,8 @@ class CommitMerger {
   // If the cursor is inside a transaction, that one is delivered first. `clock` outlives it.
   CommitMerger(const FileCursor& cursor, const Clock& clock);
 
+  // Call it before adding a batch. kTrimmed: the batch does not continue the earlier ones.
+  Status Check(const watch::Batch& batch) { return read_to_.Check(batch); }
   // Commits that were added before are ignored.
   void Add(watch::Batch batch);
   void AddSlotPage(watch::Batch page);
@@ -62,7 +65,7 @@ class CommitMerger {
   // Gives up joining the next transaction of one slot.
   void SplitOne();
 
-  uint64_t position(SlotId slot) const { return read_to_[slot.value()]; }
+  uint64_t position(SlotId slot) const { return read_to_.positions[slot.value()]; }
   size_t bytes() const { return bytes_; }
 
  private:
@@ -100,7 +103,7 @@ class CommitMerger {
   const uint64_t started_ms_;
   std::optional<SlotId> first_;  // its next commit must be delivered before any other
   bool has_split_;
-  std::vector<uint64_t> read_to_;
+  watch::Cursor read_to_;
   std::set<std::pair<SlotId, uint64_t>> ahead_;
   std::map<SlotId, Queue> queues_;  // none is empty
   std::map<state::TxnId, Transaction> transactions_;

@@ -4,8 +4,6 @@
 #include <algorithm>
 #include <deque>
 
-#include "fusefs/events/derive_events.h"
-#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/stored.h"
 
@@ -13,12 +11,7 @@ namespace metaring::fusefs {
 namespace {
 
 constexpr size_t kLinkSearchPageEntries = 2000;
-
-std::optional<Place> PlaceInHeader(ByteView raw) {
-  Result<DirectoryHeader> header = DecodeDirectory(raw);
-  if (!header) return std::nullopt;
-  return Place{header->parent, std::move(header->name)};
-}
+constexpr size_t kDepthMax = 4096;  // ends a walk through headers that form a loop
 
 }  // namespace
 
@@ -34,30 +27,65 @@ void PlaceHints::Keep(const watch::Origin& origin, Ino ino, Place place) {
   places_[{origin.keyspace, ino}] = std::move(place);
 }
 
+std::optional<DirectoryHistory> PlaceHints::FindHistory(const watch::Origin& origin,
+                                                        Ino directory) const {
+  const MutexLock lock(mutex_);
+  const auto found = histories_.find({origin.keyspace, directory});
+  return found == histories_.end() ? std::nullopt : std::optional(found->second);
+}
+
+void PlaceHints::KeepHistory(const watch::Origin& origin, Ino directory,
+                             const DirectoryHistory& history) {
+  const MutexLock lock(mutex_);
+  if (histories_.size() >= kHintsMax) histories_.clear();
+  histories_.insert_or_assign({origin.keyspace, directory}, history);
+}
+
+EventLocator::EventLocator(const Context& ctx, watch::Watcher& watcher, PlaceHints& hints,
+                           const FileCursor& cursor, std::span<const MergedCommits> page)
+    : ctx_(ctx), watcher_(watcher), hints_(hints), cursor_(cursor), after_(cursor) {
+  for (const MergedCommits& transaction : page) {
+    transaction.Advance(after_);
+    for (size_t i = 0; i < transaction.commits.size(); ++i) {
+      uint64_t& version = versions_[transaction.commits[i].slot];
+      if (!transaction.is_ahead[i]) version = std::max(version, transaction.commits[i].version);
+    }
+  }
+}
+
 // --- directories ---------------------------------------------------------------------------------
 
-Result<std::optional<Place>> EventLocator::FindRemoved(Ino directory) {
-  const watch::Cursor& from = cursor_.keyspace;
-  if (std::optional<Place> known = hints_.Find(from.origin, directory)) return known;
-  const Bytes key = keys::Header(directory);
-  const SlotId slot = ctx_.kv.slots().Of(key);
-  if (slot.value() >= from.positions.size()) return std::nullopt;
-  const watch::Filter filter{
-      .prefixes = {key}, .value_bytes_max = kObjectRecordBytesMax, .previous_values = true};
-  for (watch::Progress at{slot, from.positions[slot.value()], false}; !at.at_end;) {
-    ASSIGN_OR_RETURN(const watch::Batch page, watcher_.ReadSlot(slot, at.position, filter));
-    for (const watch::Commit& commit : page.commits) {
-      for (const watch::Change& change : commit.changes) {
-        if (change.key != key || change.type == watch::ChangeType::kPut) continue;
-        std::optional<Place> place;
-        if (change.previous_value) place = PlaceInHeader(change.previous_value->value);
-        if (place) hints_.Keep(from.origin, directory, *place);
-        return place;
-      }
-    }
-    at = page.progress.empty() ? watch::Progress{} : page.progress.front();
+Result<DirectoryHistory*> EventLocator::LoadHistory(Ino directory,
+                                                    const std::optional<client::Record>& header) {
+  const SlotId slot = ctx_.kv.slots().Of(keys::Header(directory));
+  if (slot.value() >= after_.keyspace.positions.size()) {
+    return Fail(ErrorCode::kTrimmed, "the cursor belongs to another cluster; start a new watch");
   }
-  return std::nullopt;
+  const uint64_t position = (header ? after_ : cursor_).keyspace.positions[slot.value()];
+  std::optional<DirectoryHistory> history = hints_.FindHistory(cursor_.keyspace.origin, directory);
+  if (!history || history->version() != (header ? header->version : 0)) {
+    const bool is_older_than_page = header && header->version <= versions_[slot];
+    history.emplace(directory, slot, header, is_older_than_page ? position : UINT64_MAX);
+  }
+  RETURN_IF_ERROR(history->ReadBackTo(watcher_, position));
+  return &histories_.insert_or_assign(directory, *std::move(history)).first->second;
+}
+
+Status EventLocator::LoadDirectory(Ino directory, const std::optional<client::Record>& header) {
+  if (header && cursor_.root == kRootIno) {  // everything is inside, so only the path is needed
+    const std::optional<Place> place = DirectoryHistory(directory, {}, header).place();
+    if (place) places_[directory] = *place;
+    return {};
+  }
+  ASSIGN_OR_RETURN(const DirectoryHistory* const history, LoadHistory(directory, header));
+  const std::optional<Place> place = history->place();
+  if (!place) return {};
+  places_[directory] = *place;
+  parents_[directory] = history->ParentAfter([&](uint64_t position) {
+    return position <= after_.keyspace.positions[history->slot().value()] ||
+           after_.ahead.contains({history->slot(), position});
+  });
+  return {};
 }
 
 Status EventLocator::LoadAncestors(std::set<Ino> directories) {
@@ -77,28 +105,47 @@ Status EventLocator::LoadAncestors(std::set<Ino> directories) {
     if (level.empty()) break;
     ASSIGN_OR_RETURN(const auto records, ctx_.kv.MultiGet(wanted));
     for (size_t i = 0; i < level.size(); ++i) {
-      std::optional<Place> place;
-      if (records[i]) {
-        place = PlaceInHeader(records[i]->value);
-      } else {
-        ASSIGN_OR_RETURN(place, FindRemoved(level[i]));
-      }
-      if (!place) continue;
-      directories.insert(place->parent);
-      places_[level[i]] = *std::move(place);
+      RETURN_IF_ERROR(LoadDirectory(level[i], records[i]));
+      const auto place = places_.find(level[i]);
+      if (place != places_.end()) directories.insert({place->second.parent, ParentOf(level[i])});
     }
   }
   return {};
 }
 
-// Headers are read at different moments, so they may form a loop. Both walks are bounded.
+// By the order of delivery. Zero: it is not known.
+Ino EventLocator::ParentOf(Ino directory) const {
+  if (const auto moved = parents_.find(directory); moved != parents_.end()) return moved->second;
+  const auto place = places_.find(directory);
+  return place == places_.end() ? Ino{} : place->second.parent;
+}
+
+Result<std::optional<Ino>> EventLocator::ParentAt(Ino directory, int64_t time) {
+  if (!histories_.contains(directory)) {
+    ASSIGN_OR_RETURN(const auto header, ctx_.kv.Get(keys::Header(directory)));
+    RETURN_IF_ERROR(LoadHistory(directory, header));
+  }
+  return histories_.at(directory).ParentAt(watcher_, time);
+}
+
 bool EventLocator::IsInside(Ino directory) const {
   if (cursor_.root == kRootIno) return true;
   for (size_t steps = places_.size() + parents_.size(); directory != cursor_.root; --steps) {
-    const auto moved = parents_.find(directory);
-    const auto place = places_.find(directory);
-    if (steps == 0 || (moved == parents_.end() && place == places_.end())) return false;
-    directory = moved != parents_.end() ? moved->second : place->second.parent;
+    if (steps == 0 || directory == kRootIno || directory == Ino{}) return false;
+    directory = ParentOf(directory);
+  }
+  return true;
+}
+
+Result<bool> EventLocator::WasInside(Ino directory, int64_t time) {
+  if (IsInside(directory)) return true;
+  if (time == 0) return false;
+  Ino above = ParentOf(directory);
+  for (size_t steps = kDepthMax; above != cursor_.root; --steps) {
+    if (steps == 0 || above == kRootIno || above == Ino{}) return false;
+    ASSIGN_OR_RETURN(const std::optional<Ino> parent, ParentAt(above, time));
+    if (!parent) return true;  // in doubt, an event from outside is better than a missing one
+    above = *parent;
   }
   return true;
 }
@@ -155,13 +202,15 @@ Result<bool> EventLocator::SearchLinks(std::set<Ino> files) {
 
 // --- the page ------------------------------------------------------------------------------------
 
-bool EventLocator::IsWatched(const FileEvent& event) const {
-  return event.ino == cursor_.root || IsInside(event.place.parent) ||
-         (event.type == EventType::kRename && IsInside(event.old_place.parent));
+Result<bool> EventLocator::IsWatched(const FileEvent& event) {
+  if (event.ino == cursor_.root) return true;
+  ASSIGN_OR_RETURN(const bool is_inside, WasInside(event.place.parent, event.time));
+  if (is_inside || event.type != EventType::kRename) return is_inside;
+  return WasInside(event.old_place.parent, event.time);
 }
 
 // Goes backwards and undoes the page's moves, so that each event is judged by the tree of its time.
-std::vector<bool> EventLocator::Select(std::span<FileEvent> events, bool found_all_links) {
+Result<std::vector<bool>> EventLocator::Select(std::span<FileEvent> events, bool found_all_links) {
   std::vector<bool> selected(events.size());
   for (size_t i = events.size(); i-- > 0;) {
     FileEvent& event = events[i];
@@ -171,7 +220,8 @@ std::vector<bool> EventLocator::Select(std::span<FileEvent> events, bool found_a
       selected[i] = link != links_.end() || !found_all_links;
       continue;
     }
-    selected[i] = IsWatched(event);
+    ASSIGN_OR_RETURN(const bool is_watched, IsWatched(event));
+    selected[i] = is_watched;
     const Place& before = event.type == EventType::kRename ? event.old_place : event.place;
     if (S_ISDIR(event.file_type)) {
       parents_[event.ino] = before.parent;
@@ -203,7 +253,10 @@ Result<std::vector<bool>> EventLocator::Locate(std::span<FileEvent> events) {
   ASSIGN_OR_RETURN(const bool found_all_links, SearchLinks(std::move(unnamed)));
   for (const auto& [file, place] : links_) directories.insert(place.parent);
   RETURN_IF_ERROR(LoadAncestors(std::move(directories)));
-  std::vector<bool> selected = Select(events, found_all_links);
+  ASSIGN_OR_RETURN(std::vector<bool> selected, Select(events, found_all_links));
+  for (const auto& [directory, history] : histories_) {
+    hints_.KeepHistory(cursor_.keyspace.origin, directory, history);
+  }
   for (size_t i = 0; i < events.size(); ++i) {
     if (!selected[i]) continue;
     events[i].path = PathOf(events[i].place);

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // EventLocator finds the paths of a page of events, and which of them are below the watched
-// directory. Events name only a parent, so it follows directory headers to the root. The header of
-// a removed directory is found in the change list, after the cursor.
+// directory. Events name only a parent, so it follows directory headers to the root. Directories
+// may have moved or been removed since the event, so it also reads their histories.
+//
+// An event and the moves of its own directory are in one slot, which orders them exactly. The moves
+// of higher directories are in other slots, and may be delivered long before or after the event. An
+// event is therefore kept if it is inside by the order of delivery or by the writers' clocks.
 #ifndef METARING_FUSEFS_EVENTS_EVENT_LOCATOR_H_
 #define METARING_FUSEFS_EVENTS_EVENT_LOCATOR_H_
 
@@ -16,6 +20,8 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/events/commit_merger.h"
+#include "fusefs/events/directory_history.h"
 #include "fusefs/events/file_cursor.h"
 #include "fusefs/events/file_event.h"
 #include "fusefs/ops/ops.h"
@@ -28,18 +34,21 @@ namespace metaring::fusefs {
 inline constexpr size_t kLinkSearchEntriesMax = 100'000;
 inline constexpr size_t kLinkSearchListingsMax = 2000;
 
-// Caches what is costly to find: where a removed directory was last, and a name of a hard-linked
-// file. Thread-safe. Watchers of any volumes may share one.
+// Caches what is costly to find: the history of a directory, and a name of a hard-linked file.
+// Thread-safe. Watchers of any volumes may share one.
 class PlaceHints {
  public:
   std::optional<Place> Find(const watch::Origin& origin, Ino ino) const;
   void Keep(const watch::Origin& origin, Ino ino, Place place);
+  std::optional<DirectoryHistory> FindHistory(const watch::Origin& origin, Ino directory) const;
+  void KeepHistory(const watch::Origin& origin, Ino directory, const DirectoryHistory& history);
 
  private:
   static constexpr size_t kHintsMax = 16'384;
 
   mutable Mutex mutex_;
   std::map<std::pair<uint32_t, Ino>, Place> places_ GUARDED_BY(mutex_);
+  std::map<std::pair<uint32_t, Ino>, DirectoryHistory> histories_ GUARDED_BY(mutex_);
 };
 
 // For one page. One caller. All arguments outlive it.
@@ -47,26 +56,32 @@ class EventLocator {
  public:
   // `cursor` is the one before the page.
   EventLocator(const Context& ctx, watch::Watcher& watcher, PlaceHints& hints,
-               const FileCursor& cursor)
-      : ctx_(ctx), watcher_(watcher), hints_(hints), cursor_(cursor) {}
+               const FileCursor& cursor, std::span<const MergedCommits> page);
 
   // Says for each event whether to deliver it, and sets the paths of those.
   Result<std::vector<bool>> Locate(std::span<FileEvent> events);
 
  private:
   Status LoadAncestors(std::set<Ino> directories);
-  Result<std::optional<Place>> FindRemoved(Ino directory);
+  Status LoadDirectory(Ino directory, const std::optional<client::Record>& header);
+  Result<DirectoryHistory*> LoadHistory(Ino directory, const std::optional<client::Record>& header);
+  Result<std::optional<Ino>> ParentAt(Ino directory, int64_t time);
   Result<bool> CheckLinkHint(Ino file);
   Result<bool> SearchLinks(std::set<Ino> files);
+  Ino ParentOf(Ino directory) const;
   bool IsInside(Ino directory) const;
-  bool IsWatched(const FileEvent& event) const;
-  std::vector<bool> Select(std::span<FileEvent> events, bool found_all_links);
+  Result<bool> WasInside(Ino directory, int64_t time);
+  Result<bool> IsWatched(const FileEvent& event);
+  Result<std::vector<bool>> Select(std::span<FileEvent> events, bool found_all_links);
   std::string PathOf(const Place& place) const;
 
   const Context& ctx_;
   watch::Watcher& watcher_;
   PlaceHints& hints_;
   const FileCursor& cursor_;
+  FileCursor after_;                     // the page
+  std::map<SlotId, uint64_t> versions_;  // of the last commit of the page in each slot
+  std::map<Ino, DirectoryHistory> histories_;
   std::map<Ino, Place> places_;  // of directories, now or at their removal
   std::map<Ino, Ino> parents_;   // of directories that moved, at the event that is being judged
   std::map<Ino, Place> links_;   // of hard-linked files, a name below the watched directory

@@ -30,6 +30,7 @@ struct FileEvent {
   std::string path = {};
   std::string old_path = {};
   std::string cursor = {};  // resumes after this event
+  int64_t time = 0;         // by the writer's clock, in nanoseconds since 1970; 0: not known
 };
 
 }  // namespace metaring::fusefs

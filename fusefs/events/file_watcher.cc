@@ -67,15 +67,22 @@ Status FileWatcher::Resume(std::string_view path, std::string_view cursor) {
 
 Status FileWatcher::Connect() {
   ASSIGN_OR_RETURN(watcher_, parts_.open_watcher(FileFilter(), cursor_.keyspace));
+  cursor_.keyspace = watcher_->cursor();
   merger_.emplace(cursor_, parts_.clock);
   has_more_ = true;
   has_delivered_ = false;
   return {};
 }
 
+Status FileWatcher::Check(const watch::Batch& batch) {
+  RETURN_IF_ERROR(cursor_.keyspace.Check(batch));
+  return merger_->Check(batch);
+}
+
 // Whether anything arrived.
 Result<bool> FileWatcher::Receive(milliseconds wait) {
   ASSIGN_OR_RETURN(watch::Batch batch, watcher_->Next(wait));
+  RETURN_IF_ERROR(Check(batch));
   const bool has_arrived = !batch.commits.empty() || !batch.progress.empty();
   has_more_ = std::any_of(batch.progress.begin(), batch.progress.end(),
                           [](const watch::Progress& progress) { return !progress.at_end; });
@@ -101,6 +108,7 @@ Result<bool> FileWatcher::Feed(const CommitMerger::Step& step, Page& page, TimeP
   if (step.kind == StepKind::kRead) {
     ASSIGN_OR_RETURN(watch::Batch commits,
                      watcher_->ReadSlot(step.slot, merger_->position(step.slot), FileFilter()));
+    RETURN_IF_ERROR(Check(commits));
     merger_->AddSlotPage(std::move(commits));
     return true;
   }
@@ -133,6 +141,7 @@ Result<FileWatcher::Page> FileWatcher::Gather(TimePoint until) {
     if (page.transactions.empty()) page.began = steady_clock::now();
     has_delivered_ = true;
     std::vector<FileEvent> events = DeriveEvents(step.merged.commits);
+    for (FileEvent& event : events) event.time = step.merged.time;
     std::move(events.begin(), events.end(), std::back_inserter(page.events));
     page.ends.push_back(page.events.size());
     for (watch::Commit& commit : step.merged.commits) commit.changes = {};
@@ -145,8 +154,9 @@ Status FileWatcher::ReadPage(TimePoint until) {
   if (watcher_ == nullptr) RETURN_IF_ERROR(Connect());
   ASSIGN_OR_RETURN(Page page, Gather(until));
   const Context ctx = context();
-  ASSIGN_OR_RETURN(const std::vector<bool> selected,
-                   EventLocator(ctx, *watcher_, parts_.hints, cursor_).Locate(page.events));
+  ASSIGN_OR_RETURN(
+      const std::vector<bool> selected,
+      EventLocator(ctx, *watcher_, parts_.hints, cursor_, page.transactions).Locate(page.events));
   size_t begin = 0;
   for (size_t t = 0; t < page.transactions.size(); begin = page.ends[t++]) {
     const MergedCommits& transaction = page.transactions[t];
@@ -158,6 +168,7 @@ Status FileWatcher::ReadPage(TimePoint until) {
       if (event.type == EventType::kRemove && event.ino == cursor_.root) cursor_.root = {};
       cursor_.partial_slot = transaction.lead;
       cursor_.partial_events = static_cast<uint32_t>(i + 1 - begin);
+      for (const watch::Commit& commit : transaction.commits) cursor_.keyspace.Pin(commit);
       if (i + 1 == end) transaction.Advance(cursor_);
       event.cursor = FormatFileCursor(cursor_);
       ready_.push_back(std::move(event));

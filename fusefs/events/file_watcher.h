@@ -62,6 +62,7 @@ class FileWatcher {
   Status Start(std::string_view path);
   Status Resume(std::string_view path, std::string_view cursor);
   Status Connect();
+  Status Check(const watch::Batch& batch);
   Result<bool> Receive(std::chrono::milliseconds wait);
   Result<bool> Feed(const CommitMerger::Step& step, Page& page, TimePoint until);
   Result<Page> Gather(TimePoint until);

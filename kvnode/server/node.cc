@@ -192,9 +192,9 @@ Status Node::Listen() {
   RETURN_IF_ERROR(FitConnectionLimits(OpenFileLimit(), for_clients, for_nodes));
   clients_ = std::make_unique<rpc::Server>(std::move(for_clients), client_methods_);
   nodes_ = std::make_unique<rpc::Server>(std::move(for_nodes), node_methods_);
-  operators_ = std::make_unique<Operators>(Operators::Parts{config_, facts_, membership_, counters_,
-                                                            front_->limits(), fibers_, node_fibers_,
-                                                            reads_, admins_, *clients_, *nodes_});
+  operators_ = std::make_unique<Operators>(
+      Operators::Parts{config_, facts_, membership_, counters_, front_->limits(), fibers_,
+                       node_fibers_, reads_, admins_, *clients_, *nodes_, watches_});
   operators_->Start();
   // Other nodes are told the port of the clients' listener.
   RETURN_IF_ERROR(clients_->Start());

@@ -6,6 +6,11 @@
 namespace metaring::state {
 namespace {
 
+std::optional<ChainHash> TakeTrailingHash(Reader& reader) {
+  if (!reader.ok() || reader.Done()) return std::nullopt;
+  return reader.LittleU32();
+}
+
 Result<ChangeList> DecodeChangeList(ByteView raw) {
   Reader reader(raw);
   ChangeList list;
@@ -13,6 +18,7 @@ Result<ChangeList> DecodeChangeList(ByteView raw) {
   list.last = reader.Varint();
   list.bytes = reader.Varint();
   list.bytes_max = reader.Varint();
+  list.hash = TakeTrailingHash(reader);
   if (reader.Done() && list.dropped <= list.last) return list;
   return Fail(ErrorCode::kCorrupt, "the header of a change list is corrupt");
 }
@@ -63,6 +69,7 @@ void PutChangeList(store::Txn& txn, Scope scope, const ChangeList& list) {
   for (const uint64_t number : {list.dropped, list.last, list.bytes, list.bytes_max}) {
     AppendVarint(raw, number);
   }
+  if (list.hash) AppendLittleU32(raw, *list.hash);
   PutSealed(txn, StoreKey(scope, KeyKind::kChangeList, ""), std::move(raw));
 }
 
@@ -91,6 +98,7 @@ Bytes EncodeListedCommit(const ListedCommit& commit) {
     AppendVarint(raw, change.previous_version);
     AppendListedValue(raw, change.previous_value);
   }
+  if (commit.previous_hash) AppendLittleU32(raw, *commit.previous_hash);
   return raw;
 }
 
@@ -104,6 +112,7 @@ Result<ListedCommit> DecodeListedCommit(ByteView raw) {
   for (uint64_t left = reader.Varint(); left > 0 && sound; --left) {
     sound = TakeListedChange(reader, commit.changes.emplace_back());
   }
+  commit.previous_hash = TakeTrailingHash(reader);
   if (sound && reader.Done()) return commit;
   return Fail(ErrorCode::kCorrupt, "a commit of a change list is corrupt");
 }

@@ -7,9 +7,15 @@
 // Commits are numbered 1, 2, 3, ... without holes, and the list holds those in (dropped, last].
 // Stopping the list skips a number, so no reader can pass the writes that were not listed.
 //
-//   kind 'w' : no rest; the sealed value is dropped last bytes bytes_max, each a varint
+// From cluster version 3 on, each position has a hash, which is chained through the commits
+// and starts from a random seed. If a slot is rewound and reaches the same position by other
+// writes, the hash differs. The header holds the hash of `last`, and each commit holds the hash of
+// the position before it. A position from before version 3 has hash 0.
+//
+//   kind 'w' : no rest; the sealed value is dropped last bytes bytes_max, each a varint, and [hash]
 //   kind 'y' : rest = position(u64 BE); the sealed value is a commit
-//   commit   = version(varint) is_part(u8) [part] count(varint) change*
+//   commit   = version(varint) is_part(u8) [part] count(varint) change* [hash]
+//   hash     = u32 LE
 //   part     = id home(u16 BE) count(varint) slot(u16 BE)*
 //   change   = kind(u8) key(length-prefixed) version(varint) value previous_version(varint) value
 //   value    = 0(u8) if it is not listed; else 1 + codec(u8), then its bytes, length-prefixed
@@ -34,11 +40,14 @@ inline constexpr size_t kListedValueBytesMax = 8 << 10;
 inline constexpr size_t kListedPreviousBytesMax = 4 << 20;  // of all previous values of a commit
 inline constexpr uint64_t kCommitsDroppedMax = 1024;        // by one command
 
+using ChainHash = uint32_t;
+
 struct ChangeList {
   uint64_t dropped = 0;
   uint64_t last = 0;
   uint64_t bytes = 0;      // of the commits' keys and values in the store
   uint64_t bytes_max = 0;  // the oldest commits go beyond it, but never the newest; 0: it is off
+  std::optional<ChainHash> hash = std::nullopt;  // of `last`; absent: commits get no hashes
 
   bool IsOn() const { return bytes_max != 0; }
 };
@@ -52,6 +61,8 @@ struct EditChangeList {
   };
   Action action = Action::kStart;
   uint64_t number = 0;
+  // With kStart, from cluster version 3 on: commits get hashes. A list that is off starts from it.
+  std::optional<ChainHash> seed = std::nullopt;
 };
 
 struct ListedValue {
@@ -80,6 +91,7 @@ struct ListedCommit {
   uint64_t version = 0;
   std::optional<TxnPart> part = std::nullopt;
   std::vector<ListedChange> changes = {};
+  std::optional<ChainHash> previous_hash = std::nullopt;
 };
 
 // A scope that was never watched has an empty list that is off. kCorrupt, with its DamagedKey.

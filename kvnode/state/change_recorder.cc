@@ -83,7 +83,11 @@ Status ChangeRecorder::Note(const store::View& view, ByteView data_key, const Ch
   pending.value.reset();
   if (change.kind != ChangeKind::kPut) return {};
   ASSIGN_OR_RETURN(const StoredRecord stored, DecodeStored(data_key, change.stored));
-  if (IsListable(stored)) pending.value = OwnedValue{stored.codec, Bytes(stored.payload)};
+  if (IsListable(stored)) {
+    pending.value = OwnedValue{stored.codec, Bytes(stored.payload)};
+  } else {
+    unlisted_hash_ = Xxh3(stored.payload, unlisted_hash_);
+  }
   return {};
 }
 
@@ -99,7 +103,8 @@ ListedCommit ChangeRecorder::Gathered() const {
   const auto view_of = [](const std::optional<OwnedValue>& value) {
     return value ? std::optional(ListedValue{value->codec, value->bytes}) : std::nullopt;
   };
-  ListedCommit commit{version_, part_, std::vector<ListedChange>(pending_.size())};
+  ListedCommit commit{version_, part_, std::vector<ListedChange>(pending_.size()),
+                      lists_[current_].list.hash};
   for (const auto& [key, pending] : pending_) {
     commit.changes[pending.order] = {pending.kind,
                                      key,
@@ -123,6 +128,8 @@ Status ChangeRecorder::End(store::Txn& txn) {
   previous_bytes_ = 0;
 
   KnownList& known = lists_[current_];
+  const uint64_t unlisted_hash = std::exchange(unlisted_hash_, 0);
+  if (known.list.hash) known.list.hash = static_cast<ChainHash>(Xxh3(raw, unlisted_hash));
   const Bytes key = ListedCommitKey(known.scope, ++known.list.last);
   PutSealed(txn, key, std::move(raw));
   ASSIGN_OR_RETURN(const auto sealed, txn.Get(key));
@@ -155,6 +162,8 @@ Result<bool> ChangeRecorder::Edit(store::Txn& txn, const EditChangeList& edit) {
   KnownList& known = lists_[current_];
   bool done = true;
   if (edit.action == Action::kStart) {
+    // The present position of a running list is in cursors already, so it keeps hash 0.
+    if (edit.seed && !known.list.hash) known.list.hash = known.list.IsOn() ? 0 : *edit.seed;
     known.list.bytes_max = edit.number;
   } else if (!known.list.IsOn()) {
     return true;

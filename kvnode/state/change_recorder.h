@@ -73,6 +73,7 @@ class ChangeRecorder {
   std::optional<TxnPart> part_;
   std::map<Bytes, Pending> pending_;
   size_t previous_bytes_ = 0;
+  uint64_t unlisted_hash_ = 0;  // of the values that are too large to list; it enters the hash
 };
 
 }  // namespace metaring::state

@@ -26,6 +26,7 @@
 //   kind 14  = restore: terms count(varint) version* [upload(u64 LE) chunks(varint) bytes(varint)]
 //   kind 15  = publish with terms: terms ttl_ms(varint), then as kind 3
 //   kind 20  = edit change list: action(u8) number(varint); cluster version 2
+//              a start may end in seed(u32 LE); cluster version 3
 //   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
 //   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
@@ -340,9 +341,11 @@ Restore TakeRestore(Reader& reader) {
 
 EditChangeList TakeEditChangeList(Reader& reader) {
   using Action = EditChangeList::Action;
-  const EditChangeList edit{static_cast<Action>(reader.U8()), reader.Varint()};
+  EditChangeList edit{static_cast<Action>(reader.U8()), reader.Varint()};
   Expect(reader, edit.action >= Action::kStart && edit.action <= Action::kStop);
   Expect(reader, edit.action != Action::kStart || edit.number != 0);
+  if (edit.action == Action::kStart && reader.ok() && !reader.Done())
+    edit.seed = reader.LittleU32();
   return edit;
 }
 
@@ -537,6 +540,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& e
   Bytes raw = Begin(CommandKind::kEditChangeList, scope, log_time_nanos, 11);
   AppendU8(raw, static_cast<uint8_t>(edit.action));
   AppendVarint(raw, edit.number);
+  if (edit.seed) AppendLittleU32(raw, *edit.seed);
   return raw;
 }
 

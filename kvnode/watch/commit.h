@@ -50,6 +50,7 @@ struct Change {
 };
 
 using Part = state::TxnPart;
+using ChainHash = state::ChainHash;  // identifies the history of a slot up to a position
 
 // The matching changes of one command. A commit is never split across batches.
 struct Commit {
@@ -58,6 +59,8 @@ struct Commit {
   uint64_t version = 0;  // of the records that it wrote
   std::optional<Part> part{};
   std::vector<Change> changes{};  // in the order of the command's operations
+  ChainHash previous_hash = 0;    // of the position before it
+  ChainHash hash = 0;
 };
 
 // How far a slot was read.
@@ -65,11 +68,19 @@ struct Progress {
   SlotId slot{};
   uint64_t position = 0;  // every commit up to it was delivered or did not match
   bool at_end = true;     // the slot had no later commit when it was read
+  ChainHash hash = 0;     // of `position`
+};
+
+struct SlotHash {
+  SlotId slot{};
+  uint64_t position = 0;
+  ChainHash hash = 0;
 };
 
 struct Batch {
   std::vector<Commit> commits{};
   std::vector<Progress> progress{};  // of the slots that advanced; it applies after `commits`
+  std::vector<SlotHash> starts{};    // where slots were read from, also those that did not advance
 };
 
 }  // namespace metaring::watch

@@ -3,8 +3,11 @@
 // The text of a cursor is a string of bits, six to a character of the base64url alphabet:
 //
 //   cursor  = 'w' keyspace(32 bits) number(recovery) number(slots - 1) partial order(6 bits) run*
-//             padding check(30 bits)
+//             [history] padding check(30 bits)
 //   partial = number(count), then that many times number(slot) number(index - 1)
+//   history = digest(32 bits) number(count), then that many times number(slot) number(position)
+//             hash(32 bits). The digest is the XOR of the slots' hashes, or 0 if that is not known.
+//             Release 0.2.0 has no history, so it is left out if it says nothing.
 //   run     = number(zigzag(position - previous position)) in a code of that order,
 //             then, if the difference is 0, number(further slots with the same position)
 //   number  = an exponential Golomb code, of order 0 unless stated
@@ -30,6 +33,7 @@ constexpr char kFormat = 'w';
 constexpr int kDigitBits = 6;
 constexpr size_t kCheckDigits = 5;
 constexpr int kNumberBitsMax = 63;
+constexpr int kHashBits = 32;
 
 constexpr std::array<int, 256> kDigitOf = [] {
   std::array<int, 256> digits{};
@@ -150,6 +154,52 @@ bool ReadPositions(BitReader& reader, size_t slots, std::vector<uint64_t>& posit
   return true;
 }
 
+ChainHash DigestOf(const Cursor& cursor) {
+  ChainHash digest = cursor.expected.value_or(0);
+  for (const std::optional<ChainHash>& hash : cursor.hashes) {
+    if (!hash && !cursor.expected) return 0;
+    digest ^= hash.value_or(0);
+  }
+  return digest;
+}
+
+void WriteHashes(BitWriter& writer, const Cursor& cursor) {
+  const ChainHash digest = DigestOf(cursor);
+  if (digest == 0 && cursor.pins.empty()) return;
+  writer.Bits(digest, kHashBits);
+  writer.Number(cursor.pins.size());
+  for (const auto& [where, hash] : cursor.pins) {
+    writer.Number(where.first.value());
+    writer.Number(where.second);
+    writer.Bits(hash, kHashBits);
+  }
+}
+
+bool ReadHashes(BitReader& reader, Cursor& cursor) {
+  if (reader.bits_left() < kDigitBits) return true;
+  if (const auto digest = static_cast<ChainHash>(reader.Bits(kHashBits))) cursor.expected = digest;
+  for (uint64_t left = reader.Number(); left > 0; --left) {
+    const uint64_t slot = reader.Number();
+    const uint64_t position = reader.Number();
+    const auto hash = static_cast<ChainHash>(reader.Bits(kHashBits));
+    if (hash == 0 || slot >= cursor.positions.size() || position > kPositionMax) return false;
+    cursor.pins[{SlotId(static_cast<uint16_t>(slot)), position}] = hash;
+  }
+  return reader.ok();
+}
+
+// False if the cursor has another hash for that position.
+bool Learn(Cursor& cursor, const SlotHash& seen) {
+  const size_t slot = seen.slot.value();
+  const auto pin = cursor.pins.find({seen.slot, seen.position});
+  if (pin != cursor.pins.end()) return pin->second == seen.hash;
+  if (slot >= cursor.positions.size() || cursor.positions[slot] != seen.position) return true;
+  if (cursor.hashes[slot]) return *cursor.hashes[slot] == seen.hash;
+  cursor.hashes[slot] = seen.hash;
+  if (cursor.expected) *cursor.expected ^= seen.hash;
+  return true;
+}
+
 bool HasValidCheck(std::string_view text) {
   constexpr int kCheckBits = static_cast<int>(kCheckDigits) * kDigitBits;
   const size_t body = text.size() - kCheckDigits;
@@ -166,7 +216,35 @@ tl::unexpected<Error> NotACursor() {
 
 }  // namespace
 
-void Cursor::Advance(SlotId slot, uint64_t position) {
+Status Cursor::Check(const Batch& batch) {
+  hashes.resize(positions.size());
+  bool fits = true;
+  for (const SlotHash& start : batch.starts) fits = fits && Learn(*this, start);
+  for (const Commit& commit : batch.commits) {
+    fits = fits && Learn(*this, {commit.slot, commit.position - 1, commit.previous_hash}) &&
+           Learn(*this, {commit.slot, commit.position, commit.hash});
+  }
+  for (const Progress& each : batch.progress) {
+    fits = fits && Learn(*this, {each.slot, each.position, each.hash});
+  }
+  if (expected.value_or(0) != 0 &&
+      std::ranges::find(hashes, std::optional<ChainHash>()) == hashes.end()) {
+    fits = false;
+  }
+  if (fits) return {};
+  return Fail(ErrorCode::kTrimmed,
+              "the cursor is from a history that the cluster has lost, as after `kvctl cluster "
+              "resolve` or a start from an old copy; scan the keys and start a new watch");
+}
+
+void Cursor::Pin(const Commit& commit) {
+  if (commit.hash != 0) pins[{commit.slot, commit.position}] = commit.hash;
+}
+
+void Cursor::Advance(SlotId slot, uint64_t position, ChainHash hash) {
+  hashes.resize(positions.size());
+  hashes[slot.value()] = hash;
+  pins.erase(pins.lower_bound({slot, 0}), pins.upper_bound({slot, position}));
   if (position != positions[slot.value()]) partial.erase(slot);
   positions[slot.value()] = position;
 }
@@ -193,6 +271,7 @@ std::string FormatCursor(const Cursor& cursor) {
     while (slot < positions.size() && positions[slot] == position) ++slot;
     writer.Number(slot - run_start);
   }
+  WriteHashes(writer, cursor);
   return std::move(writer).Finish();
 }
 
@@ -207,7 +286,8 @@ Result<Cursor> ParseCursor(std::string_view text) {
   cursor.origin.recovery = reader.Number();
   const uint64_t slots = reader.Number() + 1;
   if (slots > kCursorSlotsMax || !ReadPartial(reader, slots, cursor.partial) ||
-      !ReadPositions(reader, slots, cursor.positions) || reader.bits_left() >= kDigitBits) {
+      !ReadPositions(reader, slots, cursor.positions) || !ReadHashes(reader, cursor) ||
+      reader.bits_left() >= kDigitBits) {
     return NotACursor();
   }
   return cursor;

@@ -41,7 +41,9 @@ Result<EventStream> EventStream::Open(const OpenWatcher& open, Filter filter,
 
 Status EventStream::Fill(std::chrono::milliseconds wait) {
   if (Peek() != nullptr) return {};
-  ASSIGN_OR_RETURN(batch_, watcher_->Next(wait));
+  ASSIGN_OR_RETURN(Batch batch, watcher_->Next(wait));
+  RETURN_IF_ERROR(cursor_.Check(batch));
+  batch_ = std::move(batch);
   FinishBatchIfTaken();
   return {};
 }
@@ -54,11 +56,12 @@ Change EventStream::Take() {
   Commit& commit = batch_.commits[commit_];
   Change event = std::move(commit.changes[change_++]);
   if (change_ < commit.changes.size()) {
-    cursor_.Advance(commit.slot, commit.position - 1);
+    cursor_.Advance(commit.slot, commit.position - 1, commit.previous_hash);
+    cursor_.Pin(commit);
     cursor_.partial[commit.slot] = event.index + 1;
     return event;
   }
-  cursor_.Advance(commit.slot, commit.position);
+  cursor_.Advance(commit.slot, commit.position, commit.hash);
   ++commit_;
   change_ = 0;
   FinishBatchIfTaken();
@@ -72,7 +75,7 @@ Result<Change> EventStream::TakeDecoded() {
 
 void EventStream::FinishBatchIfTaken() {
   if (commit_ < batch_.commits.size()) return;
-  for (const Progress& each : batch_.progress) cursor_.Advance(each.slot, each.position);
+  for (const Progress& each : batch_.progress) cursor_.Advance(each.slot, each.position, each.hash);
   batch_ = {};
   commit_ = 0;
 }

@@ -66,6 +66,22 @@ Result<Commit> Filtered(const store::View& view, state::Scope scope, state::List
   return commit;
 }
 
+struct StoredCommit {
+  state::ListedCommit listed{};  // points into the view
+  size_t bytes = 0;
+};
+
+// The commit after `position`. At the end of the list it is empty but for the hash of `position`.
+Result<StoredCommit> CommitAfter(const store::View& view, state::Scope scope,
+                                 const state::ChangeList& list, uint64_t position) {
+  if (position >= list.last) return StoredCommit{{.previous_hash = list.hash}, 0};
+  const Bytes key = state::ListedCommitKey(scope, position + 1);
+  ASSIGN_OR_RETURN(const auto raw, view.Get(key));
+  if (!raw) return state::Damaged(key, "is missing from its change list");
+  ASSIGN_OR_RETURN(auto listed, state::Unseal(key, *raw, state::DecodeListedCommit));
+  return StoredCommit{std::move(listed), raw->size()};
+}
+
 size_t SizeOf(const Commit& commit) {
   size_t bytes = kFramingBytes + (commit.part ? 4 * commit.part->others.size() : 0);
   for (const Change& change : commit.changes) {
@@ -104,21 +120,23 @@ Result<SlotPage> ReadSlotPage(const store::View& view, state::Scope scope,
   }
   SlotPage page;
   page.position = position;
+  ASSIGN_OR_RETURN(StoredCommit next, CommitAfter(view, scope, list, position));
+  page.start_hash = page.hash = next.listed.previous_hash.value_or(0);
   while (page.position < list.last && page.read_bytes < room.read_bytes) {
-    const Bytes key = state::ListedCommitKey(scope, page.position + 1);
-    ASSIGN_OR_RETURN(const auto raw, view.Get(key));
-    if (!raw) return state::Damaged(key, "is missing from its change list");
-    ASSIGN_OR_RETURN(auto listed, state::Unseal(key, *raw, state::DecodeListedCommit));
-    ASSIGN_OR_RETURN(Commit commit, Filtered(view, scope, std::move(listed), filter));
-    if (!commit.changes.empty() || (filter.all_parts && commit.part)) {
-      const size_t bytes = SizeOf(commit);
-      if (page.bytes + bytes > room.bytes && !(room.at_least_one && page.commits.empty())) break;
-      page.bytes += bytes;
-      commit.position = page.position + 1;
-      page.commits.push_back(std::move(commit));
+    ASSIGN_OR_RETURN(Commit commit, Filtered(view, scope, std::move(next.listed), filter));
+    const bool matches = !commit.changes.empty() || (filter.all_parts && commit.part);
+    const size_t bytes = matches ? SizeOf(commit) : 0;
+    if (matches && page.bytes + bytes > room.bytes &&
+        !(room.at_least_one && page.commits.empty())) {
+      break;
     }
-    page.read_bytes += kFramingBytes + raw->size();
-    ++page.position;
+    page.bytes += bytes;
+    page.read_bytes += kFramingBytes + next.bytes;
+    commit.position = ++page.position;
+    ASSIGN_OR_RETURN(next, CommitAfter(view, scope, list, page.position));
+    commit.previous_hash = page.hash;
+    commit.hash = page.hash = next.listed.previous_hash.value_or(0);
+    if (matches) page.commits.push_back(std::move(commit));
   }
   return page;
 }

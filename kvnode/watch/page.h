@@ -19,9 +19,11 @@ Status Validate(const Filter& filter);
 // What one slot adds to a page.
 struct SlotPage {
   std::vector<Commit> commits{};
-  uint64_t position = 0;  // how far it was read
-  size_t bytes = 0;       // about what the commits take in a reply
-  size_t read_bytes = 0;  // of the list, matching or not
+  uint64_t position = 0;     // how far it was read
+  ChainHash start_hash = 0;  // of the position that it was read from
+  ChainHash hash = 0;        // of `position`
+  size_t bytes = 0;          // about what the commits take in a reply
+  size_t read_bytes = 0;     // of the list, matching or not
 };
 
 // How much a slot may add. With `at_least_one`, a commit larger than `bytes` is still read.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -174,9 +175,13 @@ PollingWatcher::PollingWatcher(std::unique_ptr<PollLink> link, const PollingOpti
       knows_origin_(cursor.has_value()) {
   if (cursor) cursor_ = *std::move(cursor);
   cursor_.positions.resize(options_.slots);
+  cursor_.hashes.resize(options_.slots);
   const TimePoint now = fiber::Now();
   for (uint32_t slot = 0; slot < options_.slots; ++slot) {
-    if (options_.only_slot && options_.only_slot->value() != slot) continue;
+    if (options_.only_slot && options_.only_slot->value() != slot) {
+      cursor_.hashes[slot] = 0;
+      continue;
+    }
     searches_.emplace_hint(searches_.end(), SlotId(static_cast<uint16_t>(slot)), Search{now, now});
   }
 }
@@ -277,6 +282,9 @@ bool PollingWatcher::IsSound(const Sent& sent, const PollReply& reply) const {
     if (each.position < cursor_.positions[each.slot.value()]) return false;
     if (!ends.emplace(each.slot, each.position).second) return false;
   }
+  for (const SlotHash& start : reply.batch.starts) {
+    if (!HasSlot(sent.slots, start.slot)) return false;
+  }
   const Commit* before = nullptr;
   for (const Commit& commit : reply.batch.commits) {
     const auto end = ends.find(commit.slot);
@@ -301,6 +309,15 @@ Status PollingWatcher::Accept(const Sent& sent, PollReply& reply, Batch& batch) 
   if (reply.origin != cursor_.origin) {
     return Fail(ErrorCode::kTrimmed, "the cluster is being recovered; start a new watch");
   }
+  // The caller's copy of the cursor needs the hashes that are new, and those that it moves from.
+  std::set<SlotId> advanced;
+  for (const Progress& each : reply.batch.progress) advanced.insert(each.slot);
+  for (const SlotHash& start : reply.batch.starts) {
+    if (!cursor_.hashes[start.slot.value()] || advanced.contains(start.slot)) {
+      batch.starts.push_back(start);
+    }
+  }
+  RETURN_IF_ERROR(cursor_.Check(reply.batch));
   for (Commit& commit : reply.batch.commits) {
     const auto partial = cursor_.partial.find(commit.slot);
     if (partial != cursor_.partial.end() &&
@@ -312,7 +329,7 @@ Status PollingWatcher::Accept(const Sent& sent, PollReply& reply, Batch& batch) 
     batch.commits.push_back(std::move(commit));
   }
   for (const Progress& each : reply.batch.progress) {
-    cursor_.Advance(each.slot, each.position);
+    cursor_.Advance(each.slot, each.position, each.hash);
     batch.progress.push_back(each);
   }
   return {};

@@ -6,7 +6,7 @@
 //
 // Errors of all calls, after which the watcher is of no more use:
 //   kTrimmed          changes were dropped before they were read, the cursor is of another cluster
-//                     or keyspace, or the cluster was recovered since
+//                     or keyspace, or the cluster has lost the history that the cursor came from
 //   kUnsupported      the keyspace is eventual, or the cluster must be upgraded
 //   kNotFound, kStale the keyspace was dropped
 //   kPermissionDenied, kInvalidArgument, kCorrupt, kCancelled

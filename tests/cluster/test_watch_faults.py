@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Watches while nodes die, slots move and the cluster is recovered."""
 
+import shutil
 import time
 
 from cluster_harness import metaring
@@ -81,6 +82,40 @@ class WatchFaults(LifecycleTest):
         after = self.watch()
         self.put('k', b'v')
         self.assertEqual(after.await_events(1)[0]['key'], 'k')
+
+    def test_a_start_from_a_cold_copy_invalidates_only_later_cursors(self):
+        self.start_cluster(1, ring_size=4, version=2)
+        self.fill(0, placement=metaring.Placement.WHOLE)
+        self.client.keyspace_create('spread')
+        node, spread = self.node(1), self.client.keyspace('spread')
+        of_version_2 = self.keyspace.watch().cursor
+        self.kvctl('cluster', 'upgrade', '--yes')
+        early = self.keyspace.watch().cursor
+        spread.watch()
+        node.stop()
+        data = node.directory / 'data'
+        copy = shutil.copytree(data, self.directory / 'copy')
+        node.start()
+        self.put('lost', b'v')
+        spread.put_many({f'key-{number}': 'lost' for number in range(20)})
+        late, late_spread = self.keyspace.watch().cursor, spread.watch().cursor
+        node.stop()
+        shutil.rmtree(data)
+        copy.rename(data)
+        node.start()
+        self.put('kept', b'v')
+        spread.put_many({f'key-{number}': 'kept' for number in range(40)})
+
+        for keyspace, cursor in (self.keyspace, late), (spread, late_spread):
+            with self.assertRaisesRegex(metaring.Trimmed, 'history that the cluster has lost'):
+                keyspace.watch(cursor=cursor).poll(0)
+        self.assertIn('(trimmed)', self.kvctl('watch', 'ks', '--from', late, status=1))
+        for cursor in of_version_2, early:
+            self.assertEqual([each.key for each in self.keyspace.watch(cursor=cursor).poll(60)],
+                             [b'kept'])
+        stats = self.client.stats()
+        self.assertEqual(stats['metaring_watch_trimmed_total'], 2)
+        self.assertGreater(stats['metaring_watch_changes_total'], 0)
 
     def test_old_changes_are_dropped_and_an_unwatched_keyspace_keeps_none(self):
         self.start_cluster(1, ring_size=2, store={'watch_age_ms': 2000})

@@ -94,6 +94,8 @@ void RunInput(ByteView input) {
 std::vector<Bytes> Seeds() {
   const std::string cursor =
       watch::FormatCursor({{7, 1000}, {0, 0, 9, 12, 12, 3}, {{SlotId(2), 4}}});
+  const std::string hashed = watch::FormatCursor(
+      {.positions = {5, 8}, .expected = 0xabcdef, .pins = {{{SlotId(1), 9}, 77}}});
   const state::TxnPart part{{1, 2}, SlotId(3), {SlotId(4)}};
   const state::ListedChange listed{watch::ChangeType::kPut, "k", 9,
                                    state::ListedValue{state::Codec::kNone, "v"}, 5};
@@ -103,10 +105,15 @@ std::vector<Bytes> Seeds() {
   watch::PollReply reply;
   reply.batch.commits = {{SlotId(1), 301, 9, part, {{.key = "a", .value = state::Encoded{"v"}}}}};
   reply.batch.progress = {{SlotId(1), 301, false}};
+  reply.batch.starts = {{SlotId(1), 300, 77}};
   reply.moves = {{{SlotId(9)}, "node-2:7400"}};
-  return {Bytes(1, '\0') + cursor, Bytes(1, 1) + cursor.substr(0, cursor.size() - kCheckDigits),
+  return {Bytes(1, '\0') + cursor,
+          Bytes(1, 1) + cursor.substr(0, cursor.size() - kCheckDigits),
+          Bytes(1, 1) + hashed.substr(0, hashed.size() - kCheckDigits),
           Bytes(1, 2) + state::EncodeListedCommit({9, part, {listed}}),
-          SeedOf(3, client::ToWire(request)), SeedOf(4, client::ToWire(std::move(reply)))};
+          Bytes(1, 2) + state::EncodeListedCommit({9, part, {listed}, 77}),
+          SeedOf(3, client::ToWire(request)),
+          SeedOf(4, client::ToWire(std::move(reply)))};
 }
 
 }  // namespace metaring::fuzz

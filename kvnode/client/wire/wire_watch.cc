@@ -69,6 +69,18 @@ Result<std::vector<watch::SlotPosition>> SlotPositionsOf(ByteView packed, uint32
   return all;
 }
 
+Result<std::vector<watch::SlotHash>> SlotHashesOf(ByteView packed) {
+  std::vector<watch::SlotHash> all;
+  for (Reader reader(packed); !reader.Done();) {
+    const uint64_t slot = reader.Varint();
+    const uint64_t position = reader.Varint();
+    const watch::ChainHash hash = reader.LittleU32();
+    if (!reader.ok() || slot > UINT16_MAX) return Wrong("starts", "is malformed");
+    all.push_back({SlotId(static_cast<uint16_t>(slot)), position, hash});
+  }
+  return all;
+}
+
 Result<state::Encoded> WatchedValueOf(Bytes&& value, bool has_codec,
                                       const wire::Codec::type& codec) {
   state::Encoded to{std::move(value)};
@@ -102,6 +114,8 @@ wire::WatchCommit CommitToWire(watch::Commit&& commit) {
   to.__set_slot(commit.slot.value());
   to.__set_position(static_cast<int64_t>(commit.position));
   to.__set_version(static_cast<int64_t>(commit.version));
+  if (commit.previous_hash != 0) to.__set_previous_hash(static_cast<int32_t>(commit.previous_hash));
+  if (commit.hash != 0) to.__set_hash(static_cast<int32_t>(commit.hash));
   if (commit.part) {
     to.part.__set_born(static_cast<int64_t>(commit.part->id.born));
     to.part.__set_unique(static_cast<int64_t>(commit.part->id.unique));
@@ -124,6 +138,8 @@ Result<watch::Commit> CommitFromWire(wire::WatchCommit&& from) {
   ASSIGN_OR_RETURN(to.slot, WatchedSlotOf(from.slot));
   ASSIGN_OR_RETURN(to.position, WatchPositionOf("position", from.position));
   to.version = static_cast<uint64_t>(from.version);
+  to.previous_hash = static_cast<watch::ChainHash>(from.previous_hash);
+  to.hash = static_cast<watch::ChainHash>(from.hash);
   if (from.__isset.part) {
     watch::Part& part = to.part.emplace();
     part.id = {static_cast<uint64_t>(from.part.born), static_cast<uint64_t>(from.part.unique)};
@@ -236,7 +252,14 @@ wire::WatchSlotsReply ToWire(watch::PollReply&& reply) {
     progress.__set_slot(each.slot.value());
     progress.__set_position(static_cast<int64_t>(each.position));
     if (!each.at_end) progress.__set_more(true);
+    if (each.hash != 0) progress.__set_hash(static_cast<int32_t>(each.hash));
   }
+  for (const watch::SlotHash& each : reply.batch.starts) {
+    AppendVarint(to.starts, each.slot.value());
+    AppendVarint(to.starts, each.position);
+    AppendLittleU32(to.starts, each.hash);
+  }
+  to.__isset.starts = !to.starts.empty();
   for (const watch::Move& each : reply.moves) {
     wire::WatchMove& move = to.moves.emplace_back();
     move.__set_slots(WatchedSlotsToWire(each.slots));
@@ -259,7 +282,9 @@ Result<watch::PollReply> FromWire(wire::WatchSlotsReply&& from) {
     ASSIGN_OR_RETURN(progress.slot, WatchedSlotOf(each.slot));
     ASSIGN_OR_RETURN(progress.position, WatchPositionOf("position", each.position));
     progress.at_end = !each.more;
+    progress.hash = static_cast<watch::ChainHash>(each.hash);
   }
+  ASSIGN_OR_RETURN(to.batch.starts, SlotHashesOf(from.starts));
   for (wire::WatchMove& each : from.moves) {
     ASSIGN_OR_RETURN(std::vector<SlotId> slots, WatchedSlotsOf(each.slots));
     to.moves.push_back({std::move(slots), std::move(each.ask)});

@@ -79,6 +79,30 @@ size_t WatchService::RelaysMax() const {
   return std::clamp<size_t>(polls_max_ / 4, 1, kWatchRelaysMax);
 }
 
+void WatchService::CountFailure(const Error& error) {
+  if (error.code == ErrorCode::kTrimmed) ++trimmed_;
+  if (error.code == ErrorCode::kBusy) ++refused_;
+}
+
+void WatchService::AddMetrics(metrics::Families& families) const {
+  families.Gauge("metaring_watch_polls", "Polls of key and directory watches waiting on this node.")
+      .Add(static_cast<double>(fibers_.live()));
+  families.Gauge("metaring_watch_polls_limit", "Polls of watches that may wait on this node.")
+      .Add(static_cast<double>(polls_max_));
+  families
+      .Counter("metaring_watch_changes_total",
+               "Changes of keys that this node has sent to watchers as the leader of their slots.")
+      .Add(static_cast<double>(changes_sent_));
+  families
+      .Counter("metaring_watch_trimmed_total",
+               "Polls of watches that failed because the changes after the cursor are not known.")
+      .Add(static_cast<double>(trimmed_));
+  families
+      .Counter("metaring_watch_refused_total",
+               "Polls of watches rejected with BUSY because too many were waiting.")
+      .Add(static_cast<double>(refused_));
+}
+
 Status WatchService::CheckStillGranted(const Exchange& exchange) const {
   const rpc::Identity& peer = exchange.call.peer();
   const std::string& name = exchange.keyspace->info().name;
@@ -114,6 +138,7 @@ Result<wire::WatchSlotsReply> WatchService::PollSlots(const Exchange& exchange,
   ASSIGN_OR_RETURN(watch::PollReply reply,
                    PollChanges(member->replicated().change_lists, *exchange.keyspace,
                                std::move(poll), exchange.read_mode, wanted));
+  for (const watch::Commit& commit : reply.batch.commits) changes_sent_ += commit.changes.size();
   return client::ToWire(std::move(reply));
 }
 
@@ -133,10 +158,11 @@ Result<wire::WatchReply> WatchService::Relay(const Exchange& exchange,
   auto end = std::chrono::steady_clock::now() + WaitWithin(exchange, wait);
   ASSIGN_OR_RETURN(watch::EventStream stream,
                    watch::EventStream::Open(open, std::move(filter), request.cursor));
-  const watch::Cursor given = stream.cursor();
+  const std::vector<uint64_t> given = stream.cursor().positions;
   while (!request.cursor.empty()) {
     RETURN_IF_ERROR(stream.Fill(std::min(MillisUntil(end), kRelayProgressTime)));
-    if (stream.cursor() != given) end = std::min(end, exchange.call.arrived() + kRelayProgressTime);
+    if (stream.cursor().positions != given)
+      end = std::min(end, exchange.call.arrived() + kRelayProgressTime);
     if (stream.Peek() != nullptr || MillisUntil(end).count() == 0) break;
     if (exchange.call.cancelled()) break;
   }

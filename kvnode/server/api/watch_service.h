@@ -15,6 +15,7 @@
 #include <functional>
 #include <utility>
 
+#include "kvnode/metrics/families.h"
 #include "kvnode/server/api/cluster_client.h"
 #include "kvnode/server/api/front.h"
 #include "kvnode/watch/watcher.h"
@@ -33,6 +34,7 @@ class WatchService {
   void Close();
   void Stop() { fibers_.Stop(); }
   Status ReloadCertificates() { return client_.ReloadCertificates(); }
+  void AddMetrics(metrics::Families& families) const;
 
   // Registers a long poll that runs on the watch pool:
   // `body(const Exchange&, Request&) -> Result<Reply>`.
@@ -52,6 +54,7 @@ class WatchService {
   // The caller's grant may have been revoked while it waited.
   Status CheckStillGranted(const Exchange& exchange) const;
   size_t RelaysMax() const;
+  void CountFailure(const Error& error);
 
   Membership& membership_;
   const Grants& grants_;
@@ -60,6 +63,9 @@ class WatchService {
   ClusterClient client_;
   std::atomic<bool> closed_{false};
   std::atomic<size_t> relays_{0};
+  std::atomic<uint64_t> changes_sent_{0};
+  std::atomic<uint64_t> trimmed_{0};
+  std::atomic<uint64_t> refused_{0};
 };
 
 template <Rpc kRpc, typename Body>
@@ -69,6 +75,7 @@ void WatchService::AddPoll(Front& front, rpc::Dispatcher& dispatcher, Body body)
   const auto begin = [this, body](const Exchange& exchange, Request& request,
                                   std::function<void(const Reply&)> done) {
     if (fibers_.live() >= polls_max_) {
+      ++refused_;
       return done(Fail(ErrorCode::kBusy, "too many watches wait on this node; retry later"));
     }
     // `answer` keeps the exchange alive.
@@ -82,6 +89,7 @@ void WatchService::AddPoll(Front& front, rpc::Dispatcher& dispatcher, Body body)
           } else if (!reply && closed_) {
             reply = Fail(ErrorCode::kUnavailable, "the node is shutting down");
           }
+          if (!reply) CountFailure(reply.error());
           answer(reply);
         });
   };

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "kvnode/base/random.h"
 #include "kvnode/cluster/groups.h"
 #include "kvnode/state/machine.h"
 
@@ -30,9 +31,24 @@ Status ChangeLists::Listen() {
   return {};
 }
 
+bool ChangeLists::UsesHashes() const {
+  const auto view = parts_.map.Get();
+  return view != nullptr && view->map().version >= placement::kClusterVersion3;
+}
+
+bool ChangeLists::IsUpToDate(const state::ChangeList& list) const {
+  return list.bytes_max == parts_.limits.bytes_max && (list.hash || !UsesHashes());
+}
+
+state::EditChangeList ChangeLists::StartCommand(uint64_t bytes_max) const {
+  state::EditChangeList start{ListAction::kStart, bytes_max};
+  if (UsesHashes())
+    start.seed = static_cast<state::ChainHash>(Random(parts_.seed + ++seeds_).Next());
+  return start;
+}
+
 void ChangeLists::Start(KeyspaceId keyspace, const std::vector<GroupId>& groups) const {
   if (groups.empty()) return;
-  const state::EditChangeList start{ListAction::kStart, parts_.limits.bytes_max};
   fiber::Baton ended;
   size_t left = groups.size();
   const auto done = [&](const Result<state::Applied>&) {
@@ -40,6 +56,7 @@ void ChangeLists::Start(KeyspaceId keyspace, const std::vector<GroupId>& groups)
   };
   const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
     for (const GroupId group : groups) {
+      const state::EditChangeList start = StartCommand(parts_.limits.bytes_max);
       engine.Propose(group, state::EncodeCommand({strong::SlotOf(group), keyspace}, 0, start),
                      log::SpaceUse::kReserve, done);
     }
@@ -57,6 +74,7 @@ std::optional<state::EditChangeList> ChangeLists::Judge(KeyspaceId keyspace,
   if (now_ns - std::max(seen.since_ns, watched_->PolledAtNanos(keyspace)) >= age_ns) {
     return state::EditChangeList{ListAction::kStop, 0};
   }
+  if (leads && !list.hash && UsesHashes()) return StartCommand(list.bytes_max);
   // Watchers that keep up have read what was there at the previous look.
   const uint64_t seen_before = std::exchange(seen.last, list.last);
   uint64_t through = is_full ? seen_before : 0;

@@ -4,8 +4,9 @@
 // keyspace starts them. The state machine bounds their size. Their age is bounded here, because log
 // time stands still in an idle slot: a sweep over the slots led here proposes to
 //
-//   trim  the commits that were already there one `age` ago, and all older ones if the store is
-//   full stop  a list that nobody has polled for `age`
+//   - trim the commits that were already there one `age` ago, or at the last look on a full store
+//   - stop a list that nobody has polled for `age`
+//   - add hashes to a list that was started before cluster version 3
 //
 // These times are only in memory. A new leader starts them anew, which can only keep more.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_CHANGE_LISTS_H_
@@ -45,6 +46,7 @@ class ChangeLists {
     fiber::Pool& fibers;
     const Clock& clock;
     ChangeListLimits limits;
+    uint64_t seed;  // random for each incarnation
   };
   explicit ChangeLists(const Parts& parts) : parts_(parts) {}
 
@@ -56,6 +58,8 @@ class ChangeLists {
   // Starts the lists of the keyspace in these groups, which are led here, and waits. It may fail in
   // some, which shows when they are read.
   void Start(KeyspaceId keyspace, const std::vector<GroupId>& groups) const;
+  // Whether the list is on, and Start would not change it.
+  bool IsUpToDate(const state::ChangeList& list) const;
   // Looks at the next slots. Call it about once a second.
   void Sweep();
 
@@ -71,6 +75,8 @@ class ChangeLists {
   };
   std::optional<state::EditChangeList> Judge(KeyspaceId keyspace, const state::ChangeList& list,
                                              bool leads, bool is_full, Seen& seen) const;
+  bool UsesHashes() const;
+  state::EditChangeList StartCommand(uint64_t bytes_max) const;
   bool StaysFull(int64_t now_ns);
   std::vector<cluster::SlotStep> FindEdits();
 
@@ -79,6 +85,7 @@ class ChangeLists {
   const std::shared_ptr<WatchedKeyspaces> watched_ = std::make_shared<WatchedKeyspaces>();
   std::atomic<bool> listens_{false};
   std::atomic<bool> editing_{false};
+  mutable std::atomic<uint64_t> seeds_{0};
   // Of Sweep.
   std::optional<int64_t> full_since_ns_;
   uint64_t next_ = 0;  // of all slots of all keyspaces

@@ -23,7 +23,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       transactions({steps, world.fibers, world.clock, world.seed}),
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
       change_lists({world.loop, world.store, world.map, reads, steps, world.fibers, world.clock,
-                    world.change_lists}),
+                    world.change_lists, world.seed}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
                  transactions, checkpoints}),
       expirer({world.loop, world.store, world.map, reads, steps, transactions, world.fibers,

@@ -66,6 +66,8 @@ class WatchPoll {
   Indexes Confirm(const Indexes& indexes);
   // Nothing: the slot was moved. Without `with_commits` the page is empty and ends at the present.
   Result<std::optional<SlotRead>> Read(size_t index, bool with_commits);
+  // Notes the hash of the position at which the slot stands in this poll.
+  Status NoteHash(size_t index, watch::ChainHash hash);
   Status Start();
   Status Collect(const Indexes& indexes, bool confirmed, Indexes& doubted);
   Status Follow(WatchedKeyspace::Waiter& waiter, const std::function<bool()>& wanted);
@@ -84,6 +86,7 @@ class WatchPoll {
   uint32_t ring_size_ = 0;
   watch::PollReply reply_;
   std::map<size_t, watch::Progress> progress_;
+  std::vector<std::optional<watch::SlotHash>> starts_{request_.slots.size()};
   std::map<std::string, std::vector<SlotId>> moves_;
   size_t bytes_ = 0;
   size_t read_bytes_ = 0;
@@ -146,8 +149,8 @@ Result<std::optional<WatchPoll::SlotRead>> WatchPoll::Read(size_t index, bool wi
   const state::Scope scope{SlotAt(index), kv_.info().id};
   const uint64_t position = request_.slots[index].position;
   const GroupId group = kv_.GroupOf(scope.slot);
-  const watch::Room room{request_.bytes_max - std::min(bytes_, request_.bytes_max),
-                         kPollReadBytesMax - std::min(read_bytes_, kPollReadBytesMax), bytes_ == 0};
+  watch::Room room;
+  if (!IsFull()) room = {request_.bytes_max - bytes_, kPollReadBytesMax - read_bytes_, bytes_ == 0};
   const auto body = [&](const store::View& view) -> Result<SlotRead> {
     SlotRead found;
     ASSIGN_OR_RETURN(found.list, state::ReadChangeList(view, scope));
@@ -170,6 +173,16 @@ Result<std::optional<WatchPoll::SlotRead>> WatchPoll::Read(size_t index, bool wi
   return found;
 }
 
+Status WatchPoll::NoteHash(size_t index, watch::ChainHash hash) {
+  const auto advanced = progress_.find(index);
+  if (advanced == progress_.end()) {
+    starts_[index] = {SlotAt(index), request_.slots[index].position, hash};
+  } else if (advanced->second.hash != hash) {
+    return CursorRejected("the cursor is from a history that the cluster has lost");
+  }
+  return {};
+}
+
 Status WatchPoll::Start() {
   Indexes waiting = Confirm(All());
   for (const bool has_started : {false, true}) {
@@ -178,9 +191,8 @@ Status WatchPoll::Start() {
     for (const size_t index : waiting) {
       ASSIGN_OR_RETURN(const std::optional<SlotRead> read, Read(index, false));
       if (!read) continue;
-      const bool has_limit = read->list.bytes_max == lists_.parts().limits.bytes_max;
-      if (has_limit || (has_started && read->list.IsOn())) {
-        progress_[index] = {SlotAt(index), read->list.last, true};
+      if (lists_.IsUpToDate(read->list) || (has_started && read->list.IsOn())) {
+        progress_[index] = {SlotAt(index), read->list.last, true, read->list.hash.value_or(0)};
       } else if (has_started) {
         NoteMoved(index, "");
       } else {
@@ -198,7 +210,8 @@ Status WatchPoll::Start() {
 
 Status WatchPoll::Collect(const Indexes& indexes, bool confirmed, Indexes& doubted) {
   for (const size_t index : indexes) {
-    if (IsFull() && !request_.linearizable) break;
+    // A probe goes on, because a resumed cursor is checked against the hashes of all slots.
+    if (IsFull() && request_.wait.count() > 0 && !request_.linearizable) break;
     ASSIGN_OR_RETURN(std::optional<SlotRead> read, Read(index, true));
     if (!read) continue;
     uint64_t& position = request_.slots[index].position;
@@ -209,9 +222,11 @@ Status WatchPoll::Collect(const Indexes& indexes, bool confirmed, Indexes& doubt
       continue;
     }
     watch::SlotPage& page = read->page;
-    watched_->NoteRead(SlotAt(index), read->list.last, Now());
+    watched_->NoteRead(SlotAt(index), read->list, Now());
+    RETURN_IF_ERROR(NoteHash(index, page.start_hash));
     if (page.position != position || request_.linearizable) {
-      progress_[index] = {SlotAt(index), page.position, page.position == read->list.last};
+      progress_[index] = {SlotAt(index), page.position, page.position == read->list.last,
+                          page.hash};
     }
     position = page.position;
     bytes_ += page.bytes;
@@ -236,18 +251,20 @@ WatchPoll::Indexes WatchPoll::All() const {
 Status WatchPoll::Follow(WatchedKeyspace::Waiter& waiter, const std::function<bool()>& wanted) {
   const int64_t end_ns = Now() + std::chrono::nanoseconds(request_.wait).count();
   for (bool on_pool_thread = false;; on_pool_thread = true) {
-    std::optional<Indexes> due = waiter.FindDue(request_.slots, Now());
-    if (!due && lists_.watched().closed()) return ShuttingDown();
-    if (!due) return {};
+    auto found = waiter.FindDue(request_.slots, Now());
+    if (!found && lists_.watched().closed()) return ShuttingDown();
+    if (!found) return {};
+    for (const auto& [index, hash] : found->at_end) RETURN_IF_ERROR(NoteHash(index, hash));
+    Indexes& due = found->to_read;
     Indexes doubted;
     if (request_.linearizable) {
       doubted = All();
-    } else if (!due->empty()) {
+    } else if (!due.empty()) {
       if (!on_pool_thread) MoveToPoolThread();
       // A page that fills up should not always favour the low slots.
-      const uint64_t first = Random(static_cast<uint64_t>(end_ns)).Below(due->size());
-      std::rotate(due->begin(), due->begin() + static_cast<ptrdiff_t>(first), due->end());
-      RETURN_IF_ERROR(Collect(*due, false, doubted));
+      const uint64_t first = Random(static_cast<uint64_t>(end_ns)).Below(due.size());
+      std::rotate(due.begin(), due.begin() + static_cast<ptrdiff_t>(first), due.end());
+      RETURN_IF_ERROR(Collect(due, false, doubted));
     }
     if (!doubted.empty()) RETURN_IF_ERROR(Collect(Confirm(doubted), true, doubted));
     const std::chrono::nanoseconds left(end_ns - Now());
@@ -268,6 +285,9 @@ Result<watch::PollReply> WatchPoll::Run(const std::function<bool()>& wanted) {
   RETURN_IF_ERROR(CheckMap());
   RETURN_IF_ERROR(done);
   for (const auto& [index, progress] : progress_) reply_.batch.progress.push_back(progress);
+  for (const std::optional<watch::SlotHash>& start : starts_) {
+    if (start) reply_.batch.starts.push_back(*start);
+  }
   for (auto& [ask, slots] : moves_) reply_.moves.push_back({std::move(slots), ask});
   return std::move(reply_);
 }

@@ -23,17 +23,22 @@ WatchedKeyspace::Waiter::~Waiter() {
   keyspace_.waiters_.erase(place_);
 }
 
-std::optional<std::vector<size_t>> WatchedKeyspace::Waiter::FindDue(
+std::optional<WatchedKeyspace::Waiter::Due> WatchedKeyspace::Waiter::FindDue(
     std::span<const watch::SlotPosition> slots, int64_t now_ns) {
   const MutexLock lock(keyspace_.mutex_);
   if (ended_ || keyspace_.closed_) return std::nullopt;
   keyspace_.polled_at_ns_ = now_ns;
   is_woken_ = false;
-  std::vector<size_t> due;
+  Due due;
   for (size_t i = 0; i < slots.size(); ++i) {
     Head& head = keyspace_.heads_[slots[i].slot.value()];
     head.polled = true;
-    if (head.last != slots[i].position || now_ns >= head.current_until_ns) due.push_back(i);
+    const bool is_current = head.read_last == head.last && now_ns < head.current_until_ns;
+    if (is_current && head.last == slots[i].position) {
+      due.at_end.emplace_back(i, head.read_hash);
+    } else {
+      due.to_read.push_back(i);
+    }
   }
   return due;
 }
@@ -51,10 +56,12 @@ void WatchedKeyspace::WakeAll() {
   for (const auto& [watcher, waiter] : waiters_) waiter->Wake();
 }
 
-void WatchedKeyspace::NoteRead(SlotId slot, uint64_t last, int64_t now_ns) {
+void WatchedKeyspace::NoteRead(SlotId slot, const state::ChangeList& list, int64_t now_ns) {
   const MutexLock lock(mutex_);
   Head& head = heads_[slot.value()];
-  head.last = std::max(head.last, last);
+  head.last = std::max(head.last, list.last);
+  head.read_last = list.last;
+  head.read_hash = list.hash.value_or(0);
   head.current_until_ns = now_ns + std::chrono::nanoseconds(kWatchRecheck).count();
 }
 

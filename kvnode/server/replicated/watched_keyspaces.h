@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "kvnode/base/mutex.h"
@@ -38,9 +39,13 @@ class WatchedKeyspace {
     Waiter(const Waiter&) = delete;
     Waiter& operator=(const Waiter&) = delete;
 
-    // The indexes of the slots that must be read. Nothing: a later poll, or Close, has ended this.
-    std::optional<std::vector<size_t>> FindDue(std::span<const watch::SlotPosition> slots,
-                                               int64_t now_ns);
+    // Both by index in the poll's slots.
+    struct Due {
+      std::vector<size_t> to_read{};
+      std::vector<std::pair<size_t, watch::ChainHash>> at_end{};  // the others, with their hashes
+    };
+    // Nothing: a later poll, or Close, has ended this one.
+    std::optional<Due> FindDue(std::span<const watch::SlotPosition> slots, int64_t now_ns);
     // Returns when something has happened since FindDue, or after `timeout`.
     void Wait(std::chrono::nanoseconds timeout);
 
@@ -56,8 +61,8 @@ class WatchedKeyspace {
     bool ended_ = false;
   };
 
-  // The slot is led here, and its list ended at `last`.
-  void NoteRead(SlotId slot, uint64_t last, int64_t now_ns);
+  // The slot is led here, and this was its list.
+  void NoteRead(SlotId slot, const state::ChangeList& list, int64_t now_ns);
   void NoteElsewhere(SlotId slot);
   void NoteGrown(SlotId slot, uint64_t last);
   void Close();
@@ -66,6 +71,8 @@ class WatchedKeyspace {
  private:
   struct Head {
     uint64_t last = 0;
+    uint64_t read_last = 0;  // `last` at the latest read
+    watch::ChainHash read_hash = 0;
     int64_t current_until_ns = INT64_MIN;
     bool polled = false;  // a poll may wait for it
   };

@@ -5,6 +5,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/metrics/process.h"
+#include "kvnode/server/api/watch_service.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/status/node_metrics.h"
 #include "kvnode/server/status/status_page.h"
@@ -93,6 +94,7 @@ metrics::Families Operators::Gather() const {
   metrics::Families families;
   AddNode(families, parts_.facts, WhyNotReady().empty());
   parts_.counters.AddTo(families);
+  parts_.watches.AddMetrics(families);
   AddListeners(families, parts_.clients.stats(), parts_.nodes.stats(), pages_.stats());
   AddQueues(families, {{"writes", parts_.fibers.live(), parts_.limits.writes_max},
                        {"reads", parts_.reads.queued(), parts_.reads.queued_max()},

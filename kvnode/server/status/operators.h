@@ -25,6 +25,8 @@
 
 namespace metaring::server {
 
+class WatchService;
+
 // Start, Stop, Reload and Apply: one caller. The rest is thread-safe.
 class Operators {
  public:
@@ -41,6 +43,7 @@ class Operators {
     const ReadPool& admins;
     const rpc::Server& clients;
     const rpc::Server& nodes;
+    const WatchService& watches;
   };
   explicit Operators(const Parts& parts);
   Operators(const Operators&) = delete;

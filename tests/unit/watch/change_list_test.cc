@@ -99,6 +99,48 @@ TEST_F(ChangeListTest, RecordsHaveTheDocumentedBytes) {
             Bytes("\1\x14\0\1\0\0\0\0\0\0\0\0\2\5", 14));
 }
 
+class HashedList : public ChangeListTest {
+ public:
+  void TestBody() override {}
+  ChainHash After(ChainHash seed, const Bytes& first_value) {
+    SetUp();
+    Log(EditChangeList{Action::kStart, 1 << 20, seed});
+    Write({MakePut("a", first_value)});
+    Write({MakePut("b", "the same in every history")});
+    return List().hash.value_or(0);
+  }
+};
+
+TEST(ChangeListHashes, DependOnTheSeedAndOnEveryEarlierWrite) {
+  const Bytes large(kListedValueBytesMax + 1, 'x');
+  EXPECT_EQ(HashedList().After(1, "x"), HashedList().After(1, "x"));
+  EXPECT_NE(HashedList().After(1, "x"), HashedList().After(2, "x"));
+  EXPECT_NE(HashedList().After(1, "x"), HashedList().After(1, "y"));
+  EXPECT_NE(HashedList().After(1, large + "x"), HashedList().After(1, large + "y"));
+}
+
+TEST_F(ChangeListTest, APositionKeepsItsHashThroughAnUpgradeAndTrims) {
+  Start();
+  Write({MakePut("a", "1")});
+  std::vector<ChainHash> hashes = {0, Page(0)->hash};
+  for (const char* value : {"2", "3"}) {
+    Log(EditChangeList{Action::kStart, 1 << 20, 77});
+    Write({MakePut("a", value)});
+    hashes.push_back(Page(0)->hash);
+  }
+  EXPECT_EQ(hashes[1], 0U);
+  EXPECT_NE(hashes[2], 0U);
+  const watch::SlotPage page = *Page(0);
+  for (const watch::Commit& commit : page.commits) {
+    EXPECT_EQ(commit.previous_hash, hashes[commit.position - 1]);
+    EXPECT_EQ(commit.hash, hashes[commit.position]);
+  }
+  for (uint64_t position = 0; position < hashes.size(); ++position) {
+    Log(EditChangeList{Action::kTrim, position});
+    EXPECT_EQ(Page(position, {}, {})->start_hash, hashes[position]);
+  }
+}
+
 TEST_F(ChangeListTest, ACommandListsItsNetEffectOnEachKey) {
   Write({MakePut("old", "1")});
   Start();

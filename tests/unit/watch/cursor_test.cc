@@ -25,7 +25,9 @@ TEST(WatchCursor, AnyCursorSurvivesItsText) {
       const uint64_t fresh = random.OneIn(20) ? kPositionMax : random.Next() >> shift;
       cursor.positions.push_back(repeats ? cursor.positions.back() : fresh);
       if (random.OneIn(20)) cursor.partial[SlotId(static_cast<uint16_t>(slot))] = UINT32_MAX;
+      if (random.OneIn(20)) cursor.pins[{SlotId(static_cast<uint16_t>(slot)), fresh}] = UINT32_MAX;
     }
+    if (random.OneIn(2)) cursor.expected = static_cast<ChainHash>(random.Next() | 1);
     const Result<Cursor> parsed = ParseCursor(FormatCursor(cursor));
     ASSERT_TRUE(parsed) << round;
     EXPECT_TRUE(*parsed == cursor) << round;

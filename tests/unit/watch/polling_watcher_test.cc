@@ -29,7 +29,13 @@ struct ScriptedNodes {
     Commit commit{.slot = SlotId(slot), .position = list.size() + 1};
     for (uint32_t i = 0; i < keys.size(); ++i)
       commit.changes.push_back({.index = i, .key = keys[i]});
+    commit.previous_hash = HashAt(commit.slot, list.size());
+    commit.hash = static_cast<ChainHash>(Xxh3(keys.back(), commit.previous_hash));
     list.push_back(commit);
+  }
+  ChainHash HashAt(SlotId slot, uint64_t position) {
+    return position == 0 ? static_cast<ChainHash>(Xxh3("seed", slot.value()))
+                         : lists[slot].at(position - 1).hash;
   }
   PollReply Answer(Peer peer, const PollRequest& request) {
     PollReply reply;
@@ -37,10 +43,13 @@ struct ScriptedNodes {
       const std::vector<Commit>& list = lists[slot];
       if (slot.value() % 2U != peer || slot == leaderless) {
         reply.moves.push_back({{slot}, slot == leaderless ? "" : "the other"});
-      } else if (!request.origin || position < list.size() || request.linearizable) {
+        continue;
+      }
+      if (request.origin) reply.batch.starts.push_back({slot, position, HashAt(slot, position)});
+      if (!request.origin || position < list.size() || request.linearizable) {
         const auto from = static_cast<ptrdiff_t>(request.origin ? position : list.size());
         reply.batch.commits.insert(reply.batch.commits.end(), list.begin() + from, list.end());
-        reply.batch.progress.push_back({slot, list.size(), true});
+        reply.batch.progress.push_back({slot, list.size(), true, HashAt(slot, list.size())});
       }
     }
     if (tamper) tamper(reply);
@@ -117,6 +126,57 @@ TEST_F(PollingWatcherTest, ItResumesInTheMiddleOfCommitsOfSeveralSlots) {
   EXPECT_EQ(ParseCursor(cursor)->partial.size(), 2U);
   for (int i = 0; i < 5; ++i) resume(1);
   EXPECT_EQ(seen, "axybc");
+}
+
+TEST_F(PollingWatcherTest, ARewoundSlotEndsRunningAndResumedWatches) {
+  auto running = Open();
+  nodes_.Append(3, {"lost"});
+  EXPECT_EQ(TakeKeys(*running), "lost");
+  const std::string cursor = FormatCursor(running->cursor());
+  EXPECT_LE(cursor.size(), 35U);
+  nodes_.lists[SlotId(3)].clear();
+  nodes_.Append(3, {"missed"});
+  EXPECT_EQ(Open(cursor)->Fill(kNoWait).error().code, ErrorCode::kTrimmed);
+  nodes_.Append(3, {"later"});
+  EXPECT_EQ(running->Fill(kNoWait).error().code, ErrorCode::kTrimmed);
+}
+
+TEST_F(PollingWatcherTest, ACursorStaysSuspectUntilTheRewoundSlotIsBack) {
+  nodes_.Append(2, {"lost"});
+  std::string cursor = FormatCursor(Open()->cursor());
+  const auto resume = [&](const Bytes& key) {
+    nodes_.Append(3, {key});
+    auto stream = Open(cursor);
+    EXPECT_EQ(TakeKeys(*stream), key);
+    cursor = FormatCursor(stream->cursor());
+  };
+  nodes_.leaderless = SlotId(2);
+  resume("a");
+  nodes_.leaderless.reset();
+  resume("b");
+  nodes_.leaderless = SlotId(2);
+  nodes_.lists[SlotId(2)].clear();
+  nodes_.Append(2, {"missed"});
+  resume("c");
+  nodes_.leaderless.reset();
+  EXPECT_EQ(Open(cursor)->Fill(kNoWait).error().code, ErrorCode::kTrimmed);
+}
+
+TEST_F(PollingWatcherTest, ACursorInsideALostCommitDoesNotSkipTheChangesOfAnother) {
+  auto stream = Open();
+  nodes_.Append(1, {"a", "b"});
+  EXPECT_EQ(TakeKeys(*stream, 1), "a");
+  nodes_.lists[SlotId(1)].clear();
+  nodes_.Append(1, {"x", "y"});
+  EXPECT_EQ(Open(FormatCursor(stream->cursor()))->Fill(kNoWait).error().code, ErrorCode::kTrimmed);
+}
+
+TEST_F(PollingWatcherTest, ACursorWithoutHashesIsAcceptedAndGainsThem) {
+  nodes_.Append(1, {"a"});
+  auto stream = Open(FormatCursor({.positions = std::vector<uint64_t>(kScriptedSlots)}));
+  EXPECT_EQ(TakeKeys(*stream), "a");
+  EXPECT_EQ(FormatCursor(stream->cursor()), FormatCursor(Open()->cursor()));
+  EXPECT_TRUE(ParseCursor(FormatCursor(stream->cursor()))->expected);
 }
 
 TEST_F(PollingWatcherTest, ASlotWithoutALeaderIsReportedAndHoldsUpNoOther) {

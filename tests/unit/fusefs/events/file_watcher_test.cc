@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <random>
 #include <set>
 #include <string>
@@ -40,7 +41,7 @@ struct WatchedVolume {
     return {kv, volume.volume(), inos, usage, volume.clock(), nullptr, /*shared=*/true};
   }
   Result<std::unique_ptr<FileWatcher>> Open(std::string_view path, std::string_view cursor = {}) {
-    return FileWatcher::Open({kv, kv.Watchers(), hints, volume.clock()}, path, cursor);
+    return FileWatcher::Open({kv, kv.Watchers(), *hints, volume.clock()}, path, cursor);
   }
   std::string Start(std::string_view path) {
     kv.SettleAll();
@@ -90,12 +91,13 @@ struct WatchedVolume {
   void Tag(std::string_view path, const Bytes& value = "v") {
     ASSERT_OK(SetXattr(ctx(), {Find(path).ref(), "user.tag", value}));
   }
+  void ForgetHints() { hints = std::make_unique<PlaceHints>(); }
 
   TestVolume volume;
   ListedKv kv;
   InoAllocator inos{volume.kv()};
   UsageLedger usage;
-  PlaceHints hints;
+  std::unique_ptr<PlaceHints> hints = std::make_unique<PlaceHints>();
 };
 
 class FileWatcherTest : public testing::Test, protected WatchedVolume {
@@ -189,6 +191,75 @@ TEST_F(FileWatcherTest, EventsAreJudgedByTheTreeOfTheirTime) {
   Add("/out/a/unseen");
   Lines seen = Seen();
   EXPECT_EQ(seen, (Lines{"create /out/a/seen", "rename /w/a /out/a"}));
+}
+
+size_t CountNamed(const Lines& lines, std::string_view part) {
+  return static_cast<size_t>(std::ranges::count_if(
+      lines, [part](const std::string& line) { return line.find(part) != std::string::npos; }));
+}
+
+TEST_F(FileWatcherTest, AMoveBeyondThePageHidesNoEarlierEvents) {
+  constexpr size_t kFiles = kWatchEventsMax + 10;
+  Add("/out/arrives", S_IFDIR);
+  for (size_t i = 0; i < kFiles; ++i) {
+    Add(fmt::format("/w/a/inside-{}", i));
+    Add(fmt::format("/out/arrives/outside-{}", i));
+  }
+  Move("/w/a", "/out/a");
+  Move("/out/arrives", "/w/arrives");
+  const Lines seen = Seen();
+  EXPECT_EQ(CountNamed(seen, "inside-"), kFiles);
+  EXPECT_EQ(CountNamed(seen, "outside-"), 0U);
+}
+
+// The busy directory is in a slot that the move does not touch, so the move can overtake its
+// events.
+class DeepWatchTest : public FileWatcherTest {
+ protected:
+  static constexpr size_t kFiles = 40;
+
+  SlotId SlotOf(std::string_view path) { return kv.slots().Of(keys::Header(Find(path).inode.ino)); }
+  void SetUp() override {
+    FileWatcherTest::SetUp();
+    const std::set<SlotId> touched = {SlotOf("/w"), SlotOf("/w/a"), SlotOf("/out"),
+                                      kv.slots().Of(keys::MoveEpoch())};
+    for (Add("/w/a/deep", S_IFDIR); touched.contains(SlotOf("/w/a/deep"));) {
+      Remove("/w/a/deep");
+      Add("/w/a/deep", S_IFDIR);
+    }
+    cursor_ = Start("/w");
+    for (size_t i = 0; i < kFiles; ++i) Add(fmt::format("/w/a/deep/inside-{}", i));
+    Move("/w/a", "/out/a");
+    for (size_t i = 0; i < kFiles; ++i) Add(fmt::format("/out/a/deep/outside-{}", i));
+    kv.SettleAll();
+  }
+  // Stops after the move.
+  Lines SeenUntilTheMove() {
+    Lines seen;
+    const std::vector<FileEvent> events = Open("/w", cursor_).value()->Poll({}, 1000).value();
+    for (const FileEvent& event : events) {
+      seen.push_back(LineOf(event));
+      cursor_ = event.cursor;
+      if (event.type == EventType::kRename) break;
+    }
+    return seen;
+  }
+};
+
+TEST_F(DeepWatchTest, AMoveThatIsDeliveredFirstHidesNoEarlierEvents) {
+  const size_t before = CountNamed(SeenUntilTheMove(), "inside-");
+  ASSERT_LT(before, kFiles);
+  ForgetHints();
+  const Lines rest = Seen();
+  EXPECT_EQ(before + CountNamed(rest, "inside-"), kFiles);
+  EXPECT_EQ(CountNamed(rest, "outside-"), 0U);
+}
+
+TEST_F(DeepWatchTest, AMoveThatWasTrimmedHidesNoEarlierEvents) {
+  const size_t before = CountNamed(SeenUntilTheMove(), "inside-");
+  kv.Trim(SlotOf("/out/a"));
+  ForgetHints();
+  EXPECT_EQ(before + CountNamed(Seen(), "inside-"), kFiles);
 }
 
 TEST_F(FileWatcherTest, RemovedParentsAreFoundBeyondThePage) {

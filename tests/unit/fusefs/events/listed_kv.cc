@@ -32,6 +32,7 @@ class ListedWatcher final : public watch::Watcher {
   const watch::Cursor& cursor() const override { return cursor_; }
   Result<watch::Batch> ReadSlot(SlotId slot, uint64_t position,
                                 const watch::Filter& filter) override {
+    if (kv_.IsTrimmed(slot, position)) return Fail(ErrorCode::kTrimmed, "trimmed");
     return kv_.Page(slot, position, filter);
   }
   void Cancel() override {}

@@ -31,6 +31,11 @@ class ListedKv final : public client::PassingKv {
   void BeginBatch() { is_batching_ = true; }
   void EndBatch();
   void SettleAll();
+  // Reads before the present end of this slot's list fail with kTrimmed.
+  void Trim(SlotId slot) { trimmed_[slot] = lists_.at(slot.value()).size(); }
+  bool IsTrimmed(SlotId slot, uint64_t position) const {
+    return trimmed_.contains(slot) && position < trimmed_.at(slot);
+  }
 
   watch::OpenWatcher Watchers();
   watch::Batch Page(SlotId slot, uint64_t position, const watch::Filter& filter) const;
@@ -53,6 +58,7 @@ class ListedKv final : public client::PassingKv {
   std::map<Bytes, std::optional<client::Record>> before_;
   std::vector<Part> unsettled_;
   std::vector<std::vector<watch::Commit>> lists_;
+  std::map<SlotId, uint64_t> trimmed_;
 };
 
 }  // namespace metaring::fusefs

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// DirectoryHistory: the parents that a directory has had, read from the changes of its header in
+// the change list of its slot. A watch that lags needs it to tell where an event happened.
+#ifndef METARING_FUSEFS_EVENTS_DIRECTORY_HISTORY_H_
+#define METARING_FUSEFS_EVENTS_DIRECTORY_HISTORY_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "fusefs/ops/ops.h"
+#include "kvnode/watch/watcher.h"
+
+namespace metaring::fusefs {
+
+// One caller. Errors are those of Watcher::ReadSlot.
+class DirectoryHistory {
+ public:
+  // `header` is the directory's present record, or nothing if it was removed. The caller knows that
+  // it has not changed since `position` of `slot`, or else calls ReadBackTo.
+  DirectoryHistory(Ino directory, SlotId slot, const std::optional<client::Record>& header,
+                   uint64_t position = UINT64_MAX);
+
+  // Of the header. The history is up to date while the header has this version. 0: it was removed.
+  uint64_t version() const { return version_; }
+  SlotId slot() const { return slot_; }
+  // Its present place, or the last one before its removal. Nothing: it is not known.
+  std::optional<Place> place() const;
+
+  // Includes the changes after `position`.
+  Status ReadBackTo(watch::Watcher& watcher, uint64_t position);
+  // Its parent after the commits for which `has_happened(position)` holds. Zero: it is not known.
+  Ino ParentAfter(const std::function<bool(uint64_t)>& has_happened) const;
+  // Its parent at a time by the writers' clocks. It reads further back as needed, and must follow
+  // ReadBackTo or a known position. Zero: it has none. Nothing: the changes were trimmed.
+  Result<std::optional<Ino>> ParentAt(watch::Watcher& watcher, int64_t time);
+
+ private:
+  // A period under one parent. The first may have begun before its position and time.
+  struct Stay {
+    uint64_t position = 0;
+    int64_t time = 0;
+    Place place = {};  // with the last name
+  };
+  static void Append(std::vector<Stay>& stays, Stay stay);
+  static void AppendHeader(std::vector<Stay>& stays, uint64_t position, ByteView raw);
+
+  Ino directory_;
+  SlotId slot_;
+  uint64_t version_;
+  uint64_t from_;            // all changes after it are included; 0 once the creation is
+  bool is_trimmed_ = false;  // the change list begins at from_
+  std::vector<Stay> stays_;  // oldest first
+};
+
+}  // namespace metaring::fusefs
+
+#endif  // METARING_FUSEFS_EVENTS_DIRECTORY_HISTORY_H_
