@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "kvnode/client/scan_pages.h"
-#include "kvnode/client/wire/withheld.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/slot.h"
 
@@ -122,9 +121,6 @@ class EventualInstant : public Instant {
     for (;;) {
       ASSIGN_OR_RETURN(const client::ScanStep step, client::NextStep(next, true));
       ASSIGN_OR_RETURN(client::ScanPage page, kv_.ScanSlot(slots_.at(part), step.request, level_));
-      for (const client::ScanItem& item : page.items) {
-        RETURN_IF_ERROR(client::CheckNoneWithheld(item));
-      }
       if (page.cursor.empty() && !step.rest) return page;
       if (!page.items.empty()) {
         page.cursor = page.items.back().key + '\0';

@@ -25,7 +25,7 @@ class Instant {
   // What can be read at the same time: each key is in one of them.
   virtual size_t parts() const = 0;
   // One page of a part, values as they are stored. Behind key K it goes on with the cursor K '\0'.
-  // kNotFound: the instant is over.
+  // Siblings may be withheld (withheld.h); Export has them. kNotFound: the instant is over.
   virtual Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) = 0;
   // One page of the versions in a part, with their times and deadlines.
   virtual Result<state::ExportPage> Export(size_t part, state::VersionCursor start) = 0;

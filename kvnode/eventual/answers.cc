@@ -89,4 +89,24 @@ state::ScanPage ToClientPage(KeyspaceId keyspace, const ReadRequest& range, Scan
   return page;
 }
 
+state::ExportPage ToSiblingPage(const state::VersionCursor& start, quorum::Record record) {
+  state::ExportPage page;
+  size_t bytes = 0;
+  for (auto each = record.versions.rbegin(); each != record.versions.rend(); ++each) {
+    if (each->deleted || each->stamp < start.version) continue;
+    bytes += start.key.size() + each->value.size();
+    // A cursor cannot stand between two siblings with the same stamp.
+    if (bytes > state::kScanBytesMax && !page.versions.empty() &&
+        page.versions.back().version != each->stamp) {
+      page.next = state::VersionCursor{start.key, each->stamp};
+      break;
+    }
+    page.versions.push_back({.key = start.key,
+                             .version = each->stamp,
+                             .value = std::move(each->value),
+                             .codec = static_cast<state::Codec>(each->codec)});
+  }
+  return page;
+}
+
 }  // namespace metaring::eventual

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "kvnode/eventual/reads.h"
+#include "kvnode/state/key_history.h"
 
 namespace metaring::eventual {
 
@@ -20,6 +21,9 @@ Result<std::vector<state::Record>> ToClientRecords(KeyspaceId keyspace,
                                                    std::vector<ReadResult> results);
 // With `range.keys_only` the records have no context, because the client sees no values.
 state::ScanPage ToClientPage(KeyspaceId keyspace, const ReadRequest& range, ScanResult result);
+// The siblings of a key from `start.version` upwards, as many as fit into a page. The oldest come
+// first, so that a write that replaces some of them between two pages is in a later page.
+state::ExportPage ToSiblingPage(const state::VersionCursor& start, quorum::Record record);
 
 }  // namespace metaring::eventual
 

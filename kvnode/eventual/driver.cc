@@ -284,6 +284,16 @@ void Driver::History(Target target, state::HistoryRequest request, Done<state::H
 
 void Driver::ExportVersions(Target target, state::ExportRequest request,
                             Done<state::ExportPage> done) {
+  if (const auto any = impl_->Admit(target.keyspace);
+      any && (*any)->HasSiblings() && request.start.version != 0) {
+    auto on_read = [start = request.start,
+                    callback = std::move(done)](Result<std::vector<ReadResult>> results) {
+      if (!results) return callback(Fail(results.error()));
+      callback(ToSiblingPage(start, std::move(results->front().record)));
+    };
+    return impl_->reads.Get(**any, target.level.value_or((*any)->info.options.consistency),
+                            {std::move(request.start.key)}, std::move(on_read));
+  }
   const auto keyspace = impl_->AdmitHistory(target);
   if (!keyspace) return done(Fail(keyspace.error()));
   if (request.probe) return done(state::ExportPage());

@@ -100,7 +100,9 @@ bool MergeSiblings(Record& into, Record other) {
 }
 
 Status CheckSiblingLimits(size_t count, size_t bytes, size_t siblings_max) {
-  if (count <= 1 || (count <= siblings_max && bytes <= kSiblingBytesMax)) return {};
+  // A restore must bring back whatever merged replicas can hold.
+  const bool is_restore = siblings_max == kRestoredSiblingsMax;
+  if (count <= 1 || (count <= siblings_max && (is_restore || bytes <= kSiblingBytesMax))) return {};
   return Fail(ErrorCode::kTooBig,
               fmt::format("the key would have {} concurrent values of {} bytes together, and the "
                           "limits are {} values and {} bytes; read the key and put the merged "

@@ -361,18 +361,24 @@ class Faults(ClientsTest):
         self.cluster.await_whole()
         self.check_all(self.check_withheld)
         file = self.directory / 'sib.backup'
-        backup = ('backup', '--keyspace', 'sib', '--consistency', 'one', file)
-        for command in ('get', 'sib', 'large'), ('scan', 'sib'), backup:
+        for command in ('get', 'sib', 'large'), ('scan', 'sib'):
             self.kvctl(*command, status=1)
             self.assertIn('2 concurrent values, which exceed 16 MiB', self.said)
         self.assertIn("key 'large'", self.said)
         self.assertEqual(len(self.kvctl('get', 'sib', 'large', '--partial')), len(large['a']))
 
+        self.kvctl('backup', '--keyspace', 'sib', file)
         self.assertTrue(self.client('c++').keyspace('sib').delete('large'))
         self.assertIsNone(self.admin.get('sib', 'large', consistency='all'))
-        self.kvctl('backup', '--keyspace', 'sib', '--resume', file)
         self.kvctl('restore', '--keyspace', 'copy', file)
         self.await_served('copy')
+        copy = self.admin.keyspace('copy', consistency='all')
+        restored = []
+        for _ in large:
+            values, context = copy.get_siblings('large', partial=True)
+            restored += values
+            copy.delete('large', context=context)
+        self.assertTrue(sorted(restored) == [value.encode() for value in large.values()])
         self.assertCountEqual(self.admin.keyspace('copy', consistency='all')
                               .get_siblings('many').values, many)
 

@@ -106,9 +106,9 @@ Result<Saved> SaveParts(const BackupArguments& args, const BackupHead& head, Ins
   Mutex mutex;
   const ProgressLine line;
   const auto take = [&](const PartPage& page) -> Status {
-    const Bytes payload = head.has_versions
-                              ? EncodeVersions(page.part, page.ends_part, page.versions)
-                              : EncodeRecords(page.part, page.ends_part, page.items);
+    const Bytes payload =
+        head.has_versions ? EncodeVersions(page.part, page.ends_part, page.versions)
+                          : EncodeRecords(page.part, page.ends_part, page.items, page.splits_key);
     const MutexLock lock(mutex);
     RETURN_IF_ERROR(writer.Append(BackupKind::kRecords, payload));
     records += page.items.size() + page.versions.size();
@@ -123,7 +123,7 @@ Result<Saved> SaveParts(const BackupArguments& args, const BackupHead& head, Ins
   return Saved{exit_status, records};
 }
 
-// While it is read an instant ends only when a store has no room for it, or with its keyspace.
+// Whether the checkpoint was ended while its keyspace still exists.
 bool HasEnded(Store& store, const Instant& instant, const Result<Saved>& saved) {
   if (saved || saved.error().code != ErrorCode::kNotFound || !instant.id()) return false;
   const auto now = store.Find(instant.info().name);
@@ -135,9 +135,10 @@ Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
   if (HasEnded(store, instant, saved)) {
     return Fail(
         ErrorCode::kNoSpace,
-        fmt::format("the backup was cancelled because a node's store is full: nodes keep "
-                    "overwritten and deleted records until a backup ends. Free space on the nodes "
-                    "that `kvctl status` shows as full or nearly full{}, and start again",
+        fmt::format("the backup was cancelled because a node's store is full, or by `kvctl "
+                    "checkpoint drop`. Nodes keep overwritten and deleted records until a backup "
+                    "ends. Pause such writes, or free space on the nodes that `kvctl status` shows "
+                    "as full or nearly full{}, and start again",
                     args.file == "-" ? "" : ", remove " + args.file));
   }
   const bool is_done = saved && saved->exit_status == kExitOk;

@@ -27,6 +27,7 @@ constexpr uint8_t kEventualFlag = 2;
 constexpr uint8_t kVersionsFlag = 4;
 constexpr uint8_t kSiblingFlag = 128;
 constexpr uint8_t kEndsPartFlag = 1;
+constexpr uint8_t kSplitsKeyFlag = 2;
 constexpr size_t kUnpackedBytesMax = 64 << 20;
 
 uint64_t ChecksumOf(BackupKind kind, uint64_t number, ByteView payload) {
@@ -71,10 +72,10 @@ Status DecodeEventualPart(ByteView raw, client::KeyspaceOptions& options) {
   return Fail(BadBackup("its header is invalid"));
 }
 
-Bytes PackBlock(uint32_t part, bool ends_part, size_t count, ByteView last_key, ByteView plain) {
+Bytes PackBlock(uint32_t part, uint8_t flags, size_t count, ByteView last_key, ByteView plain) {
   Bytes raw;
   AppendVarint(raw, part);
-  AppendU8(raw, ends_part ? kEndsPartFlag : 0);
+  AppendU8(raw, flags);
   AppendVarint(raw, count);
   AppendLengthPrefixed(raw, last_key);
   const size_t head_bytes = raw.size();
@@ -142,7 +143,8 @@ Result<BackupHead> DecodeHead(ByteView payload) {
   return head;
 }
 
-Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items) {
+Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items,
+                    bool splits_key) {
   Bytes plain;
   for (const client::ScanItem& item : items) {
     AppendLengthPrefixed(plain, item.key);
@@ -155,7 +157,8 @@ Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::Sca
       AppendLengthPrefixed(plain, sibling.value);
     }
   }
-  return PackBlock(part, ends_part, items.size(),
+  const uint8_t flags = (ends_part ? kEndsPartFlag : 0) | (splits_key ? kSplitsKeyFlag : 0);
+  return PackBlock(part, flags, items.size(),
                    items.empty() ? ByteView() : ByteView(items.back().key), plain);
 }
 
@@ -171,7 +174,7 @@ Bytes EncodeVersions(uint32_t part, bool ends_part,
     AppendU8(plain, static_cast<uint8_t>(each.codec));
     AppendLengthPrefixed(plain, each.value);
   }
-  return PackBlock(part, ends_part, versions.size(),
+  return PackBlock(part, ends_part ? kEndsPartFlag : 0, versions.size(),
                    versions.empty() ? ByteView() : ByteView(versions.back().key), plain);
 }
 
@@ -179,7 +182,9 @@ Result<BackupRecords> DecodeRecords(ByteView payload) {
   Reader reader(payload);
   BackupRecords records;
   records.part = static_cast<uint32_t>(reader.Varint());
-  records.ends_part = (reader.U8() & kEndsPartFlag) != 0;
+  const uint8_t flags = reader.U8();
+  records.ends_part = (flags & kEndsPartFlag) != 0;
+  records.splits_key = (flags & kSplitsKeyFlag) != 0;
   records.count = reader.Varint();
   const ByteView last_key = reader.LengthPrefixed();
   records.packed = reader.rest();
@@ -304,7 +309,8 @@ Result<BackupProgress> ReadProgress(const std::string& path) {
       return Fail(BadBackup("a block belongs to an unknown part"));
     BackupProgress::Part& part = progress.parts[records.part];
     part.ended = records.ends_part;
-    if (records.last_key) part.last_key = std::move(records.last_key);
+    // A key whose siblings are incomplete is read again. Equal siblings are restored once.
+    if (records.last_key && !records.splits_key) part.last_key = std::move(records.last_key);
     progress.records += records.count;
   }
 }

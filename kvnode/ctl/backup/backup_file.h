@@ -26,6 +26,9 @@
 //   record   may be followed by its siblings, newest first, which `count` leaves out:
 //            key(empty) codec(u8, plus 128) value(length-prefixed)
 //
+// Siblings that exceed 16 MiB together are saved as several records of the same key, each in a
+// block of its own. All but the last of those blocks have flag 2.
+//
 // Format 3 is written only for a keyspace that keeps history or has had a key with a TTL. It begins
 // with "METARING BACKUP 3\n". Its head has flag 4, and flag 2 as above for an lww keyspace.
 //
@@ -63,6 +66,7 @@ struct BackupHead {
 struct BackupRecords {
   uint32_t part = 0;
   bool ends_part = false;
+  bool splits_key = false;  // the next block of the part has further siblings of the last key
   uint64_t count = 0;
   std::optional<Bytes> last_key;  // nothing: it has no records
   ByteView packed;                // of the block
@@ -79,7 +83,8 @@ struct BackupBlock {
 uint64_t MarkOf(const BackupHead& head);
 Bytes EncodeHead(const BackupHead& head);
 Result<BackupHead> DecodeHead(ByteView payload);  // kCorrupt, kFormatMismatch
-Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items);
+Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::ScanItem>& items,
+                    bool splits_key = false);
 Result<BackupRecords> DecodeRecords(ByteView payload);  // kCorrupt
 Result<std::vector<client::ScanItem>> Unpack(const BackupRecords& records);
 // The same two for format 3.

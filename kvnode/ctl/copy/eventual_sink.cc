@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/client/remote/await.h"
+#include "kvnode/client/wire/withheld.h"
 
 namespace metaring::ctl {
 namespace {
@@ -34,7 +35,8 @@ Status EventualSink::DropStored(Pending& pending) {
     return kv_->Get(pending.key, options_, cluster_.DefaultDeadline(), std::move(done));
   };
   ASSIGN_OR_RETURN(const Found stored, client::Await<Found>(cluster_.nodes(), get));
-  if (!stored) return {};
+  // A put replaces an equal sibling, so values that cannot be read can be written again.
+  if (!stored || client::HasWithheld(*stored)) return {};
   ASSIGN_OR_RETURN(const std::vector<Bytes> values, client::DistinctValues(*stored));
   std::erase_if(pending.values, [&](const client::Record& each) {
     const Result<Bytes> value = state::Decode(each.codec, each.value);

@@ -2,7 +2,7 @@
 //
 // EventualSink writes the records of a backup into an eventual keyspace, which has no transactions.
 // It keeps many puts in flight instead. Siblings are written without a context, oldest first, so
-// they become siblings again. Nodes raise the limit on their count until the restore has finished.
+// they become siblings again. Nodes raise the limits on siblings until the restore has finished.
 #ifndef METARING_KVNODE_CTL_COPY_EVENTUAL_SINK_H_
 #define METARING_KVNODE_CTL_COPY_EVENTUAL_SINK_H_
 

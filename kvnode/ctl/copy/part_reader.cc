@@ -4,12 +4,34 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <memory>
 #include <utility>
 
+#include "kvnode/client/wire/withheld.h"
 #include "kvnode/ctl/exit_status.h"
 
 namespace metaring::ctl {
 namespace {
+
+// Reads the siblings of a key that do not fit into one reply. Each page becomes one item.
+Status ReadSiblings(Instant& instant, uint32_t part, const Bytes& key,
+                    const std::function<Status(PartPage page)>& take) {
+  for (std::optional<state::VersionCursor> next = state::VersionCursor{key, 1}; next;) {
+    ASSIGN_OR_RETURN(state::ExportPage page, instant.Export(part, *std::move(next)));
+    next = std::move(page.next);
+    if (page.versions.empty()) continue;
+    const auto siblings = std::make_shared<state::Versions>();
+    for (auto each = page.versions.rbegin(); each != page.versions.rend(); ++each) {
+      siblings->others.push_back({std::move(each->value), each->codec, each->version});
+    }
+    PartPage piece{.part = part, .items = {}, .splits_key = next.has_value()};
+    piece.items.push_back({key, std::move(siblings->others.front())});
+    siblings->others.erase(siblings->others.begin());
+    piece.items.back().record.versions = siblings;
+    RETURN_IF_ERROR(take(std::move(piece)));
+  }
+  return {};
+}
 
 Status ReadPart(Instant& instant, uint32_t part, Bytes cursor, const Lane& lane,
                 const std::function<Status(PartPage page)>& take) {
@@ -20,7 +42,16 @@ Status ReadPart(Instant& instant, uint32_t part, Bytes cursor, const Lane& lane,
     ASSIGN_OR_RETURN(client::ScanPage page, instant.Scan(part, request));
     request.cursor = std::move(page.cursor);
     const bool ends = request.cursor.empty();
-    RETURN_IF_ERROR(take({part, ends, std::move(page.items)}));
+    std::vector<client::ScanItem> items;
+    for (client::ScanItem& item : page.items) {
+      if (!client::HasWithheld(item.record)) {
+        items.push_back(std::move(item));
+        continue;
+      }
+      RETURN_IF_ERROR(take({part, false, std::exchange(items, {})}));
+      RETURN_IF_ERROR(ReadSiblings(instant, part, item.key, take));
+    }
+    RETURN_IF_ERROR(take({part, ends, std::move(items)}));
     if (ends) return {};
   }
   return {};

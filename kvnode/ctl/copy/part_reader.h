@@ -22,6 +22,7 @@ struct PartPage {
   bool ends_part = false;
   std::vector<client::ScanItem> items;            // of the part's keys the next
   std::vector<client::KeyVersion> versions = {};  // in their place, with `exports`
+  bool splits_key = false;  // the next page has further siblings of the last key
 };
 // Where a part goes on; nothing: it is over.
 struct PartStart {
