@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The history of keys, and keys that expire, served on the clients' port from cluster version 2 on.
-// Keyspaces with siblings have neither. The rules of kv.thrift apply.
+// Keyspaces with siblings have neither. The list of checkpoints is here too.
+// The rules of kv.thrift apply.
 include "kv.thrift"
 
 namespace cpp metaring.wire
@@ -55,6 +56,8 @@ struct HistoryReply {
 
 // For backups: the retained versions in one slot, by key and then newest first. A strong keyspace
 // is read at target.checkpoint, if that is given.
+// A keyspace with siblings needs a start_version. The reply then has the concurrent values of
+// start_key alone, from that version upwards. They may be too large together for a get.
 struct HistoryExportRequest {
   1: optional kv.Target target
   2: optional i32 slot
@@ -79,6 +82,20 @@ struct HistoryImportRequest {
 struct HistoryImportReply {
 }
 
+// For admins: the checkpoints (kv.thrift) in the replicas that this node holds of a keyspace.
+struct CheckpointListRequest {
+  1: optional kv.Target target
+}
+struct CheckpointInfo {
+  1: optional i64 checkpoint
+  2: optional string client       // absent: an admin, or any caller before cluster version 3
+  3: optional i32 idle_seconds    // since this node last heard of a use
+  4: optional i32 idle_seconds_max
+}
+struct CheckpointListReply {
+  1: optional list<CheckpointInfo> checkpoints
+}
+
 service Versions extends kv.Kv {
   PutExpiringReply put_expiring(1: PutExpiringRequest request)
       throws (1: kv.KvError error)
@@ -88,5 +105,8 @@ service Versions extends kv.Kv {
   HistoryExportReply history_export(1: HistoryExportRequest request)
       throws (1: kv.KvError error)
   HistoryImportReply history_import(1: HistoryImportRequest request)
+      throws (1: kv.KvError error)
+
+  CheckpointListReply checkpoint_list(1: CheckpointListRequest request)
       throws (1: kv.KvError error)
 }

@@ -372,8 +372,8 @@ struct TransactReply {
 // All that was answered before the request is in it, and nothing of it by half: neither a
 // transaction nor the second of two writes of which one waited for the other. New writes of the
 // keyspace wait for a moment while it is made. It takes the room of what is replaced and deleted
-// meanwhile; a full store ends it. Four at a time, else TOO_BIG. BUSY: writes that had begun before
-// did not come to an end.
+// meanwhile, and a full store ends it if that is much. TOO_BIG: a limit of kvctl-checkpoint(1) is
+// reached. BUSY: writes in progress did not finish. checkpoint_list is in history.thrift.
 struct CheckpointCreateRequest {
   1: optional Target target
   2: optional i32 idle_seconds    // when not renewed for so long it ends; 10 to 86,400; absent: 600

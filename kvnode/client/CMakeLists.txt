@@ -9,7 +9,7 @@ metaring_library(metaring_client
           remote/frozen_kv.cc remote/map_fetcher.cc remote/node_set.cc remote/read_cache.cc
           remote/remote_admin.cc remote/remote_call.cc remote/remote_cluster.cc
           remote/claimed_kv.cc remote/lease_link.cc remote/lease_session.cc wire/wire_lease.cc
-          remote/certificate_files.cc remote/remote_repair.cc
+          remote/certificate_files.cc remote/remote_checkpoints.cc remote/remote_repair.cc
           remote/remote_kv.cc remote/request_ids.cc remote/retry.cc remote/router.cc
           remote/slot_multi_get.cc remote/slot_reads.cc remote/slot_scan.cc remote/typed_call.cc
           wire/wire.cc wire/wire_admin.cc wire/wire_map.cc wire/wire_status.cc

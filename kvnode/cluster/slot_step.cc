@@ -60,7 +60,6 @@ struct CheckBody {
 };
 
 bool UsesReserve(const state::Command& command) {
-  if (std::holds_alternative<state::BeginCheckpoint>(command.body)) return false;
   const auto* const prepare = std::get_if<state::Prepare>(&command.body);
   return prepare == nullptr || state::MayUseReserve(prepare->part);
 }

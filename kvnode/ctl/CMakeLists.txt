@@ -10,7 +10,7 @@ set_source_files_properties(backup/backup.cc cluster/cluster.cc cluster/ring.cc 
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 metaring_library(metaring_ctl_store
   SOURCES bytes_argument.cc completion.cc instant.cc note.cc store.cc store_access.cc
-          backup/backup.cc backup/backup_file.cc backup/backup_source.cc
+          backup/backup.cc backup/backup_file.cc backup/backup_source.cc backup/checkpoint.cc
           cluster/ask_nodes.cc cluster/cluster.cc cluster/cluster_setup.cc cluster/key_slot.cc
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
           cluster/upgrade.cc cluster/versions.cc

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvnode/ctl/backup/backup.h"
+#include "kvnode/ctl/backup/checkpoint.h"
 #include "kvnode/ctl/bench/bench.h"
 #include "kvnode/ctl/bench/bench_kv.h"
 #include "kvnode/ctl/cluster/cluster.h"
@@ -43,11 +44,12 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   using namespace metaring::ctl;  // NOLINT(google-build-using-namespace)
   std::vector<Command> all;
   for (const auto& add :
-       {AddKvCommands,     AddTxnCommand,      AddWatchCommand,   AddKeyspaceCommands,
-        AddVolumeCommands, AddFsCommands,      AddBackupCommands, AddStatusCommand,
-        AddTopCommand,     AddDoctorCommand,   AddDebugCommands,  AddRingCommands,
-        AddRepairCommand,  AddClusterCommands, AddGrantCommands,  AddCertCommands,
-        AddDevCommands,    AddBenchCommands,   AddBenchKvCommand, AddCompletionCommand}) {
+       {AddKvCommands,       AddTxnCommand,    AddWatchCommand,    AddKeyspaceCommands,
+        AddVolumeCommands,   AddFsCommands,    AddBackupCommands,  AddCheckpointCommands,
+        AddStatusCommand,    AddTopCommand,    AddDoctorCommand,   AddDebugCommands,
+        AddRingCommands,     AddRepairCommand, AddClusterCommands, AddGrantCommands,
+        AddCertCommands,     AddDevCommands,   AddBenchCommands,   AddBenchKvCommand,
+        AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

@@ -26,6 +26,7 @@ void PutCheckpoint(store::Txn& txn, Scope scope, const Checkpoint& checkpoint) {
   AppendLittleU32(raw, checkpoint.idle_seconds);
   AppendU8(raw, static_cast<uint8_t>((checkpoint.still ? kStillFlag : 0) |
                                      (checkpoint.ending ? kEndingFlag : 0)));
+  AppendCheckpointOwner(raw, checkpoint.owner);
   PutSealed(txn, CheckpointKey(scope, checkpoint.id), raw);
 }
 
@@ -71,7 +72,43 @@ Result<SomeKept> TakeSome(const store::View& view, Scope scope, uint64_t mark) {
   return some;
 }
 
+Status CheckCheckpointLimits(const std::vector<Checkpoint>& all, const CheckpointOwner& owner) {
+  size_t in_pool = 0;
+  size_t of_client = 0;
+  for (const Checkpoint& each : all) {
+    if (each.owner.pool == owner.pool) ++in_pool;
+    if (!owner.client.empty() && each.owner.client == owner.client) ++of_client;
+  }
+  if (of_client >= kClientCheckpointsMax) {
+    return Fail(
+        ErrorCode::kTooBig,
+        fmt::format("client \"{}\" already has {} checkpoints of the keyspace, which is the "
+                    "limit; drop one or wait for it to expire",
+                    Escaped(owner.client), of_client));
+  }
+  if (in_pool < kCheckpointsMax) return {};
+  return Fail(ErrorCode::kTooBig,
+              fmt::format("the keyspace already has {} checkpoints of callers with these rights, "
+                          "which is the limit; see `kvctl checkpoint list`, and drop one or wait "
+                          "for it to expire",
+                          in_pool));
+}
+
 }  // namespace
+
+void AppendCheckpointOwner(Bytes& raw, const CheckpointOwner& owner) {
+  if (owner.pool == CheckpointOwner::Pool::kAdmins) return;
+  AppendU8(raw, static_cast<uint8_t>(owner.pool));
+  AppendLengthPrefixed(raw, owner.client);
+}
+
+bool TakeCheckpointOwner(Reader& reader, CheckpointOwner& owner) {
+  using Pool = CheckpointOwner::Pool;
+  if (!reader.ok() || reader.Done()) return reader.ok();
+  owner.pool = static_cast<Pool>(reader.U8());
+  owner.client = reader.LengthPrefixed();
+  return reader.ok() && (owner.pool == Pool::kReaders || owner.pool == Pool::kWriters);
+}
 
 // --- looks ---------------------------------------------------------------------------------------
 
@@ -103,7 +140,7 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
     const uint8_t flags = reader.U8();
     each.still = (flags & kStillFlag) != 0;
     each.ending = (flags & kEndingFlag) != 0;
-    if (!name.Done() || !reader.Done()) {
+    if (!name.Done() || !TakeCheckpointOwner(reader, each.owner) || !reader.Done()) {
       return Damaged(cursor->key(), "is not a valid checkpoint");
     }
   }
@@ -111,6 +148,22 @@ Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope s
   std::sort(all.begin(), all.end(),
             [](const Checkpoint& a, const Checkpoint& b) { return a.mark < b.mark; });
   return all;
+}
+
+Result<bool> KeepsMoreThan(const store::View& view, Scope scope, const Checkpoint& checkpoint,
+                           uint64_t bytes) {
+  uint64_t kept = 0;
+  const Bytes range = KeptKey(scope, checkpoint.mark, "");
+  const auto cursor = view.NewCursor();
+  for (cursor->SeekPrefix(range); cursor->Valid() && kept <= bytes; cursor->Next()) {
+    kept += cursor->key().size() + cursor->value().size();
+    const Bytes data_key = StoreKey(scope, KeyKind::kData, cursor->key().substr(kKeptPrefixBytes));
+    const auto stored = DecodeStored(data_key, cursor->value());
+    if (!stored || !stored->chunked) continue;
+    if (const auto head = DecodeHead(data_key, *stored)) kept += head->bytes;
+  }
+  RETURN_IF_ERROR(cursor->status());
+  return kept > bytes;
 }
 
 Result<ReadPoint> PointOf(const store::View& view, Scope scope, std::optional<CheckpointId> at) {
@@ -172,12 +225,8 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   ASSIGN_OR_RETURN(std::vector<Checkpoint> all, ReadCheckpoints(txn, scope));
   const auto found = FindIn(all, begin.id);
   if (found != all.end()) return TransactReply{!found->ending, found->mark, 0, {}};
-  if (all.size() >= kCheckpointsMax) {
-    return Fail(ErrorCode::kTooBig, fmt::format("the keyspace already has {} checkpoints, which is "
-                                                "the limit; drop one or wait for it to expire",
-                                                kCheckpointsMax));
-  }
-  PutCheckpoint(txn, scope, {begin.id, version, begin.idle_seconds});
+  RETURN_IF_ERROR(CheckCheckpointLimits(all, begin.owner));
+  PutCheckpoint(txn, scope, {begin.id, version, begin.idle_seconds, true, false, begin.owner});
   KnownOf(scope).newest_mark.reset();
   return TransactReply{true, version, 0, {}};
 }

@@ -17,13 +17,15 @@
 // A large value's chunks stay where they are, and go with the last head that names them.
 //
 //   kind 's' : rest = id(u64 BE); the value is mark(u64 LE) idle_seconds(u32 LE)
-//              flags(u8: 1 still, 2 ending)
+//              flags(u8: 1 still, 2 ending) [owner]
+//   owner    = pool(u8: 1 readers, 2 writers) client(length-prefixed); cluster version 3
 //   kind 'k' : rest = mark(u64 BE), then the user's key; the value is the stored record of the data
 #ifndef METARING_KVNODE_STATE_CHECKPOINT_H_
 #define METARING_KVNODE_STATE_CHECKPOINT_H_
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "kvnode/base/ids.h"
@@ -36,10 +38,20 @@ namespace metaring::state {
 // Random. A checkpoint of a keyspace is one of the same id in each of its slots.
 using CheckpointId = StrongId<struct CheckpointIdTag>;
 
-inline constexpr size_t kCheckpointsMax = 4;  // of a scope at a time, with those that are ending
+// Of one scope at a time, including those that are ending.
+inline constexpr size_t kCheckpointsMax = 4;        // in each pool
+inline constexpr size_t kClientCheckpointsMax = 2;  // of one client
 // Of kept records, by one command.
 inline constexpr size_t kEndedItemsMax = 1024;
 inline constexpr size_t kEndedBytesMax = 1 << 20;  // and at least one
+
+// Each pool has its own limit, so that callers cannot use up the checkpoints of those with more
+// rights. Before cluster version 3 all checkpoints are in the pool of the admins.
+struct CheckpointOwner {
+  enum class Pool : uint8_t { kAdmins = 0, kReaders = 1, kWriters = 2 };
+  Pool pool = Pool::kAdmins;
+  std::string client = {};  // the name in its certificate; empty for kAdmins
+};
 
 struct Checkpoint {
   CheckpointId id;
@@ -47,24 +59,34 @@ struct Checkpoint {
   uint32_t idle_seconds = 0;  // when nobody has used it for so long, it may be ended
   bool still = true;          // nothing was written since
   bool ending = false;        // nobody reads it any more
+  CheckpointOwner owner = {};
 };
 
 // --- commands ------------------------------------------------------------------------------------
 
-// Applied::version is its mark. Said again it changes nothing. kTooBig: there are kCheckpointsMax.
+// Applied::version is its mark. Repeating it changes nothing. kTooBig: a limit is reached.
 struct BeginCheckpoint {
   CheckpointId id;
   uint32_t idle_seconds = 0;
+  CheckpointOwner owner = {};
 };
 // To be said until it has succeeded: then nothing of it is left.
 struct EndCheckpoint {
   CheckpointId id;
 };
 
+// The owner ends a command or a record, and takes no bytes for kAdmins. False: it is malformed.
+void AppendCheckpointOwner(Bytes& raw, const CheckpointOwner& owner);
+bool TakeCheckpointOwner(Reader& reader, CheckpointOwner& owner);
+
 // --- looks ---------------------------------------------------------------------------------------
 
 // By their marks.
 Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope scope);
+
+// Whether the records that are kept for the checkpoint take more than `bytes`.
+Result<bool> KeepsMoreThan(const store::View& view, Scope scope, const Checkpoint& checkpoint,
+                           uint64_t bytes);
 
 // Whether it is there, and the scope stood still since: nothing was written, and nothing is
 // prepared that may be committed already. kNotFound.

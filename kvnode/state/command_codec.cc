@@ -19,6 +19,7 @@
 //   kind 7   = resolve: id
 //   kind 8   = forget: count(varint) id*
 //   kind 9   = begin checkpoint: checkpoint(u64 LE) idle_seconds(varint)
+//              [owner (checkpoint.h); cluster version 3]
 //   kind 10  = end checkpoint: checkpoint(u64 LE)
 //   kind 11  = lease session: session(u64 LE) fields (lease_session.h); cluster version 2
 //   kind 12  = expire: terms count(varint) key*; this and the next three need cluster version 2
@@ -302,6 +303,7 @@ BeginCheckpoint TakeBeginCheckpoint(Reader& reader) {
   BeginCheckpoint begin;
   begin.id = CheckpointId(reader.LittleU64());
   begin.idle_seconds = TakeNumber<uint32_t>(reader);
+  Expect(reader, TakeCheckpointOwner(reader, begin.owner));
   return begin;
 }
 
@@ -489,6 +491,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const BeginCheckpoint& 
   Bytes raw = Begin(CommandKind::kBeginCheckpoint, scope, log_time_nanos, 16);
   AppendLittleU64(raw, begin.id.value());
   AppendVarint(raw, begin.idle_seconds);
+  AppendCheckpointOwner(raw, begin.owner);
   return raw;
 }
 

@@ -2,6 +2,7 @@
 """kvctl backup and restore on three nodes: while others write, while nodes die, interrupted."""
 
 import concurrent.futures
+import contextlib
 import os
 import resource
 import signal
@@ -205,6 +206,36 @@ class Backup(BackupTest):
         self.kvctl('backup', '--keyspace', 'ks', self.file, *saver, status=1)
         self.kvctl('grant', 'set', 'saver', 'ks', 'read')
         self.kvctl('backup', '--keyspace', 'ks', self.file, *saver)
+
+    def test_readers_cannot_take_the_checkpoints_of_a_backup(self):
+        self.kvctl('keyspace', 'create', 'ks')
+        pki = self.dev / 'pki'
+        with contextlib.ExitStack() as held:
+            for name in 'first', 'second':
+                self.kvctl('cert', 'create-client', name, '--dir', pki)
+                self.kvctl('grant', 'set', name, 'ks', 'read')
+                reader = held.enter_context(metaring.Client(
+                    config=str(self.dev / 'kvctl.toml'), timeout=120,
+                    cert=str(pki / f'{name}.crt'), key=str(pki / f'{name}.key')))
+                with self.assertRaisesRegex(metaring.TooBig, f'client "{name}" already has 2'):
+                    for _ in range(3):
+                        held.enter_context(contextlib.suppress(metaring.PermissionDenied))
+                        snapshot = held.enter_context(reader.keyspace('ks').checkpoint())
+            self.kvctl('backup', '--keyspace', 'ks', self.file)
+
+            def await_clients(*names):
+                wait_until(lambda: sorted(each['client'] or '' for each in self.kvctl_json(
+                    'checkpoint', 'list')) == list(names), f'the checkpoints are of {names}')
+            await_clients('first', 'first', 'second', 'second')
+            self.kvctl('grant', 'remove', 'first', 'ks')
+            await_clients('second', 'second')
+            for line in self.kvctl('checkpoint', 'list', 'ks').decode().splitlines()[1:]:
+                self.kvctl('checkpoint', 'drop', *line.split()[:2])
+            await_clients()
+            self.assertRaises(metaring.NotFound, snapshot.get, 'a')
+        for wrong, status in ('123', 1), ('xyz', 2):
+            self.kvctl('checkpoint', 'drop', 'ks', wrong, status=status)
+            self.assertIn('kvctl checkpoint list', self.said)
 
 
 class Volumes(BackupTest):

@@ -163,7 +163,7 @@ class HangingDisks(ClusterTest):
 
 class FullStores(ClusterTest):
     def test_a_backup_that_has_no_room(self):
-        """It waits for its reader while the stores get full."""
+        """It waits for its reader while the records that it keeps fill the stores."""
         cluster = Cluster(self, store={'quota_bytes': '64M', 'reserve_bytes': '8M'})
         with cluster.client() as client:
             client.keyspace_create('ks')
@@ -180,6 +180,7 @@ class FullStores(ClusterTest):
             with subprocess.Popen(command, stdout=subprocess.PIPE,
                                   stderr=subprocess.PIPE) as backup:
                 self.assertEqual(len(backup.stdout.read(1000)), 1000)
+                put_all('old')
                 with self.assertRaises(metaring.NoSpace):
                     for attempt in range(100):
                         put_all(f'new-{attempt}')
@@ -188,6 +189,39 @@ class FullStores(ClusterTest):
                 _, said = backup.communicate(timeout=120)
             self.assertEqual(backup.returncode, 1)
             self.assertIn(b"cancelled because a node's store is full", said)
+
+    def test_a_full_cluster_is_backed_up_and_freed_of_its_history(self):
+        cluster = Cluster(self, store={'quota_bytes': '16M', 'reserve_bytes': '4M',
+                                       'overlay_age_ms': 100})
+        client = cluster.client()
+        self.addCleanup(client.close)
+        client.keyspace_create('ks', keep_versions=2)
+        cluster.await_whole()
+        keyspace, pki = client.keyspace('ks'), cluster.nodes[0].pki
+
+        def kvctl(*arguments, **options):
+            return run(KVCTL, *arguments, '-e', cluster.endpoints, '--ca', pki / 'ca.crt',
+                       '--cert', pki / 'root.crt', '--key', pki / 'root.key', **options)
+
+        def is_stored(key):
+            try:
+                return keyspace.put(key, os.urandom(len(VALUE)))
+            except metaring.NoSpace:
+                return False
+        numbers = itertools.count()
+        wait_until(lambda: not any([is_stored(f'key-{next(numbers)}') for _ in range(20)]),
+                   'the cluster is full')
+        keys = [item.key for item in keyspace.scan(keys_only=True)]
+        with keyspace.checkpoint() as held:
+            self.assertIn(f'{len(keys)} records saved',
+                          kvctl('backup', '--keyspace', 'ks', self.directory / 'backup'))
+            keyspace.delete_many(keys)
+            self.assertRaisesRegex(metaring.NoSpace, 'keeps history.*alter ks --keep-for 1s',
+                                   keyspace.put, 'more', VALUE)
+            self.assertIn('kvctl keyspace alter ks --keep-for 1s', kvctl('doctor', status=1))
+            kvctl('keyspace', 'alter', 'ks', '--keep-for', '1s')
+            wait_until(lambda: all(is_stored(key) for key in keys[:10]), 'there is space again')
+            self.assertRaises(metaring.NotFound, lambda: list(held.scan()))
 
 
 if __name__ == '__main__':

@@ -237,6 +237,12 @@ std::vector<Bytes> Seeds() {
               For(2, state::EncodeCommand(scope, 5, state::Expire{terms, {"k", ""}})),
               For(2, state::EncodeCommand(scope, 5, state::Trim{terms})),
               For(2, state::EncodeCommand(scope, 5, restore)),
+              For(2, state::EncodeCommand(scope, 5, state::EditChangeList{.number = 9, .seed = 7})),
+              For(2, state::EncodeCommand(
+                         scope, 5,
+                         state::BeginCheckpoint{state::CheckpointId(1),
+                                                60,
+                                                {state::CheckpointOwner::Pool::kReaders, "a"}})),
               For(13, Bytes("\0\2\7\x78\1\5\x64", 7)), For(13, Bytes("\0\1\2\0\3k", 6))});
   const std::vector<Bytes> more = FilesystemSeeds();
   all.insert(all.end(), more.begin(), more.end());

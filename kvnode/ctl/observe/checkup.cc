@@ -219,6 +219,9 @@ std::vector<Finding> FindingsOf(const Checkup& checkup) {
     if (auto ring = RingFinding(checkup.map->ring_size, checkup.nodes.size())) {
       findings.push_back(*std::move(ring));
     }
+    for (Finding& each : findings::HistoryFindings(checkup.map->keyspaces, findings)) {
+      findings.push_back(std::move(each));
+    }
     for (Finding& each : findings::KeyspaceFindings(checkup.map->keyspaces)) {
       findings.push_back(std::move(each));
     }

@@ -38,6 +38,20 @@ std::string_view OutcomeOf(const Error* error) {
   return error == nullptr ? "done" : ErrorCodeName(error->code);
 }
 
+// Deleting keys is the usual remedy for kNoSpace, but it frees nothing in a keyspace with history.
+Error WithHistoryAdvice(Error error, const client::KeyspaceInfo& keyspace) {
+  constexpr std::string_view kCommand = "kvctl keyspace alter";
+  // The node that a request was forwarded to has added it already.
+  if (!keyspace.options.history.IsOn() || error.message.find(kCommand) != std::string::npos) {
+    return error;
+  }
+  error.message += fmt::format(
+      "; keyspace \"{1}\" keeps history, so its deleted, expired and overwritten values still take "
+      "space; `{0} {1} --keep-for 1s` drops them",
+      kCommand, keyspace.name);
+  return error;
+}
+
 }  // namespace
 
 Bytes EncodeRefusal(ByteView method, const Error& error) {
@@ -134,11 +148,10 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   Status map_is_current = parts_.readiness.CheckMapIsCurrent();
   const bool lists = exchange.rpc == Rpc::kKeyspaceList || exchange.rpc == Rpc::kGrantList;
   if (lists && !map_is_current) return map_is_current;
-  std::optional<Access> granted;
   if (peer.role == rpc::Role::kClient && row.client == Right::kByGrant) {
-    granted = parts_.grants.Of(peer.name, keyspace);
+    exchange.granted = parts_.grants.Of(peer.name, keyspace);
   }
-  if (!IsAllowed(row, peer.role, granted)) {
+  if (!IsAllowed(row, peer.role, exchange.granted)) {
     if (!map_is_current) return map_is_current;
     return Fail(Denied(exchange));
   }
@@ -270,7 +283,8 @@ void Front::NoteEnd(const Exchange& exchange, const Error* error) {
 
 void Front::Refuse(Exchange& exchange, const Error& error) {
   NoteEnd(exchange, &error);
-  exchange.call.Refuse(error);
+  const bool lacks_space = error.code == ErrorCode::kNoSpace && exchange.keyspace != nullptr;
+  exchange.call.Refuse(lacks_space ? WithHistoryAdvice(error, exchange.keyspace->info()) : error);
 }
 
 }  // namespace metaring::server

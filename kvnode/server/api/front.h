@@ -78,6 +78,7 @@ struct Exchange {
   std::unique_ptr<Forwardable> forwardable;       // null: the request is not forwarded
   EventualNode* eventual = nullptr;               // serves the keyspace, if it is an eventual one
   std::optional<placement::Consistency> consistency;
+  std::optional<Access> granted;  // to a client in the keyspace; an admin needs none
 };
 
 // Thread-safe, after all Add.

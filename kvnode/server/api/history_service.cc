@@ -3,6 +3,7 @@
 
 #include <Kv.tcc>
 #include <Versions.tcc>
+#include <chrono>
 #include <history_types.tcc>
 #include <kv_types.tcc>
 #include <optional>
@@ -90,6 +91,21 @@ Result<wire::HistoryImportReply> ServeImport(const Exchange& exchange,
   return wire::HistoryImportReply();
 }
 
+Result<wire::CheckpointListReply> ListCheckpoints(const Exchange& exchange,
+                                                  wire::CheckpointListRequest& /*request*/) {
+  ASSIGN_OR_RETURN(const auto all, exchange.keyspace->ListCheckpoints());
+  wire::CheckpointListReply reply;
+  for (const auto& [checkpoint, idle] : all) {
+    wire::CheckpointInfo& info = reply.checkpoints.emplace_back();
+    info.__set_checkpoint(static_cast<int64_t>(checkpoint.id.value()));
+    if (!checkpoint.owner.client.empty()) info.__set_client(checkpoint.owner.client);
+    info.__set_idle_seconds(static_cast<int32_t>(idle / std::chrono::seconds(1)));
+    info.__set_idle_seconds_max(static_cast<int32_t>(checkpoint.idle_seconds));
+  }
+  reply.__isset.checkpoints = true;
+  return reply;
+}
+
 }  // namespace
 
 void AddHistoryMethods(Front& front, rpc::Dispatcher& dispatcher) {
@@ -97,6 +113,7 @@ void AddHistoryMethods(Front& front, rpc::Dispatcher& dispatcher) {
   front.Add<Rpc::kHistory>(dispatcher, Runs::kOnFiber, ServeHistory);
   front.Add<Rpc::kHistoryExport>(dispatcher, Runs::kOnReadThread, ServeExport);
   front.Add<Rpc::kHistoryImport>(dispatcher, Runs::kOnFiber, ServeImport);
+  front.Add<Rpc::kCheckpointList>(dispatcher, Runs::kOnReadThread, ListCheckpoints);
 }
 
 }  // namespace metaring::server

@@ -97,6 +97,13 @@ constexpr std::chrono::seconds kIdleDefault{600};
 constexpr std::chrono::seconds kIdleMin{10};
 constexpr std::chrono::seconds kIdleMax{86'400};
 
+state::CheckpointOwner CheckpointOwnerOf(const Exchange& exchange) {
+  using Pool = state::CheckpointOwner::Pool;
+  if (!exchange.granted) return {};
+  return {exchange.granted == Access::kRead ? Pool::kReaders : Pool::kWriters,
+          exchange.call.peer().name};
+}
+
 Result<wire::CheckpointCreateReply> CreateCheckpoint(const Exchange& exchange,
                                                      wire::CheckpointCreateRequest& request) {
   const std::chrono::seconds idle =
@@ -106,7 +113,8 @@ Result<wire::CheckpointCreateReply> CreateCheckpoint(const Exchange& exchange,
                 fmt::format("idle_seconds is {}; it must be {} to {}", idle.count(),
                             kIdleMin.count(), kIdleMax.count()));
   }
-  ASSIGN_OR_RETURN(const state::CheckpointId id, KvOf(exchange).BeginCheckpoint(idle));
+  ASSIGN_OR_RETURN(const state::CheckpointId id,
+                   KvOf(exchange).BeginCheckpoint(idle, CheckpointOwnerOf(exchange)));
   wire::CheckpointCreateReply reply;
   reply.__set_checkpoint(static_cast<int64_t>(id.value()));
   return reply;

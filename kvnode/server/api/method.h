@@ -82,7 +82,8 @@ namespace metaring::server {
   X(Versions, kPutExpiring, put_expiring)     \
   X(Versions, kHistory, history)              \
   X(Versions, kHistoryExport, history_export) \
-  X(Versions, kHistoryImport, history_import)
+  X(Versions, kHistoryImport, history_import) \
+  X(Versions, kCheckpointList, checkpoint_list)
 #define METARING_LEASE_METHODS(X)     \
   X(Leases, kLeaseRenew, lease_renew) \
   X(Leases, kLeaseWait, lease_wait)   \

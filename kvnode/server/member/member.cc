@@ -54,9 +54,12 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
   const NodeId self(store_->identity().node_id);
   const ChangeListLimits change_lists{static_cast<uint64_t>(parts_.config.watch_bytes_max),
                                       parts_.config.watch_age_ms * 1'000'000};
+  const auto has_grant = [this](std::string_view client, std::string_view keyspace) {
+    return parts_.grants.Of(client, keyspace).has_value();
+  };
   replicated_ = std::make_unique<ReplicatedParts>(
       ReplicatedParts::World{self, loop(), store_->store(), map_, parts_.fibers, parts_.clock,
-                             StepsFunction(), seed, change_lists});
+                             StepsFunction(), seed, change_lists, has_grant});
   keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{self, store_->disk(), map_,
                                                          parts_.keyspaces, parts_.grants,
                                                          *replicated_, [this] { Wake(); }});

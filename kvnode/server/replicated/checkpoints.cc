@@ -7,6 +7,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/base/random.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/state/machine.h"
 
 namespace metaring::server {
@@ -58,15 +59,17 @@ std::chrono::nanoseconds CheckpointUses::IdleTime(CheckpointId id) {
 // --- one of a keyspace ---------------------------------------------------------------------------
 
 Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
-                                        const std::vector<SlotId>& slots,
-                                        std::chrono::seconds idle) {
+                                        const std::vector<SlotId>& slots, std::chrono::seconds idle,
+                                        state::CheckpointOwner owner) {
+  const auto map = parts_.map.Get();
+  if (map == nullptr || map->map().version < placement::kClusterVersion3) owner = {};
   Status begun;
   std::chrono::milliseconds hold = kFirstHold;
   for (int attempt = 0; attempt < kAttemptsMax && !fiber::Cancelled(); ++attempt) {
     const CheckpointId id(Random(parts_.seed + ++ids_).Next() | 1);
     // One slot alone needs nobody to stand still.
     if (slots.size() > 1) TellAll(ground.keyspace, id, hold);
-    begun = TryBegin(ground, slots, id, idle);
+    begun = TryBegin(ground, slots, {id, static_cast<uint32_t>(idle.count()), owner});
     TellAll(ground.keyspace, id, std::chrono::milliseconds(0));
     if (begun) return id;
     End(ground, slots, id);
@@ -77,18 +80,15 @@ Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
 }
 
 Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                             CheckpointId id, std::chrono::seconds idle) const {
-  const state::BeginCheckpoint begin{id, static_cast<uint32_t>(idle.count())};
+                             const state::BeginCheckpoint& begin) const {
   for (const auto& begun : InAll(slots, [&](SlotId slot) {
-         SlotStep step = CommandOf(ground, slot, parts_.steps.WallNanos(), begin);
-         step.uses_reserve = true;  // a few bytes; on a full store it lasts until the next sweep
-         return step;
+         return CommandOf(ground, slot, parts_.steps.WallNanos(), begin);
        })) {
     if (!begun) return Fail(begun.error());
   }
   if (slots.size() == 1) return {};
   for (const auto& still : InAll(slots, [&](SlotId slot) {
-         SlotStep step = AboutCheckpoint(ground.keyspace, id, std::nullopt);
+         SlotStep step = AboutCheckpoint(ground.keyspace, begin.id, std::nullopt);
          step.group = ground.GroupOf(slot);
          return step;
        })) {
@@ -122,7 +122,24 @@ void Checkpoints::End(const TransactionGround& ground, std::vector<SlotId> slots
   }
 }
 
-std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view, state::Scope scope) const {
+Result<std::vector<CheckpointSummary>> Checkpoints::List(KeyspaceId keyspace,
+                                                         const std::vector<SlotId>& slots) const {
+  ASSIGN_OR_RETURN(const auto view, parts_.store.NewView());
+  std::map<CheckpointId, state::Checkpoint> by_id;
+  for (const SlotId slot : slots) {
+    ASSIGN_OR_RETURN(const auto all, state::ReadCheckpoints(*view, {slot, keyspace}));
+    for (const state::Checkpoint& each : all) by_id.emplace(each.id, each);
+  }
+  std::vector<CheckpointSummary> list;
+  list.reserve(by_id.size());
+  for (const auto& [id, checkpoint] : by_id) list.push_back({checkpoint, parts_.uses.IdleTime(id)});
+  return list;
+}
+
+std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view,
+                                                const placement::KeyspaceInfo& keyspace,
+                                                SlotId slot, uint64_t ring_size) const {
+  const state::Scope scope{slot, keyspace.id};
   std::vector<CheckpointId> left;
   const auto all = state::ReadCheckpoints(view, scope);
   if (!all) {
@@ -131,8 +148,19 @@ std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view, state::
     return left;
   }
   for (const state::Checkpoint& each : *all) {
-    const bool is_idle = parts_.uses.IdleTime(each.id) > std::chrono::seconds(each.idle_seconds);
-    if (each.ending || is_idle || parts_.store.usage().Full()) left.push_back(each.id);
+    const std::string& client = each.owner.client;
+    const bool is_granted =
+        client.empty() || !parts_.has_grant || parts_.has_grant(client, keyspace.name);
+    const std::chrono::seconds idle_max =
+        is_granted ? std::chrono::seconds(each.idle_seconds) : kIdleWithoutGrant;
+    // A few changes must not cancel a backup of a full cluster. In all slots together, the
+    // checkpoint may keep a quarter of the reserve.
+    const store::Usage usage = parts_.store.usage();
+    const uint64_t kept_bytes_max = usage.bytes_reserve / 4 / ring_size;
+    if (each.ending || parts_.uses.IdleTime(each.id) > idle_max ||
+        (usage.Full() && state::KeepsMoreThan(view, scope, each, kept_bytes_max).value_or(true))) {
+      left.push_back(each.id);
+    }
   }
   return left;
 }

@@ -14,9 +14,9 @@
 // not heard of) all is dropped, the writes go on, and it is tried anew, with more time. Only 3
 // decides; 1 is what makes it come out well.
 //
-// Whoever uses a checkpoint says so now and then, which nodes remember, not the store. Who leads a
-// slot ends one there that nobody has used for as long as its maker wanted, and any when the store
-// is full.
+// A client renews its checkpoint, and the nodes note that in memory. The leader of a slot ends a
+// checkpoint there that has been idle for its limit, or whose client has lost its grant. A node
+// whose store is full ends one that keeps overwritten or deleted records, to free their space.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
 
@@ -25,6 +25,9 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "kvnode/base/mutex.h"
@@ -51,6 +54,15 @@ class CheckpointUses {
   std::map<state::CheckpointId, int64_t> used_at_ns_ GUARDED_BY(mutex_);
 };
 
+// What one node's replicas hold of a checkpoint.
+struct CheckpointSummary {
+  state::Checkpoint checkpoint;  // of one of the slots
+  std::chrono::nanoseconds idle{0};
+};
+
+// Whether a client may read a keyspace. Thread-safe.
+using HasGrant = std::function<bool(std::string_view client, std::string_view keyspace)>;
+
 // Thread-safe. Waits as a fiber or a thread does.
 class Checkpoints {
  public:
@@ -60,30 +72,40 @@ class Checkpoints {
     const cluster::CurrentMap& map;
     const store::Store& store;
     CheckpointUses& uses;
-    uint64_t seed;  // random, of this life of the node
+    uint64_t seed;       // random, of this life of the node
+    HasGrant has_grant;  // empty: every client has
   };
-  explicit Checkpoints(const Parts& parts) : parts_(parts) {}
+  explicit Checkpoints(Parts parts) : parts_(std::move(parts)) {}
 
   // `slots`: all of the keyspace. kTooBig: it has as many as it may; kBusy: it never stood still.
+  // The owner is not recorded before cluster version 3.
   Result<state::CheckpointId> Begin(const TransactionGround& ground,
-                                    const std::vector<SlotId>& slots, std::chrono::seconds idle);
+                                    const std::vector<SlotId>& slots, std::chrono::seconds idle,
+                                    state::CheckpointOwner owner);
   // Somebody uses it. `slot`: any of the keyspace. kNotFound: it is over.
   Status Renew(const TransactionGround& ground, SlotId slot, state::CheckpointId id) const;
   // Slots whose leaders are not to be had end it by themselves, later.
   void End(const TransactionGround& ground, std::vector<SlotId> slots,
            state::CheckpointId id) const;
 
-  // Those in a slot that this node leads, or has no room for, which are to end.
-  std::vector<state::CheckpointId> FindLeft(const store::View& view, state::Scope scope) const;
+  // Those in this node's replicas of the slots, by id.
+  Result<std::vector<CheckpointSummary>> List(KeyspaceId keyspace,
+                                              const std::vector<SlotId>& slots) const;
+  // Those of one slot that must be ended.
+  std::vector<state::CheckpointId> FindLeft(const store::View& view,
+                                            const placement::KeyspaceInfo& keyspace, SlotId slot,
+                                            uint64_t ring_size) const;
 
  private:
   static constexpr int kAttemptsMax = 6;
   static constexpr int kEndRoundsMax = 1000;
   static constexpr std::chrono::milliseconds kFirstHold{250};  // doubles
   static constexpr size_t kSlotsAtATime = 1024;
+  // The idle limit without a grant. A node may learn of a new grant after its first checkpoint.
+  static constexpr std::chrono::seconds kIdleWithoutGrant{3};
 
   Status TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                  state::CheckpointId id, std::chrono::seconds idle) const;
+                  const state::BeginCheckpoint& begin) const;
   // Asks all of them, many at a time.
   using StepOf = std::function<cluster::SlotStep(SlotId slot)>;
   std::vector<Result<state::Applied>> InAll(const std::vector<SlotId>& slots,

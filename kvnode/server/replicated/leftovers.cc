@@ -34,7 +34,7 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     const auto known = seen_.extract({ground, slot});
     const bool leads = parts_.loop.reads().Leader(group) == parts_.self;
     if (!leads && !is_full) continue;
-    for (const auto id : parts_.checkpoints.FindLeft(**view, ground.In(slot))) {
+    for (const auto id : parts_.checkpoints.FindLeft(**view, keyspace, slot, ring_size)) {
       found.push_back({ground, slot, {}, id});
     }
     if (!leads) continue;

@@ -465,9 +465,15 @@ Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> com
 
 // --- checkpoints ---------------------------------------------------------------------------------
 
-Result<state::CheckpointId> ReplicatedKv::BeginCheckpoint(std::chrono::seconds idle) const {
+Result<state::CheckpointId> ReplicatedKv::BeginCheckpoint(std::chrono::seconds idle,
+                                                          state::CheckpointOwner owner) const {
   ASSIGN_OR_RETURN(const std::vector<SlotId> slots, AllSlots());
-  return parts_.checkpoints.Begin(ground(), slots, idle);
+  return parts_.checkpoints.Begin(ground(), slots, idle, std::move(owner));
+}
+
+Result<std::vector<CheckpointSummary>> ReplicatedKv::ListCheckpoints() const {
+  ASSIGN_OR_RETURN(const std::vector<SlotId> slots, AllSlots());
+  return parts_.checkpoints.List(info_.id, slots);
 }
 
 Status ReplicatedKv::RenewCheckpoint(state::CheckpointId id) const {

@@ -75,7 +75,9 @@ class ReplicatedKv {
   Status RequireTerms(std::string_view feature) const;
 
   // As Checkpoints has them.
-  Result<state::CheckpointId> BeginCheckpoint(std::chrono::seconds idle) const;
+  Result<state::CheckpointId> BeginCheckpoint(std::chrono::seconds idle,
+                                              state::CheckpointOwner owner = {}) const;
+  Result<std::vector<CheckpointSummary>> ListCheckpoints() const;
   Status RenewCheckpoint(state::CheckpointId id) const;
   Status EndCheckpoint(state::CheckpointId id) const;
 

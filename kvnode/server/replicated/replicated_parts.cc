@@ -21,7 +21,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       steps({world.self, world.loop, world.map, reads, world.fibers, world.clock, world.send, gate,
              checkpoint_uses, leases}),
       transactions({steps, world.fibers, world.clock, world.seed}),
-      checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed}),
+      checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed, world.has_grant}),
       change_lists({world.loop, world.store, world.map, reads, steps, world.fibers, world.clock,
                     world.change_lists, world.seed}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,

@@ -31,6 +31,7 @@ class ReplicatedParts {
     SlotSteps::Send send;
     uint64_t seed = 0;  // random, of this life of the node: names are made of it
     ChangeListLimits change_lists = {};
+    HasGrant has_grant = {};
   };
   explicit ReplicatedParts(const World& world);
 

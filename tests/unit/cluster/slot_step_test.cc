@@ -43,7 +43,7 @@ TEST(SlotStepWire, StepsArriveAsTheyWere) {
   EXPECT_TRUE(OfCommand(state::Settle{kStepTxn, true})->uses_reserve);
   EXPECT_TRUE(OfCommand(state::Resolve{kStepTxn}));
   EXPECT_TRUE(OfCommand(state::Forget{{kStepTxn}}));
-  EXPECT_FALSE(OfCommand(state::BeginCheckpoint{state::CheckpointId(1), 60})->uses_reserve);
+  EXPECT_TRUE(OfCommand(state::BeginCheckpoint{state::CheckpointId(1), 60})->uses_reserve);
   EXPECT_TRUE(OfCommand(state::EndCheckpoint{state::CheckpointId(1)})->uses_reserve);
   SlotStep hold;
   hold.checkpoint = CheckpointStep{state::CheckpointId(uint64_t{1} << 63), kHoldMax};

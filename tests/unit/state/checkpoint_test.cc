@@ -149,6 +149,35 @@ TEST_F(CheckpointTest, ThereAreFewAtATime) {
   Begin(kOlder);
 }
 
+TEST_F(CheckpointTest, ClientsCannotUseUpThoseOfOthers) {
+  using Pool = CheckpointOwner::Pool;
+  uint64_t ids = 10;
+  const auto take_all = [&](const CheckpointOwner& owner) {
+    size_t count = 0;
+    while (Apply(BeginCheckpoint{CheckpointId(++ids), 60, owner})) ++count;
+    return count;
+  };
+  EXPECT_EQ(take_all({Pool::kReaders, "a"}), kClientCheckpointsMax);
+  EXPECT_EQ(take_all({Pool::kReaders, "b"}), kClientCheckpointsMax);
+  EXPECT_EQ(take_all({Pool::kReaders, "c"}), 0U);
+  EXPECT_EQ(take_all({Pool::kWriters, "d"}), kClientCheckpointsMax);
+  EXPECT_EQ(take_all({Pool::kWriters, "e"}), kClientCheckpointsMax);
+  EXPECT_EQ(take_all({}), kCheckpointsMax);
+}
+
+TEST_F(CheckpointTest, WhatItKeepsIncludesTheChunksOfLargeValues) {
+  PutLarge("large", Bytes(1000, 'x'));
+  const Checkpoint checkpoint{kOlder, Begin(kOlder)};
+  const auto keeps_more_than = [&](uint64_t bytes) {
+    return KeepsMoreThan(**store_->NewView(), kScope, checkpoint, bytes).value();
+  };
+  Do({MakePut("new", "value")});
+  EXPECT_FALSE(keeps_more_than(0));
+  Do({MakeOp(Op::Kind::kDelete, "large")});
+  EXPECT_TRUE(keeps_more_than(1000));
+  EXPECT_FALSE(keeps_more_than(1100));
+}
+
 TEST_F(CheckpointTest, EndsInStepsAndIsNotReadMeanwhile) {
   constexpr size_t kKeys = 2 * kEndedItemsMax + 1;
   for (size_t i = 0; i < kKeys; ++i) Do({MakePut("k" + std::to_string(i), "old")});

@@ -85,6 +85,17 @@ TEST(CommandCodec, ChunkAndPublishComeBackAsTheyWere) {
   EXPECT_EQ(std::get<Publish>(decoded->body).request_id->sequence, 8u);
 }
 
+TEST(CommandCodec, ACheckpointMayHaveAnOwner) {
+  const BeginCheckpoint begin{CheckpointId(1), 600, {CheckpointOwner::Pool::kWriters, "alice"}};
+  const Bytes raw = EncodeCommand(kScope, 1, begin);
+  const CheckpointOwner owner = std::get<BeginCheckpoint>(DecodeCommand(raw).value().body).owner;
+  EXPECT_EQ(owner.pool, begin.owner.pool);
+  EXPECT_EQ(owner.client, "alice");
+  EXPECT_FALSE(DecodeCommand(raw.substr(0, raw.size() - 1)));
+  const Bytes ownerless = EncodeCommand(kScope, 1, BeginCheckpoint{CheckpointId(1), 600});
+  EXPECT_FALSE(DecodeCommand(ownerless + "\3\1a"));  // an unknown pool
+}
+
 TEST(CommandCodec, EveryTruncationIsRefused) {
   const Bytes raw = EncodeCommand(kScope, 0, EveryKind());
   for (size_t size = 0; size < raw.size(); ++size) {
