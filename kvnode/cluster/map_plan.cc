@@ -34,10 +34,13 @@ class MapPlanner {
     PlanRetired();
     PlanReported();
     PlanRemoved();
-    const EventualPlan eventual = PlanEventual(input_.view, input_.nodes);
+    EventualPlan eventual = PlanEventual(input_.view, input_.nodes);
     plan_.change.eventual = eventual.step;
+    plan_.change.stuck = std::move(eventual.stuck);
+    plan_.change.strays = std::move(eventual.strays);
     plan_.unplaced += eventual.unplaced;
-    if (!placement::IsEventualSettled(map_)) plan_.change.up.clear();
+    std::erase_if(plan_.change.up,
+                  [this](NodeId node) { return AwaitsEventualData(input_.view, node); });
     return std::move(plan_);
   }
 
@@ -193,7 +196,10 @@ Result<bool> ApplyMapChange(ClusterState& state, const MapChange& change) {
   placement::MarkUp(state.map, change.up);
   if (change.full_nodes) state.map.full_nodes = *change.full_nodes;
   placement::MarkRemoved(state.map, change.removed);
-  if (change.eventual == EventualStep::kFinishMove) placement::FinishEventualMove(state.map);
+  if (change.strays) state.map.eventual.strays = change.strays;
+  if (change.eventual == EventualStep::kFinishMove) {
+    placement::FinishEventualMove(state.map, change.stuck);
+  }
   if (change.eventual == EventualStep::kBeginMove) placement::BeginEventualMove(state.map);
   if (change.ends_maintenance) state.map.policy.maintenance_until_ms = 0;
   return true;

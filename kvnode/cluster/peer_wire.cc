@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/cluster/wire_checks.h"
+#include "kvnode/placement/slot_lists.h"
 #include "kvnode/strong/group/record_codec.h"
 
 namespace metaring::cluster {
@@ -284,6 +285,8 @@ wire::NodeReport ToWire(const NodeReport& report) {
     to.__set_eventual_moving(static_cast<int64_t>(report.eventual.moving));
     to.__set_eventual_copied(report.eventual.copied);
     to.__set_eventual_stray(report.eventual.stray);
+    if (!report.eventual.stuck.empty())
+      to.__set_eventual_stuck(EncodeSlotList(report.eventual.stuck));
   }
   return to;
 }
@@ -302,6 +305,8 @@ Result<NodeReport> FromWire(const wire::NodeReport& from) {
   to.eventual = {static_cast<int64_t>(checks.Number("report.eventual_epoch", from.eventual_epoch)),
                  checks.Number("report.eventual_moving", from.eventual_moving, UINT32_MAX),
                  from.eventual_copied, from.eventual_stray};
+  ASSIGN_OR_RETURN(to.eventual.stuck,
+                   placement::DecodeSlotSets("report.eventual_stuck", from.eventual_stuck));
   RETURN_IF_ERROR(checks.Take());
   return to;
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
+#include "kvnode/eventual/refill.h"
 
 namespace metaring::eventual {
 namespace {
@@ -76,7 +77,9 @@ SlotHead Context::HeadOf(Scope scope) {
   return head;
 }
 
-bool Context::Accepts(const SlotHead& head) const {
+bool Context::Accepts(const SlotHead& head) {
+  epoch_seen = std::max(epoch_seen, head.epoch);
+  if (head.fingerprint == 0 && head.epoch < epoch_seen) return false;
   const SlotReplicas* sets = layout->Find(head.scope);
   return sets != nullptr && sets->Contains(self) &&
          (head.epoch >= layout->epoch() || head.fingerprint == sets->fingerprint);
@@ -141,10 +144,11 @@ void Context::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged)
 
 void Context::FillIfComplete(Replica& replica) {
   if (replica.filled) return;
-  const auto has_sent = [&](NodeId node) {
-    return node == self || !layout->IsIn(node) || replica.received.contains(node);
-  };
-  if (std::ranges::all_of(layout->Find(replica.scope)->current, has_sent)) {
+  const Refill refill = JudgeRefill(replica, *layout->Find(replica.scope), self);
+  if (refill == Refill::kComplete || !layout->IsUsed(replica.scope)) {
+    replicas.MarkFilled(replica);
+  } else if (refill == Refill::kLost && options.gives_up_lost_slots) {
+    ++counters.slots_given_up;
     replicas.MarkFilled(replica);
   }
 }

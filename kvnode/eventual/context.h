@@ -40,7 +40,8 @@ struct Context {
   // The slot must exist in the layout.
   SlotHead HeadOf(Scope scope);
   // Whether this node is a replica of the slot, and the sender's map is no older for that slot.
-  bool Accepts(const SlotHead& head) const;
+  // A head without a fingerprint must be as new as any that this node has seen.
+  bool Accepts(const SlotHead& head);
   // Merges records that a replica sent in `generation`, if they are acceptable.
   Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records);
 
@@ -54,7 +55,7 @@ struct Context {
   // store is an old copy: the replica stays in its generation, and the next commit fails.
   void Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged);
 
-  // Marks the replica as filled if every current replica that is not out has sent its copy.
+  // Marks the replica as filled if enough other replicas have sent their copies (refill.h).
   void FillIfComplete(Replica& replica);
   // A time at which the replica had everything that its peers had; 0 if there is none.
   quorum::Stamp AgreedAt(const Replica& replica) const;
@@ -73,6 +74,7 @@ struct Context {
   std::shared_ptr<const Layout> layout;  // null until the first map
   // Wall clock. Since then every node is known to hold only slots that it is a replica of.
   std::optional<quorum::Stamp> no_strays_since;
+  int64_t epoch_seen = 0;  // the highest SlotHead::epoch of any request
 };
 
 }  // namespace metaring::eventual

@@ -34,11 +34,6 @@ std::vector<SlotReplicas> TableOf(const placement::EventualRing& ring, KeyspaceI
   return table;
 }
 
-uint32_t FactorIn(const placement::EventualLayout& layout, const placement::KeyspaceInfo& info) {
-  const auto factor = layout.replicas.find(info.id);
-  return factor == layout.replicas.end() ? info.options.replicas : factor->second;
-}
-
 }  // namespace
 
 bool SlotReplicas::IsCurrent(NodeId node) const {
@@ -54,13 +49,10 @@ Layout::Layout(std::shared_ptr<const placement::ClusterMap> map)
     if (node.state != placement::NodeState::kRemoved) members_[node.id] = node.out;
   }
   const placement::EventualRing ring(*map_);
-  const placement::EventualPlacement& placed = map_->eventual;
-  // Keyspaces with the same replication factors share one table.
-  std::map<std::pair<uint32_t, uint32_t>, std::shared_ptr<const std::vector<SlotReplicas>>> tables;
+  std::map<placement::EventualRing::Shape, std::shared_ptr<const std::vector<SlotReplicas>>> tables;
   for (const placement::KeyspaceInfo& info : map_->keyspaces) {
     if (!info.options.IsEventual()) continue;
-    auto& table =
-        tables[{FactorIn(placed.current, info), placed.next ? FactorIn(*placed.next, info) : 0}];
+    auto& table = tables[ring.ShapeOf(info.id)];
     if (!table) {
       table = std::make_shared<std::vector<SlotReplicas>>(
           TableOf(ring, info.id, map_->ring_size, disks));
@@ -91,6 +83,15 @@ bool Layout::IsDropped(KeyspaceId keyspace) const {
 bool Layout::IsReplica(Scope scope, NodeId node) const {
   const SlotReplicas* replicas = Find(scope);
   return replicas != nullptr && replicas->Contains(node);
+}
+
+bool Layout::IsUsed(Scope scope) const {
+  return placement::UsedSlots(Find(scope.keyspace)->info, map_->ring_size).Contains(scope.slot);
+}
+
+bool Layout::MayHaveStrays(Scope scope) const {
+  const auto& strays = map_->eventual.strays;
+  return !strays || strays->Contains(scope.keyspace, scope.slot);
 }
 
 bool Layout::IsIn(NodeId node) const {

@@ -60,9 +60,13 @@ class Layout {
   Scope ScopeOf(const KeyspaceLayout& keyspace, ByteView key) const;
   bool IsDropped(KeyspaceId keyspace) const;
   bool IsReplica(Scope scope, NodeId node) const;
+  // Whether any key belongs to the slot, which must exist.
+  bool IsUsed(Scope scope) const;
 
   // The nodes that are not removed, and whether each is out.
   const std::map<NodeId, bool>& members() const { return members_; }
+  // False if the map says that only the slot's replicas have a copy of it.
+  bool MayHaveStrays(Scope scope) const;
   // Whether it is neither out nor removed. Moves wait only for such nodes.
   bool IsIn(NodeId node) const;
 

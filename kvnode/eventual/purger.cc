@@ -29,11 +29,12 @@ void Purger::Abandon() {
 }
 
 void Purger::Tick() {
-  if (context_.layout->keyspaces().empty() || context_.layout->map().eventual.next) return;
+  if (context_.layout->keyspaces().empty()) return;
+  const placement::EventualPlacement& placed = context_.layout->map().eventual;
   const int64_t now = context_.NowMillis();
   if (!context_.no_strays_since) {
-    if (now >= next_census_ms_) TakeCensus();
-    return;
+    if (!placed.next && now >= next_census_ms_) TakeCensus();
+    if (!placed.strays) return;
   }
   if (round_.empty() && !batch_ && now >= next_round_ms_) {
     next_round_ms_ = now + context_.options.anti_entropy_interval_ms;
@@ -62,6 +63,12 @@ void Purger::TakeCensus() {
   if (is_complete) context_.no_strays_since = context_.Wall();
 }
 
+bool Purger::MayPurge(Scope scope) const {
+  const Layout& layout = *context_.layout;
+  return layout.Find(scope)->next.empty() &&
+         (context_.no_strays_since || !layout.MayHaveStrays(scope));
+}
+
 void Purger::PlanRound() {
   for (const auto& [id, keyspace] : context_.layout->keyspaces()) {
     // A tombstone is part of its key's history, which only an age limit ends.
@@ -71,7 +78,7 @@ void Purger::PlanRound() {
       const std::vector<NodeId>& replicas = (*keyspace.slots)[index].current;
       const Scope scope{id, SlotId(static_cast<uint16_t>(index))};
       if (!replicas.empty() && replicas.front() == context_.self &&
-          context_.replicas.Of(scope).tombstones > 0) {
+          context_.replicas.Of(scope).tombstones > 0 && MayPurge(scope)) {
         round_.push_back(scope);
       }
     }
@@ -132,13 +139,22 @@ void Purger::StartNextBatch() {
 void Purger::AskToConfirm(const std::vector<KeyedRecord>& records) {
   batch_->generation = context_.replicas.Of(batch_->scope).generation;
   batch_->awaited = batch_->replicas.size();
+  StoreRequest request{context_.HeadOf(batch_->scope), records};
+  // Without a fingerprint, a replica that knows of a later move refuses even if the slot has the
+  // same replicas again. That move may have left a stray of which this node's map knows nothing.
+  request.head.fingerprint = 0;
+  size_t bytes = 0;
+  for (const KeyedRecord& each : records) bytes += each.key.size() + each.record.ValueBytes();
   for (const NodeId node : batch_->replicas) {
-    batch_->calls.push_back(context_.Push(node, batch_->scope, records,
-                                          [this](const SlotReply* reply) { OnConfirmed(reply); }));
+    batch_->calls.push_back(context_.exchange.Call<SlotReply>(
+        node, request, context_.replicas.Of(batch_->scope).written,
+        Context::Allowing(context_.options.request_timeout_ms, bytes),
+        [this](const SlotReply* reply) { OnConfirmed(reply); }));
   }
 }
 
 void Purger::OnConfirmed(const SlotReply* reply) {
+  if (reply != nullptr) context_.Adopt(batch_->scope, *reply);
   if (reply == nullptr || reply->verdict != Verdict::kOk) return Abandon();
   if (--batch_->awaited > 0) return;
 

@@ -2,9 +2,10 @@
 //
 // Purger removes tombstones. Its safety depends on no clock and no grace period.
 //
-// 1. Census. Every node of the cluster must confirm, once for each epoch, that it holds no slot
-//    that it is not a replica of. A node that is out may hold a deleted value, so tombstones stay
-//    until it has handed its data over or is removed.
+// 1. No strays. A former replica may hold a deleted value, so a slot keeps its tombstones while it
+//    moves, and until its former replicas have handed it over or are removed. The map lists these
+//    nodes from cluster version 3 on. Without that list, every node must confirm in a census, once
+//    for each epoch, that it holds no slot that it is not a replica of.
 // 2. Confirmation. The first replica of a slot sends a batch of tombstones to all replicas, which
 //    answer once they have it on disk. Then all of them enter an odd generation in the same way.
 // 3. Purge. It tells them to remove the batch and to enter the next, even generation.
@@ -47,6 +48,7 @@ class Purger {
   };
 
   void TakeCensus();
+  bool MayPurge(Scope scope) const;
   void PlanRound();
   void StartNextBatch();
   std::vector<KeyedRecord> Collect(Batch& batch);

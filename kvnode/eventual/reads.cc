@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "kvnode/state/read.h"
@@ -23,6 +24,25 @@ void MergeScanned(ScanResult& scan, ReadReply& reply) {
     if (!scan.next.empty() && key >= scan.next) break;
     quorum::Merge(scan.records[std::move(key)], std::move(record));
   }
+}
+
+// If so many replicas have lost the slot that the others cannot refill them, says so.
+std::optional<std::string> DescribeLoss(const Context& context, Scope scope, const Votes& votes) {
+  const std::vector<NodeId>& replicas = context.layout->Find(scope)->current;
+  std::vector<uint64_t> refused;
+  for (const NodeId node : replicas) {
+    if (!context.IsReachable(node)) return std::nullopt;
+    if (votes.HasVoted(node) && !votes.HasAccepted(node)) refused.push_back(node.value());
+  }
+  if (!votes.HasRefusal(Verdict::kFilling) || votes.HasRefusal(Verdict::kDamaged) ||
+      replicas.size() - refused.size() >= placement::SourcesNeeded(replicas.size())) {
+    return std::nullopt;
+  }
+  return fmt::format(
+      "slot {} of keyspace \"{}\" lost its data on node{} {}, and too few intact replicas are left "
+      "to refill it; run `kvctl doctor`",
+      scope.slot.value(), context.layout->Find(scope.keyspace)->info.name,
+      refused.size() == 1 ? "" : "s", fmt::join(refused, ", "));
 }
 
 }  // namespace
@@ -185,6 +205,8 @@ void Reads::Decide(uint64_t id) {
     } else if (part.votes.HasRefusal(Verdict::kDamaged) && sets.all.size() == 1) {
       error = {ErrorCode::kCorrupt,
                "a record has a wrong checksum and no other replica; put or delete its key"};
+    } else if (auto loss = DescribeLoss(context_, part.scope, part.votes)) {
+      error.message = *std::move(loss);
     }
     Answer(request, std::move(error));
     return Finish(id);

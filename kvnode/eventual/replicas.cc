@@ -136,6 +136,7 @@ StoredRecord Replicas::LoadOrDiscard(Replica& replica, ByteView key) {
   }
   Recount(replica);
   replica.actor = random_.Next() >> 1;
+  replica.only_damaged = replica.IsIntact();
   replica.filled = false;
   replica.received.clear();
   ++losses_;
@@ -210,6 +211,7 @@ void Replicas::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged
 
 void Replicas::MarkFilled(Replica& replica) {
   replica.filled = true;
+  replica.only_damaged = false;
   Save(replica);
 }
 

@@ -38,19 +38,25 @@ struct Replica {
   // Raised by each purge. Records that were sent in an earlier generation are refused.
   uint64_t generation = 0;
   quorum::Stamp purged = 0;  // the highest stamp of a purged tombstone
-  // False from the loss of records until every other replica has sent its copy. It serves no reads
-  // meanwhile.
+  // False from the loss of records until enough other replicas have sent their copies (refill.h).
+  // It serves no reads meanwhile.
   bool filled = true;
   bool saved = false;  // the fields above are in the store
+  // It is unfilled only because it discarded damaged records. A restart forgets this.
+  bool only_damaged = false;
 
   std::vector<Leaf> leaves{};  // empty until the first record
   uint64_t root = 0;
   uint64_t records = 0;
   uint64_t tombstones = 0;
   uint64_t written = 0;  // the journal's sequence number of the last change
-  // For each peer, a time by its clock. This replica has everything that the peer had then.
+  // For each peer, a time by its clock. This replica has everything that the peer had then. The
+  // time is 0 if the peer was not intact.
   std::map<NodeId, quorum::Stamp> received{};
 
+  // Whether it counts towards the refill of another replica. Damage hits single records, so two
+  // replicas that have each discarded some can refill each other.
+  bool IsIntact() const { return filled || only_damaged; }
   uint64_t LeafDigest(size_t leaf) const { return leaves.empty() ? 0 : leaves[leaf].digest; }
 };
 

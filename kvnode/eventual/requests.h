@@ -76,6 +76,10 @@ struct KeyspaceStatus {
   // heard from all of them since it started or since the last move.
   int64_t agreed_at_ms = 0;
   RepairProgress repair{};
+  placement::SlotSet unfilled{};  // the slots that `slots_filling` counts
+  // Empty while the move makes progress on this node. Otherwise the slots that are left to copy, to
+  // receive or to hand over.
+  placement::SlotSet stuck{};
 };
 
 // Totals since the node started.
@@ -104,10 +108,6 @@ struct DriverStatus {
   uint64_t hint_bytes = 0;
   std::vector<KeyspaceStatus> keyspaces{};
   Counters counters{};
-  placement::ByKeyspace<placement::SlotSet> unfilled{};  // KeyspaceStatus::slots_filling
-  // Empty while the move makes progress here. Otherwise the slots that are left to copy, to receive
-  // or to hand over.
-  placement::ByKeyspace<placement::SlotSet> stuck{};
 };
 
 }  // namespace metaring::eventual

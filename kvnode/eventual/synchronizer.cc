@@ -14,6 +14,8 @@ constexpr size_t kBytesInFlightMax = 8 << 20;
 constexpr size_t kStepsPerTurn = 8;  // that read records; they delay the clients' requests
 constexpr int64_t kPeriodicPerMilli = 2;
 constexpr int64_t kBurstMillis = 100;
+// Long enough for the retries that are needed while the nodes learn of a new map.
+constexpr int64_t kStalledAfterMillis = 3 * kRetryMillis;
 
 }  // namespace
 
@@ -39,6 +41,7 @@ void Synchronizer::OnLayout(bool replicas_changed) {
     keyspace.repair.failed += keyspace.passes[kRepair].queued.size();
     keyspace = {.repair = keyspace.repair};
     PlanMove(keyspace_layout, keyspace);
+    progress_at_ms_ = context_.NowMillis();
   }
   has_queued_ = true;
 }
@@ -53,9 +56,12 @@ void Synchronizer::PlanMove(const KeyspaceLayout& layout, Keyspace& keyspace) {
     }
     return count;
   };
-  for (size_t index = 0; index < layout.slots->size(); ++index) {
+  const placement::UsedSlots used(layout.info, context_.layout->map().ring_size);
+  for (uint32_t index = used.begin; index < used.end; ++index) {
     const SlotId slot(static_cast<uint16_t>(index));
     const SlotReplicas& sets = (*layout.slots)[index];
+    if (sets.next.empty() || !sets.Contains(context_.self)) continue;
+    keyspace.moving.push_back(slot);
     if (!sets.IsCurrent(context_.self)) continue;
     if (const size_t count = send(slot, sets.next); count > 0) keyspace.to_stream[slot] = count;
   }
@@ -107,6 +113,7 @@ void Synchronizer::Tick() {
     next_retry_ms_ = now + kRetryMillis;
     QueueRetries(now);
   }
+  has_untried_work_ = HasUntriedWork();
   has_queued_ = true;
 }
 
@@ -149,16 +156,19 @@ bool Synchronizer::Work() {
   return has_more;
 }
 
+// A source that is being refilled has yet to receive what the next replicas need from it.
+bool Synchronizer::WaitsForRefill(KeyspaceId id, Kind kind, SlotId slot) const {
+  return kind == kMove && keyspaces_.at(id).to_stream.contains(slot) &&
+         !context_.replicas.Of({id, slot}).filled;
+}
+
 void Synchronizer::StartTransfers() {
   for (const Kind kind : {kMove, kRepair, kPeriodic}) {
     for (auto& [id, keyspace] : keyspaces_) {
       Pass& pass = keyspace.passes[kind];
       for (; !pass.queued.empty(); pass.queued.pop_front()) {
         const Pair pair = pass.queued.front();
-        // A source that is being refilled has yet to receive what the next replicas need from it.
-        const bool is_refilling = kind == kMove && keyspace.to_stream.contains(pair.slot) &&
-                                  !context_.replicas.Of({id, pair.slot}).filled;
-        if (is_refilling || !context_.IsReachable(pair.peer)) {
+        if (WaitsForRefill(id, kind, pair.slot) || !context_.IsReachable(pair.peer)) {
           Conclude(keyspace, kind, pair, false);
           continue;
         }
@@ -199,7 +209,9 @@ bool Synchronizer::StepTransfers() {
       keyspace.repair.records_sent += transfer.records_sent();
       keyspace.repair.bytes_sent += transfer.bytes_sent();
     }
-    Conclude(keyspace, each->kind, each->pair, transfer.state() == Transfer::State::kDone);
+    Conclude(keyspace, each->kind, each->pair,
+             transfer.state() == Transfer::State::kDone &&
+                 !WaitsForRefill(each->keyspace, each->kind, each->pair.slot));
     each = running_.erase(each);
   }
   return has_more;
@@ -209,8 +221,10 @@ void Synchronizer::Conclude(Keyspace& keyspace, Kind kind, Pair pair, bool succe
   if (kind == kRepair) {
     ++(succeeded ? keyspace.repair.done : keyspace.repair.failed);
   } else if (!succeeded) {
+    pair.has_failed = true;
     keyspace.passes[kind].failed.push_back(pair);
   } else if (kind == kMove) {
+    progress_at_ms_ = context_.NowMillis();
     const bool is_stray = keyspace.strays.contains(pair.slot);
     std::map<SlotId, size_t>& remaining = is_stray ? keyspace.strays : keyspace.to_stream;
     if (--remaining.at(pair.slot) > 0) return;
@@ -236,9 +250,50 @@ bool Synchronizer::EraseSome() {
   return false;
 }
 
+placement::SlotSet Synchronizer::UnfilledSlots(KeyspaceId id) const {
+  placement::SlotSet slots;
+  for (uint32_t index = 0; index < context_.layout->map().ring_size; ++index) {
+    const Scope scope{id, SlotId(static_cast<uint16_t>(index))};
+    if (context_.layout->IsReplica(scope, context_.self) && !context_.replicas.Of(scope).filled) {
+      slots.insert(scope.slot);
+    }
+  }
+  return slots;
+}
+
+placement::SlotSet Synchronizer::UnmovedSlots(KeyspaceId id) const {
+  const Keyspace& keyspace = keyspaces_.at(id);
+  placement::SlotSet slots;
+  for (const SlotId slot : keyspace.moving) {
+    if (keyspace.to_stream.contains(slot) || !context_.replicas.Of({id, slot}).filled) {
+      slots.insert(slot);
+    }
+  }
+  return slots;
+}
+
 bool Synchronizer::HasStreamed() const {
   return std::ranges::all_of(keyspaces_,
-                             [](const auto& each) { return each.second.to_stream.empty(); });
+                             [this](const auto& each) { return UnmovedSlots(each.first).empty(); });
+}
+
+// Whether the move has an erasure, or a transfer that has not failed yet, still to do.
+bool Synchronizer::HasUntriedWork() const {
+  const auto has_work = [](const auto& each) {
+    return !each.second.to_erase.empty() ||
+           !std::ranges::all_of(each.second.passes[kMove].queued, &Pair::has_failed);
+  };
+  const auto is_first_attempt = [](const Running& each) {
+    return each.kind == kMove && !each.pair.has_failed;
+  };
+  return std::ranges::any_of(keyspaces_, has_work) ||
+         std::ranges::any_of(running_, is_first_attempt);
+}
+
+bool Synchronizer::IsStalled() const {
+  return context_.NowMillis() >= progress_at_ms_ + kStalledAfterMillis &&
+         erased_at_ <= context_.journal.durable() &&
+         (!has_untried_work_ || context_.journal.IsStalled());
 }
 
 bool Synchronizer::HoldsStrayData() const {
@@ -253,6 +308,11 @@ void Synchronizer::AddTo(KeyspaceStatus& status) const {
   status.slots_to_send = static_cast<uint32_t>(keyspace.to_stream.size() + keyspace.strays.size() +
                                                keyspace.to_erase.size());
   status.repair = keyspace.repair;
+  if (status.slots_filling > 0) status.unfilled = UnfilledSlots(status.keyspace);
+  if (!IsStalled()) return;
+  status.stuck = UnmovedSlots(status.keyspace);
+  for (const auto& [slot, transfers] : keyspace.strays) status.stuck.insert(slot);
+  status.stuck.insert(keyspace.to_erase.begin(), keyspace.to_erase.end());
 }
 
 }  // namespace metaring::eventual

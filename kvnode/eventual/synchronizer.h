@@ -34,7 +34,7 @@ class Synchronizer {
   bool Work();
   RepairProgress StartRepair(KeyspaceId keyspace);
 
-  // Whether every moving slot was sent to all of its next replicas.
+  // Whether every moving slot is filled here, and was sent to all of its next replicas.
   bool HasStreamed() const;
   bool HoldsStrayData() const;
   void AddTo(KeyspaceStatus& status) const;
@@ -44,6 +44,7 @@ class Synchronizer {
   struct Pair {
     SlotId slot{};
     NodeId peer{};
+    bool has_failed = false;  // before
   };
   struct Pass {
     std::deque<Pair> queued{};
@@ -51,6 +52,7 @@ class Synchronizer {
   };
   struct Keyspace {
     std::array<Pass, kKinds> passes{};
+    std::vector<SlotId> moving{};          // that this node is a current or a next replica of
     std::map<SlotId, size_t> to_stream{};  // the transfers that a moving slot still needs
     std::map<SlotId, size_t> strays{};     // the same, before the slot may be erased
     std::vector<SlotId> to_erase{};
@@ -72,6 +74,11 @@ class Synchronizer {
   bool StepTransfers();
   void Conclude(Keyspace& keyspace, Kind kind, Pair pair, bool succeeded);
   bool EraseSome();
+  bool WaitsForRefill(KeyspaceId id, Kind kind, SlotId slot) const;
+  placement::SlotSet UnmovedSlots(KeyspaceId id) const;
+  placement::SlotSet UnfilledSlots(KeyspaceId id) const;
+  bool HasUntriedWork() const;
+  bool IsStalled() const;
 
   Context& context_;
   std::map<KeyspaceId, Keyspace> keyspaces_;
@@ -79,7 +86,9 @@ class Synchronizer {
   std::vector<KeyspaceId> to_drop_;
   bool has_queued_ = false;  // perhaps
   bool has_erasable_ = false;
-  uint64_t erased_at_ = 0;  // the journal sequence number of the last erasure
+  bool has_untried_work_ = true;  // as of the last tick
+  uint64_t erased_at_ = 0;        // the journal sequence number of the last erasure
+  int64_t progress_at_ms_ = 0;    // when a move was last planned, or a transfer of it succeeded
   int64_t last_tick_ms_ = 0;
   int64_t next_retry_ms_ = 0;
   int64_t periodic_budget_ = 0;  // transfers that may start before the next tick

@@ -55,6 +55,7 @@ void Transfer::Compare() {
     started_ = context_.Wall();
     leaves_at_start_ = replica.leaves;
   }
+  if (!replica.IsIntact()) started_ = 0;
   Sent(0);
   call_ = context_.exchange.Call<CompareReply>(
       peer_, CompareRequest{Head(), replica.root, started_, peer_actor_}, replica.written,

@@ -66,7 +66,7 @@ class Transfer {
   const NodeId peer_;
   State state_ = State::kReady;
   CallId call_ = 0;
-  quorum::Stamp started_ = 0;
+  quorum::Stamp started_ = 0;  // 0 tells the peer that this replica is not intact
   std::vector<Leaf> leaves_at_start_;
   quorum::Actor peer_actor_ = 0;  // 0 until the first reply
   uint64_t leaves_ = 0;           // a bit for each leaf that differs; 0 once all were walked

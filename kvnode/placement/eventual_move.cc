@@ -8,7 +8,10 @@
 #include <map>
 #include <set>
 #include <string_view>
+#include <tuple>
 #include <utility>
+
+#include "kvnode/placement/eventual_ring.h"
 
 namespace metaring::placement {
 namespace {
@@ -33,6 +36,80 @@ std::set<NodeId> TokenOwners(const std::vector<Token>& tokens) {
 void KeepKeyspaces(EventualLayout& layout, const Factors& factors) {
   std::erase_if(layout.replicas, [&](const auto& each) { return !factors.contains(each.first); });
   layout.replicas.insert(factors.begin(), factors.end());
+}
+
+void KeepKeyspaces(ByKeyspace<SlotNodes>& list, const Factors& factors) {
+  for (auto& group : list.groups) {
+    std::erase_if(group.keyspaces, [&](KeyspaceId id) { return !factors.contains(id); });
+  }
+  std::erase_if(list.groups, [](const auto& group) { return group.keyspaces.empty(); });
+}
+
+// Adds the replicas that a change of the placement has dropped to `strays`, and takes out the nodes
+// that are replicas again.
+SlotNodes StraysAfter(const EventualRing& before, const EventualRing& after, KeyspaceId keyspace,
+                      UsedSlots used, SlotNodes strays) {
+  for (uint32_t number = used.begin; number < used.end; ++number) {
+    const SlotId slot(static_cast<uint16_t>(number));
+    std::vector<NodeId>& nodes = strays[slot];
+    for (const NodeId node : before.Of(keyspace, slot).All()) nodes.push_back(node);
+    const ReplicaSets sets = after.Of(keyspace, slot);
+    std::erase_if(nodes, [&sets](NodeId node) { return sets.Contains(node); });
+    std::ranges::sort(nodes);
+    if (nodes.empty()) strays.erase(slot);
+  }
+  return strays;
+}
+
+// Completes a change of the replica sets. `before` is the ring from before the change.
+void CommitChange(ClusterMap& map, const EventualRing& before) {
+  EventualPlacement& placed = map.eventual;
+  if (placed.next == placed.current && placed.pinned.empty()) placed.next.reset();
+  placed.epoch = map.epoch + 1;
+  if (!placed.strays) return;
+  const EventualRing after(map);
+  using Shape = EventualRing::Shape;
+  std::map<std::tuple<Shape, Shape, UsedSlots, const SlotNodes*>, SlotNodes> results;
+  ByKeyspace<SlotNodes> strays;
+  for (const KeyspaceInfo& keyspace : map.keyspaces) {
+    if (!keyspace.options.IsEventual()) continue;
+    const UsedSlots used(keyspace, map.ring_size);
+    const SlotNodes* const old = placed.strays->Find(keyspace.id);
+    const auto [result, is_new] =
+        results.try_emplace({before.ShapeOf(keyspace.id), after.ShapeOf(keyspace.id), used, old});
+    if (is_new) {
+      result->second =
+          StraysAfter(before, after, keyspace.id, used, old != nullptr ? *old : SlotNodes());
+    }
+    strays.Add(keyspace.id, result->second);
+  }
+  placed.strays = std::move(strays);
+}
+
+Status ValidateSlotNodes(const ClusterMap& map, const ByKeyspace<SlotNodes>& list,
+                         std::string_view field) {
+  const auto invalid = [field](std::string_view what) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("eventual.{}: {}", field, what));
+  };
+  if (map.version < kClusterVersion3) return invalid("it needs cluster version 3");
+  std::set<NodeId> known;
+  for (const ClusterNode& node : map.nodes) known.insert(node.id);
+  for (const auto& group : list.groups) {
+    for (const KeyspaceId keyspace : group.keyspaces) {
+      if (!map.eventual.current.replicas.contains(keyspace)) {
+        return invalid("it names an unknown keyspace");
+      }
+    }
+    for (const auto& [slot, nodes] : group.slots) {
+      if (slot.value() >= map.ring_size) return invalid("a slot is outside the ring");
+      const std::set<NodeId> distinct(nodes.begin(), nodes.end());
+      if (distinct.size() != nodes.size()) return invalid("a slot names a node twice");
+      if (!std::ranges::all_of(nodes, [&known](NodeId node) { return known.contains(node); })) {
+        return invalid("it names an unknown node");
+      }
+    }
+  }
+  return {};
 }
 
 Status ValidateLayout(const ClusterMap& map, const EventualLayout& layout) {
@@ -81,6 +158,11 @@ bool IsInEventualLayout(const ClusterMap& map, NodeId node) {
   const auto has_node = [node](const EventualLayout& layout) {
     return std::ranges::find(layout.tokens, node, &Token::node) != layout.tokens.end();
   };
+  for (const auto& group : map.eventual.pinned.groups) {
+    for (const auto& [slot, nodes] : group.slots) {
+      if (std::ranges::find(nodes, node) != nodes.end()) return true;
+    }
+  }
   return has_node(map.eventual.current) || (map.eventual.next && has_node(*map.eventual.next));
 }
 
@@ -92,16 +174,25 @@ bool NeedsEventualMove(const ClusterMap& map) {
 
 void BeginEventualMove(ClusterMap& map) {
   if (!NeedsEventualMove(map)) return;
+  const EventualRing before(map);
   map.eventual.next = WantedLayout(map);
-  if (map.eventual.next == map.eventual.current) map.eventual.next.reset();
-  map.eventual.epoch = map.epoch + 1;
+  CommitChange(map, before);
 }
 
-void FinishEventualMove(ClusterMap& map) {
-  if (!map.eventual.next) return;
-  map.eventual.current = *std::move(map.eventual.next);
-  map.eventual.next.reset();
-  map.eventual.epoch = map.epoch + 1;
+void FinishEventualMove(ClusterMap& map, const ByKeyspace<SlotSet>& stuck) {
+  EventualPlacement& placed = map.eventual;
+  if (!placed.next) return;
+  const EventualRing before(map);
+  placed.current = *placed.next;
+  placed.pinned = {};
+  for (const auto& [keyspace, factor] : placed.current.replicas) {
+    const SlotSet* const slots = stuck.Find(keyspace);
+    if (slots == nullptr) continue;
+    SlotNodes replicas;
+    for (const SlotId slot : *slots) replicas[slot] = before.Of(keyspace, slot).current;
+    placed.pinned.Add(keyspace, replicas);
+  }
+  CommitChange(map, before);
 }
 
 Status CheckEventualReplicas(const ClusterMap& map, uint32_t replicas) {
@@ -120,14 +211,22 @@ void PlaceEventualKeyspaces(ClusterMap& map) {
   const Factors factors = EventualFactors(map);
   if (factors.empty() || placed.current.replicas.empty()) {
     placed = {factors.empty() ? 0 : map.epoch + 1, WantedLayout(map), std::nullopt};
+    if (!factors.empty() && map.version >= kClusterVersion3) placed.strays.emplace();
     return;
   }
   KeepKeyspaces(placed.current, factors);
   if (placed.next) KeepKeyspaces(*placed.next, factors);
+  KeepKeyspaces(placed.pinned, factors);
+  if (placed.strays) KeepKeyspaces(*placed.strays, factors);
 }
 
 Status ValidateEventualPlacement(const ClusterMap& map) {
   const EventualPlacement& placed = map.eventual;
+  if (placed.strays) RETURN_IF_ERROR(ValidateSlotNodes(map, *placed.strays, "strays"));
+  if (!placed.pinned.empty()) {
+    if (!placed.next) return Fail(ErrorCode::kInvalidArgument, "eventual.pinned: there is no move");
+    RETURN_IF_ERROR(ValidateSlotNodes(map, placed.pinned, "pinned"));
+  }
   if (placed.current == EventualLayout() && !placed.next) return {};
   RETURN_IF_ERROR(ValidateLayout(map, placed.current));
   return placed.next ? ValidateLayout(map, *placed.next) : Status();

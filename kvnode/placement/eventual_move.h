@@ -10,9 +10,13 @@
 //                                    |    ^
 //                                    +----+ BeginEventualMove, if the ring changes again
 //
-// One move covers all slots and keyspaces. It ends when the current replicas have copied their
-// slots to the next ones (cluster/eventual_plan.h). A function that takes a map to edit expects the
-// caller to increment its epoch afterwards.
+// A slot has moved when its current replicas have copied it to the next ones
+// (cluster/eventual_plan.h). From cluster version 3 on, a move can finish without the slots that
+// are stuck. These are pinned to their old replicas and keep moving until a later finish releases
+// them. The map then also lists the strays: former replicas that may not have erased their copy
+// yet.
+//
+// A function that takes a map to edit expects the caller to increment its epoch afterwards.
 #ifndef METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
 #define METARING_KVNODE_PLACEMENT_EVENTUAL_MOVE_H_
 
@@ -28,15 +32,16 @@ EventualLayout WantedLayout(const ClusterMap& map);
 
 // Whether the data is where the ring wants it.
 bool IsEventualSettled(const ClusterMap& map);
-// Whether the current or the next layout gives tokens to the node.
+// Whether the node has a pinned slot, or tokens in the current or the next layout.
 bool IsInEventualLayout(const ClusterMap& map, NodeId node);
 
 // Whether the last layout, next or current, differs from the wanted one.
 bool NeedsEventualMove(const ClusterMap& map);
 // Makes the wanted layout the next one. If it equals the current one, the move is cancelled.
 void BeginEventualMove(ClusterMap& map);
-// Makes the next layout the current one. Does nothing if there is none.
-void FinishEventualMove(ClusterMap& map);
+// Makes the next layout the current one, and pins the `stuck` slots. Does nothing if there is no
+// next layout.
+void FinishEventualMove(ClusterMap& map, const ByKeyspace<SlotSet>& stuck = {});
 
 // kUnsupported below cluster version 2. kInvalidArgument if fewer nodes hold data than `replicas`.
 // Factors up to the default always pass, so that a cluster can start small and grow.

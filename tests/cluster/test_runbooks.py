@@ -18,6 +18,10 @@ DRILLS = {
     'A node lost its disk': 'cluster_replaced.each_loses_its_directory_in_turn',
     'The only replica of a keyspace is lost':
         'cluster_replaced.what_it_had_alone_begins_empty_once_an_admin_has_given_it_up',
+    'Eventual slots have lost their data':
+        'eventual_loss.a_wiped_sole_replica_is_closed_until_it_is_given_up',
+    'Eventual slots wait for nodes that are down':
+        'eventual_loss.recover_removes_nodes_that_only_eventual_slots_wait_for',
     'A majority is down': 'cluster_faults.without_a_majority_nothing_is_done_and_then_it_goes_on',
     'A majority is lost permanently': 'runbooks.a_majority_is_lost_permanently',
     'A data directory was copied or rolled back': 'cluster_rollback.the_node_catches_up',

@@ -239,6 +239,9 @@ std::vector<Bytes> AdminSeeds() {
                        .address = "127.0.0.1:7400",
                        .peer_address = "",
                        .rack = "rack"});
+  map.eventual.current.replicas[info.id] = 1;
+  map.eventual.pinned.Add(info.id, {{SlotId(5), {NodeId(1)}}});
+  map.eventual.strays = map.eventual.pinned;
   const HealthReport health{Health::kReadOnly, "full", std::chrono::seconds(5), {"soon"}};
   return {ResultOf(0, kHello, hello),
           ResultOf(8, kHealthCheck, ToWire(health)),
@@ -292,6 +295,9 @@ std::vector<Bytes> Seeds() {
   const std::vector<Bytes> admin = AdminSeeds();
   all.insert(all.end(), admin.begin(), admin.end());
   all.push_back(ResultOf(16, kNodeStatus, ToWire(NodeStatus())));
+  NodeStatus refilling;
+  refilling.eventual.emplace().unfilled.Add(KeyspaceId(3), {SlotId(5), SlotId(700)});
+  all.push_back(ResultOf(16, kNodeStatus, ToWire(refilling)));
   all.push_back(ResultOf(17, kSlotStatus, ToWire(SlotStatus())));
   return all;
 }

@@ -42,7 +42,8 @@ ALLOWED = {
     'kvnode/client': ['kvnode/rpc', 'kvnode/placement', 'kvnode/log', 'kvnode/state',
                       'kvnode/store', 'kvnode/fiber', 'thrift'],
     # findings -> client: what nodes say of themselves is in the client's words.
-    'kvnode/findings': ['kvnode/client'],
+    # findings -> eventual_health.h: which eventual slots are available depends on their replicas.
+    'kvnode/findings': ['kvnode/client', 'kvnode/placement/eventual_health.h'],
     'kvnode/server': ['kvnode/fiber', 'kvnode/rpc', 'kvnode/http', 'kvnode/metrics', 'kvnode/log',
                       'kvnode/raft', 'kvnode/store', 'kvnode/state', 'kvnode/txn',
                       'kvnode/placement', 'kvnode/strong', 'kvnode/cluster', 'kvnode/client',

@@ -7,6 +7,7 @@
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_checks.h"
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/placement/slot_lists.h"
 
 namespace metaring::client {
 namespace {
@@ -148,6 +149,8 @@ wire::EventualPlacement EventualToWire(const ClusterMap& map) {
   to.__set_epoch(map.eventual.epoch);
   to.__set_current_layout(LayoutToWire(map.eventual.current, map));
   if (map.eventual.next) to.__set_next_layout(LayoutToWire(*map.eventual.next, map));
+  if (!map.eventual.pinned.empty()) to.__set_pinned(EncodeSlotList(map.eventual.pinned));
+  if (map.eventual.strays) to.__set_strays(EncodeSlotList(*map.eventual.strays));
   return to;
 }
 
@@ -158,6 +161,11 @@ Status EventualFromWire(const wire::EventualPlacement& from, ClusterMap& map) {
   ASSIGN_OR_RETURN(map.eventual.current, LayoutFromWire(from.current_layout, map));
   if (from.__isset.next_layout) {
     ASSIGN_OR_RETURN(map.eventual.next, LayoutFromWire(from.next_layout, map));
+  }
+  ASSIGN_OR_RETURN(map.eventual.pinned, placement::DecodeSlotNodes("eventual.pinned", from.pinned));
+  if (from.__isset.strays) {
+    ASSIGN_OR_RETURN(map.eventual.strays,
+                     placement::DecodeSlotNodes("eventual.strays", from.strays));
   }
   return {};
 }

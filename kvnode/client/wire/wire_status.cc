@@ -7,6 +7,7 @@
 #include "kvnode/client/wire/wire_checks.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/slot.h"
+#include "kvnode/placement/slot_lists.h"
 
 namespace metaring::client {
 namespace {
@@ -50,6 +51,7 @@ wire::EventualStatus EventualStatusToWire(const EventualStatus& from) {
   to.__set_incoming(static_cast<int64_t>(from.incoming));
   to.__set_outgoing(static_cast<int64_t>(from.outgoing));
   if (!from.failure.empty()) to.__set_failure(from.failure);
+  if (!from.unfilled.empty()) to.__set_unfilled(EncodeSlotList(from.unfilled));
   if (from.damaged > 0) {
     to.__set_damaged(static_cast<int64_t>(from.damaged));
     to.__set_damaged_keyspace(from.damaged_keyspace);
@@ -71,6 +73,7 @@ Result<EventualStatus> EventualStatusFromWire(const wire::EventualStatus& from) 
   if (from.agreed_at_ms < 0) return Wrong("eventual.agreed_at_ms", "must not be negative");
   if (from.__isset.agreed_at_ms) to.agreed_at = std::chrono::milliseconds(from.agreed_at_ms);
   to.failure = from.failure;
+  ASSIGN_OR_RETURN(to.unfilled, placement::DecodeSlotSets("eventual.unfilled", from.unfilled));
   RETURN_IF_ERROR(SetFigure("eventual.damaged", from.damaged, to.damaged));
   to.damaged_keyspace = from.damaged_keyspace;
   to.damaged_key = from.damaged_key;

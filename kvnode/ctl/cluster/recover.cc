@@ -87,6 +87,7 @@ nlohmann::json RecoveryJson(const RecoverySurvey& survey, const std::vector<Node
                            {"map_epoch", survey.map.epoch},
                            {"map_loss", LossName(plan.map_loss)},
                            {"groups_without_majority", plan.without_majority},
+                           {"eventual_slots_stranded", plan.stranded},
                            {"keyspaces", nlohmann::json::array()},
                            {"recovered", false}};
   for (const NodeId id : lost) report["lost"].push_back(id.value());
@@ -110,8 +111,13 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
     text += fmt::format("lost node {} {}{}\n", id.value(), Shown(node.name),
                         node.state == placement::NodeState::kRemoved ? " (fenced already)" : "");
   }
-  text += fmt::format("surviving nodes: {}; groups without a majority: {}\n\n",
+  text += fmt::format("surviving nodes: {}; groups without a majority: {}\n",
                       survey.survivors.size(), plan.without_majority);
+  if (plan.stranded > 0) {
+    text += fmt::format("eventual slots that cannot be rebuilt without the lost nodes: {}\n",
+                        plan.stranded);
+  }
+  text += "\n";
   constexpr auto kLossRow = "{:<24} {:>8} {:>6}  {}\n";
   text += fmt::format(kLossRow, "KEYSPACE", "REPLICAS", "SLOTS", "AFTER RECOVERY");
   for (const KeyspaceLoss& each : plan.keyspaces) {
@@ -123,6 +129,11 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
                           first ? std::to_string(each.replicas) : "", at->second,
                           part ? "intact" : LossText(at->first));
     }
+  }
+  if (plan.stranded > 0) {
+    text +=
+        "\nEventual keyspaces lose every write that only the lost nodes had, at any level and of\n"
+        "any age. Overwritten values and deleted keys can then return.\n";
   }
   if (plan.map_loss != Loss::kNone) {
     text += fmt::format(
@@ -150,7 +161,7 @@ Status ConfirmRecovery() {
 Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArguments& args,
                            const std::vector<NodeId>& lost) {
   ASSIGN_OR_RETURN(const RecoverySurvey survey, SurveyForRecovery(cluster, lost));
-  const RecoveryPlan plan = PlanRecovery(survey.map, lost, survey.survivors);
+  const RecoveryPlan plan = PlanRecovery(survey.map, lost, survey.survivors, survey.eventual);
   const bool as_json = args.store.json();
   nlohmann::json report = RecoveryJson(survey, lost, plan);
   const auto say = [as_json](const std::string& line) {
@@ -163,10 +174,11 @@ Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArgument
     if (as_json) RETURN_IF_ERROR(PrintJson(report));
     return kExitOk;
   }
-  if (plan.without_majority + plan.stopped == 0 && plan.map_loss == Loss::kNone) {
+  if (plan.without_majority + plan.stopped + plan.stranded == 0 && plan.map_loss == Loss::kNone) {
     return Fail(ErrorCode::kConflict,
-                "every group still has a majority, so there is nothing to recover; use `kvctl "
-                "cluster remove ID` to replace the replicas of a dead node");
+                "every group still has a majority, and no eventual slot needs the lost nodes, so "
+                "there is nothing to recover; use `kvctl cluster remove ID` to replace the "
+                "replicas of a dead node");
   }
   // A later run cannot reconstruct the report, so it must not depend on this run's success.
   if (as_json) std::cerr << RecoveryText(survey, lost, plan);
@@ -179,6 +191,10 @@ Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArgument
       "Never start the lost nodes on their old data directories. Next, take a backup, check each\n"
       "volume that may have lost writes, and add new nodes with new ids (`kvctl cluster add`).\n",
       settled));
+  if (plan.stranded > 0) {
+    say("Eventual slots are now being rebuilt. `kvctl doctor` names any that need a further "
+        "step.\n");
+  }
   report["recovered"] = true;
   report["transactions_resolved"] = settled;
   if (as_json) RETURN_IF_ERROR(PrintJson(report));

@@ -128,13 +128,14 @@ class Survivors {
 class RecoveryPlanner {
  public:
   RecoveryPlanner(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
-                  const ReplicaLists& survivors)
+                  const ReplicaLists& survivors, placement::EventualNodes eventual)
       : map_(map),
-        lost_(lost),
         eventual_(map),
+        eventual_nodes_(std::move(eventual)),
         first_survivor_(survivors.empty() ? NodeId() : survivors.begin()->first) {
     for (const auto& [node, list] : survivors) {
       for (const client::ReplicaReport& each : list.replicas) groups_[each.group].Add(node, each);
+      eventual_nodes_.try_emplace(node);
     }
     repeated_ = std::any_of(lost.begin(), lost.end(), [&](NodeId id) {
       const placement::ClusterNode* const node = placement::FindNode(map, id);
@@ -149,6 +150,9 @@ class RecoveryPlanner {
       for (uint32_t slot = 0; slot < map_.ring_size; ++slot) PlanSlot(each, slot);
     }
     for (const placement::KeyspaceInfo& keyspace : map_.keyspaces) Assess(keyspace);
+    for (const auto& keyspace : placement::AssessEventual(map_, eventual_nodes_)) {
+      plan_.stranded += keyspace.stranded;
+    }
     std::sort(plan_.keyspaces.begin(), plan_.keyspaces.end(),
               [](const auto& a, const auto& b) { return a.name < b.name; });
     return std::move(plan_);
@@ -213,12 +217,16 @@ class RecoveryPlanner {
     return parent.HoldsUnsplit(of.id) ? &parent : nullptr;
   }
 
-  // A write at level one may have been on any lost replica alone.
-  Loss LossOfEventualSlot(KeyspaceId keyspace, uint32_t slot) const {
-    const std::vector<NodeId> replicas =
-        eventual_.Of(keyspace, SlotId(static_cast<uint16_t>(slot))).current;
-    const auto left = static_cast<size_t>(std::ranges::count_if(
-        replicas, [this](NodeId node) { return std::ranges::count(lost_, node) == 0; }));
+  // A write at level one may have been on any lost replica alone. A survivor that has lost its data
+  // and is not refilled yet is no copy.
+  Loss LossOfEventualSlot(KeyspaceId keyspace, uint32_t number) const {
+    const SlotId slot(static_cast<uint16_t>(number));
+    const std::vector<NodeId> replicas = eventual_.Of(keyspace, slot).current;
+    const auto left = static_cast<size_t>(std::ranges::count_if(replicas, [&](NodeId node) {
+      const auto survivor = eventual_nodes_.find(node);
+      return survivor != eventual_nodes_.end() && survivor->second.serves &&
+             !survivor->second.unfilled.Contains(keyspace, slot);
+    }));
     if (left == 0) return Loss::kEverything;
     if (left < replicas.size()) return Loss::kRecentWrites;
     return repeated_ ? Loss::kUnknown : Loss::kNone;
@@ -249,8 +257,8 @@ class RecoveryPlanner {
   }
 
   const placement::ClusterMap& map_;
-  const std::vector<NodeId>& lost_;
   const placement::EventualRing eventual_;
+  placement::EventualNodes eventual_nodes_;  // the survivors
   const NodeId first_survivor_;
   bool repeated_ = false;  // an earlier run has fenced a lost node
   std::unordered_map<GroupId, Survivors> groups_;
@@ -260,8 +268,8 @@ class RecoveryPlanner {
 }  // namespace
 
 RecoveryPlan PlanRecovery(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
-                          const ReplicaLists& survivors) {
-  return RecoveryPlanner(map, lost, survivors).Plan();
+                          const ReplicaLists& survivors, placement::EventualNodes eventual) {
+  return RecoveryPlanner(map, lost, survivors, std::move(eventual)).Plan();
 }
 
 }  // namespace metaring::ctl

@@ -8,6 +8,9 @@
 // voter. Such a survivor cannot know what the lost nodes did after it last heard from them: they
 // may have dropped it from the in-sync set, or from the group. So a forced group is never reported
 // as complete.
+//
+// Eventual keyspaces need no orders. Fencing takes the lost nodes out of their replica sets, and
+// the slots then move from the replicas that are left.
 #ifndef METARING_KVNODE_CTL_CLUSTER_RECOVERY_PLAN_H_
 #define METARING_KVNODE_CTL_CLUSTER_RECOVERY_PLAN_H_
 
@@ -18,6 +21,7 @@
 
 #include "kvnode/client/recovery.h"
 #include "kvnode/placement/cluster_map.h"
+#include "kvnode/placement/eventual_health.h"
 
 namespace metaring::ctl {
 
@@ -53,14 +57,16 @@ struct RecoveryPlan {
   std::vector<client::RecoveryOrder> map_orders;  // none or one
   size_t without_majority = 0;                    // groups, including the map's
   size_t without_leader = 0;                      // groups that cannot serve yet
-  size_t stopped = 0;  // groups that are left alone because a replica is stopped
+  size_t stopped = 0;   // groups that are left alone because a replica is stopped
+  size_t stranded = 0;  // slots of eventual keyspaces that cannot move without the lost nodes
   Loss map_loss = Loss::kNone;
   std::vector<KeyspaceLoss> keyspaces;  // by name
 };
 
-// `survivors` has every node of the map that is neither removed nor in `lost`.
+// `survivors` has every node of the map that is neither removed nor in `lost`. A survivor that
+// `eventual` lacks is taken to be intact.
 RecoveryPlan PlanRecovery(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
-                          const ReplicaLists& survivors);
+                          const ReplicaLists& survivors, placement::EventualNodes eventual = {});
 
 }  // namespace metaring::ctl
 

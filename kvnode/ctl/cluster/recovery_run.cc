@@ -12,6 +12,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/findings/eventual_health_findings.h"
 
 namespace metaring::ctl {
 namespace {
@@ -92,10 +93,14 @@ Status ListSurvivors(const client::RemoteOptions& options, const std::vector<Nod
                 "--lost names every node; restore a backup into a new cluster instead");
   }
   std::vector<client::ReplicaList> lists(nodes.size());
+  std::vector<client::NodeStatus> statuses(nodes.size());
   const auto outcomes =
       AskNodes(options, survey.map, nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
         ASSIGN_OR_RETURN(lists[i], client::RemoteAdmin(node).ListReplicas(RecoveryClock::now() +
                                                                           kRecoveryCallMax));
+        if (survey.map.eventual.current.replicas.empty()) return {};
+        ASSIGN_OR_RETURN(statuses[i], client::RemoteAdmin(node).GetNodeStatus(RecoveryClock::now() +
+                                                                              kRecoveryCallMax));
         return {};
       });
   const auto newest = static_cast<size_t>(
@@ -103,6 +108,7 @@ Status ListSurvivors(const client::RemoteOptions& options, const std::vector<Nod
                        [](const auto& a, const auto& b) { return a.map_epoch < b.map_epoch; }) -
       lists.begin());
   survey.survivors.clear();
+  survey.eventual.clear();
   if (lists[newest].map_epoch > survey.map.epoch) {
     ASSIGN_OR_RETURN(const auto to, OptionsOfNode(options, survey.map, nodes[newest]));
     ASSIGN_OR_RETURN(const auto node, client::RemoteCluster::Open(to));
@@ -112,6 +118,7 @@ Status ListSurvivors(const client::RemoteOptions& options, const std::vector<Nod
   for (size_t i = 0; i < nodes.size(); ++i) {
     if (!outcomes[i]) return Fail(SurvivorFailed(nodes[i], outcomes[i].error()));
     survey.survivors[nodes[i].id] = std::move(lists[i]);
+    survey.eventual[nodes[i].id] = findings::EventualStateOf(statuses[i]);
   }
   return {};
 }

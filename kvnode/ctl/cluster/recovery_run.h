@@ -24,6 +24,7 @@ namespace metaring::ctl {
 struct RecoverySurvey {
   placement::ClusterMap map;  // the newest one, which every survivor has
   ReplicaLists survivors;
+  placement::EventualNodes eventual;  // of the survivors
 };
 
 // Waits until the survivors agree on the map and have stopped hearing from the lost nodes. Errors:

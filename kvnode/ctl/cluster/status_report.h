@@ -11,6 +11,7 @@
 
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/findings/node_facts.h"
 
 namespace metaring::ctl {
@@ -27,7 +28,9 @@ class StatusReport {
       : map_(std::move(map)),
         nodes_(std::move(nodes)),
         seen_(SeenOf(nodes_)),
-        findings_(ClusterFindings(nodes_)) {}
+        findings_(ClusterFindings(nodes_)) {
+    AddEventualHealth(map_, nodes_, findings_);
+  }
 
   // What is not well, a sentence each: a node that does not answer, or that others do not hear,
   // slots without all of their replicas, damage, a node that does not take writes, a map that
@@ -50,7 +53,7 @@ class StatusReport {
   const client::ClusterMap map_;
   const std::vector<NodeFacts> nodes_;
   const std::map<NodeId, findings::SeenBy> seen_;
-  const std::vector<Finding> findings_;
+  std::vector<Finding> findings_;
 };
 
 }  // namespace metaring::ctl

@@ -15,6 +15,7 @@
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/observe/ring_finding.h"
 #include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/findings/keyspace_findings.h"
 
 namespace metaring::ctl {
@@ -215,6 +216,7 @@ std::vector<Finding> FindingsOf(const Checkup& checkup) {
   AddMounts(checkup, findings);
   AddVersions(checkup, findings);
   if (checkup.map) {
+    AddEventualHealth(*checkup.map, checkup.nodes, findings);
     AddReplicas(checkup, findings);
     if (auto ring = RingFinding(checkup.map->ring_size, checkup.nodes.size())) {
       findings.push_back(*std::move(ring));

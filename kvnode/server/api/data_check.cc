@@ -15,8 +15,11 @@
 #include <vector>
 
 #include "kvnode/client/remote/typed_call.h"
+#include "kvnode/client/wire/wire_status.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/placement/cluster_version.h"
+#include "kvnode/placement/eventual_health.h"
 #include "kvnode/server/api/cluster_client.h"
 #include "kvnode/server/api/forwarded_scan.h"
 #include "kvnode/server/member/cluster_sight.h"
@@ -103,7 +106,7 @@ Status ReadEverySlot(client::RemoteCluster& remote, const std::vector<ProbedClas
 // The nodes that cannot store writes: their stores are full, or they do not answer.
 struct NodesWithoutSpace {
   std::set<NodeId> all{};
-  size_t full = 0;
+  std::set<NodeId> full{};
 };
 
 NodesWithoutSpace FindFullNodes(client::RemoteCluster& remote, const placement::ClusterMap& map,
@@ -129,14 +132,14 @@ NodesWithoutSpace FindFullNodes(client::RemoteCluster& remote, const placement::
   NodesWithoutSpace nodes;
   for (size_t i = 0; i < map.nodes.size(); ++i) {
     if (is_full[i].value_or(true)) nodes.all.insert(map.nodes[i].id);
-    if (is_full[i].value_or(false)) ++nodes.full;
+    if (is_full[i].value_or(false)) nodes.full.insert(map.nodes[i].id);
   }
   return nodes;
 }
 
 DataHealth JudgeSpace(const placement::Ring& ring, const std::vector<ProbedClass>& classes,
                       const NodesWithoutSpace& nodes) {
-  if (nodes.full == 0) return {true, true, ""};
+  if (nodes.full.empty()) return {true, true, ""};
   std::set<int32_t> stopped;
   for (const ProbedClass& probed : classes) {
     for (const int32_t slot : probed.slots) {
@@ -151,7 +154,53 @@ DataHealth JudgeSpace(const placement::Ring& ring, const std::vector<ProbedClass
   return {true, false,
           fmt::format("{} of {} slots cannot be written, because the store is full on {} of the "
                       "nodes; free space or add nodes",
-                      stopped.size(), ring.ring_size(), nodes.full)};
+                      stopped.size(), ring.ring_size(), nodes.full.size())};
+}
+
+// Nodes that this one does not hear are not waited for.
+placement::EventualNodes AskEventualNodes(client::RemoteCluster& remote, const Member& member,
+                                          ProbeEnd end) {
+  std::vector<NodeId> asked{NodeId(member.identity().node_id)};
+  for (const MemberReport::Peer& peer : member.LastReport().peers) {
+    if (!peer.IsMissing()) asked.push_back(peer.node);
+  }
+  std::vector<std::optional<client::NodeStatus>> statuses(asked.size());
+  AwaitEach(asked.size(), [&](size_t i, const auto& done) {
+    client::Route route;
+    route.once = true;
+    route.node = remote.nodes().Find(asked[i]);
+    if (!route.node) return done();
+    client::BeginCall(
+        remote.nodes(), client::kNodeStatus, wire::NodeStatusRequest(), client::Repeatable::kAlways,
+        end, [](wire::NodeStatusReply&& reply) { return client::FromWire(std::move(reply)); },
+        [&statuses, i, done](Result<client::NodeStatus> status) {
+          if (status) statuses[i] = *std::move(status);
+          done();
+        },
+        route);
+  });
+  placement::EventualNodes nodes;
+  for (const std::optional<client::NodeStatus>& status : statuses) {
+    if (status) nodes[status->node] = findings::EventualStateOf(*status);
+  }
+  return nodes;
+}
+
+DataHealth JudgeEventual(const placement::ClusterMap& map, placement::EventualNodes nodes,
+                         const std::set<NodeId>& full) {
+  using placement::EventualHealth;
+  for (auto& [id, node] : nodes) node.is_full = full.contains(id);
+  const std::vector<EventualHealth> keyspaces = placement::AssessEventual(map, nodes);
+  if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::unreadable);
+      !slots.empty()) {
+    return {false, false,
+            slots + " cannot be read, because too many replicas are unreachable or have lost data"};
+  }
+  if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::unwritable);
+      !slots.empty()) {
+    return {true, false, slots + " cannot be written, because too many replicas are full"};
+  }
+  return {true, true, ""};
 }
 
 DataHealth JudgeByLiveness(const Member& member, const ClusterSight& sight) {
@@ -207,19 +256,27 @@ DataHealth DataCheck::Probe(TimePoint end) {
                               [&](GroupId group) { return member.loop().reads().Leader(group); }}));
   };
   const std::vector<ProbedClass> classes = ClassesToProbe(*view);
-  if (classes.empty() || view->map().version < placement::kClusterVersion2) {
+  const bool has_eventual = !view->map().eventual.current.replicas.empty();
+  if ((classes.empty() && !has_eventual) || view->map().version < placement::kClusterVersion2) {
     return judge_by_liveness();
   }
   const Result<client::RemoteCluster*> remote = cluster_.Remote();
   if (!remote) return {false, false, remote.error().message};
+  placement::EventualNodes eventual_nodes;
+  if (has_eventual) {
+    const TimePoint now = std::chrono::steady_clock::now();
+    eventual_nodes = AskEventualNodes(**remote, member, now + (end - now) / 2);
+  }
   if (const Status read = ReadEverySlot(**remote, classes, end); !read) {
     // It names the cause better, if it sees one.
     if (DataHealth seen = judge_by_liveness(); !seen.readable) return seen;
     return {false, false, "some slots cannot be read: " + read.error().message};
   }
   const TimePoint query_end = std::chrono::steady_clock::now() + kFullQueryTimeMax;
-  return JudgeSpace(view->ring(), classes,
-                    FindFullNodes(**remote, view->map(), std::min(end, query_end)));
+  const NodesWithoutSpace nodes = FindFullNodes(**remote, view->map(), std::min(end, query_end));
+  DataHealth strong = JudgeSpace(view->ring(), classes, nodes);
+  DataHealth eventual = JudgeEventual(view->map(), std::move(eventual_nodes), nodes.full);
+  return strong.writable || !eventual.readable ? std::move(eventual) : std::move(strong);
 }
 
 }  // namespace metaring::server

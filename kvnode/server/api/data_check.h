@@ -2,10 +2,11 @@
 //
 // DataCheck: finds out whether the data of the whole cluster can be read and written.
 //
-// It reads an unused key range in every slot of every replica class, which succeeds only where a
-// leader has a majority. It then asks the nodes whether their stores are full. It writes nothing.
-// Before cluster version 2, and while there is no strong keyspace, it judges by which nodes are
-// alive instead.
+// For strong keyspaces it reads an unused key range in every slot of every replica class, which
+// succeeds only where a leader has a majority. Before cluster version 2, and while there is no
+// keyspace, it judges by which nodes are alive instead. For eventual keyspaces it asks each node
+// which slots it can serve (placement/eventual_health.h). It then asks the nodes whether their
+// stores are full. It writes nothing.
 //
 // A check costs requests to every node, so concurrent callers share one, and a good result is
 // reused for a second.

@@ -34,6 +34,7 @@ eventual::Options DriverOptionsOf(const Config& config) {
   options.hint_bytes_max = static_cast<uint64_t>(config.hint_bytes_max);
   options.anti_entropy_interval_ms = config.anti_entropy_interval_ms;
   options.tombstone_age_min_ms = config.tombstone_age_ms;
+  options.gives_up_lost_slots = config.gives_up_lost_slots;
   return options;
 }
 
@@ -189,8 +190,11 @@ void EventualNode::FollowMap() {
 }
 
 void EventualNode::OpenIfNeeded() {
-  // Without a keyspace, the files may still hold a dropped one.
-  const bool is_needed = HasEventualKeyspace(view_->map()) || EventualFiles::Exist(setup_.config);
+  // Without a keyspace, the files may still hold a dropped one. A replaced directory must record
+  // now which keyspaces it may have lost, or it would take the first one created for lost too.
+  const placement::ClusterNode* const own = view_->Find(self_);
+  const bool is_needed = HasEventualKeyspace(view_->map()) || EventualFiles::Exist(setup_.config) ||
+                         (own != nullptr && own->directory_since != 0);
   if (!is_needed || clock_.MonotonicNanos() < open_at_ns_) return;
   Status opened = Open();
   if (!opened && opened.error().code == ErrorCode::kCorrupt && CanRefill() && open_at_ns_ == 0) {
@@ -288,6 +292,12 @@ void EventualNode::Tick(int64_t now_ns) {
 }
 
 void EventualNode::Publish(EventualSummary summary) {
+  if (summary.counters.slots_given_up > this->summary().counters.slots_given_up) {
+    LogWarn(kEventualLog,
+            "{} eventual slots had too few intact replicas and now serve the data that is left "
+            "(--give-up-lost-slots)",
+            summary.counters.slots_given_up);
+  }
   const MutexLock lock(mutex_);
   summary_ = std::move(summary);
 }

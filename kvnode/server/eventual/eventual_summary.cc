@@ -6,6 +6,25 @@
 #include <utility>
 
 namespace metaring::server {
+namespace {
+
+constexpr size_t kStuckGroupsMax = 64;  // limits the size of a heartbeat
+
+placement::ByKeyspace<placement::SlotSet> StuckSlotsOf(const eventual::DriverStatus& driver) {
+  placement::ByKeyspace<placement::SlotSet> stuck;
+  for (const eventual::KeyspaceStatus& keyspace : driver.keyspaces) {
+    if (stuck.groups.size() < kStuckGroupsMax) {
+      stuck.Add(keyspace.keyspace, keyspace.stuck);
+    } else if (!keyspace.stuck.empty()) {
+      // Reporting too many slots only delays them.
+      stuck.groups.back().keyspaces.insert(keyspace.keyspace);
+      stuck.groups.back().slots.insert(keyspace.stuck.begin(), keyspace.stuck.end());
+    }
+  }
+  return stuck;
+}
+
+}  // namespace
 
 EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
                                     const placement::ClusterMap& map) {
@@ -18,6 +37,7 @@ EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
   int64_t agreed_at_ms = INT64_MAX;
   for (const eventual::KeyspaceStatus& keyspace : driver.keyspaces) {
     status.incoming += keyspace.slots_filling;
+    status.unfilled.Add(keyspace.keyspace, keyspace.unfilled);
     status.outgoing += keyspace.slots_to_send;
     summary.records += keyspace.records;
     summary.tombstones += keyspace.tombstones;
@@ -26,6 +46,7 @@ EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
   if (agreed_at_ms > 0) status.agreed_at = std::chrono::milliseconds(agreed_at_ms);
   summary.report = {map.epoch, status.incoming + status.outgoing,
                     driver.streamed_epoch == map.eventual.epoch, driver.holds_stray_data};
+  if (map.version >= placement::kClusterVersion3) summary.report.stuck = StuckSlotsOf(driver);
   summary.status = std::move(status);
   return summary;
 }

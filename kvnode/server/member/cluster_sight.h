@@ -62,6 +62,7 @@ class ClusterSight {
   uint32_t lacking_slots() const;
   // Of them, those where too few are left to write, in the keyspaces that have fewest replicas.
   uint32_t stopped_slots() const { return stopped_slots_; }
+  const placement::ClusterMap& map() const { return parts_.view->map(); }
   int64_t epoch() const { return parts_.view->epoch(); }
   const std::vector<placement::KeyspaceInfo>& keyspaces() const {
     return parts_.view->map().keyspaces;

@@ -49,6 +49,9 @@ void LogMapChange(const cluster::MapChange& change) {
             change.eventual == cluster::EventualStep::kBeginMove ? "begin to move to"
                                                                  : "are now served by");
   }
+  if (!change.stuck.empty()) {
+    LogWarn(kTendLog, "some eventual slots cannot move yet and stay with their old replicas");
+  }
   if (change.ends_maintenance) LogInfo(kTendLog, "maintenance has ended; healing resumes");
 }
 

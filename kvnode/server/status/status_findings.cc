@@ -8,6 +8,7 @@
 
 #include "kvnode/base/clock.h"
 #include "kvnode/findings/cluster_findings.h"
+#include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/findings/keyspace_findings.h"
 
 namespace metaring::server {
@@ -66,6 +67,7 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
     status.leads_map = sight.knows_map_leader() || !sight.hears_map();
   }
   std::vector<Finding> findings = findings::ClusterFindings(nodes);
+  AddEventualHealth(sight.map(), nodes, findings);
   for (Finding& each : findings::KeyspaceFindings(sight.keyspaces())) {
     findings.push_back(std::move(each));
   }
@@ -98,6 +100,11 @@ std::string SentenceOf(const ClusterSight& sight, const MemberReport& report,
                        report.replicas.leaderless == 1
                            ? "a slot waits"
                            : fmt::format("{} slots wait", report.replicas.leaderless));
+  }
+  const auto unavailable =
+      std::ranges::find(findings, findings::kUnavailableCheck, &Finding::check);
+  if (missing > 0 && unavailable != findings.end()) {
+    return fmt::format("{}, and {}.", who, unavailable->text);
   }
   if (missing > 0) return who + "; all data can still be read and written.";
   const size_t problems = CountWith(findings, Severity::kProblem);

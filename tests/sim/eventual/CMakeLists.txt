@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_eventual_world
-  SOURCES key_history.cc random_run.cc world.cc ../store_medium.cc
-  DEPS metaring_log metaring_placement metaring_sim metaring_state metaring_store)
+  SOURCES key_history.cc map_leader.cc random_run.cc world.cc ../store_medium.cc
+          ${PROJECT_SOURCE_DIR}/kvnode/server/eventual/eventual_summary.cc
+  DEPS metaring_controller metaring_log metaring_placement metaring_sim metaring_state
+       metaring_store)
 
 # The test runs a second compilation of the driver, in which bugs can be planted
 # (kvnode/base/plant.h). Analysis and sanitizers use the ordinary one.
@@ -21,6 +23,7 @@ endif()
 
 metaring_test(eventual_sim_test ONE_THREAD
   SOURCES history_test.cc plants_test.cc random_test.cc repair_test.cc requests_test.cc
+          lost_replicas_test.cc
   DEPS metaring_eventual_world ${driver}
   LABEL sim)
 if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)

@@ -6,9 +6,11 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "kvnode/placement/eventual_move.h"
+#include "kvnode/placement/fence.h"
 #include "kvnode/placement/node_changes.h"
 #include "tests/sim/eventual/key_history.h"
 #include "tests/sim/eventual/world.h"
@@ -26,6 +28,7 @@ Settings SettingsFor(uint64_t seed) {
   if (seed % 2 == 0) setup.conflict = placement::Conflict::kSiblings;
   setup.options.read_repair = !random.OneIn(3);
   if (random.OneIn(3)) setup.options.hint_bytes_max = random.Below(60);  // hints are lost
+  if (random.OneIn(5)) setup.version = placement::kClusterVersion2;
   return setup;
 }
 
@@ -35,6 +38,7 @@ class RandomRun {
 
   RunReport Run() {
     world_.on_failure = [this](const Error& error) { Report("a node stops: " + error.message); };
+    world_.on_dead_node_removed = [this] { last_wipe_ = ++ticks_; };
     world_.map_delay_ms_max = random_.OneIn(2) ? 50 : 600;
     const uint64_t fault_odds = random_.OneIn(2) ? 25 : 60;
     // Tombstones are purged only between moves, so some runs have few.
@@ -42,6 +46,8 @@ class RandomRun {
     while (world_.now_ms() < kFaultyMillis && report_.failure.empty()) {
       if (random_.OneIn(fault_odds)) InjectFault();
       if (random_.OneIn(churn_odds)) ChangeMembers();
+      if (random_.OneIn(2 * churn_odds)) LoseReplicas();
+      if (random_.OneIn(150)) GiveUpLostSlots();
       StartRequest();
       world_.Run(static_cast<int64_t>(random_.Below(25)));
     }
@@ -52,7 +58,7 @@ class RandomRun {
     if (report_.failure.empty()) Recover();
     if (report_.failure.empty()) CheckFinalState();
     report_.trace = world_.trace();
-    report_.map_epochs = static_cast<uint64_t>(world_.map().epoch);
+    report_.map_epochs = static_cast<uint64_t>(world_.map().epoch % placement::kFenceEpochSkip);
     return report_;
   }
 
@@ -105,34 +111,80 @@ class RandomRun {
     });
   }
 
-  // At most one node at a time is out or has lost its disk: two could hold all copies of a quorum.
+  bool IsActive(NodeId id) const { return placement::FindNode(world_.map(), id)->IsActive(); }
+  // Whether three active nodes are left if one more goes.
+  bool HasSpareNode() const {
+    return std::ranges::count_if(world_.map().nodes, &placement::ClusterNode::IsActive) > 3;
+  }
+
+  // A node that gives up slots would hide a further loss, so none happens until it is done.
+  void Wipe(NodeId id) {
+    if (gives_up_ && world_.IsSettled()) gives_up_ = false;
+    if (gives_up_) return;
+    world_.Wipe(id);
+    last_wipe_ = ++ticks_;
+  }
+
+  void TakeOut(NodeId id) {
+    if (!HasSpareNode() || !IsActive(id)) return;
+    CrashFor(id, static_cast<int64_t>(random_.Below(4'000)));
+    world_.EditMap([id](placement::ClusterMap& map) { placement::MarkOut(map, {id}); });
+  }
+
+  // One node misses some writes, and then two others are lost in one way or another.
+  void LoseReplicas() {
+    CrashFor(AnyMember(), 400);
+    world_.After(390, [this] {
+      if (is_over_) return;
+      Wipe(AnyMember());
+      const NodeId id = AnyMember();
+      const uint64_t choice = random_.Below(6);
+      if (choice == 0) {
+        Wipe(id);
+      } else if (choice == 1 && HasSpareNode()) {
+        world_.Fence(id);
+        AcceptLoss();
+      } else {
+        TakeOut(id);
+      }
+    });
+  }
+
+  void GiveUpLostSlots() {
+    const std::set<NodeId> emptied = world_.Health().front().emptied;
+    if (emptied.empty()) return;
+    world_.GiveUpLostSlots(*std::next(emptied.begin(), random_.Below(emptied.size())));
+    gives_up_ = true;
+    AcceptLoss();
+  }
+
+  void AcceptLoss() {
+    excused_before_ = last_wipe_ = ++ticks_;
+    for (auto& [key, events] : keys_) {
+      for (WriteEvent& event : events) event.binding = kNever;
+    }
+  }
+
   void ChangeMembers() {
     const NodeId id = AnyMember();
-    const auto active =
-        std::ranges::count_if(world_.map().nodes, &placement::ClusterNode::IsActive);
-    if (wiped_ && world_.IsSettled()) wiped_ = false;
     const uint64_t choice = random_.Below(6);
     if (choice == 0 && world_.Members().size() < 6) {
       world_.Join();
-    } else if (choice == 1 && active > 3 && placement::FindNode(world_.map(), id)->IsActive()) {
+    } else if (choice == 1 && HasSpareNode() && IsActive(id)) {
       world_.EditMap([id](placement::ClusterMap& map) {
         static_cast<void>(placement::BeginRemoval(map, id, placement::Force::kYes));
       });
     } else if (choice == 2) {
       world_.EditMap([this](placement::ClusterMap& map) {
-        map.keyspaces.front().options.replicas = 2 + static_cast<uint32_t>(random_.Below(4));
+        map.keyspaces.front().options.replicas =
+            random_.OneIn(8) ? 1 : 2 + static_cast<uint32_t>(random_.Below(4));
       });
-    } else if (out_) {
-      world_.EditMap([this](placement::ClusterMap& map) { placement::MarkIn(map, {*out_}); });
-      out_.reset();
-    } else if (choice == 3 && !wiped_) {
-      world_.Wipe(id);
-      wiped_ = true;
-      last_wipe_ = ++ticks_;
-    } else if (!wiped_ && active > 3) {
-      CrashFor(id, static_cast<int64_t>(random_.Below(4'000)));
-      world_.EditMap([id](placement::ClusterMap& map) { placement::MarkOut(map, {id}); });
-      out_ = id;
+    } else if (choice == 3) {
+      Wipe(id);
+    } else if (placement::FindNode(world_.map(), id)->out) {
+      world_.EditMap([id](placement::ClusterMap& map) { placement::MarkIn(map, {id}); });
+    } else {
+      TakeOut(id);
     }
   }
 
@@ -215,7 +267,9 @@ class RandomRun {
         ++report_.writes_acknowledged;
         event.stamp = done->stamp;
         if (!request.order.replay) event.stamp_max = done->stamp;
-        if (request.target.level != Level::kOne) event.binding = ticks_;
+        if (request.target.level != Level::kOne && event.called > excused_before_) {
+          event.binding = ticks_;
+        }
         if (request.target.level == Level::kOne) written_at_one_.push_back(&event);
       } else if (done.error().code != ErrorCode::kUnknownOutcome) {
         // It was surely not applied, so no read may return it.
@@ -234,15 +288,15 @@ class RandomRun {
     is_over_ = true;
     world_.route = nullptr;
     world_.Heal();
-    if (out_) {
-      world_.EditMap([this](placement::ClusterMap& map) { placement::MarkIn(map, {*out_}); });
-    }
     world_.Run(4'000);  // for the delayed packets and the restarts
     for (int seconds = 0; seconds < 40; ++seconds) {
       const eventual::KeyspaceStatus totals = world_.Totals();
-      if (world_.IsSettled() && totals.tombstones == 0 && totals.hints == 0) {
+      const bool all_are_in =
+          std::ranges::none_of(world_.map().nodes, &placement::ClusterNode::out);
+      if (all_are_in && world_.IsSettled() && totals.tombstones == 0 && totals.hints == 0) {
         return world_.Run(2 * world_.setup().options.anti_entropy_interval_ms);
       }
+      if (seconds % 4 == 3) GiveUpLostSlots();
       world_.Run(1'000);
     }
     const eventual::KeyspaceStatus totals = world_.Totals();
@@ -271,8 +325,8 @@ class RandomRun {
   RunReport report_;
   uint64_t ticks_ = 0;
   std::vector<WriteEvent*> written_at_one_;
-  std::optional<NodeId> out_;
-  bool wiped_ = false;  // and perhaps not refilled yet
+  bool gives_up_ = false;        // some node may still be giving up slots
+  uint64_t excused_before_ = 0;  // an operator has accepted the loss of earlier writes
   uint64_t last_wipe_ = 0;
   bool is_over_ = false;
 };

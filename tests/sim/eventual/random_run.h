@@ -2,9 +2,10 @@
 //
 // One seeded run. Clients read and write at all levels while nodes crash, lose their disks, join,
 // leave and go out, the replication factor changes, clocks drift, and the network drops, delays and
-// partitions. Every read at QUORUM or ALL is checked against the acknowledged writes. After the
-// faults end, the replicas must agree, reflect every acknowledged write, and hold no tombstone,
-// hint or stray slot.
+// partitions. Every read at QUORUM or ALL must fail or reflect the acknowledged writes, however
+// many disks were lost. Only a forced recovery, or giving up lost slots, excuses the writes before
+// it. After the faults end, the replicas must agree, reflect every acknowledged write, and hold no
+// tombstone, hint or stray slot.
 #ifndef METARING_TESTS_SIM_EVENTUAL_RANDOM_RUN_H_
 #define METARING_TESTS_SIM_EVENTUAL_RANDOM_RUN_H_
 

@@ -10,7 +10,8 @@
 #include "kvnode/placement/allocation.h"
 #include "kvnode/placement/eventual_move.h"
 #include "kvnode/placement/eventual_ring.h"
-#include "kvnode/placement/node_changes.h"
+#include "kvnode/placement/fence.h"
+#include "tests/sim/eventual/map_leader.h"
 #include "tests/sim/store_medium.h"
 
 namespace metaring::sim::eventual_world {
@@ -66,6 +67,7 @@ Node::~Node() = default;
 void Node::ReplaceDisk() {
   disk_ = std::make_unique<SimDisk>();
   store_ = std::make_unique<CrashableStore>();
+  gives_up_lost_slots = false;
 }
 
 store::Store& Node::store() {
@@ -110,8 +112,10 @@ int64_t Node::MonotonicNanos() const {
 void Node::Start() {
   if (is_up()) return;
   log_ = Must(log::OpenLog(*disk_, {.segment_bytes = 2 << 20, .mends_damage = true}));
-  driver_ = Must(eventual::Driver::Open({id_, *this, *this, *log_, *store_, world_.random().Next()},
-                                        world_.setup().options));
+  eventual::Options options = world_.setup().options;
+  options.gives_up_lost_slots = gives_up_lost_slots;
+  driver_ = Must(
+      eventual::Driver::Open({id_, *this, *this, *log_, *store_, world_.random().Next()}, options));
   driver_->SetMap(map_);
   Wake();
   TickAfter(life_);
@@ -163,11 +167,12 @@ void Node::Tell(std::shared_ptr<const placement::ClusterMap> map) {
   Wake();
 }
 
-World::World(const Settings& setup) : setup_(setup), random_(setup.seed) {
+World::World(const Settings& setup)
+    : setup_(setup), random_(setup.seed), leader_(std::make_unique<MapLeader>()) {
   placement::ClusterMap first;
   first.cluster_id = std::string(32, 'a');
   first.ring_size = setup.ring_size;
-  first.version = placement::kClusterVersion2;
+  first.version = setup.version;
   for (uint32_t i = 0; i < setup.nodes; ++i) AddNode(first);
   first.tokens = placement::AllocateTokens(first);
   placement::KeyspaceInfo& keyspace = first.keyspaces.emplace_back();
@@ -186,6 +191,8 @@ World::World(const Settings& setup) : setup_(setup), random_(setup.seed) {
   }
   Control();
 }
+
+World::~World() = default;
 
 void World::AddNode(placement::ClusterMap& map) {
   placement::ClusterNode& added = map.nodes.emplace_back();
@@ -290,31 +297,46 @@ void World::Wipe(NodeId id) {
   node(id).Start();
 }
 
-bool World::HasStreamed() {
-  return std::ranges::all_of(Members(), [this](NodeId id) {
-    if (placement::FindNode(*map_, id)->out) return true;
-    return node(id).is_up() && node(id).driver().status().streamed_epoch == map_->eventual.epoch;
-  });
+void World::Fence(NodeId id) {
+  node(id).Crash();
+  EditMap([id](placement::ClusterMap& edited) { Must(placement::FenceLost(edited, {id})); });
+}
+
+void World::GiveUpLostSlots(NodeId id) {
+  node(id).Crash();
+  node(id).gives_up_lost_slots = true;
+  node(id).Start();
 }
 
 void World::Control() {
   After(kControlMillis, [this] { Control(); });
-  if (placement::NeedsEventualMove(*map_)) return EditMap(placement::BeginEventualMove);
-  if (map_->eventual.next && ends_moves && HasStreamed()) {
-    return EditMap(placement::FinishEventualMove);
-  }
-  for (const NodeId id : Members()) {
-    Node& member = node(id);
-    if (!member.is_up()) continue;
-    if (member.map_epoch() < map_->epoch) {
-      if (random_.Below(map_delay_ms_max) < kControlMillis) member.Tell(map_);
-    } else if (placement::FindNode(*map_, id)->state == placement::NodeState::kLeaving &&
-               !placement::IsInEventualLayout(*map_, id) &&
-               !member.driver().status().holds_stray_data) {
-      member.Crash();
-      return EditMap([id](placement::ClusterMap& edited) { placement::MarkRemoved(edited, {id}); });
+  const std::vector<NodeId> members = Members();
+  for (const NodeId id : members) {
+    if (node(id).is_up() && node(id).map_epoch() < map_->epoch &&
+        random_.Below(map_delay_ms_max) < kControlMillis) {
+      node(id).Tell(map_);
     }
   }
+  const std::optional<placement::ClusterMap> changed = leader_->Step(*this);
+  if (!changed) return;
+  EditMap([&changed](placement::ClusterMap& edited) { edited = *changed; });
+  for (const NodeId id : members) {
+    if (placement::FindNode(*map_, id)->state != placement::NodeState::kRemoved) continue;
+    if (!node(id).is_up() && on_dead_node_removed) on_dead_node_removed();
+    node(id).Crash();
+  }
+}
+
+std::vector<placement::EventualHealth> World::Health() {
+  placement::EventualNodes states;
+  for (const NodeId id : Members()) {
+    if (!node(id).is_up()) continue;
+    placement::EventualNodeState& state = states[id];
+    for (const eventual::KeyspaceStatus& each : node(id).driver().status().keyspaces) {
+      state.unfilled.Add(each.keyspace, each.unfilled);
+    }
+  }
+  return placement::AssessEventual(*map_, states);
 }
 
 bool World::IsSettled() {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A cluster of production drivers in virtual time, with one eventual keyspace. Each node has the
-// real log on a simulated disk, a store that loses what was not flushed, and a clock of its own. A
-// small controller stands in for the leader of the map. The seed decides everything.
+// real log on a simulated disk, a store that loses what was not flushed, and a clock of its own.
+// The production controller leads the map (map_leader.h). The seed decides everything.
 #ifndef METARING_TESTS_SIM_EVENTUAL_WORLD_H_
 #define METARING_TESTS_SIM_EVENTUAL_WORLD_H_
 
@@ -17,6 +17,7 @@
 
 #include "kvnode/base/random.h"
 #include "kvnode/eventual/driver.h"
+#include "kvnode/placement/eventual_health.h"
 #include "tests/sim/sim_disk.h"
 
 namespace metaring::sim::eventual_world {
@@ -34,9 +35,11 @@ struct Settings {
   uint32_t ring_size = 8;
   placement::Conflict conflict = placement::Conflict::kLww;
   eventual::Options options = QuickOptions();
+  uint32_t version = placement::kClusterVersionMax;
 };
 
 class World;
+class MapLeader;
 class CrashableStore;
 
 class Node final : public eventual::Host, public Clock {
@@ -62,6 +65,7 @@ class Node final : public eventual::Host, public Clock {
   bool is_up() const { return driver_ != nullptr; }
   eventual::Driver& driver() { return *driver_; }
   uint64_t stamp() const { return static_cast<uint64_t>(WallNanos() / 1'000); }
+  const placement::ClusterMap& map() const { return *map_; }
   int64_t map_epoch() const { return map_->epoch; }
   int64_t down_since_ms() const { return down_since_ms_; }
   SimDisk& disk() { return *disk_; }
@@ -74,6 +78,7 @@ class Node final : public eventual::Host, public Clock {
   int64_t clock_offset_ms = 0;
   int64_t sync_ms_max = 4;
   bool flushes = true;
+  bool gives_up_lost_slots = false;  // from its next start until its disk is replaced
 
  private:
   void Poll();
@@ -94,6 +99,7 @@ class Node final : public eventual::Host, public Clock {
 class World {
  public:
   explicit World(const Settings& setup);
+  ~World();
 
   const Settings& setup() const { return setup_; }
   Random& random() { return random_; }
@@ -126,6 +132,12 @@ class World {
   NodeId Join();
   // Restarts the node with an empty disk.
   void Wipe(NodeId id);
+  // Stops the node for good and fences it, as `kvctl cluster recover` does.
+  void Fence(NodeId id);
+  // Restarts the node as with --give-up-lost-slots.
+  void GiveUpLostSlots(NodeId id);
+  // If set, it is called when the controller removes a node that is down.
+  std::function<void()> on_dead_node_removed;
   int64_t map_delay_ms_max = 10;
   // If set, a driver that fails stops its node instead of the test.
   std::function<void(const Error&)> on_failure;
@@ -133,6 +145,8 @@ class World {
 
   // Whether every node is up and has the map, and no slot moves or waits to be refilled or erased.
   bool IsSettled();
+  // What `kvctl status` would find, for each keyspace.
+  std::vector<placement::EventualHealth> Health();
   // Sums over the members that are up.
   eventual::KeyspaceStatus Totals();
 
@@ -152,7 +166,6 @@ class World {
   Result<T> Await(NodeId via, const std::function<void(eventual::Done<T>)>& start);
   void AddNode(placement::ClusterMap& map);
   void Control();
-  bool HasStreamed();
 
   const Settings setup_;
   Random random_;
@@ -163,6 +176,7 @@ class World {
   std::map<std::pair<NodeId, NodeId>, int64_t> cuts_;  // since when
   std::multimap<int64_t, std::function<void()>> events_;
   std::map<NodeId, std::unique_ptr<Node>> nodes_;
+  std::unique_ptr<MapLeader> leader_;
 };
 
 // The live values of a record, sorted.

@@ -15,6 +15,7 @@
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/eventual_move.h"
 #include "kvnode/placement/node_changes.h"
+#include "kvnode/placement/slot_lists.h"
 
 namespace metaring::cluster {
 namespace {
@@ -52,7 +53,10 @@ class EventualMap : public testing::Test {
   EventualStep Step(const std::vector<PeerState>& nodes) {
     MapChange change;
     change.epoch = map().epoch;
-    change.eventual = PlanEventual(MapView(state_), nodes).step;
+    const EventualPlan plan = PlanEventual(MapView(state_), nodes);
+    change.eventual = plan.step;
+    change.stuck = plan.stuck;
+    change.strays = plan.strays;
     if (*ApplyMapChange(state_, change)) ++map().epoch;
     const Result<ClusterState> stored = DecodeMap(EncodeMap(state_));
     EXPECT_TRUE(stored && stored->map.eventual == map().eventual);
@@ -95,8 +99,9 @@ TEST_F(EventualMap, CreationNeedsTheNodesAndVersionTwo) {
   EXPECT_EQ(Create("other", 3).error().code, ErrorCode::kUnsupported);
 }
 
-TEST_F(EventualMap, AMoveEndsOnlyWhenEveryNodeHasCopiedForThisMap) {
+TEST_F(EventualMap, AtVersionTwoAMoveEndsOnlyWhenEveryNodeHasCopiedForThisMap) {
   Start(4);
+  map().version = placement::kClusterVersion2;
   const KeyspaceId id = Create("ks", 2)->id;
   EXPECT_EQ(Step(Reports()), EventualStep::kNone);
   ASSERT_TRUE(placement::AlterReplicas(map(), "ks", 4));
@@ -136,8 +141,9 @@ TEST_F(EventualMap, AMoveFollowsFurtherChangesAndKeyspaces) {
   EXPECT_EQ(map().eventual, placement::EventualPlacement());
 }
 
-TEST_F(EventualMap, ADeadNodeIsNotLeftBehindWithAWriteQuorum) {
+TEST_F(EventualMap, AtVersionTwoASlotOnADeadNodeHoldsUpTheWholeMove) {
   Start(4);
+  map().version = placement::kClusterVersion2;
   ASSERT_TRUE(Create("three", 3));
   ASSERT_TRUE(Create("single", 1));
   placement::MarkOut(map(), {NodeId(4)});
@@ -145,6 +151,89 @@ TEST_F(EventualMap, ADeadNodeIsNotLeftBehindWithAWriteQuorum) {
   EXPECT_EQ(Step(Reports({4})), EventualStep::kNone);
   ASSERT_TRUE(DropKeyspace(state_, "single"));
   EXPECT_EQ(Step(Reports({4})), EventualStep::kFinishMove);
+}
+
+TEST_F(EventualMap, ADeadNodeIsNotLeftBehindWithAWriteQuorum) {
+  Start(4);
+  const KeyspaceId three = Create("three", 3)->id;
+  const KeyspaceId single = Create("single", 1)->id;
+  const placement::EventualRing before(map());
+  placement::MarkOut(map(), {NodeId(4)});
+  EXPECT_EQ(Step(Reports({4})), EventualStep::kBeginMove);
+  EXPECT_EQ(Step(Reports({4})), EventualStep::kFinishMove);
+  EXPECT_EQ(Step(Reports({4})), EventualStep::kNone);
+  const placement::EventualRing after(map());
+  for (uint16_t number = 0; number < kSlots; ++number) {
+    const SlotId slot(number);
+    const bool was_alone = before.Of(single, slot).Contains(NodeId(4));
+    EXPECT_EQ(after.Of(single, slot).Contains(NodeId(4)), was_alone);
+    EXPECT_EQ(after.Of(single, slot).next.empty(), !was_alone);
+    EXPECT_FALSE(after.Of(three, slot).Contains(NodeId(4)));
+    EXPECT_EQ(map().eventual.strays->Contains(three, slot),
+              before.Of(three, slot).Contains(NodeId(4)));
+  }
+  EXPECT_TRUE(HoldsEventualData(map(), Reports({4})[3]));
+  ASSERT_TRUE(DropKeyspace(state_, "single"));
+  EXPECT_EQ(Step(Reports({4})), EventualStep::kFinishMove);
+  EXPECT_TRUE(placement::IsEventualSettled(map()));
+  EXPECT_FALSE(HoldsEventualData(map(), Reports({4})[3]));
+}
+
+TEST_F(EventualMap, AStuckSlotIsPinnedUntilItsReplicaIsDone) {
+  Start(4);
+  const KeyspaceId id = Create("ks", 2)->id;
+  ASSERT_TRUE(placement::AlterReplicas(map(), "ks", 4));
+  const std::vector<PeerState> outdated = Reports();
+  EXPECT_EQ(Step(Reports()), EventualStep::kBeginMove);
+  EXPECT_EQ(Step(outdated), EventualStep::kNone);
+  std::vector<PeerState> copying = Reports();
+  copying[3].report.eventual.copied = false;
+  EXPECT_EQ(Step(copying), EventualStep::kNone);
+  const auto one_is_stuck = [&] {
+    std::vector<PeerState> nodes = Reports();
+    nodes[0].report.eventual.copied = false;
+    nodes[0].report.eventual.stuck.Add(id, {SlotId(7)});
+    return nodes;
+  };
+  EXPECT_EQ(Step(one_is_stuck()), EventualStep::kFinishMove);
+  EXPECT_EQ(Step(one_is_stuck()), EventualStep::kNone);
+  EXPECT_EQ(placement::EventualRing(map()).Of(id, SlotId(7)).current.size(), 2U);
+  EXPECT_EQ(placement::EventualRing(map()).Of(id, SlotId(8)).current.size(), 4U);
+  EXPECT_EQ(Step(Reports()), EventualStep::kFinishMove);
+  EXPECT_TRUE(placement::IsEventualSettled(map()));
+}
+
+TEST_F(EventualMap, AfterAnUpgradeStraysAreListedOnceNoNodeHasAny) {
+  Start(4);
+  map().version = placement::kClusterVersion2;
+  ASSERT_TRUE(Create("ks", 3));
+  Step(Reports());
+  EXPECT_FALSE(map().eventual.strays);
+  map().version = placement::kClusterVersion3;
+  Step(Reports({4}));
+  EXPECT_FALSE(map().eventual.strays);
+  Step(Reports());
+  EXPECT_TRUE(map().eventual.strays);
+}
+
+TEST_F(EventualMap, InvalidListsOfSlotsAreRefused) {
+  Start(3);
+  const KeyspaceId id = Create("ks", 3)->id;
+  const std::pair<KeyspaceId, placement::SlotNodes> lists[] = {
+      {KeyspaceId(77), {{SlotId(0), {NodeId(1)}}}},
+      {id, {{SlotId(kSlots), {NodeId(1)}}}},
+      {id, {{SlotId(0), {NodeId(9)}}}},
+      {id, {{SlotId(0), {NodeId(1), NodeId(1)}}}}};
+  for (const auto& [keyspace, slots] : lists) {
+    map().eventual.strays.emplace().Add(keyspace, slots);
+    EXPECT_FALSE(placement::ValidateMap(map()));
+  }
+  const Bytes valid = placement::EncodeSlotList(*map().eventual.strays);
+  EXPECT_EQ(placement::DecodeSlotNodes("list", valid).value(), map().eventual.strays);
+  EXPECT_FALSE(placement::DecodeSlotNodes("list", valid + valid));
+  for (size_t size = 1; size < valid.size(); ++size) {
+    EXPECT_FALSE(placement::DecodeSlotNodes("list", valid.substr(0, size)));
+  }
 }
 
 TEST_F(EventualMap, ALeavingNodeStaysUntilItHasHandedEverythingOver) {

@@ -59,6 +59,27 @@ TEST_F(RecoveryPlanTest, AGroupWithAMajorityIsLeftAloneAndLosesNothing) {
   EXPECT_EQ(Verdict(), Loss::kNone);
 }
 
+TEST_F(RecoveryPlanTest, AnEventualSlotNeedsEnoughIntactSurvivors) {
+  const KeyspaceId id(1);
+  map = placement::Allocated(64, 5);
+  map.keyspaces = {{"ks",
+                    id,
+                    {.mode = placement::Mode::kEventual,
+                     .replicas = 5,
+                     .placement = placement::Placement::kWhole}}};
+  EXPECT_EQ(Plan().stranded, 1U);
+  EXPECT_EQ(Verdict(), Loss::kRecentWrites);
+
+  lists[NodeId(3)] = {};
+  EXPECT_EQ(PlanRecovery(map, Ids({4, 5}), lists).stranded, 0U);
+  placement::EventualNodes wiped;
+  wiped[NodeId(1)].unfilled.Add(id, {placement::SlotOf(map.keyspaces[0], "", map.ring_size)});
+  EXPECT_EQ(PlanRecovery(map, Ids({4, 5}), lists, wiped).stranded, 1U);
+  wiped[NodeId(2)] = wiped[NodeId(3)] = wiped[NodeId(1)];
+  EXPECT_EQ(PlanRecovery(map, Ids({4, 5}), lists, wiped).keyspaces.at(0).worst(),
+            Loss::kEverything);
+}
+
 TEST_F(RecoveryPlanTest, TheLaterTermWinsOverTheLongerLog) {
   Keyspace(5);
   Replica(1, group, {1, 2, 3, 4, 5}, 1, 99).term = 7;

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The runbooks for eventual slots whose replicas are gone: reads fail with the cause, `health`,
+`status` and `doctor` say so, and the command that they name ends the incident."""
+
+import shutil
+
+from eventual_harness import ALL, ONE, EventualTest, records, target
+from harness import main, wait_until
+from kv_wire import Refused
+
+
+class Loss(EventualTest):
+    def fill(self, keyspace, *options):
+        self.create(keyspace, *options)
+        written = records(keyspace, 30)
+        self.write(1, keyspace, written, ALL)
+        return written
+
+    def wipe(self, number):
+        self.node(number).stop()
+        shutil.rmtree(self.node(number).directory / 'data')
+        self.node(number).start()
+
+    def await_advice(self, command):
+        wait_until(lambda: any(command in finding['command']
+                               for finding in self.kvctl_json('doctor')['findings']),
+                   f'doctor advises {command}')
+
+    def await_readable(self, readable):
+        wait_until(lambda: self.kvctl_json('health', '--cluster').get('readable') == readable,
+                   f'health says that readable is {readable}')
+
+    def refusal_of_scan(self, keyspace):
+        with self.node(1).connect() as client, self.assertRaises(Refused) as refused:
+            client.call('scan', {1: target(keyspace, ONE)})
+        return str(refused.exception)
+
+    def test_a_wiped_sole_replica_is_closed_until_it_is_given_up(self):
+        self.start()
+        # A keyspace that is created after a disk was replaced has lost nothing.
+        self.wipe(3)
+        wait_until(lambda: not self.kvctl_json('status')['problems'], 'the node is rebuilt')
+        single = self.fill('single', '--replicas', '1')
+        paths = self.fill('paths')
+        self.assertEqual(self.read(3, 'single'), single)
+        kept = {key: value for key, value in single.items()
+                if 2 not in self.copies(1, 'single', key)}
+
+        self.wipe(2)
+        self.await_advice('--give-up-lost-slots')
+        self.await_readable(False)
+        wait_until(lambda: 'lost its data on node 2' in self.refusal_of_scan('single'),
+                   'a scan names the cause')
+        self.kvctl('backup', '--keyspace', 'single', self.node(1).directory / 'backup', status=1)
+        self.kvctl('status', status=1)
+        self.assertEqual(self.read(2, 'paths', ALL), paths)
+
+        self.node(2).stop()
+        self.node(2).start('--give-up-lost-slots')
+        self.node(2).await_said('now serve the data that is left')
+        self.await_readable(True)
+        self.assertEqual(self.read(1, 'single'), kept)
+
+    def test_recover_removes_nodes_that_only_eventual_slots_wait_for(self):
+        self.start(5)
+        paths = self.fill('paths')
+        for number in (4, 5):
+            self.node(number).kill()
+        self.await_readable(False)
+        self.await_advice('kvctl cluster recover --lost 4,5')
+        report = self.kvctl_json('cluster', 'recover', '--lost', '4,5', '--yes')
+        self.assertGreater(report['eventual_slots_stranded'], 0)
+        self.assertEqual(report['keyspaces'][0]['loss'], 'recent_writes')
+        self.kvctl('cluster', 'wait')
+        self.await_readable(True)
+        self.assertEqual(self.read(1, 'paths', ALL), paths)
+
+
+if __name__ == '__main__':
+    main()
