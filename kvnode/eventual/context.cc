@@ -45,6 +45,32 @@ bool HasMissedPurge(Context& context, const Replica& replica, uint64_t generatio
   return is_established && HasValueUpTo(context, replica, purged);
 }
 
+Verdict StoreOne(Context& context, Replica& replica, const Bytes& key, quorum::Record record,
+                 Sender sender) {
+  if (context.journal.IsStalled()) return Verdict::kNoSpace;
+  const StoredRecord old = context.replicas.LoadOrDiscard(replica, key);
+  const quorum::Stamp stamp = record.stamp();
+  const bool is_key_ahead = context.IsFuture(old.record.stamp());
+  if (!context.stamps.Observe(stamp, context.Wall()) && !sender.clock_agrees && !is_key_ahead) {
+    ++context.counters.stamps_refused;
+    return Verdict::kTooFarAhead;
+  }
+  const bool has_value = record.HasValue();
+  const quorum::Actor actor = record.versions.empty() ? 0 : record.versions.front().actor;
+  quorum::Record merged = old.record;
+  if (quorum::Merge(merged, std::move(record))) {
+    // The record of a deleted sibling still has values, but needs no space.
+    const bool grows = old.record.IsAbsent() || merged.ValueBytes() > old.record.ValueBytes();
+    if (has_value && grows && context.journal.IsFull()) return Verdict::kNoSpace;
+    context.replicas.Replace(replica, key, old, merged);
+  }
+  // A coordinator that has missed the future stamp must not acknowledge a write that loses to it.
+  const bool loses = is_key_ahead && merged.seen.entries().empty() &&
+                     (merged.stamp() != stamp || merged.versions.front().actor != actor);
+  return loses && sender.is_replica && context.IsRecent(stamp) ? Verdict::kTooFarAhead
+                                                               : Verdict::kOk;
+}
+
 }  // namespace
 
 Context::Context(const Parts& parts, const Options& settings)
@@ -85,7 +111,8 @@ bool Context::Accepts(const SlotHead& head) {
          (head.epoch >= layout->epoch() || head.fingerprint == sets->fingerprint);
 }
 
-Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records) {
+Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records,
+                       Sender sender) {
   if (generation < replica.generation && !IsPlanted(Plant::kPurgeUnfenced)) {
     return Verdict::kOldGeneration;
   }
@@ -97,13 +124,9 @@ Verdict Context::Store(Replica& replica, uint64_t generation, std::vector<KeyedR
         layout->ScopeOf(keyspace, key) != replica.scope) {
       ++counters.packets_malformed;
       verdict = Verdict::kDamaged;
-    } else if (record.HasValue() ? journal.IsFull() : journal.IsStalled()) {
-      verdict = Verdict::kNoSpace;
-    } else if (!stamps.Observe(record.stamp(), Wall())) {
-      ++counters.stamps_refused;
-      verdict = Verdict::kTooFarAhead;
-    } else {
-      replicas.Merge(replica, key, std::move(record));
+    } else if (const Verdict one = StoreOne(*this, replica, key, std::move(record), sender);
+               one != Verdict::kOk) {
+      verdict = one;
     }
   }
   return verdict;

@@ -22,12 +22,25 @@ inline constexpr size_t kBatchBytes = 1 << 20;
 // Background work that failed is tried again after this time.
 inline constexpr int64_t kRetryMillis = 1'000;
 
+// What a replica knows about the node that sent it records.
+struct Sender {
+  // Its clock is right, so a future stamp in its records was left there by a wrong clock earlier.
+  bool clock_agrees = false;
+  bool is_replica = false;  // of the slot
+};
+
 // One caller.
 struct Context {
   Context(const Parts& parts, const Options& settings);
 
   int64_t NowMillis() const { return clock.MonotonicNanos() / 1'000'000; }
   quorum::Stamp Wall() const { return static_cast<quorum::Stamp>(clock.WallNanos() / 1'000); }
+  // Whether the stamp is beyond the skew limit.
+  bool IsFuture(quorum::Stamp stamp) const { return stamps.IsTooFarAhead(stamp, Wall()); }
+  // Whether a write that began at this stamp may still be retried.
+  bool IsRecent(quorum::Stamp stamp) const {
+    return stamp + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 >= Wall();
+  }
   bool IsReachable(NodeId node) const { return node == self || host.IsReachable(node); }
   // The time to allow for a message that carries `bytes`.
   static int64_t Allowing(int64_t millis, size_t bytes) {
@@ -43,7 +56,8 @@ struct Context {
   // A head without a fingerprint must be as new as any that this node has seen.
   bool Accepts(const SlotHead& head);
   // Merges records that a replica sent in `generation`, if they are acceptable.
-  Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records);
+  Verdict Store(Replica& replica, uint64_t generation, std::vector<KeyedRecord>&& records,
+                Sender sender = {});
 
   // Sends records that were just loaded from the local replica, once they are on its disk. `done`
   // gets the peer's reply, or null if there was none.

@@ -75,8 +75,9 @@ struct Driver::Impl {
   Hints hints{context};
   Reads reads{context};
   PeerClocks peer_clocks{context};
-  Writes writes{context, hints, peer_clocks};
-  WriteRouter router{context, reads, writes};
+  RecentPuts recent_puts{context};
+  Writes writes{context, hints, peer_clocks, recent_puts};
+  WriteRouter router{context, reads, writes, recent_puts};
   Synchronizer synchronizer{context};
   Purger purger{context};
   int64_t next_tick_ms = 0;
@@ -85,7 +86,9 @@ struct Driver::Impl {
 };
 
 void Driver::Impl::Handle(Caller caller, Message& message) {
-  if (auto* store = std::get_if<StoreRequest>(&message)) return Serve(context, caller, *store);
+  if (auto* store = std::get_if<StoreRequest>(&message)) {
+    return Serve(context, peer_clocks, caller, *store);
+  }
   if (auto* read = std::get_if<ReadRequest>(&message)) return Serve(context, caller, *read);
   if (auto* compare = std::get_if<CompareRequest>(&message)) {
     return Serve(context, caller, *compare);
@@ -93,6 +96,9 @@ void Driver::Impl::Handle(Caller caller, Message& message) {
   if (auto* ranges = std::get_if<RangesRequest>(&message)) return Serve(context, caller, *ranges);
   if (auto* purge = std::get_if<PurgeRequest>(&message)) return Serve(context, caller, *purge);
   if (auto* forward = std::get_if<ForwardRequest>(&message)) return router.Serve(caller, *forward);
+  if (auto* recall = std::get_if<RecallRequest>(&message)) {
+    return context.exchange.Reply(caller, recent_puts.Recall(*recall), 0);
+  }
   if (auto* inspect = std::get_if<InspectRequest>(&message)) {
     return Serve(context, hints, caller, *inspect);
   }
@@ -212,6 +218,7 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   const bool replicas_changed = epoch_changed || old->members() != layout.members();
   if (epoch_changed) context.replicas.ForgetReceived();
   impl_->Publish();
+  if (old && epoch_changed) impl_->recent_puts.OnMove();
   impl_->writes.OnLayout(epoch_changed);
   impl_->reads.OnLayout(epoch_changed);
   impl_->synchronizer.OnLayout(replicas_changed);

@@ -126,7 +126,7 @@ void Exchange::ReceivePart(NodeId from, ByteView part) {
 }
 
 void Exchange::Dispatch(NodeId from, Envelope& envelope) {
-  if (envelope.message.index() >= kRepliesEnd) {
+  if (!IsReply(envelope.message)) {
     return handler_({from, envelope.call}, envelope.message);
   }
   const auto call = pending_.find(envelope.call);

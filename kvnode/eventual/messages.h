@@ -235,12 +235,34 @@ struct CensusReply {
   auto Fields() { return std::tie(epoch, holds_stray_data, clock); }
 };
 
-// Replies come first, up to kRepliesEnd.
-using Message =
-    std::variant<SlotReply, ReadReply, CompareReply, RangesReply, ForwardReply, InspectReply,
-                 CensusReply, StoreRequest, ReadRequest, CompareRequest, RangesRequest,
-                 PurgeRequest, ForwardRequest, InspectRequest, CensusRequest>;
-inline constexpr size_t kRepliesEnd = 7;
+// Asks whether the receiver has applied a sibling put (put_retries.h). Cluster version 3.
+struct RecallRequest {
+  SlotHead head{};
+  Bytes key{};
+  uint64_t put = 0;  // PutIdOf
+  quorum::Stamp stamp_min = 0;
+
+  auto Fields() { return std::tie(head, key, put, stamp_min); }
+};
+
+// Both are false if it cannot tell.
+struct RecallReply {
+  bool applied = false;
+  bool never_applied = false;
+
+  auto Fields() { return std::tie(applied, never_applied); }
+};
+
+// New messages go at the end.
+using Message = std::variant<SlotReply, ReadReply, CompareReply, RangesReply, ForwardReply,
+                             InspectReply, CensusReply, StoreRequest, ReadRequest, CompareRequest,
+                             RangesRequest, PurgeRequest, ForwardRequest, InspectRequest,
+                             CensusRequest, RecallRequest, RecallReply>;
+
+inline bool IsReply(const Message& message) {
+  constexpr size_t kFirstRequest = 7;
+  return message.index() < kFirstRequest || std::holds_alternative<RecallReply>(message);
+}
 
 struct Envelope {
   uint64_t call = 0;

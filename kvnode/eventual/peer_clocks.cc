@@ -25,6 +25,7 @@ void PeerClocks::Tick() {
 }
 
 void PeerClocks::Probe(NodeId node) {
+  if (!context_.IsReachable(node)) peers_[node].is_known = false;  // it may restart
   if (node == context_.self || !context_.IsReachable(node) || peers_[node].is_probed) return;
   peers_[node].is_probed = true;
   const int64_t sent = context_.clock.MonotonicNanos() / 1'000;
@@ -40,17 +41,24 @@ void PeerClocks::Probe(NodeId node) {
       });
 }
 
-Status PeerClocks::Check(const SlotReplicas& sets) {
+std::optional<int64_t> PeerClocks::DistanceTo(NodeId node) const {
+  const auto peer = peers_.find(node);
+  if (peer == peers_.end() || !peer->second.is_known) return std::nullopt;
   const int64_t offset = (context_.clock.WallNanos() - context_.clock.MonotonicNanos()) / 1'000;
-  const int64_t skew_max = context_.options.skew_max_ms * 1'000;
+  return std::max(offset - peer->second.offset_max, peer->second.offset_min - offset);
+}
+
+bool PeerClocks::Agrees(NodeId node) const {
+  return node == context_.self ||
+         DistanceTo(node).value_or(INT64_MAX) <= context_.options.skew_max_ms * 1'000;
+}
+
+Status PeerClocks::Check(const SlotReplicas& sets) {
   size_t differing = 0;
   int64_t difference = 0;
   for (const NodeId node : sets.current) {
-    const auto peer = peers_.find(node);
-    if (peer == peers_.end() || !peer->second.is_known) continue;
-    const int64_t apart =
-        std::max(offset - peer->second.offset_max, peer->second.offset_min - offset);
-    if (apart <= skew_max || !context_.IsReachable(node)) continue;
+    const int64_t apart = DistanceTo(node).value_or(0);
+    if (apart <= context_.options.skew_max_ms * 1'000 || !context_.IsReachable(node)) continue;
     ++differing;
     difference = apart;
   }

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 
 #include "kvnode/eventual/context.h"
 
@@ -26,6 +27,8 @@ class PeerClocks {
   // kUnavailable if a majority of the slot's replicas are reachable and have clocks that are beyond
   // the skew limit from this node's.
   Status Check(const SlotReplicas& sets);
+  // Whether the node's clock was within the skew limit of this node's at the last probe.
+  bool Agrees(NodeId node) const;
 
  private:
   struct Peer {
@@ -37,6 +40,8 @@ class PeerClocks {
   };
 
   void Probe(NodeId node);
+  // A lower bound of the distance to the node's clock, in microseconds. None if it is not known.
+  std::optional<int64_t> DistanceTo(NodeId node) const;
 
   Context& context_;
   std::map<NodeId, Peer> peers_;

@@ -124,7 +124,7 @@ void Credit(Context& context, Replica& replica, NodeId peer, quorum::Stamp start
   const SlotReplicas& sets = *context.layout->Find(replica.scope);
   if (!sets.Contains(peer)) return;
   quorum::Stamp& received = replica.received[peer];
-  received = std::max(received, started);
+  received = context.IsFuture(received) ? started : std::max(received, started);
   context.FillIfComplete(replica);
 }
 
@@ -148,12 +148,14 @@ char CompareRange(store::Cursor& cursor, const RangesRequest& request, const Key
 
 }  // namespace
 
-void Serve(Context& context, Caller caller, StoreRequest& request) {
+void Serve(Context& context, const PeerClocks& clocks, Caller caller, StoreRequest& request) {
   Replica* replica = Admit(context, request.head);
   Verdict verdict = Verdict::kOtherMap;
   // A replica that is new here does not know the generation yet, so it cannot refuse by that.
   if (replica != nullptr && (replica->saved || request.head.epoch >= context.layout->epoch())) {
-    verdict = context.Store(*replica, request.head.generation, std::move(request.records));
+    const Sender sender{.clock_agrees = clocks.Agrees(caller.node),
+                        .is_replica = context.layout->IsReplica(replica->scope, caller.node)};
+    verdict = context.Store(*replica, request.head.generation, std::move(request.records), sender);
   }
   context.exchange.Reply(caller, ReplyOf(replica, verdict), WrittenOf(replica));
 }

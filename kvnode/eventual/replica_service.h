@@ -5,11 +5,11 @@
 #ifndef METARING_KVNODE_EVENTUAL_REPLICA_SERVICE_H_
 #define METARING_KVNODE_EVENTUAL_REPLICA_SERVICE_H_
 
-#include "kvnode/eventual/context.h"
+#include "kvnode/eventual/peer_clocks.h"
 
 namespace metaring::eventual {
 
-void Serve(Context& context, Caller caller, StoreRequest& request);
+void Serve(Context& context, const PeerClocks& clocks, Caller caller, StoreRequest& request);
 void Serve(Context& context, Caller caller, const ReadRequest& request);
 void Serve(Context& context, Caller caller, const CompareRequest& request);
 void Serve(Context& context, Caller caller, const RangesRequest& request);

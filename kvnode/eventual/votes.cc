@@ -4,7 +4,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <string>
 #include <string_view>
+#include <utility>
 
 namespace metaring::eventual {
 namespace {
@@ -18,7 +20,8 @@ std::string_view ReasonOf(Verdict verdict) {
     case Verdict::kNoSpace:
       return "is out of disk space";
     case Verdict::kTooFarAhead:
-      return "refused a stamp that is too far ahead of its clock (synchronize the nodes' clocks)";
+      return "refused the write, because its stamp or the key's is too far ahead of the node's "
+             "clock (synchronize the nodes' clocks)";
     default:
       return "";
   }
@@ -64,6 +67,22 @@ Error Votes::Explain(const Context& context, placement::Consistency level,
     if (!reason.empty()) error.message += fmt::format("; node {} {}", entry.node.value(), reason);
   }
   return error;
+}
+
+Error OutOfSpace(const KeyspaceLayout& keyspace, const std::vector<NodeId>& nodes) {
+  std::string message;
+  for (const NodeId node : nodes) {
+    message += fmt::format("node {} is out of disk space; ", node.value());
+  }
+  message += "delete keys or add space";
+  const HistoryPolicy& history = keyspace.info.options.history;
+  if (history.IsOn() && history.keep_for_ms == 0) {
+    message += fmt::format(
+        "; keyspace \"{0}\" keeps the history of deleted keys until you limit it with `kvctl "
+        "keyspace alter {0} --keep-for DURATION`",
+        keyspace.info.name);
+  }
+  return {ErrorCode::kNoSpace, std::move(message)};
 }
 
 bool Timer::TakeResend(int64_t now) {

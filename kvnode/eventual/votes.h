@@ -41,6 +41,9 @@ class Votes {
   std::vector<Entry> verdicts_;
 };
 
+// kNoSpace, for a write that these nodes have refused and none has applied.
+Error OutOfSpace(const KeyspaceLayout& keyspace, const std::vector<NodeId>& nodes);
+
 // When to ask again and when to give up, in milliseconds of the monotonic clock.
 class Timer {
  public:

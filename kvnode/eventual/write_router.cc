@@ -7,11 +7,16 @@
 #include <utility>
 #include <vector>
 
+#include "kvnode/eventual/put_retries.h"
 #include "kvnode/state/codec.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::eventual {
 namespace {
+
+bool Lists(const std::vector<NodeId>& nodes, NodeId node) {
+  return std::ranges::find(nodes, node) != nodes.end();
+}
 
 ForwardRequest ToForward(const WriteRequest& write, quorum::Stamp default_stamp_max) {
   return {.keyspace = write.target.keyspace,
@@ -80,13 +85,16 @@ void WriteRouter::Write(WriteRequest write, Done<state::Written> done) {
       context_.layout->Find(scope->keyspace)->HasSiblings()) {
     return DeleteWhatIsRead(write, done);
   }
-  Route(std::move(write), std::move(done), 0);
+  Route({std::move(write), std::move(done)});
 }
 
 void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done) {
   const auto on_read = [this, write, done](Result<std::vector<ReadResult>> read) {
     if (!read) return done(Fail(read.error()));
     const quorum::Record& record = read->front().record;
+    if (write.order.replay && context_.IsFuture(record.stamp())) {
+      return done(Fail(UnsafeRetry("its key has a stamp in the future")));
+    }
     // A retry spares the values that were written since its first attempt.
     const auto is_later = [&write](const quorum::Version& version) {
       return write.order.replay && version.stamp > write.order.stamp_min;
@@ -95,66 +103,101 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
     WriteRequest with_context = write;
     with_context.order.context = quorum::EncodeContext(write.target.keyspace, write.key,
                                                        quorum::ContextWithout(record, 0, later));
-    Route(
-        std::move(with_context),
-        [done, existed = record.HasValue()](Result<state::Written> written) {
-          if (written) written->existed = existed;
-          done(std::move(written));
-        },
-        0);
+    Route({std::move(with_context),
+           [done, existed = record.HasValue()](Result<state::Written> written) {
+             if (written) written->existed = existed;
+             done(std::move(written));
+           }});
   };
   reads_.Get(*context_.layout->Find(write.target.keyspace), *write.target.level, {write.key},
              on_read);
 }
 
-void WriteRouter::Route(WriteRequest write, Done<state::Written> done, size_t attempt) {
+void WriteRouter::Route(Routed routed) {
+  const WriteRequest& write = routed.write;
   const auto keyspace = context_.FindKeyspace(write.target.keyspace);
-  if (!keyspace) return done(Fail(keyspace.error()));
+  if (!keyspace) return routed.done(Fail(keyspace.error()));
   const Scope scope = context_.layout->ScopeOf(**keyspace, write.key);
   const SlotReplicas& sets = *context_.layout->Find(scope);
-  if (sets.Contains(context_.self)) return writes_.Start(scope, std::move(write), std::move(done));
+  if (sets.Contains(context_.self) && !Lists(routed.full, context_.self)) {
+    if (writes_.HasSpaceFor(write)) return Coordinate(scope, std::move(routed));
+    routed.full.push_back(context_.self);
+  }
+  Votes refusals;
+  for (const NodeId node : routed.full) refusals.Note(node, Verdict::kNoSpace);
+  const auto tally = refusals.Count(context_, *write.target.level, quorum::Access::kWrite, sets);
+  const bool is_unmet = tally.outcome == quorum::Tally::Outcome::kUnmet;
+  const auto next = std::ranges::find_if(sets.all, [&](NodeId node) {
+    return refusals.Awaits(context_, node) && !Lists(routed.misdirected, node);
+  });
+  if (!is_unmet && next != sets.all.end()) return Forward(*next, std::move(routed));
+  if (is_unmet && !routed.full.empty())
+    return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
+  if (is_unmet) {
+    return routed.done(Fail(refusals.Explain(context_, *write.target.level, tally, false)));
+  }
+  routed.done(Fail(ErrorCode::kUnavailable,
+                   "the nodes disagree about the replicas of the key, because the cluster map is "
+                   "changing; try again"));
+}
 
-  const Votes none;
-  const auto tally = none.Count(context_, *write.target.level, quorum::Access::kWrite, sets);
-  if (tally.outcome == quorum::Tally::Outcome::kUnmet) {
-    return done(Fail(none.Explain(context_, *write.target.level, tally, false)));
+void WriteRouter::Coordinate(Scope scope, Routed routed) {
+  WriteRequest& write = routed.write;
+  if (!write.order.replay || !write.value ||
+      !context_.layout->Find(scope.keyspace)->HasSiblings()) {
+    return writes_.Start(scope, std::move(write), std::move(routed.done));
   }
-  std::vector<NodeId> reachable = sets.all;
-  std::erase_if(reachable, [this](NodeId node) { return !context_.IsReachable(node); });
-  if (attempt >= reachable.size()) {
-    return done(Fail(ErrorCode::kUnavailable,
-                     "the nodes disagree about the replicas of the key, because the cluster map "
-                     "is changing; try again"));
+  if (const auto dot = FindLocalPut(context_, recent_, scope, write)) {
+    return writes_.Repeat(scope, std::move(write), *dot, std::move(routed.done));
   }
+  ++waiting_;
+  const auto retry = std::make_shared<Routed>(std::move(routed));
+  LocatePut(context_, recent_, scope, retry->write,
+            [this, scope, retry](const Result<std::optional<NodeId>>& node) {
+              --waiting_;
+              if (!node) return retry->done(Fail(node.error()));
+              retry->is_located = node->has_value();
+              if (retry->is_located) return Forward(**node, std::move(*retry));
+              if (!context_.layout->IsReplica(scope, context_.self))
+                return Route(std::move(*retry));
+              writes_.Start(scope, std::move(retry->write), std::move(retry->done));
+            });
+}
+
+void WriteRouter::Forward(NodeId node, Routed routed) {
+  const WriteRequest& write = routed.write;
   const Options& options = context_.options;
   const int64_t timeout_ms =
       Context::Allowing(options.request_timeout_ms + kRetryMillis,
                         2 * (write.key.size() + (write.value ? write.value->size() : 0)));
   const auto stamp_max =
       context_.Wall() + static_cast<uint64_t>(timeout_ms + options.skew_max_ms) * 1'000;
-  const uint64_t id = ++next_id_;
-  const NodeId node = reachable[attempt];
+  ForwardRequest request = ToForward(write, stamp_max);
+  ++waiting_;
   context_.exchange.Call<ForwardReply>(
-      node, ToForward(write, stamp_max), 0, timeout_ms,
-      [this, id, node](ForwardReply* reply) { OnForwardReply(id, node, reply); });
-  forwarded_[id] = {std::move(write), std::move(done), attempt};
+      node, std::move(request), 0, timeout_ms,
+      [this, node, sent = std::make_shared<Routed>(std::move(routed))](ForwardReply* reply) {
+        --waiting_;
+        OnForwardReply(node, std::move(*sent), reply);
+      });
 }
 
-void WriteRouter::OnForwardReply(uint64_t id, NodeId node, ForwardReply* reply) {
-  Forwarded forwarded = std::move(forwarded_.extract(id).mapped());
+void WriteRouter::OnForwardReply(NodeId node, Routed routed, ForwardReply* reply) {
   if (reply == nullptr) {
     Error error{ErrorCode::kUnknownOutcome,
                 fmt::format("node {} did not answer, and may have applied the write; retry it or "
                             "read the key",
                             node.value())};
     error.retry_settles = true;
-    return forwarded.done(Fail(std::move(error)));
+    return routed.done(Fail(std::move(error)));
   }
-  if (reply->misdirected) {
-    return Route(std::move(forwarded.write), std::move(forwarded.done), forwarded.attempt + 1);
+  if (reply->misdirected || reply->error_code == static_cast<uint8_t>(ErrorCode::kNoSpace)) {
+    if (routed.is_located) return routed.done(Fail(UnsafeRetry("its key has moved")));
+    (reply->misdirected ? routed.misdirected : routed.full).push_back(node);
+    return Route(std::move(routed));
   }
   if (reply->error_code == 0) context_.stamps.Observe(reply->stamp, context_.Wall());
-  forwarded.done(FromForwardReply(*reply));
+  routed.done(FromForwardReply(*reply));
 }
 
 void WriteRouter::Serve(Caller caller, ForwardRequest& request) {
@@ -165,9 +208,9 @@ void WriteRouter::Serve(Caller caller, ForwardRequest& request) {
   if (!has_level || !scope || !context_.layout->IsReplica(*scope, context_.self)) {
     return context_.exchange.Reply(caller, ForwardReply{.misdirected = true}, 0);
   }
-  writes_.Start(*scope, std::move(write), [this, caller](Result<state::Written> written) {
-    context_.exchange.Reply(caller, ToForwardReply(std::move(written)), 0);
-  });
+  Coordinate(*scope, {std::move(write), [this, caller](Result<state::Written> written) {
+                        context_.exchange.Reply(caller, ToForwardReply(std::move(written)), 0);
+                      }});
 }
 
 }  // namespace metaring::eventual

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Brings a client's write to a replica of its slot: this node if it is one, or else the first
-// reachable replica. A forwarded write is sent only once, since a second copy would be a second
-// write.
+// Brings a client's write to a replica of its slot that has space for it: this node if possible, or
+// else the first reachable one. A write goes on to the next replica only after a refusal, since a
+// second copy would be a second write.
 #ifndef METARING_KVNODE_EVENTUAL_WRITE_ROUTER_H_
 #define METARING_KVNODE_EVENTUAL_WRITE_ROUTER_H_
 
 #include <cstddef>
-#include <cstdint>
-#include <map>
+#include <memory>
+#include <vector>
 
 #include "kvnode/eventual/reads.h"
 #include "kvnode/eventual/writes.h"
@@ -18,33 +18,37 @@ namespace metaring::eventual {
 // One caller.
 class WriteRouter {
  public:
-  WriteRouter(Context& context, Reads& reads, Writes& writes)
-      : context_(context), reads_(reads), writes_(writes) {}
+  WriteRouter(Context& context, Reads& reads, Writes& writes, RecentPuts& recent)
+      : context_(context), reads_(reads), writes_(writes), recent_(recent) {}
 
   void Write(WriteRequest write, Done<state::Written> done);
   void Serve(Caller caller, ForwardRequest& request);
-  // The forwarded writes in flight.
-  size_t size() const { return forwarded_.size(); }
+  // The writes that wait for another node.
+  size_t size() const { return waiting_; }
 
  private:
-  struct Forwarded {
+  struct Routed {
     WriteRequest write{};
     Done<state::Written> done{};
-    size_t attempt = 0;
+    std::vector<NodeId> misdirected{};  // they said that they do not hold the slot
+    std::vector<NodeId> full{};
+    bool is_located = false;  // a retry that only the node of its first attempt may complete
   };
 
   // Also fills in the level.
   Result<Scope> Validate(WriteRequest& write) const;
   void DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done);
-  // `attempt` replicas have said that they do not hold the slot.
-  void Route(WriteRequest write, Done<state::Written> done, size_t attempt);
-  void OnForwardReply(uint64_t id, NodeId node, ForwardReply* reply);
+  void Route(Routed routed);
+  // This node is a replica of `scope`.
+  void Coordinate(Scope scope, Routed routed);
+  void Forward(NodeId node, Routed routed);
+  void OnForwardReply(NodeId node, Routed routed, ForwardReply* reply);
 
   Context& context_;
   Reads& reads_;
   Writes& writes_;
-  uint64_t next_id_ = 0;
-  std::map<uint64_t, Forwarded> forwarded_;
+  RecentPuts& recent_;
+  size_t waiting_ = 0;
 };
 
 }  // namespace metaring::eventual

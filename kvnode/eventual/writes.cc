@@ -8,13 +8,15 @@
 
 #include "kvnode/base/plant.h"
 #include "kvnode/eventual/lww_history.h"
+#include "kvnode/eventual/put_retries.h"
 
 namespace metaring::eventual {
 namespace {
 
 Status CheckContext(Context& context, const Replica& replica, const quorum::Record& record,
                     const quorum::VersionVector& seen) {
-  if (context.stamps.IsTooFarAhead(seen.Highest(), context.Wall())) {
+  if (context.IsFuture(seen.Highest()) &&
+      seen.Highest() > std::max(record.stamp(), replica.purged)) {
     ++context.counters.stamps_refused;
     return Fail(ErrorCode::kInvalidArgument,
                 "the context has a stamp that is too far ahead of this node's clock; synchronize "
@@ -34,7 +36,8 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
                                        quorum::Stamp above, bool has_siblings) {
   const quorum::Stamp wall = context_.Wall();
   const Options& options = context_.options;
-  if (context_.stamps.IsTooFarAhead(order.stamp_min, wall)) {
+  const quorum::Stamp successor = std::max(above, replica.purged) + 1;
+  if (context_.IsFuture(order.stamp_min) && order.stamp_min > successor) {
     ++context_.counters.stamps_refused;
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("the write's stamp is {} ms ahead of this node's clock, and the limit "
@@ -43,19 +46,18 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
   }
   // A restore replays old writes, to give them their stamps. Nothing is purged meanwhile.
   const bool is_restore = context_.layout->Find(replica.scope.keyspace)->RestoresHistory();
-  if (order.replay && !is_restore &&
-      (order.stamp_min <= replica.purged ||
-       order.stamp_min + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 < wall)) {
-    return Fail(ErrorCode::kUnknownOutcome,
-                "the first attempt of this write is too old to repeat safely, and may have been "
-                "applied; read the key to find out");
+  const bool is_retry = order.replay && !is_restore;
+  if (is_retry && (order.stamp_min <= replica.purged || !context_.IsRecent(order.stamp_min))) {
+    return Fail(UnsafeRetry("its first attempt is too old"));
+  }
+  const bool is_ahead = context_.IsFuture(successor);
+  if (is_retry && is_ahead && !has_siblings) {
+    return Fail(UnsafeRetry("its key has a stamp in the future"));
   }
   const bool keeps_stamp = order.replay && !has_siblings && !IsPlanted(Plant::kRetryRestamped);
-  const quorum::Stamp stamp =
-      keeps_stamp
-          ? order.stamp_min
-          : std::max({context_.stamps.Next(wall), order.stamp_min, above + 1, replica.purged + 1});
-  if (!order.replay && order.stamp_max && stamp > *order.stamp_max) {
+  const quorum::Stamp now = std::max(context_.stamps.Next(wall), order.stamp_min);
+  const quorum::Stamp stamp = keeps_stamp ? order.stamp_min : std::max(now, successor);
+  if (!order.replay && order.stamp_max && (is_ahead ? now : stamp) > *order.stamp_max) {
     return Fail(ErrorCode::kConflict,
                 "the write was delayed past its stamp_max and was not applied; send it again");
   }
@@ -97,19 +99,33 @@ Result<state::Written> Writes::Apply(const Replica& replica, WriteRequest& write
   return written;
 }
 
-void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
-  const SlotReplicas& sets = *context_.layout->Find(scope);
-  Request request{.scope = scope, .level = *write.target.level};
+bool Writes::HasSpaceFor(const WriteRequest& write) {
+  return write.value ? !context_.journal.IsFull() : !context_.journal.IsStalled();
+}
+
+Status Writes::CheckLevel(Scope scope, placement::Consistency level) const {
+  const Votes none;
   const quorum::Tally tally =
-      request.votes.Count(context_, request.level, quorum::Access::kWrite, sets);
-  if (tally.outcome == quorum::Tally::Outcome::kUnmet) {
-    return done(Fail(request.votes.Explain(context_, request.level, tally, false)));
+      none.Count(context_, level, quorum::Access::kWrite, *context_.layout->Find(scope));
+  if (tally.outcome != quorum::Tally::Outcome::kUnmet) return {};
+  return Fail(none.Explain(context_, level, tally, false));
+}
+
+void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
+  const KeyspaceLayout& keyspace = *context_.layout->Find(scope.keyspace);
+  const placement::Consistency level = *write.target.level;
+  if (const Status met = CheckLevel(scope, level); !met) return done(Fail(met.error()));
+  if (const Status in_step = clocks_.Check(*context_.layout->Find(scope)); !in_step) {
+    return done(Fail(in_step.error()));
   }
-  if (const Status in_step = clocks_.Check(sets); !in_step) return done(Fail(in_step.error()));
-  if (write.value ? context_.journal.IsFull() : context_.journal.IsStalled()) {
-    return done(Fail(ErrorCode::kNoSpace,
-                     fmt::format("node {} is out of disk space; delete keys or add space",
-                                 context_.self.value())));
+  if (!HasSpaceFor(write)) return done(Fail(OutOfSpace(keyspace, {context_.self})));
+  std::optional<PutId> put;
+  if (keyspace.HasSiblings() && write.value && recent_.IsRetryable(write.order)) {
+    put = PutIdOf(write);
+    if (!write.order.replay && recent_.IsFenced(*put, write.order)) {
+      return done(
+          Fail(ErrorCode::kConflict, "the write was delayed and not applied; send it again"));
+    }
   }
   Replica& replica = context_.replicas.Of(scope);
   const StoredRecord old = context_.replicas.LoadOrDiscard(replica, write.key);
@@ -118,11 +134,32 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   Result<state::Written> written = Apply(replica, write, record);
   if (!written) return done(std::move(written));
   context_.replicas.Replace(replica, write.key, old, record);
+  if (put) recent_.NoteApplied(*put, written->dot.value());
+  Replicate({scope, std::move(write.key), level, std::move(*written), std::move(done)}, record);
+}
 
-  request.written = std::move(*written);
-  request.done = std::move(done);
-  request.timer = Timer(context_, write.key.size() + record.ValueBytes());
-  request.key = std::move(write.key);
+void Writes::Repeat(Scope scope, WriteRequest write, state::Dot dot, Done<state::Written> done) {
+  const placement::Consistency level = *write.target.level;
+  if (const Status met = CheckLevel(scope, level); !met) return done(Fail(met.error()));
+  const auto stored = context_.replicas.Load(context_.replicas.Of(scope), write.key);
+  if (!stored || !stored->record.seen.Covers(dot.actor, dot.counter)) {
+    return done(Fail(UnsafeRetry("its coordinator no longer has the record")));
+  }
+  quorum::VersionVector seen = stored->record.seen;
+  for (const quorum::Version& each : stored->record.versions) {
+    if (state::Dot{each.actor, each.stamp} != dot) seen.Lower(each.actor, each.stamp - 1);
+  }
+  state::Written written{.stamp = dot.counter,
+                         .context = quorum::EncodeContext(scope.keyspace, write.key, seen),
+                         .dot = dot};
+  Replicate({scope, std::move(write.key), level, std::move(written), std::move(done)},
+            stored->record);
+}
+
+void Writes::Replicate(Request request, const quorum::Record& record) {
+  const Scope scope = request.scope;
+  const SlotReplicas& sets = *context_.layout->Find(scope);
+  request.timer = Timer(context_, request.key.size() + record.ValueBytes());
   ++unanswered_;
   const uint64_t id = ++next_id_;
   Request& started = requests_.emplace_hint(requests_.end(), id, std::move(request))->second;
@@ -207,6 +244,7 @@ void Writes::Finish(uint64_t id) {
 }
 
 void Writes::Tick() {
+  recent_.Tick();
   const int64_t now = context_.NowMillis();
   for (auto entry = requests_.begin(); entry != requests_.end();) {
     auto& [id, request] = *entry++;

@@ -4,6 +4,9 @@
 // applies it to its own record and sends that record to all other replicas. It answers when enough
 // of them have it on disk, and stores a hint for each replica that has not confirmed it soon
 // afterwards.
+//
+// A stamp is always above that of the key's record. If a wrong clock has left a future stamp there,
+// the key's stamps count up from it, and the node's clock is not affected.
 #ifndef METARING_KVNODE_EVENTUAL_WRITES_H_
 #define METARING_KVNODE_EVENTUAL_WRITES_H_
 
@@ -13,6 +16,7 @@
 
 #include "kvnode/eventual/hints.h"
 #include "kvnode/eventual/peer_clocks.h"
+#include "kvnode/eventual/recent_puts.h"
 #include "kvnode/eventual/votes.h"
 
 namespace metaring::eventual {
@@ -20,11 +24,15 @@ namespace metaring::eventual {
 // One caller.
 class Writes {
  public:
-  Writes(Context& context, Hints& hints, PeerClocks& clocks)
-      : context_(context), hints_(hints), clocks_(clocks) {}
+  Writes(Context& context, Hints& hints, PeerClocks& clocks, RecentPuts& recent)
+      : context_(context), hints_(hints), clocks_(clocks), recent_(recent) {}
 
-  // The request is valid and names its level, and this node is a replica of `scope`.
+  // The request is valid and names its level, and this node is a replica of `scope`. A retried
+  // sibling put has passed LocatePut.
   void Start(Scope scope, WriteRequest write, Done<state::Written> done);
+  // Completes a sibling put that the local replica has under `dot`. It changes no record.
+  void Repeat(Scope scope, WriteRequest write, state::Dot dot, Done<state::Written> done);
+  bool HasSpaceFor(const WriteRequest& write);
   void Tick();
   // Acknowledgements that were given under another epoch no longer count.
   void OnLayout(bool epoch_changed);
@@ -43,10 +51,13 @@ class Writes {
     std::vector<CallId> calls{};
   };
 
+  Status CheckLevel(Scope scope, placement::Consistency level) const;
   Result<quorum::Stamp> StampFor(const Replica& replica, const state::WriteOrder& order,
                                  quorum::Stamp above, bool has_siblings);
   // Changes `record`.
   Result<state::Written> Apply(const Replica& replica, WriteRequest& write, quorum::Record& record);
+  // Sends `record`, which the local replica has, to all replicas.
+  void Replicate(Request request, const quorum::Record& record);
   void Send(uint64_t id, Request& request, NodeId node, std::vector<KeyedRecord> records,
             bool wait_for_disk);
   void Resend(uint64_t id, Request& request);
@@ -57,6 +68,7 @@ class Writes {
   Context& context_;
   Hints& hints_;
   PeerClocks& clocks_;
+  RecentPuts& recent_;
   uint64_t next_id_ = 0;
   size_t unanswered_ = 0;
   std::map<uint64_t, Request> requests_;

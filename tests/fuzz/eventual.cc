@@ -64,6 +64,8 @@ std::vector<Bytes> Seeds() {
       eventual::ForwardRequest{.keyspace = KeyspaceId(1), .level = 2, .stamp_max = UINT64_MAX},
       eventual::InspectRequest{head.scope, "a"},
       eventual::CensusRequest(),
+      eventual::RecallRequest{head, "key", 7, 8},
+      eventual::RecallReply{.applied = true},
       eventual::ReadReply{.scanned = {{"a", record}}, .next = "b"}};
   std::vector<Bytes> seeds;
   seeds.reserve(messages.size() + 1);

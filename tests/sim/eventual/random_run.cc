@@ -247,11 +247,12 @@ class RandomRun {
     if (random_.Below(5) < (seen != nullptr ? 2U : 4U)) event.value = fmt::format("v{}", ticks_);
     eventual::WriteRequest request{
         .target = {kKeyspace, AnyLevel()}, .key = key, .value = event.value};
-    if (!HasSiblings()) {
+    if (!HasSiblings() || event.value) {
       request.order.stamp_min = world_.node(via).stamp();
       event.stamp_max = request.order.stamp_min + kStampWindowMicros;
       request.order.stamp_max = event.stamp_max;
-    } else if (seen != nullptr) {
+    }
+    if (HasSiblings() && seen != nullptr) {
       request.order.context = seen->versions->context;
       event.replaces = ValuesOf(*seen);
     }
@@ -274,7 +275,7 @@ class RandomRun {
       } else if (done.error().code != ErrorCode::kUnknownOutcome) {
         // It was surely not applied, so no read may return it.
         if (!request.order.replay) event = {.value = "refused"};
-      } else if (!HasSiblings() && !request.order.replay && !is_over_) {
+      } else if (request.order.stamp_max && !request.order.replay && !is_over_) {
         eventual::WriteRequest retry = request;
         retry.order.replay = true;
         world_.After(static_cast<int64_t>(random_.Below(1'500)),

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "kvnode/placement/node_changes.h"
 #include "kvnode/quorum/record.h"
 #include "tests/sim/eventual/world.h"
 
@@ -236,13 +237,188 @@ TEST(EventualRequests, AFullDiskRefusesPutsButNotDeletes) {
   World world({});
   ASSERT_TRUE(world.Put(kFirst, "old", "v", Level::kAll));
   world.node(kThird).SetFull(true);
-  EXPECT_EQ(CodeOf(world.Put(kThird, "k", "v", Level::kOne)), "no_space");
+  EXPECT_EQ(CodeOf(world.Put(kThird, "k", "v", Level::kAll)), "no_space");
   EXPECT_EQ(Outcome(world.Put(kFirst, "k", "v", Level::kAll)),
             "unknown_outcome: needed 3, alive 2; node 3 is out of disk space");
   EXPECT_TRUE(world.Delete(kThird, "old", Level::kAll));
   world.node(kThird).SetFull(false);
   world.Run(2'000);
   EXPECT_TRUE(world.Agree(kFirst, "k"));
+}
+
+TEST(EventualRequests, AFullNodePassesAPutToAReplicaWithSpace) {
+  for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
+    World world({.nodes = 4, .conflict = conflict});
+    const std::vector<NodeId> replicas = world.ReplicasOf("k");
+    const auto expect_everywhere = [&world](Level level, std::string_view code) {
+      for (const NodeId via : world.Members()) {
+        EXPECT_EQ(CodeOf(world.Put(via, "k", fmt::format("{}", world.now_ms()), level)), code);
+      }
+    };
+    world.node(replicas[0]).SetFull(true);
+    expect_everywhere(Level::kQuorum, "ok");
+    world.node(replicas[1]).SetFull(true);
+    world.Run(30);
+    expect_everywhere(Level::kOne, "ok");
+    world.node(replicas[2]).SetFull(true);
+    world.Run(30);
+    expect_everywhere(Level::kOne, "no_space");
+  }
+}
+
+TEST(EventualRequests, AFullClusterDeletesOneOfTwoSiblings) {
+  World world({.conflict = placement::Conflict::kSiblings});
+  const Bytes first = world.Put(kFirst, "k", "first", Level::kAll).value().context;
+  ASSERT_TRUE(world.Put(kSecond, "k", "second", Level::kAll));
+  for (const NodeId id : world.Members()) world.node(id).SetFull(true);
+  world.Run(30);
+  EXPECT_EQ(Outcome(world.Delete(kThird, "k", Level::kAll, first)), "ok");
+  for (const NodeId via : world.Members()) {
+    EXPECT_EQ(ValuesOf(world.Get(via, "k", Level::kOne).value()), std::vector<Bytes>{"second"});
+  }
+}
+
+// A put of "draft" as the client libraries send it.
+class RetriedSibling : public testing::Test {
+ protected:
+  explicit RetriedSibling(uint32_t version = placement::kClusterVersion3)
+      : world_({.conflict = placement::Conflict::kSiblings, .version = version}) {
+    world_.Run(300);
+    put_.order.stamp_min = world_.node(kFirst).stamp();
+    put_.order.stamp_max = put_.order.stamp_min + 1'000'000;
+  }
+
+  eventual::WriteRequest Replay() const {
+    eventual::WriteRequest replay = put_;
+    replay.order.replay = true;
+    return replay;
+  }
+  void ReplaceVia(NodeId via, Level level) {
+    const Bytes context = world_.Get(via, "k", level).value().versions->context;
+    ASSERT_TRUE(world_.Put(via, "k", "final", level, context));
+  }
+  std::vector<Bytes> Values() { return ValuesOf(world_.Get(kSecond, "k", Level::kAll).value()); }
+
+  World world_;
+  eventual::WriteRequest put_{.target = {kKeyspace, Level::kQuorum}, .key = "k", .value = "draft"};
+};
+
+TEST_F(RetriedSibling, DoesNotReturnAfterItWasReplacedOrDeleted) {
+  const state::Written first = world_.Write(kFirst, put_).value();
+  ReplaceVia(kSecond, Level::kAll);
+  for (const NodeId via : world_.Members()) {
+    const state::Written again = world_.Write(via, Replay()).value();
+    EXPECT_EQ(again.dot, first.dot);
+    // Its context does not cover the value that its client has not seen.
+    ASSERT_TRUE(world_.Delete(via, "k", Level::kAll, again.context));
+    EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+  }
+  world_.Isolate(kThird);  // keeps the tombstone
+  ASSERT_TRUE(world_.Delete(kSecond, "k", Level::kQuorum));
+  EXPECT_EQ(Outcome(world_.Write(kSecond, Replay())), "ok");
+  world_.Heal();
+  EXPECT_TRUE(Values().empty());
+}
+
+TEST_F(RetriedSibling, IsAppliedOnceIfTheFirstAttemptComesLate) {
+  ASSERT_TRUE(world_.Put(kFirst, "k", "other", Level::kAll));
+  ASSERT_EQ(Outcome(world_.Write(kSecond, Replay())), "ok");
+  EXPECT_EQ(Values(), (std::vector<Bytes>{"draft", "other"}));
+  ReplaceVia(kThird, Level::kAll);
+  for (const NodeId via : world_.Members()) EXPECT_EQ(CodeOf(world_.Write(via, put_)), "conflict");
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+TEST_F(RetriedSibling, TwoRetriesAtOnceAddAtMostOneValue) {
+  for (const NodeId via : {kFirst, kSecond}) {
+    world_.node(via).driver().Write(Replay(), [](const Result<state::Written>&) {});
+    world_.node(via).Wake();
+  }
+  world_.Run(100);
+  ASSERT_EQ(Outcome(world_.Write(kThird, Replay())), "ok");
+  EXPECT_EQ(Values(), std::vector<Bytes>{"draft"});
+}
+
+TEST_F(RetriedSibling, SucceedsWithoutItsCoordinatorWhileTheValueIsThere) {
+  ASSERT_TRUE(world_.Write(kFirst, put_));
+  world_.node(kFirst).Crash();
+  EXPECT_EQ(Outcome(world_.Write(kSecond, Replay())), "ok");
+  ReplaceVia(kSecond, Level::kQuorum);
+  EXPECT_EQ(CodeOf(world_.Write(kSecond, Replay())), "unknown_outcome");
+  world_.node(kFirst).Start();
+  world_.Run(1'200);
+  for (const NodeId via : {kSecond, kFirst}) {
+    EXPECT_EQ(CodeOf(world_.Write(via, Replay())), "unknown_outcome");
+  }
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+class RetriedSiblingBeforeUpgrade : public RetriedSibling {
+ protected:
+  RetriedSiblingBeforeUpgrade() : RetriedSibling(placement::kClusterVersion2) {}
+};
+
+TEST_F(RetriedSiblingBeforeUpgrade, OnlyItsCoordinatorKnowsTheOutcome) {
+  ASSERT_TRUE(world_.Write(kFirst, put_));
+  ReplaceVia(kSecond, Level::kAll);
+  EXPECT_EQ(Outcome(world_.Write(kFirst, Replay())), "ok");
+  EXPECT_EQ(CodeOf(world_.Write(kSecond, Replay())), "unknown_outcome");
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+// Writes the key while all clocks are a day ahead, and then corrects them.
+state::Written PutInTheFuture(World& world, Level level) {
+  for (const NodeId id : world.Members()) world.node(id).clock_offset_ms = 86'400'000;
+  world.Run(1'100);
+  state::Written written = world.Put(kFirst, "k", "future", level).value();
+  world.Run(10);
+  for (const NodeId id : world.Members()) world.node(id).clock_offset_ms = 0;
+  world.Run(1'100);
+  return written;
+}
+
+TEST(EventualRequests, AKeyWithAFutureStampIsWrittenMovedAndDeleted) {
+  for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
+    World world({.conflict = conflict});
+    const state::Written future = PutInTheFuture(world, Level::kAll);
+    eventual::WriteRequest put{.target = {kKeyspace, Level::kAll}, .key = "k", .value = "now"};
+    put.order = {world.node(kSecond).stamp(), world.node(kSecond).stamp() + 100'000, false,
+                 future.context};
+    ASSERT_EQ(Outcome(world.Write(kSecond, put)), "ok");
+    EXPECT_LT(world.Put(kSecond, "other", "v", Level::kAll).value().stamp,
+              future.stamp - 1'000'000);
+
+    const NodeId joined = world.Join();
+    world.EditMap([](placement::ClusterMap& map) {
+      EXPECT_TRUE(placement::BeginRemoval(map, kFirst, placement::Force::kNo));
+    });
+    ASSERT_TRUE(world.RunUntil([&world] { return world.IsSettled(); }));
+    const state::Record moved = world.Get(joined, "k", Level::kOne).value();
+    EXPECT_EQ(ValuesOf(moved), std::vector<Bytes>{"now"});
+
+    // A session asks for a stamp above the one that it has read.
+    ASSERT_EQ(Outcome(world.Write(joined, {.target = {kKeyspace, Level::kAll},
+                                           .key = "k",
+                                           .order = {.stamp_min = moved.version + 1}})),
+              "ok");
+    EXPECT_TRUE(world.Get(kThird, "k", Level::kOne).value().versions->deleted);
+  }
+}
+
+TEST(EventualRequests, AWriteThatLosesToAFutureStampIsNotAcknowledged) {
+  Settings setup;
+  setup.options.hinted_handoff = setup.options.anti_entropy = false;
+  World world(setup);
+  world.Isolate(kThird);
+  PutInTheFuture(world, Level::kQuorum);
+  world.Heal();
+  EXPECT_EQ(CodeOf(world.Put(kThird, "k", "blind", Level::kQuorum)), "unknown_outcome");
+  const eventual::WriteRequest retry{
+      .target = {kKeyspace, Level::kOne},
+      .key = "k",
+      .value = "retried",
+      .order = {.stamp_min = world.node(kFirst).stamp(), .replay = true}};
+  EXPECT_EQ(CodeOf(world.Write(kFirst, retry)), "unknown_outcome");
 }
 
 }  // namespace
