@@ -61,7 +61,8 @@ Verdict StoreOne(Context& context, Replica& replica, const Bytes& key, quorum::R
   if (quorum::Merge(merged, std::move(record))) {
     // The record of a deleted sibling still has values, but needs no space.
     const bool grows = old.record.IsAbsent() || merged.ValueBytes() > old.record.ValueBytes();
-    if (has_value && grows && context.journal.IsFull()) return Verdict::kNoSpace;
+    if (has_value && grows && !old.was_damaged && context.journal.IsFull())
+      return Verdict::kNoSpace;
     context.replicas.Replace(replica, key, old, merged);
   }
   // A coordinator that has missed the future stamp must not acknowledge a write that loses to it.
@@ -163,6 +164,12 @@ void Context::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged)
                      fmt::format("the store of the eventual keyspaces is an older copy: slot {} of "
                                  "keyspace {} may hold keys that were deleted since",
                                  replica.scope.slot.value(), replica.scope.keyspace.value())));
+}
+
+bool Context::RequireCheck(const Replica& replica) {
+  if (replica.checked_for == layout->Find(replica.scope)->fingerprint) return true;
+  checks_required.insert(replica.scope);
+  return false;
 }
 
 void Context::FillIfComplete(Replica& replica) {

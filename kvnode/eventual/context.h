@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvnode/eventual/exchange.h"
@@ -69,6 +70,9 @@ struct Context {
   // store is an old copy: the replica stays in its generation, and the next commit fails.
   void Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged);
 
+  // Whether the replica's records were checked since the slot's replica sets last changed. If not,
+  // it asks the scrubber to check them first.
+  bool RequireCheck(const Replica& replica);
   // Marks the replica as filled if enough other replicas have sent their copies (refill.h).
   void FillIfComplete(Replica& replica);
   // A time at which the replica had everything that its peers had; 0 if there is none.
@@ -88,6 +92,7 @@ struct Context {
   std::shared_ptr<const Layout> layout;  // null until the first map
   // Wall clock. Since then every node is known to hold only slots that it is a replica of.
   std::optional<quorum::Stamp> no_strays_since;
+  std::set<Scope> checks_required;
   int64_t epoch_seen = 0;  // the highest SlotHead::epoch of any request
 };
 

@@ -9,9 +9,11 @@
 #include "kvnode/eventual/answers.h"
 #include "kvnode/eventual/inspection.h"
 #include "kvnode/eventual/local_reader.h"
+#include "kvnode/eventual/lost_rows.h"
 #include "kvnode/eventual/lww_history.h"
 #include "kvnode/eventual/purger.h"
 #include "kvnode/eventual/replica_service.h"
+#include "kvnode/eventual/scrubber.h"
 #include "kvnode/eventual/synchronizer.h"
 #include "kvnode/eventual/write_router.h"
 #include "kvnode/state/read.h"
@@ -56,7 +58,9 @@ Result<std::vector<SlotId>> SlotsToScan(const Layout& layout, const KeyspaceLayo
 
 struct Driver::Impl {
   Impl(const Parts& parts, const Options& options)
-      : context(parts, options), local_reader(parts.store, context.replicas) {}
+      : context(parts, options),
+        local_reader(parts.store, context.replicas),
+        lost_rows(parts.lost_rows) {}
 
   void Handle(Caller caller, Message& message);
   Result<const KeyspaceLayout*> Admit(KeyspaceId keyspace) const;
@@ -72,6 +76,7 @@ struct Driver::Impl {
 
   Context context;
   LocalReader local_reader;
+  std::vector<store::LostRange> lost_rows;  // until the first map
   Hints hints{context};
   Reads reads{context};
   PeerClocks peer_clocks{context};
@@ -80,6 +85,7 @@ struct Driver::Impl {
   WriteRouter router{context, reads, writes, recent_puts};
   Synchronizer synchronizer{context};
   Purger purger{context};
+  Scrubber scrubber{context};
   int64_t next_tick_ms = 0;
   int64_t next_publish_ms = 0;
   uint64_t published_losses = 0;
@@ -150,6 +156,7 @@ void Driver::Impl::Tick() {
   writes.Tick();
   synchronizer.Tick();
   purger.Tick();
+  scrubber.Tick();
   peer_clocks.Tick();
   if (now >= next_publish_ms) Publish();
 }
@@ -174,6 +181,7 @@ void Driver::Impl::CommitIfLarge() {
 KeyspaceStatus Driver::Impl::StatusOf(const KeyspaceLayout& keyspace) {
   KeyspaceStatus status{.keyspace = keyspace.info.id};
   quorum::Stamp agreed = context.Wall();
+  quorum::Stamp newest = 0;
   for (size_t index = 0; index < keyspace.slots->size(); ++index) {
     if (!(*keyspace.slots)[index].Contains(context.self)) continue;
     const Replica& replica =
@@ -181,11 +189,17 @@ KeyspaceStatus Driver::Impl::StatusOf(const KeyspaceLayout& keyspace) {
     ++status.slots;
     status.slots_filling += replica.filled ? 0 : 1;
     status.records += replica.records;
+    status.damaged += replica.damaged;
+    if (replica.damaged > 0) status.damaged_key = replica.damaged_key;
+    newest = std::max({newest, replica.newest, replica.purged});
     status.tombstones += replica.tombstones;
     agreed = std::min(agreed, context.AgreedAt(replica));
   }
   status.agreed_at_ms = static_cast<int64_t>(agreed / 1'000);
+  if (context.IsFuture(newest)) status.future_stamp_ms = static_cast<int64_t>(newest / 1'000);
   synchronizer.AddTo(status);
+  status.repair.check = scrubber.ProgressOf(status.keyspace);
+  status.repair.unrepaired = status.damaged + status.slots_filling;
   return status;
 }
 
@@ -196,7 +210,7 @@ Result<std::unique_ptr<Driver>> Driver::Open(const Parts& parts, const Options& 
   auto impl = std::make_unique<Impl>(parts, options);
   Context& context = impl->context;
   RETURN_IF_ERROR(context.journal.Open(kLossRow));
-  impl->hints.Open();
+  impl->hints.Open(!parts.lost_rows.empty());
   RETURN_IF_ERROR(context.replicas.Open(parts.lost_data));
   context.exchange.SetHandler(
       [self = impl.get()](Caller caller, Message& message) { self->Handle(caller, message); });
@@ -214,6 +228,7 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   }
   context.layout = std::make_shared<Layout>(std::move(map));
   const Layout& layout = *context.layout;
+  UnfillLostSlots(context, std::exchange(impl_->lost_rows, {}));
   const bool epoch_changed = !old || old->epoch() != layout.epoch();
   const bool replicas_changed = epoch_changed || old->members() != layout.members();
   if (epoch_changed) context.replicas.ForgetReceived();
@@ -223,6 +238,7 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   impl_->reads.OnLayout(epoch_changed);
   impl_->synchronizer.OnLayout(replicas_changed);
   impl_->purger.OnLayout(epoch_changed);
+  impl_->scrubber.OnLayout();
   if (replicas_changed || old->keyspaces().size() != layout.keyspaces().size()) {
     impl_->hints.OnLayout();
   }
@@ -355,7 +371,9 @@ void Driver::Inspect(KeyspaceId keyspace, const Bytes& key,
 
 Result<RepairProgress> Driver::StartRepair(KeyspaceId keyspace) {
   RETURN_IF_ERROR(impl_->context.FindKeyspace(keyspace));
-  return impl_->synchronizer.StartRepair(keyspace);
+  impl_->scrubber.StartRepair(keyspace);
+  impl_->synchronizer.StartRepair(keyspace);
+  return impl_->StatusOf(*impl_->context.layout->Find(keyspace)).repair;
 }
 
 Result<bool> Driver::Poll() {
@@ -363,6 +381,7 @@ Result<bool> Driver::Poll() {
   if (!context.layout) return false;
   impl_->Tick();
   bool has_more = impl_->hints.Deliver();
+  has_more = impl_->scrubber.Work() || has_more;
   has_more = impl_->synchronizer.Work() || has_more;
   do {
     RETURN_IF_ERROR(impl_->Commit());

@@ -25,7 +25,29 @@ Bytes HintRow(NodeId peer, Scope scope, ByteView key) {
 
 }  // namespace
 
-void Hints::Open() {
+void Hints::Recount() {
+  std::vector<Bytes> totals;
+  std::map<std::pair<NodeId, KeyspaceId>, Backlog> found;
+  const auto cursor = context_.journal.view().NewCursor();
+  for (cursor->SeekPrefix("n"); cursor->Valid(); cursor->Next()) totals.emplace_back(cursor->key());
+  context_.journal.Check(cursor->status());
+  for (cursor->SeekPrefix("h"); cursor->Valid(); cursor->Next()) {
+    Reader key(cursor->key().substr(1));
+    const NodeId peer(key.BigU64());
+    Backlog& backlog = found[{peer, KeyspaceId(key.BigU32())}];
+    ++backlog.hints;
+    backlog.bytes += cursor->key().size();
+  }
+  context_.journal.Check(cursor->status());
+  for (const Bytes& row : totals) context_.journal.Delete(row);
+  for (const auto& [owner, backlog] : found) {
+    Account(owner.first, owner.second, static_cast<int64_t>(backlog.hints),
+            static_cast<int64_t>(backlog.bytes));
+  }
+}
+
+void Hints::Open(bool recounts) {
+  if (recounts) return Recount();
   const auto cursor = context_.journal.view().NewCursor();
   for (cursor->SeekPrefix("n"); cursor->Valid(); cursor->Next()) {
     Reader key(cursor->key().substr(1));

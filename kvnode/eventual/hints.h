@@ -20,7 +20,8 @@ class Hints {
  public:
   explicit Hints(Context& context) : context_(context) {}
 
-  void Open();
+  // `recounts`: the store has lost rows, so the stored totals may be wrong.
+  void Open(bool recounts);
   // Does nothing beyond Options::hint_bytes_max.
   void Add(NodeId peer, Scope scope, ByteView key);
   bool Has(NodeId peer, Scope scope, ByteView key);
@@ -49,6 +50,7 @@ class Hints {
     Bytes key{};
   };
 
+  void Recount();
   std::vector<Hint> NextHints(NodeId id, Peer& peer);
   void SendBatch(NodeId id, Peer& peer);
   void Send(NodeId id, Scope scope, std::vector<KeyedRecord> records,

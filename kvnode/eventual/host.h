@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/clock.h"
@@ -14,6 +15,7 @@
 #include "kvnode/base/result.h"
 #include "kvnode/log/log.h"
 #include "kvnode/placement/keyspace.h"
+#include "kvnode/store/file_copy.h"
 #include "kvnode/store/store.h"
 
 namespace metaring::eventual {
@@ -65,6 +67,10 @@ struct Options {
 
   // A replica that too few intact ones can refill serves what is left, instead of failing reads.
   bool gives_up_lost_slots = false;
+
+  // Each keyspace is scrubbed after the start, and then this often. 0: neither.
+  int64_t scrub_interval_ms = 86'400'000;
+  int64_t scrub_bytes_per_second = 16 << 20;
 };
 
 // The log and the store belong to the driver alone. Everything here outlives it.
@@ -78,6 +84,8 @@ struct Parts {
   // The log and the store are empty because earlier ones were lost. The first Poll after SetMap
   // commits that fact to the store.
   bool lost_data = false;
+  // The store is a copy of a damaged one, and may lack these rows. It is committed likewise.
+  std::vector<store::LostRange> lost_rows{};
 };
 
 }  // namespace metaring::eventual

@@ -50,6 +50,14 @@ quorum::Record UpdateOf(const quorum::Record& stored, quorum::Version version,
   return update;
 }
 
+bool HasExcessHistory(const quorum::Record& record, const HistoryPolicy& policy,
+                      quorum::Stamp wall) {
+  const std::vector<quorum::Version>& older = record.history.older;
+  if (older.empty() || policy.epoch < record.history.epoch) return false;
+  const quorum::Stamp replaced = older.size() > 1 ? older[older.size() - 2].stamp : record.stamp();
+  return older.size() >= policy.keep_versions || policy.HasAged(MillisOf(replaced), MillisOf(wall));
+}
+
 quorum::Record ToReplicate(const quorum::Record& record, quorum::Stamp stamp) {
   const quorum::History& history = record.history;
   if (history.older.empty() || record.stamp() != stamp) return record;

@@ -3,8 +3,8 @@
 // History in lww keyspaces: what a coordinator adds to a write, and how a merged record becomes a
 // page of versions. quorum/record.h has the stored form and the merge.
 //
-// A record is trimmed when its key is written. Until then, reads hide what the policy does not
-// retain.
+// A record is trimmed when its key is written, and by the scrubber. Until then, reads hide what the
+// policy does not retain.
 #ifndef METARING_KVNODE_EVENTUAL_LWW_HISTORY_H_
 #define METARING_KVNODE_EVENTUAL_LWW_HISTORY_H_
 
@@ -16,6 +16,10 @@ namespace metaring::eventual {
 // The record to merge into `stored` for a new version. It trims what is too old at `wall`.
 quorum::Record UpdateOf(const quorum::Record& stored, quorum::Version version,
                         const HistoryPolicy& policy, quorum::Stamp wall);
+
+// Whether merging UpdateOf the record's own newest version would drop an older one.
+bool HasExcessHistory(const quorum::Record& record, const HistoryPolicy& policy,
+                      quorum::Stamp wall);
 
 // What to send to the other replicas after a write with this stamp. They have the older versions.
 quorum::Record ToReplicate(const quorum::Record& record, quorum::Stamp stamp);

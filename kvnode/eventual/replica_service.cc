@@ -31,12 +31,10 @@ uint64_t WrittenOf(const Replica* replica) {
   return replica == nullptr ? 0 : replica->written;
 }
 
-// With other replicas to refill it, a damaged record is dropped. The only copy is kept, so that
-// reads fail until the key is written again.
+// Reads of the key fail here until another replica or a client has replaced the record.
 Verdict OnDamage(Context& context, Replica& replica, const Bytes& key) {
-  if (context.layout->Find(replica.scope)->all.size() > 1) {
-    context.replicas.LoadOrDiscard(replica, key);
-  }
+  context.replicas.LoadOrDiscard(replica, key);
+  context.FillIfComplete(replica);
   return Verdict::kDamaged;
 }
 
@@ -128,6 +126,11 @@ void Credit(Context& context, Replica& replica, NodeId peer, quorum::Stamp start
   context.FillIfComplete(replica);
 }
 
+bool IsHandover(const Context& context, Scope scope, NodeId sender) {
+  const SlotReplicas& sets = *context.layout->Find(scope);
+  return !sets.next.empty() || !sets.Contains(sender);
+}
+
 char CompareRange(store::Cursor& cursor, const RangesRequest& request, const KeyRange& range,
                   size_t& rows) {
   const Scope scope = request.head.scope;
@@ -184,6 +187,11 @@ void Serve(Context& context, Caller caller, const CompareRequest& request) {
   // were counted with an older map.
   const bool is_current = request.head.epoch >= context.layout->epoch();
   Replica* replica = is_current ? Admit(context, request.head) : nullptr;
+  // The sender will drop its copy, so equal digests do not suffice: the records must be intact.
+  if (replica != nullptr && IsHandover(context, replica->scope, caller.node) &&
+      !context.RequireCheck(*replica)) {
+    replica = nullptr;
+  }
   CompareReply reply{.reply = ReplyOf(replica)};
   if (replica != nullptr) {
     reply.complete = request.root == replica->root || request.actor == replica->actor;

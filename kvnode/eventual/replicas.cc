@@ -130,34 +130,79 @@ std::optional<StoredRecord> Replicas::Decode(const Replica& replica, ByteView ke
 
 StoredRecord Replicas::LoadOrDiscard(Replica& replica, ByteView key) {
   if (std::optional<StoredRecord> stored = Load(replica, key)) return std::move(*stored);
-  journal_.Delete(RowKey(replica.scope, RowKind::kRecord, key));
-  for (uint32_t index = 0; journal_.Get(ContinuationKey(replica.scope, key, index)); ++index) {
-    journal_.Delete(ContinuationKey(replica.scope, key, index));
+  if (replica.damaged == 0 ||
+      journal_.Get(RowKey(replica.scope, RowKind::kRecord, key)) != kDamagedRow) {
+    Recount(replica);
   }
-  Recount(replica);
+  return {.was_damaged = true};
+}
+
+void Replicas::MarkUnfilled(Replica& replica, Loss loss) {
   replica.actor = random_.Next() >> 1;
-  replica.only_damaged = replica.IsIntact();
+  replica.only_damaged = loss == Loss::kMarkedKeys && replica.IsIntact();
   replica.filled = false;
   replica.received.clear();
   ++losses_;
   Save(replica);
-  return {};
+}
+
+void Replicas::MarkDamaged(Scope scope, ByteView key) {
+  // A damaged key can break the order of the store, and then lookups miss intact rows as well.
+  if (!journal_.Get(RowKey(scope, RowKind::kRecord, key))) {
+    return journal_.Check(
+        Fail(ErrorCode::kCorrupt, "the store of the eventual keyspaces has keys out of order"));
+  }
+  journal_.Put(RowKey(scope, RowKind::kRecord, key), kDamagedRow);
+  for (uint32_t index = 0; journal_.Get(ContinuationKey(scope, key, index)); ++index) {
+    journal_.Delete(ContinuationKey(scope, key, index));
+  }
 }
 
 // The digest in a damaged row cannot be trusted, so the tree is rebuilt from the other rows.
-void Replicas::Recount(Replica& replica) {
-  replica.leaves.assign(kLeaves, Leaf());
-  replica.root = replica.records = replica.tombstones = 0;
+uint64_t Replicas::Recount(Replica& replica) {
+  std::vector<Leaf> before = std::exchange(replica.leaves, std::vector<Leaf>(kLeaves));
+  before.resize(kLeaves);
+  replica.root = replica.records = replica.tombstones = replica.damaged = 0;
+  replica.audit.reset();
+  std::vector<Bytes> damaged;
+  std::array<uint32_t, kLeaves> damaged_in{};
+  std::vector<Bytes> unindexed;  // rows of the index of tombstones
   const auto cursor = journal_.view().NewCursor();
   for (cursor->SeekPrefix(RowKey(replica.scope, RowKind::kRecord)); cursor->Valid();
        cursor->Next()) {
     const ByteView key = cursor->key().substr(kRowPrefixBytes);
     const auto stored = DecodeRows(journal_.view(), replica.scope, key, cursor->value());
-    // Leaving out further damaged rows makes the leaf differ, so that a peer sends them again.
-    if (stored) Count(replica, LeafOf(key), stored->digest, stored->record.IsTombstone(), 1);
+    if (stored) {
+      Count(replica, LeafOf(key), stored->digest, stored->record.IsTombstone(), 1);
+      if (!stored->record.IsTombstone()) continue;
+      Bytes row = TombstoneKey(replica.scope, key, stored->record.stamp());
+      if (!journal_.Get(row)) unindexed.push_back(std::move(row));
+      continue;
+    }
+    if (!IsDamagedRecord(stored.error())) journal_.Check(Fail(stored.error()));
+    ++replica.damaged;
+    replica.damaged_key = key.substr(0, kDamagedKeyBytesMax);
+    if (cursor->value() == kDamagedRow) continue;
+    damaged.emplace_back(key);
+    ++damaged_in[LeafOf(key)];
   }
   journal_.Check(cursor->status());
-  for (size_t leaf = 0; leaf < kLeaves; ++leaf) SaveLeaf(replica, leaf);
+  for (const Bytes& row : unindexed) journal_.Put(row, "");
+  for (const Bytes& key : damaged) MarkDamaged(replica.scope, key);
+  uint64_t missing = 0;
+  for (size_t leaf = 0; leaf < kLeaves; ++leaf) {
+    const Leaf& now = replica.leaves[leaf];
+    if (now == before[leaf]) continue;
+    const uint32_t found = now.records + damaged_in[leaf];
+    if (now.digest != before[leaf].digest &&
+        (damaged_in[leaf] == 0 || found < before[leaf].records)) {
+      missing += std::max(before[leaf].records, found + 1) - found;
+    }
+    SaveLeaf(replica, leaf);
+  }
+  if (missing + damaged.size() == 0) return 0;
+  MarkUnfilled(replica, missing > 0 ? Loss::kUnknownKeys : Loss::kMarkedKeys);
+  return missing + damaged.size();
 }
 
 void Replicas::Count(Replica& replica, size_t leaf, uint64_t digest, bool tombstone, int sign) {
@@ -177,6 +222,9 @@ void Replicas::Replace(Replica& replica, ByteView key, const StoredRecord& old,
   const size_t leaf = LeafOf(key);
   if (!old.record.IsAbsent()) Count(replica, leaf, old.digest, old.record.IsTombstone(), -1);
   if (old.record.IsTombstone()) journal_.Delete(TombstoneKey(scope, key, old.record.stamp()));
+  if (old.was_damaged && replica.damaged > 0) --replica.damaged;
+  replica.newest = std::max(replica.newest, record.stamp());
+  uint64_t digest = 0;
   uint32_t index = 0;
   if (record.IsAbsent()) {
     journal_.Delete(RowKey(scope, RowKind::kRecord, key));
@@ -187,19 +235,14 @@ void Replicas::Replace(Replica& replica, ByteView key, const StoredRecord& old,
       journal_.Put(ContinuationKey(scope, key, index++), more);
     }
     if (record.IsTombstone()) journal_.Put(TombstoneKey(scope, key, record.stamp()), "");
-    Count(replica, leaf, encoded.digest, record.IsTombstone(), 1);
+    digest = encoded.digest;
+    Count(replica, leaf, digest, record.IsTombstone(), 1);
   }
+  if (replica.audit && key < replica.audit->next)
+    replica.audit->digests[leaf] ^= old.digest ^ digest;
   for (; index < old.continuations; ++index) journal_.Delete(ContinuationKey(scope, key, index));
   SaveLeaf(replica, leaf);
   if (!replica.saved) Save(replica);
-}
-
-bool Replicas::Merge(Replica& replica, ByteView key, quorum::Record record) {
-  const StoredRecord old = LoadOrDiscard(replica, key);
-  quorum::Record merged = old.record;
-  if (!quorum::Merge(merged, std::move(record))) return false;
-  Replace(replica, key, old, merged);
-  return true;
 }
 
 void Replicas::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged) {

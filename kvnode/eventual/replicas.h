@@ -29,7 +29,24 @@ struct Leaf {
   uint64_t digest = 0;
   uint32_t records = 0;
   uint32_t tombstones = 0;
+
+  bool operator==(const Leaf&) const = default;
 };
+
+// A check of a replica's records that is under way (scrubber.h).
+struct Audit {
+  uint64_t fingerprint = 0;  // of the slot's replica sets when it began
+  int64_t started_ms = 0;
+  Bytes next{};                             // the first key that it has not read
+  std::array<uint64_t, kLeaves> digests{};  // of the present records below `next`, by leaf
+};
+
+enum class Loss : uint8_t {
+  kMarkedKeys,  // each lost record has left a kDamagedRow
+  kUnknownKeys,
+};
+
+inline constexpr size_t kDamagedKeyBytesMax = 256;
 
 struct Replica {
   Scope scope{};
@@ -53,6 +70,13 @@ struct Replica {
   // For each peer, a time by its clock. This replica has everything that the peer had then. The
   // time is 0 if the peer was not intact.
   std::map<NodeId, quorum::Stamp> received{};
+
+  // After a restart, the rest is unknown until the scrubber has read the slot.
+  uint64_t damaged = 0;      // rows that are kDamagedRow
+  Bytes damaged_key{};       // of one of them, up to kDamagedKeyBytesMax
+  quorum::Stamp newest = 0;  // the highest stamp of any record
+  std::optional<Audit> audit{};
+  uint64_t checked_for = 0;  // Audit::fingerprint of the last finished check
 
   // Whether it counts towards the refill of another replica. Damage hits single records, so two
   // replicas that have each discarded some can refill each other.
@@ -80,13 +104,15 @@ class Replicas {
   // Nothing if the record is damaged.
   std::optional<StoredRecord> Load(const Replica& replica, ByteView key);
   std::optional<StoredRecord> Decode(const Replica& replica, ByteView key, ByteView row);
-  // Discards a damaged record, which makes the replica unfilled, and returns an absent one.
+  // Returns an absent record for a damaged one, after a Recount if the damage is new.
   StoredRecord LoadOrDiscard(Replica& replica, ByteView key);
   // Replaces `old`, which was just loaded. An absent record removes the key.
   void Replace(Replica& replica, ByteView key, const StoredRecord& old,
                const quorum::Record& record);
-  // Merges a record of another replica. Returns whether the local one changed.
-  bool Merge(Replica& replica, ByteView key, quorum::Record record);
+  // Reads all records and rebuilds the tree. Damaged ones become kDamagedRow. Returns the number of
+  // records that it found damaged or missing; if there are any, the replica is unfilled.
+  uint64_t Recount(Replica& replica);
+  void MarkUnfilled(Replica& replica, Loss loss);
 
   // Raises the generation and the purged stamp to these values.
   void Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged);
@@ -108,7 +134,7 @@ class Replicas {
   void SaveLeaf(Replica& replica, size_t leaf);
   void Touch(Replica& replica);
   void Count(Replica& replica, size_t leaf, uint64_t digest, bool tombstone, int sign);
-  void Recount(Replica& replica);
+  void MarkDamaged(Scope scope, ByteView key);
   bool DeleteSome(ByteView prefix);
 
   Journal& journal_;

@@ -51,6 +51,13 @@ struct ReplicaVersion {
   std::vector<NodeId> hints_for{};  // nodes that it still has to send this key to
 };
 
+// How far this node has checked its own records in a repair pass.
+struct CheckProgress {
+  bool running = false;
+  uint64_t records = 0;
+  uint64_t damage_found = 0;  // records that were damaged or missing
+};
+
 // This node's part of a repair pass: it sends each other replica of its slots what that one lacks.
 // A keyspace is repaired once every node has finished its part.
 struct RepairProgress {
@@ -60,8 +67,10 @@ struct RepairProgress {
   uint64_t failed = 0;  // of these: the peer was down or refused, or the slot moved
   uint64_t records_sent = 0;
   uint64_t bytes_sent = 0;
+  CheckProgress check{};
+  uint64_t unrepaired = 0;  // damaged records and unfilled slots, at present
 
-  bool finished() const { return done + failed == total; }
+  bool finished() const { return done + failed == total && !check.running; }
 };
 
 struct KeyspaceStatus {
@@ -76,6 +85,11 @@ struct KeyspaceStatus {
   // heard from all of them since it started or since the last move.
   int64_t agreed_at_ms = 0;
   RepairProgress repair{};
+  uint64_t damaged = 0;  // records that are not repaired yet
+  Bytes damaged_key{};   // the start of the key of one of them
+  // Wall clock. The highest stamp that the node has met since its start, if it is beyond the skew
+  // limit, and else 0.
+  int64_t future_stamp_ms = 0;
   placement::SlotSet unfilled{};  // the slots that `slots_filling` counts
   // Empty while the move makes progress on this node. Otherwise the slots that are left to copy, to
   // receive or to hand over.
@@ -95,6 +109,7 @@ struct Counters {
   uint64_t records_damaged = 0;
   uint64_t packets_malformed = 0;
   uint64_t slots_given_up = 0;  // Options::gives_up_lost_slots
+  uint64_t scrubbed_bytes = 0;
 };
 
 struct DriverStatus {

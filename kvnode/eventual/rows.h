@@ -10,6 +10,7 @@
 //     kind 's'                             era actor generation purged filled, each a varint
 //     kind 'l', rest = leaf(1)             digest records tombstones, each a varint
 //     kind 'd', rest = key                 digest(u64 LE) continuations(varint) record
+//                                          or nine zero bytes, in place of a damaged record
 //     kind 'c', rest = index(4) key        a continuation of a record that exceeds one row
 //     kind 't', rest = stamp(8) key        empty; the key's record is a tombstone
 //
@@ -32,6 +33,8 @@ namespace metaring::eventual {
 inline constexpr uint64_t kStoreFormat = 1;
 inline constexpr ByteView kMetaRow = "m";
 inline constexpr ByteView kLossRow = "x";
+// Reads as a damaged record, in every release. Its digest of 0 is not part of the tree.
+inline constexpr ByteView kDamagedRow{"\0\0\0\0\0\0\0\0\0", 9};
 inline constexpr size_t kRowPrefixBytes = 8;  // of a 'k' row, up to its rest
 
 enum class RowKind : char {
@@ -51,6 +54,7 @@ struct StoredRecord {
   quorum::Record record{};
   uint64_t digest = 0;  // 0 if the record is absent
   uint32_t continuations = 0;
+  bool was_damaged = false;  // the record is absent here, and its row is kDamagedRow
 };
 
 struct EncodedRecord {

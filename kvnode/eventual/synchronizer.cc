@@ -156,10 +156,12 @@ bool Synchronizer::Work() {
   return has_more;
 }
 
-// A source that is being refilled has yet to receive what the next replicas need from it.
+// A source that is being refilled has yet to receive what the next replicas need from it. The same
+// holds for a damaged record, which the next replicas would take for an absent one.
 bool Synchronizer::WaitsForRefill(KeyspaceId id, Kind kind, SlotId slot) const {
-  return kind == kMove && keyspaces_.at(id).to_stream.contains(slot) &&
-         !context_.replicas.Of({id, slot}).filled;
+  if (kind != kMove || !keyspaces_.at(id).to_stream.contains(slot)) return false;
+  const Replica& replica = context_.replicas.Of({id, slot});
+  return !context_.RequireCheck(replica) || !replica.filled || replica.damaged > 0;
 }
 
 void Synchronizer::StartTransfers() {

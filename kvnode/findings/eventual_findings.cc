@@ -11,6 +11,29 @@
 #include "kvnode/findings/cluster_findings.h"
 
 namespace metaring::findings {
+namespace {
+
+Finding DamagedRecords(const std::string& node, const client::EventualStatus& status) {
+  const std::string keyspace = Escaped(status.damaged_keyspace);
+  return {Severity::kProblem, "eventual",
+          fmt::format("{}: {} eventual records are damaged, such as key \"{}\" of keyspace {}",
+                      node, status.damaged, Escaped(status.damaged_key), keyspace),
+          "repair the keyspace; if no replica has an intact copy, put the key again",
+          "kvctl repair " + keyspace};
+}
+
+Finding FutureStamps(const std::string& node, const std::string& keyspace,
+                     std::chrono::milliseconds ahead) {
+  return {
+      Severity::kWarning, "eventual",
+      fmt::format("{}: keyspace {} has stamps up to {} minutes in the future, from a wrong clock",
+                  node, keyspace, std::chrono::ceil<std::chrono::minutes>(ahead).count()),
+      "synchronize the clocks; the keys can be written, but until that time their tombstones "
+      "stay and their writes are not retried",
+      "timedatectl status"};
+}
+
+}  // namespace
 
 std::vector<Finding> EventualFindings(const NodeFacts& facts) {
   constexpr std::chrono::hours kDisagreementMax{1};
@@ -25,13 +48,21 @@ std::vector<Finding> EventualFindings(const NodeFacts& facts) {
   }
   const std::chrono::milliseconds age =
       status.agreed_at ? facts.status->clock - *status.agreed_at : facts.health.uptime;
-  if (age < kDisagreementMax) return {};
-  return {{Severity::kWarning, "eventual",
-           fmt::format(
-               "{}: some eventual replicas have not agreed for {} minutes; it holds {} hints", name,
-               std::chrono::duration_cast<std::chrono::minutes>(age).count(), status.hints),
-           "start or remove the nodes that are down; a repair names the nodes that do not answer",
-           "kvctl repair KEYSPACE"}};
+  std::vector<Finding> found;
+  if (status.damaged > 0) found.push_back(DamagedRecords(name, status));
+  if (status.future_stamp) {
+    found.push_back(FutureStamps(name, Escaped(status.future_keyspace),
+                                 *status.future_stamp - facts.status->clock));
+  }
+  if (age < kDisagreementMax) return found;
+  found.push_back(
+      {Severity::kWarning, "eventual",
+       fmt::format("{}: some eventual replicas have not agreed for {} minutes; it holds {} hints",
+                   name, std::chrono::duration_cast<std::chrono::minutes>(age).count(),
+                   status.hints),
+       "start or remove the nodes that are down; a repair names the nodes that do not answer",
+       "kvctl repair KEYSPACE"});
+  return found;
 }
 
 nlohmann::json EventualJson(const client::EventualStatus& status) {
@@ -41,6 +72,8 @@ nlohmann::json EventualJson(const client::EventualStatus& status) {
                        {"incoming", status.incoming},
                        {"outgoing", status.outgoing}};
   if (status.agreed_at) to["agreed_at_ms"] = status.agreed_at->count();
+  if (status.damaged > 0) to["damaged"] = status.damaged;
+  if (status.future_stamp) to["future_stamp_ms"] = status.future_stamp->count();
   if (!status.failure.empty()) to["failure"] = status.failure;
   return to;
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // kvctl cluster verify: has every leader compare the replicas of its groups. A group whose leader
-// changed meanwhile, or whose replicas did not all take part, is asked for again.
+// changed meanwhile, or whose replicas did not all take part, is asked for again. Each
+// eventual keyspace then gets a repair, which checks all of its records.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "kvnode/ctl/cluster/cluster_nodes.h"
+#include "kvnode/ctl/cluster/eventual_repair.h"
 #include "kvnode/ctl/cluster/repair.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -98,11 +100,46 @@ std::string Explain(const GroupCheck& check) {
   return fmt::format("not compared with node {}", fmt::join(check.missing, ", "));
 }
 
-Result<int> ShowChecks(const ClusterNodes& cluster, const Checks& checks, bool as_json) {
+struct EventualChecks {
+  bool all_intact = true;
+  std::string text{};
+  nlohmann::json json = nlohmann::json::array();
+};
+
+EventualChecks VerifyEventual(ClusterNodes& cluster) {
+  EventualChecks checks;
+  for (const client::KeyspaceInfo& keyspace : cluster.map().keyspaces) {
+    if (!keyspace.options.IsEventual()) continue;
+    const auto [total, complete] = RepairEventual(cluster, keyspace.name);
+    CheckOutcome outcome = CheckOutcome::kEqual;
+    std::string remark = "equal";
+    if (!complete || !total.checks_records) {
+      outcome = CheckOutcome::kIncomplete;
+      remark =
+          complete ? "some nodes did not check theirs; upgrade them" : complete.error().message;
+    } else if (total.damage_found > 0) {
+      remark = fmt::format("{} were damaged and are repaired", total.damage_found);
+    }
+    if (total.damage_found + total.damaged > 0) outcome = CheckOutcome::kDamaged;
+    checks.all_intact = checks.all_intact && outcome == CheckOutcome::kEqual;
+    checks.text += fmt::format("keyspace {}, {} stored records: {}\n", keyspace.name,
+                               total.records_checked, remark);
+    checks.json.push_back({{"keyspace", keyspace.name},
+                           {"outcome", OutcomeName(outcome)},
+                           {"records_checked", total.records_checked},
+                           {"damage_found", total.damage_found},
+                           {"damaged", total.damaged}});
+  }
+  return checks;
+}
+
+Result<int> ShowChecks(const ClusterNodes& cluster, const Checks& checks,
+                       const EventualChecks& eventual, bool as_json) {
   std::map<std::string, size_t> counts;
   int64_t records = 0;
-  std::string text;
+  std::string text = eventual.text;
   nlohmann::json all = {{"problems", nlohmann::json::array()},
+                        {"eventual", eventual.json},
                         {"unreachable", nlohmann::json::array()}};
   for (const auto& [node, error] : cluster.failures()) {
     text += fmt::format("node {} was not verified: {}\n", node.value(), error.message);
@@ -128,7 +165,8 @@ Result<int> ShowChecks(const ClusterNodes& cluster, const Checks& checks, bool a
                              checks.size(), records, counts["equal"], counts["damaged"],
                              counts["diverged"], counts["not_compared"]));
   }
-  return counts["equal"] == checks.size() && cluster.failures().empty() ? kExitOk : kExitFailure;
+  const bool all_equal = counts["equal"] == checks.size() && eventual.all_intact;
+  return all_equal && cluster.failures().empty() ? kExitOk : kExitFailure;
 }
 
 Result<int> VerifyCluster(client::RemoteCluster& remote, const StoreOptions& options) {
@@ -147,7 +185,7 @@ Result<int> VerifyCluster(client::RemoteCluster& remote, const StoreOptions& opt
     }
     if (groups.empty() || !cluster.failures().empty()) break;
   }
-  return ShowChecks(cluster, checks, options.json());
+  return ShowChecks(cluster, checks, VerifyEventual(cluster), options.json());
 }
 
 }  // namespace
@@ -159,7 +197,8 @@ Command DeclareVerify(CLI::App& group) {
   app->footer(
       "Every replica is read in full, at the same log index as the others of its group, while\n"
       "clients continue. A damaged replica is rebuilt. A group whose intact replicas differ is\n"
-      "stopped until `kvctl cluster resolve` chooses a copy.\n"
+      "stopped until `kvctl cluster resolve` chooses a copy. Eventual keyspaces are checked and\n"
+      "repaired as by `kvctl repair`.\n"
       "Exit status 1 unless all replicas were compared and found equal.");
   return {app, [options] {
             return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {

@@ -70,6 +70,9 @@ Result<wire::KeyspaceRepairReply> RepairEventual(Member& member, const Exchange&
   reply.__set_slots_failed(static_cast<int64_t>(progress.failed));
   reply.__set_records(static_cast<int64_t>(progress.records_sent));
   reply.__set_bytes(static_cast<int64_t>(progress.bytes_sent));
+  reply.__set_records_checked(static_cast<int64_t>(progress.check.records));
+  reply.__set_damage_found(static_cast<int64_t>(progress.check.damage_found));
+  reply.__set_damaged(static_cast<int64_t>(progress.unrepaired));
   return reply;
 }
 

@@ -37,6 +37,9 @@ constexpr std::array kDriverCounters{
              &eventual::Counters::stamps_refused},
     OfDriver{"metaring_eventual_damaged_records_total", "Records found with a wrong checksum.",
              &eventual::Counters::records_damaged},
+    OfDriver{"metaring_eventual_scrub_read_bytes_total",
+             "Bytes of eventual keyspaces read by the scrub, repair and moves.",
+             &eventual::Counters::scrubbed_bytes},
     OfDriver{"metaring_eventual_malformed_packets_total",
              "Packets from other nodes that could not be decoded.",
              &eventual::Counters::packets_malformed},
@@ -62,6 +65,8 @@ void AddEventualMetrics(metrics::Families& families, const EventualSummary& summ
   families
       .Gauge("metaring_eventual_moving_slots", "Slots that this node is refilling or handing over.")
       .Add(static_cast<double>(status.incoming + status.outgoing));
+  families.Gauge("metaring_eventual_damaged", "Damaged records that are not repaired yet.")
+      .Add(static_cast<double>(status.damaged));
   families
       .Gauge("metaring_eventual_failed",
              "1 while this node cannot open the files of eventual keyspaces.")

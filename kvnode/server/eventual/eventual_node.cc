@@ -35,18 +35,19 @@ eventual::Options DriverOptionsOf(const Config& config) {
   options.anti_entropy_interval_ms = config.anti_entropy_interval_ms;
   options.tombstone_age_min_ms = config.tombstone_age_ms;
   options.gives_up_lost_slots = config.gives_up_lost_slots;
+  options.scrub_interval_ms = config.scrub_interval_seconds * 1'000;
+  options.scrub_bytes_per_second = config.scrub_bytes_per_second;
   return options;
 }
 
-// After damage the node restarts, sets the files aside and is refilled.
-void StopOn(const Error& error, const EventualFiles::Setup& setup, bool can_refill) {
+// After damage the node restarts and replaces the files.
+void StopOn(const Error& error, const EventualFiles::Setup& setup, EventualFiles& files) {
   if (error.code != ErrorCode::kCorrupt) FatalExit(kEventualLog, error.message);
-  if (can_refill) setup.store_options.on_damage(error);
-  FatalExit(kEventualLog,
-            fmt::format("{}; {}", error.message,
-                        can_refill ? "start the node again, and the other replicas refill it"
-                                   : "a keyspace has no other replica; to go on without its data, "
-                                     "move eventual/ out of the data directory"));
+  if (const Status marked = files.MarkUnusable(); !marked) {
+    FatalExit(kEventualLog, fmt::format("{}; {}", error.message, marked.error().message));
+  }
+  setup.store_options.on_damage(error);
+  FatalExit(kEventualLog, error.message + "; start the node again to repair it");
 }
 
 }  // namespace
@@ -133,13 +134,6 @@ EventualSummary EventualNode::summary() const {
   return summary_;
 }
 
-bool EventualNode::CanRefill() const {
-  const auto view = map_.Get();
-  return std::ranges::all_of(view->map().eventual.current.replicas, [&](const auto& keyspace) {
-    return view->eventual().Of(keyspace.first, SlotId(0)).current.size() > 1;
-  });
-}
-
 Error EventualNode::LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive,
                                bool maybe_applied) const {
   return client::LevelUnmet(level, needed, alive, maybe_applied);
@@ -176,7 +170,7 @@ bool EventualNode::Turn(const std::vector<Task>& tasks) {
   if (!is_open_) return false;
   if (const int64_t now_ns = clock_.MonotonicNanos(); now_ns >= tick_at_ns_) Tick(now_ns);
   const Result<bool> has_more = driver_->Poll();
-  if (!has_more) StopOn(has_more.error(), setup_, CanRefill());
+  if (!has_more) StopOn(has_more.error(), setup_, *files_);
   ResumeWaiters();
   return *has_more;
 }
@@ -197,9 +191,11 @@ void EventualNode::OpenIfNeeded() {
                          (own != nullptr && own->directory_since != 0);
   if (!is_needed || clock_.MonotonicNanos() < open_at_ns_) return;
   Status opened = Open();
-  if (!opened && opened.error().code == ErrorCode::kCorrupt && CanRefill() && open_at_ns_ == 0) {
+  // Damage that shows during the open costs first the unreadable pages, and then all files.
+  while (!opened && opened.error().code == ErrorCode::kCorrupt && repairs_ < 2) {
     LogError(kEventualLog, "the files are damaged: {}", opened.error().message);
-    opened = EventualFiles::SetAside(setup_);
+    opened = ++repairs_ == 1 ? EventualFiles::MarkDamaged(setup_.config)
+                             : EventualFiles::SetAside(setup_);
     if (opened) opened = Open();
   }
   if (opened) {
@@ -219,12 +215,13 @@ void EventualNode::OpenIfNeeded() {
 
 Status EventualNode::Open() {
   const auto open = [this]() -> Status {
-    ASSIGN_OR_RETURN(files_, EventualFiles::Open(setup_, [this] { return CanRefill(); }));
+    ASSIGN_OR_RETURN(files_, EventualFiles::Open(setup_));
     log_threads_ = std::make_unique<LogThreads>(files_->log(), [this] { Wake(); });
     std::random_device device;
     eventual::Parts parts{self_, *this, clock_, files_->log(), files_->store()};
     parts.seed = uint64_t{device()} << 32 | device();
     parts.lost_data = files_->lost_data();
+    parts.lost_rows = files_->lost_rows();
     ASSIGN_OR_RETURN(driver_, eventual::Driver::Open(parts, DriverOptionsOf(setup_.config)));
     driver_->SetMap({view_, &view_->map()});
     RETURN_IF_ERROR(driver_->Poll());

@@ -83,7 +83,6 @@ class EventualNode : private eventual::Host {
 
   bool Post(Task task) EXCLUDES(mutex_);
   void Wait(Waiter& waiter);
-  bool CanRefill() const;
 
   // On the thread.
   void Run();
@@ -116,6 +115,7 @@ class EventualNode : private eventual::Host {
   std::vector<Waiter*> ended_;  // they resume when the turn is over
   uint64_t waiter_id_ = 0;
   std::optional<Error> failure_;  // of the last Open
+  int repairs_ = 0;               // that failed opens have led to
   int64_t open_at_ns_ = 0;
   int64_t tick_at_ns_ = 0;
   int64_t summarize_at_ns_ = 0;

@@ -8,6 +8,26 @@
 namespace metaring::server {
 namespace {
 
+void AddDefects(const eventual::KeyspaceStatus& keyspace, const placement::ClusterMap& map,
+                client::EventualStatus& status) {
+  const auto name = [&] {
+    return std::ranges::find(map.keyspaces, keyspace.keyspace, &placement::KeyspaceInfo::id)->name;
+  };
+  if (keyspace.damaged > 0) {
+    status.damaged += keyspace.damaged;
+    status.damaged_keyspace = name();
+    status.damaged_key = keyspace.damaged_key;
+  }
+  const std::chrono::milliseconds stamp(keyspace.future_stamp_ms);
+  if (stamp > status.future_stamp.value_or(std::chrono::milliseconds(0))) {
+    status.future_stamp = stamp;
+    status.future_keyspace = name();
+  }
+}
+
+}  // namespace
+namespace {
+
 constexpr size_t kStuckGroupsMax = 64;  // limits the size of a heartbeat
 
 placement::ByKeyspace<placement::SlotSet> StuckSlotsOf(const eventual::DriverStatus& driver) {
@@ -41,6 +61,7 @@ EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
     status.outgoing += keyspace.slots_to_send;
     summary.records += keyspace.records;
     summary.tombstones += keyspace.tombstones;
+    AddDefects(keyspace, map, status);
     agreed_at_ms = std::min(agreed_at_ms, keyspace.agreed_at_ms);
   }
   if (agreed_at_ms > 0) status.agreed_at = std::chrono::milliseconds(agreed_at_ms);

@@ -22,7 +22,8 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE)
 endif()
 
 metaring_test(eventual_sim_test ONE_THREAD
-  SOURCES history_test.cc plants_test.cc random_test.cc repair_test.cc requests_test.cc
+  SOURCES history_test.cc plants_test.cc random_test.cc repair_test.cc
+          scrub_test.cc requests_test.cc
           lost_replicas_test.cc
   DEPS metaring_eventual_world ${driver}
   LABEL sim)

@@ -103,5 +103,39 @@ TEST(EventualHistory, ATombstoneIsPurgedOnlyWhenItsHistoryHasAged) {
   EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll), "");
 }
 
+size_t StoredBytes(World& world) {
+  size_t bytes = 0;
+  for (const NodeId id : world.Members()) {
+    const auto view = world.node(id).store().NewView();
+    const auto cursor = view.value()->NewCursor();
+    for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) bytes += cursor->value().size();
+  }
+  return bytes;
+}
+
+TEST(EventualHistory, ALowerLimitFreesSpaceOnAFullClusterWithoutAWrite) {
+  constexpr size_t kVersionBytes = 10'000;
+  World world({});
+  KeepHistory(world, 10);
+  for (char letter = 'a'; letter < 'k'; ++letter) {
+    ASSERT_TRUE(world.Put(kHistoryNode, "key", Bytes(kVersionBytes, letter), Level::kAll));
+  }
+  for (const NodeId id : world.Members()) world.node(id).SetFull(true);
+  const auto versions_stored = [&world] { return StoredBytes(world) / kVersionBytes; };
+  ASSERT_EQ(versions_stored(), 3U * 10);
+
+  world.node(NodeId(3)).Crash();  // it learns of the change only after a restart
+  KeepHistory(world, 4);
+  world.node(NodeId(3)).Start();
+  world.Run(1'000);
+  EXPECT_EQ(versions_stored(), 3U * 4);
+  KeepHistory(world, 4, 5'000);
+  EXPECT_EQ(versions_stored(), 3U * 4);
+  world.Run(10'000);
+  EXPECT_EQ(versions_stored(), 3U);
+  EXPECT_TRUE(world.Agree(kHistoryNode, "key"));
+  EXPECT_EQ(world.Get(kHistoryNode, "key", Level::kAll).value().value.front(), 'j');
+}
+
 }  // namespace
 }  // namespace metaring::sim::eventual_world

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "kvnode/eventual/rows.h"
+#include "kvnode/placement/node_changes.h"
+#include "tests/sim/eventual/world.h"
+
+namespace metaring::sim::eventual_world {
+namespace {
+
+constexpr NodeId kScrubbed{1};
+
+enum class Defect : uint8_t { kValue, kDigest, kKey, kMissingRow };
+constexpr Defect kDefects[] = {Defect::kValue, Defect::kDigest, Defect::kKey, Defect::kMissingRow};
+
+Settings WithoutScrub(Settings setup = {}) {
+  setup.options.scrub_interval_ms = 0;
+  return setup;
+}
+
+SlotId SlotOfKey(const World& world, ByteView key) {
+  return placement::SlotOf(world.map().keyspaces[0], key, world.map().ring_size);
+}
+
+// Damages the record of "key" while the node is down.
+void Damage(World& world, NodeId id, Defect defect) {
+  store::Store& store = world.node(id).store();
+  ASSERT_TRUE(store.Flush());
+  world.node(id).Crash();
+  const SlotId slot = SlotOfKey(world, "key");
+  Bytes row = eventual::RowKey({kKeyspace, slot}, eventual::RowKind::kRecord, "key");
+  const uint64_t applied = store.applied();
+  {
+    const auto txn = store.Begin().value();
+    Bytes value(txn->Get(row).value().value());
+    txn->Delete(row);
+    if (defect == Defect::kValue) value.back() ^= 1;
+    if (defect == Defect::kDigest) value.front() ^= 1;
+    if (defect == Defect::kKey) row.back() ^= 1;
+    if (defect != Defect::kMissingRow) txn->Put(row, value);
+    txn->Commit(applied + 1);
+  }
+  ASSERT_TRUE(store.Flush());
+  world.node(id).Start();
+}
+
+eventual::KeyspaceStatus StatusAt(World& world, NodeId id) {
+  return world.node(id).driver().status().keyspaces.front();
+}
+
+eventual::RepairProgress RepairAt(World& world, NodeId id) {
+  EXPECT_TRUE(world.node(id).driver().StartRepair(kKeyspace));
+  EXPECT_TRUE(world.RunUntil([&] { return StatusAt(world, id).repair.finished(); }));
+  return StatusAt(world, id).repair;
+}
+
+void SetReplicas(World& world, uint32_t count) {
+  world.EditMap([=](placement::ClusterMap& map) { map.keyspaces[0].options.replicas = count; });
+}
+
+TEST(EventualScrub, RepairsARecordThatNoClientReads) {
+  for (const Defect defect : kDefects) {
+    SCOPED_TRACE(static_cast<int>(defect));
+    World world({});
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "value", Level::kAll));
+    Damage(world, kScrubbed, defect);
+    world.Run(3'000);
+    EXPECT_TRUE(world.IsSettled());
+    EXPECT_TRUE(world.Agree(kScrubbed, "key"));
+    EXPECT_EQ(StatusAt(world, kScrubbed).damaged, 0U);
+    EXPECT_EQ(world.Scan(kScrubbed, {}, Level::kAll).value().items.size(), 1U);
+  }
+}
+
+TEST(EventualScrub, ARepairReportsDamageOnce) {
+  World world(WithoutScrub());
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "value", Level::kAll));
+  Damage(world, kScrubbed, Defect::kValue);
+  world.Run(2'000);
+  EXPECT_EQ(RepairAt(world, kScrubbed).check.damage_found, 1U);
+  world.Run(2'000);
+  const eventual::RepairProgress again = RepairAt(world, kScrubbed);
+  EXPECT_EQ(again.check.records, 1U);
+  EXPECT_EQ(again.check.damage_found + again.unrepaired, 0U);
+}
+
+TEST(EventualScrub, WritesDuringACheckAreNoDamage) {
+  Settings setup{.nodes = 1, .replicas = 1, .ring_size = 1};
+  setup.options.scrub_interval_ms = 1;
+  setup.options.scrub_bytes_per_second = 4 << 20;
+  World world(setup);
+  for (int i = 0; i < 600; ++i) {
+    const Bytes key = fmt::format("{}", world.random().Below(100));
+    ASSERT_TRUE(world.random().OneIn(4)
+                    ? world.Delete(kScrubbed, key, Level::kOne)
+                    : world.Put(kScrubbed, key, Bytes(20'000, 'v'), Level::kOne));
+    if (i % 100 == 99) {
+      EXPECT_EQ(RepairAt(world, kScrubbed).check.damage_found, 0U);
+    }
+  }
+  EXPECT_GT(world.node(kScrubbed).driver().status().counters.scrubbed_bytes, 4U << 20);
+  EXPECT_TRUE(world.IsSettled());
+}
+
+TEST(EventualScrub, FewerReplicasKeepAnIntactCopy) {
+  for (const Defect defect : kDefects) {
+    SCOPED_TRACE(static_cast<int>(defect));
+    World world(WithoutScrub());
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "value", Level::kAll));
+    const NodeId survivor = world.ReplicasOf("key").front();
+    Damage(world, survivor, defect);
+    SetReplicas(world, 1);
+    ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled() && world.Totals().records == 1; }));
+    ASSERT_EQ(world.ReplicasOf("key"), std::vector<NodeId>{survivor});
+    const Result<state::Record> record = world.Get(survivor, "key", Level::kOne);
+    ASSERT_TRUE(record) << record.error().message;
+    EXPECT_EQ(record->value, "value");
+  }
+}
+
+TEST(EventualScrub, AKeyThatIsDamagedEverywhereFailsUntilItIsWritten) {
+  for (const uint32_t replicas : {1, 3}) {
+    World world({.nodes = replicas, .replicas = replicas});
+    Bytes neighbour = "other";
+    while (SlotOfKey(world, neighbour) != SlotOfKey(world, "key")) neighbour += '+';
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
+    ASSERT_TRUE(world.Put(kScrubbed, neighbour, "v", Level::kAll));
+    for (const NodeId id : world.Members()) Damage(world, id, Defect::kValue);
+    world.Run(3'000);
+    EXPECT_FALSE(world.Get(kScrubbed, "key", Level::kOne));
+    EXPECT_TRUE(world.Get(kScrubbed, neighbour, Level::kAll));
+    EXPECT_EQ(StatusAt(world, kScrubbed).damaged_key, "key");
+    EXPECT_EQ(RepairAt(world, kScrubbed).unrepaired, 1U);
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "again", Level::kAll));
+    EXPECT_EQ(world.Get(kScrubbed, "key", Level::kAll).value().value, "again");
+    EXPECT_EQ(RepairAt(world, kScrubbed).unrepaired, 0U);
+  }
+}
+
+TEST(EventualScrub, TheOnlyReplicaNeverReportsALostKeyAsAbsent) {
+  for (const Defect defect : kDefects) {
+    SCOPED_TRACE(static_cast<int>(defect));
+    World world({.nodes = 2, .replicas = 1});
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "value", Level::kAll));
+    const NodeId holder = world.ReplicasOf("key").front();
+    Damage(world, holder, defect);
+    world.Run(100);
+    EXPECT_FALSE(world.Get(holder, "key", Level::kOne));
+    world.EditMap([holder](placement::ClusterMap& map) {
+      EXPECT_TRUE(placement::BeginRemoval(map, holder, placement::Force::kYes));
+    });
+    world.Run(10'000);
+    EXPECT_FALSE(world.Get(NodeId(3 - holder.value()), "key", Level::kOne));
+  }
+}
+
+TEST(EventualScrub, FindsAFutureStampAfterARestart) {
+  World world({.nodes = 1, .replicas = 1});
+  Node& node = world.node(kScrubbed);
+  node.clock_offset_ms = 86'400'000;
+  const uint64_t stamp = world.Put(kScrubbed, "key", "value", Level::kOne).value().stamp;
+  EXPECT_EQ(StatusAt(world, kScrubbed).future_stamp_ms, 0);
+  node.Crash();
+  node.clock_offset_ms = 0;
+  node.Start();
+  world.Run(100);
+  EXPECT_EQ(StatusAt(world, kScrubbed).future_stamp_ms, static_cast<int64_t>(stamp / 1'000));
+}
+
+}  // namespace
+}  // namespace metaring::sim::eventual_world
