@@ -2,7 +2,7 @@
 # The decisions, without I/O. tests/sim compiles them once more with planted bugs.
 metaring_library(metaring_controller
   SOURCES controller.cc convergence.cc convergence_driver.cc failure_detector.cc groups.cc
-          map_edit.cc map_plan.cc eventual_plan.cc node_report.cc voter_plan.cc
+          map_edit.cc map_plan.cc eventual_plan.cc node_report.cc voter_plan.cc full_nodes.cc
   DEPS metaring_client metaring_strong metaring_placement metaring_rpc metaring_wire_node
        metaring_base)
 

@@ -7,6 +7,7 @@
 #include "kvnode/base/plant.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/eventual_plan.h"
+#include "kvnode/cluster/full_nodes.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/eventual_move.h"
 #include "kvnode/placement/node_changes.h"
@@ -33,6 +34,7 @@ class MapPlanner {
     PlanOut();
     PlanRetired();
     PlanReported();
+    PlanWeights();
     PlanRemoved();
     EventualPlan eventual = PlanEventual(input_.view, input_.nodes);
     plan_.change.eventual = eventual.step;
@@ -128,6 +130,15 @@ class MapPlanner {
     }
   }
 
+  void PlanWeights() {
+    if (map_.full_nodes.empty() || !plan_.change.in.empty() || !plan_.change.out.empty()) return;
+    std::map<NodeId, NodeReport> reports;
+    for (const PeerState& peer : input_.nodes) {
+      if (HasReported(peer)) reports[peer.node] = peer.report;
+    }
+    plan_.change.weights = LowerFullNodes(input_.view, reports);
+  }
+
   bool AllGroupsAreDrained() const {
     uint64_t count = 0;
     uint64_t digest = 0;
@@ -195,6 +206,9 @@ Result<bool> ApplyMapChange(ClusterState& state, const MapChange& change) {
   placement::MarkOut(state.map, change.out);
   placement::MarkUp(state.map, change.up);
   if (change.full_nodes) state.map.full_nodes = *change.full_nodes;
+  for (const auto& [node, weight] : change.weights) {
+    RETURN_IF_ERROR(placement::UpdateNode(state.map, {.node = node, .weight = weight}));
+  }
   placement::MarkRemoved(state.map, change.removed);
   if (change.strays) state.map.eventual.strays = change.strays;
   if (change.eventual == EventualStep::kFinishMove) {

@@ -8,8 +8,8 @@
 //   leaving -> removed  the leaders of all groups report that no leaving node is a member
 //
 // It also marks classes as founded, retires unused classes when a node is lost, lists the nodes
-// that are nearly full, and ends a maintenance window that has expired. At cluster version 1 it
-// only marks classes as founded.
+// that are nearly full and lowers their weights, and ends a maintenance window that has expired. At
+// cluster version 1 it only marks classes as founded.
 #ifndef METARING_KVNODE_CLUSTER_MAP_PLAN_H_
 #define METARING_KVNODE_CLUSTER_MAP_PLAN_H_
 
@@ -65,11 +65,12 @@ struct MapChange {
   bool retires_classes = false;
   placement::ByKeyspace<placement::SlotSet> stuck{};  // kFinishMove leaves these slots in place
   std::optional<placement::ByKeyspace<placement::SlotNodes>> strays{};  // as in EventualPlacement
+  std::map<NodeId, uint32_t> weights{};  // of nearly full nodes (full_nodes.h)
 
   bool empty() const {
     return founded.empty() && out.empty() && in.empty() && up.empty() && removed.empty() &&
            !full_nodes && !ends_maintenance && !retires_classes &&
-           eventual == EventualStep::kNone && !strays;
+           eventual == EventualStep::kNone && !strays && weights.empty();
   }
 };
 

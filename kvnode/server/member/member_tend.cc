@@ -42,6 +42,12 @@ void LogMapChange(const cluster::MapChange& change) {
   for (const NodeId node : change.in) {
     LogInfo(kTendLog, "node {} has returned and gets its slots back", node.value());
   }
+  for (const auto& [node, weight] : change.weights) {
+    LogWarn(kTendLog,
+            "node {0} is nearly full and holds up healing or a removal, so its weight is now {1}; "
+            "when it has more space, raise that with `kvctl cluster set-node {0} --weight`",
+            node.value(), weight);
+  }
   for (const NodeId node : change.up) LogInfo(kTendLog, "node {} has joined", node.value());
   for (const NodeId node : change.removed) LogInfo(kTendLog, "node {} is removed", node.value());
   if (change.eventual != cluster::EventualStep::kNone) {
