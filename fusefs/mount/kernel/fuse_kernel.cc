@@ -23,18 +23,18 @@ CallerCredentials CredentialsOf(const vfs::Request& request) {
   return {request.uid, request.gid, static_cast<pid_t>(request.thread)};
 }
 
-std::optional<uint64_t> SizeOf(const Descriptor& file, int sync) {
+std::optional<uint64_t> SizeOf(int at, const char* path, int sync) {
   struct statx found {};
-  if (::statx(file.get(), "", AT_EMPTY_PATH | sync, STATX_SIZE, &found) != 0) return std::nullopt;
+  if (::statx(at, path, AT_EMPTY_PATH | sync, STATX_SIZE, &found) != 0) return std::nullopt;
   return found.stx_size;
 }
 
 // The first statx returns the reply's size even if the kernel discards it, and the second the size
 // that the kernel has. It fails for a file's retired inode.
-vfs::Kernel::SizeUpdate UpdateSizeOf(const Descriptor& file) {
+vfs::Kernel::SizeUpdate UpdateSizeOf(int at, const char* path) {
   using enum vfs::Kernel::SizeUpdate;
-  const auto replied = file ? SizeOf(file, AT_STATX_FORCE_SYNC) : std::nullopt;
-  const auto cached = replied ? SizeOf(file, AT_STATX_DONT_SYNC) : std::nullopt;
+  const auto replied = SizeOf(at, path, AT_STATX_FORCE_SYNC);
+  const auto cached = replied ? SizeOf(at, path, AT_STATX_DONT_SYNC) : std::nullopt;
   if (!cached) return kUnavailable;
   return cached <= replied ? kApplied : kOvertaken;
 }
@@ -117,7 +117,7 @@ void FuseKernel::RaiseSize(Ino ino, int64_t size) {
 vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino ino) {
   SizeUpdate outcome = SizeUpdate::kUnavailable;
   const auto update_through = [&outcome](const std::filesystem::path& link) {
-    outcome = UpdateSizeOf(Descriptor(::open(link.c_str(), O_PATH | O_CLOEXEC)));
+    outcome = UpdateSizeOf(AT_FDCWD, link.c_str());
     return outcome != SizeUpdate::kUnavailable;
   };
   const auto caller = static_cast<pid_t>(request.thread);
@@ -127,7 +127,8 @@ vfs::Kernel::SizeUpdate FuseKernel::UpdateSize(const vfs::Request& request, Ino 
       return outcome;
     }
   }
-  return UpdateSizeOf(own_files_.Open(aliases_->NodeIdOf(ino)));
+  own_files_.With(aliases_->NodeIdOf(ino), [&](int file) { outcome = UpdateSizeOf(file, ""); });
+  return outcome;
 }
 
 void FuseKernel::ExpireEntry(const Place& name) {

@@ -3,6 +3,8 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <array>
 #include <cstddef>
@@ -15,8 +17,29 @@
 namespace metaring::fusefs::mount {
 namespace {
 
+// The calling thread has its own descriptor table (FuseKernel::PrepareToNotify). ThreadSanitizer
+// assumes one table for all threads, so these descriptors bypass the libc functions that it
+// watches.
+class PrivateDescriptor {
+ public:
+  explicit PrivateDescriptor(long number) : number_(static_cast<int>(number)) {}
+  PrivateDescriptor(int directory, const char* path, int flags)
+      : PrivateDescriptor(::syscall(SYS_openat, directory, path, flags | O_CLOEXEC)) {}
+  PrivateDescriptor(const PrivateDescriptor&) = delete;
+  PrivateDescriptor& operator=(const PrivateDescriptor&) = delete;
+  ~PrivateDescriptor() {
+    if (number_ >= 0) ::syscall(SYS_close, number_);
+  }
+
+  int get() const { return number_; }
+  explicit operator bool() const { return number_ >= 0; }
+
+ private:
+  const int number_;
+};
+
 // Another user's FUSE mount tells its device only if no field is asked for.
-bool IsOnDevice(const Descriptor& file, uint64_t device) {
+bool IsOnDevice(const PrivateDescriptor& file, uint64_t device) {
   struct statx found {};
   return file && ::statx(file.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &found) == 0 &&
          DeviceOf(found) == device;
@@ -24,7 +47,7 @@ bool IsOnDevice(const Descriptor& file, uint64_t device) {
 
 // The handle is that of fuse_encode_fh in fs/fuse/inode.c. NFS clients store handles, so the kernel
 // cannot change their format. It finds a cached inode without asking the daemon.
-Descriptor OpenByHandle(const Descriptor& root, uint64_t node_id) {
+PrivateDescriptor OpenByHandle(const PrivateDescriptor& root, uint64_t node_id) {
   constexpr int kFileIdIno64Gen = 0x81;
   const std::array<uint32_t, 3> words{static_cast<uint32_t>(node_id >> 32),
                                       static_cast<uint32_t>(node_id), kNodeGeneration};
@@ -34,16 +57,18 @@ Descriptor OpenByHandle(const Descriptor& root, uint64_t node_id) {
   handle->handle_type = kFileIdIno64Gen;
   std::memcpy(storage.data() + sizeof(file_handle), words.data(), sizeof(words));
   // The call refuses an O_PATH descriptor for the mount.
-  const Descriptor directory(::openat(root.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!directory) return Descriptor();
-  return Descriptor(::open_by_handle_at(directory.get(), handle, O_PATH | O_CLOEXEC));
+  const PrivateDescriptor directory(root.get(), ".", O_RDONLY | O_DIRECTORY);
+  if (!directory) return PrivateDescriptor(-1);
+  return PrivateDescriptor(
+      ::syscall(SYS_open_by_handle_at, directory.get(), handle, O_PATH | O_CLOEXEC));
 }
 
 }  // namespace
 
-Descriptor OwnFiles::Open(uint64_t node_id) const {
-  const Descriptor root(::open(mountpoint_.c_str(), O_PATH | O_CLOEXEC));
-  return IsOnDevice(root, device_) ? OpenByHandle(root, node_id) : Descriptor();
+void OwnFiles::With(uint64_t node_id, const std::function<void(int)>& use) const {
+  const PrivateDescriptor root(AT_FDCWD, mountpoint_.c_str(), O_PATH);
+  if (!IsOnDevice(root, device_)) return;
+  if (const PrivateDescriptor file = OpenByHandle(root, node_id)) use(file.get());
 }
 
 }  // namespace metaring::fusefs::mount

@@ -10,10 +10,9 @@
 #define METARING_FUSEFS_MOUNT_KERNEL_OWN_FILES_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
-
-#include "kvnode/base/descriptor.h"
 
 namespace metaring::fusefs::mount {
 
@@ -27,8 +26,9 @@ class OwnFiles {
 
   uint64_t device() const { return device_; }
 
-  // No descriptor without CAP_DAC_READ_SEARCH, or if the mountpoint no longer leads to this mount.
-  Descriptor Open(uint64_t node_id) const;
+  // Calls `use` with a descriptor of the file. Does nothing without CAP_DAC_READ_SEARCH, or if the
+  // mountpoint no longer leads to this mount.
+  void With(uint64_t node_id, const std::function<void(int)>& use) const;
 
  private:
   std::string mountpoint_;
