@@ -53,6 +53,12 @@ foreach(name content directories git links programs users mount_coherence mount_
   metaring_cluster_test(soak_writeback_${name} test_${name}.py "soak;writeback" ${writeback})
 endforeach()
 
+foreach(selection all mixed)
+  metaring_cluster_test(soak_incidents_${selection} test_incidents.py soak
+                        METARING_INCIDENTS=${selection})
+  set_tests_properties(soak_incidents_${selection} PROPERTIES TIMEOUT 2400)
+endforeach()
+
 metaring_cluster_test(mixed_workload "../mixed/mixed.py;--seed;1;--seconds;300" "soak;mixed")
 # It saturates two processors and fails if a call times out, so no other busy job runs beside it.
 set_tests_properties(mixed_workload PROPERTIES PROCESSORS 3)
