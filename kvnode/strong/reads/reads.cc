@@ -111,7 +111,12 @@ void Reads::AskOthers() {
 
 void Reads::RepeatAsked() {
   asked_.unconfirmed = 0;
-  for (const GroupId id : std::exchange(asked_.groups, {})) {
+  // A group is listed once for each peer that was asked. Repeating each of those would multiply
+  // the size of every further round.
+  std::vector<GroupId> groups = std::exchange(asked_.groups, {});
+  std::ranges::sort(groups);
+  groups.erase(std::unique(groups.begin(), groups.end()), groups.end());
+  for (const GroupId id : groups) {
     if (Group* const group = shared_.Find(id)) Repeat(*group);
   }
 }
