@@ -6,6 +6,7 @@ from cluster_harness import RING_SIZE, Cluster
 from harness import ClusterTest, main
 from history import Workload, clients_of
 from kv_wire import I32, I64, INVALID_ARGUMENT, PERMISSION_DENIED, Connection, Refused
+from upgrade_harness import newest_cluster_version
 
 FORMAT_MISMATCH = 27
 TERM_MAX = 1 << 62
@@ -18,6 +19,7 @@ class Strangers(ClusterTest):
         self.nodes = self.cluster.nodes
         clients = clients_of(self, self.cluster)
         self.cluster_id = clients[0].cluster_map().cluster_id
+        self.version = newest_cluster_version()
         self.workload = Workload(self, clients, workers=3)
 
     def connect(self, name):
@@ -31,7 +33,7 @@ class Strangers(ClusterTest):
         return refused.exception.code
 
     def envelope(self, **fields):
-        envelope = {1: self.cluster_id, 2: I64(2), 3: I64(1), 4: I64(1), 20: I32(2)}
+        envelope = {1: self.cluster_id, 2: I64(2), 3: I64(1), 4: I64(1), 20: I32(self.version)}
         envelope.update({int(number[1:]): value for number, value in fields.items()})
         return envelope
 

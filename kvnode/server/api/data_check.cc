@@ -186,10 +186,13 @@ placement::EventualNodes AskEventualNodes(client::RemoteCluster& remote, const M
   return nodes;
 }
 
-DataHealth JudgeEventual(const placement::ClusterMap& map, placement::EventualNodes nodes,
+DataHealth JudgeEventual(const placement::ClusterMap& map, const placement::EventualNodes& reached,
                          const std::set<NodeId>& full) {
   using placement::EventualHealth;
-  for (auto& [id, node] : nodes) node.is_full = full.contains(id);
+  placement::EventualNodes nodes = reached;
+  for (const NodeId id : full) {
+    if (const auto node = nodes.find(id); node != nodes.end()) node->second.is_full = true;
+  }
   const std::vector<EventualHealth> keyspaces = placement::AssessEventual(map, nodes);
   if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::unreadable);
       !slots.empty()) {
@@ -275,7 +278,7 @@ DataHealth DataCheck::Probe(TimePoint end) {
   const TimePoint query_end = std::chrono::steady_clock::now() + kFullQueryTimeMax;
   const NodesWithoutSpace nodes = FindFullNodes(**remote, view->map(), std::min(end, query_end));
   DataHealth strong = JudgeSpace(view->ring(), classes, nodes);
-  DataHealth eventual = JudgeEventual(view->map(), std::move(eventual_nodes), nodes.full);
+  DataHealth eventual = JudgeEventual(view->map(), eventual_nodes, nodes.full);
   return strong.writable || !eventual.readable ? std::move(eventual) : std::move(strong);
 }
 

@@ -24,6 +24,8 @@ class MapLeader {
  public:
   MapLeader();
   ~MapLeader();
+  MapLeader(const MapLeader&) = delete;
+  MapLeader& operator=(const MapLeader&) = delete;
 
   // Call it every 100 ms. Returns the edited map, still with its old epoch, if there is a change.
   std::optional<placement::ClusterMap> Step(World& world);

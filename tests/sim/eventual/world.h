@@ -100,6 +100,8 @@ class World {
  public:
   explicit World(const Settings& setup);
   ~World();
+  World(const World&) = delete;
+  World& operator=(const World&) = delete;
 
   const Settings& setup() const { return setup_; }
   Random& random() { return random_; }
