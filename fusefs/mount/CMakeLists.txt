@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
   SOURCES control_socket.cc daemon.cc mount_command.cc mount_metrics.cc mountpoint.cc options.cc
-          serve.cc session.cc source.cc utab_entry.cc
+          serve.cc session.cc source.cc utab_entry.cc watchdog.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc

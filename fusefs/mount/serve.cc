@@ -17,6 +17,7 @@
 #include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/session.h"
 #include "fusefs/mount/utab_entry.h"
+#include "fusefs/mount/watchdog.h"
 #include "fusefs/ops/sessions.h"
 #include "fusefs/rescue/daemon_lock.h"
 #include "fusefs/rescue/rescue_directory.h"
@@ -314,6 +315,13 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
   ASSIGN_OR_RETURN(const auto session,
                    Session::Mount(served, options, plan.fsname, plan.mountpoint));
   utab_entry.Add(plan.fsname, plan.mountpoint, !plan.source.embedded());
+  const auto watchdog = Watchdog::Start(session->device());
+  if (!watchdog) {
+    LogWarn("mount",
+            "cannot start the watchdog, so programs can hang until `umount -f` if this process is "
+            "killed: {}",
+            watchdog.error().message);
+  }
   filesystem->Start();
   ControlServer control(
       {session->device(), [&session] { return session->IsUnmounted(); },

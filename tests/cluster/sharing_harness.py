@@ -39,13 +39,15 @@ class SharingMount(ClusterMount):
         return self.metric('metaring_mount_rescued_files_total'
                            f'{{directory="{self.rescue_directory}",outcome="{outcome}"}}')
 
+    def thread_states(self):
+        """The letters of proc(5)."""
+        tasks = pathlib.Path(f'/proc/{self.process.pid}/task').glob('*/stat')
+        return {task.read_text().rpartition(')')[2].split()[0] for task in tasks}
+
     def pause(self):
         """Returns when no thread of the daemon runs any more."""
-        def is_paused():
-            tasks = pathlib.Path(f'/proc/{self.process.pid}/task').glob('*/stat')
-            return all(task.read_text().rpartition(')')[2].split()[0] == 'T' for task in tasks)
         self.process.send_signal(signal.SIGSTOP)
-        wait_until(is_paused, 'the mount is paused')
+        wait_until(lambda: self.thread_states() <= {'T'}, 'the mount is paused')
 
     def resume(self):
         if self.process:

@@ -4,10 +4,11 @@
 import contextlib
 import errno
 import pathlib
+import signal
 
-from harness import FUSEFS, READY_SECONDS, main, wait_until
+from harness import FUSEFS, READY_SECONDS, main, run, wait_until
 from loss_harness import LossTest
-from sharing_harness import SharingMount
+from sharing_harness import RECALLED, SharingMount
 from test_mount_coherence import SHORT_LEASE
 
 LIBRARY = pathlib.Path(FUSEFS).with_name('held_notifications.so')
@@ -140,6 +141,40 @@ class LateNotifications(LossTest):
             one.process.terminate()
             self.assertIsNotNone(reader.answer())
         self.assertEqual(one.process.wait(READY_SECONDS), 0)
+        self.end_holders()
+        one.destroy()
+
+    def test_sigkill_ends_a_mount_whose_invalidation_waits_for_an_unread_request(self):
+        size = 4 << 20
+        path = self.sharing('two').path / 'file'
+        path.write_bytes(b'x' * size)
+        one = self.victim('hard')
+        readers = [self.holder(one.path / 'file', 'os.O_RDONLY') for _ in range(2)]
+        for reader in readers:
+            self.assertEqual(reader.ask('os.pread(fd, 1, 0).decode()'), 'x')
+        writer = self.holder(path)
+
+        def lock_a_page(reader, offset):
+            # Unlike a read, this sends no request for attributes first.
+            reader.begin(f'os.posix_fadvise(fd, {offset}, 1, os.POSIX_FADV_WILLNEED)')
+            self.assertIsNone(reader.answer())
+        with self.notifications_held():
+            writer.begin(f'os.pwrite(fd, b"y" * {size}, 0); os.fsync(fd)')
+            wait_until(lambda: one.metric(RECALLED) > 0, 'the lease is recalled')
+            self.kvnode.freeze()
+            lock_a_page(readers[0], size // 2)
+        wait_until(lambda: 'D' in one.thread_states(), 'the invalidation waits for that page')
+        one.process.send_signal(signal.SIGSTOP)
+        wait_until(lambda: one.thread_states() == {'D', 'T'}, 'the other threads have stopped')
+        lock_a_page(readers[1], size - 1)
+        one.process.kill()
+        try:
+            one.process.wait(READY_SECONDS)
+            self.assertEqual(readers[1].ask(f'os.pread(fd, 1, {size - 1})'), 'ENOTCONN')
+        finally:
+            run('umount', '--internal-only', '--force', '--lazy', one.path)
+        self.kvnode.thaw()
+        self.assertIsNone(writer.answer())
         self.end_holders()
         one.destroy()
 
