@@ -28,6 +28,7 @@
 #include "fusefs/rescue/rescue_directory.h"
 #include "fusefs/rescue/rescue_main.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/base/standard_streams.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/remote/frozen_kv.h"
 
@@ -249,6 +250,7 @@ int Main(int argc, char** argv) {
 }  // namespace metaring::fusefs::mount
 
 int main(int argc, char** argv) {
+  metaring::ReserveStandardDescriptors();
   ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
   if (metaring::fusefs::mount::IsMountCommand(argv[0])) {
     return metaring::fusefs::mount::MountForMount(argc, argv);

@@ -314,7 +314,7 @@ Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready) 
   UtabEntry utab_entry;  // removed after the session has unmounted
   ASSIGN_OR_RETURN(const auto session,
                    Session::Mount(served, options, plan.fsname, plan.mountpoint));
-  utab_entry.Add(plan.fsname, plan.mountpoint, !plan.source.embedded());
+  utab_entry.Add(plan.fsname, plan.mountpoint, {!plan.source.embedded(), options.writeback});
   const auto watchdog = Watchdog::Start(session->device());
   if (!watchdog) {
     LogWarn("mount",

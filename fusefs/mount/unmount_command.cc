@@ -20,6 +20,7 @@
 
 #include "fusefs/mount/control_socket.h"
 #include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/utab_entry.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -80,14 +81,21 @@ int DetachMount(const UnmountWish& wish) {
   return RunProgram(std::move(words));
 }
 
-// For a daemon of an older release, or one in another network namespace. A dead mount has nothing
-// to flush, and one that this user may not enter cannot be asked.
-FlushAnswer FlushThroughRoot(const std::string& mountpoint) {
-  const Descriptor root(::open(mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if ((root && ::fsync(root.get()) == 0) || errno == ENOTCONN || errno == ECONNABORTED ||
-      errno == EACCES || errno == ENOTDIR) {
-    return {};
+// For a daemon that is dead, of an older release, or in another network namespace. In the default
+// mode, a dead one has lost only writes whose close or fsync fails.
+FlushAnswer FlushWithoutSocket(const UnmountWish& wish, uint64_t device) {
+  const std::optional<bool> is_writeback = IsWritebackInUtab(device);
+  const FlushAnswer unknown{FlushAnswer::Outcome::kFailed,
+                            "its daemon had ended or could not be reached, so changes that it had "
+                            "buffered may be lost"};
+  // These must not wait for the mount.
+  if (wish.is_lazy || wish.is_forced) return is_writeback.value_or(false) ? unknown : FlushAnswer();
+  const Descriptor root(::open(wish.mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (root && ::fsync(root.get()) == 0) return {};
+  if (errno == ENOTCONN || errno == ECONNABORTED) {
+    return is_writeback.value_or(true) ? unknown : FlushAnswer();
   }
+  if (errno == EACCES || errno == ENOTDIR) return {};  // this user cannot ask it
   return {FlushAnswer::Outcome::kFailed, ErrnoError(errno, "fsync").message};
 }
 
@@ -107,8 +115,7 @@ int Unmount(const UnmountWish& wish) {
   }
   const auto daemon = device && owner ? ConnectToMount(*device, *owner) : std::nullopt;
   FlushAnswer answer;
-  if (owner && !daemon && !wish.is_lazy && !wish.is_forced)
-    answer = FlushThroughRoot(wish.mountpoint);
+  if (device && owner && !daemon) answer = FlushWithoutSocket(wish, *device);
   const int status = DetachMount(wish);
   // A forced unmount ends the daemon even if the mount is busy, and no later command could ask it.
   if (daemon && (status == 0 || wish.is_forced)) answer = AwaitFlush(*daemon, kFlushWaitMax);

@@ -14,6 +14,9 @@
 namespace metaring::fusefs::mount {
 namespace {
 
+constexpr char kUtabOption[] = "x-metaring";
+constexpr char kWritebackOption[] = "x-metaring-writeback";
+
 // Adds `added`, or removes the last entry for `removed`. Returns 0 or a negative error number.
 int UpdateUtab(const char* removed, libmnt_fs* added) {
   const std::unique_ptr<libmnt_update, decltype(&mnt_free_update)> update(mnt_new_update(),
@@ -25,13 +28,14 @@ int UpdateUtab(const char* removed, libmnt_fs* added) {
 
 }  // namespace
 
-void UtabEntry::Add(const std::string& fsname, const std::string& mountpoint, bool needs_network) {
+void UtabEntry::Add(const std::string& fsname, const std::string& mountpoint, Traits traits) {
   if (::geteuid() != 0) return;
+  std::string options = traits.needs_network ? "_netdev," : "";
+  options += traits.is_writeback ? kWritebackOption : kUtabOption;
   const std::unique_ptr<libmnt_fs, decltype(&mnt_unref_fs)> entry(mnt_new_fs(), mnt_unref_fs);
-  const bool is_described =
-      entry && mnt_fs_set_source(entry.get(), fsname.c_str()) == 0 &&
-      mnt_fs_set_target(entry.get(), mountpoint.c_str()) == 0 &&
-      mnt_fs_set_options(entry.get(), needs_network ? "_netdev,x-metaring" : "x-metaring") == 0;
+  const bool is_described = entry && mnt_fs_set_source(entry.get(), fsname.c_str()) == 0 &&
+                            mnt_fs_set_target(entry.get(), mountpoint.c_str()) == 0 &&
+                            mnt_fs_set_options(entry.get(), options.c_str()) == 0;
   if (const int error = is_described ? UpdateUtab(nullptr, entry.get()) : -ENOMEM) {
     LogInfo("mount", "umount will not wait for the flush, so use `fusefs unmount`: {}",
             ErrnoError(-error, "update /run/mount/utab").message);
@@ -45,6 +49,18 @@ UtabEntry::~UtabEntry() {
   const auto device = DeviceAt(mountpoint_);
   if (device && device != DeviceAt(std::filesystem::path(mountpoint_).parent_path())) return;
   UpdateUtab(mountpoint_.c_str(), nullptr);
+}
+
+std::optional<bool> IsWritebackInUtab(uint64_t device) {
+  const std::unique_ptr<libmnt_table, decltype(&mnt_unref_table)> mounts(mnt_new_table(),
+                                                                         mnt_unref_table);
+  // This merges utab into mountinfo. Bind mounts have no entry, and come after the original.
+  if (!mounts || mnt_table_parse_mtab(mounts.get(), nullptr) != 0) return std::nullopt;
+  libmnt_fs* const found = mnt_table_find_devno(mounts.get(), device, MNT_ITER_FORWARD);
+  if (found == nullptr) return std::nullopt;
+  if (mnt_fs_get_option(found, kWritebackOption, nullptr, nullptr) == 0) return true;
+  if (mnt_fs_get_option(found, kUtabOption, nullptr, nullptr) == 0) return false;
+  return std::nullopt;
 }
 
 }  // namespace metaring::fusefs::mount

@@ -6,6 +6,8 @@
 #ifndef METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
 #define METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
 namespace metaring::fusefs::mount {
@@ -18,12 +20,20 @@ class UtabEntry {
   // Removes the entry, unless something is mounted there again.
   ~UtabEntry();
 
-  // `needs_network` makes systemd stop the mount before the network. A failure is only logged.
-  void Add(const std::string& fsname, const std::string& mountpoint, bool needs_network);
+  struct Traits {
+    bool needs_network = false;  // systemd stops the mount before the network
+    bool is_writeback = false;
+  };
+
+  // A failure is only logged.
+  void Add(const std::string& fsname, const std::string& mountpoint, Traits traits);
 
  private:
   std::string mountpoint_;
 };
+
+// Whether a mount is in write-back mode. `device` is that of DeviceAt. Nothing if it has no entry.
+std::optional<bool> IsWritebackInUtab(uint64_t device);
 
 }  // namespace metaring::fusefs::mount
 

@@ -10,6 +10,7 @@
 #include <csignal>
 #include <vector>
 
+#include "kvnode/base/standard_streams.h"
 #include "kvnode/ctl/backup/backup.h"
 #include "kvnode/ctl/backup/checkpoint.h"
 #include "kvnode/ctl/bench/bench.h"
@@ -58,6 +59,7 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  metaring::ReserveStandardDescriptors();
   ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
   // A reader of our output that went away must not keep us from cleaning up.
   std::signal(SIGPIPE, SIG_IGN);

@@ -10,6 +10,7 @@
 #include <filesystem>
 
 #include "kvnode/base/clock.h"
+#include "kvnode/base/standard_streams.h"
 #include "kvnode/server/daemon.h"
 #include "kvnode/server/node.h"
 
@@ -45,6 +46,7 @@ int Run(const std::string& config_file, bool only_check, bool gives_up) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  metaring::ReserveStandardDescriptors();
   CLI::App app("Run a node of a Metaring cluster", "kvnode");
   std::string config_file;
   bool only_check = false;

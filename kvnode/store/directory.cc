@@ -31,6 +31,7 @@
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/standard_streams.h"
 
 namespace metaring::store {
 namespace {
@@ -272,6 +273,7 @@ Result<std::unique_ptr<Directory>> OpenExisting(const std::string& path, IfMissi
 }  // namespace
 
 Result<std::unique_ptr<Directory>> OpenDirectory(const std::string& path, IfMissing if_missing) {
+  ReserveStandardDescriptors();  // for programs that embed a store
   bool made = false;
   if (if_missing == IfMissing::kCreate) {
     ASSIGN_OR_RETURN(made, MakeDirectory(path));

@@ -123,13 +123,50 @@ class EmbeddedCommand(ClusterTest):
                 mount.kill()
                 self.assertEqual(files_of(mount.start().path), expected)
 
-    def test_a_dead_mount_is_removed(self):
-        mount = self.mount('writeback')
+    def unmount_dead(self, mount, *options, status):
         mount.process.kill()
         mount.process.wait()
-        run(FUSEFS, 'unmount', mount.path)
+        said = run(FUSEFS, 'unmount', *options, mount.path, status=status)
+        self.assertEqual('may be lost' in said, status != 0, said)
         self.assertFalse(is_mountpoint(mount.path))
         mount.start()
+
+    def test_a_dead_mount_is_removed(self):
+        self.unmount_dead(self.mount(), status=0 if IS_ROOT else 32)
+
+    def test_a_dead_writeback_mount_is_removed_with_an_error(self):
+        mount = self.mount('writeback')
+        self.unmount_dead(mount, status=32)
+        self.unmount_dead(mount, '--lazy', status=32 if IS_ROOT else 0)
+
+    def test_a_daemon_that_starts_without_standard_descriptors_keeps_its_store(self):
+        mount = self.mount()
+        mount.end()
+        second = self.directory / 'second'
+        second.mkdir()
+        self.addCleanup(run, 'fusermount3', '-uz', second, status=None)
+        self.addCleanup(run, 'fusermount3', '-uz', mount.path, status=None)
+        content = os.urandom(40 << 20)  # more than a segment of the log
+        for closed in ('<&-', '>&-', '<&- >&- 2>&-'):
+            run('sh', '-c', f'exec "$@" {closed}', 'sh', FUSEFS, '-o',
+                f'writeback,rescue_dir={mount.rescue_directory}', mount.source, mount.path)
+            self.assertIn('in use by process', run(FUSEFS, mount.source, second, status=1))
+            (mount.path / closed).write_bytes(content)
+            run(FUSEFS, 'unmount', mount.path)
+            self.assertTrue((mount.start().path / closed).read_bytes() == content, closed)
+            mount.end()
+
+    @needs_root
+    def test_it_works_on_a_machine_with_hundreds_of_mounts(self):
+        crowd = self.directory / 'crowd'
+        crowd.mkdir()
+        script = 'for _ in $(seq 256); do mount -t tmpfs none "$1"; done; echo ready; read -r _'
+        with started('unshare', '--mount', 'sh', '-c', script, 'sh', crowd, stdin=subprocess.PIPE,
+                     stdout=subprocess.PIPE) as shell, shell.stdin, shell.stdout:
+            self.assertEqual(shell.stdout.readline(), b'ready\n')
+            mount = self.mount()
+        self.assertGreater(os.minor(mount.path.stat().st_dev), 255)
+        mount.end(lambda _: run(FUSEFS, 'unmount', mount.path))
 
     def test_a_directory_that_is_no_mountpoint_is_an_error(self):
         self.assertIn('no volume is mounted', run(FUSEFS, 'unmount', self.directory, status=32))
