@@ -27,7 +27,6 @@ constexpr uint8_t kEventualFlag = 2;
 constexpr uint8_t kVersionsFlag = 4;
 constexpr uint8_t kSiblingFlag = 128;
 constexpr uint8_t kEndsPartFlag = 1;
-constexpr uint8_t kSplitsKeyFlag = 2;
 constexpr size_t kUnpackedBytesMax = 64 << 20;
 
 uint64_t ChecksumOf(BackupKind kind, uint64_t number, ByteView payload) {
@@ -157,9 +156,8 @@ Bytes EncodeRecords(uint32_t part, bool ends_part, const std::vector<client::Sca
       AppendLengthPrefixed(plain, sibling.value);
     }
   }
-  const uint8_t flags = (ends_part ? kEndsPartFlag : 0) | (splits_key ? kSplitsKeyFlag : 0);
-  return PackBlock(part, flags, items.size(),
-                   items.empty() ? ByteView() : ByteView(items.back().key), plain);
+  const ByteView last_key = items.empty() || splits_key ? ByteView() : ByteView(items.back().key);
+  return PackBlock(part, ends_part ? kEndsPartFlag : 0, items.size(), last_key, plain);
 }
 
 Bytes EncodeVersions(uint32_t part, bool ends_part,
@@ -182,14 +180,12 @@ Result<BackupRecords> DecodeRecords(ByteView payload) {
   Reader reader(payload);
   BackupRecords records;
   records.part = static_cast<uint32_t>(reader.Varint());
-  const uint8_t flags = reader.U8();
-  records.ends_part = (flags & kEndsPartFlag) != 0;
-  records.splits_key = (flags & kSplitsKeyFlag) != 0;
+  records.ends_part = (reader.U8() & kEndsPartFlag) != 0;
   records.count = reader.Varint();
   const ByteView last_key = reader.LengthPrefixed();
   records.packed = reader.rest();
   if (!reader.ok()) return Fail(BadBackup("a block of records is invalid"));
-  if (records.count > 0) records.last_key = Bytes(last_key);
+  if (!last_key.empty()) records.last_key = Bytes(last_key);
   return records;
 }
 
@@ -310,7 +306,7 @@ Result<BackupProgress> ReadProgress(const std::string& path) {
     BackupProgress::Part& part = progress.parts[records.part];
     part.ended = records.ends_part;
     // A key whose siblings are incomplete is read again. Equal siblings are restored once.
-    if (records.last_key && !records.splits_key) part.last_key = std::move(records.last_key);
+    if (records.last_key) part.last_key = std::move(records.last_key);
     progress.records += records.count;
   }
 }

@@ -27,7 +27,8 @@
 //            key(empty) codec(u8, plus 128) value(length-prefixed)
 //
 // Siblings that exceed 16 MiB together are saved as several records of the same key, each in a
-// block of its own. All but the last of those blocks have flag 2.
+// block of its own. All but the last of those blocks have an empty `last_key`, so that a resumed
+// backup reads the key again.
 //
 // Format 3 is written only for a keyspace that keeps history or has had a key with a TTL. It begins
 // with "METARING BACKUP 3\n". Its head has flag 4, and flag 2 as above for an lww keyspace.
@@ -66,9 +67,8 @@ struct BackupHead {
 struct BackupRecords {
   uint32_t part = 0;
   bool ends_part = false;
-  bool splits_key = false;  // the next block of the part has further siblings of the last key
   uint64_t count = 0;
-  std::optional<Bytes> last_key;  // nothing: it has no records
+  std::optional<Bytes> last_key;  // nothing: it completes no key
   ByteView packed;                // of the block
 };
 

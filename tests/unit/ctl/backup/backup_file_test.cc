@@ -103,6 +103,17 @@ TEST_F(BackupFileTest, EachChangedByteIsFound) {
   }
 }
 
+// Release 0.2.0 resumes after the `last_key` of any block, and knows only the flag that ends a
+// part.
+TEST(BackupRecords, ABlockWithSomeOfAKeysSiblingsNamesNoKeyAndHasNoFlag) {
+  const Bytes payload = EncodeRecords(2, false, {ItemOf("key", "sibling")}, true);
+  EXPECT_TRUE(payload.starts_with(ByteView("\2\0\1\0", 4)));
+  const auto records = DecodeRecords(payload);
+  ASSERT_TRUE(records);
+  EXPECT_EQ(records->last_key, std::nullopt);
+  EXPECT_EQ(Unpack(*records)->at(0).key, "key");
+}
+
 TEST_F(BackupFileTest, OneOfACrashGoesOnWhereItWas) {
   WriteSome(false);
   const Bytes whole = Content();
