@@ -40,9 +40,17 @@ bool HasMissedPurge(Context& context, const Replica& replica, uint64_t generatio
   if (replica.generation + 1 >= generation - generation % 2) return false;
   if (IsPlanted(Plant::kPurgeUnconfirmed) || IsPlanted(Plant::kStraysIgnored)) return false;
   const SlotReplicas* sets = context.layout->Find(replica.scope);
-  const bool is_established = replica.generation > 0 ||
+  const bool is_established = replica.generation > 0 || replica.is_outdated ||
                               (replica.filled && sets != nullptr && sets->IsCurrent(context.self));
   return is_established && HasValueUpTo(context, replica, purged);
+}
+
+// Whether `record` is the one that was damaged, or was written after it. An older one would hide
+// that the replica has lost a write.
+bool RestoresDamaged(const Context& context, const Replica& replica, const Bytes& key,
+                     const quorum::Record& record) {
+  return record.stamp() > std::max(replica.newest_at_damage, context.started) ||
+         replica.damaged_digests.contains(EncodeRows(key, record).digest);
 }
 
 Verdict StoreOne(Context& context, Replica& replica, const Bytes& key, quorum::Record record,
@@ -63,6 +71,9 @@ Verdict StoreOne(Context& context, Replica& replica, const Bytes& key, quorum::R
     const bool grows = old.record.IsAbsent() || merged.ValueBytes() > old.record.ValueBytes();
     if (has_value && grows && !old.was_damaged && context.journal.IsFull())
       return Verdict::kNoSpace;
+    if (old.was_damaged && replica.IsIntact() && !RestoresDamaged(context, replica, key, merged)) {
+      context.replicas.MarkUnfilled(replica, Loss::kUnknownKeys);
+    }
     context.replicas.Replace(replica, key, old, merged);
   }
   // A coordinator that has missed the future stamp must not acknowledge a write that loses to it.
@@ -79,6 +90,7 @@ Context::Context(const Parts& parts, const Options& settings)
       options(settings),
       host(parts.host),
       clock(parts.clock),
+      started(Wall()),
       stamps(Micros(settings.skew_max_ms)),
       journal(parts.log, parts.store, parts.host),
       replicas(journal, counters, parts.seed),

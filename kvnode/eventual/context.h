@@ -84,6 +84,7 @@ struct Context {
   const Options options;
   Host& host;
   const Clock& clock;
+  const quorum::Stamp started;  // the wall clock when the driver opened
   Counters counters;
   quorum::HybridClock stamps;
   Journal journal;

@@ -13,6 +13,7 @@
 #include "kvnode/eventual/lww_history.h"
 #include "kvnode/eventual/purger.h"
 #include "kvnode/eventual/replica_service.h"
+#include "kvnode/eventual/rollback.h"
 #include "kvnode/eventual/scrubber.h"
 #include "kvnode/eventual/synchronizer.h"
 #include "kvnode/eventual/write_router.h"
@@ -60,9 +61,11 @@ struct Driver::Impl {
   Impl(const Parts& parts, const Options& options)
       : context(parts, options),
         local_reader(parts.store, context.replicas),
-        lost_rows(parts.lost_rows) {}
+        lost_rows(parts.lost_rows),
+        rollback(context, parts.seed) {}
 
   void Handle(Caller caller, Message& message);
+  void Write(WriteRequest request, Done<state::Written> done);
   Result<const KeyspaceLayout*> Admit(KeyspaceId keyspace) const;
   // The same for a request about history. It also fills in the level.
   Result<const KeyspaceLayout*> AdmitHistory(Target& target) const;
@@ -77,6 +80,7 @@ struct Driver::Impl {
   Context context;
   LocalReader local_reader;
   std::vector<store::LostRange> lost_rows;  // until the first map
+  RollbackWatch rollback;
   Hints hints{context};
   Reads reads{context};
   PeerClocks peer_clocks{context};
@@ -92,6 +96,12 @@ struct Driver::Impl {
 };
 
 void Driver::Impl::Handle(Caller caller, Message& message) {
+  if (const auto* notice = std::get_if<RollbackNotice>(&message)) return rollback.Receive(*notice);
+  if (rollback.is_waiting() && !std::holds_alternative<CensusRequest>(message)) {
+    if (rollback.deferred() >= context.options.requests_max) return;
+    return rollback.Defer(
+        [this, caller, held = std::move(message)]() mutable { Handle(caller, held); });
+  }
   if (auto* store = std::get_if<StoreRequest>(&message)) {
     return Serve(context, peer_clocks, caller, *store);
   }
@@ -113,8 +123,19 @@ void Driver::Impl::Handle(Caller caller, Message& message) {
       0);
 }
 
+void Driver::Impl::Write(WriteRequest request, Done<state::Written> done) {
+  if (rollback.is_waiting()) {
+    return rollback.Defer([this, held = std::move(request), callback = std::move(done)]() mutable {
+      Write(std::move(held), std::move(callback));
+    });
+  }
+  router.Write(std::move(request), std::move(done));
+  CommitIfLarge();
+}
+
 Result<const KeyspaceLayout*> Driver::Impl::Admit(KeyspaceId keyspace) const {
-  if (reads.size() + writes.size() + router.size() >= context.options.requests_max) {
+  if (reads.size() + writes.size() + router.size() + rollback.deferred() >=
+      context.options.requests_max) {
     return Fail(ErrorCode::kBusy,
                 "too many requests to eventual keyspaces are in flight on this "
                 "node; try again");
@@ -152,16 +173,19 @@ void Driver::Impl::Tick() {
   if (now < next_tick_ms) return;
   next_tick_ms = now + kPollIntervalMillis / 2;
   context.exchange.Expire();
+  rollback.Tick();
   reads.Tick();
+  peer_clocks.Tick();
+  if (rollback.is_waiting()) return;
   writes.Tick();
   synchronizer.Tick();
   purger.Tick();
   scrubber.Tick();
-  peer_clocks.Tick();
   if (now >= next_publish_ms) Publish();
 }
 
 void Driver::Impl::Publish() {
+  if (rollback.is_waiting()) return;
   const int64_t start = context.NowMillis();
   published_losses = context.replicas.losses();
   local_reader.Publish(context);
@@ -214,6 +238,9 @@ Result<std::unique_ptr<Driver>> Driver::Open(const Parts& parts, const Options& 
   RETURN_IF_ERROR(context.replicas.Open(parts.lost_data));
   context.exchange.SetHandler(
       [self = impl.get()](Caller caller, Message& message) { self->Handle(caller, message); });
+  context.exchange.SetFilter([self = impl.get()](NodeId from, const StoreMark* mark) {
+    return self->rollback.Judge(from, mark);
+  });
   return std::unique_ptr<Driver>(new Driver(std::move(impl)));
 }
 
@@ -224,10 +251,12 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   if (!old) {
     const placement::ClusterNode* node = placement::FindNode(*map, context.self);
     context.replicas.NoteFirstMap(node != nullptr && node->directory_since != 0,
-                                  map->keyspace_id_next);
+                                  map->keyspace_id_next, context.Wall() / 1'000);
   }
   context.layout = std::make_shared<Layout>(std::move(map));
   const Layout& layout = *context.layout;
+  if (!old) impl_->rollback.Start();
+  context.exchange.SetMark(impl_->rollback.OwnMark());
   UnfillLostSlots(context, std::exchange(impl_->lost_rows, {}));
   const bool epoch_changed = !old || old->epoch() != layout.epoch();
   const bool replicas_changed = epoch_changed || old->members() != layout.members();
@@ -282,8 +311,7 @@ void Driver::Scan(Target target, std::vector<SlotId> slots, state::ScanRequest r
 void Driver::Write(WriteRequest request, Done<state::Written> done) {
   const auto keyspace = impl_->Admit(request.target.keyspace);
   if (!keyspace) return done(Fail(keyspace.error()));
-  impl_->router.Write(std::move(request), std::move(done));
-  impl_->CommitIfLarge();
+  impl_->Write(std::move(request), std::move(done));
 }
 
 void Driver::History(Target target, state::HistoryRequest request, Done<state::HistoryPage> done) {
@@ -356,11 +384,10 @@ void Driver::ImportVersions(Target target, std::vector<state::KeyVersion> versio
     WriteRequest write{.target = target, .key = std::move(each.key), .codec = each.codec};
     if (each.kind == state::ChangeKind::kPut) write.value = std::move(each.value);
     write.order = {.stamp_min = each.version, .replay = true};
-    impl_->router.Write(std::move(write), [progress](const Result<state::Written>& written) {
+    impl_->Write(std::move(write), [progress](const Result<state::Written>& written) {
       if (!written) progress->outcome = Fail(written.error());
       if (--progress->left == 0) progress->report(std::move(progress->outcome));
     });
-    impl_->CommitIfLarge();
   }
 }
 
@@ -379,12 +406,17 @@ Result<RepairProgress> Driver::StartRepair(KeyspaceId keyspace) {
 Result<bool> Driver::Poll() {
   Context& context = impl_->context;
   if (!context.layout) return false;
+  impl_->rollback.EndWait([this] { impl_->Publish(); });
   impl_->Tick();
-  bool has_more = impl_->hints.Deliver();
-  has_more = impl_->scrubber.Work() || has_more;
-  has_more = impl_->synchronizer.Work() || has_more;
+  bool has_more = false;
+  if (!impl_->rollback.is_waiting()) {
+    has_more = impl_->hints.Deliver();
+    has_more = impl_->scrubber.Work() || has_more;
+    has_more = impl_->synchronizer.Work() || has_more;
+  }
   do {
     RETURN_IF_ERROR(impl_->Commit());
+    context.exchange.SetMark(impl_->rollback.OwnMark());
     context.exchange.Release(context.journal.durable());
     context.exchange.SendPackets();
   } while (context.exchange.DeliverLocal());

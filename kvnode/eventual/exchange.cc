@@ -78,6 +78,10 @@ void Exchange::SendPackets() {
 }
 
 void Exchange::SendPacket(NodeId to, Bytes packet) {
+  if (mark_) {
+    Envelope last{.message = *mark_};
+    AppendEnvelope(packet, last);
+  }
   if (packet.size() <= kPartBytes) return host_.Send(to, std::move(packet));
   const uint64_t id = ++next_id_;
   for (size_t offset = 0; offset < packet.size(); offset += kPartBytes) {
@@ -102,7 +106,15 @@ void Exchange::ReceiveWhole(NodeId from, ByteView packet) {
     ++counters_.packets_malformed;
     return;
   }
-  for (Envelope& envelope : *envelopes) Dispatch(from, envelope);
+  if (envelopes->empty()) return;
+  const bool is_accepted = filter_(from, std::get_if<StoreMark>(&envelopes->back().message));
+  for (Envelope& envelope : *envelopes) {
+    if (std::holds_alternative<StoreMark>(envelope.message)) continue;
+    // Two nodes that each take the other for an old copy must still learn of it.
+    if (is_accepted || std::holds_alternative<RollbackNotice>(envelope.message)) {
+      Dispatch(from, envelope);
+    }
+  }
 }
 
 void Exchange::ReceivePart(NodeId from, ByteView part) {

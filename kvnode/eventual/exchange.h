@@ -10,6 +10,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -31,9 +32,14 @@ struct Caller {
 class Exchange {
  public:
   using Handler = std::function<void(Caller, Message&)>;
+  // Gets the mark of a packet, or null. If it returns false, only a RollbackNotice is delivered.
+  using Filter = std::function<bool(NodeId from, const StoreMark*)>;
 
   Exchange(const Parts& parts, Counters& counters);
   void SetHandler(Handler handler) { handler_ = std::move(handler); }
+  void SetFilter(Filter filter) { filter_ = std::move(filter); }
+  // Every packet ends with it from now on.
+  void SetMark(std::optional<StoreMark> mark) { mark_ = mark; }
 
   // Sends the request once `after` is durable. `done` gets null if the node becomes unreachable or
   // the time runs out; the request may have been served then.
@@ -85,6 +91,8 @@ class Exchange {
   const Clock& clock_;
   Counters& counters_;
   Handler handler_;
+  Filter filter_;
+  std::optional<StoreMark> mark_;
   uint64_t next_id_;  // starts at random, so that replies to an earlier process match nothing
   uint64_t durable_ = 0;
   std::map<CallId, Pending> pending_;

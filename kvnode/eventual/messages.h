@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The messages between the drivers of two nodes. Each request has one reply.
+// The messages between the drivers of two nodes. Each request has one reply. A StoreMark and a
+// RollbackNotice have none.
 //
 //   packet   = 01 envelope...
 //            | 02 id(varint) offset(varint) total(varint) bytes     a part of a larger packet
@@ -253,11 +254,31 @@ struct RecallReply {
   auto Fields() { return std::tie(applied, never_applied); }
 };
 
+// How far the sender's journal has come (rollback.h). It ends each packet from cluster version 3
+// on.
+struct StoreMark {
+  uint64_t era = 0;      // Replicas::era
+  uint64_t process = 0;  // random
+  uint64_t opened = 0;   // the journal's sequence number when that process started
+  uint64_t durable = 0;
+
+  auto Fields() { return std::tie(era, process, opened, durable); }
+};
+
+// The receiver's store is an older copy.
+struct RollbackNotice {
+  StoreMark about{};  // of the packet that was dropped
+  uint64_t era_heard = 0;
+  KeyspaceId keyspace_id_next{};  // of the sender's map
+
+  auto Fields() { return std::tie(about, era_heard, keyspace_id_next); }
+};
+
 // New messages go at the end.
 using Message = std::variant<SlotReply, ReadReply, CompareReply, RangesReply, ForwardReply,
                              InspectReply, CensusReply, StoreRequest, ReadRequest, CompareRequest,
                              RangesRequest, PurgeRequest, ForwardRequest, InspectRequest,
-                             CensusRequest, RecallRequest, RecallReply>;
+                             CensusRequest, RecallRequest, RecallReply, StoreMark, RollbackNotice>;
 
 inline bool IsReply(const Message& message) {
   constexpr size_t kFirstRequest = 7;

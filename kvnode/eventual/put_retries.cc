@@ -73,6 +73,9 @@ void LocatePut(Context& context, RecentPuts& recent, Scope scope, const WriteReq
   const RecallRequest request{context.HeadOf(scope), write.key, PutIdOf(write),
                               write.order.stamp_min};
   const auto search = std::make_shared<Search>(Search{replicas.size(), {}, std::move(done)});
+  if (context.layout->map().eventual.strays && context.layout->MayHaveStrays(scope)) {
+    search->doubt = "a former replica of its key has not handed over its data yet";
+  }
   const RecallReply own = recent.Recall(request);
   const auto on_reply = [&context, &recent, search, put = request.put, epoch = request.head.epoch,
                          fences = recent.FencesOf(request.put)](NodeId node,

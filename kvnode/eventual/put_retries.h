@@ -9,6 +9,9 @@
 //   all say "never"    each has also fenced the earlier attempts, so the retry applies the put
 //   otherwise          the outcome stays unknown
 //
+// It also stays unknown while a former replica may hold the slot: that node can be cut off with an
+// old map, and have applied the first attempt.
+//
 // Asking other nodes needs cluster version 3. Before that, only the coordinator's own knowledge
 // counts.
 #ifndef METARING_KVNODE_EVENTUAL_PUT_RETRIES_H_

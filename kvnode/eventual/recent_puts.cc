@@ -13,8 +13,7 @@ PutId PutIdOf(const WriteRequest& write) {
   return Xxh3(write.value.value(), Xxh3(write.order.context, Xxh3(write.key, Xxh3(numbers))));
 }
 
-RecentPuts::RecentPuts(Context& context)
-    : context_(context), started_(context.Wall()), forgotten_(LatestStampMin()) {}
+RecentPuts::RecentPuts(Context& context) : context_(context), forgotten_(LatestStampMin()) {}
 
 quorum::Stamp RecentPuts::LatestStampMin() const {
   return context_.Wall() + static_cast<uint64_t>(context_.options.skew_max_ms) * 1'000;
@@ -26,7 +25,8 @@ bool RecentPuts::IsRetryable(const state::WriteOrder& order) const {
 
 bool RecentPuts::IsFenced(PutId id, const state::WriteOrder& order) const {
   // A fence from before the restart is lost. A client that sends stamp_max tries again.
-  const bool predates_start = order.stamp_min < started_ && started_ <= context_.Wall();
+  const bool predates_start =
+      order.stamp_min < context_.started && context_.started <= context_.Wall();
   return FencesOf(id) > 0 || (predates_start && order.stamp_max);
 }
 

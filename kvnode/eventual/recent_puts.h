@@ -62,9 +62,8 @@ class RecentPuts {
   bool HasNoWriteSince(const RecallRequest& request);
 
   Context& context_;
-  const quorum::Stamp started_;  // wall clock
-  quorum::Stamp forgotten_;      // the cache may lack puts with a stamp_min up to this
-  quorum::Stamp moved_ = 0;      // a former replica may have puts with a stamp_min up to this
+  quorum::Stamp forgotten_;  // the cache may lack puts with a stamp_min up to this
+  quorum::Stamp moved_ = 0;  // a former replica may have puts with a stamp_min up to this
   std::unordered_map<PutId, Entry> entries_;
   std::deque<std::pair<PutId, quorum::Stamp>> order_;  // oldest first, with LatestStampMin then
 };

@@ -37,7 +37,9 @@ inline Refill JudgeRefill(const Replica& replica, const SlotReplicas& sets, Node
     const auto received = replica.received.find(node);
     if (received == replica.received.end()) continue;
     ++senders;
-    if (received->second != 0) ++sources;
+    // A source with damage may lack a write. That is no loss for a replica that has lost only the
+    // keys that it has marked itself, so two of those can refill each other.
+    if (received->second > (replica.only_damaged ? 0 : kSourceHasDamage)) ++sources;
   }
   size_t needed = placement::SourcesNeeded(sets.current.size());
   // The only replica keeps a damaged record until a write replaces it, so it has lost nothing else.

@@ -12,7 +12,8 @@ namespace {
 
 constexpr size_t kEraseRowsMax = 512;
 constexpr size_t kEraseBytesMax = 2 << 20;
-constexpr uint64_t kLeafSeed = 0x6c656166;  // keeps the leaf independent of the slot
+constexpr size_t kDamagedDigestsMax = 1024;  // for each replica
+constexpr uint64_t kLeafSeed = 0x6c656166;   // keeps the leaf independent of the slot
 
 Bytes Varints(std::initializer_list<uint64_t> values) {
   Bytes row;
@@ -42,13 +43,26 @@ Status Replicas::Open(bool lost_data) {
   return journal_.Commit();
 }
 
-void Replicas::NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next) {
+void Replicas::NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next, uint64_t wall_ms) {
   const bool was_damaged = journal_.Get(kLossRow).has_value();
   if (refill_below_ && !was_damaged) return;
-  refill_below_ = disk_was_replaced || was_damaged ? keyspace_id_next : KeyspaceId();
-  ++era_;
-  journal_.Put(kMetaRow, Varints({kStoreFormat, era_, refill_below_->value()}));
+  if (!disk_was_replaced && !was_damaged) return StartEra(0, KeyspaceId());
+  // The lost files had an era of their own, which the peers still know. The clock is above it.
+  StartEra(wall_ms, keyspace_id_next);
   if (was_damaged) journal_.Delete(kLossRow);
+}
+
+void Replicas::StartEra(uint64_t above, KeyspaceId keyspace_id_next) {
+  era_ = std::max(era_, above) + 1;
+  refill_below_ = keyspace_id_next;
+  journal_.Put(kMetaRow, Varints({kStoreFormat, era_, keyspace_id_next.value()}));
+  for (auto& [scope, replica] : replicas_) {
+    replica.actor = random_.Next() >> 1;
+    replica.is_outdated = replica.is_outdated || (replica.filled && replica.saved);
+    replica.filled = replica.saved = replica.only_damaged = false;
+    replica.received.clear();
+    ++losses_;
+  }
 }
 
 Replica& Replicas::Of(Scope scope) {
@@ -72,6 +86,7 @@ void Replicas::LoadState(Replica& replica) {
   replica.purged = state.Varint();
   replica.filled = state.Varint() != 0;
   replica.saved = era == era_ && state.Done();
+  replica.is_outdated = replica.filled && !replica.saved;
   replica.filled = replica.filled && replica.saved;
   if (replica.saved) replica.actor = actor;
 
@@ -184,6 +199,10 @@ uint64_t Replicas::Recount(Replica& replica) {
     replica.damaged_key = key.substr(0, kDamagedKeyBytesMax);
     if (cursor->value() == kDamagedRow) continue;
     damaged.emplace_back(key);
+    replica.newest_at_damage = replica.newest;
+    if (replica.damaged_digests.size() < kDamagedDigestsMax) {
+      replica.damaged_digests.insert(DigestIn(cursor->value()));
+    }
     ++damaged_in[LeafOf(key)];
   }
   journal_.Check(cursor->status());
@@ -242,7 +261,8 @@ void Replicas::Replace(Replica& replica, ByteView key, const StoredRecord& old,
     replica.audit->digests[leaf] ^= old.digest ^ digest;
   for (; index < old.continuations; ++index) journal_.Delete(ContinuationKey(scope, key, index));
   SaveLeaf(replica, leaf);
-  if (!replica.saved) Save(replica);
+  // The old state row is what shows after a restart that the replica is outdated.
+  if (!replica.saved && !replica.is_outdated) Save(replica);
 }
 
 void Replicas::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged) {
@@ -254,7 +274,8 @@ void Replicas::Adopt(Replica& replica, uint64_t generation, quorum::Stamp purged
 
 void Replicas::MarkFilled(Replica& replica) {
   replica.filled = true;
-  replica.only_damaged = false;
+  replica.only_damaged = replica.is_outdated = false;
+  if (replica.damaged == 0) replica.damaged_digests.clear();
   Save(replica);
 }
 
@@ -283,7 +304,7 @@ void Replicas::SaveLeaf(Replica& replica, size_t leaf) {
 }
 
 void Replicas::Touch(Replica& replica) {
-  replica.written = journal_.written();
+  last_written_ = replica.written = journal_.written();
   written_[replica.scope.slot.value() % written_.size()].store(replica.written);
 }
 

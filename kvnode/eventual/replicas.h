@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvnode/base/random.h"
@@ -47,6 +48,8 @@ enum class Loss : uint8_t {
 };
 
 inline constexpr size_t kDamagedKeyBytesMax = 256;
+// In place of a time: the peer is intact, except for the keys that it has marked as damaged.
+inline constexpr quorum::Stamp kSourceHasDamage = 1;
 
 struct Replica {
   Scope scope{};
@@ -61,6 +64,8 @@ struct Replica {
   bool saved = false;  // the fields above are in the store
   // It is unfilled only because it discarded damaged records. A restart forgets this.
   bool only_damaged = false;
+  // It was filled in an earlier era, so it has records from before the loss.
+  bool is_outdated = false;
 
   std::vector<Leaf> leaves{};  // empty until the first record
   uint64_t root = 0;
@@ -68,18 +73,21 @@ struct Replica {
   uint64_t tombstones = 0;
   uint64_t written = 0;  // the journal's sequence number of the last change
   // For each peer, a time by its clock. This replica has everything that the peer had then. The
-  // time is 0 if the peer was not intact.
+  // time is 0 if the peer was not intact, and kSourceHasDamage if it had damaged records.
   std::map<NodeId, quorum::Stamp> received{};
 
   // After a restart, the rest is unknown until the scrubber has read the slot.
   uint64_t damaged = 0;      // rows that are kDamagedRow
   Bytes damaged_key{};       // of one of them, up to kDamagedKeyBytesMax
   quorum::Stamp newest = 0;  // the highest stamp of any record
+  // Of the records that this process has marked as damaged: some of the digests in their rows, and
+  // `newest` at the time.
+  std::set<uint64_t> damaged_digests{};
+  quorum::Stamp newest_at_damage = 0;
   std::optional<Audit> audit{};
   uint64_t checked_for = 0;  // Audit::fingerprint of the last finished check
 
-  // Whether it counts towards the refill of another replica. Damage hits single records, so two
-  // replicas that have each discarded some can refill each other.
+  // Whether it has every write that it acknowledged, or else a kDamagedRow for the key.
   bool IsIntact() const { return filled || only_damaged; }
   uint64_t LeafDigest(size_t leaf) const { return leaves.empty() ? 0 : leaves[leaf].digest; }
 };
@@ -93,7 +101,13 @@ class Replicas {
   // Before anything else. kFormatMismatch for a store of another format.
   Status Open(bool lost_data);
   // With the first map. If this node has lost data, the keyspaces that exist now must be refilled.
-  void NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next);
+  void NoteFirstMap(bool disk_was_replaced, KeyspaceId keyspace_id_next, uint64_t wall_ms);
+  // Makes every replica of the keyspaces below `keyspace_id_next` unfilled, in an era above both
+  // the present one and `above`.
+  void StartEra(uint64_t above, KeyspaceId keyspace_id_next);
+  uint64_t era() const { return era_; }
+  // The highest Replica::written of this process.
+  uint64_t written() const { return last_written_; }
 
   // The reference is valid until the replica is erased or its keyspace is forgotten.
   Replica& Of(Scope scope);
@@ -140,10 +154,11 @@ class Replicas {
   Journal& journal_;
   Counters& counters_;
   Random random_;
-  uint64_t era_ = 0;  // raised when the log was damaged; a state of an earlier era is not trusted
+  uint64_t era_ = 0;  // raised when writes were lost; a state of an earlier era is not trusted
   // A replica without a state is unfilled if its keyspace is below this. None until the first map.
   std::optional<KeyspaceId> refill_below_;
   uint64_t losses_ = 0;
+  uint64_t last_written_ = 0;
   std::map<Scope, Replica> replicas_;
   std::array<std::atomic<uint64_t>, 1024> written_{};  // Replica::written, hashed by slot
 };

@@ -110,6 +110,7 @@ struct Counters {
   uint64_t packets_malformed = 0;
   uint64_t slots_given_up = 0;  // Options::gives_up_lost_slots
   uint64_t scrubbed_bytes = 0;
+  uint64_t rollbacks = 0;  // a peer has found this node's store to be an older copy
 };
 
 struct DriverStatus {

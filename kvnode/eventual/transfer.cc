@@ -55,6 +55,7 @@ void Transfer::Compare() {
     started_ = context_.Wall();
     leaves_at_start_ = replica.leaves;
   }
+  if (replica.damaged > 0) started_ = std::min(started_, kSourceHasDamage);
   if (!replica.IsIntact()) started_ = 0;
   Sent(0);
   call_ = context_.exchange.Call<CompareReply>(

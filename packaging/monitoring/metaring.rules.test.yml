@@ -128,12 +128,18 @@ tests:
         values: "1x20"
       - series: 'metaring_raft_rollbacks_total{job="metaring", instance="b"}'
         values: "0x20"
+      - series: 'metaring_eventual_rollbacks_total{job="metaring", instance="c"}'
+        values: "1x20"
       - series: 'process_start_time_seconds{job="metaring", instance="a"}'
+        values: "0x20"
+      - series: 'process_start_time_seconds{job="metaring", instance="c"}'
         values: "0x20"
     alert_rule_test:
       - alertname: MetaringNodeRolledBack
         eval_time: 10m
         exp_alerts:
+          - exp_labels: {job: metaring, instance: c, severity: ticket}
+            exp_annotations: {summary: "c was started from an old copy of its data directory"}
           - exp_labels: {job: metaring, instance: a, severity: ticket}
             exp_annotations: {summary: "a was started from an old copy of its data directory"}
 

@@ -109,7 +109,7 @@ groups:
 
       - alert: MetaringNodeRolledBack
         expr: >-
-          metaring_raft_rollbacks_total > 0
+          (metaring_raft_rollbacks_total > 0 or metaring_eventual_rollbacks_total > 0)
           and on (job, instance) (time() - process_start_time_seconds < 3600)
         labels: {severity: ticket}
         annotations:

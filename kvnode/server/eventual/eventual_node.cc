@@ -295,6 +295,13 @@ void EventualNode::Publish(EventualSummary summary) {
             "(--give-up-lost-slots)",
             summary.counters.slots_given_up);
   }
+  if (summary.counters.rollbacks > this->summary().counters.rollbacks) {
+    LogError(
+        kEventualLog,
+        "another node has seen later writes of this node: {} is an older copy. Its slots serve "
+        "no reads until other replicas have refilled them",
+        EventualFiles::PathIn(setup_.config));
+  }
   const MutexLock lock(mutex_);
   summary_ = std::move(summary);
 }

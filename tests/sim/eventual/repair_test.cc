@@ -195,7 +195,8 @@ TEST(EventualRepair, ADroppedKeyspaceLeavesNoRows) {
   const auto view = world.node(kWriter).store().NewView();
   const auto cursor = view.value()->NewCursor();
   for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
-    EXPECT_EQ(cursor->key(), eventual::kMetaRow);
+    const bool is_mark_of_a_peer = cursor->key().starts_with('w');
+    EXPECT_TRUE(cursor->key() == eventual::kMetaRow || is_mark_of_a_peer) << Escaped(cursor->key());
   }
 }
 
@@ -237,30 +238,6 @@ TEST(EventualRepair, TheOnlyCopyOfADamagedRecordFailsUntilItIsWritten) {
   EXPECT_EQ(world.Get(kWriter, "k", Level::kOne).value().value, "again");
 }
 
-using Rows = std::vector<std::pair<Bytes, Bytes>>;
-
-Rows CopyStore(Node& node) {
-  Rows rows;
-  const auto view = node.store().NewView();
-  const auto cursor = view.value()->NewCursor();
-  for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
-    rows.emplace_back(cursor->key(), cursor->value());
-  }
-  return rows;
-}
-
-void StartFromCopy(Node& node, const Rows& rows) {
-  node.Crash();
-  node.ReplaceDisk();
-  {
-    const auto txn = node.store().Begin();
-    for (const auto& [key, value] : rows) txn.value()->Put(key, value);
-    txn.value()->Commit(1);
-  }
-  ASSERT_TRUE(node.store().Flush());
-  node.Start();
-}
-
 void PurgeKey(World& world, NodeId via, const Bytes& key) {
   ASSERT_TRUE(world.Delete(via, key, Level::kAll));
   ASSERT_TRUE(world.RunUntil([&world] { return world.Totals().records == 0; }));
@@ -274,12 +251,12 @@ TEST(EventualRepair, AnOldCopyOfAStoreStopsBeforeItSpreadsDeletedKeys) {
       const NodeId old = world.ReplicasOf("k")[index];
       if (index != 0) PurgeKey(world, witness, "k");  // so that the copy is not of generation 0
       ASSERT_TRUE(world.Put(witness, "k", "v", Level::kAll));
-      const Rows copy = CopyStore(world.node(old));
+      const StoreCopy copy = world.node(old).CopyStore();
       PurgeKey(world, witness, "k");
 
       std::string failure;
       world.on_failure = [&failure](const Error& error) { failure = error.message; };
-      StartFromCopy(world.node(old), copy);
+      world.node(old).StartFrom(copy);
       const Result<state::Record> early = world.Get(witness, "k", Level::kAll);
       EXPECT_TRUE(!early || early->versions->deleted);
       world.Run(3'000);

@@ -142,7 +142,8 @@ TEST(EventualRequests, TheLargestKeyAndValueReplicateAndSurviveACrash) {
 }
 
 TEST(EventualRequests, StampsBeyondTheSkewLimitAreRefused) {
-  World world({});
+  // At this version a node serves before it has heard from the others.
+  World world({.version = placement::kClusterVersion2});
   eventual::WriteRequest ahead{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "v"};
   ahead.order.stamp_min = world.node(kFirst).stamp() + 201'000;
   EXPECT_EQ(CodeOf(world.Write(kFirst, ahead)), "invalid_argument");
@@ -351,6 +352,25 @@ TEST_F(RetriedSibling, SucceedsWithoutItsCoordinatorWhileTheValueIsThere) {
     EXPECT_EQ(CodeOf(world_.Write(via, Replay())), "unknown_outcome");
   }
   EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+TEST(EventualRequests, ASiblingIsNotPutAgainWhileAFormerReplicaMayHaveItsFirstAttempt) {
+  World world({.nodes = 4, .conflict = placement::Conflict::kSiblings});
+  ASSERT_TRUE(world.Put(kFirst, "k", "first", Level::kAll));
+  const NodeId former = world.ReplicasOf("k").front();
+  world.node(former).Crash();
+  world.EditMap([former](placement::ClusterMap& map) { placement::MarkOut(map, {former}); });
+  world.Run(10'000);
+  ASSERT_FALSE(world.map().eventual.next);
+
+  const NodeId via = world.ReplicasOf("k").front();
+  eventual::WriteRequest retry{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "draft"};
+  retry.order = {.stamp_min = world.node(via).stamp(), .replay = true};
+  EXPECT_EQ(CodeOf(world.Write(via, retry)), "unknown_outcome");
+  world.Fence(former);
+  world.Run(10'000);
+  retry.order.stamp_min = world.node(via).stamp();
+  EXPECT_EQ(Outcome(world.Write(via, retry)), "ok");
 }
 
 class RetriedSiblingBeforeUpgrade : public RetriedSibling {

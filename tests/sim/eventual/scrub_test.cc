@@ -141,6 +141,43 @@ TEST(EventualScrub, AKeyThatIsDamagedEverywhereFailsUntilItIsWritten) {
   }
 }
 
+// "new" is on nodes 1 and 2, and node 3 has "old".
+void WriteWithoutTheThird(World& world) {
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "old", Level::kAll));
+  world.node(NodeId(3)).Crash();
+  world.Run(200);
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "new", Level::kQuorum));
+}
+
+TEST(EventualScrub, AnOlderVersionDoesNotSilentlyReplaceADamagedOne) {
+  for (const bool is_second_wiped : {false, true}) {
+    SCOPED_TRACE(is_second_wiped);
+    World world({});
+    WriteWithoutTheThird(world);
+    Damage(world, kScrubbed, Defect::kValue);
+    is_second_wiped ? world.Wipe(NodeId(2)) : Damage(world, NodeId(2), Defect::kValue);
+    world.Run(2'000);
+    world.node(NodeId(3)).Start();
+    for (int round = 0; round < 20; ++round) {
+      for (const NodeId via : world.Members()) EXPECT_FALSE(world.Get(via, "key", Level::kQuorum));
+      world.Run(200);
+    }
+    EXPECT_GT(world.Health().front().lost, 0U);
+    world.GiveUpLostSlots(kScrubbed);
+    ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+    EXPECT_EQ(world.Get(kScrubbed, "key", Level::kQuorum).value().value, "old");
+  }
+}
+
+TEST(EventualScrub, TwoDamagedCopiesAreRepairedFromAThirdThatIsUpToDate) {
+  World world({});
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "value", Level::kAll));
+  for (const NodeId id : {kScrubbed, NodeId(2)}) Damage(world, id, Defect::kValue);
+  world.Run(3'000);
+  EXPECT_TRUE(world.IsSettled());
+  EXPECT_EQ(world.Get(kScrubbed, "key", Level::kAll).value().value, "value");
+}
+
 TEST(EventualScrub, TheOnlyReplicaNeverReportsALostKeyAsAbsent) {
   for (const Defect defect : kDefects) {
     SCOPED_TRACE(static_cast<int>(defect));

@@ -78,6 +78,28 @@ void Node::SetFull(bool full) {
   store_->full = full;
 }
 
+StoreCopy Node::CopyStore() {
+  StoreCopy copy{store_->applied()};
+  const auto view = Must(store_->NewView());
+  const auto cursor = view->NewCursor();
+  for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
+    copy.rows.emplace_back(cursor->key(), cursor->value());
+  }
+  return copy;
+}
+
+void Node::StartFrom(const StoreCopy& copy) {
+  Crash();
+  ReplaceDisk();
+  if (copy.applied > 0) {
+    const auto txn = Must(store_->Begin());
+    for (const auto& [key, value] : copy.rows) txn->Put(key, value);
+    txn->Commit(copy.applied);
+  }
+  CHECK(store_->Flush());
+  Start();
+}
+
 void Node::Send(NodeId to, Bytes packet) {
   CHECK(packet.size() <= eventual::kPacketBytesMax);
   world_.Transmit(id_, to, std::move(packet));
@@ -190,6 +212,8 @@ World::World(const Settings& setup)
     each->Start();
   }
   Control();
+  // Until the nodes have accepted each other's marks (rollback.h).
+  if (setup.version >= placement::kClusterVersion3) Run(2 * eventual::kPollIntervalMillis + 10);
 }
 
 World::~World() = default;

@@ -38,6 +38,11 @@ struct Settings {
   uint32_t version = placement::kClusterVersionMax;
 };
 
+struct StoreCopy {
+  uint64_t applied = 0;
+  std::vector<std::pair<Bytes, Bytes>> rows{};
+};
+
 class World;
 class MapLeader;
 class CrashableStore;
@@ -74,6 +79,9 @@ class Node final : public eventual::Host, public Clock {
   // While it is down.
   void ReplaceDisk();
   void SetFull(bool full);
+  StoreCopy CopyStore();
+  // Restarts it with that store and an empty log. The map does not learn of it.
+  void StartFrom(const StoreCopy& copy);
 
   int64_t clock_offset_ms = 0;
   int64_t sync_ms_max = 4;

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// RollbackWatch notices a store that was replaced by an older copy. Such a store lacks writes that
+// it has acknowledged, and cannot tell by itself.
+//
+// Every packet says how far the sender's journal is durable, and where it ended when the process
+// started (StoreMark). Each node stores the last mark of every peer. A journal never gets shorter
+// within an era, so a peer whose new process started behind its mark is an old copy. Its packets
+// are dropped, and it gets a notice. It then starts a new era, in which all its replicas are
+// unfilled.
+//
+// After a start, a node serves nothing until each reachable peer has accepted its mark, for at most
+// half of the request timeout. All of this needs cluster version 3.
+#ifndef METARING_KVNODE_EVENTUAL_ROLLBACK_H_
+#define METARING_KVNODE_EVENTUAL_ROLLBACK_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "kvnode/eventual/context.h"
+
+namespace metaring::eventual {
+
+// One caller.
+class RollbackWatch {
+ public:
+  RollbackWatch(Context& context, uint64_t process) : context_(context), process_(process) {}
+
+  // With the first map. Begins the wait for the peers.
+  void Start();
+  // Repeats its calls to the peers, and stores the marks that have changed.
+  void Tick();
+
+  // For the packets that leave now. Nothing below cluster version 3.
+  std::optional<StoreMark> OwnMark() const;
+  // False if the packet with this mark, which may be null, must be dropped.
+  bool Judge(NodeId from, const StoreMark* mark);
+  void Receive(const RollbackNotice& notice);
+
+  // While this is true, nothing may read or change a local replica on behalf of a request.
+  bool is_waiting() const { return is_waiting_; }
+  void Defer(std::function<void()> work) { deferred_.push_back(std::move(work)); }
+  size_t deferred() const { return deferred_.size(); }
+  // Ends the wait if it is over, and then runs `prepare` and the deferred work.
+  void EndWait(const std::function<void()>& prepare);
+
+ private:
+  std::optional<StoreMark>& HeardFrom(NodeId node);
+
+  Context& context_;
+  const uint64_t process_;
+  uint64_t opened_ = 0;  // the journal's sequence number at Start
+  std::map<NodeId, std::optional<StoreMark>> heard_;
+  std::set<NodeId> unsaved_;  // their marks are newer than those in the store
+  int64_t next_save_ms_ = 0;
+
+  bool is_waiting_ = false;
+  std::set<NodeId> awaited_;
+  int64_t wait_ends_ms_ = 0;
+  int64_t next_call_ms_ = 0;
+  std::vector<std::function<void()>> deferred_;
+};
+
+}  // namespace metaring::eventual
+
+#endif  // METARING_KVNODE_EVENTUAL_ROLLBACK_H_
