@@ -417,6 +417,9 @@ struct HealthCheckReply {
   140: optional bool readable     // every slot has a leader, or meets its default Consistency
   141: optional bool writable     // besides, enough replicas of each slot have free space
   142: optional string data_message  // why not, for a person
+  // Of the answering node, also without check_data. Absent: false.
+  143: optional bool disk_hung       // a write has waited for five seconds
+  144: optional bool has_lost_records  // damaged ones that no other replica can repair
 }
 
 enum Mode {

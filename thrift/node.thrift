@@ -234,6 +234,10 @@ struct DeliverRequest {
   50: optional LogMark mark       // these three from cluster version 2 on
   51: optional RollbackNotice rollback
   52: optional list<CheckReport> reports
+  // These two from cluster version 3 on. The sender has just started, and asks for a verdict on
+  // its mark: either `rollback`, or `mark_accepted` with the mark's process.
+  53: optional bool mark_query
+  54: optional i64 mark_accepted
 }
 // The message waits for the engine; what comes of it is said in messages of the other way.
 struct DeliverReply {

@@ -46,6 +46,8 @@ struct HealthReport {
   std::chrono::seconds uptime{0};
   std::vector<std::string> warnings{};  // what is well and will not stay so, a sentence each
   std::optional<DataHealth> data{};     // nothing: not checked
+  bool disk_hung = false;               // a write has waited for five seconds
+  bool has_lost_records = false;        // damaged ones that no other replica can repair
 };
 
 }  // namespace metaring::client

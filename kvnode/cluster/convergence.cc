@@ -33,6 +33,7 @@ void Count(const ConvergenceInput& input, const GroupStatus& status,
            const std::vector<NodeId>& target, ReplicaCounts& counts) {
   ++counts.replicas;
   if (status.damaged || status.unsound) ++counts.damaged;
+  if (status.unsound && status.members.size() == 1) ++counts.beyond_repair;
   if (status.leader == NodeId()) ++counts.leaderless;
   if (status.role != raft::Role::kLeader) return;
   ++counts.leaders;

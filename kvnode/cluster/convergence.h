@@ -46,7 +46,8 @@ struct ReplicaCounts {
   uint64_t under_replicated = 0;  // led: not at the ring's voters, or one of them is not up to date
   uint64_t lag_max = 0;           // led: entries that a member is behind
   uint64_t damaged = 0;
-  uint64_t moving = 0;  // led: the members differ from the ring's
+  uint64_t moving = 0;         // led: the members differ from the ring's
+  uint64_t beyond_repair = 0;  // of `damaged`, those that are their group's only replica
 };
 
 struct ConvergenceWork {

@@ -232,6 +232,8 @@ void Write(Fields& to, const Envelope& envelope, const strong::PeerMessage& mess
   if (message.mark) to.Struct(50, [&](Fields& fields) { Write(fields, *message.mark); });
   if (message.rollback) to.Struct(51, [&](Fields& fields) { Write(fields, *message.rollback); });
   to.Structs(52, message.reports, write);
+  if (message.mark_query) to.Bool(53, true);
+  if (message.mark_accepted) to.I64(54, *message.mark_accepted);
 }
 
 size_t SizeHint(const strong::PeerMessage& message) {

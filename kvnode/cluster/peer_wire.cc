@@ -258,6 +258,10 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
            SnapshotReplyFrom);
   FillFrom(checks, "reports", request.reports, message.reports, ReportFrom);
   if (request.__isset.mark) message.mark = MarkFrom(checks, request.mark);
+  message.mark_query = request.mark_query;
+  if (request.__isset.mark_accepted) {
+    message.mark_accepted = checks.Number("mark_accepted", request.mark_accepted);
+  }
   if (request.__isset.rollback) {
     message.rollback = strong::RollbackNotice{
         MarkFrom(checks, request.rollback.about),

@@ -26,7 +26,7 @@ bool Core::IsElectable() const {
 }
 
 bool Core::MayCampaign() const {
-  if (stopped_) return false;
+  if (stopped_ || (host_->holds_sole_voters && SoleVoter())) return false;
   return !damaged_ && !outside_ && IsElectable() && !(following_ && following_->installs()) &&
          log_.HasRoomFor(Term(term().value() + 1));
 }

@@ -38,6 +38,8 @@ struct Host {
   // Whether candidates choose terms with an id (term.h). Every node of the cluster must support it.
   bool uses_term_ids = false;
   uint64_t term_seed = 0;  // of those ids; it differs in each process
+  // While it is set, the only voter of a group does not campaign.
+  bool holds_sole_voters = false;
 };
 
 }  // namespace metaring::raft

@@ -147,6 +147,9 @@ void Node::AddMethods() {
     const Member* const member = membership_.Get();
     return member != nullptr && member->usage().Full();
   };
+  facts_.add_defects = [this](client::HealthReport& report) {
+    if (const Member* const member = membership_.Get()) AddDefects(*member, report);
+  };
   facts_.expiry_warnings = [this] { return expiry_warnings(); };
   facts_.disagreements = [this] {
     const Member* const member = membership_.Get();

@@ -37,6 +37,7 @@ Result<std::unique_ptr<Engine>> Engine::Open(const EngineOptions& options, const
   parts->shared.node_at = recovered.node_at;
   RETURN_IF_ERROR(LoadSplits(parts->shared));
   for (auto& [id, group] : recovered.groups) parts->lifecycle.Restore(id, group);
+  parts->rollback.Start();
   parts->support.Start();
   parts->scrubber.Start();
   return std::unique_ptr<Engine>(new Engine(std::move(parts)));
@@ -109,6 +110,7 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
   if (!reachable) parts_->replication.Drop(peer);
   if (!reachable) parts_->sender.Drop(peer);
   if (!reachable) shared.peer_pace.Forget(peer);
+  if (!reachable) parts_->rollback.StopAwaiting(peer);
   parts_->waits.SetReachable(peer, reachable);
   for (auto& [id, group] : shared.groups) {
     if (!group.Leads()) continue;

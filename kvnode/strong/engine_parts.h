@@ -48,7 +48,8 @@ struct Engine::Parts {
   SnapshotReceiver receiver{shared, &DivergesFrom};
   LeaderWaits waits{shared};
   DiskWatch disk{shared};
-  RollbackWatch rollback{shared, support, [this](Group& group) { replication.StageFacts(group); }};
+  RollbackWatch rollback{shared, support, [this](Group& group) { replication.StageFacts(group); },
+                         [this](Group& group) { lifecycle.Campaign(group); }};
   DivergenceWatch divergence{shared};
   Scrubber scrubber{shared};
 

@@ -32,7 +32,7 @@ void Engine::Parts::RunRound() {
   disk.Run();
   ProposeDeferredSplits(shared);
   lifecycle.StartChildren();
-  rollback.Run();
+  if (const auto again_ns = rollback.Run()) ArmWake(again_ns);
   divergence.Run();
   replication.GoOn();
   PerformAll();
@@ -201,6 +201,11 @@ void Engine::Parts::ArmWake(std::optional<int64_t> at_ns) {
 bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
   const bool is_current = !message.mark || rollback.Judge(from, *message.mark);
   if (!is_current) shared.scrub_soon = true;
+  if (is_current && message.mark && message.mark_query) {
+    shared.outbox.To(from).mark_accepted = message.mark->process;
+    shared.Schedule();
+  }
+  if (message.mark_accepted == rollback.process()) rollback.StopAwaiting(from);
   // A replica that is being created would be left out. The notice comes again.
   if (message.rollback && !lifecycle.Creates()) rollback.Receive(from, *message.rollback);
   for (const ReplicaReport& report : message.reports) {

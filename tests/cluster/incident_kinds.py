@@ -98,6 +98,8 @@ class Subject:
         access = {'volume': Files, 'siblings': SiblingRecords}.get(kind.engine, Records)
         self.access = access(client, name or kind.name)
         self.allowed = {key: {None} for key in KEYS}
+        # A sibling put that has failed can arrive later. No write has replaced it then.
+        self.late = {key: set() for key in KEYS}
 
     def value_of(self, key, tag):
         """None, for a delete, in a quarter of the keys."""
@@ -111,8 +113,10 @@ class Subject:
         try:
             self.access.write(key, value)
         except OUTAGES:
+            if self.kind.engine == 'siblings' and value is not None:
+                self.late[key].add(value)
             return False
-        self.allowed[key] = {value}
+        self.allowed[key] = {value} | self.late[key]
         return True
 
     def read(self, key):

@@ -46,8 +46,6 @@ CROSSED = {
 # These do not depend on the kind of keyspace. test_runbooks.py names the test of each.
 NOT_CROSSED = ['A replica has stopped', 'ZooKeeper is down', 'A mount hangs or is dead',
                'A mount could not store changes', 'A stuck mount blocks other mounts']
-# These fail (tests/deep/known_failures.toml), so only the deep checks run them.
-FAILING = {'damaged', 'disk_hangs', 'old_copy'}
 
 
 class Table(unittest.TestCase):
@@ -143,6 +141,7 @@ class Incidents(IncidentTest):
         node.kill()
         restore_directory(node)
         node.start()
+        self.unreadable(self.subjects)
         node.await_said('older copy')
         self.check_during(sole_copies, is_reported=bool(self.those(sole_copies)))
         self.accept_loss(node)
@@ -267,7 +266,7 @@ class Incidents(IncidentTest):
 def load_tests(loader, tests, _pattern):
     if SELECTION != 'sample':
         return tests
-    names = random.Random(SEED).sample(sorted(CROSSED.keys() - FAILING), SAMPLE_SIZE)
+    names = random.Random(SEED).sample(sorted(CROSSED), SAMPLE_SIZE)
     return unittest.TestSuite([loader.loadTestsFromTestCase(Table),
                                *(Incidents(f'test_{name}') for name in names)])
 

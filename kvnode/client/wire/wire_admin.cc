@@ -107,6 +107,8 @@ wire::HealthCheckReply ToWire(const HealthReport& report) {
   if (!report.message.empty()) to.__set_message(report.message);
   to.__set_uptime_seconds(report.uptime.count());
   if (!report.warnings.empty()) to.__set_warnings(report.warnings);
+  if (report.disk_hung) to.__set_disk_hung(true);
+  if (report.has_lost_records) to.__set_has_lost_records(true);
   if (report.data) {
     to.__set_readable(report.data->readable);
     to.__set_writable(report.data->writable);
@@ -122,6 +124,8 @@ Result<HealthReport> FromWire(wire::HealthCheckReply&& from) {
   to.message = std::move(from.message);
   to.uptime = std::chrono::seconds(from.uptime_seconds);
   to.warnings = std::move(from.warnings);
+  to.disk_hung = from.disk_hung;
+  to.has_lost_records = from.has_lost_records;
   if (from.__isset.readable) {
     to.data = DataHealth{from.readable, from.writable, std::move(from.data_message)};
   }

@@ -15,8 +15,10 @@
 #include <vector>
 
 #include "kvnode/client/remote/typed_call.h"
+#include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_status.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/findings/damage_findings.h"
 #include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/eventual_health.h"
@@ -33,7 +35,7 @@ using ProbeEnd = DataCheck::TimePoint;
 
 // Long enough for the elections after a node has failed.
 constexpr std::chrono::seconds kProbeTimeMax{5};
-constexpr std::chrono::seconds kFullQueryTimeMax{1};
+constexpr std::chrono::seconds kDefectQueryTimeMax{1};
 constexpr std::chrono::seconds kResultReusedFor{1};
 constexpr char kProbedPrefix[] = "\xff\xff\xff\xffhealth";
 
@@ -103,15 +105,20 @@ Status ReadEverySlot(client::RemoteCluster& remote, const std::vector<ProbedClas
   return {};
 }
 
-// The nodes that cannot store writes: their stores are full, or they do not answer.
-struct NodesWithoutSpace {
-  std::set<NodeId> all{};
+struct NodeDefects {
   std::set<NodeId> full{};
+  std::set<NodeId> hung{};
+  std::set<NodeId> silent{};
+  std::vector<std::string> with_lost_records{};  // their names
+
+  bool CanStore(NodeId node) const {
+    return !full.contains(node) && !hung.contains(node) && !silent.contains(node);
+  }
 };
 
-NodesWithoutSpace FindFullNodes(client::RemoteCluster& remote, const placement::ClusterMap& map,
-                                ProbeEnd end) {
-  std::vector<std::optional<bool>> is_full(map.nodes.size());  // nothing: no answer
+NodeDefects AskForDefects(client::RemoteCluster& remote, const placement::ClusterMap& map,
+                          ProbeEnd end) {
+  std::vector<std::optional<client::HealthReport>> reports(map.nodes.size());
   AwaitEach(map.nodes.size(), [&](size_t i, const auto& done) {
     client::Route route;
     route.once = true;
@@ -120,41 +127,50 @@ NodesWithoutSpace FindFullNodes(client::RemoteCluster& remote, const placement::
     client::BeginCall(
         remote.nodes(), client::kHealthCheck, wire::HealthCheckRequest(),
         client::Repeatable::kAlways, end,
-        [](const wire::HealthCheckReply& reply) {
-          return Result<bool>(reply.health == wire::Health::READ_ONLY);
-        },
-        [&is_full, i, done](const Result<bool>& answer) {
-          if (answer) is_full[i] = *answer;
+        [](wire::HealthCheckReply&& reply) { return client::FromWire(std::move(reply)); },
+        [&reports, i, done](Result<client::HealthReport> report) {
+          if (report) reports[i] = *std::move(report);
           done();
         },
         route);
   });
-  NodesWithoutSpace nodes;
+  NodeDefects nodes;
   for (size_t i = 0; i < map.nodes.size(); ++i) {
-    if (is_full[i].value_or(true)) nodes.all.insert(map.nodes[i].id);
-    if (is_full[i].value_or(false)) nodes.full.insert(map.nodes[i].id);
+    const placement::ClusterNode& node = map.nodes[i];
+    const std::optional<client::HealthReport>& report = reports[i];
+    if (!report) {
+      nodes.silent.insert(node.id);
+      continue;
+    }
+    if (report->health == client::Health::kReadOnly) nodes.full.insert(node.id);
+    if (report->disk_hung) nodes.hung.insert(node.id);
+    if (report->has_lost_records) nodes.with_lost_records.push_back(Escaped(node.name));
   }
   return nodes;
 }
 
-DataHealth JudgeSpace(const placement::Ring& ring, const std::vector<ProbedClass>& classes,
-                      const NodesWithoutSpace& nodes) {
-  if (nodes.full.empty()) return {true, true, ""};
+DataHealth JudgeStrongWrites(const placement::Ring& ring, const std::vector<ProbedClass>& classes,
+                             const NodeDefects& nodes) {
+  if (nodes.full.empty() && nodes.hung.empty()) return {true, true, ""};
   std::set<int32_t> stopped;
   for (const ProbedClass& probed : classes) {
     for (const int32_t slot : probed.slots) {
       const auto replicas =
           ring.ReplicasOf(SlotId(static_cast<uint16_t>(slot)), probed.keyspace->options.replicas);
       const auto lacking =
-          std::ranges::count_if(replicas, [&](NodeId node) { return nodes.all.contains(node); });
+          std::ranges::count_if(replicas, [&](NodeId node) { return !nodes.CanStore(node); });
       if (2 * static_cast<size_t>(lacking) >= replicas.size()) stopped.insert(slot);
     }
   }
   if (stopped.empty()) return {true, true, ""};
+  const std::string cause =
+      nodes.hung.empty()
+          ? fmt::format("the store is full on {} of the nodes; free space or add nodes",
+                        nodes.full.size())
+          : fmt::format("the disk hangs on {} of the nodes; run `kvctl doctor`", nodes.hung.size());
   return {true, false,
-          fmt::format("{} of {} slots cannot be written, because the store is full on {} of the "
-                      "nodes; free space or add nodes",
-                      stopped.size(), ring.ring_size(), nodes.full.size())};
+          fmt::format("{} of {} slots cannot be written, because {}", stopped.size(),
+                      ring.ring_size(), cause)};
 }
 
 // Nodes that this one does not hear are not waited for.
@@ -187,17 +203,20 @@ placement::EventualNodes AskEventualNodes(client::RemoteCluster& remote, const M
 }
 
 DataHealth JudgeEventual(const placement::ClusterMap& map, const placement::EventualNodes& reached,
-                         const std::set<NodeId>& full) {
+                         const NodeDefects& defects) {
   using placement::EventualHealth;
   placement::EventualNodes nodes = reached;
-  for (const NodeId id : full) {
-    if (const auto node = nodes.find(id); node != nodes.end()) node->second.is_full = true;
+  for (auto& [id, node] : nodes) {
+    node.is_full = defects.full.contains(id);
+    // A read waits until the slot's last write is on disk.
+    if (defects.hung.contains(id)) node.serves = false;
   }
   const std::vector<EventualHealth> keyspaces = placement::AssessEventual(map, nodes);
   if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::unreadable);
       !slots.empty()) {
     return {false, false,
-            slots + " cannot be read, because too many replicas are unreachable or have lost data"};
+            slots + " cannot be read, because too many replicas are unreachable or " +
+                (defects.hung.empty() ? "have lost data" : "have a disk that hangs")};
   }
   if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::unwritable);
       !slots.empty()) {
@@ -218,6 +237,16 @@ DataHealth JudgeByLiveness(const Member& member, const ClusterSight& sight) {
 }
 
 }  // namespace
+
+void AddDefects(const Member& member, client::HealthReport& report) {
+  const uint64_t stall_ms = member.loop().counters().disk_stall_millis;
+  report.disk_hung = stall_ms >= findings::kDiskStallSecondsMax * 1'000;
+  const MemberReport last = member.LastReport();
+  // An eventual replica is unfilled for as long as another one may still send it a damaged record.
+  report.has_lost_records =
+      last.replicas.beyond_repair > 0 ||
+      (last.eventual && last.eventual->damaged > 0 && last.eventual->incoming == 0);
+}
 
 DataHealth DataCheck::Run(TimePoint deadline) {
   using std::chrono::steady_clock;
@@ -275,10 +304,16 @@ DataHealth DataCheck::Probe(TimePoint end) {
     if (DataHealth seen = judge_by_liveness(); !seen.readable) return seen;
     return {false, false, "some slots cannot be read: " + read.error().message};
   }
-  const TimePoint query_end = std::chrono::steady_clock::now() + kFullQueryTimeMax;
-  const NodesWithoutSpace nodes = FindFullNodes(**remote, view->map(), std::min(end, query_end));
-  DataHealth strong = JudgeSpace(view->ring(), classes, nodes);
-  DataHealth eventual = JudgeEventual(view->map(), eventual_nodes, nodes.full);
+  const TimePoint query_end = std::chrono::steady_clock::now() + kDefectQueryTimeMax;
+  const NodeDefects nodes = AskForDefects(**remote, view->map(), std::min(end, query_end));
+  DataHealth strong = JudgeStrongWrites(view->ring(), classes, nodes);
+  DataHealth eventual = JudgeEventual(view->map(), eventual_nodes, nodes);
+  if (eventual.readable && !nodes.with_lost_records.empty()) {
+    return {false, false,
+            fmt::format("some keys cannot be read, because their records are damaged on {} and no "
+                        "replica has an intact copy; run `kvctl doctor`",
+                        fmt::join(nodes.with_lost_records, ", "))};
+  }
   return strong.writable || !eventual.readable ? std::move(eventual) : std::move(strong);
 }
 

@@ -6,7 +6,7 @@
 // succeeds only where a leader has a majority. Before cluster version 2, and while there is no
 // keyspace, it judges by which nodes are alive instead. For eventual keyspaces it asks each node
 // which slots it can serve (placement/eventual_health.h). It then asks the nodes whether their
-// stores are full. It writes nothing.
+// stores are full, their disks hang, or they have lost records. It writes nothing.
 //
 // A check costs requests to every node, so concurrent callers share one, and a good result is
 // reused for a second.
@@ -23,7 +23,11 @@
 namespace metaring::server {
 
 class ClusterClient;
+class Member;
 class Membership;
+
+// Sets HealthReport::disk_hung and has_lost_records, for the checks of other nodes.
+void AddDefects(const Member& member, client::HealthReport& report);
 
 // Thread-safe.
 class DataCheck {

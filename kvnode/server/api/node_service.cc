@@ -147,6 +147,7 @@ client::HealthReport HealthOf(const NodeFacts& facts) {
         "the node is not a member of a cluster yet; run `kvctl cluster init` or `kvctl cluster "
         "add`";
   }
+  if (facts.add_defects) facts.add_defects(report);
   for (ExpiryWarning& warning : facts.expiry_warnings()) {
     report.warnings.push_back(std::move(warning.text));
   }

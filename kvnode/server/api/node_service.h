@@ -31,8 +31,9 @@ struct NodeFacts {
   std::function<std::string()> client_address;  // HOST:PORT
   // The cluster that it is in; nothing: none yet.
   std::function<std::optional<std::string>()> cluster_id;
-  std::function<uint64_t()> directory;  // Membership::directory
-  std::function<bool()> is_full;        // the store takes no more
+  std::function<uint64_t()> directory;                     // Membership::directory
+  std::function<bool()> is_full;                           // the store takes no more
+  std::function<void(client::HealthReport&)> add_defects;  // of its disk and data; may be null
   std::function<std::vector<ExpiryWarning>()> expiry_warnings;
   std::function<std::vector<std::string>()> disagreements;  // with other nodes
   std::function<std::string()> healing_hold;    // why healing is suspended; may be empty or null

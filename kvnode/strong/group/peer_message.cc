@@ -53,7 +53,7 @@ uint64_t GroupMessage::PayloadBytes() const {
 bool PeerMessage::Empty() const {
   return !heartbeat && !heartbeat_reply && groups.empty() && questions.empty() &&
          confirmations.empty() && chunks.empty() && snapshot_replies.empty() && !rollback &&
-         reports.empty();
+         reports.empty() && !mark_query && !mark_accepted;
 }
 
 uint64_t PeerMessage::PayloadBytes() const {

@@ -160,6 +160,9 @@ struct PeerMessage {
   std::optional<LogMark> mark;
   std::optional<RollbackNotice> rollback;
   std::vector<ReplicaReport> reports;
+  // From cluster version 3 on. A query is answered by `rollback` or by `mark_accepted`.
+  bool mark_query = false;
+  std::optional<uint64_t> mark_accepted;  // LogMark::process of the query
 
   bool Empty() const;
   // Of payloads and chunks, what kPeerMessageBytesMax bounds.

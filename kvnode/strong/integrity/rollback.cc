@@ -5,11 +5,14 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/raft/term.h"
 #include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/integrity/divergence.h"
 
 namespace metaring::strong {
 namespace {
+
+constexpr int64_t kQueryAgainNanos = 50'000'000;
 
 bool IsSameProcess(const LogMark& a, const LogMark& b) {
   return a.era == b.era && a.process == b.process && a.opened == b.opened;
@@ -18,17 +21,63 @@ bool IsSameProcess(const LogMark& a, const LogMark& b) {
 }  // namespace
 
 RollbackWatch::RollbackWatch(Shared& shared, SupportDriver& support,
-                             std::function<void(Group&)> stage_facts)
-    : shared_(shared), support_(support), stage_facts_(std::move(stage_facts)) {
+                             std::function<void(Group&)> stage_facts,
+                             std::function<void(Group&)> campaign)
+    : shared_(shared),
+      support_(support),
+      stage_facts_(std::move(stage_facts)),
+      campaign_(std::move(campaign)) {
+  shared.host.holds_sole_voters = true;
   own_.era = shared.node.incarnation >> kEraShift;
   own_.process = (shared.options.seed ^ static_cast<uint64_t>(shared.Now())) & INT64_MAX;
   own_.opened = own_.durable = shared.world.log.durable().value();
 }
 
-void RollbackWatch::Run() {
-  if (!shared_.ChecksAllowed()) return;
+void RollbackWatch::Start() {
+  shared_.UpdateTermIds();
+  // The node may not have loaded its map yet, but a term with an id shows the cluster version too.
+  bool peers_answer = shared_.host.uses_term_ids;
+  bool has_last_copy = false;
+  for (const auto& [id, group] : shared_.groups) {
+    const raft::Configuration& members = group.core.configuration();
+    peers_answer = peers_answer || raft::HasId(group.core.term());
+    has_last_copy = has_last_copy || IsLastCopy(members, shared_.host.self);
+    for (const raft::Member& member : members.members()) awaited_.insert(member.node);
+  }
+  awaited_.erase(shared_.host.self);
+  if (!peers_answer || !has_last_copy || awaited_.empty()) return ReleaseSoleVoters();
+  shared_.checks_allowed = true;
+  wait_ends_ns_ = shared_.Now() + kVerdictWaitNanos;
+  shared_.Schedule();
+}
+
+void RollbackWatch::StopAwaiting(NodeId peer) {
+  if (awaited_.erase(peer) > 0 && awaited_.empty()) ReleaseSoleVoters();
+}
+
+void RollbackWatch::ReleaseSoleVoters() {
+  awaited_.clear();
+  if (!std::exchange(shared_.host.holds_sole_voters, false)) return;
+  for (auto& [id, group] : shared_.groups) {
+    if (IsLastCopy(group.core.configuration(), shared_.host.self)) campaign_(group);
+  }
+}
+
+std::optional<int64_t> RollbackWatch::Run() {
+  if (!shared_.ChecksAllowed()) return std::nullopt;
   own_.durable = shared_.world.log.durable().value();
   shared_.outbox.SetMark(own_);
+  if (awaited_.empty()) return std::nullopt;
+  const int64_t now_ns = shared_.Now();
+  if (now_ns >= wait_ends_ns_) {
+    ReleaseSoleVoters();
+    return std::nullopt;
+  }
+  if (now_ns >= query_at_ns_) {
+    query_at_ns_ = now_ns + kQueryAgainNanos;
+    for (const NodeId peer : awaited_) shared_.outbox.To(peer).mark_query = true;
+  }
+  return query_at_ns_;
 }
 
 bool RollbackWatch::Judge(NodeId from, const LogMark& mark) {
@@ -74,6 +123,7 @@ void RollbackWatch::StartEra(uint64_t era) {
     stage_facts_(group);
     shared_.Touch(group);
   }
+  ReleaseSoleVoters();
   support_.StartAbove(floor);
   shared_.stage.Mark([this, era] {
     own_.era = era;

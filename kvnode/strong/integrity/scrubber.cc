@@ -98,8 +98,24 @@ void Scrubber::ReadAtMarkers() {
   }
 }
 
+// The pause is at least as long as the check, so that a large group is not read all the time.
+void Scrubber::RecheckUnreadable() {
+  const int64_t began_ns = shared_.Now();
+  if (rechecks_ > 0 || began_ns < recheck_at_ns_) return;
+  recheck_at_ns_ = began_ns + kRecheckNanos;
+  for (auto& [id, group] : shared_.groups) {
+    if (!group.unreadable) continue;
+    ++rechecks_;
+    reader_.Read(group, false, [this, began_ns](const ReplicaReport&) {
+      --rechecks_;
+      recheck_at_ns_ = shared_.Now() + std::max(kRecheckNanos, shared_.Now() - began_ns);
+    });
+  }
+}
+
 std::optional<int64_t> Scrubber::Run() {
   ReadAtMarkers();
+  RecheckUnreadable();
   std::optional<int64_t> next_ns = reader_.Run();
   if (!pass_at_ns_ && urgent_.empty() && comparisons_.empty()) return next_ns;
   const int64_t now_ns = shared_.Now();

@@ -48,6 +48,9 @@ class Scrubber {
   // After a rollback or a divergence; repairs and elections are over by then.
   static constexpr int64_t kSoonNanos = 10'000'000'000;
 
+  // A damaged record that no replica can repair goes away when a client replaces or deletes it.
+  static constexpr int64_t kRecheckNanos = 5'000'000'000;
+
   struct Comparison {
     raft::Term term;
     raft::LogIndex index;  // of the marker
@@ -60,6 +63,7 @@ class Scrubber {
   };
 
   void ReadAtMarkers();
+  void RecheckUnreadable();
   void BeginPass();
   void BeginSome();
   // False: this node cannot append a marker now.
@@ -71,6 +75,8 @@ class Scrubber {
   std::optional<int64_t> pass_at_ns_;  // absent: no background scrub
   std::deque<GroupId> background_;     // of the pass, not begun
   std::set<GroupId> urgent_;           // asked for, not begun
+  size_t rechecks_ = 0;                // that are running
+  int64_t recheck_at_ns_ = 0;
   std::map<GroupId, Comparison> comparisons_;
   std::map<GroupId, GroupCheck> results_;  // of what was asked for
 };

@@ -107,6 +107,44 @@ TEST_F(Integrity, TheOnlyReplicaOfAGroupStopsOnAnOldCopyUntilItIsKept) {
   EXPECT_EQ(cluster.Leader(kSole), second);
 }
 
+class SoleReplica : public Integrity {
+ protected:
+  static constexpr GroupId kSole = GroupOf(ClassId(2), SlotId(8));
+
+  SoleReplica() : Integrity(WithTermIds()) {
+    cluster.Create({second}, kSole);
+    EXPECT_EQ(cluster.Leader(kSole), second);
+  }
+  GroupStatus Sole() { return cluster.engine(second).Look(kSole).value(); }
+  bool Leads() { return Sole().role == raft::Role::kLeader; }
+};
+
+TEST_F(SoleReplica, OnAnOldCopyItNeverLeads) {
+  const NodeImage image = ImageOf(second);
+  Write("new", 10);
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  const raft::Term term = Sole().term;
+  EXPECT_EQ(Sole().role, raft::Role::kFollower);
+  ASSERT_TRUE(cluster.StepUntil([&] { return Leads() || Sole().stopped; }));
+  EXPECT_TRUE(Sole().stopped);
+  EXPECT_EQ(Sole().term, term);
+}
+
+TEST_F(SoleReplica, AfterARestartItLeadsOnceThePeersHaveAnswered) {
+  Stop(second);
+  cluster.node(second).Start();
+  EXPECT_TRUE(cluster.RunUntil([&] { return Leads(); }, 200));
+}
+
+TEST_F(SoleReplica, ItDoesNotWaitLongForPeersThatAreCutOff) {
+  Stop(second);
+  cluster.Isolate(second);
+  cluster.node(second).Start();
+  EXPECT_TRUE(cluster.RunUntil([&] { return Leads(); }, 3'500));
+}
+
 class TermIds : public Integrity {
  protected:
   TermIds() : Integrity(AcceptingIf(&is_upgraded)) {}
