@@ -9,7 +9,7 @@ metaring_library(metaring_controller
 metaring_library(metaring_cluster
   SOURCES agreement.cc cluster_state.cc
           map_file.cc map_record.cc newcomer.cc peer_encode.cc peer_inbox.cc peer_link.cc
-          peer_links.cc peer_wire.cc side_channel.cc slot_step.cc
+          peer_links.cc peer_wire.cc side_channel.cc slot_step.cc recovery_driver.cc split_driver.cc
   DEPS metaring_controller metaring_client metaring_fiber metaring_strong metaring_placement
        metaring_rpc metaring_wire
        metaring_wire_node metaring_base)

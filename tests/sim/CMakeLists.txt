@@ -17,6 +17,7 @@ metaring_test(linearizable_test ONE_THREAD
 
 metaring_library(metaring_sim_cluster
   SOURCES sim_cluster.cc sim_network.cc sim_node.cc sim_store.cc store_medium.cc virtual_time.cc
+          node_image.cc
   DEPS metaring_sim metaring_strong)
 
 metaring_library(metaring_simulation
@@ -27,9 +28,10 @@ metaring_library(metaring_simulation
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
           writeback_jobs.cc writeback_judge.cc writeback_load.cc writeback_mount.cc
           mount_ledger.cc mount_load.cc mount_process.cc mount_program.cc sim_kernel.cc
-          released_mount.cc
+          released_mount.cc forced_recovery.cc old_copies.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
-       metaring_fs_session metaring_fs_writeback metaring_fs_vfs metaring_fs_model_tree)
+       metaring_fs_session metaring_fs_writeback metaring_fs_vfs metaring_fs_model_tree
+       metaring_ctl_store)
 
 metaring_binary(simulate SOURCES simulate.cc DEPS metaring_simulation)
 
@@ -59,8 +61,11 @@ if(NOT METARING_ANALYSIS_ONLY)
   set(seeds_churn-leases 4)
   set(seeds_writeback 12)
   set(seeds_mounts 12)
+  set(seeds_incident-transactions 20)
+  set(seeds_incident-watches 4)
   foreach(load history churn-history watches churn-watches writeback mounts
-               keys transactions files churn-keys churn-transactions leases churn-leases)
+               keys transactions files churn-keys churn-transactions leases churn-leases
+               incident-transactions incident-watches)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()

@@ -6,6 +6,7 @@
 
 #include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/node_changes.h"
 
 namespace metaring::sim {
@@ -46,7 +47,7 @@ void Churn::Start() {
 // During the faults, elections soon end a move that waits for a dead node. Here nothing else does.
 void Churn::Stop() {
   stopped_ = true;
-  if (random_.OneIn(2)) return;
+  if (random_.OneIn(2) || recovery_.is_running()) return;
   const placement::ClusterNode node = Newcomer();
   Change([node](auto& state) { return PutNode(state, node); });
   When(
@@ -59,7 +60,13 @@ void Churn::Next() {
   static constexpr std::array kChanges = {
       &Churn::Join,   &Churn::Remove, &Churn::Remove, &Churn::Cancel, &Churn::Replace,
       &Churn::Update, &Churn::Kill,   &Churn::Kill,   &Churn::Return, &Churn::DrainFounders};
-  (this->*kChanges[random_.Below(kChanges.size())])();
+  if (recovery_.is_running()) return Start();
+  if (parts_.has_incidents && random_.OneIn(3)) {
+    if (!random_.OneIn(3)) Alter();
+    if (random_.OneIn(2)) LoseMajority();
+  } else {
+    (this->*kChanges[random_.Below(kChanges.size())])();
+  }
   Start();
 }
 
@@ -82,8 +89,10 @@ size_t Churn::RunningHolders(const placement::ClusterMap& map) const {
 
 void Churn::Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit) {
   parts_.members.Change([this, edit](cluster::ClusterState& state) -> Result<bool> {
+    const size_t holders_min =
+        recovery_.finished() == 0 ? kHoldersMin : std::min(kHoldersMin, RunningHolders(state.map));
     ASSIGN_OR_RETURN(const bool changed, edit(state));
-    return changed && RunningHolders(state.map) >= kHoldersMin &&
+    return changed && RunningHolders(state.map) >= holders_min &&
            state.map.nodes.size() <= parts_.cluster.nodes.size();
   });
 }
@@ -146,12 +155,17 @@ void Churn::When(int polls, const std::function<bool()>& condition,
 
 void Churn::KillIfSurvivable(NodeId id) {
   const auto view = parts_.members.map().Get();
+  const uint32_t replicas = std::min(replicas_asked_, view->map().keyspaces.at(0).options.replicas);
+  if (recovery_.is_running() || recovery_.WasLost(id) || replicas < kHoldersMin) return;
   const auto is_dead = [this](const strong::MemberStatus& each) {
     return dead_.contains(each.node);
   };
   for (const GroupId group : parts_.members.Groups()) {
     const std::vector<strong::MemberStatus> members = parts_.members.MembersOf(group);
     if (members.empty() || std::ranges::any_of(members, is_dead)) return;
+    const auto voters =
+        std::ranges::count(members, raft::MemberRole::kVoter, &strong::MemberStatus::role);
+    if (parts_.has_incidents && static_cast<size_t>(voters) < kHoldersMin) return;
   }
   if (std::ranges::any_of(dead_, [&](NodeId dead) { return view->Find(dead)->IsActive(); })) return;
   if (RunningHolders(view->map()) <= kHoldersMin) return;
@@ -166,6 +180,45 @@ void Churn::Return() {
       std::next(dead_.begin(), static_cast<ptrdiff_t>(random_.Below(dead_.size())));
   parts_.faults.Revive(parts_.cluster.At(*returns));
   dead_.erase(returns);
+}
+
+void Churn::Alter() {
+  Change([this, replicas = static_cast<uint32_t>(1 + random_.Below(5))](auto& state) {
+    replicas_asked_ = replicas;
+    return AlterReplicas(state.map, "ks", replicas);
+  });
+}
+
+std::set<NodeId> Churn::AnyMajority() {
+  const std::vector<GroupId> groups = parts_.members.Groups();
+  std::vector<strong::MemberStatus> voters =
+      parts_.members.MembersOf(groups[random_.Below(groups.size())]);
+  std::erase_if(voters, [](const auto& each) { return each.role != raft::MemberRole::kVoter; });
+  std::set<NodeId> lost = dead_;
+  for (size_t left = (voters.size() + 1) / 2; left > 0; --left) {
+    std::swap(voters[random_.Below(voters.size())], voters.back());
+    lost.insert(voters.back().node);
+    voters.pop_back();
+  }
+  return lost;
+}
+
+// False: not now.
+bool Churn::TryToLoseMajority() {
+  if (stopped_ || recovery_.is_running()) return true;
+  const std::set<NodeId> lost = AnyMajority();
+  if (lost == dead_ || !recovery_.CanLose(lost)) return false;
+  dead_.clear();
+  recovery_.Start(lost);
+  return true;
+}
+
+// Soon, so that it often hits the change before it.
+void Churn::LoseMajority() {
+  parts_.cluster.time.In(Lag{0, 2 * parts_.lease_ns}.Draw(random_), [this] {
+    When(
+        10 * kPollsPerLease, [this] { return TryToLoseMajority(); }, [] {});
+  });
 }
 
 void Churn::DrainFounders() {

@@ -4,6 +4,9 @@
 // replacements, new weights and racks, founders that lose their slots and get them back, deaths
 // that last, and returns. It stays within what the cluster promises to survive: at least three
 // nodes hold data, and a node dies only when no group counts on another dead one.
+//
+// With `has_incidents`, it also changes the keyspace's replication factor, and loses majorities for
+// good (forced_recovery.h).
 #ifndef METARING_TESTS_SIM_CHURN_H_
 #define METARING_TESTS_SIM_CHURN_H_
 
@@ -12,6 +15,7 @@
 #include <set>
 
 #include "tests/sim/faults.h"
+#include "tests/sim/forced_recovery.h"
 #include "tests/sim/sim_members.h"
 
 namespace metaring::sim {
@@ -25,6 +29,7 @@ class Churn {
     Faults& faults;
     placement::KeyspaceOptions keyspace;
     int64_t lease_ns = 0;
+    bool has_incidents = false;
   };
   Churn(const Parts& parts, uint64_t seed) : parts_(parts), random_(seed) {}
 
@@ -35,6 +40,7 @@ class Churn {
   // No further changes, except that a last node may join and die while it receives data. A node
   // that is dead stays so.
   void Stop();
+  const ForcedRecovery& recovery() const { return recovery_; }
 
  private:
   void Next();
@@ -46,6 +52,11 @@ class Churn {
   void Kill();
   void KillIfSurvivable(NodeId id);
   void Return();
+  void Alter();
+  void LoseMajority();
+  bool TryToLoseMajority();
+  // A majority of a random group, with the nodes that are dead already.
+  std::set<NodeId> AnyMajority();
   void DrainFounders();
   void RefillFounders();
   void SetWeightOfFounders(uint32_t weight);
@@ -53,7 +64,8 @@ class Churn {
   bool IsLearner(NodeId id) const;
   // Runs `action` as soon as `condition` holds, unless that takes more than `polls` polls.
   void When(int polls, const std::function<bool()>& condition, const std::function<void()>& action);
-  // Applies `edit` unless fewer than three running nodes would hold data.
+  // Applies `edit` unless fewer than three running nodes would hold data. After a recovery there
+  // may be fewer already.
   void Change(const std::function<Result<bool>(cluster::ClusterState&)>& edit);
   size_t RunningHolders(const placement::ClusterMap& map) const;
   NodeId AnyMember();
@@ -64,6 +76,8 @@ class Churn {
   const size_t first_nodes_ = 3 + random_.Below(3);
   const bool founder_dies_ = first_nodes_ > 3 && random_.OneIn(2);
   std::set<NodeId> dead_;
+  uint32_t replicas_asked_ = parts_.keyspace.replicas;  // by the last Alter
+  ForcedRecovery recovery_{{parts_.cluster, parts_.members, parts_.faults, parts_.lease_ns / 2}};
   bool stopped_ = false;
 };
 

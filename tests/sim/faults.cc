@@ -38,6 +38,7 @@ void Faults::Next() {
   SimNode* const leader = LeaderOf(AnyGroup());
   SimNode& node = leader == nullptr || random_.OneIn(3) ? parts_.cluster.At(AnyNode()) : *leader;
   if (parts_.replaces && random_.OneIn(4)) ReplaceDisks(node);
+  if (parts_.rolls_back) CopyOrRollBack(node);
   (this->*kAll[random_.Below(kAll.size())])(node);
   Start();
 }
@@ -112,8 +113,9 @@ void Faults::Start(SimNode& node) {
 }
 
 void Faults::Crash(SimNode& node) {
-  if (!node.up()) return;
+  if (!node.up() || old_copies_.IsWitness(node)) return;
   node.Crash();
+  old_copies_.Crashed(node.id());
   // Whoever repairs it looks after its disk, too.
   node.disk().SetCapacity(UINT64_MAX);
   After(While(), [this, &node] { Start(node); });
@@ -121,7 +123,7 @@ void Faults::Crash(SimNode& node) {
 
 // In the middle of a write of the log, which then finds out.
 void Faults::CutPower(SimNode& node) {
-  if (node.up() && !node.disk().power_is_cut()) {
+  if (node.up() && !node.disk().power_is_cut() && !old_copies_.IsWitness(node)) {
     node.disk().CutPowerAtCall(1 + random_.Below(6));
   }
 }
@@ -290,6 +292,23 @@ void Faults::ReplaceDisks(SimNode& node) {
   node.disk().SetCapacity(UINT64_MAX);
   parts_.invariants.Forgets(node.id());
   After(While(), [this, &node] { Start(node); });
+}
+
+void Faults::CopyOrRollBack(SimNode& node) {
+  if (old_copies_.MayRestore()) {
+    replaced_ = old_copies_.copied();
+    Crash(*replaced_);
+    replaced_->disk().SetCapacity(UINT64_MAX);
+    old_copies_.Restore();
+    parts_.invariants.Forgets(replaced_->id());
+    for (const auto& [id, each] : parts_.cluster.nodes) each->disk().CutPowerAtCall(kNever);
+    return;
+  }
+  if (old_copies_.copied() != nullptr || !node.up()) return;
+  if (replaced_ != nullptr && !IsWhole(*replaced_)) return;
+  const log::Lsn durable = node.log().durable();
+  Crash(node);
+  old_copies_.Take(node, durable);
 }
 
 // -------------------------------------------------------------------------------------------------

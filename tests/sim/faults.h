@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Faults: everything bad that happens to a simulated cluster, one thing after the other and several
-// at a time: crashes, also in the middle of a write of the log and between two commits of
-// the store; processes that are stopped; ways that are cut, both or one; bad weather on the
-// network; slow disks, full ones, one that rots, and nodes that come back with empty ones. And what
-// operators do meanwhile: leaders are moved, voters replaced.
+// Faults injects overlapping faults into a simulated cluster:
+// - crashes, also during a log write or between two store commits, and paused processes;
+// - partitions in one or both directions, and lost, late or duplicated messages;
+// - slow, full and corrupted disks, and nodes that return with an empty disk or an old copy;
+// - leadership transfers and replaced voters.
 #ifndef METARING_TESTS_SIM_FAULTS_H_
 #define METARING_TESTS_SIM_FAULTS_H_
 
@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "tests/sim/invariants.h"
+#include "tests/sim/old_copies.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace metaring::sim {
@@ -29,6 +30,7 @@ class Faults {
     bool rots = false;        // one of the logs
     bool replaces = false;    // disks, by empty ones; not with the former
     bool controlled = false;  // the controller places replicas, so no fault does
+    bool rolls_back = false;  // nodes start from old copies; with none of the three above
   };
   Faults(Parts parts, uint64_t seed) : parts_(std::move(parts)), random_(seed) {}
 
@@ -36,11 +38,13 @@ class Faults {
   // No more of them; everybody is up, on good disks and ways.
   void EndAll();
   bool rotted() const { return rotted_; }
+  uint64_t old_copies() const { return old_copies_.restored(); }
   // The node loses power, and comes back some time later.
   void Crash(SimNode& node);
   // It stays down, also after EndAll, until it is revived.
   void Kill(SimNode& node);
   void Revive(SimNode& node);
+  bool WillRestart(const SimNode& node) const { return !node.up() && !killed_.contains(node.id()); }
   // For a few leases, `nodes` reach only each other.
   void Partition(const std::set<NodeId>& nodes);
 
@@ -60,6 +64,7 @@ class Faults {
   void FullDisk(SimNode& node);
   void Rot(SimNode& node);
   void ReplaceDisks(SimNode& node);
+  void CopyOrRollBack(SimNode& node);
   void MoveLeaders(SimNode& node);
   void ReplaceVoters(SimNode& node);
 
@@ -84,7 +89,8 @@ class Faults {
   bool over_ = false;
   bool rotted_ = false;
   std::set<NodeId> killed_;
-  SimNode* replaced_ = nullptr;  // whose disks were, the last time
+  SimNode* replaced_ = nullptr;  // the last node that got an empty disk or an old copy
+  OldCopies old_copies_{parts_.cluster};
 };
 
 }  // namespace metaring::sim

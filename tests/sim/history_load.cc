@@ -185,7 +185,8 @@ void HistoryLoad::Read(SimKv& kv, const Bytes& key) {
 
 bool HistoryLoad::HasTimers() const {
   for (const auto& [id, node] : parts_.cluster.nodes) {
-    for (const GroupId group : parts_.groups) {
+    for (const GroupId first : parts_.groups) {
+      const GroupId group = keyspace_.GroupOf(strong::SlotOf(first));
       if (!node->up() || node->engine().reads().Leader(group) != id) continue;
       const state::Scope scope{strong::SlotOf(group), keyspace_.info().id};
       if (state::ReadDueTimers(**node->store().NewView(), scope, 0)->next_ms != 0) return true;

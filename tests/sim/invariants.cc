@@ -5,6 +5,8 @@
 
 #include <variant>
 
+#include "kvnode/placement/cluster_map.h"
+
 namespace metaring::sim {
 
 using raft::LogIndex;
@@ -23,6 +25,11 @@ void Invariants::Fail(const std::string& what) {
 
 void Invariants::Forgets(NodeId node) {
   std::erase_if(votes_, [node](const auto& vote) { return vote.first.second == node; });
+}
+
+bool Invariants::HoldsKeyspace(GroupId group) const {
+  const uint32_t of_class = strong::ClassOf(group).value();
+  return splits_ ? of_class >= placement::kDedicatedClassIdMin : of_class != 0;
 }
 
 void Invariants::CheckVote(NodeId voter, GroupId group, Term term, NodeId candidate) {
@@ -80,7 +87,7 @@ void Invariants::CheckLeader(NodeId node, const GroupStatus& status) {
   }
   const auto later = leaders_.upper_bound({status.group, status.term});
   const bool is_last = later == leaders_.end() || later->first.first != status.group;
-  if (is_last && status.last_index < acknowledged(status.group)) {
+  if (is_last && HoldsKeyspace(status.group) && status.last_index < acknowledged(status.group)) {
     Broken(status.group, "node {} leads in term {} without entry {}, which was acknowledged", node,
            status.term, acknowledged(status.group));
   }
@@ -99,27 +106,25 @@ void Invariants::CheckLog(NodeId node, GroupId group, const raft::LogView& log) 
 
 void Invariants::CheckState(SimNode& node, const GroupStatus& status) {
   const auto term = node.engine().CoreOf(status.group)->log().TermAt(status.applied_index);
-  const bool is_map = strong::ClassOf(status.group) == strong::ClassId(0);
-  const State state{term.value_or(Term()),
-                    is_map ? 0 : node.store().DigestOf(strong::SlotOf(status.group))};
+  const State state{term.value_or(Term()), node.store().DigestOf(strong::SlotOf(status.group))};
   const auto [known, first] = states_.try_emplace({status.group, status.applied_index}, state);
   if (known->second == state) return;
   if (known->second.term != state.term) {
     Broken(status.group, "entry {} is applied as one of term {}, and on node {} of term {}",
            status.applied_index, known->second.term, node.id(), state.term);
-  } else {
+  } else if (HoldsKeyspace(status.group)) {
     Broken(status.group, "the state behind entry {} is another one on node {}",
            status.applied_index, node.id());
   }
 }
 
 LogIndex Invariants::acknowledged(GroupId group) const {
-  const auto at = acknowledged_.find(group);
+  const auto at = acknowledged_.find(strong::SlotOf(group));
   return at == acknowledged_.end() ? LogIndex() : at->second;
 }
 
 void Invariants::Acknowledged(GroupId group, LogIndex index) {
-  LogIndex& last = acknowledged_[group];
+  LogIndex& last = acknowledged_[strong::SlotOf(group)];
   last = std::max(last, index);
 }
 

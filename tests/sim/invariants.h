@@ -34,6 +34,10 @@ class Invariants {
   // The node's log has rotted: it may vote anew, and begin in an earlier term.
   void Forgets(NodeId node);
 
+  // The keyspace begins to move to groups of its own. They continue the indexes and the records of
+  // the shared groups.
+  void BeginSplit() { splits_ = true; }
+
   // Something else that must not be.
   void Fail(const std::string& what);
 
@@ -61,6 +65,8 @@ class Invariants {
     raft::HardState hard_state;
   };
 
+  // Whether the group has the keyspace's data, and keeps it.
+  bool HoldsKeyspace(GroupId group) const;
   void CheckVote(NodeId voter, GroupId group, raft::Term term, NodeId candidate);
   void CheckMemory(NodeId voter, GroupId group, const raft::HardState& now);
   void CheckLeader(NodeId node, const strong::GroupStatus& status);
@@ -74,7 +80,8 @@ class Invariants {
   std::map<GroupTerm, TermStart> terms_;
   std::map<std::pair<GroupId, raft::LogIndex>, State> states_;
   std::map<std::pair<NodeId, GroupId>, Seen> seen_;
-  std::map<GroupId, raft::LogIndex> acknowledged_;
+  std::map<SlotId, raft::LogIndex> acknowledged_;
+  bool splits_ = false;
   std::string broken_;
 };
 

@@ -10,7 +10,10 @@
 #include "kvnode/cluster/convergence_driver.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/cluster/map_record.h"
+#include "kvnode/cluster/recovery_driver.h"
+#include "kvnode/cluster/split_driver.h"
 #include "kvnode/cluster/voter_plan.h"
+#include "kvnode/placement/dedicated_class.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::sim {
@@ -91,6 +94,7 @@ void SimMembers::Step(SimNode& node) {
   if (actions.fetch_map_from) Fetch(self, *actions.fetch_map_from);
   for (const NodeId peer : actions.beat) Beat(self, peer);
   if (actions.converge) Converge(node, *actions.converge);
+  if (seen.leads_map) FinishSplits(node);
   if (!actions.map_change) return;
   Write(node,
         [&](cluster::ClusterState& state) { return ApplyMapChange(state, *actions.map_change); });
@@ -109,13 +113,67 @@ void SimMembers::Converge(SimNode& node, cluster::Actions::Converge how) {
     return status;
   };
   const auto is_alive = [&](NodeId peer) { return !process.controller.missing().contains(peer); };
-  const cluster::ConvergenceWork work = cluster::PlanConvergence(
+  cluster::ConvergenceWork work = cluster::PlanConvergence(
       {*member.view, node.id(), look, is_alive, how.map_is_stale, how.asks_if_left});
+  std::erase_if(work.create, [&](const cluster::ConvergenceWork::NewReplica& each) {
+    return !cluster::MayCreateReplica(node.engine(), member.view->map(), each.group);
+  });
   PerformConvergence(node.engine(), *member.view, work, [](GroupId) {});
   process.converged = cluster::Converged::Of(work);
+  if (!cluster::AdvanceSplits(node.engine(), member.view->map())) process.converged->acted = true;
   process.report = work.report;
   process.founded.clear();
   for (const strong::ClassId each : work.founded) process.founded.push_back(each.value());
+}
+
+// In place of server::SplitWatch, which asks each new group.
+void SimMembers::FinishSplits(SimNode& node) {
+  const auto view = members_.at(node.id()).view;
+  for (const placement::ReplicaClass& each : view->map().classes) {
+    bool is_served = each.splitting;
+    for (uint32_t slot = 0; slot < parts_.ring_size && is_served; ++slot) {
+      const GroupId child = cluster::SplitOrderOf(each, SlotId(static_cast<uint16_t>(slot))).child;
+      is_served = std::ranges::any_of(parts_.cluster.nodes, [child](const auto& peer) {
+        return peer.second->up() && peer.second->engine().reads().Leader(child) == peer.first;
+      });
+    }
+    if (!is_served) continue;
+    Write(node, [&](cluster::ClusterState& state) { return FinishSplit(state.map, each.id); });
+  }
+}
+
+// --- forced recovery -----------------------------------------------------------------------------
+
+std::optional<client::ReplicaList> SimMembers::ListReplicas(NodeId id) const {
+  SimNode& node = parts_.cluster.At(id);
+  const Member& member = members_.at(id);
+  if (!node.up() || node.paused() || member.process == nullptr) return std::nullopt;
+  client::ReplicaList list;
+  list.map_epoch = member.view->epoch();
+  for (const cluster::PeerState& peer : member.process->controller.peers()) {
+    if (peer.health.liveness == cluster::Liveness::kAlive) list.alive.push_back(peer.node);
+  }
+  for (const GroupId group : node.engine().Groups()) {
+    list.replicas.push_back(cluster::ReportOn(node.engine(), member.view->map(), group));
+  }
+  return list;
+}
+
+// As server::RunRecoveryStep, which waits where this relies on the command's next round.
+void SimMembers::Recover(NodeId id, const client::RecoveryStep& step) {
+  SimNode& node = parts_.cluster.At(id);
+  node.In(Lag{0, parts_.beat_ns / kStepsPerBeat}.Draw(random_), [this, &node, step] {
+    const auto view = MapOf(node.id());
+    for (const client::RecoveryOrder& order : step.orders) {
+      if (order.group == cluster::kMapGroup) continue;
+      if (FindClassById(view->map(), strong::ClassOf(order.group).value()) == nullptr) return;
+    }
+    cluster::ExecuteOrders(node.engine(), view->map(), step.orders);
+    if (!step.fence || node.engine().reads().Leader(cluster::kMapGroup) != node.id()) return;
+    Write(node, [&](cluster::ClusterState& state) {
+      return cluster::FenceAndRestoreSplits(state.map, step.lost, node.engine().reads().splits());
+    });
+  });
 }
 
 // --- the map -------------------------------------------------------------------------------------
@@ -152,6 +210,14 @@ std::shared_ptr<const cluster::MapView> SimMembers::Intern(cluster::ClusterState
 void SimMembers::NoteNewest(const cluster::MapView& view) {
   const auto before = newest_.Get();
   if (!newest_.Publish(view.state()) || before == nullptr) return;
+  if (std::ranges::any_of(view.map().classes, &placement::ReplicaClass::IsDedicated)) {
+    parts_.invariants.BeginSplit();
+    counts_.splits = 1;
+  }
+  const std::vector<GroupId> groups = Groups();
+  std::erase_if(committed_,
+                [&](const auto& each) { return std::ranges::count(groups, each.first) == 0; });
+  if (view.map().recovery_epoch != before->map().recovery_epoch) return;
   for (const placement::ClusterNode& was : before->map().nodes) {
     const placement::ClusterNode& node = *view.Find(was.id);
     if (node.out && !was.out) ++counts_.marked_out;
@@ -263,6 +329,9 @@ std::vector<strong::MemberStatus> SimMembers::MembersOf(GroupId group) const {
 
 std::string SimMembers::WhyUnsettled() const {
   const auto view = newest_.Get();
+  if (std::ranges::any_of(view->map().classes, &placement::ReplicaClass::splitting)) {
+    return "the keyspace is still being split";
+  }
   for (const GroupId group : Groups()) {
     const std::vector<NodeId> target = TargetOf(*view, group);
     const auto known = committed_.find(group);

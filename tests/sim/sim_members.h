@@ -5,7 +5,7 @@
 // Raft group. Heartbeats and fetches of the map travel over the simulated network.
 //
 // It checks two invariants: all nodes see the same map for an epoch, and no group's committed
-// configuration has a node when that node becomes removed.
+// configuration has a node when that node becomes removed, except by a forced recovery.
 #ifndef METARING_TESTS_SIM_SIM_MEMBERS_H_
 #define METARING_TESTS_SIM_SIM_MEMBERS_H_
 
@@ -17,6 +17,7 @@
 #include <string>
 #include <vector>
 
+#include "kvnode/client/recovery.h"
 #include "kvnode/cluster/controller.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/sim_cluster.h"
@@ -39,6 +40,7 @@ class SimMembers {
     uint64_t removed = 0;
     uint64_t marked_out = 0;
     uint64_t taken_back = 0;
+    uint64_t splits = 0;
   };
 
   // Node 1 founds the cluster. Every other node begins once the map has it.
@@ -48,6 +50,15 @@ class SimMembers {
 
   // As an admin's request to the leader of the map. It may be lost.
   void Change(const Edit& edit);
+
+  // What `kvctl cluster recover` gets from a node. Nothing if the node does not answer.
+  std::optional<client::ReplicaList> ListReplicas(NodeId node) const;
+  // As a request of that command. It may be lost.
+  void Recover(NodeId node, const client::RecoveryStep& step);
+  // Null: the node is in no cluster.
+  std::shared_ptr<const cluster::MapView> MapOf(NodeId node) const {
+    return members_.at(node).view;
+  }
 
   // The newest map that any node has.
   const cluster::CurrentMap& map() const { return newest_; }
@@ -89,6 +100,7 @@ class SimMembers {
   StoredMap ReadMap(SimNode& node);
   void Write(SimNode& node, const Edit& edit);
   void Converge(SimNode& node, cluster::Actions::Converge how);
+  void FinishSplits(SimNode& node);
   bool Admits(NodeId to, NodeId from) const;
   // Whether another node of this node's own map is running.
   bool KnowsARunningPeer(NodeId id) const;

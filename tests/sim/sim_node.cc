@@ -24,7 +24,7 @@ SimNode::SimNode(NodeId id, NodeOptions options, VirtualTime& time, SimNetwork& 
       store_(NewMedium()) {
   network_.Attach(id, [this](NodeId from, strong::PeerMessage&& message) {
     Do([this, from, shared = std::make_shared<strong::PeerMessage>(std::move(message))] {
-      engine_->Receive(from, std::move(*shared));
+      if (!on_receive || on_receive(from, *shared)) engine_->Receive(from, std::move(*shared));
     });
   });
   store_.on_commit = [this] {

@@ -108,6 +108,8 @@ class SimNode : public strong::Timers,
   std::function<void()> on_start;   // called when the engine is there
   std::function<void()> on_crash;   // called before the engine is gone
   std::function<bool()> on_commit;  // called behind commits of the store, until it says true
+  // Called before the engine gets a message. False drops the message.
+  std::function<bool(NodeId from, const strong::PeerMessage&)> on_receive;
 
  private:
   std::unique_ptr<StoreMedium> NewMedium() const;

@@ -35,8 +35,11 @@ SimServer::SimServer(SimKeyspace& keyspace, SimNode& node, uint64_t seed)
       parts_(
           {node.id(), *this, node.store(), keyspace.map(), fibers_, node.clock(),
            [this](NodeId to, const SharedStep& step, Done done) { Ask(to, step, std::move(done)); },
-           random_.Next(), keyspace.parts().change_lists}),
-      kv_(parts_, keyspace.info()) {}
+           random_.Next(), keyspace.parts().change_lists}) {}
+
+const server::ReplicatedKv& SimServer::kv() {
+  return kvs_.try_emplace(keyspace_.GroupOf(SlotId(0)), parts_, keyspace_.info()).first->second;
+}
 
 void SimServer::End() {
   parts_.CloseTransactions();
@@ -190,8 +193,7 @@ void SimKeyspace::Begin(SimNode& node) {
 }
 
 GroupId SimKeyspace::GroupOf(SlotId slot) const {
-  const placement::KeyspaceOptions& options = info_.options;
-  return strong::GroupOf(cluster::ClassIdOf(options.replicas, options.write_ack), slot);
+  return strong::GroupOf(cluster::ClassIdOf(map().Get()->map(), info_), slot);
 }
 
 std::shared_ptr<SimServer> SimKeyspace::At(NodeId node) const {

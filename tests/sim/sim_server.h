@@ -43,7 +43,8 @@ class SimServer : public server::EngineQueue,
   // Runs it on a fiber, as a request of a client or of another node. What it answers behind End is
   // not sent.
   void Serve(std::function<void()> request);
-  const server::ReplicatedKv& kv() const { return kv_; }
+  // For the keyspace's class in the present map.
+  const server::ReplicatedKv& kv();
   const server::SlotSteps& steps() const { return parts_.steps; }
   server::LeaseTables& lease_tables() { return parts_.lease_tables; }
   server::ChangeLists& change_lists() { return parts_.change_lists; }
@@ -74,7 +75,7 @@ class SimServer : public server::EngineQueue,
   std::map<uint64_t, Done> questions_;
   fiber::Pool fibers_;
   server::ReplicatedParts parts_;
-  const server::ReplicatedKv kv_;
+  std::map<GroupId, server::ReplicatedKv> kvs_;  // by the group of slot 0
 };
 
 // The servers of all nodes, and the map that they go by. It makes each anew when its node starts.

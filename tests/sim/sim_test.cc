@@ -39,6 +39,24 @@ TEST(Simulation, ChurnRemovesHealsAndTakesBackNodes) {
   EXPECT_GT(sum.nodes_taken_back, 0U);
 }
 
+TEST(Simulation, IncidentsSplitTheKeyspaceAndForceRecoveries) {
+  Report sum;
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    const Report report = Simulate(seed, LoadKind::kTransactions, Nodes::kIncidents);
+    EXPECT_EQ(report.failure, "") << "seed " << seed;
+    sum.splits += report.splits;
+    sum.recoveries += report.recoveries;
+  }
+  EXPECT_GT(sum.splits, 0U);
+  EXPECT_GT(sum.recoveries, 0U);
+}
+
+TEST(Simulation, NodesStartFromOldCopies) {
+  uint64_t old_copies = 0;
+  for (uint64_t seed = 501; seed <= 508; ++seed) old_copies += Simulate(seed).old_copies;
+  EXPECT_GT(old_copies, 0U);
+}
+
 TEST(SimClock, GoesAtItsOwnRateAndNeverBack) {
   VirtualTime time;
   const SimClock slow(time, -20'000, 0);

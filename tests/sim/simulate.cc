@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Runs a simulated cluster under one of the loads of load.h, once for each of COUNT seeds from
-// FIRST on. With "churn-" before the load, nodes also join, leave, die and return (churn.h). With
+// FIRST on. With "churn-" before the load, nodes also join, leave, die and return (churn.h).
+// "incident-" adds changes of the replication factor and forced recoveries to that. With
 // SECONDS it starts no further seed after that time, and names each seed first, in case it crashes.
 // With SIMULATE_DEBUG in the environment it logs at debug level.
 #include <fmt/format.h>
@@ -50,6 +51,13 @@ std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   return std::nullopt;
 }
 
+std::optional<metaring::sim::Nodes> NodesOf(std::string_view prefix) {
+  if (prefix.empty()) return metaring::sim::Nodes::kFixed;
+  if (prefix == "churn-") return metaring::sim::Nodes::kChanging;
+  if (prefix == "incident-") return metaring::sim::Nodes::kIncidents;
+  return std::nullopt;
+}
+
 void Add(const metaring::sim::Report& report, metaring::sim::Report& sum) {
   sum.steps += report.steps;
   sum.operations += report.operations;
@@ -60,6 +68,9 @@ void Add(const metaring::sim::Report& report, metaring::sim::Report& sum) {
   sum.nodes_removed += report.nodes_removed;
   sum.nodes_marked_out += report.nodes_marked_out;
   sum.nodes_taken_back += report.nodes_taken_back;
+  sum.old_copies += report.old_copies;
+  sum.splits += report.splits;
+  sum.recoveries += report.recoveries;
   sum.trace ^= report.trace;
   sum.longest_call_ns = std::max(sum.longest_call_ns, report.longest_call_ns);
 }
@@ -67,19 +78,20 @@ void Add(const metaring::sim::Report& report, metaring::sim::Report& sum) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  constexpr std::string_view kChurn = "churn-";
   const std::string_view name = argc > 1 ? argv[1] : "";
-  const bool churns = name.starts_with(kChurn);
-  const auto nodes = churns ? metaring::sim::Nodes::kChanging : metaring::sim::Nodes::kFixed;
-  const auto load = LoadOf(name.substr(churns ? kChurn.size() : 0));
+  const size_t load_at = name.find('-') + 1;
+  const auto nodes = NodesOf(name.substr(0, load_at));
+  const auto load = LoadOf(name.substr(load_at));
   uint64_t first = 1;
   uint64_t count = 1;
   uint64_t seconds = 0;
-  if (!load || argc > 5 || (argc > 2 && !Parse(argv[2], first)) ||
-      (argc > 3 && !Parse(argv[3], count)) || (argc > 4 && !Parse(argv[4], seconds))) {
+  if (!nodes || !load || name == "incident-keys" || argc > 5 ||
+      (argc > 2 && !Parse(argv[2], first)) || (argc > 3 && !Parse(argv[3], count)) ||
+      (argc > 4 && !Parse(argv[4], seconds))) {
     fmt::print(stderr,
-               "usage: simulate [churn-]LOAD [FIRST [COUNT [SECONDS]]]\n"
-               "LOAD: keys, transactions, history, watches, files, leases, writeback or mounts\n");
+               "usage: simulate [churn-|incident-]LOAD [FIRST [COUNT [SECONDS]]]\n"
+               "LOAD: keys, transactions, history, watches, files, leases, writeback or mounts\n"
+               "There is no incident-keys.\n");
     return 2;
   }
   // The nodes' log is useful only for a single seed.
@@ -98,7 +110,7 @@ int main(int argc, char** argv) {
       fmt::print("running {} {} {}\n", argv[0], argv[1], seed);
       std::fflush(stdout);
     }
-    const metaring::sim::Report report = metaring::sim::Simulate(seed, *load, nodes);
+    const metaring::sim::Report report = metaring::sim::Simulate(seed, *load, *nodes);
     Add(report, sum);
     if (report.failure.empty()) continue;
     ++failures;
@@ -108,10 +120,10 @@ int main(int argc, char** argv) {
   fmt::print("{} steps, {} entries, {} terms, {} snapshots, {} rotten logs, {} operations judged, ",
              sum.steps, sum.entries, sum.terms, sum.snapshots, sum.rotted, sum.operations);
   fmt::print("longest call {} ms, trace {:016x}\n", sum.longest_call_ns / 1'000'000, sum.trace);
-  if (churns) {
-    fmt::print("{} nodes removed, {} marked out, {} taken back\n", sum.nodes_removed,
-               sum.nodes_marked_out, sum.nodes_taken_back);
-  }
+  fmt::print("{} nodes removed, {} marked out, {} taken back, ", sum.nodes_removed,
+             sum.nodes_marked_out, sum.nodes_taken_back);
+  fmt::print("{} old copies, {} splits, {} recoveries\n", sum.old_copies, sum.splits,
+             sum.recoveries);
   fmt::print("{} of {} seeds failed\n", failures, seed - first);
   return failures == 0 ? 0 : 1;
 }

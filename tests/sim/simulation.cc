@@ -53,15 +53,16 @@ class Simulation {
   std::string Picture();
 
   Random random_;
-  const bool changes_;  // Nodes::kChanging
+  const bool changes_;  // not Nodes::kFixed
   const int64_t lease_ns_;
   const int64_t drift_ppm_;  // of clocks, at most
   const uint32_t flush_one_in_;
   const bool lmdb_;
-  const bool rots_;      // a log, once
-  const bool replaces_;  // disks by empty ones, one after the other
-  const bool checks_;    // the scrub runs, with all else of strong/integrity
-  const bool term_ids_;  // raft/term.h
+  const bool rots_;        // a log, once
+  const bool replaces_;    // disks by empty ones, one after the other
+  const bool checks_;      // the scrub runs, with all else of strong/integrity
+  const bool term_ids_;    // raft/term.h
+  const bool rolls_back_;  // nodes start from old copies
   const raft::WriteAck write_ack_;
   placement::KeyspaceOptions keyspace_;
   std::vector<GroupId> groups_;
@@ -93,7 +94,7 @@ placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load, u
 std::vector<GroupId> SomeGroups(const placement::KeyspaceOptions& keyspace, LoadKind load,
                                 Nodes nodes, Random& random) {
   // A ring needs more slots than replicas to place them on different nodes.
-  const size_t least = nodes == Nodes::kChanging ? 5 : load == LoadKind::kKeys ? 1 : 2;
+  const size_t least = nodes != Nodes::kFixed ? 5 : load == LoadKind::kKeys ? 1 : 2;
   std::vector<GroupId> groups(least + random.Below(3));
   const strong::ClassId of_class = cluster::ClassIdOf(keyspace.replicas, keyspace.write_ack);
   for (size_t i = 0; i < groups.size(); ++i) {
@@ -104,7 +105,7 @@ std::vector<GroupId> SomeGroups(const placement::KeyspaceOptions& keyspace, Load
 
 Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
     : random_(seed),
-      changes_(nodes == Nodes::kChanging),
+      changes_(nodes != Nodes::kFixed),
       lease_ns_(static_cast<int64_t>(60 + random_.Below(200)) * kMillisecond),
       drift_ppm_(random_.OneIn(2) ? raft::LeaseLimits().drift_ppm : 10'000),
       flush_one_in_(static_cast<uint32_t>(4 + random_.Below(40))),
@@ -113,12 +114,14 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
       checks_(seed > 500),
       term_ids_(checks_ ? seed % 3 != 0 : seed % 5 == 0),
+      rolls_back_(checks_ && !rots_ && !replaces_ && !changes_),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load, seed)),
       groups_(SomeGroups(keyspace_, load, nodes, random_)),
       cluster_(changes_ ? kMachines : static_cast<int>(3 + random_.Below(3)), random_.Next(),
                [this](NodeId) { return OptionsOf(random_); }),
-      faults_({cluster_, invariants_, groups_, write_ack_, lease_ns_, rots_, replaces_, changes_},
+      faults_({cluster_, invariants_, groups_, write_ack_, lease_ns_, rots_, replaces_, changes_,
+               rolls_back_},
               random_.Next()) {
   cluster_.network.filter = [this](NodeId from, NodeId, const strong::PeerMessage& message) {
     invariants_.CheckMessage(from, message);
@@ -144,8 +147,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
         SimMembers::Parts{cluster_, invariants_, lease_ns_, slots,
                           [this](SimNode& node) { faults_.Kill(node); }},
         random_.Next());
-    churn_ = std::make_unique<Churn>(
-        Churn::Parts{cluster_, *members_, faults_, keyspace_, lease_ns_}, random_.Next());
+    churn_ = std::make_unique<Churn>(Churn::Parts{cluster_, *members_, faults_, keyspace_,
+                                                  lease_ns_, nodes == Nodes::kIncidents},
+                                     random_.Next());
     parts.map = &members_->map();
   }
   switch (load) {
@@ -193,7 +197,7 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   engine.install_bytes_max = rots_ ? 1 << 20 : 256 << random.Below(6);
   // A crash between two Txns of an installation costs a replica its state, and no majority of three
   // survives that and a log that rots, or a disk that is replaced.
-  if (replaces_ || changes_) engine.install_bytes_max = 1 << 20;
+  if (replaces_ || changes_ || rolls_back_) engine.install_bytes_max = 1 << 20;
   // Every other clock is as wrong as leases can bear.
   options.clock_rate_ppm = Lag{-drift_ppm_, drift_ppm_}.Draw(random);
   if (random.OneIn(2)) options.clock_rate_ppm = random.OneIn(2) ? drift_ppm_ : -drift_ppm_;
@@ -235,13 +239,17 @@ void Simulation::AwaitRest() {
   churn_->Stop();
   int64_t at_rest = 0;
   for (int64_t leases = 0; at_rest < 4 && invariants_.broken().empty(); ++leases) {
-    const std::string why = members_->WhyUnsettled();
+    const std::string why =
+        churn_->recovery().is_running() ? "the recovery does not end" : members_->WhyUnsettled();
     at_rest = why.empty() ? at_rest + 1 : 0;
     if (leases > kPatienceLeases && !why.empty()) {
       return invariants_.Fail("it is healed, but " + why + Picture());
     }
     Until(lease_ns_, [] { return false; });
   }
+  const auto view = members_->map().Get();
+  const strong::ClassId now = cluster::ClassIdOf(view->map(), view->map().keyspaces.at(0));
+  for (GroupId& group : groups_) group = strong::GroupOf(now, strong::SlotOf(group));
 }
 
 void Simulation::CheckStep(SimNode& node) {
@@ -368,6 +376,7 @@ Report Simulation::Run() {
   if (invariants_.broken().empty()) Heal();
   if (invariants_.broken().empty()) Finish();
   report_.rotted = faults_.rotted() ? 1 : 0;
+  report_.old_copies = faults_.old_copies();
   report_.failure = invariants_.broken();
   report_.trace = cluster_.time.trace();
   report_.terms = invariants_.terms();
@@ -377,6 +386,8 @@ Report Simulation::Run() {
     report_.nodes_removed = members_->counts().removed;
     report_.nodes_marked_out = members_->counts().marked_out;
     report_.nodes_taken_back = members_->counts().taken_back;
+    report_.splits = members_->counts().splits;
+    report_.recoveries = churn_->recovery().finished();
   }
   return report_;
 }

@@ -24,8 +24,9 @@ enum class LoadKind : uint8_t {
 };
 
 enum class Nodes : uint8_t {
-  kFixed,     // faults move replicas at random
-  kChanging,  // nodes join, leave, die and return (churn.h), and the controller moves replicas
+  kFixed,      // faults move replicas at random
+  kChanging,   // nodes join, leave, die and return (churn.h), and the controller moves replicas
+  kIncidents,  // the same, with `alter` and `recover`; only for loads that use a SimKeyspace
 };
 
 struct Report {
@@ -41,6 +42,9 @@ struct Report {
   uint64_t nodes_removed = 0;
   uint64_t nodes_marked_out = 0;
   uint64_t nodes_taken_back = 0;
+  uint64_t old_copies = 0;
+  uint64_t splits = 0;
+  uint64_t recoveries = 0;
 };
 
 Report Simulate(uint64_t seed, LoadKind load = LoadKind::kKeys, Nodes nodes = Nodes::kFixed);

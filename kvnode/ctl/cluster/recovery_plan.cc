@@ -265,11 +265,44 @@ class RecoveryPlanner {
   RecoveryPlan plan_;
 };
 
+// The orders for one slot depend on each other, so they are sent together.
+std::map<uint32_t, std::vector<client::RecoveryOrder>> BySlot(
+    const std::vector<client::RecoveryOrder>& orders) {
+  std::map<uint32_t, std::vector<client::RecoveryOrder>> by_slot;
+  for (const auto& order : orders) by_slot[order.group.value() & 0xffff].push_back(order);
+  return by_slot;
+}
+
 }  // namespace
 
 RecoveryPlan PlanRecovery(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
                           const ReplicaLists& survivors, placement::EventualNodes eventual) {
   return RecoveryPlanner(map, lost, survivors, std::move(eventual)).Plan();
+}
+
+RecoverySteps FencingSteps(const RecoveryPlan& plan, const RecoveryPlan& previous,
+                           const std::vector<NodeId>& lost) {
+  if (plan.map_node == NodeId() || plan.map_node != previous.map_node) return {};
+  if (plan.map_orders != previous.map_orders) return {};
+  return {{plan.map_node, {.lost = lost, .orders = plan.map_orders, .fence = true}}};
+}
+
+RecoverySteps ForcingSteps(const RecoveryPlan& plan, const RecoveryPlan& previous,
+                           const std::vector<NodeId>& lost) {
+  RecoverySteps steps;
+  for (const auto& [node, orders] : plan.orders) {
+    const auto earlier = previous.orders.find(node);
+    if (earlier == previous.orders.end()) continue;
+    auto before = BySlot(earlier->second);
+    client::RecoveryStep step{.lost = lost};
+    for (const auto& [slot, now] : BySlot(orders)) {
+      const bool fits = step.orders.size() + now.size() <= client::kRecoveryOrdersMax;
+      if (fits && now == before[slot])
+        step.orders.insert(step.orders.end(), now.begin(), now.end());
+    }
+    if (!step.orders.empty()) steps[node] = std::move(step);
+  }
+  return steps;
 }
 
 }  // namespace metaring::ctl

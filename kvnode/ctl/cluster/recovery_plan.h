@@ -68,6 +68,16 @@ struct RecoveryPlan {
 RecoveryPlan PlanRecovery(const placement::ClusterMap& map, const std::vector<NodeId>& lost,
                           const ReplicaLists& survivors, placement::EventualNodes eventual = {});
 
+using RecoverySteps = std::map<NodeId, client::RecoveryStep>;
+
+// What to send for the cluster map, and for the slots. The lists are not one snapshot, so a group
+// whose members are changing can look as if it had no majority. An order is therefore sent only if
+// the previous survey led to it too.
+RecoverySteps FencingSteps(const RecoveryPlan& plan, const RecoveryPlan& previous,
+                           const std::vector<NodeId>& lost);
+RecoverySteps ForcingSteps(const RecoveryPlan& plan, const RecoveryPlan& previous,
+                           const std::vector<NodeId>& lost);
+
 }  // namespace metaring::ctl
 
 #endif  // METARING_KVNODE_CTL_CLUSTER_RECOVERY_PLAN_H_

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <map>
 #include <thread>
 #include <utility>
 
@@ -150,14 +149,6 @@ Status RefreshSurvey(const client::RemoteOptions& options, const std::vector<Nod
   }
 }
 
-// The orders for one slot depend on each other, so they are sent together.
-std::map<uint32_t, std::vector<client::RecoveryOrder>> BySlot(
-    const std::vector<client::RecoveryOrder>& orders) {
-  std::map<uint32_t, std::vector<client::RecoveryOrder>> by_slot;
-  for (const auto& order : orders) by_slot[order.group.value() & 0xffff].push_back(order);
-  return by_slot;
-}
-
 // One caller.
 class RecoveryRun {
  public:
@@ -174,10 +165,11 @@ class RecoveryRun {
       std::string now;
       if (!MembersWhere(survey_.map, lost_, true).empty()) {
         now = "fencing the lost nodes";
-        Fence(plan);
+        Send(FencingSteps(plan, previous_, lost_));
       } else if (plan.without_leader > 0) {
         now = fmt::format("{} groups have no leader", plan.without_leader);
-        Force(plan);
+        if (!plan.map_orders.empty()) Send(FencingSteps(plan, previous_, lost_));
+        Send(ForcingSteps(plan, previous_, lost_));
       } else {
         now = "resolving prepared transactions";
         const bool settled = Settle();
@@ -200,39 +192,15 @@ class RecoveryRun {
   }
 
  private:
-  // The lists are not one snapshot, so a group whose members are changing can look as if it had no
-  // majority. An order is sent only if two surveys in a row lead to it.
-  void Fence(const RecoveryPlan& plan) {
-    if (plan.map_node == NodeId() || plan.map_node != previous_.map_node) return;
-    if (plan.map_orders != previous_.map_orders) return;
-    Send({{plan.map_node, {.lost = lost_, .orders = plan.map_orders, .fence = true}}});
-  }
-
-  void Force(const RecoveryPlan& plan) {
-    if (!plan.map_orders.empty()) Fence(plan);
-    std::map<NodeId, client::RecoveryStep> steps;
-    for (const auto& [node, orders] : plan.orders) {
-      auto before = BySlot(previous_.orders[node]);
-      client::RecoveryStep step{.lost = lost_};
-      for (const auto& [slot, now] : BySlot(orders)) {
-        const bool fits = step.orders.size() + now.size() <= client::kRecoveryOrdersMax;
-        if (fits && now == before[slot])
-          step.orders.insert(step.orders.end(), now.begin(), now.end());
-      }
-      if (!step.orders.empty()) steps[node] = std::move(step);
-    }
-    Send(steps);
-  }
-
   bool Settle() {
-    std::map<NodeId, client::RecoveryStep> steps;
+    RecoverySteps steps;
     for (const auto& [node, list] : survey_.survivors)
       steps[node] = {.lost = lost_, .settle = true};
     return Send(steps);
   }
 
   // Whether every step was done completely. The next survey shows what a failed one left undone.
-  bool Send(const std::map<NodeId, client::RecoveryStep>& steps) {
+  bool Send(const RecoverySteps& steps) {
     std::vector<client::ClusterNode> nodes;
     nodes.reserve(steps.size());
     for (const auto& [id, step] : steps) nodes.push_back(*placement::FindNode(survey_.map, id));

@@ -10,16 +10,13 @@
 #include <utility>
 #include <vector>
 
-#include "kvnode/base/logging.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/cluster/recovery_driver.h"
 #include "kvnode/placement/dedicated_class.h"
-#include "kvnode/placement/fence.h"
-#include "kvnode/server/member/keyspace_splits.h"
 
 namespace metaring::server {
 namespace {
 
-constexpr char kRecoveryLog[] = "recovery";
 constexpr size_t kSettledPerSlotMax = 1024;
 constexpr std::chrono::milliseconds kMapLeaderPoll{10};
 constexpr std::chrono::seconds kMapLeaderWait{2};
@@ -41,32 +38,6 @@ std::vector<NodeId> AlivePeers(const Member& member) {
     if (peer.health.liveness == cluster::Liveness::kAlive) alive.push_back(peer.node);
   }
   return alive;
-}
-
-client::ReplicaReport ReportOn(const strong::Engine& engine, const placement::ClusterMap& map,
-                               GroupId group) {
-  const raft::Core& core = *engine.CoreOf(group);
-  client::ReplicaReport report;
-  report.group = group;
-  report.term = core.term().value();
-  report.last_index = core.log().last_index().value();
-  report.last_term = core.log().last_term().value();
-  for (const raft::Member& member : core.configuration().members()) {
-    if (member.role != raft::MemberRole::kVoter) continue;
-    report.voters.push_back(member.node);
-    if (member.in_sync) report.in_sync.push_back(member.node);
-  }
-  report.leads =
-      core.role() == raft::Role::kLeader && core.log().TermAt(core.commit_index()) == core.term();
-  report.damaged = core.damaged();
-  report.left = core.HasLeft();
-  report.stopped = core.stopped();
-  for (const placement::ReplicaClass& each : map.classes) {
-    if (!each.IsDedicated()) continue;
-    const strong::SplitOrder order = SplitOrderOf(each, strong::SlotOf(group));
-    if (order.parent == group && engine.AwaitsSplit(order)) report.unsplit.push_back(each.id);
-  }
-  return report;
 }
 
 Status CheckLostNodes(const Member& member, const cluster::MapView& view,
@@ -115,61 +86,6 @@ Status EnsureMapReplica(Member& member) {
   return {};
 }
 
-Status Execute(strong::Engine& engine, const placement::ClusterMap& map,
-               const client::RecoveryOrder& order) {
-  if (order.action == client::RecoveryAction::kForce) {
-    return engine.Force(order.group, {raft::LogIndex(order.last_index), raft::Term(order.last_term),
-                                      raft::Term(order.term), order.learners});
-  }
-  const auto& of = *placement::FindClassById(map, strong::ClassOf(order.group).value());
-  strong::SplitOrder split = SplitOrderOf(of, strong::SlotOf(order.group));
-  split.discard = order.action == client::RecoveryAction::kSplitDiscard;
-  return engine.Split(split);
-}
-
-void ExecuteAll(strong::Engine& engine, const placement::ClusterMap& map,
-                const std::vector<client::RecoveryOrder>& orders) {
-  size_t forced = 0;
-  size_t empty = 0;
-  for (const client::RecoveryOrder& order : orders) {
-    if (const Status done = Execute(engine, map, order); !done) {
-      LogInfo(kRecoveryLog, "skipped group {:#x}: {}", order.group.value(), done.error().message);
-    } else if (order.action == client::RecoveryAction::kForce) {
-      ++forced;
-      if (order.last_index == 0) ++empty;
-    }
-  }
-  if (forced == 0) return;
-  LogWarn(
-      kRecoveryLog,
-      "forced this node to be the only voter of {} groups, of which {} start empty; writes that "
-      "only the lost nodes had are gone",
-      forced, empty);
-}
-
-// A split can reach a survivor before the map that ordered it. If that map is lost, the keyspace's
-// data is in groups of a class that the map lacks; this adds the class again.
-void RestoreSplitClasses(placement::ClusterMap& map, const strong::SplitTable& splits) {
-  for (const placement::KeyspaceInfo& keyspace : map.keyspaces) {
-    if (placement::FindDedicatedClass(map, keyspace.id) != nullptr) continue;
-    const strong::ClassId parent = cluster::ClassIdOf(map, keyspace);
-    for (uint32_t slot = 0; slot < map.ring_size; ++slot) {
-      const GroupId shared = strong::GroupOf(parent, SlotId(static_cast<uint16_t>(slot)));
-      if (!splits.HasLeft(shared, keyspace.id)) continue;
-      placement::ReplicaClass& restored = map.classes.emplace_back();
-      restored.replicas = keyspace.options.replicas;
-      restored.write_ack = keyspace.options.write_ack;
-      restored.founded = true;
-      restored.since = map.epoch + 1;
-      restored.keyspace = keyspace.id;
-      restored.id = strong::ClassOf(splits.Owner(shared, keyspace.id)).value();
-      restored.parent = parent.value();
-      restored.splitting = true;
-      break;
-    }
-  }
-}
-
 Status FenceLostNodes(Member& member, const std::vector<NodeId>& lost, Member::TimePoint deadline) {
   // A map group that was just forced needs a log sync to elect its leader.
   const auto latest = std::min(deadline, std::chrono::steady_clock::now() + kMapLeaderWait);
@@ -177,9 +93,7 @@ Status FenceLostNodes(Member& member, const std::vector<NodeId>& lost, Member::T
     std::this_thread::sleep_for(kMapLeaderPoll);
   }
   const auto fence = [&](cluster::ClusterState& state) {
-    Result<bool> fenced = placement::FenceLost(state.map, lost);
-    if (fenced && *fenced) RestoreSplitClasses(state.map, member.loop().reads().splits());
-    return fenced;
+    return cluster::FenceAndRestoreSplits(state.map, lost, member.loop().reads().splits());
   };
   return member.keeper().Change(fence, deadline);
 }
@@ -226,7 +140,7 @@ Result<client::ReplicaList> ListReplicas(Member& member, GroupId first) {
         list.next_group = group;
         return;
       }
-      list.replicas.push_back(ReportOn(engine, view->map(), group));
+      list.replicas.push_back(cluster::ReportOn(engine, view->map(), group));
     }
   }));
   return list;
@@ -242,8 +156,9 @@ Result<client::RecoveryResult> RunRecoveryStep(Member& member, const client::Rec
   for (const client::RecoveryOrder& order : step.orders) {
     if (order.group == cluster::kMapGroup) RETURN_IF_ERROR(EnsureMapReplica(member));
   }
-  RETURN_IF_ERROR(OnLoop(
-      member, [&](strong::Engine& engine) { ExecuteAll(engine, view->map(), step.orders); }));
+  RETURN_IF_ERROR(OnLoop(member, [&](strong::Engine& engine) {
+    cluster::ExecuteOrders(engine, view->map(), step.orders);
+  }));
   if (step.fence) RETURN_IF_ERROR(FenceLostNodes(member, step.lost, deadline));
   if (!step.settle) return client::RecoveryResult();
   return SettleTransactions(member.replicated(), view->map(), deadline);

@@ -11,6 +11,7 @@
 #include "kvnode/cluster/convergence_driver.h"
 #include "kvnode/cluster/eventual_plan.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/cluster/split_driver.h"
 #include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/member.h"
 
@@ -344,7 +345,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   work.report.eventual = eventual_->summary().report;
   if (IsEventualPending(view->map(), work.report.eventual)) work.settled = false;
   std::erase_if(work.create, [&](const ConvergenceWork::NewReplica& each) {
-    return !MayCreateReplica(engine, view->map(), each.group);
+    return !cluster::MayCreateReplica(engine, view->map(), each.group);
   });
   NoteLost(*view, work);
   PerformConvergence(engine, *view, work, [this](GroupId created) {
@@ -353,7 +354,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   });
   GiveUpLost(engine, *view);
   cluster::Converged converged = cluster::Converged::Of(work);
-  if (!AdvanceSplits(engine, view->map())) converged.acted = true;
+  if (!cluster::AdvanceSplits(engine, view->map())) converged.acted = true;
   if (!EraseDropped(engine, *view)) converged.acted = true;
   std::vector<cluster::PeerLinkStatus> refused = links_->Look();
   std::erase_if(refused, [](const cluster::PeerLinkStatus& link) { return !link.refused; });

@@ -6,14 +6,16 @@
 
 #include <gtest/gtest.h>
 
-#include <map>
 #include <string>
 #include <vector>
 
 #include "kvnode/state/layout.h"
+#include "tests/sim/node_image.h"
 #include "tests/unit/strong/cluster.h"
 
 namespace metaring::strong {
+
+using sim::NodeImage;
 
 inline constexpr int64_t kIntegritySecond = 1'000'000'000;
 
@@ -29,12 +31,6 @@ inline EngineOptions WithChecks(int64_t scrub_interval_ns = 0) {
 inline Bytes DataKey(const Bytes& key) {
   return state::StoreKey(kScope, state::KeyKind::kData, key);
 }
-
-// The files and the store of a node.
-struct NodeImage {
-  std::map<std::string, Bytes> files;
-  std::map<Bytes, Bytes> pairs;
-};
 
 class Integrity : public testing::Test {
  protected:
@@ -80,35 +76,8 @@ class Integrity : public testing::Test {
     });
   }
 
-  NodeImage ImageOf(uint64_t id) {
-    NodeImage image;
-    const std::vector<std::string> names = *cluster.node(id).disk().List();
-    for (const std::string& name : names) {
-      const auto file = cluster.node(id).disk().Open(name);
-      image.files[name] = *(*file)->ReadAt(0, *(*file)->Size());
-    }
-    const auto view = cluster.node(id).store().NewView();
-    const auto cursor = (*view)->NewCursor();
-    for (cursor->Seek({}, {}); cursor->Valid(); cursor->Next()) {
-      image.pairs.emplace(cursor->key(), cursor->value());
-    }
-    return image;
-  }
-
-  void Restore(uint64_t id, const NodeImage& image) {
-    const NodeImage now = ImageOf(id);
-    Disk& disk = cluster.node(id).disk();
-    for (const auto& [name, bytes] : now.files) EXPECT_TRUE(disk.Remove(name));
-    for (const auto& [name, bytes] : image.files) {
-      const auto file = disk.Create(name);
-      EXPECT_TRUE((*file)->WriteAt(0, bytes) && (*file)->Sync());
-    }
-    EXPECT_TRUE(disk.SyncDirectory());
-    EditStore(id, [&](store::Txn& txn) {
-      for (const auto& [key, value] : now.pairs) txn.Delete(key);
-      for (const auto& [key, value] : image.pairs) txn.Put(key, value);
-    });
-  }
+  NodeImage ImageOf(uint64_t id) { return sim::ImageOf(cluster.node(id)); }
+  void Restore(uint64_t id, const NodeImage& image) { RestoreImage(cluster.node(id), image); }
 
   GroupStatus Look(uint64_t id) { return *cluster.engine(id).Look(kGroup); }
 
