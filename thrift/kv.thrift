@@ -410,16 +410,14 @@ struct HealthCheckReply {
   1: optional Health health
   2: optional string message      // for a person; absent: nothing to say
   3: optional i64 uptime_seconds
-  // What is well and will not stay so, for a person: a certificate or a revocation list that
-  // expires soon. One sentence each; absent: none.
+  // For a person, one sentence each: a certificate or a revocation list expires soon.
   4: optional list<string> warnings
   // With check_data. Absent: not checked, as by an older node.
   140: optional bool readable     // every slot has a leader, or meets its default Consistency
   141: optional bool writable     // besides, enough replicas of each slot have free space
   142: optional string data_message  // why not, for a person
-  // Of the answering node, also without check_data. Absent: false.
-  143: optional bool disk_hung       // a write has waited for five seconds
-  144: optional bool has_lost_records  // damaged ones that no other replica can repair
+  143: optional bool disk_hung         // always: a write of this node has waited for five seconds
+  144: optional bool has_lost_records  // always: it has damaged ones that no replica can repair
 }
 
 enum Mode {
