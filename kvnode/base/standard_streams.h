@@ -8,13 +8,19 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "kvnode/base/descriptor.h"
+
 namespace metaring {
 
-// Occupies each closed one, so that reads and writes still fail with EBADF. Thread-safe.
+// Occupies each closed one. Input and output still fail with EBADF, and messages on standard error
+// are discarded. Thread-safe.
 inline void ReserveStandardDescriptors() {
   int opened = -1;
   do {
     opened = ::open("/", O_PATH);
+    if (opened != STDERR_FILENO) continue;
+    const Descriptor null(::open("/dev/null", O_WRONLY | O_CLOEXEC));
+    if (null) ::dup2(null.get(), STDERR_FILENO);
   } while (opened >= 0 && opened <= STDERR_FILENO);
   if (opened >= 0) ::close(opened);
 }

@@ -156,6 +156,9 @@ class EmbeddedCommand(ClusterTest):
             self.assertTrue((mount.start().path / closed).read_bytes() == content, closed)
             mount.end()
 
+    def test_a_message_on_a_closed_standard_error_keeps_the_exit_status(self):
+        run('sh', '-c', 'exec "$@" 2>&-', 'sh', FUSEFS, 'unmount', self.directory, status=32)
+
     @needs_root
     def test_it_works_on_a_machine_with_hundreds_of_mounts(self):
         crowd = self.directory / 'crowd'
