@@ -204,7 +204,7 @@ void Reads::Decide(uint64_t id) {
                                                state::kReadBytesMax)};
     } else if (part.votes.HasRefusal(Verdict::kDamaged) && sets.all.size() == 1) {
       error = {ErrorCode::kCorrupt,
-               "a record has a wrong checksum and no other replica; put or delete its key"};
+               "a record has a wrong checksum and no other replica; put its key again"};
     } else if (auto loss = DescribeLoss(context_, part.scope, part.votes)) {
       error.message = *std::move(loss);
     }

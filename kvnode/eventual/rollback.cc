@@ -12,6 +12,7 @@ namespace {
 // A peer drops its first replies, while it still takes this node for unreachable.
 constexpr int64_t kCallAgainMillis = 40;
 constexpr int64_t kSaveMarksMillis = 1'000;
+constexpr size_t kWitnesses = 2;
 
 Bytes MarkRowKey(NodeId node) {
   Bytes key = "w";
@@ -48,6 +49,21 @@ void RollbackWatch::Start() {
   wait_ends_ms_ = context_.NowMillis() + context_.options.request_timeout_ms / 2;
 }
 
+// A write to a sole replica sends no packet, so no peer would learn of it.
+void RollbackWatch::Announce() {
+  const std::optional<StoreMark> mark = OwnMark();
+  if (!mark || mark->durable <= std::max(opened_, std::exchange(announced_, mark->durable))) return;
+  const std::map<NodeId, bool>& members = context_.layout->members();
+  size_t told = 0;
+  auto next = members.upper_bound(context_.self);
+  for (size_t left = members.size(); left > 0 && told < kWitnesses; --left, ++next) {
+    if (next == members.end()) next = members.begin();
+    if (next->first == context_.self || !context_.IsReachable(next->first)) continue;
+    context_.exchange.Reply({next->first}, *mark, 0);
+    ++told;
+  }
+}
+
 void RollbackWatch::Tick() {
   const int64_t now = context_.NowMillis();
   if (is_waiting_ && now >= next_call_ms_) {
@@ -59,6 +75,7 @@ void RollbackWatch::Tick() {
                                           });
     }
   }
+  Announce();
   if (unsaved_.empty() || now < next_save_ms_ || context_.journal.IsStalled()) return;
   next_save_ms_ = now + kSaveMarksMillis;
   for (const NodeId node : std::exchange(unsaved_, {})) {

@@ -32,7 +32,8 @@ class RollbackWatch {
 
   // With the first map. Begins the wait for the peers.
   void Start();
-  // Repeats its calls to the peers, and stores the marks that have changed.
+  // Repeats its calls to the peers, tells some of them of new writes, and stores the marks that
+  // have changed.
   void Tick();
 
   // For the packets that leave now. Nothing below cluster version 3.
@@ -49,11 +50,13 @@ class RollbackWatch {
   void EndWait(const std::function<void()>& prepare);
 
  private:
+  void Announce();
   std::optional<StoreMark>& HeardFrom(NodeId node);
 
   Context& context_;
   const uint64_t process_;
-  uint64_t opened_ = 0;  // the journal's sequence number at Start
+  uint64_t opened_ = 0;     // the journal's sequence number at Start
+  uint64_t announced_ = 0;  // the last durable one that Announce has seen
   std::map<NodeId, std::optional<StoreMark>> heard_;
   std::set<NodeId> unsaved_;  // their marks are newer than those in the store
   int64_t next_save_ms_ = 0;

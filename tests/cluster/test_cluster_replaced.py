@@ -95,6 +95,22 @@ class Replaced(ClusterTest):
             for key in keys:
                 self.assertEqual((client.get('single', key), client.get('ks', key)), (b'y', b'x'))
 
+    def test_lost_slots_of_a_dropped_keyspace_need_no_operator(self):
+        with self.cluster.client() as client:
+            client.keyspace_create('dropped', replicas=1)
+            replicas = len(self.nodes) + RING_SIZE
+            wait_until(lambda: sum(self.cluster.status(each)[REPLICAS] for each in self.nodes)
+                       == replicas, 'each slot of "dropped" has one replica')
+            client.keyspace_drop('dropped')
+            node = self.nodes[1]
+            node.kill()
+            shutil.rmtree(self.directory_of(node))
+            node.start()
+            node.await_said('were reset to empty; no keyspace uses them')
+            client.keyspace_create('later', replicas=1)
+            for number in range(4 * RING_SIZE):
+                client.put('later', f'key-{number}', 'x')
+
     def test_a_copy_that_runs_beside_its_node_is_noticed(self):
         node = self.nodes[1]
         node.stop()

@@ -167,6 +167,7 @@ class Member : private cluster::PeerEvents {
   void NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& work) const;
   // What was on a lost data directory alone begins empty, when an admin has said so.
   void GiveUpLost(strong::Engine& engine, const cluster::MapView& view);
+  void NoteCreated(GroupId group);
   // False: there is more.
   bool EraseDropped(strong::Engine& engine, const cluster::MapView& view);
   cluster::ConvergenceInput InputOf(const strong::Engine& engine, const cluster::MapView& view);

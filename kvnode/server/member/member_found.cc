@@ -7,9 +7,11 @@
 
 #include <algorithm>
 #include <csignal>
+#include <set>
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/placement/shared_class.h"
@@ -28,6 +30,17 @@ constexpr std::chrono::milliseconds kLeadersLookEvery{20};
 constexpr std::chrono::seconds kTakeBackWithin{5};
 // Whoever leads a slot has said so by then, several times.
 constexpr int64_t kGiveUpAfterNs = 10'000'000'000;
+
+std::set<strong::ClassId> UnusedSoleClasses(const placement::ClusterMap& map) {
+  std::set<strong::ClassId> unused;
+  for (const placement::ReplicaClass& each : map.classes) {
+    if (each.replicas == 1 && !each.IsDedicated()) unused.insert(cluster::ClassIdOf(each));
+  }
+  for (auto each = map.keyspaces.begin(); each != map.keyspaces.end() && !unused.empty(); ++each) {
+    unused.erase(cluster::ClassIdOf(map, *each));
+  }
+  return unused;
+}
 
 }  // namespace
 
@@ -138,25 +151,30 @@ void Member::NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& wo
            lost);
 }
 
-// While a node is down it may be the one that has them: an earlier ring wanted them there.
+// The slots of a class without keyspaces hold nothing, so they need no operator. While a node is
+// down it may be the one that has them: an earlier ring wanted them there.
 void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {
-  if (!parts_.config.gives_up_lost_slots) return;
+  const bool is_allowed = parts_.config.gives_up_lost_slots;
+  const std::set<strong::ClassId> unused = UnusedSoleClasses(view.map());
+  if (!is_allowed && unused.empty()) return all_alive_since_ns_.reset();
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   const cluster::ConvergenceInput input = InputOf(engine, view);
   const std::vector<NodeId> others = OtherNodes(view, input.self);
   const bool all_alive = std::all_of(others.begin(), others.end(), input.is_alive);
   if (!all_alive || !all_alive_since_ns_) all_alive_since_ns_ = now_ns;
   if (now_ns < *all_alive_since_ns_ + kGiveUpAfterNs) return;
-  const std::vector<GroupId> lost = LostGroups(input);
-  if (lost.empty()) return;
-  LogWarn(kFoundLog,
-          "{} slots had their only replica on a lost data directory and were reset to empty "
-          "(--give-up-lost-slots)",
-          lost.size());
-  for (const GroupId group : lost) {
+  for (const GroupId group : LostGroups(input)) {
+    if (!is_allowed && !unused.contains(strong::ClassOf(group))) continue;
     given_up_.insert(group);
     engine.DestroyGroup(group, [this](const Status&) { Wake(); });
   }
+}
+
+void Member::NoteCreated(GroupId group) {
+  if (given_up_.erase(group) == 0 || !given_up_.empty()) return;
+  LogWarn(
+      kFoundLog, "the slots whose only replica was on a lost data directory were reset to empty{}",
+      parts_.config.gives_up_lost_slots ? " (--give-up-lost-slots)" : "; no keyspace uses them");
 }
 
 }  // namespace metaring::server

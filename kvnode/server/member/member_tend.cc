@@ -349,7 +349,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   });
   NoteLost(*view, work);
   PerformConvergence(engine, *view, work, [this](GroupId created) {
-    given_up_.erase(created);
+    NoteCreated(created);
     Wake();
   });
   GiveUpLost(engine, *view);

@@ -58,6 +58,16 @@ TEST(EventualRollback, TheOnlyReplicaFailsFromItsFirstReadUntilItsLossIsAccepted
   }
 }
 
+TEST(EventualRollback, PeersHearOfAWriteToTheOnlyReplicaWithinATick) {
+  World world({.replicas = 1});
+  const NodeId holder = world.ReplicasOf("k").front();
+  world.Run(200);
+  const StoreCopy copy = CopyBeforeAWrite(world, Level::kOne);
+  world.Run(2 * eventual::kPollIntervalMillis);
+  world.node(holder).StartFrom(copy);
+  EXPECT_EQ(ReadOf(world, holder, Level::kOne), "error");
+}
+
 TEST(EventualRollback, PeersThatHaveRestartedStillNoticeIt) {
   World world({.replicas = 1});
   const NodeId holder = world.ReplicasOf("k").front();
