@@ -14,6 +14,7 @@ from .user_input import read_text_file, resolve_path
 PEM_BYTES_MAX = 16 << 20
 _CRL = re.compile(rb'^-----BEGIN X509 CRL-----\n([^-]*)-----END', re.MULTILINE)
 _SEQUENCE, _EXPLICIT_VERSION = 0x30, 0xA0
+_MFD_CLOEXEC = 1
 
 # The DER of an issuer's name and of a serial number; together they identify a certificate.
 CertificateId = tuple[bytes, bytes]
@@ -33,14 +34,28 @@ def read_pem(file: str) -> bytes:
 @contextlib.contextmanager
 def as_file(content: bytes, origin: str) -> Iterator[str]:
     """A path for the ssl module, which loads keys and CRLs from nothing else. No disk is used.
-    In a chroot without /proc it is `origin`, the file that `content` was read from."""
-    if not os.path.isdir('/proc/self/fd'):
+    Without /proc or memfd_create it is `origin`, the file that `content` was read from."""
+    descriptor = _memory_file() if os.path.isdir('/proc/self/fd') else None
+    if descriptor is None:
         yield str(resolve_path(origin))
         return
-    with open(os.memfd_create('metaring-pem'), 'wb') as file:
+    with open(descriptor, 'wb') as file:
         file.write(content)
         file.flush()
         yield f'/proc/self/fd/{file.fileno()}'
+
+
+def _memory_file() -> int | None:
+    """A Python that was built for an old C library, such as conda-forge's, lacks os.memfd_create
+    even where the installed library has the function."""
+    try:
+        if hasattr(os, 'memfd_create'):
+            return os.memfd_create('metaring-pem')
+        import ctypes
+        descriptor: int = ctypes.CDLL(None).memfd_create(b'metaring-pem', _MFD_CLOEXEC)
+    except (ImportError, AttributeError, OSError):
+        return None
+    return descriptor if descriptor >= 0 else None
 
 
 def revoked_by(pem: bytes) -> frozenset[CertificateId]:
