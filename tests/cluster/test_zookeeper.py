@@ -2,15 +2,19 @@
 """metaring-zookeeper and metaring.zookeeper against a real ZooKeeper that fails in various ways.
 Nothing here connects to the registered addresses; test_discovery.py has the nodes."""
 
+import contextlib
 import itertools
 import os
 import pathlib
 import re
+import resource
 import shutil
 import signal
 import sys
 import tempfile
+import threading
 import time
+from unittest import mock
 
 from cluster_harness import metaring
 from harness import ROOT, ClusterTest, held_port, main, run, wait_until
@@ -19,6 +23,16 @@ from zookeeper_harness import AGENT, ENVIRONMENT, Agent, ZooKeeper, await_listed
 from metaring import zookeeper
 
 A, B, C = sorted(f'127.0.0.1:{held_port()}' for _ in range(3))
+
+
+@contextlib.contextmanager
+def without_descriptors(pid):
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    try:
+        yield
+    finally:
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
 
 
 class Agents(ClusterTest):
@@ -144,6 +158,47 @@ class Agents(ClusterTest):
         lister.await_said('cannot write')
         folder.mkdir()
         await_listed(self.file, [A])
+
+    def test_the_agent_outlasts_a_shortage_of_descriptors(self):
+        self.zookeeper.kill()
+        agent = self.agent('a', '--client-address', A)
+        agent.await_said('cannot connect')
+        with without_descriptors(agent.process.pid):
+            agent.await_said(f'{self.zookeeper.address}: OSError')
+        self.zookeeper.start()
+        agent.await_said('registered /')
+        agent.stop()
+
+    def test_the_watcher_outlasts_a_shortage_of_descriptors_or_threads(self):
+        def reports_the_shortage():
+            with self.assertRaises(metaring.Unavailable) as caught:
+                watcher.get_node_list(0)
+            return says in caught.exception.message
+        self.zookeeper.create(self.clients, [A])
+        threads = set(threading.enumerate())
+        no_threads = mock.patch('threading.Thread.start', side_effect=RuntimeError('no thread'))
+        for shortage, says in ((without_descriptors(0), 'Too many open files'),
+                               (no_threads, 'no thread')):
+            with self.subTest(says):
+                with shortage:
+                    watcher = self.watcher()
+                    wait_until(reports_the_shortage, 'the watcher has failed')
+                self.assertEqual(watcher.get_node_list(60), [A])
+                watcher.close()
+                self.assertLessEqual(set(threading.enumerate()), threads)
+
+    def test_the_watcher_outlasts_an_unexpected_error(self):
+        self.zookeeper.create(self.clients, [A])
+        with mock.patch.object(zookeeper.Registry, 'read', side_effect=MemoryError) as read:
+            watcher = self.watcher()
+            wait_until(lambda: read.called, 'the watcher has failed')
+        self.assertEqual(watcher.get_node_list(60), [A])
+
+    def test_the_watcher_takes_the_timeout_of_kazoo(self):
+        self.zookeeper.create(self.clients, [A])
+        with zookeeper.NodeWatcher(self.zookeeper.address, self.path, timeout=5) as watcher:
+            self.assertEqual(watcher.get_node_list(60), [A])
+        self.assertRaises(metaring.InvalidArgument, zookeeper.NodeWatcher, C, timeout=0)
 
     def test_get_node_list(self):
         def nodes(timeout=60):

@@ -20,7 +20,7 @@ from typing import Any
 
 from . import fork
 from .errors import Error, InvalidArgument, NotFound, Unavailable
-from .zookeeper_session import Session
+from .zookeeper_session import Session, as_error
 
 __all__ = ['NodeWatcher', 'get_node_list']
 
@@ -91,7 +91,8 @@ class NodeWatcher:
 
     def __init__(self, hosts: str, path: str = DEFAULT_PATH, **kazoo_options: Any) -> None:
         """`hosts` is 'HOST:PORT,HOST:PORT'. Further options, such as those for TLS, go to
-        KazooClient. InvalidArgument; Unsupported if kazoo is not installed."""
+        KazooClient; `timeout` is the session timeout in seconds. InvalidArgument; Unsupported if
+        kazoo is not installed."""
         self._hosts = hosts
         self._path = f'{check_path(path)}/clients'
         self._options = kazoo_options
@@ -137,9 +138,13 @@ class NodeWatcher:
         with self._lock:
             if self._thread is None and not self._closed:
                 session = Session(self._hosts, **self._options)
-                self._thread = threading.Thread(target=self._follow, args=(session,),
-                                                name='metaring-zookeeper', daemon=True)
-                self._thread.start()
+                thread = threading.Thread(target=self._follow, args=(session,),
+                                          name='metaring-zookeeper', daemon=True)
+                try:
+                    thread.start()
+                    self._thread = thread
+                except RuntimeError as error:  # the next get_node_list tries again
+                    self._failure = as_error(error, 'start a thread')
 
     def _follow(self, session: Session) -> None:
         registry = Registry(session, self._path)
@@ -149,7 +154,8 @@ class NodeWatcher:
                 session.poll()
                 self._take(registry.read())
                 failing = False
-            except Error as error:
+            except Exception as raised:
+                error = as_error(raised, f'follow {self._path} in ZooKeeper')
                 if self._addresses and not failing:
                     _log.warning('%s; keeping the last list of nodes', error.message)
                 self._failure, failing = error, True

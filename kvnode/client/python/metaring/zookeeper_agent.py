@@ -18,7 +18,7 @@ from .node_list import parse_endpoint
 from .user_input import read_text_file
 from .zookeeper import DEFAULT_PATH, POLL_SECONDS, Registry, check_path, is_address
 from .zookeeper_file import NodeListFile
-from .zookeeper_session import SESSION_SECONDS, Session
+from .zookeeper_session import SESSION_SECONDS, Session, as_error
 
 _PROGRAM = 'metaring-zookeeper'
 _LINGER_SECONDS = 60.0
@@ -117,7 +117,8 @@ class _Readiness:
 class _Job:
     """Work that is repeated for ever. A failure is logged when it begins, and so is its end."""
 
-    def __init__(self, success: str, work: Callable[[], None]) -> None:
+    def __init__(self, action: str, success: str, work: Callable[[], None]) -> None:
+        self._action = action
         self._success = success
         self._work = work
         self._logged = ''
@@ -126,8 +127,8 @@ class _Job:
         try:
             self._work()
             level, outcome = logging.INFO, self._success
-        except Error as error:
-            level, outcome = logging.WARNING, error.message
+        except Exception as error:
+            level, outcome = logging.WARNING, as_error(error, self._action).message
         if outcome != self._logged:
             _log.log(level, '%s', outcome)
             self._logged = outcome
@@ -139,7 +140,8 @@ class _Agent:
         path = check_path(options.path)
         credentials = options.credentials_file and _read_credentials(options.credentials_file)
         self._session = Session(options.servers, options.session_timeout, credentials or None)
-        self._connect = _Job(f'connected to ZooKeeper at {options.servers}', self._session.poll)
+        self._connect = _Job('connect to ZooKeeper',
+                             f'connected to ZooKeeper at {options.servers}', self._session.poll)
         self._jobs: list[_Job] = []
         self._files: list[NodeListFile] = []
         self._stopping = False
@@ -177,7 +179,7 @@ class _Agent:
                 self._session.set_registered(znode, False)
                 raise
             self._session.set_registered(znode, True)
-        self._jobs.append(_Job(f'registered {znode}', register))
+        self._jobs.append(_Job(f'register {znode}', f'registered {znode}', register))
 
     def _add_file(self, parent: str, name: str | None, linger: float) -> None:
         if name is None:
@@ -194,7 +196,7 @@ class _Agent:
             if not addresses:
                 raise NotFound(f'no node is registered at {parent}; {file.path} stays as it is')
         self._files.append(file)
-        self._jobs.append(_Job(f'following {parent}', update))
+        self._jobs.append(_Job(f'follow {parent}', f'following {parent}', update))
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

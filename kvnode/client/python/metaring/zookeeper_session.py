@@ -8,12 +8,13 @@ ZooKeeper that has lost its data refuses its former clients for ever.
 
 import contextlib
 import logging
+import math
 import threading
 import time
 from collections.abc import Iterator
 from typing import Any
 
-from .errors import InvalidArgument, PermissionDenied, Unavailable, Unsupported
+from .errors import Error, InvalidArgument, PermissionDenied, Unavailable, Unsupported
 
 try:
     from kazoo import exceptions, security
@@ -30,6 +31,13 @@ _kazoo_log = logging.getLogger('metaring.zookeeper.kazoo')
 _kazoo_log.setLevel(logging.CRITICAL)
 
 
+def as_error(error: Exception, action: str) -> Error:
+    """For loops that must outlast any failure, such as a shortage of descriptors or threads."""
+    if isinstance(error, Error):
+        return error
+    return Unavailable(f'cannot {action}: {type(error).__name__}: {error}'.removesuffix(': '))
+
+
 class Session:
     """One caller. `poll`, `children` and `set_registered` raise Unavailable while ZooKeeper does
     not answer, and PermissionDenied if it refuses."""
@@ -37,9 +45,14 @@ class Session:
     def __init__(self, hosts: str, seconds: float = SESSION_SECONDS,
                  credentials: str | None = None, **kazoo_options: Any) -> None:
         """`seconds` is the session timeout. With `credentials`, 'USER:PASSWORD', everybody can
-        read the znodes that this session creates, and only that user can change them."""
+        read the znodes that this session creates, and only that user can change them.
+        Kazoo's option `timeout` is another name for `seconds`."""
         if KazooClient is None:
             raise Unsupported('ZooKeeper discovery needs kazoo: install python3-kazoo')
+        seconds = kazoo_options.pop('timeout', seconds)
+        if not isinstance(seconds, (int, float)) or not 0 < seconds < math.inf:
+            raise InvalidArgument(f'invalid ZooKeeper session timeout {seconds!r:.200}: expected a '
+                                  'positive number of seconds')
         self._hosts = hosts
         self._seconds = seconds
         self._options = {'connection_retry': _RECONNECT, 'logger': _kazoo_log, **kazoo_options}
@@ -98,17 +111,23 @@ class Session:
         """Ends the session, which removes its ephemeral znodes."""
         client, self._client = self._client, None
         if client is not None:
-            with contextlib.suppress(exceptions.KazooException):
+            # A client that failed to start raises from stop, after it has stopped its threads.
+            with contextlib.suppress(Exception):
                 client.stop()
+            with contextlib.suppress(Exception):
                 client.close()
 
     def _connect(self) -> None:
         self.close()
         self._changed.set()
-        self._client = KazooClient(self._hosts, timeout=self._seconds, **self._options)
-        self._client.add_listener(self._note_change)
-        self._connected_at = time.monotonic()
-        self._client.start_async().wait(min(self._seconds, 2))
+        try:
+            self._client = KazooClient(self._hosts, timeout=self._seconds, **self._options)
+            self._client.add_listener(self._note_change)
+            self._connected_at = time.monotonic()
+            self._client.start_async().wait(min(self._seconds, 2))
+        except Exception as error:
+            self.close()
+            raise as_error(error, f'connect to ZooKeeper at {self._hosts}') from None
 
     def _note_change(self, _event: object) -> None:
         self._changed.set()
