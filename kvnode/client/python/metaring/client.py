@@ -6,6 +6,7 @@
         client.get('settings', 'colour')  # b'red'
 """
 
+import contextlib
 import dataclasses
 import os
 import random
@@ -19,7 +20,7 @@ from . import admin, fork
 from .any_keyspace import EventualOptions, Keyspace, Level
 from .bulk import BulkWriter
 from .config import (DEADLINE_MS_MAX, Config, default_config_file, load_config, parse_read_mode)
-from .errors import InvalidArgument, Stale, Unsupported
+from .errors import Error, Exists, InvalidArgument, Stale, Unsupported
 from .eventual import EventualState
 from .history import Version
 from .keyspace import Item
@@ -36,6 +37,7 @@ from .siblings import Merge
 from .slot_reads import SlotReads, bound_target, multi_get, scan_page, scan_request
 from .transaction import Duration, Text, Transaction, TransactReply, to_millis
 from .volume import Volume
+from .volume_format import format_transaction
 from .watch import Watcher
 from .wire.kv import ttypes
 
@@ -98,6 +100,7 @@ class Client:
         self.read_cache = ReadCache(read_cache_bytes, read_cache_ttl)
         shown = f'metaring-python {VERSION} {name}'.strip().encode('ascii', 'replace')
         self._nodes = NodeSet(chosen, shown[:_NAME_BYTES_MAX].decode(), source)
+        self._config, self._source, self._name = chosen.with_absolute_paths(), source, name
         self.eventual = EventualState(self._nodes)
         self._eventual_options = EventualOptions().override(consistency, session, merge)
         self._lock = threading.Lock()
@@ -123,6 +126,18 @@ class Client:
     def reload_certificates(self) -> None:
         """Reads the files of ca, cert, key and crl anew, for connections to come."""
         self._nodes.reload_certificates()
+
+    def connection_options(self) -> dict[str, Any]:
+        """Arguments with which another process connects as this client does. They can be pickled:
+        certificates are named by path, and a function of nodes is replaced by the known nodes."""
+        config = self._config
+        entries = config.endpoints if self._source is None else self._nodes.nodes()
+        return {'endpoints': [str(each) if isinstance(each, Endpoint) else f'file:{each}'
+                              for each in entries],
+                'ca': config.ca, 'cert': config.cert, 'key': config.key, 'crl': config.crl,
+                'server_name': config.server_name, 'cluster_id': config.cluster_id,
+                'insecure_plain_text': config.insecure_plain_text, 'timeout': self.timeout,
+                'read_mode': self.read_mode, 'name': self._name}
 
     # --- one keyspace ---
 
@@ -190,6 +205,27 @@ class Client:
         """The files of a volume, by path."""
         return Volume(self.keyspace(name))
 
+    def create_volume(self, name: str, *, block_size: int = 64 << 10, small_limit: int = 4 << 10,
+                      max_bytes: int = 0, max_inodes: int = 0, catalog: bool = False,
+                      timeout: float | None = None) -> Volume:
+        """As `kvctl volume create`. Sizes are in bytes; a maximum of 0 means no limit. The root
+        directory belongs to the process's user and group. Exists, InvalidArgument.
+
+        An outage during the call can leave an empty keyspace; keyspace_drop removes it."""
+        transaction = format_transaction(block_size, small_limit, max_bytes, max_inodes, catalog)
+        if catalog:
+            self._require_version_2('a catalog volume', timeout)
+        self.keyspace_create(name, placement=admin.Placement.PARENT, timeout=timeout)
+        try:
+            is_formatted = self.transact(name, transaction, timeout=timeout).succeeded
+        except Error:
+            with contextlib.suppress(Error):
+                self.keyspace_drop(name, timeout=timeout)
+            raise
+        if not is_formatted:
+            raise Exists(f'the keyspace {name!r} already contains a volume')
+        return self.volume(name)
+
     # --- the node and the cluster ---
 
     def health_check(self, *, timeout: float | None = None, check_data: bool = True
@@ -236,7 +272,7 @@ class Client:
         if keep_versions or keep_for is not None:
             wanted.keep_versions = keep_versions
             wanted.keep_for_ms = None if keep_for is None else to_millis(keep_for, 'keep_for')
-            self._require_history(timeout)
+            self._require_version_2('keeping history', timeout)
         request = ttypes.KeyspaceCreateRequest(keyspace=wanted)
         try:
             reply = self.call('keyspace_create', request, Repeatable.IF_NOT_BEGUN, timeout)
@@ -257,14 +293,14 @@ class Client:
         request = ttypes.KeyspaceAlterRequest(
             name=name, keep_versions=keep_versions,
             keep_for_ms=0 if keep_for is None else to_millis(keep_for, 'keep_for'))
-        self._require_history(timeout)
+        self._require_version_2('keeping history', timeout)
         self.call('keyspace_alter', request, Repeatable.ALWAYS, timeout)
 
-    def _require_history(self, timeout: float | None) -> None:
-        """An older node would ignore the settings."""
+    def _require_version_2(self, feature: str, timeout: float | None) -> None:
+        """For what an older node would accept, and then ignore or fail to read."""
         reply = self._read('cluster_map', ttypes.ClusterMapRequest(), timeout)
         if (reply.cluster_version or 1) < 2:
-            raise Unsupported('keeping history needs cluster version 2; upgrade all nodes, then '
+            raise Unsupported(f'{feature} needs cluster version 2; upgrade all nodes, then '
                               'run `kvctl cluster upgrade`')
 
     def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:

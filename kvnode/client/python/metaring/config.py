@@ -47,6 +47,12 @@ class Config:
         if not self.insecure_plain_text and not all(files):
             raise InvalidArgument('ca, cert and key are all required for TLS')
 
+    def with_absolute_paths(self) -> 'Config':
+        """The same files, whatever the working directory is later."""
+        ca, cert, key, crl = (path and str(resolve_path(path).absolute())
+                              for path in (self.ca, self.cert, self.key, self.crl))
+        return dataclasses.replace(self, ca=ca, cert=cert, key=key, crl=crl)
+
 
 def parse_read_mode(given: object) -> ReadMode:
     """'lease', 'read_index', 'stale' or the ReadMode itself. InvalidArgument."""
