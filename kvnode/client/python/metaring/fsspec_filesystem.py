@@ -9,20 +9,28 @@ protocol; importing this module does so too.
 """
 
 import datetime
+import errno
 import posixpath
-import secrets
+import shutil
 import stat
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import fsspec
-from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 
 from .client import Client
-from .errors import InvalidArgument, NotDirectory, NotFound, TooManyLinks
+from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
+                     NotFound, TooManyLinks)
+from .fsspec_move import COPY_BYTES, Mover, temporary_beside
+from .fsspec_move_plan import MovePlanner, Name
 from .volume import Volume
+from .volume_calls import encoded
+from .volume_errors import about_path
 from .volume_stat import NANOS, Stat
 
-_COPY_BYTES = 4 << 20
+# The errors that say that a path leads to no file. After any other, the file may exist.
+_MISSING = (NotFound, NotDirectory, TooManyLinks, NameTooLong)
 
 
 class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -40,6 +48,15 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             options.pop(name, None)
         self.auto_mkdir = auto_mkdir
         self.client = client or Client(**options)
+        self._was_given_client = client is not None
+
+    def __reduce__(self) -> Any:
+        """A given client is pickled as its options, so that fsspec's instance cache finds the
+        filesystem again in the receiving process."""
+        if not self._was_given_client:
+            return super().__reduce__()
+        options = {'auto_mkdir': self.auto_mkdir, **self.client.connection_options()}
+        return make_instance, (type(self), (), options)
 
     def locate(self, path: str) -> tuple[Volume, str]:
         """The volume that a path names, and the path inside it."""
@@ -50,12 +67,26 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:
         volume, inside = self.locate(path)
-        return _details(self._strip_protocol(path), volume.lstat(inside), volume, inside)
+        return _details(self._strip_protocol(path), volume.lstat(inside), volume, inside,
+                        is_listed=False)
 
     def exists(self, path: str, **_: Any) -> bool:
         """Raises when the cluster cannot tell. The base class would return False."""
         volume, inside = self.locate(path)
         return volume.exists(inside)
+
+    def isfile(self, path: str) -> bool:
+        return self._type(path) == 'file'
+
+    def isdir(self, path: str) -> bool:
+        return self._type(path) == 'directory'
+
+    def _type(self, path: str) -> str | None:
+        """Raises when the cluster cannot tell, as `exists` does."""
+        try:
+            return self.info(path)['type'] if self._strip_protocol(path) else None
+        except _MISSING:
+            return None
 
     def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
         path = self._strip_protocol(path)
@@ -67,9 +98,21 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             return [details if detail else path]
         if not detail:
             return sorted(f'{path}/{entry.name}' for entry in entries)
-        found = (_details(f'{path}/{entry.name}', entry.stat, volume, f'{inside}/{entry.name}')
+        found = (_details(f'{path}/{entry.name}', entry.stat, volume, f'{inside}/{entry.name}',
+                          is_listed=True)
                  for entry in entries if entry.stat is not None)
         return sorted(found, key=lambda each: str(each['name']))
+
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True,
+             on_error: Any = 'omit', **options: Any) -> Iterator[Any]:
+        """Omits only missing directories. The base class omits a directory after any OSError, such
+        as a missing grant, and older versions offer no way to see that error."""
+        is_omitted = True
+        for step in super().walk(path, maxdepth, topdown=topdown, on_error=on_error, **options):
+            is_omitted = False
+            yield step
+        if is_omitted and not callable(on_error):
+            self.exists(path)
 
     def modified(self, path: str) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(self.info(path)['mtime'], datetime.timezone.utc)
@@ -106,36 +149,19 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 if directory != '/':
                     volume.rmdir(directory)
 
-    def mv(self, path1: str, path2: str, recursive: bool = False, maxdepth: int | None = None,
-           **_: Any) -> None:
-        """Within a volume this is one atomic rename. As with mv(1), an existing directory as the
-        destination receives the source."""
+    def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
+           recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
+        """Within a volume each source is renamed. As with mv(1), an existing directory as the
+        destination receives the sources. InvalidArgument, before anything is moved, if one move
+        would overwrite the source or the result of another."""
         if maxdepth is not None:
             raise InvalidArgument('mv does not support maxdepth')
-        if not isinstance(path1, str) or not self.lexists(path1):
-            self._copy_and_remove(path1, path2, recursive)
-            return
-        source, old = self.locate(path1)
-        destination, new = self.locate(path2)
-        if source.name != destination.name:
-            self._copy_and_remove(path1, path2, recursive)
-            return
-        if old != new and source.is_dir(new):
-            new = posixpath.join(new, posixpath.basename(old))
-        self.prepare_parent(path2)
-        source.rename(old, new)
-
-    def _copy_and_remove(self, path1: str | list[str], path2: str, recursive: bool) -> None:
-        """Removes only what it has copied. The base class ignores a copy that fails, and expands a
-        pattern again when it may match the copies."""
-        sources = self.expand_path(path1, recursive=recursive)
-        self.copy(path1, path2, recursive=recursive, on_error='raise')
-        for each in reversed(sources):
-            volume, inside = self.locate(each)
-            if not volume.lstat(inside).is_dir():
-                volume.unlink(inside)
-            elif inside != '/':
-                volume.rmdir(inside)
+        for move in MovePlanner(self, recursive).plan(path1, path2):
+            source, old = self.locate('/'.join(move.source))
+            destination, new = self.locate('/'.join(move.destination))
+            if self.auto_mkdir or move.creates_parents:
+                destination.makedirs(posixpath.dirname(new), exist_ok=True)
+            Mover(source, destination).move(old, new, move.merges)
 
     def lexists(self, path: str, **_: Any) -> bool:
         volume, inside = self.locate(path)
@@ -145,7 +171,7 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
         status = source.lstat(old)
-        if status.is_dir():
+        if status.is_dir() or (status.is_symlink() and source.is_dir(old)):
             destination.makedirs(new, exist_ok=True)
             return
         self.prepare_parent(path2)
@@ -156,8 +182,30 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 and source.stat(new).ino == source.stat(old).ino):
             raise InvalidArgument(f'{path1!r} and {path2!r} are the same file')
         with source.open(old, 'rb') as reader, destination.open(new, 'wb') as writer:
-            while piece := reader.read(_COPY_BYTES):
-                writer.write(piece)
+            shutil.copyfileobj(reader, writer, COPY_BYTES)
+
+    def cat(self, path: str | list[str], recursive: bool = False, on_error: str = 'raise',
+            **options: Any) -> Any:
+        """`on_error` covers only paths that are missing or are directories. FSMap.getitems drops
+        the errors that this returns, so it would report an outage as missing keys."""
+        paths = self.expand_path(path, recursive=recursive, maxdepth=options.pop('maxdepth', None))
+        if not isinstance(path, list) and paths == [self._strip_protocol(path)]:
+            return self.cat_file(paths[0], **options)
+        found: dict[str, bytes | Error] = {}
+        for each in paths:
+            try:
+                found[each] = self.cat_file(each, **options)
+            except (*_MISSING, IsDirectory) as error:
+                if on_error == 'raise':
+                    raise
+                if on_error == 'return':
+                    found[each] = error
+        return found
+
+    def pipe_file(self, path: str, value: bytes, mode: str = 'overwrite', **options: Any) -> None:
+        """With mode 'create', only one of several concurrent callers succeeds."""
+        with self.open(path, 'xb' if mode == 'create' else 'wb', **options) as file:
+            file.write(value)
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None,
                  **_: Any) -> bytes:
@@ -192,15 +240,21 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
                  autocommit: bool, **options: Any) -> None:
         self._volume, self._final = fs.locate(path)
         self._inside = self._final
-        if mode not in ('rb', 'wb', 'ab') or (mode == 'ab' and not autocommit):
+        if mode not in ('rb', 'wb', 'xb', 'ab') or (mode == 'ab' and not autocommit):
             raise InvalidArgument(f'mode {mode!r} is not supported here; use Volume.open')
+        self._is_exclusive = mode == 'xb'
         if mode != 'rb':
             fs.prepare_parent(path)
             if not autocommit:
-                self._inside = posixpath.join(posixpath.dirname(self._final),
-                                              f'.fsspec-{secrets.token_hex(8)}')
+                if self._is_exclusive and fs.lexists(path):
+                    error = Exists('file exists')
+                    error.errno = errno.EEXIST
+                    raise about_path(error, encoded(self._final))
+                self._inside = temporary_beside(self._final)
         self._file = self._volume.open(self._inside, mode, buffering=0)
-        super().__init__(fs, path, mode, block_size, autocommit, **options)
+        # Older versions of fsspec do not know 'xb'.
+        super().__init__(fs, path, mode.replace('x', 'w'), block_size, autocommit, **options)
+        self.loc = self._file.tell()
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         self._file.seek(start)
@@ -214,26 +268,35 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
         return True
 
     def commit(self) -> None:
-        if self._inside != self._final:
-            self._volume.rename(self._inside, self._final)
+        if self._inside == self._final:
+            return
+        try:
+            self._volume.rename(self._inside, self._final, no_replace=self._is_exclusive)
+        except Exists:
+            self.discard()
+            raise
 
     def discard(self) -> None:
         if self._inside != self._final:
             self._volume.unlink(self._inside, missing_ok=True)
 
 
-def _details(name: str, status: Stat, volume: Volume, inside: str) -> dict[str, Any]:
-    """A link to a regular file is described as that file. Other links have the type 'link', so that
-    recursive operations do not leave their tree."""
+def _details(name: str, status: Stat, volume: Volume, inside: str,
+             is_listed: bool) -> dict[str, Any]:
+    """A link is described as the file or directory that it leads to; other links have the type
+    'link'. In a listing, a link to a directory has the type 'other', as on fsspec's local
+    filesystem, so that recursive operations do not leave their tree."""
     details: dict[str, Any] = {'name': name, 'islink': status.is_symlink()}
     if status.is_symlink():
         details['destination'] = status.symlink_target
         try:
             target = volume.stat(inside)
-            status = target if target.is_file() else status
-        except (NotFound, NotDirectory, TooManyLinks):
+            status = target if target.is_file() or target.is_dir() else status
+        except _MISSING:
             pass
     kinds = {stat.S_IFREG: 'file', stat.S_IFDIR: 'directory', stat.S_IFLNK: 'link'}
+    if is_listed and details['islink']:
+        del kinds[stat.S_IFDIR]
     return details | {
         'type': kinds.get(stat.S_IFMT(status.mode), 'other'),
         'size': 0 if status.is_dir() else status.size, 'mode': status.mode, 'uid': status.uid,

@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Moves a file or a tree: by rename within a volume, and file by file between volumes.
+
+Links are never followed. A source is removed only after its copy has its final name, and only if
+the source has not changed since it was read.
+"""
+
+import contextlib
+import posixpath
+import secrets
+import shutil
+from collections.abc import Callable
+
+from .errors import Error, NotEmpty, Unsupported
+from .volume import Volume
+from .volume_stat import Stat
+
+COPY_BYTES = 4 << 20
+
+
+def temporary_beside(path: str) -> str:
+    return posixpath.join(posixpath.dirname(path), f'.fsspec-{secrets.token_hex(8)}')
+
+
+class Mover:
+    """Thread-safe. The two volumes may be the same."""
+
+    def __init__(self, source: Volume, destination: Volume) -> None:
+        self._source = source
+        self._destination = destination
+
+    def move(self, old: str, new: str, merges: bool) -> None:
+        """With `merges`, and always between volumes, a directory is merged into an existing one.
+        After an error, each file is at its old path, its new path or both."""
+        # Each step is a move, or the end of a directory whose content has been moved.
+        pending: list[tuple[str, str] | Callable[[], None]] = [(old, new)]
+        while pending:
+            step = pending.pop()
+            if callable(step):
+                step()
+                continue
+            old, new = step
+            if self._rename(old, new, merges):
+                continue
+            status = self._source.lstat(old)
+            if not status.is_dir():
+                self._move_file(old, new, status)
+                continue
+            pending.append(self._begin_directory(old, new, status))
+            pending += ((posixpath.join(old, name), posixpath.join(new, name))
+                        for name in self._source.listdir(old))
+
+    def _rename(self, old: str, new: str, merges: bool) -> bool:
+        if self._source.name != self._destination.name:
+            return False
+        try:
+            self._source.rename(old, new)
+        except NotEmpty:
+            if not merges:
+                raise
+            return False
+        return True
+
+    def _begin_directory(self, old: str, new: str, status: Stat) -> Callable[[], None]:
+        """Returns the step that ends it. An existing directory keeps its attributes."""
+        is_new = self._destination.is_symlink(new) or not self._destination.is_dir(new)
+        if is_new:
+            self._destination.mkdir(new, status.mode & 0o7777)
+
+        def end() -> None:
+            if is_new:
+                self._copy_attributes(old, new, status)
+            if old != '/':
+                self._source.rmdir(old)
+        return end
+
+    def _move_file(self, old: str, new: str, status: Stat) -> None:
+        if not status.is_file() and not status.is_symlink():
+            raise Unsupported(f'cannot move {old!r} to another volume: it is a special file')
+        temporary = temporary_beside(new)
+        try:
+            self._copy_content(old, temporary, status)
+            self._copy_attributes(old, temporary, status)
+            self._destination.rename(temporary, new)
+        except BaseException:
+            with contextlib.suppress(Error):
+                self._destination.unlink(temporary)
+            raise
+        self._source.unlink(old, if_version=status.version)
+
+    def _copy_content(self, old: str, new: str, status: Stat) -> None:
+        if status.is_symlink():
+            self._destination.symlink(status.symlink_target, new)
+            return
+        self._destination.touch(new, 0o600, exist_ok=False)
+        with self._source.open(old, 'rb') as reader, self._destination.open(new, 'r+b') as writer:
+            shutil.copyfileobj(reader, writer, COPY_BYTES)
+
+    def _copy_attributes(self, old: str, new: str, status: Stat) -> None:
+        """The owner comes first, because chown clears setuid bits and capabilities."""
+        self._destination.chown(new, status.uid, status.gid, follow_symlinks=False)
+        for name in self._source.list_xattr(old, follow_symlinks=False):
+            value = self._source.get_xattr(old, name, follow_symlinks=False)
+            self._destination.set_xattr(new, name, value, follow_symlinks=False)
+        if not status.is_symlink():
+            self._destination.chmod(new, status.mode & 0o7777)
+        self._destination.utime(new, ns=(status.atime_ns, status.mtime_ns), follow_symlinks=False)

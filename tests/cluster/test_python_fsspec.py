@@ -1,0 +1,240 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The fsspec filesystem: moves, outages, links, modes and pickling. soak_fsspec.py runs this file
+on a current fsspec too."""
+
+import contextlib
+import os
+import pickle
+import random
+from collections.abc import Callable
+from typing import Any
+from unittest import mock
+
+import fsspec
+from files_harness import FilesTest
+from harness import held_port, main
+
+import metaring
+import metaring.fsspec_filesystem
+
+
+class Fsspec(FilesTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.fs = self.filesystem()
+
+    def filesystem(self, **options: Any) -> Any:
+        return fsspec.filesystem('metaring', skip_instance_cache=True,
+                                 **{'client': self.client, **options})
+
+    def at(self, *paths: str) -> list[str]:
+        return [f'{self.name}/{path}' for path in paths]
+
+    def create(self, *paths: str) -> None:
+        """A file's content is its path. A trailing slash means a directory."""
+        for path in paths:
+            self.volume.makedirs('/' + os.path.dirname(path), exist_ok=True)
+            if not path.endswith('/'):
+                self.volume.write_text(path, path)
+
+    def files(self) -> dict[str, str]:
+        return {path.partition('/')[2]: self.fs.cat_file(path).decode()
+                for path in self.fs.find(self.name)}
+
+    def test_mv_of_two_lists_renames_each_pair(self) -> None:
+        self.create('old/x', 'old/y', 'b', 'a[1]')
+        inos = [self.fs.info(path)['ino'] for path in self.at('old', 'b', 'a[1]')]
+        self.fs.mv(self.at('old', 'old/x', 'b', 'a[1]'), self.at('new', 'new/x', 'c', 'd'),
+                   recursive=True)
+        self.assertEqual(self.files(), {'new/x': 'old/x', 'new/y': 'old/y', 'c': 'b', 'd': 'a[1]'})
+        self.assertEqual([self.fs.info(path)['ino'] for path in self.at('new', 'c', 'd')], inos)
+
+    def test_mv_of_patterns(self) -> None:
+        self.create('d/a', 'd/empty/', 'd/p/x', 'd/q/x', 'd/q/y', 'd/to/', 'all/to/kept')
+        ino = self.volume.stat('d/a').ino
+        self.fs.mv(*self.at('d/*', 'd/to'))
+        self.assertEqual(sorted(self.volume.listdir('d')), ['empty', 'p', 'q', 'to'])
+        self.fs.mv(*self.at('d/*/x', 'd/to'))
+        self.fs.mv(*self.at('d/**', 'all'), recursive=True)
+        self.assertEqual(self.files(), {
+            'all/to/a': 'd/a', 'all/to/p/x': 'd/p/x', 'all/to/q/x': 'd/q/x', 'all/q/y': 'd/q/y',
+            'all/to/kept': 'all/to/kept'})
+        self.assertEqual((self.volume.listdir('d'), self.volume.stat('all/to/a').ino), ([], ino))
+
+    def test_mv_refuses_before_it_moves_anything(self) -> None:
+        self.create('a', 'b', 'p/x', 'q/x', 'to/')
+        self.volume.symlink('to', 'to-link')
+        before = self.fs.find(self.name)
+        for sources, destinations in (
+                (self.at('a', 'p/x', 'q/x'), self.at('to')[0]),
+                (self.at('a', 'b'), self.at('to/c', 'to-link/../to-link/c')),
+                (self.at('a', 'b'), self.at('b', 'a')),
+                (self.at('a', 'b'), self.at('a', 'a')),
+                (self.at('p', 'q/x'), self.at('q', 'c')),
+                (self.at('a', 'p'), self.at('c', 'p/below')),
+                (self.at('a', 'b'), self.at('c')),
+                (self.at('p/x', 'q/x'), 'first')):
+            with self.subTest(sources=sources, destinations=destinations):
+                with self.assertRaises(metaring.InvalidArgument):
+                    self.fs.mv(sources, destinations, recursive=True)
+                self.assertEqual(self.fs.find(self.name), before)
+        self.assertRaises(FileNotFoundError, self.fs.mv, self.at('a', 'z'), self.at('to')[0])
+        self.assertEqual(self.fs.find(self.name), before)
+
+    def test_mv_to_a_trailing_slash_needs_a_directory(self) -> None:
+        self.create('a')
+        self.assertRaises(FileNotFoundError, self.fs.mv, *self.at('a', 'archive/'))
+        self.filesystem(auto_mkdir=True).mv(*self.at('a', 'archive/'))
+        self.assertEqual(self.files(), {'archive/a': 'a'})
+
+    def test_random_moves_lose_no_source(self) -> None:
+        seed = int(os.environ.get('METARING_SEED', 1))
+        draw, names = random.Random(seed), ['a', 'b', 'p', 'p/a', 'p/q', 'p/q/a', 'r', './p/../a']
+        for turn in range(40):
+            self.create(*(f'{turn}/{name}' for name in ('a', 'b', 'p/a', 'p/q/a')))
+            sources, destinations = ([f'{self.name}/{turn}/{name}' for name in
+                                      draw.choices(names, k=2)] for _ in range(2))
+            wanted = {self.fs.cat_file(path) for each in sources for path in self.fs.find(each)}
+            with contextlib.suppress(metaring.Error):
+                self.fs.mv(sources, draw.choice([destinations, destinations[0]]), recursive=True)
+            left = set(map(self.fs.cat_file, self.fs.find(f'{self.name}/{turn}')))
+            self.assertLessEqual(wanted, left, (seed, sources, destinations))
+
+    def test_mv_to_another_volume_keeps_links_and_attributes(self) -> None:
+        self.create('d/sub/f', 'outside/kept')
+        self.volume.symlink('/outside', 'd/link')
+        for path in ('d/sub/f', 'd/sub'):
+            self.volume.set_xattr(path, 'user.tag', 'red')
+            self.volume.chown(path, 5, 6)
+            self.volume.chmod(path, 0o700)
+            self.volume.utime(path, (1, 2))
+        self.fs.mv(self.at('d'), [f'first/{self.name}'], recursive=True)
+        self.assertEqual(self.files(), {'outside/kept': 'outside/kept'})
+        first = self.client.volume('first')
+        self.assertEqual(first.readlink(f'{self.name}/link'), '/outside')
+        self.assertEqual(first.read_text(f'{self.name}/sub/f'), 'd/sub/f')
+        for path in (f'{self.name}/sub/f', f'{self.name}/sub'):
+            status = first.stat(path)
+            self.assertEqual((status.mode & 0o777, status.uid, status.gid, status.mtime_ns,
+                              first.get_xattr(path, 'user.tag')), (0o700, 5, 6, 2 * 10**9, b'red'))
+
+    def test_mv_to_another_volume_keeps_a_file_that_changed_meanwhile(self) -> None:
+        def append_and_unlink(volume: metaring.Volume, path: str, **options: Any) -> None:
+            self.volume.append('f', b' and more')
+            unlink(volume, path, **options)
+        self.create('f')
+        unlink = metaring.Volume.unlink
+        with mock.patch.object(metaring.Volume, 'unlink', append_and_unlink):
+            self.assertRaises(metaring.Stale, self.fs.mv, f'{self.name}/f', f'first/{self.name}')
+        self.assertEqual(self.files(), {'f': 'f and more'})
+
+    def assert_every_read_raises(self, fs: Any, error: Any) -> None:
+        file, pattern, other = self.at('d/f', 'd/*', 'e')
+        top, local = os.path.dirname(file), str(self.directory / 'local')
+        calls: dict[str, Callable[[], object]] = {
+            name: lambda name=name: getattr(fs, name)(top) for name in
+            ('exists', 'lexists', 'isfile', 'isdir', 'info', 'ls', 'find', 'du', 'size', 'glob')}
+        calls.update(
+            walk=lambda: list(fs.walk(top)), pattern=lambda: fs.glob(pattern),
+            expand_path=lambda: fs.expand_path(top, recursive=True),
+            cat=lambda: fs.cat([file], on_error='omit'),
+            copy=lambda: fs.copy([file], [other], on_error='ignore'),
+            get=lambda: fs.get(top, local, recursive=True), mv=lambda: fs.mv(pattern, other),
+            rm=lambda: fs.rm(pattern), contains=lambda: 'f' in fs.get_mapper(top),
+            getitems=lambda: fs.get_mapper(top).getitems(['f'], on_error='omit'))
+        for name, call in calls.items():
+            with self.subTest(name):
+                self.assertRaises(error, call)
+
+    def test_an_outage_is_not_a_missing_file(self) -> None:
+        self.create('d/f')
+        with metaring.Client(f'127.0.0.1:{held_port()}', timeout=0.05,
+                             **self.certificates()) as client:
+            self.assert_every_read_raises(self.filesystem(client=client),
+                                          (metaring.Unavailable, metaring.DeadlineExceeded))
+
+    def test_a_missing_grant_is_not_a_missing_file(self) -> None:
+        self.create('d/f')
+        with self.cluster.client(**self.certificates('stranger')) as client:
+            self.assert_every_read_raises(self.filesystem(client=client), metaring.PermissionDenied)
+
+    def test_missing_files_are_not_errors(self) -> None:
+        self.create('f')
+        self.volume.symlink('loop', 'loop')
+        for path in (*self.at('missing', 'f/below', 'loop/below'), 'no-volume/f'):
+            with self.subTest(path):
+                self.assertEqual([self.fs.exists(path), self.fs.isfile(path), self.fs.isdir(path),
+                                  self.fs.find(path), self.fs.cat([path], on_error='omit')],
+                                 [False, False, False, [], {}])
+        self.assertEqual([self.fs.isfile(''), self.fs.isfile(self.name)], [False, False])
+        missing, = self.at('missing')
+        self.assertIsInstance(self.fs.cat([missing], on_error='return')[missing], FileNotFoundError)
+
+    def test_links_to_directories_behave_as_on_the_local_filesystem(self) -> None:
+        def observe(fs: Any, top: str) -> str:
+            link = f'{top}/d/latest'
+            fs.copy(link, f'{top}/copy', recursive=True)
+            return repr([
+                fs.isdir(link), fs.isfile(link), fs.info(link)['type'], fs.info(link)['islink'],
+                [each['type'] for each in fs.ls(f'{top}/d', detail=True)],
+                fs.ls(link, detail=False), fs.find(link), fs.find(f'{top}/d'), list(fs.walk(link)),
+                fs.glob(f'{link}/*'), fs.glob(f'{top}/d/*/*'), fs.du(link),
+                fs.find(f'{top}/copy'), fs.info(f'{top}/copy')['islink']]).replace(top, '')
+        self.create('run/part', 'd/')
+        self.volume.symlink('../run', 'd/latest')
+        for name in ('run', 'd'):
+            (self.directory / name).mkdir()
+        (self.directory / 'run/part').write_text('run/part')
+        (self.directory / 'd/latest').symlink_to('../run')
+        self.assertEqual(observe(self.fs, self.name),
+                         observe(fsspec.filesystem('file'), str(self.directory)))
+
+    def test_rm_and_mv_do_not_follow_links(self) -> None:
+        self.create('run/part')
+        for path in ('d', 'd/link', 'd/link/', 'd/*', 'd/**'):
+            self.create('d/')
+            self.volume.symlink('/run', 'd/old')
+            self.fs.mv(*self.at('d/o*', 'd'), recursive=True)
+            self.fs.mv(self.at('d/old'), self.at('d/link'), recursive=True)
+            self.fs.rm(self.at(path)[0], recursive=True)
+            self.assertEqual(self.files(), {'run/part': 'run/part'})
+
+    def test_exclusive_creation(self) -> None:
+        path, late = self.at('f', 'late')
+        with self.fs.open(path, 'x') as file:
+            file.write('first')
+        self.assertRaises(FileExistsError, self.fs.open, path, 'xb')
+        self.assertRaises(FileExistsError, self.fs.pipe_file, path, b'', mode='create')
+        self.assertRaises(FileExistsError, self.fs.open, path, 'xb', autocommit=False)
+        with self.assertRaises(FileExistsError), self.fs.transaction:
+            self.fs.pipe_file(late, b'second', mode='create')
+            self.create('late')
+        self.assertEqual(self.files(), {'f': 'first', 'late': 'late'})
+
+    def test_tell_in_append_mode(self) -> None:
+        self.create('log')
+        with self.fs.open(f'{self.name}/log', 'ab') as file:
+            self.assertEqual(file.tell(), 3)
+            file.write(b'!')
+            self.assertEqual(file.tell(), 4)
+        self.assertEqual(self.files(), {'log': 'log!'})
+
+    def test_a_filesystem_with_a_client_can_be_pickled(self) -> None:
+        nodes = self.directory / 'nodes'
+        nodes.write_text(self.cluster.endpoints)
+        relative = {field: os.path.basename(path) for field, path in self.certificates().items()}
+        for number, endpoints in enumerate((self.cluster.endpoints, f'file:{nodes}',
+                                            lambda: [self.nodes[0].address])):
+            with contextlib.chdir(self.nodes[0].pki):
+                client = metaring.Client(endpoints, timeout=61, read_mode='read_index', **relative)
+            with client:
+                pickled = pickle.dumps(self.filesystem(client=client, auto_mkdir=True))
+            fs = pickle.loads(pickled)
+            self.addCleanup(fs.client.close)
+            fs.pipe(f'{self.name}/{number}/f', b'')
+            self.assertEqual((fs.client.timeout, fs.client.read_mode), (61, client.read_mode))
+            self.assertIs(pickle.loads(pickled), fs, 'tasks of one worker share their connections')
+
+
+if __name__ == '__main__':
+    main()
