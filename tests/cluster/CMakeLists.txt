@@ -75,6 +75,7 @@ endforeach()
 metaring_cluster_test(soak_writeback_model test_mount_model.py soak ${timed} ${writeback})
 metaring_cluster_test(soak_catalog_tutorial test_catalog_tutorial.py soak
                       METARING_CATALOG_TREE=/usr)
+metaring_cluster_test(soak_fsspec soak_fsspec.py soak)
 
 # Too slow for the default run. `packaging/test.sh full` runs them.
 set_tests_properties(cluster_packages PROPERTIES LABELS full)
