@@ -74,6 +74,16 @@ std::string EscapedAscii(std::string_view raw) {
   return out;
 }
 
+std::string EscapedUtf8(std::string_view raw) {
+  std::string out;
+  while (!raw.empty()) {
+    const size_t length = std::max<size_t>(Utf8Length(raw), 1);
+    out += length > 1 ? std::string(raw.substr(0, length)) : Escaped(raw.substr(0, 1));
+    raw.remove_prefix(length);
+  }
+  return out;
+}
+
 std::string_view TrimBlanks(std::string_view text) {
   constexpr std::array<std::string_view, 5> kBlanks = {" ", "\t", "\r", "\n", "\xC2\xA0"};
   for (size_t before = 0; before != text.size();) {

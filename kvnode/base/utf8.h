@@ -23,6 +23,9 @@ size_t PrintableLength(std::string_view text);
 // programs read.
 std::string EscapedAscii(std::string_view raw);
 
+// The same, but valid UTF-8 stays as it is. For file names in JSON.
+std::string EscapedUtf8(std::string_view raw);
+
 // `text` without spaces, tabs, line ends and no-break spaces at either end.
 std::string_view TrimBlanks(std::string_view text);
 

@@ -8,6 +8,7 @@
 #include <limits>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/utf8.h"
 
 namespace metaring::metrics {
 namespace {
@@ -66,6 +67,17 @@ class WholeNumbers {
   std::map<std::string, int64_t>& out_;
 };
 
+// Prometheus rejects a whole page that is not UTF-8, so other bytes become \xHH.
+std::string LabelValue(std::string_view raw) {
+  std::string text;
+  while (!raw.empty()) {
+    const size_t length = Utf8Length(raw);
+    text += length > 0 ? std::string(raw.substr(0, length)) : EscapedAscii(raw.substr(0, 1));
+    raw.remove_prefix(length > 0 ? length : 1);
+  }
+  return text;
+}
+
 }  // namespace
 
 Families& Families::Counter(std::string_view name, std::string_view help) {
@@ -89,7 +101,7 @@ ClientMetric& Families::NewSample(Labels labels) {
   CHECK(!families_.empty());
   ClientMetric& metric = families_.back().metric.emplace_back();
   for (const auto& [name, value] : labels) {
-    metric.label.push_back({std::string(name), std::string(value)});
+    metric.label.push_back({std::string(name), LabelValue(value)});
   }
   return metric;
 }
