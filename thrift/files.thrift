@@ -8,7 +8,8 @@
 //            `target.read_mode` is STALE. `target.checkpoint` is UNSUPPORTED.
 // Paths      They start at the root of the volume, with or without a slash. Symbolic links are
 //            followed inside the volume. At most 4095 bytes (so 2048 levels), 255 bytes for a name
-//            and 40 symbolic links.
+//            and 40 symbolic links. As in Linux, an empty path is ENOENT, and a path that ends in a
+//            slash must be a directory.
 // Errors     KvError, with `error_number` set to the errno of Linux.
 // Versions   FileStat.version changes when the attributes, xattrs or content of the object change,
 //            and when it is renamed. A directory's version does not cover its entries. Versions can
@@ -142,6 +143,10 @@ struct FileListXattrReply {
 // followed, except in `path` before a slash. Paths in replies begin with `path` as it was given.
 const i32 FILE_SEARCH_RESULTS_MAX = 4096
 
+struct FileTime {
+  1: optional i64 seconds
+  2: optional i32 nanos            // 0 to 999,999,999
+}
 struct FileXattrTest {
   1: optional binary name
   2: optional binary value         // absent: any value
@@ -155,6 +160,16 @@ struct FileFilter {
   4: optional list<string> mtimes  // -mtime: "-7"; counted from the time of the first request
   5: optional i64 uid
   6: optional list<FileXattrTest> xattrs
+  // The rest needs cluster version 3. Older nodes ignore it, so check `filter_version` in replies.
+  7: optional list<binary> inames  // -iname
+  8: optional list<binary> paths   // -path: matches FileMatch.path
+  9: optional list<string> mmins   // -mmin
+  10: optional list<string> perms  // -perm: "644", "-u+w", "/111"
+  11: optional FileTime newer      // the mtime is later than this
+  12: optional i64 gid
+  13: optional bool empty          // -empty
+  14: optional i64 min_depth       // -mindepth
+  15: optional i64 max_depth       // -maxdepth
 }
 
 struct FileFindRequest {
@@ -172,6 +187,7 @@ struct FileMatch {
 struct FileFindReply {
   1: optional list<FileMatch> matches  // a directory comes before its contents
   2: optional binary cursor        // absent: this is the last page
+  3: optional i32 filter_version   // the cluster version whose tests the node knows; absent: 2
 }
 
 // Adds up FileStat.size for each directory. Files with several hard links are left out of the sums
@@ -209,6 +225,7 @@ struct FileScanRange {
   2: optional i64 after_hash
   3: optional binary after_name
   4: optional binary own_name
+  5: optional bool skips_entries
 }
 struct FileScanRequest {
   1: optional kv.Target target
@@ -278,10 +295,6 @@ struct FileWriteRequest {
   8: optional bool replace         // `data` becomes the whole content
 }
 
-struct FileTime {
-  1: optional i64 seconds
-  2: optional i32 nanos            // 0 to 999,999,999
-}
 // Changes the attributes that are present. Cutting more than 3072 blocks off a file takes several
 // steps, unless the new size is 0.
 struct FileSetattrRequest {
@@ -377,7 +390,7 @@ struct FileImportEntry {
   3: optional list<FileXattr> xattrs
   4: optional FileImportContent content
   5: optional binary data
-  6: optional binary link_to       // make this a hard link to that relative path; `stat` is ignored
+  6: optional binary link_to       // a hard link to that relative path; `stat` is not stored
   7: optional i64 staged_ino       // for PUBLISH and DISCARD: the `ino` that STAGE returned
 }
 // Creates or updates many objects in few transactions. A request is not atomic, but each entry is,
@@ -386,6 +399,9 @@ struct FileImportRequest {
   1: optional kv.Target target
   2: optional binary path          // an existing directory
   3: optional list<FileImportEntry> entries
+  // In place of `entries`, for a dry run: nothing changes, and each result says what would. Nodes
+  // of release 0.2.0 return no results for it.
+  4: optional list<FileImportEntry> previewed
 }
 enum FileImportOutcome {
   FAILED = 0

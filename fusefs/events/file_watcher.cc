@@ -41,6 +41,7 @@ Result<std::unique_ptr<FileWatcher>> FileWatcher::Open(Parts parts, std::string_
 }
 
 Status FileWatcher::Start(std::string_view path) {
+  if (path.empty()) return Fail(ErrorCode::kNotFound, "the path is empty; the root is /");
   // In this order, so that the removal of the directory cannot be missed.
   ASSIGN_OR_RETURN(watcher_, parts_.open_watcher(FileFilter(), std::nullopt));
   ASSIGN_OR_RETURN(const Node node, Walk(context(), path, Follow::kAll));

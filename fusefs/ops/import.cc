@@ -99,10 +99,9 @@ struct ImportItem {
   ImportResult* result = nullptr;
 };
 
-// Commits a prefix of the window, and returns its length.
-Result<std::optional<size_t>> TryImportWindow(const Context& ctx, Ino root,
-                                              std::span<const ImportItem> window) {
-  ImportNames names(root);
+// For as many entries as one read can serve.
+std::vector<ImportStep> StepsOf(const Context& ctx, ImportNames& names,
+                                std::span<const ImportItem> window) {
   std::vector<ImportStep> steps;
   for (size_t i = 0; i < window.size() && names.size() < kImportNamesMax; ++i) {
     const ImportEntry& entry = *window[i].entry;
@@ -116,6 +115,14 @@ Result<std::optional<size_t>> TryImportWindow(const Context& ctx, Ino root,
     }
     steps.push_back(step);
   }
+  return steps;
+}
+
+// Commits a prefix of the window, and returns its length.
+Result<std::optional<size_t>> TryImportWindow(const Context& ctx, Ino root,
+                                              std::span<const ImportItem> window) {
+  ImportNames names(root);
+  const std::vector<ImportStep> steps = StepsOf(ctx, names, window);
   ASSIGN_OR_RETURN(const bool loaded, names.Load(ctx));
   if (!loaded) return kLost;
   ImportPlan plan(ctx);
@@ -156,6 +163,33 @@ Status ImportInWindows(const Context& ctx, Ino root, std::span<const ImportItem>
   return {};
 }
 
+Result<std::optional<size_t>> TryPreviewWindow(const Context& ctx, Ino root,
+                                               std::span<const ImportItem> window) {
+  ImportNames names(root);
+  const std::vector<ImportStep> steps = StepsOf(ctx, names, window);
+  ASSIGN_OR_RETURN(const bool loaded, names.Load(ctx));
+  if (!loaded) return kLost;
+  for (size_t i = 0; i < steps.size(); ++i) {
+    ASSIGN_OR_RETURN(*window[i].result, ImportPlan(ctx).Preview(steps[i]));
+  }
+  return steps.size();
+}
+
+// Sets the results of the other entries.
+std::vector<ImportItem> ValidItems(const Volume& volume, std::span<const ImportEntry> entries,
+                                   std::vector<ImportResult>& results) {
+  std::vector<ImportItem> valid;
+  valid.reserve(entries.size());
+  for (size_t i = 0; i < entries.size(); ++i) {
+    if (const Status checked = CheckImportEntry(volume, entries[i]); checked) {
+      valid.push_back({&entries[i], &results[i]});
+    } else {
+      results[i].error = checked.error();
+    }
+  }
+  return valid;
+}
+
 }  // namespace
 
 size_t ImportEntry::Size() const {
@@ -175,16 +209,20 @@ Result<std::vector<ImportResult>> Import(const Context& ctx, Ino root,
                                          std::span<const ImportEntry> entries) {
   RETURN_IF_ERROR(CheckImportLimits(entries));
   std::vector<ImportResult> results(entries.size());
-  std::vector<ImportItem> valid;
-  valid.reserve(entries.size());
-  for (size_t i = 0; i < entries.size(); ++i) {
-    if (const Status checked = CheckImportEntry(ctx.volume, entries[i]); checked) {
-      valid.push_back({&entries[i], &results[i]});
-    } else {
-      results[i].error = checked.error();
-    }
+  RETURN_IF_ERROR(ImportInWindows(ctx, root, ValidItems(ctx.volume, entries, results)));
+  return results;
+}
+
+Result<std::vector<ImportResult>> PreviewImport(const Context& ctx, Ino root,
+                                                std::span<const ImportEntry> entries) {
+  RETURN_IF_ERROR(CheckImportLimits(entries));
+  std::vector<ImportResult> results(entries.size());
+  const std::vector<ImportItem> valid = ValidItems(ctx.volume, entries, results);
+  for (std::span<const ImportItem> rest = valid; !rest.empty();) {
+    ASSIGN_OR_RETURN(const size_t done,
+                     Retry<size_t>("import", [&] { return TryPreviewWindow(ctx, root, rest); }));
+    rest = rest.subspan(done);
   }
-  RETURN_IF_ERROR(ImportInWindows(ctx, root, valid));
   return results;
 }
 

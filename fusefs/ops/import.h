@@ -9,7 +9,8 @@
 //
 // An import removes only what is in the way: an object of another type, or an empty directory.
 // An entry of any type with kOmit is refused if it would replace a file that has content.
-// Xattrs that the source lacks are kept, except for ACLs and file capabilities.
+// Xattrs that the source lacks are kept, also if the name gets another inode of the same type. ACLs
+// and file capabilities are not.
 #ifndef METARING_FUSEFS_OPS_IMPORT_H_
 #define METARING_FUSEFS_OPS_IMPORT_H_
 
@@ -54,7 +55,7 @@ struct ImportEntry {
   std::vector<std::pair<std::string, Bytes>> xattrs = {};
   ImportContent content = ImportContent::kCompare;
   Bytes data = {};
-  std::string link_to = {};  // not empty: a hard link to that path; attributes are ignored
+  std::string link_to = {};  // not empty: a hard link to that path; attributes are not stored
   Ino staged = {};           // for kPublish and kDiscard: the file that kStage created
 
   // The bytes of its strings.
@@ -82,6 +83,11 @@ struct ImportResult {
 // of the entries may have been applied.
 Result<std::vector<ImportResult>> Import(const Context& ctx, Ino root,
                                          std::span<const ImportEntry> entries);
+
+// The outcomes that Import would have, each as if its entry were the only one and its parents
+// existed. It changes nothing, and has kCreated or kUpdated in place of kNeedsContent.
+Result<std::vector<ImportResult>> PreviewImport(const Context& ctx, Ino root,
+                                                std::span<const ImportEntry> entries);
 
 // kUnsupported unless the volume may hold files without content.
 Status CheckIsCatalog(const Volume& volume);

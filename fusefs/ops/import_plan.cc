@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <utility>
 #include <vector>
@@ -24,6 +25,10 @@ namespace {
 // What one entry can add: two directories, two inodes, old and new blocks, and the volume.
 constexpr size_t kSlotsOfEntryMax = 8;
 constexpr size_t kItemsOfDirectory = 2;  // its counters
+
+// These grant access, so they must not outlive their source.
+constexpr std::array<std::string_view, 3> kAccessXattrs = {kAccessAclName, kDefaultAclName,
+                                                           "security.capability"};
 
 ImportResult Refused(Error error) {
   return {.outcome = ImportOutcome::kFailed, .error = std::move(error)};
@@ -78,9 +83,7 @@ std::optional<Error> TakeAttributes(const ImportEntry& entry, Stored& object, Xa
   object.inode.mode = S_ISLNK(entry.mode) ? S_IFLNK | 0777 : entry.mode;
   object.inode.uid = entry.uid;
   object.inode.gid = entry.gid;
-  // These grant access, so they must not outlive their source.
-  for (const std::string_view name :
-       {kAccessAclName, kDefaultAclName, std::string_view("security.capability")}) {
+  for (const std::string_view name : kAccessXattrs) {
     if (xattrs.Find(name) != nullptr) xattrs.Remove(std::string(name));
   }
   std::optional<Error> first;
@@ -96,15 +99,46 @@ std::optional<Error> TakeAttributes(const ImportEntry& entry, Stored& object, Xa
   return first;
 }
 
+bool HasSameType(const std::optional<Stored>& old, const Inode& inode) {
+  return old && (old->inode.mode & S_IFMT) == (inode.mode & S_IFMT);
+}
+
 // A file that replaces another one keeps the xattrs that users have added in the volume.
 Status CarryXattrs(const Context& ctx, const std::optional<Stored>& old, const Inode& inode,
                    XattrSet& xattrs) {
-  if (!old || !old->inode.IsRegular() || !inode.IsRegular()) return {};
+  if (!old || !HasSameType(old, inode)) return {};
   ASSIGN_OR_RETURN(const XattrSet carried, XattrSet::Load(ctx, *old));
   for (const std::string& name : carried.Names()) {
     (void)xattrs.Set(name, *carried.Find(name));  // fails only if a staging file was given some
   }
   return {};
+}
+
+// The same for a name that becomes a link to `file`, which may have xattrs of its own. Returns the
+// error of the first xattr that is lost.
+Result<std::optional<Error>> MergeXattrs(const Context& ctx, Batch& batch, const Stored& old,
+                                         const ImportEntry& entry, Stored& file) {
+  ASSIGN_OR_RETURN(const XattrSet carried, XattrSet::Load(ctx, old));
+  ASSIGN_OR_RETURN(XattrSet xattrs, XattrSet::Load(ctx, file));
+  std::optional<Error> first;
+  for (const std::string& name : carried.Names()) {
+    const auto is_named = [&name](const auto& each) { return each.first == name; };
+    if (std::ranges::count(kAccessXattrs, name) > 0 ||
+        std::ranges::any_of(entry.xattrs, is_named)) {
+      continue;
+    }
+    const Bytes& value = *carried.Find(name);
+    const Bytes* const own = xattrs.Find(name);
+    const bool is_kept = own == nullptr ? xattrs.Set(name, value).has_value() : *own == value;
+    if (is_kept || first) continue;
+    first =
+        Error{ErrorCode::kExists,
+              fmt::format("it is now a hard link to {}, which cannot take its xattr {} with the "
+                          "value \"{}\"",
+                          Escaped(entry.link_to, kPathBytesMax), Escaped(name), Escaped(value))};
+  }
+  xattrs.Store(batch, file.inode.ino, file.inode);
+  return first;
 }
 
 }  // namespace
@@ -317,7 +351,7 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   if (!target.object) {
     return Refused({ErrorCode::kNotFound, "the first name of this hard link was not imported"});
   }
-  const Stored& file = *target.object;
+  Stored file = *target.object;
   if (name.object && name.object->inode.ino == file.inode.ino) {
     return Outcome(ImportOutcome::kUnchanged, file);
   }
@@ -325,11 +359,16 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   if (allowed) allowed = CheckReplaceable(name);
   if (allowed) allowed = CheckKeepsContent(name.object, entry);
   if (!allowed) return Refused(allowed.error());
+  ImportResult result =
+      Outcome(name.object ? ImportOutcome::kUpdated : ImportOutcome::kCreated, file);
+  if (name.object && HasSameType(name.object, file.inode)) {
+    ASSIGN_OR_RETURN(result.error, MergeXattrs(ctx_, batch_, *name.object, entry, file));
+  }
   RETURN_IF_ERROR(Vacate(name));
   RETURN_IF_ERROR(MoveToOwnPlace(ctx_, batch_, file, now_));
   NoteChanged(target);
   Occupy(name, EncodeReference(file.inode.ino, file.inode.mode & S_IFMT), false);
-  return Outcome(name.object ? ImportOutcome::kUpdated : ImportOutcome::kCreated, file);
+  return result;
 }
 
 // --- staging files -------------------------------------------------------------------------------
@@ -395,6 +434,22 @@ Result<ImportResult> ImportPlan::Add(const ImportStep& step) {
   if (!step.entry.link_to.empty()) return AddLink(step.entry, step.name, *step.source);
   if (step.entry.content == ImportContent::kStage) return Stage(step);
   return step.entry.content == ImportContent::kPublish ? Publish(step) : Discard(step);
+}
+
+Result<ImportResult> ImportPlan::Preview(const ImportStep& step) {
+  const ImportEntry& entry = step.entry;
+  const std::optional<Stored>& old = step.name.object;
+  if (!old) return ImportResult{.outcome = ImportOutcome::kCreated};
+  const bool is_link = !entry.link_to.empty();
+  const bool is_linked =
+      !is_link || (step.source->object && step.source->object->inode.ino == old->inode.ino);
+  if (is_linked && IsSameObject(old, entry) && IsContentCurrent(old, entry)) {
+    return is_link ? Outcome(ImportOutcome::kUnchanged, *old) : Update(entry, step.name, false);
+  }
+  Status allowed = CheckReplaceable(step.name);
+  if (allowed) allowed = CheckKeepsContent(old, entry);
+  if (!allowed) return Refused(allowed.error());
+  return ImportResult{.outcome = ImportOutcome::kUpdated};
 }
 
 Result<bool> ImportPlan::Commit() {

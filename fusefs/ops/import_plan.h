@@ -37,6 +37,8 @@ class ImportPlan {
   // An entry that is refused gets a result with kFailed and adds nothing to the transaction. After
   // an error the plan is unusable.
   Result<ImportResult> Add(const ImportStep& step);
+  // As PreviewImport. The plan must not be committed afterwards.
+  Result<ImportResult> Preview(const ImportStep& step);
   // False if another client has changed one of the records. kNoSpace.
   Result<bool> Commit();
 

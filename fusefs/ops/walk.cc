@@ -15,12 +15,14 @@ constexpr int kSymlinksMax = 40;
 
 // The names of `path` in front of `names` (which is in reverse order: the next one is the last).
 Status PushNames(std::string_view path, std::vector<std::string>& names) {
+  const bool needs_directory = path.ends_with('/');
   std::vector<std::string> parts;
   while (!path.empty()) {
     const size_t end = std::min(path.find('/'), path.size());
     if (end > 0) parts.emplace_back(path.substr(0, end));
     path.remove_prefix(std::min(end + 1, path.size()));
   }
+  if (needs_directory) parts.emplace_back(".");
   if (names.size() + parts.size() > kPathBytesMax) {
     return Fail(ErrorCode::kNameTooLong,
                 "the path has too many components after resolving symbolic links");
@@ -65,21 +67,6 @@ Result<Node> Walk(const Context& ctx, std::string_view path, Follow follow) {
     RETURN_IF_ERROR(PushNames(target, names));
   }
   return at;
-}
-
-Result<ParentAndName> WalkToParent(const Context& ctx, std::string_view path) {
-  while (path.size() > 1 && path.ends_with('/')) path.remove_suffix(1);
-  const size_t slash = path.rfind('/');
-  const std::string_view name = slash == std::string_view::npos ? path : path.substr(slash + 1);
-  if (name.empty() || name == "." || name == "..") {
-    return Fail(ErrorCode::kInvalidArgument, "the path does not end in a name");
-  }
-  const std::string_view before = slash == std::string_view::npos ? "" : path.substr(0, slash);
-  ASSIGN_OR_RETURN(const Node parent, Walk(ctx, before, Follow::kAll));
-  if (!parent.inode.IsDirectory()) {
-    return Fail(ErrorCode::kNotDirectory, "a component of the path is not a directory");
-  }
-  return ParentAndName{parent.inode.ino, std::string(name)};
 }
 
 }  // namespace metaring::fusefs

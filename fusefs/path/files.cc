@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "fusefs/ops/retry.h"
+#include "fusefs/ops/stored.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs {
@@ -157,6 +158,23 @@ Result<DirectoryPage> Files::ListPage(std::string_view path, ByteView cursor, si
     AppendBigU64(page.cursor, page.entries.back().cookie);
   }
   return page;
+}
+
+Result<ReadDirReply> Files::ListEntries(Ino directory, Cookie after, bool attributes) {
+  return ReadDir(context(), {directory, after, kListEntriesMax, attributes});
+}
+
+Result<std::optional<Node>> Files::FindDirectory(Ino directory) {
+  ASSIGN_OR_RETURN(const std::optional<Stored> stored, LoadDirectory(context(), directory));
+  return stored ? std::optional(stored->node()) : std::nullopt;
+}
+
+Result<Node> Files::StatParent(Ino directory) {
+  return LookupParent(context(), directory);
+}
+
+Result<Node> Files::StatEntry(Ino directory, std::string_view name) {
+  return Lookup(context(), directory, name);
 }
 
 // --- content -------------------------------------------------------------------------------------

@@ -17,6 +17,7 @@
 
 #include "fusefs/ops/import.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/path/last_name.h"
 #include "fusefs/path/path_resolver.h"
 #include "fusefs/path/update_kv.h"
 #include "fusefs/session/writer_kv.h"
@@ -43,7 +44,6 @@ struct FileContent {
 };
 
 enum class WriteMode { kAtOffset, kAppend, kReplace };
-enum class Removable { kAny, kFile, kDirectory };
 
 // When the content of removed files is deleted.
 enum class Cleanup { kAfterEachUpdate, kByCaller };
@@ -97,6 +97,8 @@ class Files {
   // A file or a directory, by the type in `mode`; empty.
   Result<Node> Make(std::string_view path, uint32_t mode, const Caller& caller,
                     const UpdateOptions& options = {});
+  // As mkdir -p. `mode` has the permission bits of the last directory.
+  Result<Node> MakeDirectories(std::string_view path, uint32_t mode, const Caller& caller);
   Result<Node> Symlink(std::string_view path, std::string_view target, const Caller& caller,
                        const UpdateOptions& options = {});
   Result<Node> Link(std::string_view path, std::string_view new_path,
@@ -104,12 +106,24 @@ class Files {
   // A file or an empty directory.
   Status Remove(std::string_view path, Removable what = Removable::kAny,
                 const UpdateOptions& options = {});
+  // As rm -r, one entry at a time. It follows no symbolic link at or below the last name.
+  Status RemoveAll(std::string_view path);
   Result<Node> Rename(std::string_view from, std::string_view to, bool no_replace,
                       const UpdateOptions& options = {});
+
+  // These take directories by inode number, for walks that must not follow symbolic links.
+  Result<ReadDirReply> ListEntries(Ino directory, Cookie after, bool attributes);
+  Result<std::optional<Node>> FindDirectory(Ino directory);
+  Result<Node> StatParent(Ino directory);
+  Result<Node> StatEntry(Ino directory, std::string_view name);
+  // kConflict if the name of a file has come to mean another one.
+  Status RemoveEntry(Ino directory, const std::string& name, const Inode& inode);
 
   // ops/import.h, below an existing directory.
   Result<std::vector<ImportResult>> Import(std::string_view directory,
                                            std::span<const ImportEntry> entries);
+  Result<std::vector<ImportResult>> PreviewImport(std::string_view directory,
+                                                  std::span<const ImportEntry> entries);
   // Writes to the staging file of an import. kStale if it was removed.
   Status WriteStaged(const InodeRef& staged, int64_t offset, ByteView data);
   const Volume& volume() const { return volume_; }

@@ -22,6 +22,13 @@ Result<std::vector<ImportResult>> Files::Import(std::string_view directory,
   return results;
 }
 
+Result<std::vector<ImportResult>> Files::PreviewImport(std::string_view directory,
+                                                       std::span<const ImportEntry> entries) {
+  ASSIGN_OR_RETURN(const Node root, Stat(directory, Follow::kAll));
+  if (!root.inode.IsDirectory()) return Fail(ErrorCode::kNotDirectory, "not a directory");
+  return fusefs::PreviewImport(context(), root.inode.ino, entries);
+}
+
 Status Files::WriteStaged(const InodeRef& staged, int64_t offset, ByteView data) {
   RETURN_IF_ERROR(CheckWritable());
   WriteBackRequest request;

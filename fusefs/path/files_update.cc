@@ -4,10 +4,12 @@
 // UpdateKv.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "fusefs/ops/retry.h"
 #include "fusefs/path/files.h"
+#include "fusefs/path/tree_removal.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -42,6 +44,33 @@ Status CheckWrite(WriteMode mode, int64_t offset, size_t bytes) {
     return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   }
   return {};
+}
+
+Result<Node> RemoveName(const Context& ctx, Ino parent, const std::string& name, Ino expected,
+                        bool is_directory) {
+  if (is_directory) {
+    RETURN_IF_ERROR(Rmdir(ctx, parent, name));
+    return Node{};
+  }
+  UnlinkRequest request;
+  request.parent = parent;
+  request.name = name;
+  request.expected = expected;
+  RETURN_IF_ERROR(Unlink(ctx, request));
+  return Node{};
+}
+
+Result<Node> RenameName(const Context& ctx, const LastName& from, const LastName& to,
+                        bool no_replace) {
+  RETURN_IF_ERROR(CheckRenamedNames(ctx, from, to, no_replace));
+  RenameRequest request;
+  request.old_parent = from.parent;
+  request.old_name = from.name;
+  request.new_parent = to.parent;
+  request.new_name = to.name;
+  request.no_replace = no_replace;
+  ASSIGN_OR_RETURN(Renamed renamed, Rename(ctx, request));
+  return std::move(renamed.moved);
 }
 
 }  // namespace
@@ -158,7 +187,8 @@ Result<Node> Files::Write(std::string_view path, WriteMode mode, int64_t offset,
 Result<Node> Files::MakeAt(std::string_view path, MakeRequest request,
                            const UpdateOptions& options) {
   return Update(options, false, [&](const Context& ctx, UpdateKv& /*kv*/) -> Result<Node> {
-    ASSIGN_OR_RETURN(ParentAndName at, resolver_.ResolveParent(ctx, path));
+    ASSIGN_OR_RETURN(LastName at, resolver_.ResolveParent(ctx, path));
+    RETURN_IF_ERROR(CheckNewName(ctx, at, request.mode));
     request.parent = at.parent;
     request.name = std::move(at.name);
     return fusefs::Make(ctx, request);
@@ -173,8 +203,26 @@ Result<Node> Files::Make(std::string_view path, uint32_t mode, const Caller& cal
   return MakeAt(path, std::move(request), options);
 }
 
+Result<Node> Files::MakeDirectories(std::string_view path, uint32_t mode, const Caller& caller) {
+  Result<Node> node = Stat(path, Follow::kAll);
+  if (!node && node.error().code == ErrorCode::kNotFound) {
+    const size_t length = path.find_last_not_of('/') + 1;
+    for (size_t end = 0; end < length;) {
+      end = std::min(path.find('/', end + 1), length);
+      if (Stat(path.substr(0, end), Follow::kAll)) continue;
+      Result<Node> made =
+          Make(path.substr(0, end), S_IFDIR | (end == length ? mode : 0755), caller);
+      if (!made && made.error().code != ErrorCode::kExists) return made;
+    }
+    node = Stat(path, Follow::kAll);
+  }
+  if (!node || node->inode.IsDirectory()) return node;
+  return Fail(ErrorCode::kNotDirectory, "it exists in the volume, but is not a directory");
+}
+
 Result<Node> Files::Symlink(std::string_view path, std::string_view target, const Caller& caller,
                             const UpdateOptions& options) {
+  if (target.empty()) return Fail(ErrorCode::kNotFound, "the target of a link must not be empty");
   MakeRequest request;
   request.mode = S_IFLNK | 0777;
   request.symlink_target = target;
@@ -185,7 +233,9 @@ Result<Node> Files::Symlink(std::string_view path, std::string_view target, cons
 Result<Node> Files::Link(std::string_view path, std::string_view new_path,
                          const UpdateOptions& options) {
   const auto link = [&](const Context& ctx, const InodeRef& ref) -> Result<Node> {
-    ASSIGN_OR_RETURN(ParentAndName at, resolver_.ResolveParent(ctx, new_path));
+    ASSIGN_OR_RETURN(LastName at, resolver_.ResolveParent(ctx, new_path));
+    RETURN_IF_ERROR(CheckNewName(ctx, at, 0));
+    if (ref.directory) RETURN_IF_ERROR(CheckIsFree(ctx, at));  // EEXIST comes before EPERM
     LinkRequest request;
     request.target = ref;
     request.new_parent = at.parent;
@@ -197,41 +247,51 @@ Result<Node> Files::Link(std::string_view path, std::string_view new_path,
 
 Status Files::Remove(std::string_view path, Removable what, const UpdateOptions& options) {
   const auto remove = [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
-    ASSIGN_OR_RETURN(const ParentAndName at, resolver_.ResolveParent(ctx, path));
-    ASSIGN_OR_RETURN(const Node node, Lookup(ctx, at.parent, at.name));
+    ASSIGN_OR_RETURN(const LastName at, resolver_.ResolveParent(ctx, path));
+    ASSIGN_OR_RETURN(const Node node, FindRemoved(ctx, at, what));
     RETURN_IF_ERROR(kv.Require(ctx, node));
-    if (what == Removable::kAny ? node.inode.IsDirectory() : what == Removable::kDirectory) {
-      RETURN_IF_ERROR(Rmdir(ctx, at.parent, at.name));
-      return Node{};
-    }
-    UnlinkRequest request;
-    request.parent = at.parent;
-    request.name = at.name;
-    request.expected = node.inode.ino;
-    RETURN_IF_ERROR(Unlink(ctx, request));
-    return Node{};
+    const bool is_directory =
+        what == Removable::kAny ? node.inode.IsDirectory() : what == Removable::kDirectory;
+    return RemoveName(ctx, at.parent, at.name, node.inode.ino, is_directory);
   };
   RETURN_IF_ERROR(Update(options, what != Removable::kDirectory, remove));
   return {};
 }
 
+Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& inode) {
+  const auto remove = [&](const Context& ctx, UpdateKv& /*kv*/) {
+    Result<Node> removed = RemoveName(ctx, directory, name, inode.ino, inode.IsDirectory());
+    // Update would repeat kStale, and the name would still mean the other file.
+    if (!removed && removed.error().code == ErrorCode::kStale) {
+      removed.error() = {ErrorCode::kConflict, "another client has replaced the file"};
+    }
+    return removed;
+  };
+  RETURN_IF_ERROR(Update({}, inode.IsRegular() && !inode.small_content, remove));
+  return {};
+}
+
+Status Files::RemoveAll(std::string_view path) {
+  ASSIGN_OR_RETURN(const LastName at, resolver_.ResolveParent(context(), path));
+  ASSIGN_OR_RETURN(const Node node, FindRemoved(context(), at, Removable::kAny));
+  return RemoveTree(*this, at.parent, at.name, node.inode, {});
+}
+
 Result<Node> Files::Rename(std::string_view from, std::string_view to, bool no_replace,
                            const UpdateOptions& options) {
   return Update(options, true, [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
-    ASSIGN_OR_RETURN(ParentAndName old_at, resolver_.ResolveParent(ctx, from));
-    ASSIGN_OR_RETURN(ParentAndName new_at, resolver_.ResolveParent(ctx, to));
-    if (options.if_version) {
+    ASSIGN_OR_RETURN(const LastName old_at, resolver_.ResolveParent(ctx, from));
+    ASSIGN_OR_RETURN(const LastName new_at, resolver_.ResolveParent(ctx, to));
+    if (options.if_version && old_at.IsEntry()) {
       ASSIGN_OR_RETURN(const Node node, Lookup(ctx, old_at.parent, old_at.name));
       RETURN_IF_ERROR(kv.Require(ctx, node));
     }
-    RenameRequest request;
-    request.old_parent = old_at.parent;
-    request.old_name = std::move(old_at.name);
-    request.new_parent = new_at.parent;
-    request.new_name = std::move(new_at.name);
-    request.no_replace = no_replace;
-    ASSIGN_OR_RETURN(Renamed renamed, fusefs::Rename(ctx, request));
-    return std::move(renamed.moved);
+    Result<Node> moved = RenameName(ctx, old_at, new_at, no_replace);
+    if (!moved && (moved.error().code == ErrorCode::kNotDirectory ||
+                   moved.error().code == ErrorCode::kIsDirectory)) {
+      RETURN_IF_ERROR(CheckNeitherIsAbove(ctx, old_at, new_at));
+    }
+    return moved;
   });
 }
 

@@ -36,12 +36,30 @@ void ImportBatch::Add(LocalEntry local) {
   bytes += local.entry.Size();
   entries.push_back(std::move(local.entry));
   ids.push_back(local.id);
+  is_readable.push_back(local.is_readable);
 }
 
 void ImportSender::NoteError(const std::string& path, const Error& error) {
   const MutexLock lock(mutex_);
   ++counts_.errors;
   errors_.emplace_back(LocalPath(local_root_, path), error);
+}
+
+void ImportSender::NoteChange(ImportChange change, const std::string& path) {
+  if (change == ImportChange::kCreate) ++counts_.created;
+  if (change == ImportChange::kUpdate) ++counts_.updated;
+  if (change == ImportChange::kDelete) ++counts_.deleted;
+  if (options_.on_change) changes_.emplace_back(change, LocalPath(path_, path));
+}
+
+void ImportSender::NoteDeleted(const std::string& path) {
+  const MutexLock lock(mutex_);
+  NoteChange(ImportChange::kDelete, path);
+}
+
+ImportSender::Changes ImportSender::TakeChanges() {
+  const MutexLock lock(mutex_);
+  return std::exchange(changes_, {});
 }
 
 ImportSender::Errors ImportSender::TakeErrors() {
@@ -54,8 +72,43 @@ ImportCounts ImportSender::counts() const {
   return counts_;
 }
 
+Result<std::vector<Result<Node>>> ImportSender::Stat(std::span<const std::string_view> paths) {
+  std::vector<Result<Node>> all;
+  while (all.size() < paths.size()) {
+    std::vector<std::string> some;
+    for (size_t bytes = 0; all.size() + some.size() < paths.size() && some.size() < kStatPathsMax &&
+                           bytes < kStatPathBytesMax / 2;) {
+      some.push_back(LocalPath(path_, std::string(paths[all.size() + some.size()])));
+      bytes += some.back().size();
+    }
+    ASSIGN_OR_RETURN(auto nodes,
+                     Repeat(stopped_, [&] { return files_.StatMany(some, Follow::kNotLast); }));
+    for (Result<Node>& node : nodes) all.push_back(std::move(node));
+  }
+  return all;
+}
+
+Result<ReadDirReply> ImportSender::List(Ino directory, Cookie after) {
+  auto page = Repeat(stopped_, [&] { return files_.ListEntries(directory, after, false); });
+  if (!page && page.error().code == ErrorCode::kNotFound) return ReadDirReply{{}, true};
+  return page;
+}
+
+Result<std::vector<ImportResult>> ImportSender::Preview(std::span<const ImportEntry> entries) {
+  const ImportResult created{.outcome = ImportOutcome::kCreated};
+  if (is_missing_ || entries.empty()) return std::vector<ImportResult>(entries.size(), created);
+  ASSIGN_OR_RETURN(std::vector<ImportResult> results,
+                   Repeat(stopped_, [&] { return files_.PreviewImport(path_, entries); }));
+  for (ImportResult& result : results) {
+    const bool is_in_the_way = result.error && result.error->code == ErrorCode::kNotEmpty;
+    if (is_in_the_way && options_.deletes) result = created;
+  }
+  return results;
+}
+
 Result<std::vector<ImportResult>> ImportSender::Call(std::span<const ImportEntry> entries) {
   if (entries.empty()) return std::vector<ImportResult>();
+  if (options_.dry_run) return Preview(entries);
   return Repeat(stopped_, [&] { return files_.Import(path_, entries); });
 }
 
@@ -68,8 +121,9 @@ Result<std::vector<ImportResult>> ImportSender::CallAndCount(std::span<const Imp
     }
     if (result.error) NoteError(entries[i].path, *result.error);
     const MutexLock lock(mutex_);
-    if (result.outcome == ImportOutcome::kCreated) ++counts_.created;
-    if (result.outcome == ImportOutcome::kUpdated) ++counts_.updated;
+    const std::string& path = entries[i].path;
+    if (result.outcome == ImportOutcome::kCreated) NoteChange(ImportChange::kCreate, path);
+    if (result.outcome == ImportOutcome::kUpdated) NoteChange(ImportChange::kUpdate, path);
     if (result.outcome == ImportOutcome::kUnchanged) ++counts_.unchanged;
     counts_.bytes += entries[i].data.size();
   }

@@ -23,33 +23,51 @@ inline constexpr size_t kImportBatchBytes = kImportBytesMax / 2;
 
 struct ImportBatch {
   std::vector<ImportEntry> entries;
-  std::vector<LocalId> ids;  // one for each entry
-  size_t bytes = 0;          // by ImportEntry::Size
+  std::vector<LocalId> ids;       // one for each entry
+  std::vector<bool> is_readable;  // likewise
+  size_t bytes = 0;               // by ImportEntry::Size
 
   void Add(LocalEntry local);
   bool IsFull() const { return entries.size() == kImportEntriesMax || bytes >= kImportBatchBytes; }
 };
 
-// Thread-safe. `files` outlives it.
+// Thread-safe. `files` and `options` outlive it.
 class ImportSender {
  public:
   using Errors = std::vector<std::pair<std::string, Error>>;  // by local path
 
-  ImportSender(Files& files, std::string local_root, std::string path)
-      : files_(files), local_root_(std::move(local_root)), path_(std::move(path)) {}
+  using Changes = std::vector<std::pair<ImportChange, std::string>>;
+
+  // `is_missing`: this is a dry run, and `path` does not exist.
+  ImportSender(Files& files, std::string local_root, std::string path,
+               const TreeImportOptions& options, bool is_missing)
+      : files_(files),
+        local_root_(std::move(local_root)),
+        path_(std::move(path)),
+        options_(options),
+        is_missing_(is_missing) {}
 
   // An error ends the whole import. Errors of single entries are noted instead.
   Status Send(const ImportBatch& batch);
+  // What Send would do. It counts nothing.
+  Result<std::vector<ImportResult>> Preview(std::span<const ImportEntry> entries);
+  // Of relative paths, any number of them.
+  Result<std::vector<Result<Node>>> Stat(std::span<const std::string_view> paths);
+  // Without attributes. A directory that has been removed is empty.
+  Result<ReadDirReply> List(Ino directory, Cookie after);
   // Makes calls of Send return soon, with kCancelled.
   void Stop() { stopped_ = true; }
 
   void NoteError(const std::string& path, const Error& error);
+  void NoteDeleted(const std::string& path);
   Errors TakeErrors();
+  Changes TakeChanges();
   ImportCounts counts() const;
 
  private:
   Result<std::vector<ImportResult>> Call(std::span<const ImportEntry> entries);
   Result<std::vector<ImportResult>> CallAndCount(std::span<const ImportEntry> entries);
+  void NoteChange(ImportChange change, const std::string& path) REQUIRES(mutex_);
   Status SendContent(LocalEntry local, ImportBatch& small_files);
   Status SendStaged(ImportEntry entry, const LocalFile& file);
   Result<std::optional<Error>> FillStaged(const InodeRef& staged, int64_t size,
@@ -58,11 +76,14 @@ class ImportSender {
   Files& files_;
   const std::string local_root_;
   const std::string path_;
+  const TreeImportOptions& options_;
+  const bool is_missing_;
   std::atomic<bool> stopped_{false};
 
   mutable Mutex mutex_;
   ImportCounts counts_ GUARDED_BY(mutex_);
   Errors errors_ GUARDED_BY(mutex_);
+  Changes changes_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs

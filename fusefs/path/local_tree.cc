@@ -13,6 +13,8 @@
 namespace metaring::fusefs {
 namespace {
 
+constexpr size_t kOpenLevelsMax = 32;
+
 Time TimeOfLocal(const timespec& time) {
   return {time.tv_sec, static_cast<int32_t>(time.tv_nsec)};
 }
@@ -37,21 +39,41 @@ std::string LocalPath(const std::string& root, const std::string& relative) {
 
 // --- listing -------------------------------------------------------------------------------------
 
-Result<LocalTree> LocalTree::Open(const std::string& root, OnError on_error) {
+Result<LocalTree> LocalTree::Open(const std::string& root) {
   if (root.empty() || root.find('\0') != std::string::npos) {
     return Fail(ErrorCode::kInvalidArgument, "the local path must not be empty or contain NUL");
   }
   // The final slash makes every call follow a root that is a symbolic link.
-  LocalTree tree(root.ends_with('/') ? root : root + "/", std::move(on_error));
-  if (Status opened = tree.Descend(AT_FDCWD, tree.root_.c_str(), ""); !opened) {
+  LocalTree tree(root.ends_with('/') ? root : root + "/");
+  tree.root_directory_ = Descriptor(OpenQuietly(AT_FDCWD, tree.root_.c_str(), O_DIRECTORY));
+  const int top = tree.root_directory_.get();
+  Status opened = top < 0 ? Fail(ErrnoError(errno, "cannot open the directory"))
+                          : tree.Descend(top, ".", "", {});
+  if (!opened) {
     opened.error().message.insert(0, Escaped(root, kPathBytesMax) + ": ");
     return Fail(opened.error());
   }
-  tree.top_ = tree.Describe(::dirfd(tree.levels_.back().directory.get()), ".", "");
   return tree;
 }
 
-Status LocalTree::Descend(int parent, const char* name, const std::string& path) {
+void LocalTree::Start(OnError on_error, Skips skips) {
+  on_error_ = std::move(on_error);
+  skips_ = std::move(skips);
+  top_ = Describe(root_directory_.get(), ".", "");
+}
+
+Result<Descriptor> LocalTree::Reopen(const std::string& path, LocalId id) const {
+  Descriptor directory(
+      OpenQuietly(root_directory_.get(), path.empty() ? "." : path.c_str(), O_DIRECTORY));
+  struct stat status {};
+  if (!directory || ::fstat(directory.get(), &status) != 0) {
+    return Fail(ErrnoError(errno, "cannot open the directory"));
+  }
+  if (LocalId{status.st_dev, status.st_ino} != id) return ChangedMeanwhile();
+  return directory;
+}
+
+Status LocalTree::Descend(int parent, const char* name, const std::string& path, LocalId id) {
   const int descriptor = OpenQuietly(parent, name, O_DIRECTORY);
   DIR* const directory = descriptor < 0 ? nullptr : ::fdopendir(descriptor);
   if (directory == nullptr) {
@@ -59,8 +81,46 @@ Status LocalTree::Descend(int parent, const char* name, const std::string& path)
     if (descriptor >= 0) ::close(descriptor);
     return Fail(std::move(error));
   }
-  levels_.push_back({std::unique_ptr<DIR, CloseDirectory>(directory), path});
+  if (levels_.size() > kOpenLevelsMax) Close(levels_.back());
+  levels_.push_back({std::unique_ptr<DIR, CloseDirectory>(directory), path, id});
   return {};
+}
+
+std::optional<std::string> LocalTree::ReadName(Level& level) {
+  for (;;) {
+    errno = 0;
+    const dirent* const found = ::readdir(level.directory.get());
+    if (found == nullptr) {
+      if (errno != 0) on_error_(level.path, ErrnoError(errno, "cannot list the directory"));
+      return std::nullopt;
+    }
+    const std::string_view name = found->d_name;
+    if (name != "." && name != "..") return std::string(name);
+  }
+}
+
+void LocalTree::Close(Level& level) {
+  level.reopened = Descriptor();
+  if (!level.directory) return;
+  while (auto name = ReadName(level)) level.names_left.push_back(*std::move(name));
+  level.directory.reset();
+}
+
+// Leaves the directory open if there is a name.
+std::optional<std::string> LocalTree::NextName(Level& level) {
+  if (level.directory) return ReadName(level);
+  if (level.names_left.empty()) return std::nullopt;
+  if (!level.reopened) {
+    Result<Descriptor> reopened = Reopen(level.path, level.id);
+    if (!reopened) {
+      if (reopened.error().code != ErrorCode::kNotFound) on_error_(level.path, reopened.error());
+      return std::nullopt;
+    }
+    level.reopened = *std::move(reopened);
+  }
+  std::string name = std::move(level.names_left.back());
+  level.names_left.pop_back();
+  return name;
 }
 
 Status LocalTree::ReadXattrs(ImportEntry& entry) {
@@ -99,6 +159,7 @@ std::optional<LocalEntry> LocalTree::Describe(int parent, const char* name,
   };
   struct stat status {};
   if (::fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return failed("cannot stat");
+  if (!path.empty() && skips_(path, status)) return std::nullopt;
   LocalEntry local{{.path = path,
                     .mode = status.st_mode,
                     .uid = status.st_uid,
@@ -121,27 +182,23 @@ std::optional<LocalEntry> LocalTree::Describe(int parent, const char* name,
 std::optional<LocalEntry> LocalTree::Next() {
   if (top_) return std::exchange(top_, std::nullopt);
   while (!levels_.empty()) {
-    const Level& level = levels_.back();
-    errno = 0;
-    const dirent* const found = ::readdir(level.directory.get());
-    if (found == nullptr) {
-      if (errno != 0) on_error_(level.path, ErrnoError(errno, "cannot list the directory"));
+    Level& level = levels_.back();
+    const std::optional<std::string> name = NextName(level);
+    if (!name) {
       levels_.pop_back();
       continue;
     }
-    const std::string_view name = found->d_name;
-    if (name == "." || name == "..") continue;
-    const std::string path =
-        level.path.empty() ? std::string(name) : level.path + "/" + name.data();
+    const std::string path = level.path.empty() ? *name : level.path + "/" + *name;
     if (path.size() > kPathBytesMax) {
       on_error_(path, {ErrorCode::kNameTooLong, "a path must not exceed 4095 bytes"});
       continue;
     }
-    const int parent = ::dirfd(level.directory.get());
-    std::optional<LocalEntry> local = Describe(parent, name.data(), path);
+    const int parent = level.directory ? ::dirfd(level.directory.get()) : level.reopened.get();
+    std::optional<LocalEntry> local = Describe(parent, name->c_str(), path);
     if (!local) continue;
     if (S_ISDIR(local->entry.mode)) {
-      const Status opened = Descend(parent, name.data(), path);
+      const Status opened = Descend(parent, name->c_str(), path, local->id);
+      local->is_readable = opened.has_value();
       if (!opened && opened.error().code != ErrorCode::kNotFound) on_error_(path, opened.error());
     }
     return local;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads a local directory tree as the entries of an import. LocalTree lists it with one open
-// directory for each level, so its memory does not depend on the size of a directory. LocalFile
-// reads the content of one entry.
+// Reads a local directory tree as the entries of an import. LocalTree keeps a directory open for
+// each of the first levels, so its memory does not depend on their size. It reads deeper
+// directories whole, so its descriptors do not depend on the depth. LocalFile reads the content of
+// one entry.
 #ifndef METARING_FUSEFS_PATH_LOCAL_TREE_H_
 #define METARING_FUSEFS_PATH_LOCAL_TREE_H_
 
@@ -18,6 +19,7 @@
 #include <vector>
 
 #include "fusefs/ops/import.h"
+#include "kvnode/base/descriptor.h"
 
 namespace metaring::fusefs {
 
@@ -27,6 +29,7 @@ using LocalId = std::pair<uint64_t, uint64_t>;
 struct LocalEntry {
   ImportEntry entry;
   LocalId id;
+  bool is_readable = true;  // false for a directory that could not be opened
 };
 
 // The path of an entry in the local filesystem.
@@ -38,7 +41,15 @@ class LocalTree {
   // Told what cannot be read, by relative path. Entries that vanish meanwhile are no error.
   using OnError = std::function<void(const std::string& path, const Error& error)>;
 
-  static Result<LocalTree> Open(const std::string& root, OnError on_error);
+  // Whether to leave out an entry, and everything below it.
+  using Skips = std::function<bool(const std::string& path, const struct stat& status)>;
+
+  static Result<LocalTree> Open(const std::string& root);
+  // Call it once, before Next.
+  void Start(OnError on_error, Skips skips);
+
+  // Opens a directory that Next has returned. kConflict if another one has taken its path.
+  Result<Descriptor> Reopen(const std::string& path, LocalId id) const;
 
   // The root first, and each directory before its children. Nothing at the end.
   std::optional<LocalEntry> Next();
@@ -50,16 +61,24 @@ class LocalTree {
   struct Level {
     std::unique_ptr<DIR, CloseDirectory> directory;
     std::string path;
+    LocalId id = {};
+    // Once `directory` has been read whole and closed.
+    std::vector<std::string> names_left = {};
+    Descriptor reopened = Descriptor();
   };
 
-  LocalTree(std::string root, OnError on_error)
-      : root_(std::move(root)), on_error_(std::move(on_error)) {}
-  Status Descend(int parent, const char* name, const std::string& path);
+  explicit LocalTree(std::string root) : root_(std::move(root)) {}
+  Status Descend(int parent, const char* name, const std::string& path, LocalId id);
+  std::optional<std::string> ReadName(Level& level);
+  std::optional<std::string> NextName(Level& level);
+  void Close(Level& level);
   std::optional<LocalEntry> Describe(int parent, const char* name, const std::string& path);
   Status ReadXattrs(ImportEntry& entry);
 
   std::string root_;
   OnError on_error_;
+  Skips skips_;
+  Descriptor root_directory_;
   std::vector<Level> levels_;
   std::optional<LocalEntry> top_;  // until Next has returned it
   std::vector<char> names_ = std::vector<char>(kXattrListBytesMax);

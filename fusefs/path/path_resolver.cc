@@ -16,6 +16,7 @@ constexpr size_t kHopsPerRoundMax = 64;  // of one path
 constexpr size_t kEntriesPerReadMax = 2048;
 
 Status CheckPath(std::string_view path) {
+  if (path.empty()) return Fail(ErrorCode::kNotFound, "the path is empty; the root is /");
   if (path.size() > kPathBytesMax) {
     return Fail(ErrorCode::kNameTooLong, "a path must not exceed 4095 bytes");
   }
@@ -25,8 +26,13 @@ Status CheckPath(std::string_view path) {
   return {};
 }
 
-// Empty unless each component can be the name of an entry.
+std::string_view WithoutFinalSlashes(std::string_view path) {
+  return path.substr(0, path.find_last_not_of('/') + 1);
+}
+
+// Empty unless the path consists of names of entries, and ends with one.
 std::vector<std::string_view> PlainNames(std::string_view path) {
+  if (path.ends_with('/')) return {};
   std::vector<std::string_view> names;
   while (!path.empty()) {
     const size_t end = std::min(path.find('/'), path.size());
@@ -222,17 +228,19 @@ Result<Node> PathResolver::Resolve(const Context& ctx, std::string_view path, Fo
   return std::move(results.front());
 }
 
-Result<ParentAndName> PathResolver::ResolveParent(const Context& ctx, std::string_view path) {
+Result<LastName> PathResolver::ResolveParent(const Context& ctx, std::string_view path) {
   RETURN_IF_ERROR(CheckPath(path));
-  const std::vector<std::string_view> names = PlainNames(path);
-  if (names.empty()) return WalkToParent(ctx, path);
-  if (names.size() == 1) return ParentAndName{kRootIno, std::string(names.back())};
-  const auto parent_bytes = static_cast<size_t>(names.back().data() - path.data());
-  ASSIGN_OR_RETURN(const Node parent, Resolve(ctx, path.substr(0, parent_bytes), Follow::kAll));
+  const std::string_view trimmed = WithoutFinalSlashes(path);
+  const size_t name_begin = trimmed.rfind('/') + 1;
+  LastName last{kRootIno, std::string(trimmed.substr(name_begin)), path.ends_with('/')};
+  const std::string_view above = WithoutFinalSlashes(trimmed.substr(0, name_begin));
+  if (above.empty()) return last;
+  ASSIGN_OR_RETURN(const Node parent, Resolve(ctx, above, Follow::kAll));
   if (!parent.inode.IsDirectory()) {
     return Fail(ErrorCode::kNotDirectory, "a component of the path is not a directory");
   }
-  return ParentAndName{parent.inode.ino, std::string(names.back())};
+  last.parent = parent.inode.ino;
+  return last;
 }
 
 }  // namespace metaring::fusefs

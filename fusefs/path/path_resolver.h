@@ -5,14 +5,15 @@
 // Walk (ops.h) reads one name after the other. The resolver caches which directory each name led
 // to, so it can compute the keys of a whole path and read them in one MultiGet. The cache only
 // chooses the keys: every entry on the path is read again, and what was read below an entry counts
-// only if that entry still has the cached version. Paths with ".", ".." or symbolic links are left
-// to Walk.
+// only if that entry still has the cached version. Paths with ".", "..", symbolic links or a final
+// slash are left to Walk.
 #ifndef METARING_FUSEFS_PATH_PATH_RESOLVER_H_
 #define METARING_FUSEFS_PATH_PATH_RESOLVER_H_
 
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
@@ -22,7 +23,18 @@
 
 namespace metaring::fusefs {
 
-// Thread-safe. For one volume. Results and errors are those of Walk and WalkToParent.
+// The last component of a path, and its directory.
+struct LastName {
+  Ino parent;
+  std::string name;        // empty for the root
+  bool has_slash = false;  // after it
+
+  // False for the root, "." and "..".
+  bool IsEntry() const { return !name.empty() && name != "." && name != ".."; }
+};
+
+// Thread-safe. For one volume. Results and errors are those of Walk, but an empty path is
+// kNotFound.
 class PathResolver {
  public:
   Result<Node> Resolve(const Context& ctx, std::string_view path, Follow follow);
@@ -30,7 +42,7 @@ class PathResolver {
   Result<std::vector<Result<Node>>> ResolveAll(const Context& ctx,
                                                std::span<const std::string_view> paths,
                                                Follow follow);
-  Result<ParentAndName> ResolveParent(const Context& ctx, std::string_view path);
+  Result<LastName> ResolveParent(const Context& ctx, std::string_view path);
 
  private:
   // A directory's entry as it was last read.

@@ -108,6 +108,29 @@ Result<FileStat> MakeOne(fusefs::Files& files, std::string_view path, uint32_t t
   return StatOf(made.inode);
 }
 
+Result<fusefs::search::Criteria> CriteriaOf(const fusefs::search::Searcher& searcher,
+                                            const FindOptions& options) {
+  fusefs::search::Criteria criteria{options.names, options.types, options.sizes, options.mtimes};
+  if (options.user) {
+    ASSIGN_OR_RETURN(criteria.uid, fusefs::search::UidOfUser(*options.user));
+  }
+  for (const auto& [name, value] : options.xattrs) criteria.xattrs.push_back({name, value});
+  criteria.inames = options.inames;
+  criteria.paths = options.paths;
+  criteria.mmins = options.mmins;
+  criteria.perms = options.perms;
+  if (options.newer) {
+    ASSIGN_OR_RETURN(criteria.newer, searcher.MtimeOf(*options.newer));
+  }
+  if (options.group) {
+    ASSIGN_OR_RETURN(criteria.gid, fusefs::search::GidOfGroup(*options.group));
+  }
+  criteria.is_empty = options.empty;
+  criteria.depth_min = options.depth_min;
+  criteria.depth_max = options.depth_max;
+  return criteria;
+}
+
 }  // namespace
 
 Result<Volume> Volume::Open(Client& client, const std::string& name) {
@@ -177,14 +200,21 @@ Result<ImportSummary> Volume::Import(const std::string& local_directory, const s
                                      const ImportOptions& options) {
   RETURN_IF_ERROR(core_->CheckProcess());
   const auto summary_of = [](const fusefs::ImportCounts& each) {
-    return ImportSummary{each.created, each.updated, each.unchanged, each.errors, each.bytes};
+    return ImportSummary{each.created, each.updated, each.unchanged,
+                         each.errors,  each.bytes,   each.deleted};
   };
   const auto on_progress = [&](const fusefs::ImportCounts& so_far) {
     return !options.on_progress || options.on_progress(summary_of(so_far));
   };
+  fusefs::TreeImportOptions how{options.metadata_only, options.on_error, on_progress,
+                                options.deletes,       options.excludes, options.dry_run};
+  if (options.on_change) {
+    how.on_change = [&](fusefs::ImportChange change, const std::string& changed) {
+      options.on_change(static_cast<ImportChange>(change), changed);
+    };
+  }
   ASSIGN_OR_RETURN(const fusefs::ImportCounts counts,
-                   fusefs::ImportTree(core_->files(), local_directory, path,
-                                      {options.metadata_only, options.on_error, on_progress}));
+                   fusefs::ImportTree(core_->files(), local_directory, path, how));
   return summary_of(counts);
 }
 
@@ -290,11 +320,7 @@ Result<std::string> Volume::ReadLink(std::string_view path) {
 Status Volume::Find(std::string_view path, const FindOptions& options,
                     const std::function<bool(const std::vector<FoundFile>& page)>& take) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  fusefs::search::Criteria criteria{options.names, options.types, options.sizes, options.mtimes};
-  if (options.user) {
-    ASSIGN_OR_RETURN(criteria.uid, fusefs::search::UidOfUser(*options.user));
-  }
-  for (const auto& [name, value] : options.xattrs) criteria.xattrs.push_back({name, value});
+  ASSIGN_OR_RETURN(fusefs::search::Criteria criteria, CriteriaOf(core_->searcher(), options));
   const auto convert = [&take](std::vector<fusefs::search::Match>& matches) {
     std::vector<FoundFile> page;
     page.reserve(matches.size());

@@ -6,12 +6,14 @@
 #include <algorithm>
 #include <chrono>
 #include <deque>
-#include <map>
 #include <optional>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "fusefs/path/hard_links.h"
+#include "fusefs/path/import_overlap.h"
+#include "fusefs/path/import_pruner.h"
 #include "fusefs/path/import_sender.h"
 #include "fusefs/path/local_tree.h"
 #include "kvnode/base/mutex.h"
@@ -24,10 +26,11 @@ constexpr size_t kImportWorkers = 8;
 constexpr int64_t kImportBatchContentBytes = 4 << 20;
 constexpr std::chrono::milliseconds kImportProgressEvery{100};
 
-void ReportErrors(ImportSender& sender, const TreeImportOptions& options) {
+void Report(ImportSender& sender, const TreeImportOptions& options) {
   for (const auto& [local_path, error] : sender.TakeErrors()) {
     if (options.on_error) options.on_error(local_path, error);
   }
+  for (const auto& [change, path] : sender.TakeChanges()) options.on_change(change, path);
 }
 
 // Sends batches on its own threads. One caller.
@@ -96,18 +99,25 @@ class ImportWorkers {
   bool closed_ GUARDED_BY(mutex_) = false;
 };
 
+// Concurrent transactions could each pass a quota check and exceed the quota together.
+bool HasQuota(const VolumeOptions& limits) {
+  return limits.bytes_max != 0 || limits.inodes_max != 0;
+}
+
 // Sorts the entries of a tree into batches and sends them in a valid order. One caller.
 class ImportScheduler {
  public:
-  // Concurrent transactions could each pass a quota check and exceed the quota together.
-  ImportScheduler(ImportSender& sender, const TreeImportOptions& options, bool has_quota)
-      : sender_(sender),
+  ImportScheduler(Files& files, LocalTree& tree, const ExcludeRules& excludes, ImportSender& sender,
+                  const TreeImportOptions& options)
+      : tree_(tree),
+        sender_(sender),
         options_(options),
-        in_flight_max_(has_quota ? 0 : kImportWorkers),
-        workers_(sender) {}
+        in_flight_max_(HasQuota(files.volume().options) ? 0 : kImportWorkers),
+        workers_(sender),
+        pruner_({files, tree, excludes, options, sender, [this] { return Poll(); }}) {}
 
-  Status Run(LocalTree& tree) {
-    while (std::optional<LocalEntry> local = tree.Next()) {
+  Status Run() {
+    while (std::optional<LocalEntry> local = tree_.Next()) {
       Add(*std::move(local));
       if (links_.IsFull()) {
         RETURN_IF_ERROR(SendLinks());
@@ -121,39 +131,40 @@ class ImportScheduler {
   }
 
  private:
-  struct FirstName {
-    std::string path;
-    uint32_t names_left = 0;
-  };
-
   void Add(LocalEntry local) {
     ImportEntry& entry = local.entry;
     if (options_.metadata_only) entry.content = ImportContent::kOmit;
     if (S_ISDIR(entry.mode)) return directories_.Add(std::move(local));
-    if (entry.nlink > 1) {
-      const auto [first, is_new] =
-          first_names_.try_emplace(local.id, FirstName{entry.path, entry.nlink - 1});
-      if (!is_new) {
-        links_.Add({{.path = entry.path, .content = entry.content, .link_to = first->second.path},
-                    local.id});
-        if (--first->second.names_left == 0) first_names_.erase(first);
-        return;
-      }
-    }
+    hard_links_.Note(local);
+    if (!entry.link_to.empty()) return links_.Add(std::move(local));
     if (!options_.metadata_only && S_ISREG(entry.mode)) {
       content_bytes_ += std::min(entry.size, kImportBatchContentBytes);
     }
     files_.Add(std::move(local));
   }
 
+  Status Prune(const ImportBatch& directories) {
+    ASSIGN_OR_RETURN(const auto found, sender_.Preview(directories.entries));
+    for (size_t i = 0; i < found.size(); ++i) {
+      const Ino ino = found[i].object.ino;
+      if (ino == Ino{} || !directories.is_readable[i]) continue;
+      RETURN_IF_ERROR(pruner_.Prune(directories.entries[i].path, directories.ids[i], ino));
+    }
+    return {};
+  }
+
+  // Pruning comes first, because it frees quota and changes the directories' times.
   Status SendDirectories() {
-    RETURN_IF_ERROR(sender_.Send(std::exchange(directories_, {})));
+    const ImportBatch directories = std::exchange(directories_, {});
+    if (options_.deletes) RETURN_IF_ERROR(Prune(directories));
+    RETURN_IF_ERROR(sender_.Send(directories));
     return Await(in_flight_max_);
   }
 
   Status SendFiles() {
     RETURN_IF_ERROR(SendDirectories());
     content_bytes_ = 0;
+    RETURN_IF_ERROR(hard_links_.Separate(sender_, files_));
     workers_.Add(std::exchange(files_, {}));
     return Await(in_flight_max_);
   }
@@ -161,6 +172,7 @@ class ImportScheduler {
   Status SendLinks() {
     RETURN_IF_ERROR(SendFiles());
     RETURN_IF_ERROR(Await(0));
+    RETURN_IF_ERROR(hard_links_.Separate(sender_, links_));
     workers_.Add(std::exchange(links_, {}));
     return Await(0);
   }
@@ -168,43 +180,41 @@ class ImportScheduler {
   Status Await(size_t unfinished_max) {
     for (bool reached = false; !reached;) {
       ASSIGN_OR_RETURN(reached, workers_.AwaitAtMost(unfinished_max));
-      ReportErrors(sender_, options_);
-      if (options_.on_progress && !options_.on_progress(sender_.counts())) {
-        return Fail(ErrorCode::kCancelled, "the import was stopped");
-      }
+      RETURN_IF_ERROR(Poll());
     }
     return {};
   }
 
+  Status Poll() {
+    Report(sender_, options_);
+    if (!options_.on_progress || options_.on_progress(sender_.counts())) return {};
+    return Fail(ErrorCode::kCancelled, "the import was stopped");
+  }
+
+  LocalTree& tree_;
   ImportSender& sender_;
   const TreeImportOptions& options_;
   const size_t in_flight_max_;
   ImportWorkers workers_;
+  ImportPruner pruner_;
+  HardLinks hard_links_;
   ImportBatch directories_;
   ImportBatch files_;
   ImportBatch links_;
   int64_t content_bytes_ = 0;  // of files_
-  std::map<LocalId, FirstName> first_names_;
 };
 
-// As mkdir -p.
-Status MakeImportRoot(Files& files, std::string_view path) {
+// Nothing if it is missing in a dry run.
+Result<std::optional<Ino>> PrepareDestination(Files& files, const std::string& path, bool dry_run) {
   Caller caller;
   caller.uid = ::getuid();
   caller.gid = ::getgid();
-  Result<Node> node = files.Stat(path, Follow::kAll);
-  if (!node && node.error().code == ErrorCode::kNotFound) {
-    for (size_t end = 0; end < path.size();) {
-      end = std::min(path.find('/', end + 1), path.size());
-      if (files.Stat(path.substr(0, end), Follow::kAll)) continue;
-      const Result<Node> made = files.Make(path.substr(0, end), S_IFDIR | 0755, caller);
-      if (!made && made.error().code != ErrorCode::kExists) return Fail(made.error());
-    }
-    node = files.Stat(path, Follow::kAll);
-  }
-  if (!node) return Fail(node.error());
-  if (node->inode.IsDirectory()) return {};
-  return Fail(ErrorCode::kNotDirectory, "the destination in the volume is not a directory");
+  Result<Node> node =
+      dry_run ? files.Stat(path, Follow::kAll) : files.MakeDirectories(path, 0755, caller);
+  if (node) return node->inode.ino;
+  if (dry_run && !path.empty() && node.error().code == ErrorCode::kNotFound) return std::nullopt;
+  node.error().message.insert(0, Escaped(path, kPathBytesMax) + ": ");
+  return Fail(node.error());
 }
 
 }  // namespace
@@ -212,17 +222,27 @@ Status MakeImportRoot(Files& files, std::string_view path) {
 Result<ImportCounts> ImportTree(Files& files, const std::string& local_directory,
                                 const std::string& path, const TreeImportOptions& options) {
   if (options.metadata_only) RETURN_IF_ERROR(CheckIsCatalog(files.volume()));
-  ImportSender sender(files, local_directory, path);
+  ASSIGN_OR_RETURN(const ExcludeRules excludes, ExcludeRules::Parse(options.excludes));
+  ASSIGN_OR_RETURN(LocalTree tree, LocalTree::Open(local_directory));
+  ASSIGN_OR_RETURN(const std::optional<Ino> top, PrepareDestination(files, path, options.dry_run));
+  if (top) RETURN_IF_ERROR(CheckOverlap(files, local_directory, *top, excludes, options.deletes));
+  ImportSender sender(files, local_directory, path, options, !top);
   const auto note_error = [&](const std::string& relative, const Error& error) {
     sender.NoteError(relative, error);
-    ReportErrors(sender, options);
+    Report(sender, options);
   };
-  ASSIGN_OR_RETURN(LocalTree tree, LocalTree::Open(local_directory, note_error));
-  RETURN_IF_ERROR(MakeImportRoot(files, path));
-  const VolumeOptions& limits = files.volume().options;
-  const Status imported =
-      ImportScheduler(sender, options, limits.bytes_max != 0 || limits.inodes_max != 0).Run(tree);
-  ReportErrors(sender, options);
+  tree.Start(note_error, [&](const std::string& relative, const struct stat& status) {
+    if (excludes.Excludes(relative, S_ISDIR(status.st_mode))) return true;
+    if (!S_ISDIR(status.st_mode) || top != Ino{status.st_ino}) return false;
+    const auto shows = ShowsDirectory(files, LocalPath(local_directory, relative), *top);
+    if (shows && !*shows) return false;
+    const Error own_output{ErrorCode::kInvalidArgument,
+                           "skipped: this is the destination, seen through a mount; exclude it"};
+    note_error(relative, shows ? own_output : shows.error());
+    return true;
+  });
+  const Status imported = ImportScheduler(files, tree, excludes, sender, options).Run();
+  Report(sender, options);
   if (options.on_progress) options.on_progress(sender.counts());
   if (!imported) return Fail(imported.error());
   return sender.counts();

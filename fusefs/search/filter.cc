@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 #include <fnmatch.h>
+#include <grp.h>
 #include <pwd.h>
 
 #include <algorithm>
@@ -18,6 +19,7 @@ namespace metaring::fusefs::search {
 namespace {
 
 constexpr int64_t kDaySeconds = 86'400;
+constexpr int64_t kMinuteSeconds = 60;
 constexpr int32_t kSecondNanos = 1'000'000'000;
 constexpr double kAgeSecondsMax = 4e18;  // older than anything, and far from overflow
 
@@ -39,11 +41,15 @@ bool IsAscii(std::string_view text) {
 }
 
 // fnmatch(3) follows the thread's locale. The C locale is several times faster than UTF-8.
-bool MatchesPattern(const std::string& pattern, const std::string& name, bool ascii) {
+bool MatchesAll(const std::vector<std::string>& patterns, const std::string& name, int flags,
+                bool ascii) {
+  if (patterns.empty()) return true;
   static const auto kPlain = ::newlocale(LC_ALL_MASK, "C", nullptr);
   static const auto kUtf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
   locale_t before = ::uselocale(ascii || kUtf8 == nullptr ? kPlain : kUtf8);
-  const bool matches = ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+  const bool matches = std::ranges::all_of(patterns, [&](const std::string& pattern) {
+    return ::fnmatch(pattern.c_str(), name.c_str(), flags) == 0;
+  });
   ::uselocale(before);
   return matches;
 }
@@ -105,6 +111,24 @@ Result<uint32_t> UidOfUser(const std::string& user) {
   return WrongTest("user", user, "this machine has no such user; give a known name or a uid");
 }
 
+Result<uint32_t> GidOfGroup(const std::string& group) {
+  std::vector<char> buffer(size_t{4} << 20);  // has the names of all members
+  struct group entry {};
+  struct group* found = nullptr;
+  if (group.find('\0') == std::string::npos) {
+    (void)::getgrnam_r(group.c_str(), &entry, buffer.data(), buffer.size(), &found);
+  }
+  if (found != nullptr) return found->gr_gid;
+  uint32_t gid = 0;
+  if (ParseWhole(group, gid)) return gid;
+  return WrongTest("group", group, "this machine has no such group; give a known name or a gid");
+}
+
+bool Criteria::NeedsVersion3() const {
+  return !inames.empty() || !paths.empty() || !mmins.empty() || !perms.empty() || newer || gid ||
+         is_empty || depth_min > 0 || depth_max;
+}
+
 // --- parsing -------------------------------------------------------------------------------------
 
 Filter::Sign Filter::TakeSign(std::string_view& text) {
@@ -128,31 +152,41 @@ Result<Filter::SizeTest> Filter::ParseSize(std::string_view text) {
   return WrongTest("size", text, "use N, +N or -N, with the suffix c, w, b, k, M or G");
 }
 
-Result<Filter::AgeTest> Filter::ParseAge(std::string_view text, Time now) {
+Result<Filter::AgeTest> Filter::ParseAge(std::string_view text, bool is_in_days, Time now) {
   std::string_view digits = text;
   const Sign sign = TakeSign(digits);
-  double days = 0;
-  if (!ParseWhole(digits, days) || !std::isfinite(days) || std::signbit(days)) {
-    return WrongTest("mtime", text, "use N, +N or -N, where N is a number of days");
+  double units = 0;
+  if (!ParseWhole(digits, units) || !std::isfinite(units) || std::signbit(units)) {
+    return WrongTest(
+        is_in_days ? "mtime" : "mmin", text,
+        fmt::format("use N, +N or -N, where N is a number of {}", is_in_days ? "days" : "minutes"));
   }
+  const auto unit_seconds = static_cast<double>(is_in_days ? kDaySeconds : kMinuteSeconds);
   double seconds = 0;
-  const double fraction = std::modf(std::min(days * kDaySeconds, kAgeSecondsMax), &seconds);
+  const double fraction = std::modf(std::min(units * unit_seconds, kAgeSecondsMax), &seconds);
   Time then{now.seconds - static_cast<int64_t>(seconds),
             now.nanos - static_cast<int32_t>(fraction * kSecondNanos)};
   if (then.nanos < 0) then = {then.seconds - 1, then.nanos + kSecondNanos};
-  return AgeTest{sign, then};
+  return AgeTest{sign, is_in_days, then};
+}
+
+Status Filter::ParsePatterns(const Criteria& criteria) {
+  for (const auto* patterns : {&criteria.names, &criteria.inames, &criteria.paths}) {
+    for (const std::string& pattern : *patterns) RETURN_IF_ERROR(CheckPattern(pattern));
+    patterns_are_ascii_ = patterns_are_ascii_ && std::ranges::all_of(*patterns, IsAscii);
+  }
+  return {};
 }
 
 Result<Filter> Filter::Parse(const Criteria& criteria, int64_t now_nanos) {
   if (std::max({criteria.names.size(), criteria.types.size(), criteria.sizes.size(),
-                criteria.mtimes.size(), criteria.xattrs.size()}) > kTestsMax) {
+                criteria.mtimes.size(), criteria.xattrs.size(), criteria.inames.size(),
+                criteria.paths.size(), criteria.mmins.size(), criteria.perms.size()}) > kTestsMax) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("a search may have at most {} tests of each kind", kTestsMax));
   }
   Filter filter;
-  for (const std::string& pattern : criteria.names) RETURN_IF_ERROR(CheckPattern(pattern));
-  filter.patterns_ = criteria.names;
-  filter.patterns_are_ascii_ = std::ranges::all_of(criteria.names, IsAscii);
+  RETURN_IF_ERROR(filter.ParsePatterns(criteria));
   for (const std::string& text : criteria.types) {
     ASSIGN_OR_RETURN(const uint32_t types, ParseTypes(text));
     filter.types_ &= types;
@@ -161,11 +195,19 @@ Result<Filter> Filter::Parse(const Criteria& criteria, int64_t now_nanos) {
     ASSIGN_OR_RETURN(filter.sizes_.emplace_back(), ParseSize(text));
   }
   for (const std::string& text : criteria.mtimes) {
-    ASSIGN_OR_RETURN(filter.ages_.emplace_back(), ParseAge(text, TimeFromNanos(now_nanos)));
+    ASSIGN_OR_RETURN(filter.ages_.emplace_back(), ParseAge(text, true, TimeFromNanos(now_nanos)));
   }
-  filter.uid_ = criteria.uid;
+  for (const std::string& text : criteria.mmins) {
+    ASSIGN_OR_RETURN(filter.ages_.emplace_back(), ParseAge(text, false, TimeFromNanos(now_nanos)));
+  }
+  for (const std::string& text : criteria.perms) {
+    const std::optional<PermissionTest> test = PermissionTest::Parse(text);
+    if (!test)
+      return WrongTest("perm", text, "use a mode such as 644 or u+w, after - or / or alone");
+    filter.permissions_.push_back(*test);
+  }
   for (const XattrTest& test : criteria.xattrs) RETURN_IF_ERROR(CheckXattrTest(test));
-  filter.xattrs_ = criteria.xattrs;
+  filter.given_ = criteria;
   return filter;
 }
 
@@ -178,8 +220,13 @@ bool Filter::SizeTest::Passes(int64_t size) const {
   return sign == Sign::kMore ? rounded > units : rounded < units;
 }
 
-// The age is rounded down to whole days. GNU find extends -N by one second.
+// Days are rounded down, and GNU find extends -N of them by one second. Minutes are rounded up.
 bool Filter::AgeTest::Passes(Time mtime) const {
+  if (!is_in_days) {
+    const Time minute_after{then.seconds + kMinuteSeconds, then.nanos};
+    if (sign == Sign::kExactly) return mtime > then && mtime <= minute_after;
+    return sign == Sign::kMore ? mtime < then : mtime > then;
+  }
   const Time day_before{then.seconds - kDaySeconds, then.nanos};
   if (sign == Sign::kExactly) return mtime > day_before && mtime <= then;
   return sign == Sign::kMore ? mtime < day_before : mtime > Time{then.seconds - 1, then.nanos};
@@ -187,27 +234,40 @@ bool Filter::AgeTest::Passes(Time mtime) const {
 
 bool Filter::PassesEntry(std::string_view name, uint32_t type) const {
   if ((types_ & TypeBit(type)) == 0) return false;
-  if (patterns_.empty()) return true;
+  if (given_.names.empty() && given_.inames.empty()) return true;
   const std::string terminated(name);
   const bool ascii = patterns_are_ascii_ && IsAscii(name);
-  return std::ranges::all_of(patterns_, [&](const std::string& pattern) {
-    return MatchesPattern(pattern, terminated, ascii);
-  });
+  return MatchesAll(given_.names, terminated, 0, ascii) &&
+         MatchesAll(given_.inames, terminated, FNM_CASEFOLD, ascii);
+}
+
+bool Filter::PassesPath(const std::string& path, uint32_t depth) const {
+  if (depth < given_.depth_min) return false;
+  return given_.paths.empty() ||
+         MatchesAll(given_.paths, path, 0, patterns_are_ascii_ && IsAscii(path));
 }
 
 bool Filter::needs_attributes() const {
-  return !sizes_.empty() || !ages_.empty() || uid_ || !xattrs_.empty();
+  return !sizes_.empty() || !ages_.empty() || !permissions_.empty() || given_.uid || given_.gid ||
+         given_.newer || given_.is_empty || !given_.xattrs.empty();
 }
 
 Result<bool> Filter::PassesAttributes(client::Kv& kv, const Inode& inode, Ino home) const {
-  if (uid_ && *uid_ != inode.uid) return false;
+  if (given_.uid.value_or(inode.uid) != inode.uid) return false;
+  if (given_.gid.value_or(inode.gid) != inode.gid) return false;
+  if (given_.newer && inode.mtime <= *given_.newer) return false;
+  const bool is_empty = inode.size == 0 && (inode.IsRegular() || inode.IsDirectory());
+  if (given_.is_empty && !is_empty) return false;
+  for (const PermissionTest& test : permissions_) {
+    if (!test.Passes(inode.mode)) return false;
+  }
   for (const SizeTest& test : sizes_) {
     if (!test.Passes(inode.size)) return false;
   }
   for (const AgeTest& test : ages_) {
     if (!test.Passes(inode.mtime)) return false;
   }
-  for (const XattrTest& test : xattrs_) {
+  for (const XattrTest& test : given_.xattrs) {
     ASSIGN_OR_RETURN(const bool passes, PassesXattr(kv, test, inode, home));
     if (!passes) return false;
   }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "fusefs/meta/inode.h"
+#include "fusefs/search/permissions.h"
 #include "kvnode/base/result.h"
 #include "kvnode/client/kv.h"
 
@@ -34,10 +35,25 @@ struct Criteria {
   std::vector<std::string> mtimes = {};  // -mtime
   std::optional<uint32_t> uid = {};
   std::vector<XattrTest> xattrs = {};
+
+  // Nodes know the rest from cluster version 3 on.
+  std::vector<std::string> inames = {};  // -iname
+  std::vector<std::string> paths = {};   // -path
+  std::vector<std::string> mmins = {};   // -mmin
+  std::vector<std::string> perms = {};   // -perm
+  std::optional<Time> newer = {};        // the mtime of the argument of -newer
+  std::optional<uint32_t> gid = {};
+  bool is_empty = false;  // -empty
+  uint32_t depth_min = 0;
+  std::optional<uint32_t> depth_max = {};
+
+  bool NeedsVersion3() const;
 };
 
 // A user name of this machine, or else a number, as for find's -user. kInvalidArgument.
 Result<uint32_t> UidOfUser(const std::string& user);
+// The same for -group.
+Result<uint32_t> GidOfGroup(const std::string& group);
 
 // Immutable.
 class Filter {
@@ -47,6 +63,8 @@ class Filter {
 
   // The tests that a directory entry alone decides. `type`: the S_IFMT bits.
   bool PassesEntry(std::string_view name, uint32_t type) const;
+  // The tests that need the whole path. The start of the search has the depth 0.
+  bool PassesPath(const std::string& path, uint32_t depth) const;
   bool needs_attributes() const;
   // The other tests. Large xattrs are read from beside `home` (keys.h).
   Result<bool> PassesAttributes(client::Kv& kv, const Inode& inode, Ino home) const;
@@ -61,21 +79,22 @@ class Filter {
   };
   struct AgeTest {
     Sign sign = Sign::kExactly;
-    Time then;  // the given number of days ago
+    bool is_in_days = true;  // or in minutes
+    Time then = {};          // the given number of them ago
     bool Passes(Time mtime) const;
   };
 
   static Sign TakeSign(std::string_view& text);
   static Result<SizeTest> ParseSize(std::string_view text);
-  static Result<AgeTest> ParseAge(std::string_view text, Time now);
+  static Result<AgeTest> ParseAge(std::string_view text, bool is_in_days, Time now);
+  Status ParsePatterns(const Criteria& criteria);
 
-  std::vector<std::string> patterns_;
+  Criteria given_;  // for the tests that need no parsing
   bool patterns_are_ascii_ = true;
   uint32_t types_ = UINT32_MAX;  // one bit for each value of the S_IFMT bits
   std::vector<SizeTest> sizes_;
   std::vector<AgeTest> ages_;
-  std::optional<uint32_t> uid_;
-  std::vector<XattrTest> xattrs_;
+  std::vector<PermissionTest> permissions_;
 };
 
 }  // namespace metaring::fusefs::search

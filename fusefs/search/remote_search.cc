@@ -37,14 +37,18 @@ Result<Page> CallAnyNode(client::RemoteCluster& cluster, const std::string& volu
 
 }  // namespace
 
-bool NodesCanSearch(client::RemoteCluster& cluster) {
+uint32_t VersionNeeded(const Criteria& criteria) {
+  return criteria.NeedsVersion3() ? placement::kClusterVersion3 : placement::kClusterVersion2;
+}
+
+bool NodesCanSearch(client::RemoteCluster& cluster, const Criteria& criteria) {
   if (!cluster.router().epoch()) {
     (void)client::Await<bool>(cluster.nodes(), [&cluster](const auto& done) {
       cluster.maps().WhenKnown([done] { done(true); });
     });
   }
   const auto routes = cluster.router().routes();
-  return routes != nullptr && routes->map.version >= placement::kClusterVersion2;
+  return routes != nullptr && routes->map.version >= VersionNeeded(criteria);
 }
 
 Result<Page> RequestPage(client::RemoteCluster& cluster, const std::string& volume,

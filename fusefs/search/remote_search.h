@@ -17,7 +17,9 @@
 namespace metaring::fusefs::search {
 
 // Waits for the cluster map. False also if it could not be fetched.
-bool NodesCanSearch(client::RemoteCluster& cluster);
+bool NodesCanSearch(client::RemoteCluster& cluster, const Criteria& criteria);
+// The cluster version from which they can.
+uint32_t VersionNeeded(const Criteria& criteria);
 
 // SearchPage, on a node.
 Result<Page> RequestPage(client::RemoteCluster& cluster, const std::string& volume,

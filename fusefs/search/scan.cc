@@ -89,6 +89,10 @@ class Scanner {
     passed_ = range.after;
     if (range.own_name) RETURN_IF_ERROR(TestDirectory(range.directory, *range.own_name));
     if (full_) return {};
+    if (range.skips_entries) {
+      Add(Item::Kind::kEnd, {});
+      return {};
+    }
     client::ScanRequest read;
     read.one_place = true;
     read.begin = keys::Entry(range.directory, range.after.hash, range.after.name) + '\0';

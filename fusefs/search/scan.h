@@ -40,6 +40,7 @@ struct Range {
   Ino directory;
   Position after = {};
   std::optional<std::string> own_name = {};  // set if the directory itself is still to be tested
+  bool skips_entries = false;                // the directory is at the maximum depth
 };
 
 struct Step {

@@ -99,6 +99,7 @@ class PageWalk {
   Range RangeOf(size_t index) {
     const Frontier::Directory& directory = frontier_.at(index);
     Range range{.directory = directory.ino, .after = directory.after};
+    range.skips_entries = directory.depth >= request_.criteria.depth_max.value_or(UINT32_MAX);
     if (directory.state == Frontier::State::kNew) {
       range.own_name = index == 0 ? BaseName(root_) : directory.name;
     }
@@ -212,6 +213,7 @@ class PageWalk {
     if (directory_path_.empty()) directory_path_ = frontier_.PathOf(index, root_);
     std::string path = directory_path_;
     if (!name.empty()) AppendName(path, name);
+    if (!filter_.PassesPath(path, frontier_.at(index).depth + (name.empty() ? 0 : 1))) return;
     Count(path.size());
     if (attributes) bytes_ += kResultAttributesBytes + attributes->inode.symlink_target.size();
     page_.matches.push_back({std::move(path), std::move(attributes)});
@@ -263,7 +265,6 @@ class PageWalk {
 // The whole result of a search whose path is not a directory.
 Result<Page> PageOfFile(const Context& ctx, const Request& request, const Filter& filter,
                         const Node& node) {
-  if (request.path.ends_with('/')) return Fail(ErrorCode::kNotDirectory, "not a directory");
   Page page;
   const Inode& inode = node.inode;
   if (request.output == Output::kSizes) {
@@ -271,6 +272,7 @@ Result<Page> PageOfFile(const Context& ctx, const Request& request, const Filter
     return page;
   }
   if (!filter.PassesEntry(BaseName(request.path), inode.mode)) return page;
+  if (!filter.PassesPath(request.path, 0)) return page;
   const Ino home = node.place.own() ? inode.ino : node.place.parent;
   ASSIGN_OR_RETURN(const bool passes, filter.PassesAttributes(ctx.kv, inode, home));
   if (!passes) return page;
@@ -296,7 +298,8 @@ Result<Page> SearchPage(const Context& ctx, StepRunner& runner, const Request& r
   if (request.path.size() > kPathBytesMax) {
     return Fail(ErrorCode::kNameTooLong, "a path must not exceed 4095 bytes");
   }
-  const std::string_view root = request.path.empty() ? "/" : std::string_view(request.path);
+  if (request.path.empty()) return Fail(ErrorCode::kNotFound, "the path is empty; the root is /");
+  const std::string_view root = request.path;
   const uint64_t tag = Xxh3(ctx.volume.id, request.output == Output::kSizes ? 1 : 0);
   if (!request.cursor.empty()) {
     ASSIGN_OR_RETURN(Frontier frontier, Frontier::Decode(tag, request.cursor));
@@ -305,8 +308,7 @@ Result<Page> SearchPage(const Context& ctx, StepRunner& runner, const Request& r
   }
   const int64_t now_nanos = ctx.clock.WallNanos();
   ASSIGN_OR_RETURN(const Filter filter, Filter::Parse(request.criteria, now_nanos));
-  ASSIGN_OR_RETURN(const Node node,
-                   Walk(ctx, root, root.ends_with('/') ? Follow::kAll : Follow::kNotLast));
+  ASSIGN_OR_RETURN(const Node node, Walk(ctx, root, Follow::kNotLast));
   if (!node.inode.IsDirectory()) return PageOfFile(ctx, request, filter, node);
   return PageWalk(ctx, runner, request, filter, root, Frontier(tag, now_nanos, node.inode.ino))
       .Run();

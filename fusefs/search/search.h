@@ -18,7 +18,7 @@ namespace metaring::fusefs::search {
 inline constexpr size_t kPageResultsMax = 4096;
 
 struct Request {
-  std::string path = {};  // empty: the root
+  std::string path = "/";
   Output output = Output::kPaths;
   Criteria criteria = {};                  // not with kSizes
   std::optional<uint32_t> depth_max = {};  // kSizes: of the directories to report

@@ -12,6 +12,8 @@
 namespace metaring::fusefs::search {
 namespace {
 
+constexpr int32_t kFilterVersion = 3;
+
 Status CheckField(std::string_view field, int64_t value, int64_t min, int64_t max) {
   if (value >= min && value <= max) return {};
   return Fail(ErrorCode::kInvalidArgument,
@@ -59,15 +61,45 @@ wire::FileFilter FilterToWire(const Criteria& criteria) {
     sent.__set_name(test.name);
     if (test.value) sent.__set_value(*test.value);
   }
+  if (!criteria.NeedsVersion3()) return filter;
+  filter.__set_inames(criteria.inames);
+  filter.__set_paths(criteria.paths);
+  filter.__set_mmins(criteria.mmins);
+  filter.__set_perms(criteria.perms);
+  if (criteria.newer) {
+    filter.newer.__set_seconds(criteria.newer->seconds);
+    filter.newer.__set_nanos(criteria.newer->nanos);
+    filter.__isset.newer = true;
+  }
+  if (criteria.gid) filter.__set_gid(*criteria.gid);
+  filter.__set_empty(criteria.is_empty);
+  filter.__set_min_depth(criteria.depth_min);
+  if (criteria.depth_max) filter.__set_max_depth(*criteria.depth_max);
   return filter;
+}
+
+Result<std::optional<uint32_t>> NumberFromWire(std::string_view field, bool is_set, int64_t value) {
+  if (!is_set) return std::nullopt;
+  RETURN_IF_ERROR(CheckField(field, value, 0, UINT32_MAX));
+  return static_cast<uint32_t>(value);
 }
 
 Result<Criteria> CriteriaFromWire(const wire::FileFilter& filter) {
   Criteria criteria{filter.names, filter.types, filter.sizes, filter.mtimes};
-  if (filter.__isset.uid) {
-    RETURN_IF_ERROR(CheckField("filter.uid", filter.uid, 0, UINT32_MAX));
-    criteria.uid = static_cast<uint32_t>(filter.uid);
-  }
+  criteria.inames = filter.inames;
+  criteria.paths = filter.paths;
+  criteria.mmins = filter.mmins;
+  criteria.perms = filter.perms;
+  criteria.is_empty = filter.empty;
+  const auto& has = filter.__isset;
+  ASSIGN_OR_RETURN(criteria.uid, NumberFromWire("filter.uid", has.uid, filter.uid));
+  ASSIGN_OR_RETURN(criteria.gid, NumberFromWire("filter.gid", has.gid, filter.gid));
+  ASSIGN_OR_RETURN(criteria.depth_max,
+                   NumberFromWire("filter.max_depth", has.max_depth, filter.max_depth));
+  RETURN_IF_ERROR(CheckField("filter.min_depth", filter.min_depth, 0, UINT32_MAX));
+  criteria.depth_min = static_cast<uint32_t>(filter.min_depth);
+  RETURN_IF_ERROR(CheckField("filter.newer.nanos", filter.newer.nanos, 0, 999'999'999));
+  if (has.newer) criteria.newer = Time{filter.newer.seconds, filter.newer.nanos};
   for (const wire::FileXattrTest& sent : filter.xattrs) {
     criteria.xattrs.push_back({sent.name});
     if (sent.__isset.value) criteria.xattrs.back().value = sent.value;
@@ -86,7 +118,8 @@ Sent PagingToWire(const Request& request) {
 
 template <typename Sent>
 Result<Request> PagingFromWire(const Sent& sent, Output output) {
-  Request request{.path = sent.path, .output = output, .cursor = sent.cursor};
+  Request request{.output = output, .cursor = sent.cursor};
+  if (sent.__isset.path) request.path = sent.path;
   if (sent.__isset.limit) {
     RETURN_IF_ERROR(CheckField("limit", sent.limit, 1, kPageResultsMax));
     request.limit = static_cast<size_t>(sent.limit);
@@ -187,6 +220,7 @@ Result<Request> FromWire(const wire::FileDuRequest& request) {
 
 wire::FileFindReply FindReplyOf(Page page) {
   wire::FileFindReply reply;
+  reply.__set_filter_version(kFilterVersion);
   reply.__isset.matches = true;
   reply.matches.reserve(page.matches.size());
   for (Match& match : page.matches) {
@@ -225,6 +259,9 @@ wire::FileDuReply DuReplyOf(Page page) {
 }
 
 Result<Page> FromWire(wire::FileFindReply reply, const Request& request) {
+  if (request.criteria.NeedsVersion3() && reply.filter_version < kFilterVersion) {
+    return Fail(ErrorCode::kUnsupported, "the node does not know these tests; upgrade it");
+  }
   Page page;
   page.cursor = std::move(reply.cursor);
   page.matches.reserve(reply.matches.size());
@@ -267,6 +304,7 @@ wire::FileScanRequest ToWire(const Step& step) {
       sent.__set_after_name(range.after.name);
     }
     if (range.own_name) sent.__set_own_name(*range.own_name);
+    if (range.skips_entries) sent.__set_skips_entries(true);
   }
   request.__set_filter(FilterToWire(step.criteria));
   request.__set_now_nanos(step.now_nanos);
@@ -293,6 +331,7 @@ Result<Step> FromWire(const wire::FileScanRequest& request) {
     Range& range = step.ranges.emplace_back(Range{.directory = InoFromWire(sent.directory)});
     ASSIGN_OR_RETURN(range.after, PositionFromWire(sent.after_hash, sent.after_name));
     if (sent.__isset.own_name) range.own_name = sent.own_name;
+    range.skips_entries = sent.skips_entries;
   }
   return step;
 }

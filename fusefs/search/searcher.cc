@@ -42,7 +42,7 @@ Status Searcher::ForEachPage(Request request, const std::function<bool(Page& pag
   ASSIGN_OR_RETURN(Volume volume, LoadVolume(kv_));
   const ReadContext ctx(kv_, std::move(volume), clock_);
   LocalSteps steps(ctx.get());
-  const bool on_nodes = cluster_ != nullptr && NodesCanSearch(*cluster_);
+  const bool on_nodes = cluster_ != nullptr && NodesCanSearch(*cluster_, request.criteria);
   do {
     ASSIGN_OR_RETURN(Page page, on_nodes ? RequestPage(*cluster_, volume_, request)
                                          : SearchPage(ctx.get(), steps, request));
@@ -50,6 +50,16 @@ Status Searcher::ForEachPage(Request request, const std::function<bool(Page& pag
     request.cursor = std::move(page.cursor);
   } while (!request.cursor.empty());
   return {};
+}
+
+Result<Time> Searcher::MtimeOf(std::string_view path) const {
+  ASSIGN_OR_RETURN(Volume volume, LoadVolume(kv_));
+  const ReadContext ctx(kv_, std::move(volume), clock_);
+  const Result<Node> node = path.empty() ? Fail(ErrorCode::kNotFound, "the path is empty")
+                                         : Walk(ctx.get(), path, Follow::kNotLast);
+  if (node) return node->inode.mtime;
+  return Fail(node.error().code,
+              "newer than \"" + Escaped(path, kPathBytesMax) + "\": " + node.error().message);
 }
 
 Status Searcher::Find(std::string path, Criteria criteria, bool attributes,

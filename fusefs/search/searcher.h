@@ -33,6 +33,8 @@ class Searcher {
   // Here the sums include files with several names, at the first name that the walk meets.
   Status DiskUsage(std::string path, std::optional<uint32_t> depth_max,
                    const std::function<bool(std::vector<DirectoryUsage>& directories)>& take) const;
+  // For Criteria::newer. A final symbolic link is not followed.
+  Result<Time> MtimeOf(std::string_view path) const;
 
  private:
   Status ForEachPage(Request request, const std::function<bool(Page& page)>& take) const;

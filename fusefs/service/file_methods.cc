@@ -89,7 +89,7 @@ Updated MakeEmpty(Files& files, const wire::FileCreateRequest& request, uint32_t
   ASSIGN_OR_RETURN(caller.umask, Unsigned("umask", request.umask, 0777));
   ASSIGN_OR_RETURN(const uint32_t mode,
                    Unsigned("mode", request.__isset.mode ? request.mode : default_mode, 07777));
-  return ReplyOf(files.Make(request.path, type | mode, caller, options));
+  return ReplyOf(files.Make(PathOf(request), type | mode, caller, options));
 }
 
 }  // namespace
@@ -97,7 +97,7 @@ Updated MakeEmpty(Files& files, const wire::FileCreateRequest& request, uint32_t
 // --- reads ---------------------------------------------------------------------------------------
 
 Result<wire::FileStatReply> Stat(Files& files, const wire::FileStatRequest& request) {
-  ASSIGN_OR_RETURN(const Node node, files.Stat(request.path, FollowOf(request)));
+  ASSIGN_OR_RETURN(const Node node, files.Stat(PathOf(request), FollowOf(request)));
   wire::FileStatReply reply;
   reply.__set_stat(StatOf(node));
   return reply;
@@ -122,9 +122,9 @@ Result<wire::FileStatManyReply> StatMany(Files& files, const wire::FileStatManyR
 Result<wire::FileListReply> List(Files& files, const wire::FileListRequest& request) {
   const int32_t limit = request.__isset.limit ? request.limit : int32_t{kListEntriesMax};
   RETURN_IF_ERROR(CheckRange("limit", limit, 1, kListEntriesMax));
-  ASSIGN_OR_RETURN(
-      const DirectoryPage page,
-      files.ListPage(request.path, request.cursor, static_cast<size_t>(limit), request.attributes));
+  ASSIGN_OR_RETURN(const DirectoryPage page,
+                   files.ListPage(PathOf(request), request.cursor, static_cast<size_t>(limit),
+                                  request.attributes));
   wire::FileListReply reply;
   reply.__isset.entries = true;
   reply.entries.reserve(page.entries.size());
@@ -143,7 +143,7 @@ Result<wire::FileReadReply> Read(Files& files, const wire::FileReadRequest& requ
   const int32_t length = request.__isset.length ? request.length : int32_t{kReadBytesMax};
   RETURN_IF_ERROR(CheckRange("length", length, 0, kReadBytesMax));
   ASSIGN_OR_RETURN(FileContent content,
-                   files.Read(request.path, request.offset, static_cast<size_t>(length)));
+                   files.Read(PathOf(request), request.offset, static_cast<size_t>(length)));
   wire::FileReadReply reply;
   reply.data = std::move(content.data);
   reply.__isset.data = true;
@@ -152,7 +152,7 @@ Result<wire::FileReadReply> Read(Files& files, const wire::FileReadRequest& requ
 }
 
 Result<wire::FileReadlinkReply> Readlink(Files& files, const wire::FileReadlinkRequest& request) {
-  ASSIGN_OR_RETURN(const std::string target, files.ReadLink(request.path));
+  ASSIGN_OR_RETURN(const std::string target, files.ReadLink(PathOf(request)));
   wire::FileReadlinkReply reply;
   reply.__set_symlink_target(target);
   return reply;
@@ -160,7 +160,7 @@ Result<wire::FileReadlinkReply> Readlink(Files& files, const wire::FileReadlinkR
 
 Result<wire::FileGetXattrReply> GetXattr(Files& files, const wire::FileGetXattrRequest& request) {
   ASSIGN_OR_RETURN(const Bytes value,
-                   files.GetXattr(request.path, request.name, FollowOf(request)));
+                   files.GetXattr(PathOf(request), request.name, FollowOf(request)));
   wire::FileGetXattrReply reply;
   reply.__set_value(value);
   return reply;
@@ -169,7 +169,7 @@ Result<wire::FileGetXattrReply> GetXattr(Files& files, const wire::FileGetXattrR
 Result<wire::FileListXattrReply> ListXattr(Files& files,
                                            const wire::FileListXattrRequest& request) {
   wire::FileListXattrReply reply;
-  ASSIGN_OR_RETURN(reply.names, files.ListXattr(request.path, FollowOf(request)));
+  ASSIGN_OR_RETURN(reply.names, files.ListXattr(PathOf(request), FollowOf(request)));
   reply.__isset.names = true;
   return reply;
 }
@@ -187,7 +187,7 @@ Updated Create(Files& files, const wire::FileCreateRequest& request) {
 Updated Symlink(Files& files, const wire::FileSymlinkRequest& request) {
   ASSIGN_OR_RETURN(const UpdateOptions options, OptionsOf(request));
   ASSIGN_OR_RETURN(const Caller caller, CallerOf(request.owner));
-  return ReplyOf(files.Symlink(request.path, request.symlink_target, caller, options));
+  return ReplyOf(files.Symlink(PathOf(request), request.symlink_target, caller, options));
 }
 
 Updated Write(Files& files, const wire::FileWriteRequest& request) {
@@ -198,7 +198,7 @@ Updated Write(Files& files, const wire::FileWriteRequest& request) {
   WriteMode mode = WriteMode::kAtOffset;
   if (request.append) mode = WriteMode::kAppend;
   if (request.replace) mode = WriteMode::kReplace;
-  return ReplyOf(files.Write(request.path, mode, request.offset, request.data, options));
+  return ReplyOf(files.Write(PathOf(request), mode, request.offset, request.data, options));
 }
 
 Updated Setattr(Files& files, const wire::FileSetattrRequest& request) {
@@ -216,7 +216,7 @@ Updated Setattr(Files& files, const wire::FileSetattrRequest& request) {
   if (request.__isset.size) change.size = request.size;
   if (request.__isset.atime) change.atime = Time{request.atime.seconds, request.atime.nanos};
   if (request.__isset.mtime) change.mtime = Time{request.mtime.seconds, request.mtime.nanos};
-  return ReplyOf(files.SetAttr(request.path, std::move(change), FollowOf(request), options));
+  return ReplyOf(files.SetAttr(PathOf(request), std::move(change), FollowOf(request), options));
 }
 
 Updated SetXattr(Files& files, const wire::FileSetXattrRequest& request) {
@@ -226,22 +226,22 @@ Updated SetXattr(Files& files, const wire::FileSetXattrRequest& request) {
   change.value = request.value;
   change.create = request.create;
   change.replace = request.replace;
-  return ReplyOf(files.SetXattr(request.path, std::move(change), FollowOf(request), options));
+  return ReplyOf(files.SetXattr(PathOf(request), std::move(change), FollowOf(request), options));
 }
 
 Updated RemoveXattr(Files& files, const wire::FileRemoveXattrRequest& request) {
   ASSIGN_OR_RETURN(const UpdateOptions options, OptionsOf(request));
-  return ReplyOf(files.RemoveXattr(request.path, request.name, FollowOf(request), options));
+  return ReplyOf(files.RemoveXattr(PathOf(request), request.name, FollowOf(request), options));
 }
 
 Updated Link(Files& files, const wire::FileLinkRequest& request) {
   ASSIGN_OR_RETURN(const UpdateOptions options, OptionsOf(request));
-  return ReplyOf(files.Link(request.path, request.new_path, options));
+  return ReplyOf(files.Link(PathOf(request), request.new_path, options));
 }
 
 Updated Rename(Files& files, const wire::FileRenameRequest& request) {
   ASSIGN_OR_RETURN(const UpdateOptions options, OptionsOf(request));
-  return ReplyOf(files.Rename(request.path, request.new_path, request.no_replace, options));
+  return ReplyOf(files.Rename(PathOf(request), request.new_path, request.no_replace, options));
 }
 
 Updated Remove(Files& files, const wire::FileRemoveRequest& request) {
@@ -249,7 +249,7 @@ Updated Remove(Files& files, const wire::FileRemoveRequest& request) {
   Removable what = Removable::kAny;
   if (request.__isset.directory)
     what = request.directory ? Removable::kDirectory : Removable::kFile;
-  RETURN_IF_ERROR(files.Remove(request.path, what, options));
+  RETURN_IF_ERROR(files.Remove(PathOf(request), what, options));
   return wire::FileUpdateReply();
 }
 

@@ -11,6 +11,12 @@
 
 namespace metaring::fusefs::service {
 
+// An absent path is the root. An empty one is an error.
+template <typename Request>
+std::string_view PathOf(const Request& request) {
+  return request.__isset.path ? std::string_view(request.path) : "/";
+}
+
 using Updated = Result<wire::FileUpdateReply>;
 
 Result<wire::FileStatReply> Stat(Files& files, const wire::FileStatRequest& request);

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/service/file_methods.h"
 #include "kvnode/base/errno_table.h"
 
 namespace metaring::fusefs::service {
@@ -65,14 +66,19 @@ wire::FileImportResult ToWireResult(const ImportResult& result) {
 }  // namespace
 
 Result<wire::FileImportReply> Import(Files& files, const wire::FileImportRequest& request) {
-  if (request.entries.size() > kImportEntriesMax) {
+  const bool previews = request.__isset.previewed;
+  if (previews && !request.entries.empty()) {
+    return Fail(ErrorCode::kInvalidArgument, "give either entries or previewed, not both");
+  }
+  const auto& received = previews ? request.previewed : request.entries;
+  if (received.size() > kImportEntriesMax) {
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("the number of entries is {}; the limit is {}", request.entries.size(),
+                fmt::format("the number of entries is {}; the limit is {}", received.size(),
                             kImportEntriesMax));
   }
   std::vector<ImportEntry> entries;
-  entries.reserve(request.entries.size());
-  for (const wire::FileImportEntry& sent : request.entries) {
+  entries.reserve(received.size());
+  for (const wire::FileImportEntry& sent : received) {
     Result<ImportEntry> entry = ImportEntryOf(sent);
     if (!entry) {
       return Fail(entry.error().code,
@@ -80,7 +86,9 @@ Result<wire::FileImportReply> Import(Files& files, const wire::FileImportRequest
     }
     entries.push_back(*std::move(entry));
   }
-  ASSIGN_OR_RETURN(const std::vector<ImportResult> results, files.Import(request.path, entries));
+  ASSIGN_OR_RETURN(const std::vector<ImportResult> results,
+                   previews ? files.PreviewImport(PathOf(request), entries)
+                            : files.Import(PathOf(request), entries));
   wire::FileImportReply reply;
   reply.__isset.results = true;
   reply.results.reserve(results.size());

@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/service/file_methods.h"
+
 namespace metaring::fusefs::service {
 namespace {
 
@@ -56,7 +58,7 @@ Result<wire::FileWatchReply> Watch(FileWatcher::Parts parts, const wire::FileWat
                 fmt::format("wait_ms is {}; it must be 0 to {}", request.wait_ms, kWatchWaitMsMax));
   }
   ASSIGN_OR_RETURN(const auto watcher,
-                   FileWatcher::Open(std::move(parts), request.path, request.cursor));
+                   FileWatcher::Open(std::move(parts), PathOf(request), request.cursor));
   std::vector<FileEvent> events;
   if (!request.cursor.empty()) {
     ASSIGN_OR_RETURN(

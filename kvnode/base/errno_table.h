@@ -15,8 +15,11 @@ int ToErrno(ErrorCode code);
 
 // Error::ask of a kTooManyLinks that is about symbolic links.
 inline constexpr char kSymlinkLoop[] = "loop";
-// As above, but ELOOP for that error.
+// Error::ask of a kInvalidArgument that is EBUSY in Linux. kBusy would make clients retry.
+inline constexpr char kDirectoryInUse[] = "in use";
+// As above, but ELOOP and EBUSY for those errors.
 inline int ToErrno(const Error& error) {
+  if (error.code == ErrorCode::kInvalidArgument && error.ask == kDirectoryInUse) return EBUSY;
   const bool loops = error.code == ErrorCode::kTooManyLinks && error.ask == kSymlinkLoop;
   return loops ? ELOOP : ToErrno(error.code);
 }

@@ -2,7 +2,7 @@
 metaring_library(metaring_ctl
   SOURCES declare.cc histogram.cc lanes.cc usage_error.cc
           bench/bench.cc bench/bench_fs.cc bench/bench_fs_worker.cc bench/bench_phases.cc
-          bench/bench_report.cc bench/bench_tree.cc
+          bench/bench_report.cc bench/bench_tree.cc option_order.cc
   DEPS metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json)
 # Each command group speaks of its own Arguments and Declared.
 set_source_files_properties(backup/backup.cc cluster/cluster.cc cluster/ring.cc data/keyspace.cc
@@ -28,7 +28,7 @@ metaring_library(metaring_ctl_store
           cluster/cluster_nodes.cc cluster/compact.cc
           cluster/eventual_key.cc cluster/eventual_repair.cc cluster/eventual_status.cc
           cluster/resolve.cc cluster/verify.cc
-          security/grant.cc
+          security/grant.cc files/fs_values.cc
   DEPS metaring_fs_locks
        metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
        metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)

@@ -17,10 +17,15 @@ namespace metaring::ctl {
 
 namespace {
 
-// CLI11 takes "-1" for the largest number there is.
-const CLI::Validator& NotNegative() {
+// CLI11 would take "-1" for the largest number, and "010" for an octal one.
+const CLI::Validator& Unsigned() {
   static const CLI::Validator validator(
       [](std::string& text) {
+        const size_t first = std::min(text.find_first_not_of(" \t+"), text.size());
+        text.erase(0, first);
+        while (text.size() > 1 && text[0] == '0' && text[1] >= '0' && text[1] <= '9') {
+          text.erase(0, 1);
+        }
         return text.starts_with('-') ? text + " is less than 0" : std::string();
       },
       "", "");
@@ -68,12 +73,12 @@ CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<s
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, uint32_t& value,
                        const std::string& what) {
-  return command.add_option(name, value, what)->check(NotNegative());
+  return command.add_option(name, value, what)->transform(Unsigned());
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, uint64_t& value,
                        const std::string& what) {
-  return command.add_option(name, value, what)->check(NotNegative());
+  return command.add_option(name, value, what)->transform(Unsigned());
 }
 
 CLI::Validator InRange(uint64_t min, uint64_t max) {
@@ -86,10 +91,6 @@ CLI::Validator OneOf(const std::vector<std::string>& values) {
 
 CLI::Validator Size() {
   return {[](std::string& text) -> std::string {
-            // CLI11 has always read a number with a leading 0 as octal.
-            const bool octal =
-                text.size() > 1 && text[0] == '0' && text[1] >= '0' && text[1] <= '7';
-            if (octal && text.find('.') == std::string::npos) return CLI::AsSizeValue(false)(text);
             const std::optional<uint64_t> bytes = ParseSize(text);
             if (!bytes) {
               return "invalid size '" + Escaped(text) + "'; examples: 4096, 64K, 10GiB, 1.5T";

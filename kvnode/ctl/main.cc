@@ -7,7 +7,10 @@
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
+#include <algorithm>
 #include <csignal>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "kvnode/base/standard_streams.h"
@@ -32,6 +35,7 @@
 #include "kvnode/ctl/observe/doctor.h"
 #include "kvnode/ctl/observe/status.h"
 #include "kvnode/ctl/observe/top.h"
+#include "kvnode/ctl/option_order.h"
 #include "kvnode/ctl/security/cert.h"
 #include "kvnode/ctl/security/grant.h"
 #include "kvnode/ctl/store_access.h"
@@ -73,7 +77,10 @@ int main(int argc, char** argv) {
   metaring::ctl::DeclareConfigOption(app);
   const std::vector<Command> commands = AddAllCommands(app);
   try {
-    app.parse(argc, argv);
+    const std::vector<std::string> given(argv + std::min(argc, 1), argv + argc);
+    std::vector<std::string> words = metaring::ctl::MoveOptionsAfterCommand(app, given);
+    std::ranges::reverse(words);  // as CLI11 wants them
+    app.parse(std::move(words));
   } catch (const CLI::ParseError& e) {
     return app.exit(e) == 0 ? metaring::ctl::kExitOk : metaring::ctl::kExitUsage;
   }

@@ -36,7 +36,8 @@ Result<search::Page> WalkPage(const Exchange& exchange, const search::Request& r
   RETURN_IF_ERROR(RefuseCheckpoint(exchange));
   ASSIGN_OR_RETURN(client::RemoteCluster* const remote, cluster.Remote());
   RETURN_IF_ERROR(placement::RequireClusterVersion(
-      remote->router().routes()->map, placement::kClusterVersion2, "searching on the nodes"));
+      remote->router().routes()->map, search::VersionNeeded(request.criteria),
+      request.criteria.NeedsVersion3() ? "this test of a search" : "searching on the nodes"));
   const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
   ASSIGN_OR_RETURN(const auto kv, cluster.OpenKv(keyspace));
   ASSIGN_OR_RETURN(fusefs::Volume volume, fusefs::LoadVolume(*kv));

@@ -127,8 +127,12 @@ def measure(bench: Bench, scratch: pathlib.Path, args: argparse.Namespace, files
     make_tree(tree, args.shape, files)
     make_tree(sample, args.shape, copied)
     print(f"{files:,} files", flush=True)
-    runs = {"import": bench.timed(
-        bench.kvctl("fs", "import", "files", tree, "/tree", "--metadata-only"))}
+    load = bench.kvctl("fs", "import", "files", tree, "/tree", "--metadata-only")
+    runs = {"import": bench.timed(load), "second import": bench.timed(load),
+            "second import with --delete": bench.timed([*load, "--delete"])}
+    for what in list(runs)[1:]:
+        print(f"  {what}: {files / runs[what].seconds:,.0f} files/s, ratio to the first "
+              f"{runs['import'].seconds / runs[what].seconds:.2f}", flush=True)
     copy = bench.on_new_mount(["cp", "-a", "--attributes-only", sample, bench.mountpoint / "copy"])
     rate, copy_rate = files / runs["import"].seconds, copied / copy.seconds
     print(f"  import: {rate:,.0f} files/s; cp {copy_rate:,.0f} files/s, ratio "

@@ -73,8 +73,8 @@ class FilesTest(ClusterTest):
         self.addCleanup(transport.close)
         return Files.Client(TBinaryProtocol(transport))
 
-    def mounted(self, options=''):
-        mount = ClusterMount(self.nodes[0], self.directory / 'mount', volume=self.name,
+    def mounted(self, options='', path=None):
+        mount = ClusterMount(self.nodes[0], path or self.directory / 'mount', volume=self.name,
                              options=options, endpoints=self.cluster.endpoints)
         self.mounts.append(mount)
         self.addCleanup(mount.destroy)

@@ -31,7 +31,15 @@ TESTS = (
     ('type', 'd'), ('type', 'l'), ('type', 'p,s'), ('size', '1'), ('size', '-1M'), ('size', '+1k'),
     ('size', '513c'), ('size', '+4G'), ('size', '+1', 'size', '-3k', 'type', 'f'), ('mtime', '0'),
     ('mtime', '1'), ('mtime', '+1'), ('mtime', '-2'), ('mtime', '-0.75'), ('user', 'root'),
-    ('user', '4321'), ('name', '*link*', 'size', '+100c'))
+    ('user', '4321'), ('name', '*link*', 'size', '+100c'), ('iname', 'CAFÉ.*'), ('iname', 'LINK?'),
+    ('path', 'tree/a/*'), ('path', '*/in'), ('path', 'tree'), ('maxdepth', '0'), ('maxdepth', '1'),
+    ('mindepth', '2'), ('mindepth', '2', 'maxdepth', '2', 'type', 'd'), ('mmin', '-60'),
+    ('mmin', '+60'), ('mmin', '31'), ('mmin', '30'), ('newer', 'tree/ages/1.5'), ('group', 'root'),
+    ('group', '4322'), ('empty', True), ('perm', '644'), ('perm', '-4000'), ('perm', '/111'),
+    ('perm', '/0'), ('perm', '-u+x,g+x'), ('perm', 'u=rw,go=r'), ('perm', 'a=rX,u+w'),
+    ('perm', '-g=u'), ('perm', '/+t'), ('perm', 'a+rwx,o-rx+t,g-w'))
+# How Python takes the tests that it does not take as a list.
+SINGLE = {'user': str, 'group': str, 'newer': str, 'empty': bool, 'maxdepth': int, 'mindepth': int}
 
 
 def make_tree(top):
@@ -47,6 +55,7 @@ def make_tree(top):
     for days in (-1.5, 0.5, 1.5, 2.5, 400.5):
         (tree / f'ages/{days}').touch()
         os.utime(tree / f'ages/{days}', (0, time.time() - days * DAY))
+    (tree / 'ages/recent').touch()
     # The names of a file are in one directory, so that du's order cannot affect any sum.
     (tree / 'links/in/link1').write_bytes(b'x' * 7000)
     for name in ('tree/links/in/link2', 'tree/links/in/link3', 'out/link4'):
@@ -65,7 +74,9 @@ def make_tree(top):
         os.setxattr(tree / name, 'user.tag', value)
     if IS_ROOT:
         for name in ('a/b', 'sizes/1', 'links/in/link2', 'dangling'):
-            os.lchown(tree / name, 4321, 0)
+            os.lchown(tree / name, 4321, 4322 if '/' in name else 0)
+    for name, mode in (('sizes/511', 0o4711), ('sizes/1024', 0o1752), ('a/b/c', 0o700)):
+        (tree / name).chmod(mode)
 
 
 def records(*command, end=b'\0', **options):
@@ -76,7 +87,8 @@ def records(*command, end=b'\0', **options):
 
 
 def options_of(test, dashes):
-    return [word for name, value in zip(test[::2], test[1::2]) for word in (dashes + name, value)]
+    return [word for name, value in zip(test[::2], test[1::2]) for word in (dashes + name, value)
+            if word is not True]
 
 
 def unescaped(text):
@@ -113,13 +125,15 @@ class OnThreeNodes(FilesTest):
 
     def compare_find(self, top):
         for test in TESTS:
+            if 'mmin' in test:
+                os.utime(top / 'tree/ages/recent', (0, time.time() - 30 * 60 - 1))
             with self.subTest(test=test):
                 expected = records('find', 'tree', *options_of(test, '-'), '-print0', cwd=top)
                 self.assertEqual(self.found('tree', *options_of(test, '--')), expected)
                 tests = {name: [value for each, value in zip(test[::2], test[1::2]) if each == name]
                          for name in test[::2]}
-                if 'user' in tests:
-                    tests['user'], = tests['user']
+                tests |= {name: SINGLE[name](*tests[name]) for name in tests if name in SINGLE}
+                tests['wholename'] = tests.pop('path', None)
                 self.assertEqual(sorted(os.fsencode(match.path) for match in
                                         self.volume.find('tree', **tests)), expected)
         for path in ('.', 'tree/a/', 'tree/to-a', 'tree/to-a/', 'tree/a/b/..', 'tree/sizes/1'):
@@ -277,6 +291,16 @@ class WhileTheClusterChanges(LifecycleTest):
             found += [match.path for match in reply.matches]
             request.cursor = reply.cursor
         self.assertEqual(sorted(found), expected)
+
+    def test_at_version_2_only_kvctl_has_the_newer_tests(self):
+        self.start_cluster(3, version=2)
+        self.kvctl('volume', 'create', 'vol')
+        client = self.cluster.client()
+        self.addCleanup(client.close)
+        volume = client.volume('vol')
+        fill(volume, directories=1)
+        self.assertEqual(self.kvctl('fs', 'find', 'vol', '--maxdepth', 1).split(), ['/', '/d0'])
+        self.assertRaisesRegex(metaring.Unsupported, 'cluster upgrade', volume.find, maxdepth=1)
 
 
 class Embedded(ClusterTest):

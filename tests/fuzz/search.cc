@@ -100,8 +100,11 @@ void RunInput(ByteView input) {
 }
 
 std::vector<Bytes> Seeds() {
-  const search::Criteria criteria{{"[a-f]*.t?t"}, {"f,d"}, {"-10k"},
-                                  {"-1.5"},       0,       {{"user.a", "1"}}};
+  search::Criteria criteria{{"[a-f]*.t?t"}, {"f,d"}, {"-10k"}, {"-1.5"}, 0, {{"user.a", "1"}}};
+  criteria.perms = {"-u+rX,g=u", "/644"};
+  criteria.paths = {"d/*"};
+  criteria.mmins = {"-5"};
+  criteria.depth_max = 1;
   const search::Request find{.path = "/", .output = search::Output::kAttributes, .limit = 3};
   const search::Request du{.path = "d/", .output = search::Output::kSizes, .depth_max = 1};
   const search::Step step{.ranges = {{.directory = fusefs::kRootIno, .own_name = "/"}}};

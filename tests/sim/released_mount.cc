@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "tests/unit/fusefs/ops/walk_to_parent.h"
 
 namespace metaring::sim {
 namespace {

@@ -9,6 +9,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "tests/unit/fusefs/ops/walk_to_parent.h"
+
 namespace metaring::sim {
 namespace {
 

@@ -3,8 +3,9 @@
 // Volume: the files of a volume by path, without mounting it: the same operations as the mount's.
 //
 // Paths begin at the root of the volume, with or without a slash; symbolic links on the way are
-// followed inside the volume. Permissions are not looked at: who has the certificate has the
-// volume. Errors are POSIX's by ErrorCode: kNotFound, kNotDirectory, kIsDirectory, kExists,
+// followed inside the volume. An empty path is kNotFound, and one that ends in a slash must be a
+// directory. File permissions are not checked: a grant on the volume covers all its files.
+// Errors are POSIX's by ErrorCode: kNotFound, kNotDirectory, kIsDirectory, kExists,
 // kNotEmpty, kNameTooLong, kTooManyLinks, kNoData (no such attribute), kNoSpace, kReadOnly.
 //
 // An operation is a few requests, each with the client's deadline, and at most one transaction that
@@ -93,6 +94,15 @@ struct FindOptions {
   std::optional<std::string> user = {};                           // -user: a name or a uid
   std::map<std::string, std::optional<std::string>> xattrs = {};  // nothing: any value
   bool attributes = false;                                        // fill in FoundFile::attributes
+  std::vector<std::string> inames = {};                           // -iname
+  std::vector<std::string> paths = {};                            // -path
+  std::vector<std::string> mmins = {};                            // -mmin
+  std::vector<std::string> perms = {};                            // -perm: "644", "-u+w"
+  std::optional<std::string> newer = {};                          // -newer: a path in the volume
+  std::optional<std::string> group = {};                          // -group: a name or a gid
+  bool empty = false;                                             // -empty
+  uint32_t depth_min = 0;                                         // -mindepth
+  std::optional<uint32_t> depth_max = {};                         // -maxdepth
 };
 struct FoundFile {
   std::string path;
@@ -109,14 +119,22 @@ struct ImportSummary {
   uint64_t unchanged = 0;
   uint64_t errors = 0;  // calls of on_error
   uint64_t bytes = 0;   // of content that was sent
+  uint64_t deleted = 0;
 };
-// Both functions are optional. They are called on the calling thread and must not throw.
+enum class ImportChange { kCreate, kUpdate, kDelete };
+// The functions are optional. They are called on the calling thread and must not throw.
 struct ImportOptions {
   bool metadata_only = false;  // store sizes but no content; only in a catalog volume
   // An entry, or an xattr of it, was not imported. The import goes on.
   std::function<void(const std::string& local_path, const Error& error)> on_error = {};
   // Called often. False stops the import with kCancelled.
   std::function<bool(const ImportSummary& so_far)> on_progress = {};
+  // These three are rsync's --delete, --exclude and --dry-run.
+  bool deletes = false;
+  std::vector<std::string> excludes = {};
+  bool dry_run = false;
+  // With the path in the volume.
+  std::function<void(ImportChange change, const std::string& path)> on_change = {};
 };
 
 enum class FileEventType { kCreate = 1, kChange = 2, kRename = 3, kRemove = 4 };
@@ -197,7 +215,7 @@ class Volume {
                                     IfVersion condition);
 
   // Makes `path`, which is created if it is missing, a copy of a local directory. A second call
-  // resumes and updates. Files that the source no longer has are kept.
+  // resumes and updates. Files that the source no longer has are kept, unless `deletes` is set.
   Result<ImportSummary> Import(const std::string& local_directory, const std::string& path,
                                const ImportOptions& options = {});
 

@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <limits>
 #include <memory>
@@ -17,6 +16,7 @@
 #include <vector>
 
 #include "fusefs/path/files.h"
+#include "fusefs/search/filter.h"
 #include "kvnode/base/input_file.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/ctl/bytes_argument.h"
@@ -25,6 +25,7 @@
 #include "kvnode/ctl/files/fs_import.h"
 #include "kvnode/ctl/files/fs_search.h"
 #include "kvnode/ctl/files/fs_show.h"
+#include "kvnode/ctl/files/fs_values.h"
 #include "kvnode/ctl/files/fs_watch.h"
 #include "kvnode/ctl/store_access.h"
 
@@ -40,6 +41,7 @@ using nlohmann::json;
 constexpr uint64_t kNotGiven = std::numeric_limits<uint64_t>::max();
 constexpr uint64_t kOffsetMax = std::numeric_limits<int64_t>::max();
 constexpr uint64_t kIdMax = std::numeric_limits<uint32_t>::max() - 1;
+constexpr int kLinksFollowedMax = 40;
 
 template <typename T>
 std::optional<T> Given(uint64_t option) {
@@ -63,6 +65,8 @@ struct FsArguments {
   std::string mtime;
   uint64_t uid = kNotGiven;
   uint64_t gid = kNotGiven;
+  const CLI::Option* user = nullptr;
+  const CLI::Option* group = nullptr;
   uint64_t size = kNotGiven;
   uint64_t offset = kNotGiven;
   uint64_t length = kNotGiven;
@@ -71,6 +75,8 @@ struct FsArguments {
   bool follow = false;
   bool no_replace = false;
   bool hex = false;
+  bool parents = false;
+  bool recursive = false;
   Follow LastName() const { return follow ? Follow::kAll : Follow::kNotLast; }
   fusefs::UpdateOptions Condition() const { return {.if_version = Given<uint64_t>(if_version)}; }
 };
@@ -101,7 +107,7 @@ Result<int> Stat(Files& files, const FsArguments& args) {
       failed = Error{node.error().code, failed ? failed->message + "; " + message : message};
     } else if (args.store.json()) {
       json object = NodeJson(*node);
-      if (paths.size() > 1) object["path"] = EscapedAscii(paths[i]);
+      if (paths.size() > 1) object["path"] = EscapedUtf8(paths[i]);
       RETURN_IF_ERROR(PrintJson(object));
     } else {
       Print(StatText(paths[i], node->inode));
@@ -118,7 +124,7 @@ Status PrintEntry(const std::string& name, const fusefs::Inode& inode, const FsA
     return {};
   }
   json entry = ToJson(inode);
-  entry["name"] = EscapedAscii(name);
+  entry["name"] = EscapedUtf8(name);
   return PrintJson(entry);
 }
 
@@ -155,35 +161,6 @@ Result<int> Cat(Files& files, const FsArguments& args) {
   return kExitOk;
 }
 
-Result<uint32_t> ParseMode(const std::string& octal, uint32_t fallback) {
-  if (octal.empty()) return fallback;
-  char* end = nullptr;
-  const unsigned long mode = std::strtoul(octal.c_str(), &end, 8);
-  if (*end != '\0' || mode > 07777) {
-    return Fail(ErrorCode::kInvalidArgument, "--mode must be an octal number up to 7777");
-  }
-  return static_cast<uint32_t>(mode);
-}
-
-// Seconds since 1970 with up to nine decimals, or "now". Nothing for an empty text.
-Result<std::optional<fusefs::Time>> ParseTime(std::string_view option, std::string_view text) {
-  if (text.empty()) return std::nullopt;
-  if (text == "now") return fusefs::TimeFromNanos(SystemClock().WallNanos());
-  const auto parse = [](std::string_view digits, auto& number) {
-    const char* const end = digits.data() + digits.size();
-    const auto parsed = std::from_chars(digits.data(), end, number);
-    return parsed.ec == std::errc() && parsed.ptr == end && !digits.starts_with('-');
-  };
-  const size_t dot = std::min(text.find('.'), text.size());
-  std::string decimals(text.substr(std::min(dot + 1, text.size())));
-  const bool fits = decimals.size() <= 9;
-  decimals.resize(9, '0');
-  fusefs::Time time;
-  if (fits && parse(text.substr(0, dot), time.seconds) && parse(decimals, time.nanos)) return time;
-  return Fail(ErrorCode::kInvalidArgument,
-              fmt::format("{} must be seconds since 1970, such as 1700000000.5, or now", option));
-}
-
 fusefs::Caller ThisProcess() {
   fusefs::Caller caller;
   caller.uid = ::getuid();
@@ -197,7 +174,9 @@ Result<int> MakeOne(Files& files, const FsArguments& args, uint32_t type, uint32
 }
 
 Result<int> Mkdir(Files& files, const FsArguments& args) {
-  return MakeOne(files, args, S_IFDIR, 0755);
+  if (!args.parents) return MakeOne(files, args, S_IFDIR, 0755);
+  ASSIGN_OR_RETURN(const uint32_t mode, ParseMode(args.mode, 0755));
+  return Updated(files.MakeDirectories(args.path, mode, ThisProcess()), args);
 }
 
 Result<int> CreateFile(Files& files, const FsArguments& args) {
@@ -205,12 +184,46 @@ Result<int> CreateFile(Files& files, const FsArguments& args) {
 }
 
 Result<int> Remove(Files& files, const FsArguments& args) {
-  RETURN_IF_ERROR(files.Remove(args.path, fusefs::Removable::kAny, args.Condition()));
+  RETURN_IF_ERROR(args.recursive
+                      ? files.RemoveAll(args.path)
+                      : files.Remove(args.path, fusefs::Removable::kAny, args.Condition()));
   return kExitOk;
 }
 
+bool IsLinkTo(Files& files, const std::string& path, const std::string& target) {
+  if (!files.ReadLink(path)) return false;
+  const Result<Node> followed = files.Stat(path, Follow::kAll);
+  const Result<Node> replaced = files.Stat(target, Follow::kNotLast);
+  return followed && replaced && !replaced->inode.IsDirectory() &&
+         followed->inode.ino == replaced->inode.ino;
+}
+
+// Without a final slash, scripts rely on rename(2): it replaces an empty directory or a link to
+// one, and --no-replace fails for them.
 Result<int> Move(Files& files, const FsArguments& args) {
-  RETURN_IF_ERROR(files.Rename(args.path, args.new_path, args.no_replace, args.Condition()));
+  const std::string trimmed = args.path.substr(0, args.path.find_last_not_of('/') + 1);
+  const std::string inside = args.new_path + "/" + trimmed.substr(trimmed.rfind('/') + 1);
+  const auto rename = [&](const std::string& to) -> Result<Node> {
+    if (IsLinkTo(files, args.path, to)) {
+      return Fail(ErrorCode::kInvalidArgument, "the symbolic link would replace its own target");
+    }
+    return files.Rename(args.path, to, args.no_replace, args.Condition());
+  };
+  if (args.new_path.ends_with('/')) {
+    const Result<Node> directory = files.Stat(args.new_path, Follow::kAll);
+    if (!directory && directory.error().code != ErrorCode::kNotFound)
+      return Fail(directory.error());
+    RETURN_IF_ERROR(rename(directory ? inside : args.new_path));
+    return kExitOk;
+  }
+  Result<Node> moved = rename(args.new_path);
+  if (!moved && (moved.error().code == ErrorCode::kIsDirectory ||
+                 moved.error().code == ErrorCode::kNotEmpty)) {
+    ASSIGN_OR_RETURN(const Node source, files.Stat(args.path, Follow::kNotLast));
+    moved.error().message += "; to move into it, end its path with a slash";
+    if (!source.inode.IsDirectory()) moved = rename(inside);
+  }
+  RETURN_IF_ERROR(moved);
   return kExitOk;
 }
 
@@ -221,7 +234,7 @@ Result<int> Symlink(Files& files, const FsArguments& args) {
 Result<int> ReadLink(Files& files, const FsArguments& args) {
   ASSIGN_OR_RETURN(const std::string target, files.ReadLink(args.path));
   if (args.store.json()) {
-    RETURN_IF_ERROR(PrintJson({{"target", EscapedAscii(target)}}));
+    RETURN_IF_ERROR(PrintJson({{"target", EscapedUtf8(target)}}));
   } else {
     Print(Shown(target) + "\n");
   }
@@ -239,6 +252,15 @@ Result<int> SetAttr(Files& files, const FsArguments& args) {
   }
   request.uid = Given<uint32_t>(args.uid);
   request.gid = Given<uint32_t>(args.gid);
+  if (args.user->count() > 0) {
+    ASSIGN_OR_RETURN(request.uid, fusefs::search::UidOfUser(args.user->results().back()));
+  }
+  if (args.group->count() > 0) {
+    ASSIGN_OR_RETURN(request.gid, fusefs::search::GidOfGroup(args.group->results().back()));
+  }
+  if (request.uid > kIdMax || request.gid > kIdMax) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("an id must be 0 to {}", kIdMax));
+  }
   request.size = Given<int64_t>(args.size);
   ASSIGN_OR_RETURN(request.atime, ParseTime("--atime", args.atime));
   ASSIGN_OR_RETURN(request.mtime, ParseTime("--mtime", args.mtime));
@@ -251,6 +273,19 @@ Result<Bytes> ReadPiece(std::FILE* from, const std::string& name) {
   piece.resize(std::fread(piece.data(), 1, piece.size(), from));
   if (std::ferror(from) != 0) return Fail(ErrnoError(errno, "read " + Shown(name)));
   return piece;
+}
+
+// As open(2) with O_CREAT, which creates the target of a dangling link.
+Status CreateThroughLinks(Files& files, std::string path) {
+  for (int links = 0; links <= kLinksFollowedMax; ++links) {
+    const Result<Node> made = files.Make(path, S_IFREG | 0644, ThisProcess());
+    if (made) break;
+    if (made.error().code != ErrorCode::kExists) return Fail(made.error());
+    const Result<std::string> target = files.ReadLink(path);
+    if (!target) break;  // another client has created the file
+    path = (target->starts_with('/') ? "" : path.substr(0, path.rfind('/') + 1)) + *target;
+  }
+  return {};
 }
 
 Result<int> Write(Files& files, const FsArguments& args) {
@@ -267,10 +302,8 @@ Result<int> Write(Files& files, const FsArguments& args) {
   fusefs::UpdateOptions options = args.Condition();
   Result<Node> node = files.Write(args.path, mode, offset, piece, options);
   if (!node && node.error().code == ErrorCode::kNotFound && !options.if_version) {
-    node = files.Make(args.path, S_IFREG | 0644, ThisProcess());
-    if (node || node.error().code == ErrorCode::kExists) {
-      node = files.Write(args.path, mode, offset, piece);
-    }
+    RETURN_IF_ERROR(CreateThroughLinks(files, args.path));
+    node = files.Write(args.path, mode, offset, piece);
   }
   if (mode == WriteMode::kReplace) mode = WriteMode::kAtOffset;
   while (node && piece.size() == fusefs::kWriteBytesMax) {
@@ -290,7 +323,7 @@ Result<int> XattrList(Files& files, const FsArguments& args) {
   json all = json::array();
   for (const std::string& name : names) {
     if (args.store.json()) {
-      all.push_back(EscapedAscii(name));
+      all.push_back(EscapedUtf8(name));
     } else {
       Print(Shown(name) + "\n");
     }
@@ -333,7 +366,11 @@ using Body = Result<int> (*)(Files& files, const FsArguments& args);
 Result<int> RunOnVolume(client::Kv& kv, Body body, const FsArguments& args) {
   const SystemClock clock;
   ASSIGN_OR_RETURN(const auto files, Files::Open(kv, clock));
-  return body(*files, args);
+  Result<int> status = body(*files, args);
+  if (status || !args.more_paths.empty()) return status;
+  const std::string to = args.new_path.empty() ? "" : " to " + QuotedPath(args.new_path);
+  status.error().message.insert(0, QuotedPath(args.path) + to + ": ");
+  return status;
 }
 
 struct Declared {
@@ -366,28 +403,41 @@ CLI::Option* DeclareNumber(const Declared& declared, const char* name, uint64_t&
   return AddOption(*declared.app, name, value, what)->check(InRange(0, max))->default_str("");
 }
 
-void DeclareCondition(const Declared& declared) {
-  DeclareNumber(declared, "--if-version", declared.args->if_version, kOffsetMax,
-                "Fail unless the file has this version, as fs stat shows it");
+CLI::Option* DeclareSize(const Declared& declared, const char* name, uint64_t& value,
+                         const char* what) {
+  return DeclareNumber(declared, name, value, kOffsetMax, what)->transform(Size());
+}
+
+CLI::Option* DeclareCondition(const Declared& declared) {
+  return DeclareNumber(declared, "--if-version", declared.args->if_version, kOffsetMax,
+                       "Fail unless the file has this version, as fs stat shows it");
 }
 
 std::vector<Command> AddContentCommands(CLI::App& fs) {
   const Declared cat = Declare(fs, "cat", "Print the content of a file");
-  DeclareNumber(cat, "--offset", cat.args->offset, kOffsetMax, "Start at this byte");
-  DeclareNumber(cat, "--length", cat.args->length, kOffsetMax, "Print at most this many bytes");
+  DeclareSize(cat, "--offset", cat.args->offset, "Start at this byte");
+  DeclareSize(cat, "--length", cat.args->length, "Print at most this many bytes");
   const Declared write = Declare(fs, "write", "Write standard input to a file, creating it");
   AddOption(*write.app, "--file", write.args->input, "Read this file instead of standard input");
-  CLI::Option* const offset = DeclareNumber(write, "--offset", write.args->offset, kOffsetMax,
-                                            "Write at this byte and keep the other content");
+  CLI::Option* const offset = DeclareSize(write, "--offset", write.args->offset,
+                                          "Write at this byte and keep the other content");
   AddFlag(*write.app, "--append", write.args->append, "Write at the end")->excludes(offset);
   const Declared set = Declare(fs, "setattr", "Change mode, owner, size or times");
   DeclareFollow(set);
   AddOption(*set.app, "--mode", set.args->mode, "Permission bits, octal");
-  DeclareNumber(set, "--uid", set.args->uid, kIdMax, "Owner");
-  DeclareNumber(set, "--gid", set.args->gid, kIdMax, "Group");
-  DeclareNumber(set, "--size", set.args->size, kOffsetMax, "Truncate or extend to this many bytes");
-  AddOption(*set.app, "--atime", set.args->atime, "Access time: seconds since 1970, or now");
-  AddOption(*set.app, "--mtime", set.args->mtime, "Modification time: seconds since 1970, or now");
+  CLI::Option* const uid = DeclareNumber(set, "--uid", set.args->uid, kIdMax, "Owner, by number");
+  CLI::Option* const gid = DeclareNumber(set, "--gid", set.args->gid, kIdMax, "Group, by number");
+  set.args->user = AddOption(*set.app, "--user", "Owner, by name on this machine")
+                       ->type_name("USER")
+                       ->excludes(uid);
+  set.args->group = AddOption(*set.app, "--group", "Group, by name on this machine")
+                        ->type_name("GROUP")
+                        ->excludes(gid);
+  DeclareSize(set, "--size", set.args->size, "Truncate or extend to this many bytes");
+  AddOption(*set.app, "--atime", set.args->atime,
+            "Access time: a date, seconds since 1970, or now");
+  AddOption(*set.app, "--mtime", set.args->mtime,
+            "Modification time: a date, seconds since 1970, or now");
   for (const Declared& each : {write, set}) DeclareCondition(each);
   return {cat.Runs(Cat), write.Runs(Write), set.Runs(SetAttr)};
 }
@@ -446,7 +496,15 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
   const Declared move = Declare(group, "mv", "Rename a file or directory, replacing the target");
   AddOption(*move.app, "NEW_PATH", move.args->new_path, "New path")->required();
   AddFlag(*move.app, "--no-replace", move.args->no_replace, "Fail if the target exists");
-  for (const Declared& each : {remove, move}) DeclareCondition(each);
+  move.app->footer(
+      "A directory as NEW_PATH receives a file. It receives a directory only if\n"
+      "NEW_PATH ends in a slash.");
+  DeclareCondition(move);
+  AddFlag(*remove.app, "-r,--recursive", remove.args->recursive,
+          "Remove a directory with everything in it")
+      ->excludes(DeclareCondition(remove));
+  AddFlag(*mkdir.app, "-p,--parents", mkdir.args->parents,
+          "Create missing parents too, and accept an existing directory");
   std::vector<Command> all = {stat.Runs(Stat),         list.Runs(List),     mkdir.Runs(Mkdir),
                               create.Runs(CreateFile), remove.Runs(Remove), move.Runs(Move)};
   for (const auto add :

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <array>
 #include <chrono>
 #include <cstdio>
 #include <memory>
@@ -12,6 +13,7 @@
 #include <utility>
 
 #include "fusefs/path/tree_import.h"
+#include "kvnode/base/utf8.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/lanes.h"
@@ -27,12 +29,24 @@ struct ImportArguments {
   std::string local_directory;
   std::string path;
   bool metadata_only = false;
+  bool deletes = false;
+  bool dry_run = false;
+  const CLI::Option* excludes = nullptr;
 };
 
 std::string ImportCountsText(const fusefs::ImportCounts& counts) {
-  return fmt::format("{} created, {} updated, {} unchanged, {} errors, {:.1f} MiB of content",
-                     counts.created, counts.updated, counts.unchanged, counts.errors,
+  const std::string deleted =
+      counts.deleted == 0 ? "" : fmt::format("{} deleted, ", counts.deleted);
+  return fmt::format("{} created, {} updated, {} unchanged, {}{} errors, {:.1f} MiB of content",
+                     counts.created, counts.updated, counts.unchanged, deleted, counts.errors,
                      static_cast<double>(counts.bytes) / (1 << 20));
+}
+
+void PrintImportChange(fusefs::ImportChange change, const std::string& path, bool json) {
+  constexpr std::array kNames{"create", "update", "delete"};
+  const char* const name = kNames.at(static_cast<size_t>(change));
+  Print(json ? nlohmann::json{{"change", name}, {"path", EscapedUtf8(path)}}.dump() + "\n"
+             : fmt::format("{} {}\n", name, Shown(path)));
 }
 
 // Redraws one line on a terminal. Elsewhere it prints a line every two seconds.
@@ -70,6 +84,15 @@ Result<int> RunImport(client::Kv& kv, const ImportArguments& args, SignalWatch& 
   ImportProgress progress;
   fusefs::TreeImportOptions options;
   options.metadata_only = args.metadata_only;
+  options.deletes = args.deletes;
+  options.excludes = args.excludes->results();
+  options.dry_run = args.dry_run;
+  if (args.dry_run) {
+    options.on_change = [&](fusefs::ImportChange change, const std::string& path) {
+      progress.Clear();
+      PrintImportChange(change, path, args.store.json());
+    };
+  }
   options.on_error = [&](const std::string& path, const Error& error) {
     progress.Clear();
     PrintError({error.code, Escaped(path, 2 * fusefs::kPathBytesMax) + ": " + error.message});
@@ -83,7 +106,8 @@ Result<int> RunImport(client::Kv& kv, const ImportArguments& args, SignalWatch& 
   progress.Clear();
   if (!counts) {
     const fusefs::ImportCounts& done = progress.counts();
-    if (signals.taken() || done.created + done.updated + done.unchanged > 0) {
+    const bool has_begun = done.created + done.updated + done.unchanged > 0;
+    if (!args.dry_run && (signals.taken() || has_begun)) {
       PrintNote(fmt::format("the import is incomplete ({}); run it again to resume",
                             ImportCountsText(done)));
     }
@@ -94,11 +118,13 @@ Result<int> RunImport(client::Kv& kv, const ImportArguments& args, SignalWatch& 
     RETURN_IF_ERROR(PrintJson({{"created", counts->created},
                                {"updated", counts->updated},
                                {"unchanged", counts->unchanged},
+                               {"deleted", counts->deleted},
                                {"errors", counts->errors},
                                {"bytes", counts->bytes},
                                {"seconds", progress.seconds()}}));
   } else {
-    Print(fmt::format("{} in {:.1f} s\n", ImportCountsText(*counts), progress.seconds()));
+    Print(fmt::format("{} in {:.1f} s{}\n", ImportCountsText(*counts), progress.seconds(),
+                      args.dry_run ? " (dry run)" : ""));
   }
   return counts->errors == 0 ? kExitOk : kExitFailure;
 }
@@ -108,7 +134,7 @@ Result<int> RunImport(client::Kv& kv, const ImportArguments& args, SignalWatch& 
 Command AddFsImport(CLI::App& fs) {
   CLI::App& command = *AddCommand(fs, "import", "Copy or catalogue a local directory tree");
   command.footer(
-      "A second run updates what has changed. Files that the source no longer has are kept.\n"
+      "A second run updates what has changed. Without --delete, it deletes nothing.\n"
       "Entries that cannot be imported are reported, and the exit status is then 1.");
   const auto args = std::make_shared<ImportArguments>();
   DeclareStoreOptions(command, args->store);
@@ -118,6 +144,13 @@ Command AddFsImport(CLI::App& fs) {
       ->required();
   AddFlag(command, "--metadata-only", args->metadata_only,
           "Store sizes but no content; needs a volume created with --catalog");
+  AddFlag(command, "--delete", args->deletes, "Delete what the source no longer has");
+  args->excludes =
+      AddOption(command, "--exclude",
+                "Neither import nor delete what matches this rsync pattern; repeatable")
+          ->type_name("PATTERN")
+          ->take_all();
+  AddFlag(command, "-n,--dry-run", args->dry_run, "Print the changes, but do not make them");
   return {&command, [args] {
             SignalWatch signals;  // before any thread starts
             return RunOnKeyspace(args->store, args->volume,

@@ -42,6 +42,14 @@ struct SearchArguments {
   const CLI::Option* mtimes = nullptr;
   const CLI::Option* user = nullptr;
   const CLI::Option* xattrs = nullptr;
+  const CLI::Option* inames = nullptr;
+  const CLI::Option* paths = nullptr;
+  const CLI::Option* mmins = nullptr;
+  const CLI::Option* perms = nullptr;
+  const CLI::Option* newer = nullptr;
+  const CLI::Option* group = nullptr;
+  bool is_empty = false;
+  uint32_t depth_min = 0;
 
   uint32_t depth_max = UINT32_MAX;
   bool summarize = false;
@@ -88,7 +96,7 @@ class PageOutput {
   int error_ = 0;
 };
 
-Result<search::Criteria> CriteriaOf(const SearchArguments& args) {
+Result<search::Criteria> CriteriaOf(const search::Searcher& searcher, const SearchArguments& args) {
   search::Criteria criteria{args.names->results(), args.types->results(), args.sizes->results(),
                             args.mtimes->results()};
   if (args.user->count() > 0) {
@@ -99,12 +107,25 @@ Result<search::Criteria> CriteriaOf(const SearchArguments& args) {
     criteria.xattrs.push_back({text.substr(0, equals)});
     if (equals != std::string::npos) criteria.xattrs.back().value = text.substr(equals + 1);
   }
+  criteria.inames = args.inames->results();
+  criteria.paths = args.paths->results();
+  criteria.mmins = args.mmins->results();
+  criteria.perms = args.perms->results();
+  if (args.newer->count() > 0) {
+    ASSIGN_OR_RETURN(criteria.newer, searcher.MtimeOf(args.newer->results().back()));
+  }
+  if (args.group->count() > 0) {
+    ASSIGN_OR_RETURN(criteria.gid, search::GidOfGroup(args.group->results().back()));
+  }
+  criteria.is_empty = args.is_empty;
+  criteria.depth_min = args.depth_min;
+  if (args.depth_max != UINT32_MAX) criteria.depth_max = args.depth_max;
   return criteria;
 }
 
 Status PrintMatches(const search::Searcher& searcher, const SearchArguments& args,
                     PageOutput& output) {
-  ASSIGN_OR_RETURN(search::Criteria criteria, CriteriaOf(args));
+  ASSIGN_OR_RETURN(search::Criteria criteria, CriteriaOf(searcher, args));
   const bool json = args.store.json();
   return searcher.Find(args.path, std::move(criteria), json, [&](const auto& matches) {
     for (const search::Match& match : matches) {
@@ -113,7 +134,7 @@ Status PrintMatches(const search::Searcher& searcher, const SearchArguments& arg
         continue;
       }
       nlohmann::json object = ToJson(match.attributes->inode);
-      object["path"] = EscapedAscii(match.path);
+      object["path"] = EscapedUtf8(match.path);
       object["version"] = match.attributes->version;
       output.AddJson(object);
     }
@@ -147,7 +168,7 @@ Status PrintUsage(const search::Searcher& searcher, const SearchArguments& args,
   return searcher.DiskUsage(args.path, depth_max, [&](const auto& directories) {
     for (const search::DirectoryUsage& directory : directories) {
       if (args.store.json()) {
-        output.AddJson({{"path", EscapedAscii(directory.path)}, {"bytes", directory.bytes}});
+        output.AddJson({{"path", EscapedUtf8(directory.path)}, {"bytes", directory.bytes}});
         continue;
       }
       output.AddText(DuSize(static_cast<uint64_t>(directory.bytes), args) + "\t");
@@ -168,7 +189,9 @@ Result<int> RunSearch(Store& store, const SearchArguments& args, SearchBody body
   client::DecodingKv kv(std::move(opened.kv), opened.info.options);
   const SystemClock clock;
   PageOutput output(args.null);
-  RETURN_IF_ERROR(body(search::Searcher(kv, store.cluster(), args.volume, clock), args, output));
+  Status searched = body(search::Searcher(kv, store.cluster(), args.volume, clock), args, output);
+  if (!searched) searched.error().message.insert(0, QuotedPath(args.path) + ": ");
+  RETURN_IF_ERROR(searched);
   return output.ExitStatus();
 }
 
@@ -190,15 +213,29 @@ Command AddFindCommand(CLI::App& fs) {
     return AddOption(find, name, what)->type_name(value)->take_all();
   };
   args->names = add_test("--name", "PATTERN", "The name matches this shell pattern");
+  args->inames = add_test("--iname", "PATTERN", "The same, in upper or lower case");
+  args->paths = add_test("--path", "PATTERN", "The whole path, as it is printed, matches this");
   args->types = add_test("--type", "TYPE", "f, d, l, b, c, p or s; or a list such as f,l");
   args->sizes = add_test("--size", "N",
                          "The size, rounded up, is N, above (+N) or below (-N). "
                          "The unit is 512 bytes, or the suffix c, w, k, M or G");
   args->mtimes = add_test("--mtime", "N", "Modified N, over (+N) or under (-N) whole days ago");
+  args->mmins = add_test("--mmin", "N", "Modified N, over (+N) or under (-N) minutes ago");
+  args->newer =
+      AddOption(find, "--newer", "Modified later than this file of the volume")->type_name("FILE");
+  args->perms = add_test("--perm", "MODE",
+                         "The permission bits are MODE, include all of -MODE, or any of /MODE");
+  args->group = AddOption(find, "--group", "The group has this name or gid")->type_name("GROUP");
   args->user = AddOption(find, "--user", "The owner has this name or uid")->type_name("USER");
   args->xattrs = add_test("--xattr", "NAME[=VALUE]", "The file has this extended attribute");
+  AddFlag(find, "--empty", args->is_empty, "An empty file or directory");
+  AddOption(find, "--mindepth", args->depth_min, "At least this many levels below PATH");
+  AddOption(find, "--maxdepth", args->depth_max, "Descend at most this many levels")
+      ->default_str("");
   AddFlag(find, "-0,--print0", args->null, "End each path with NUL instead of a newline");
-  find.footer("The tests are those of find(1). All but --user may be given several times.");
+  find.footer(
+      "The tests are those of find(1). Patterns, types, sizes, ages, modes and xattrs\n"
+      "may be given several times.");
   return DeclareSearch(find, args, PrintMatches);
 }
 

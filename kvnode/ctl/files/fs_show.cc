@@ -94,10 +94,14 @@ nlohmann::json ToJson(const fusefs::Inode& inode) {
                          {"atime", TimeText(inode.atime)},
                          {"mtime", TimeText(inode.mtime)},
                          {"ctime", TimeText(inode.ctime)}};
-  if (inode.IsSymlink()) json["target"] = EscapedAscii(inode.symlink_target);
+  if (inode.IsSymlink()) json["target"] = EscapedUtf8(inode.symlink_target);
   if (S_ISCHR(inode.mode) || S_ISBLK(inode.mode)) json["rdev"] = inode.rdev;
   if (inode.content_absent) json["content_absent"] = true;
   return json;
+}
+
+std::string QuotedPath(std::string_view path) {
+  return "\"" + Escaped(path, 2 * fusefs::kNameBytesMax) + "\"";
 }
 
 std::string ListingLine(const std::string& name, const fusefs::Inode& inode) {
@@ -110,8 +114,9 @@ std::string StatText(const std::string& path, const fusefs::Inode& inode) {
   std::string text = fmt::format("{:<16} {}\n", "path", Shown(path));
   const nlohmann::json properties = ToJson(inode);
   for (const auto& [name, value] : properties.items()) {
-    text += fmt::format("{:<16} {}\n", name,
-                        value.is_string() ? value.get<std::string>() : value.dump());
+    const std::string plain = value.is_string() ? value.get<std::string>() : value.dump();
+    text +=
+        fmt::format("{:<16} {}\n", name, name == "target" ? Shown(inode.symlink_target) : plain);
   }
   return text;
 }

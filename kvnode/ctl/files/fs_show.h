@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 #include <string>
+#include <string_view>
 
 #include "fusefs/meta/inode.h"
 
@@ -22,6 +23,8 @@ nlohmann::json ToJson(const fusefs::Inode& inode);
 // A line of a listing, without its end.
 std::string ListingLine(const std::string& name, const fusefs::Inode& inode);
 std::string StatText(const std::string& path, const fusefs::Inode& inode);
+// For error messages.
+std::string QuotedPath(std::string_view path);
 
 }  // namespace metaring::ctl
 

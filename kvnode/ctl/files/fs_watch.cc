@@ -55,8 +55,8 @@ nlohmann::json FileEventJson(const fusefs::FileEvent& event) {
                        const std::string& path) {
     using nlohmann::json;
     object[prefix + "parent"] = place.own() ? json() : json(place.parent.value());
-    object[prefix + "name"] = place.own() ? json() : json(EscapedAscii(place.name));
-    object[prefix + "path"] = path.empty() ? json() : json(EscapedAscii(path));
+    object[prefix + "name"] = place.own() ? json() : json(EscapedUtf8(place.name));
+    object[prefix + "path"] = path.empty() ? json() : json(EscapedUtf8(path));
   };
   add("", event.place, event.path);
   if (event.type == fusefs::EventType::kRename) add("old_", event.old_place, event.old_path);
@@ -116,11 +116,11 @@ Result<int> RunFsWatch(Store& store, const FsWatchArguments& args, SignalWatch& 
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.volume));
   const SystemClock clock;
   fusefs::PlaceHints hints;
-  ASSIGN_OR_RETURN(
-      const auto watcher,
-      fusefs::FileWatcher::Open(
-          {*kv, client::WatchersOf(*store.cluster(), std::move(keyspace)), hints, clock}, args.path,
-          args.cursor));
+  auto opened = fusefs::FileWatcher::Open(
+      {*kv, client::WatchersOf(*store.cluster(), std::move(keyspace)), hints, clock}, args.path,
+      args.cursor);
+  if (!opened) opened.error().message.insert(0, QuotedPath(args.path) + ": ");
+  ASSIGN_OR_RETURN(const auto watcher, std::move(opened));
   if (args.print_cursor) {
     const std::string cursor = watcher->cursor();
     Print((args.store.json() ? nlohmann::json{{"cursor", cursor}}.dump() : cursor) + "\n");

@@ -122,8 +122,8 @@ json MountsJson(const fusefs::Sessions& sessions) {
     const bool is_expired = session.expired_ns != 0;
     const auto since = is_expired ? fusefs::TimeFromNanos(session.expired_ns) : session.since;
     all.push_back({{"session", std::to_string(id.value())},
-                   {"host", EscapedAscii(session.host)},
-                   {"mountpoint", EscapedAscii(session.mountpoint)},
+                   {"host", EscapedUtf8(session.host)},
+                   {"mountpoint", EscapedUtf8(session.mountpoint)},
                    {"since", TimeText(since)}});
   }
   return all;

@@ -50,15 +50,15 @@ nlohmann::json LockJson(const fusefs::ListedLock& listed) {
   const fusefs::FileLock& lock = listed.lock;
   // A session id is a string, because it may be too large for a JSON number.
   return {{"inode", listed.file.value()},
-          {"path", listed.path.empty() ? json() : json(EscapedAscii(listed.path))},
+          {"path", listed.path.empty() ? json() : json(EscapedUtf8(listed.path))},
           {"type", LockTypeText(lock)},
           {"mode", LockModeText(lock)},
           {"state", LockStateText(lock)},
           {"start", lock.first},
           {"end", lock.last == fusefs::kLockOffsetMax ? json() : json(lock.last)},
           {"session", std::to_string(lock.owner.session.value())},
-          {"host", EscapedAscii(listed.mount.host)},
-          {"mountpoint", EscapedAscii(listed.mount.mountpoint)},
+          {"host", EscapedUtf8(listed.mount.host)},
+          {"mountpoint", EscapedUtf8(listed.mount.mountpoint)},
           {"pid", lock.pid}};
 }
 
@@ -137,8 +137,8 @@ Result<int> EvictMount(client::RemoteCluster& cluster, const VolumeLockArguments
   RETURN_IF_ERROR(EvictLeases(cluster, args.volume, session.lease_session));
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"session", std::to_string(id.value())},
-                               {"host", EscapedAscii(session.host)},
-                               {"mountpoint", EscapedAscii(session.mountpoint)},
+                               {"host", EscapedUtf8(session.host)},
+                               {"mountpoint", EscapedUtf8(session.mountpoint)},
                                {"locks_released", locks}}));
   } else {
     Print(fmt::format("evicted {} (session {}); locks released: {}\n", Shown(MountName(session)),

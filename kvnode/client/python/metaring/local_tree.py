@@ -5,50 +5,72 @@ import contextlib
 import errno
 import os
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any, NamedTuple
 
 from .volume_stat import NANOS
 from .wire.files import ttypes
 
 OnError = Callable[[bytes, Exception], None]  # with the relative path
+Skips = Callable[[bytes, os.stat_result], bool]
 _XATTR_BYTES_MAX = 256 << 10  # of one entry
+_OPEN_LEVELS_MAX = 32
 
 
 class Local(NamedTuple):
     entry: Any  # a FileImportEntry
     status: os.stat_result
+    is_readable: bool = True  # False for a directory that could not be opened
 
 
-def walk(root: bytes, on_error: OnError) -> Iterator[Local]:
-    """The root first, and each directory before its children. `root` ends with a slash."""
-    levels = [(b'', os.scandir(root))]
-    try:
-        yield _describe(root, b'', on_error)
+def walk(root: bytes, on_error: OnError, skips: Skips = lambda path, status: False
+         ) -> Iterator[Local]:
+    """The root first, and each directory before its children. `root` ends with a slash. Deep
+    directories are read whole, so that the number of descriptors does not depend on the depth."""
+    with contextlib.ExitStack() as stack:
+        levels = [(b'', _names(os.scandir(root), b'', on_error))]
+        stack.callback(lambda: [names.close() for _, names in levels])
+        yield _describe(root, b'', os.lstat(root), on_error)
         while levels:
-            prefix, listing = levels[-1]
-            try:
-                found = next(listing, None)
-            except OSError as error:
-                on_error(prefix.rstrip(b'/'), error)
-                found = None
-            if found is None:
-                levels.pop()[1].close()
+            name = next(levels[-1][1], None)
+            if name is None:
+                levels.pop()
                 continue
-            path, local = prefix + found.name, None
+            path, local = levels[-1][0] + name, None
             try:
-                local = _describe(root, path, on_error)
-                if stat.S_ISDIR(local.status.st_mode):
-                    levels.append((path + b'/', os.scandir(root + path)))
+                status = os.lstat(root + path)
+            except OSError as error:
+                if not isinstance(error, FileNotFoundError):
+                    on_error(path, error)
+                continue
+            if skips(path, status):
+                continue
+            try:
+                local = _describe(root, path, status, on_error)
+                if stat.S_ISDIR(status.st_mode):
+                    names = _names(os.scandir(root + path), path, on_error)
+                    if len(levels) > _OPEN_LEVELS_MAX:
+                        names = (each for each in list(names))
+                    levels.append((path + b'/', names))
             except FileNotFoundError:
                 continue
             except OSError as error:
                 on_error(path, error)
+                local = local and local._replace(is_readable=False)
             if local is not None:
                 yield local
+
+
+@contextlib.contextmanager
+def reopened(root: bytes, local: Local) -> Iterator[int]:
+    """A descriptor of the directory that was listed. Raises OSError if another has its path now."""
+    descriptor = os.open(root + local.entry.path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        if not os.path.samestat(os.fstat(descriptor), local.status):
+            raise _changed()
+        yield descriptor
     finally:
-        for _, listing in levels:
-            listing.close()
+        os.close(descriptor)
 
 
 @contextlib.contextmanager
@@ -100,8 +122,16 @@ def _check_unchanged(descriptor: int, listed: os.stat_result) -> None:
         raise _changed()
 
 
-def _describe(root: bytes, path: bytes, on_error: OnError) -> Local:
-    status = os.lstat(root + path)
+def _names(listing: Any, path: bytes, on_error: OnError) -> Generator[bytes, None, None]:
+    with listing:
+        try:
+            for found in listing:
+                yield found.name
+        except OSError as error:
+            on_error(path, error)
+
+
+def _describe(root: bytes, path: bytes, status: os.stat_result, on_error: OnError) -> Local:
     sent = ttypes.FileStat(mode=status.st_mode, nlink=status.st_nlink, uid=status.st_uid,
                            gid=status.st_gid, rdev=status.st_rdev or None, size=status.st_size)
     sent.atime_seconds, sent.atime_nanos = divmod(status.st_atime_ns, NANOS)

@@ -14,18 +14,19 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import IO, Any
 
-from .errors import (Error, Exists, Internal, InvalidArgument, NotDirectory, NotFound, Stale,
-                     TooBig, TooManyLinks, Unsupported, error_of)
+from . import volume_tree
+from .errors import (Error, Exists, InvalidArgument, NotDirectory, NotFound, Stale, TooBig,
+                     TooManyLinks, Unsupported)
 from .keyspace import Keyspace
 from .transaction import Text, to_bytes
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, encoded, owner
 from .volume_errors import about_path
-from .volume_file import VolumeFile, write_or_create
-from .volume_import import ImportSummary, OnError, OnProgress, TreeImport
+from .volume_file import VolumeFile, check_fits_in_memory, write_or_create
+from .volume_import import ImportOptions, ImportSummary, OnChange, OnError, OnProgress, TreeImport
 from .volume_search import VolumeSearch
-from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, stat_of, text
+from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, text
 from .volume_watch import DirectoryWatcher
-from .wire.files import constants, ttypes
+from .wire.files import ttypes
 
 __all__ = ['DirectoryEntry', 'PATH_BYTES_MAX', 'Path', 'SYMLINKS_MAX', 'Stat', 'Volume']
 
@@ -37,7 +38,6 @@ _REREADS_MAX = 8
 
 # Volume has a method `list`, so its annotations cannot say list[...].
 Names = list[str]
-Paths = list[bytes]
 Stats = list[Stat | Error]
 Buffer = bytes | bytearray | memoryview
 
@@ -68,14 +68,7 @@ class Volume(VolumeSearch):
     def stat_many(self, paths: Iterable[Path], *, follow_symlinks: bool = True) -> Stats:
         """For each path its Stat, or the error that stat would raise. One request for every 1000
         paths."""
-        found: Stats = []
-        for batch in _batches(map(encoded, paths)):
-            request = ttypes.FileStatManyRequest(paths=batch, no_follow=not follow_symlinks)
-            results = self._calls.read('file_stat_many', request).results or []
-            if len(results) != len(batch):
-                raise Internal('the node did not return one result for each path')
-            found += map(_stat_or_error, results, batch)
-        return found
+        return volume_tree.stat_many(self._calls, map(encoded, paths), follow_symlinks)
 
     def exists(self, path: Path, *, follow_symlinks: bool = True) -> bool:
         return self._type(path, follow_symlinks) != 0
@@ -175,6 +168,22 @@ class Volume(VolumeSearch):
     def rmdir(self, path: Path, *, if_version: int | None = None) -> None:
         self._update('file_remove', ttypes.FileRemoveRequest, path, if_version, directory=True)
 
+    def rmtree(self, path: Path, missing_ok: bool = False) -> None:
+        """Removes a directory with everything in it, and follows no symbolic link. As with
+        shutil.rmtree, the path must not be a file or a link."""
+        top = encoded(path).rstrip(b'/') or encoded(path)
+        if top and posixpath.basename(top) in (b'', b'.', b'..'):
+            raise about_path(InvalidArgument('the path does not end in a name'), top)
+        try:
+            status = self._calls.stat(top, follow_symlinks=False)
+        except NotFound:
+            if missing_ok:
+                return
+            raise
+        if not status.is_dir():
+            raise about_path(NotDirectory('not a directory'), top)
+        volume_tree.remove_tree(self._calls, top, status)
+
     # --- names ---
 
     def touch(self, path: Path, mode: int = 0o644, exist_ok: bool = True) -> None:
@@ -223,7 +232,7 @@ class Volume(VolumeSearch):
 
     def read_bytes(self, path: Path, offset: int = 0, length: int | None = None) -> bytes:
         """Up to `length` bytes; None: to the end. All bytes are from one file, even if another one
-        takes its name meanwhile."""
+        takes its name meanwhile. TooBig if they exceed this machine's memory."""
         name = encoded(path)
         wanted = READ_BYTES_MAX if length is None else min(length, READ_BYTES_MAX)
         for _ in range(_REREADS_MAX):
@@ -232,6 +241,7 @@ class Volume(VolumeSearch):
                 return data
             if status is None:
                 data, status = b'', self._calls.stat(name)
+            check_fits_in_memory(name, min(status.size - offset, length or status.size))
             try:
                 with io.BufferedReader(VolumeFile(self._calls, name, 'r', status)) as file:
                     file.seek(offset + len(data))
@@ -295,19 +305,25 @@ class Volume(VolumeSearch):
     # --- whole trees ---
 
     def import_tree(self, local_dir: Path, path: Path, *, metadata_only: bool = False,
-                    on_error: OnError | None = None,
-                    on_progress: OnProgress | None = None) -> ImportSummary:
+                    on_error: OnError | None = None, on_progress: OnProgress | None = None,
+                    delete: bool = False, exclude: str | bytes | Iterable[str | bytes] = (),
+                    dry_run: bool = False, on_change: OnChange | None = None) -> ImportSummary:
         """Makes `path`, which is created if it is missing, a copy of a local directory. A second
-        call resumes and updates; files that the source no longer has are kept. `metadata_only`
-        stores sizes but no content, and needs a catalog volume.
+        call resumes and updates. `metadata_only` stores sizes but no content, and needs a catalog
+        volume. `delete`, `exclude` and `dry_run` are the options of rsync. `on_change` gets
+        'create', 'update' or 'delete', and the path in the volume.
 
         An entry that cannot be imported is counted in `errors` and passed to `on_error` with its
-        local path, or else logged. An exception of either callback stops the import."""
+        local path, or else logged. An exception of a callback stops the import."""
         source = os.fsencode(local_dir)
         os.scandir(source).close()
-        self.makedirs(path, exist_ok=True)
-        return TreeImport(self._calls, source, encoded(path), on_error or _log_import_error,
-                          on_progress).run(metadata_only)
+        patterns = [exclude] if isinstance(exclude, (str, bytes)) else exclude
+        options = ImportOptions(delete, tuple(map(encoded, patterns)), dry_run, on_change)
+        tree = TreeImport(self._calls, source, encoded(path), on_error or _log_import_error,
+                          on_progress, options)
+        if not dry_run:
+            self.makedirs(path, exist_ok=True)
+        return tree.run(metadata_only)
 
     def watch(self, path: Path = '/', cursor: str | None = None) -> DirectoryWatcher:
         """The changes below a directory: those after `cursor`, or after this call."""
@@ -399,25 +415,3 @@ def _nanos(seconds: float) -> int:
 def _refuse_acl(name: str) -> None:
     if name in _ACLS:
         raise Unsupported('this client cannot change ACLs; use kvctl fs or a mount')
-
-
-def _batches(paths: Iterable[bytes]) -> Iterator[Paths]:
-    batch: Paths = []
-    size = 0
-    for path in paths:
-        if batch and (len(batch) == constants.FILE_STAT_PATHS_MAX
-                      or size + len(path) > constants.FILE_STAT_PATH_BYTES_MAX):
-            yield batch
-            batch, size = [], 0
-        batch.append(path)
-        size += len(path)
-    if batch:
-        yield batch
-
-
-def _stat_or_error(result: Any, path: bytes) -> Stat | Error:
-    if result.error is None:
-        return stat_of(result.stat or ttypes.FileStat())
-    error = error_of(result.error.code, result.error.message)
-    error.errno = result.error.error_number
-    return about_path(error, path)

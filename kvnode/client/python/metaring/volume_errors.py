@@ -50,12 +50,18 @@ class FileNoSpace(errors.NoSpace, OSError):
     pass
 
 
+class FileInvalidArgument(errors.InvalidArgument, OSError):
+    pass
+
+
 _FILE_ERRORS = {each.code: each for each in (
     FileNotFound, FileExists, FileNotDirectory, FileIsDirectory, FileNotPermitted,
-    FilePermissionDenied, FileNotEmpty, FileNameTooLong, FileTooManyLinks, FileNoData, FileNoSpace)}
+    FilePermissionDenied, FileNotEmpty, FileNameTooLong, FileTooManyLinks, FileNoData, FileNoSpace,
+    FileInvalidArgument)}
 # Of the errors that the client finds by itself.
 _ERRNOS = {errors.ErrorCode.IS_DIRECTORY: errno.EISDIR, errors.ErrorCode.STALE: errno.ESTALE,
-           errors.ErrorCode.CONFLICT: errno.EAGAIN}
+           errors.ErrorCode.CONFLICT: errno.EAGAIN, errors.ErrorCode.NOT_DIRECTORY: errno.ENOTDIR,
+           errors.ErrorCode.INVALID_ARGUMENT: errno.EINVAL}
 
 
 def about_path(error: errors.Error, path: bytes) -> errors.Error:

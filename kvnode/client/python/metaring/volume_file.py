@@ -9,27 +9,48 @@ Only appends go to whichever file has the name.
 import contextlib
 import io
 import os
+import posixpath
 from typing import Any
 
-from .errors import Conflict, Exists, InvalidArgument, IsDirectory, NotFound, Stale
-from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, VolumeCalls
+from .errors import (Conflict, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
+                     NotFound, Stale, TooBig, TooManyLinks)
+from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, VolumeCalls, encoded
 from .volume_errors import about_path
 from .volume_stat import Stat, text
 from .wire.files import ttypes
 
 _ATTEMPTS_MAX = 64
+_SYMLINKS_MAX = 40
 
 
 def write_or_create(calls: VolumeCalls, path: bytes, data: bytes, **how: Any) -> Stat | None:
     """One write. A missing file is created first, unless the write is conditional."""
     try:
         return calls.write(path, data, **how)
-    except NotFound:
+    except (NotFound, NotDirectory, TooManyLinks, NameTooLong):
         if how.get('if_version') is not None:
             raise
-    with contextlib.suppress(Exists):
-        calls.create(path)
+    _create_through_links(calls, path)
     return calls.write(path, data, **how)
+
+
+def check_fits_in_memory(path: bytes, size: int) -> None:
+    """A read needs twice its size, for the pieces and for the result."""
+    if 2 * size > os.sysconf('SC_PHYS_PAGES') * os.sysconf('SC_PAGE_SIZE'):
+        raise about_path(TooBig(f'{size} bytes do not fit into memory; read the file in pieces'),
+                         path)
+
+
+def _create_through_links(calls: VolumeCalls, path: bytes) -> None:
+    """As open(2) with O_CREAT, which creates the target of a dangling link."""
+    for _ in range(_SYMLINKS_MAX + 1):
+        with contextlib.suppress(Exists):
+            calls.create(path)
+            return
+        found = calls.stat(path, follow_symlinks=False)
+        if not found.is_symlink():
+            return
+        path = posixpath.join(posixpath.dirname(path), encoded(found.symlink_target or ''))
 
 
 class VolumeFile(io.RawIOBase):
@@ -84,6 +105,7 @@ class VolumeFile(io.RawIOBase):
 
     def readall(self) -> bytes:
         pieces = [self._read(READ_BYTES_MAX)]
+        check_fits_in_memory(self._path, self._known.size - self._position)
         while len(pieces[-1]) == READ_BYTES_MAX:
             pieces.append(self._read(READ_BYTES_MAX))
         return b''.join(pieces)

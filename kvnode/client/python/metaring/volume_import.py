@@ -11,9 +11,15 @@ from collections.abc import Callable
 from typing import Any
 
 from . import local_tree
-from .errors import Error, Internal, NoSpace, NotFound, Stale, Unsupported, error_of
+from .errors import (Error, ErrorCode, Internal, InvalidArgument, NoSpace, NotFound, Stale,
+                     Unsupported, error_of)
+from .exclude_rules import ExcludeRules
+from .import_links import HardLinks
+from .import_overlap import check_overlap, shows_directory
+from .import_pruner import Pruner
 from .local_tree import Local
 from .volume_calls import WRITE_BYTES_MAX, VolumeCalls
+from .volume_stat import text
 from .wire.files import constants, ttypes
 
 _Content = ttypes.FileImportContent
@@ -29,10 +35,20 @@ class ImportSummary:
     unchanged: int = 0
     errors: int = 0  # entries, or xattrs of them, that were not imported
     bytes: int = 0   # of content that was sent
+    deleted: int = 0
 
 
 OnError = Callable[[str, Exception], object]
 OnProgress = Callable[[ImportSummary], object]
+OnChange = Callable[[str, str], object]
+
+
+@dataclasses.dataclass(frozen=True)
+class ImportOptions:
+    delete: bool = False
+    exclude: tuple[bytes, ...] = ()
+    dry_run: bool = False
+    on_change: OnChange | None = None
 
 
 class _Batch:
@@ -57,44 +73,82 @@ class _Batch:
 class TreeImport:
     """One run of Volume.import_tree."""
 
-    def __init__(self, calls: VolumeCalls, local_dir: bytes, path: bytes,
-                 on_error: OnError, on_progress: OnProgress | None) -> None:
+    def __init__(self, calls: VolumeCalls, local_dir: bytes, path: bytes, on_error: OnError,
+                 on_progress: OnProgress | None, options: ImportOptions = ImportOptions()) -> None:
+        """Checks the arguments, and changes nothing."""
         self._calls = calls
         self._root = os.path.join(local_dir, b'')
         self._path = path
         self._on_error = on_error
         self._on_progress = on_progress
+        self._options = options
+        self._excludes = ExcludeRules(options.exclude)
         self._summary = ImportSummary()
-        self._first_names: dict[tuple[int, int], tuple[bytes, int]] = {}  # and the names to come
+        self._links = HardLinks(calls, path)
+        self._pruner = Pruner(calls, self._root, path, self._excludes, options.dry_run,
+                              self._report, lambda deleted: self._count('delete', deleted))
+        self._top_ino = self._find_top()
+        if self._top_ino is not None:
+            check_overlap(calls, local_dir, path, self._excludes, options.delete)
 
     def run(self, metadata_only: bool) -> ImportSummary:
+        self._pruner.keeps_content = metadata_only
+        self._top_ino = self._find_top()
         batch = _Batch()
-        for local in local_tree.walk(self._root, self._report):
+        for local in local_tree.walk(self._root, self._report, self._skips):
             if metadata_only:
                 local.entry.content = _Content.OMIT
-            self._note_link(local)
+            self._links.note(local)
             if batch.add(local):
                 self._import(batch.take())
         self._import(batch.take())
         return self._summary
 
-    def _note_link(self, local: Local) -> None:
-        status = local.status
-        if status.st_nlink < 2 or stat.S_ISDIR(status.st_mode):
-            return
-        key = status.st_dev, status.st_ino
-        first, left = self._first_names.pop(key, (local.entry.path, status.st_nlink))
-        if left > 1:
-            self._first_names[key] = first, left - 1
-        if first != local.entry.path:
-            local.entry.link_to = first
+    def _find_top(self) -> int | None:
+        try:
+            return self._calls.stat(self._path).ino
+        except NotFound:
+            if not self._path:
+                raise
+            return None
+
+    def _skips(self, path: bytes, status: os.stat_result) -> bool:
+        is_directory = stat.S_ISDIR(status.st_mode)
+        if self._excludes.excludes(path, is_directory):
+            return True
+        if not (is_directory and status.st_ino == self._top_ino
+                and shows_directory(self._calls, self._root + path, self._path)):
+            return False
+        self._report(path, InvalidArgument(
+            'skipped: this is the destination, seen through a mount; exclude it'))
+        return True
 
     def _report(self, path: bytes, error: Exception) -> None:
         self._summary.errors += 1
         self._on_error(os.fsdecode(self._root + path), error)
 
-    def _import(self, items: list[Local]) -> None:
+    def _count(self, change: str, path: bytes) -> None:
+        self._summary.created += change == 'create'
+        self._summary.updated += change == 'update'
+        self._summary.deleted += change == 'delete'
+        if self._options.on_change is not None:
+            self._options.on_change(
+                change, text(posixpath.join(self._path, path) if path else self._path))
+
+    def _import_directories(self, directories: list[Local]) -> None:
+        """Pruning comes first, because it frees quota and changes the directories' times."""
+        if self._options.delete and directories:
+            previewed = self._preview([each.entry for each in directories])
+            for local, found in zip(directories, previewed):
+                if found.ino is not None and local.is_readable:
+                    self._pruner.prune(local)
+        self._send(directories)
+
+    def _import(self, batch: list[Local]) -> None:
         """Hard links go last, when their first names have content."""
+        self._import_directories([each for each in batch if stat.S_ISDIR(each.status.st_mode)])
+        items = [each for each in batch if not stat.S_ISDIR(each.status.st_mode)]
+        self._links.separate(items)
         objects = [each for each in items if each.entry.link_to is None]
         small_files = _Batch()
         for local, result in zip(objects, self._send(objects)):
@@ -107,7 +161,20 @@ class TreeImport:
         self._send(small_files.take())
         self._send([each for each in items if each.entry.link_to is not None])
 
+    def _preview(self, entries: list[Any]) -> list[Any]:
+        created = ttypes.FileImportResult(outcome=_Outcome.CREATED)
+        if self._top_ino is None:
+            return [created] * len(entries)
+        request = ttypes.FileImportRequest(path=self._path, previewed=entries)
+        results = self._calls.read('file_import', request).results or []
+        if len(results) != len(entries):
+            raise Unsupported('the node does not support delete and dry_run; upgrade it')
+        return [created if self._options.delete and result.error is not None
+                and result.error.code == ErrorCode.NOT_EMPTY else result for result in results]
+
     def _call(self, entries: list[Any]) -> list[Any]:
+        if self._options.dry_run:
+            return self._preview(entries)
         # Like a read, it may be repeated without a request id.
         request = ttypes.FileImportRequest(path=self._path, entries=entries)
         results: list[Any] = self._calls.read('file_import', request).results or []
@@ -124,8 +191,9 @@ class TreeImport:
                 if result.outcome == _Outcome.FAILED and isinstance(error, (NoSpace, Unsupported)):
                     raise error
                 self._report(local.entry.path, error)
-            self._summary.created += result.outcome == _Outcome.CREATED
-            self._summary.updated += result.outcome == _Outcome.UPDATED
+            if result.outcome in (_Outcome.CREATED, _Outcome.UPDATED):
+                self._count('create' if result.outcome == _Outcome.CREATED else 'update',
+                            local.entry.path)
             self._summary.unchanged += result.outcome == _Outcome.UNCHANGED
             self._summary.bytes += len(local.entry.data or b'')
         if items and self._on_progress is not None:

@@ -17,6 +17,7 @@
 #include "tests/unit/fusefs/events/listed_kv.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
+#include "tests/unit/fusefs/ops/walk_to_parent.h"
 
 namespace metaring::fusefs {
 namespace {

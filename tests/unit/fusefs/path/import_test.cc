@@ -14,6 +14,7 @@
 #include "fusefs/meta/batch.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/path/files.h"
+#include "fusefs/path/hard_links.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/spread_kv.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
@@ -267,6 +268,18 @@ TEST_F(ImportQuotaTest, FillsTheVolumeExactly) {
             "CCCF(no_space)");
   EXPECT_EQ(Run({DataAt("a", "less"), CataloguedAt("b", 1)}), "UF(unsupported)");
   EXPECT_EQ(StatVolume(volume_.ctx()).value().bytes_used, 14U);
+}
+
+TEST(HardLinks, ANewFileWithTheInodeNumberOfADeletedOneIsNoLinkToIt) {
+  HardLinks links;
+  const auto link_of = [&links](const char* path, int64_t mtime) {
+    LocalEntry local{{.path = path, .mode = S_IFREG, .nlink = 3, .mtime = {mtime, 0}}, {1, 7}};
+    links.Note(local);
+    return local.entry.link_to;
+  };
+  EXPECT_EQ(link_of("deleted", 1), "");
+  EXPECT_EQ(link_of("new", 2), "");
+  EXPECT_EQ(link_of("link", 2), "new");
 }
 
 }  // namespace

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/path/import_overlap.h"
+
+#include <fmt/format.h>
+#include <mntent.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+#include <vector>
+
+namespace metaring::fusefs {
+namespace {
+
+// Other clients can change a ctime between its two readings.
+constexpr int kCtimeComparisons = 4;
+
+bool IsExcluded(const ExcludeRules& excludes, std::string_view path) {
+  for (size_t end = 0; end < path.size();) {
+    end = std::min(path.find('/', end + 1), path.size());
+    if (excludes.Excludes(path.substr(0, end), true)) return true;
+  }
+  return false;
+}
+
+// `top` is canonical.
+std::vector<std::string> FuseMountsBelow(const std::string& top, const ExcludeRules& excludes) {
+  std::vector<std::string> found;
+  const std::unique_ptr<FILE, int (*)(FILE*)> mounts(::setmntent("/proc/self/mounts", "re"),
+                                                     ::endmntent);
+  const std::string prefix = top.ends_with('/') ? top : top + "/";
+  std::vector<char> line(64 << 10);
+  mntent mount{};
+  while (mounts && ::getmntent_r(mounts.get(), &mount, line.data(),
+                                 static_cast<int>(line.size())) != nullptr) {
+    const std::string_view path = mount.mnt_dir;
+    if (std::string_view(mount.mnt_type).starts_with("fuse") && path.starts_with(prefix) &&
+        !IsExcluded(excludes, path.substr(prefix.size()))) {
+      found.emplace_back(path);
+    }
+  }
+  return found;
+}
+
+Result<bool> ShowsDirectoryBelow(Files& files, const std::string& local_path, Ino top) {
+  struct stat local {};
+  if (::stat(local_path.c_str(), &local) != 0) return false;
+  Ino directory{local.st_ino};
+  ASSIGN_OR_RETURN(const bool is_of_volume, ShowsDirectory(files, local_path, directory));
+  while (is_of_volume && directory != kRootIno) {
+    ASSIGN_OR_RETURN(const Node parent, files.StatParent(directory));
+    directory = parent.inode.ino;
+    if (directory == top) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+Result<bool> ShowsDirectory(Files& files, const std::string& local_path, Ino directory) {
+  for (int attempt = 0; attempt < kCtimeComparisons; ++attempt) {
+    struct stat local {};
+    if (::stat(local_path.c_str(), &local) != 0 || Ino{local.st_ino} != directory) return false;
+    ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(directory));
+    if (!node) return false;
+    const Time ctime{local.st_ctim.tv_sec, static_cast<int32_t>(local.st_ctim.tv_nsec)};
+    if (ctime == node->inode.ctime) return true;
+  }
+  return false;
+}
+
+Status CheckOverlap(Files& files, const std::string& local_directory, Ino destination,
+                    const ExcludeRules& excludes, bool deletes) {
+  ASSIGN_OR_RETURN(const bool is_same, ShowsDirectory(files, local_directory, destination));
+  if (is_same) return Fail(ErrorCode::kInvalidArgument, "the source is the destination");
+  if (!deletes) return {};
+  std::error_code ignored;
+  std::vector<std::string> paths =
+      FuseMountsBelow(std::filesystem::canonical(local_directory, ignored), excludes);
+  paths.push_back(local_directory);
+  for (const std::string& path : paths) {
+    ASSIGN_OR_RETURN(const bool is_below, ShowsDirectoryBelow(files, path, destination));
+    if (!is_below) continue;
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} is inside the destination, so the import would delete it",
+                            Escaped(path, kPathBytesMax)));
+  }
+  return {};
+}
+
+}  // namespace metaring::fusefs
