@@ -189,6 +189,48 @@ class Fsspec(FilesTest):
         self.assertEqual(observe(self.fs, self.name),
                          observe(fsspec.filesystem('file'), str(self.directory)))
 
+    def test_a_recursive_copy_copies_a_nested_link_as_a_link(self) -> None:
+        self.create('run/part', 'd/')
+        self.volume.symlink('../run', 'd/latest')
+        self.fs.copy(*self.at('d', 'copy'), recursive=True)
+        self.assertEqual(self.volume.readlink('copy/latest'), '../run')
+
+    def test_an_existing_name_is_never_a_pattern(self) -> None:
+        self.create('a[1]', 'a1', 'd[1]/f', 'd1/f')
+        self.fs.copy(*self.at('a[1]', 'copy'))
+        self.fs.rm(self.at('a[1]', 'd[1]'), recursive=True)
+        self.assertEqual(self.files(), {'a1': 'a1', 'copy': 'a[1]', 'd1/f': 'd1/f'})
+
+    def test_a_pattern_with_a_final_slash_matches_only_directories(self) -> None:
+        self.create('file', 'd/f', 'e/f')
+        self.fs.mv(f'{self.name}/[ef]*/', self.at('d')[0], recursive=True)
+        self.assertEqual(sorted(self.files()), ['d/e/f', 'd/f', 'file'])
+        self.fs.rm(f'{self.name}/*/', recursive=True)
+        self.assertEqual(self.files(), {'file': 'file'})
+
+    def test_lists_of_sources_and_targets_stay_in_pairs(self) -> None:
+        self.create('a', 'b')
+        local = [str(self.directory / name) for name in ('y', 'x')]
+        self.fs.copy(self.at('b', 'a'), self.at('b2', 'a2'))
+        self.fs.get(self.at('b', 'a'), local)
+        self.fs.put(local, self.at('b3', 'a3'))
+        self.assertEqual(self.files(),
+                         {name + end: name for name in 'ab' for end in ('', '2', '3')})
+
+    def test_a_link_is_not_moved_onto_its_target(self) -> None:
+        self.create('d/f')
+        self.volume.symlink('/d/f', 'f')
+        self.assertRaises(metaring.InvalidArgument, self.fs.mv, *self.at('f', 'd'))
+        self.assertEqual(self.volume.read_text('d/f'), 'd/f')
+
+    def test_a_source_that_cannot_be_read_leaves_the_destination(self) -> None:
+        self.create('kept')
+        (self.directory / 'listed').write_text('elsewhere')
+        catalog = self.client.create_volume(f'{self.name}-catalog', catalog=True)
+        catalog.import_tree(self.directory, '/', metadata_only=True)
+        self.assertRaises(metaring.NoData, self.fs.copy, f'{catalog.name}/listed', *self.at('kept'))
+        self.assertEqual(self.files(), {'kept': 'kept'})
+
     def test_rm_and_mv_do_not_follow_links(self) -> None:
         self.create('run/part')
         for path in ('d', 'd/link', 'd/link/', 'd/*', 'd/**'):

@@ -10,10 +10,12 @@ protocol; importing this module does so too.
 
 import datetime
 import errno
+import os
 import posixpath
 import shutil
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
+from glob import has_magic
 from typing import Any
 
 import fsspec
@@ -114,6 +116,33 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if is_omitted and not callable(on_error):
             self.exists(path)
 
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None,
+                    **options: Any) -> list[str]:
+        """An existing name is never a pattern, and a pattern that ends in a slash matches only
+        directories."""
+        found: set[str] = set()
+        others = []
+        for name in map(os.fspath, [path] if isinstance(path, (str, os.PathLike)) else path):
+            if self._is_odd_name(name):
+                tops = [self._strip_protocol(name)]
+            elif has_magic(name) and name.endswith('/'):
+                tops = [each for each in self.glob(name.rstrip('/')) if self.isdir(each)]
+            else:
+                others.append(name)
+                continue
+            found.update(tops)
+            for top in tops if recursive else ():
+                found.update(self.find(top, maxdepth=maxdepth, withdirs=True))
+        if others:
+            found.update(super().expand_path(others, recursive, maxdepth, **options))
+        if not found:
+            raise FileNotFoundError(path)
+        return sorted(found)
+
+    def _is_odd_name(self, name: str) -> bool:
+        """Whether it exists, although it looks like a pattern."""
+        return has_magic(name) and self.lexists(name)
+
     def modified(self, path: str) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(self.info(path)['mtime'], datetime.timezone.utc)
 
@@ -142,12 +171,12 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             volume, inside = self.locate(each)
             if not recursive or not volume.lstat(inside).is_dir():
                 volume.unlink(inside)
-                continue
-            for directory, _, files in volume.walk(inside, topdown=False):
-                for name in files:
-                    volume.unlink(posixpath.join(directory, name), missing_ok=True)
-                if directory != '/':
-                    volume.rmdir(directory)
+            elif inside != '/':
+                volume.rmtree(inside)
+            else:
+                for entry in volume.list():
+                    remove = volume.rmtree if entry.type == stat.S_IFDIR else volume.unlink
+                    remove(entry.name, missing_ok=True)
 
     def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
            recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
@@ -167,11 +196,29 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         volume, inside = self.locate(path)
         return volume.exists(inside, follow_symlinks=False)
 
-    def cp_file(self, path1: str, path2: str, **_: Any) -> None:
+    def copy(self, path1: Any, path2: Any, *arguments: Any, **options: Any) -> None:
+        """A link to a directory is followed if it is one of the sources. Below them it is copied
+        as a link."""
+        if isinstance(path1, str) and self._is_odd_name(path1) and self.isfile(path1):
+            inside = posixpath.join(path2, posixpath.basename(path1))
+            self.cp_file(path1, inside if path2.endswith('/') or self.isdir(path2) else path2)
+            return
+        path1, path2 = _sorted_pairs(path1, path2, self._strip_protocol)
+        named = [path1] if isinstance(path1, (str, os.PathLike)) else path1
+        followed = {self._strip_protocol(each) for each in named}
+        super().copy(path1, path2, *arguments, followed=followed, **options)
+
+    def get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> None:
+        super().get(*_sorted_pairs(rpath, lpath, self._strip_protocol), *arguments, **options)
+
+    def put(self, lpath: Any, rpath: Any, *arguments: Any, **options: Any) -> None:
+        super().put(*_sorted_pairs(lpath, rpath, os.path.abspath), *arguments, **options)
+
+    def cp_file(self, path1: str, path2: str, followed: Container[str] = (), **_: Any) -> None:
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
         status = source.lstat(old)
-        if status.is_dir() or (status.is_symlink() and source.is_dir(old)):
+        if status.is_dir() or (self._strip_protocol(path1) in followed and source.is_dir(old)):
             destination.makedirs(new, exist_ok=True)
             return
         self.prepare_parent(path2)
@@ -181,8 +228,11 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if (source.name == destination.name and source.exists(new)
                 and source.stat(new).ino == source.stat(old).ino):
             raise InvalidArgument(f'{path1!r} and {path2!r} are the same file')
-        with source.open(old, 'rb') as reader, destination.open(new, 'wb') as writer:
-            shutil.copyfileobj(reader, writer, COPY_BYTES)
+        with source.open(old, 'rb') as reader:
+            first = reader.read(1)  # a source that cannot be read must not empty the destination
+            with destination.open(new, 'wb') as writer:
+                writer.write(first)
+                shutil.copyfileobj(reader, writer, COPY_BYTES)
 
     def cat(self, path: str | list[str], recursive: bool = False, on_error: str = 'raise',
             **options: Any) -> Any:
@@ -279,6 +329,15 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
     def discard(self) -> None:
         if self._inside != self._final:
             self._volume.unlink(self._inside, missing_ok=True)
+
+
+def _sorted_pairs(sources: Any, targets: Any, key: Callable[[Any], str]) -> tuple[Any, Any]:
+    """Older versions of fsspec sort a list of sources, but not the list of their targets."""
+    are_lists = isinstance(sources, list) and isinstance(targets, list)
+    if not are_lists or len(sources) != len(targets):
+        return sources, targets
+    pairs = sorted(zip(sources, targets), key=lambda pair: key(pair[0]))
+    return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
 
 
 def _details(name: str, status: Stat, volume: Volume, inside: str,

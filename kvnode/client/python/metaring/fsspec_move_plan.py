@@ -42,11 +42,18 @@ class MovePlanner:
     def plan(self, sources: Name | Iterable[Name], target: Name | Iterable[Name]) -> list[Move]:
         """NotFound for a missing source; InvalidArgument if moves conflict."""
         if not isinstance(target, (str, os.PathLike)):
-            return _independent(self._pairs(sources, [os.fspath(each) for each in target]))
-        target = os.fspath(target)
-        if isinstance(sources, (str, os.PathLike)) and not self._is_pattern(sources):
-            return _independent([self._single(self._source(sources), target)])
-        return _independent(self._into(sources, self._directory(self._parts(target))))
+            moves = self._pairs(sources, [os.fspath(each) for each in target])
+        elif isinstance(sources, (str, os.PathLike)) and not self._is_pattern(sources):
+            moves = [self._single(self._source(sources), os.fspath(target))]
+        else:
+            moves = self._into(sources, self._directory(self._parts(target)))
+        for move in moves:
+            volume, inside = self._fs.locate('/'.join(move.source))
+            if (volume.is_symlink(inside) and volume.is_file(inside)
+                    and self._resolve(move.source) == move.destination):
+                raise InvalidArgument(f'cannot move {_describe(move)}: the symbolic link would '
+                                      'replace its own target')
+        return _independent(moves)
 
     def _single(self, source: Parts, target: str) -> Move:
         destination = self._entry(target)
