@@ -3,11 +3,20 @@
 
 #include <fcntl.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <future>
 
 #include "fusefs/path/tree_removal.h"
 
 namespace metaring::fusefs {
+namespace {
+
+// Most directories fit in one page, and listing them one by one would wait for a round trip each.
+constexpr size_t kListingThreads = 8;
+constexpr size_t kPagesHeldMax = 64;
+
+}  // namespace
 
 // A directory also has to go if the source has another type in its place.
 Result<bool> ImportPruner::IsExtraneous(int source, const std::string& path,
@@ -34,13 +43,16 @@ Status ImportPruner::Delete(const std::string& prefix, Ino directory, const std:
                              "remove it yourself, or import with content"});
     return true;
   };
+  bool is_gone = false;
   removal.on_removed = [&](const std::string& path) {
+    is_gone = path == name;
     parts_.sender.NoteDeleted(prefix + path);
     return parts_.poll();
   };
   const Result<Node> node = parts_.files.StatEntry(directory, name);
   Status removed =
       node ? RemoveTree(parts_.files, directory, name, node->inode, removal) : Fail(node.error());
+  if (is_gone && node->inode.IsDirectory()) parts_.sender.NoteVacated(prefix + name);
   if (removed || removed.error().code == ErrorCode::kNotFound) return {};
   const ErrorCode code = removed.error().code;
   if (code != ErrorCode::kNotEmpty && code != ErrorCode::kConflict) return removed;
@@ -48,27 +60,62 @@ Status ImportPruner::Delete(const std::string& prefix, Ino directory, const std:
   return {};
 }
 
-Status ImportPruner::Prune(const std::string& path, LocalId id, Ino directory) {
-  const Result<Descriptor> source = parts_.tree.Reopen(path, id);
+Status ImportPruner::PruneOne(const Directory& directory, ReadDirReply page) {
+  const std::string& path = directory.path;
+  const Result<Descriptor> source = parts_.tree.Reopen(path, directory.id);
   if (!source) {
     if (source.error().code != ErrorCode::kNotFound) parts_.sender.NoteError(path, source.error());
     return {};
   }
   const std::string prefix = path.empty() ? "" : path + "/";
-  for (Cookie after = 0;;) {
-    ASSIGN_OR_RETURN(const ReadDirReply page, parts_.sender.List(directory, after));
+  for (;;) {
     for (const DirectoryEntry& entry : page.entries) {
       const Result<bool> is_extraneous = IsExtraneous(source->get(), prefix + entry.name, entry);
       if (!is_extraneous) {
         parts_.sender.NoteError(path, is_extraneous.error());
         return {};
       }
-      if (*is_extraneous) RETURN_IF_ERROR(Delete(prefix, directory, entry.name));
+      if (*is_extraneous) RETURN_IF_ERROR(Delete(prefix, directory.ino, entry.name));
     }
     RETURN_IF_ERROR(parts_.poll());
     if (page.end || page.entries.empty()) return {};
-    after = page.entries.back().cookie;
+    ASSIGN_OR_RETURN(page, parts_.sender.List(directory.ino, page.entries.back().cookie));
   }
+}
+
+Result<std::vector<ReadDirReply>> ImportPruner::FirstPages(std::span<const Directory> directories) {
+  std::vector<ReadDirReply> pages(directories.size());
+  const auto list_from = [&](size_t first) -> Status {
+    for (size_t i = first; i < pages.size(); i += kListingThreads) {
+      ASSIGN_OR_RETURN(pages[i], parts_.sender.List(directories[i].ino, 0));
+    }
+    return {};
+  };
+  std::vector<std::future<Status>> threads;
+  for (size_t first = 0; first < std::min(kListingThreads, pages.size()); ++first) {
+    threads.push_back(std::async(std::launch::async, list_from, first));
+  }
+  for (std::future<Status>& thread : threads) RETURN_IF_ERROR(thread.get());
+  return pages;
+}
+
+Status ImportPruner::Prune(const ImportBatch& directories) {
+  ASSIGN_OR_RETURN(const auto found, parts_.sender.Preview(directories.entries));
+  std::vector<Directory> existing;
+  for (size_t i = 0; i < found.size(); ++i) {
+    const Ino ino = found[i].object.ino;
+    if (ino == Ino{} || !directories.is_readable[i]) continue;
+    existing.push_back({directories.entries[i].path, directories.ids[i], ino});
+  }
+  for (std::span<const Directory> rest = existing; !rest.empty();) {
+    const auto some = rest.first(std::min(rest.size(), kPagesHeldMax));
+    rest = rest.subspan(some.size());
+    ASSIGN_OR_RETURN(std::vector<ReadDirReply> pages, FirstPages(some));
+    for (size_t i = 0; i < some.size(); ++i) {
+      RETURN_IF_ERROR(PruneOne(some[i], std::move(pages[i])));
+    }
+  }
+  return {};
 }
 
 }  // namespace metaring::fusefs

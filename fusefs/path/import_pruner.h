@@ -8,8 +8,10 @@
 #define METARING_FUSEFS_PATH_IMPORT_PRUNER_H_
 
 #include <functional>
+#include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "fusefs/path/exclude_rules.h"
 #include "fusefs/path/import_sender.h"
@@ -29,10 +31,18 @@ class ImportPruner {
   };
   explicit ImportPruner(Parts parts) : parts_(std::move(parts)) {}
 
-  // Call it before any file of the directory is sent.
-  Status Prune(const std::string& path, LocalId id, Ino directory);
+  // Call it before any file of these directories is sent.
+  Status Prune(const ImportBatch& directories);
 
  private:
+  struct Directory {
+    std::string path;
+    LocalId id;
+    Ino ino;
+  };
+
+  Result<std::vector<ReadDirReply>> FirstPages(std::span<const Directory> directories);
+  Status PruneOne(const Directory& directory, ReadDirReply page);
   Result<bool> IsExtraneous(int source, const std::string& path, const DirectoryEntry& entry) const;
   Status Delete(const std::string& prefix, Ino directory, const std::string& name);
 

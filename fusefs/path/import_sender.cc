@@ -57,6 +57,11 @@ void ImportSender::NoteDeleted(const std::string& path) {
   NoteChange(ImportChange::kDelete, path);
 }
 
+void ImportSender::NoteVacated(const std::string& path) {
+  const MutexLock lock(mutex_);
+  if (options_.dry_run) vacated_.insert(path);
+}
+
 ImportSender::Changes ImportSender::TakeChanges() {
   const MutexLock lock(mutex_);
   return std::exchange(changes_, {});
@@ -99,9 +104,9 @@ Result<std::vector<ImportResult>> ImportSender::Preview(std::span<const ImportEn
   if (is_missing_ || entries.empty()) return std::vector<ImportResult>(entries.size(), created);
   ASSIGN_OR_RETURN(std::vector<ImportResult> results,
                    Repeat(stopped_, [&] { return files_.PreviewImport(path_, entries); }));
-  for (ImportResult& result : results) {
-    const bool is_in_the_way = result.error && result.error->code == ErrorCode::kNotEmpty;
-    if (is_in_the_way && options_.deletes) result = created;
+  const MutexLock lock(mutex_);
+  for (size_t i = 0; i < results.size(); ++i) {
+    if (vacated_.erase(entries[i].path) != 0) results[i] = created;
   }
   return results;
 }

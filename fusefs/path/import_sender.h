@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -60,6 +61,8 @@ class ImportSender {
 
   void NoteError(const std::string& path, const Error& error);
   void NoteDeleted(const std::string& path);
+  // Pruning removes this whole directory, so a dry run predicts that a file of that name is new.
+  void NoteVacated(const std::string& path);
   Errors TakeErrors();
   Changes TakeChanges();
   ImportCounts counts() const;
@@ -84,6 +87,7 @@ class ImportSender {
   ImportCounts counts_ GUARDED_BY(mutex_);
   Errors errors_ GUARDED_BY(mutex_);
   Changes changes_ GUARDED_BY(mutex_);
+  std::set<std::string> vacated_ GUARDED_BY(mutex_);  // only in a dry run
 };
 
 }  // namespace metaring::fusefs

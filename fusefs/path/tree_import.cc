@@ -143,20 +143,10 @@ class ImportScheduler {
     files_.Add(std::move(local));
   }
 
-  Status Prune(const ImportBatch& directories) {
-    ASSIGN_OR_RETURN(const auto found, sender_.Preview(directories.entries));
-    for (size_t i = 0; i < found.size(); ++i) {
-      const Ino ino = found[i].object.ino;
-      if (ino == Ino{} || !directories.is_readable[i]) continue;
-      RETURN_IF_ERROR(pruner_.Prune(directories.entries[i].path, directories.ids[i], ino));
-    }
-    return {};
-  }
-
   // Pruning comes first, because it frees quota and changes the directories' times.
   Status SendDirectories() {
     const ImportBatch directories = std::exchange(directories_, {});
-    if (options_.deletes) RETURN_IF_ERROR(Prune(directories));
+    if (options_.deletes) RETURN_IF_ERROR(pruner_.Prune(directories));
     RETURN_IF_ERROR(sender_.Send(directories));
     return Await(in_flight_max_);
   }

@@ -111,15 +111,28 @@ class ByKvctl(FilesTest):
     def paths(self, top='/copy'):
         return sorted(each.path[len(top) + 1:] for each in self.volume.find(top, mindepth=1))
 
+    def load_as_predicted(self, exclude):
+        """A dry run may add only updates, of names that have hard links."""
+        linked = {each.path for each in self.volume.find('/', attributes=True)
+                  if each.stat.nlink > 1 and not each.stat.is_dir()}
+        dry = self.load(delete=True, exclude=exclude, dry_run=True)
+        real = self.load(delete=True, exclude=exclude)
+        self.assertEqual((dry.errors, real.errors), (0, 0))
+        self.assertEqual((dry.created, dry.deleted), (real.created, real.deleted))
+        self.assertLessEqual(set(real.changes), set(dry.changes))  # kvctl only counts real ones
+        certain = {path for change, path in dry.changes if change == 'update'} - linked
+        self.assertTrue(len(certain) <= real.updated <= dry.updated, (dry, real))
+
     def test_a_changing_tree_is_copied_as_by_rsync_and_tags_survive(self):
         rng = random.Random(SEED)
         changer = Changer(self.source, rng)
         copy, exclude = self.mounted().path / 'copy', ['*.o', 'cache/']
+        self.volume.mkdir('/copy')
         tags = {}  # by path
         for number in range(ROUNDS):
             for _ in range(12 if number else 60):
                 changer.change()
-            self.assertEqual(self.load(delete=True, exclude=exclude).errors, 0)
+            self.load_as_predicted(exclude)
             mirror = self.directory / f'mirror-{number}'
             run(*RSYNC, *(f'--exclude={each}' for each in exclude), f'{self.source}/', mirror)
             expected, found = picture(mirror), picture(copy)
@@ -187,6 +200,15 @@ class ByKvctl(FilesTest):
 
     def load_unprivileged(self, **options):
         return self.load(prefix=WITHOUT_OVERRIDE, **options)
+
+    def test_a_dry_run_knows_that_an_excluded_file_keeps_its_directory_in_the_way(self):
+        self.write('name/kept.o', 'name/gone')
+        self.load()
+        shutil.rmtree(self.source / 'name')
+        self.write('name')
+        for dry_run in (True, False):
+            result = self.load(delete=True, exclude=['*.o'], dry_run=dry_run)
+            self.assertEqual((result.created, result.deleted, result.errors), (0, 1, 1))
 
     def test_nothing_is_deleted_below_a_directory_that_cannot_be_read(self):
         self.write('gone', *(f'{mode}/{name}' for mode in ('000', '111', '444')

@@ -28,6 +28,8 @@ class Pruner:
     on_error: OnError
     on_deleted: Callable[[bytes], None]
     keeps_content: bool = False
+    # In a dry run, the directories that would be removed whole. A file of such a name is new.
+    vacated: set[bytes] = dataclasses.field(default_factory=set)
 
     def prune(self, directory: Local) -> None:
         """Call it before any file of the directory is sent."""
@@ -68,11 +70,16 @@ class Pruner:
 
     def _delete(self, path: bytes) -> None:
         whole = posixpath.join(self.top, path)
+
+        def on_removed(removed: bytes) -> None:
+            if self.dry_run and removed == whole and found.is_dir():
+                self.vacated.add(path)
+            self.on_deleted(self._relative(removed))
+
         try:
-            volume_tree.remove_tree(
-                self.calls, whole, self.calls.stat(whole, follow_symlinks=False),
-                dry_run=self.dry_run, keeps=self._keeps,
-                on_removed=lambda removed: self.on_deleted(self._relative(removed)))
+            found = self.calls.stat(whole, follow_symlinks=False)
+            volume_tree.remove_tree(self.calls, whole, found, dry_run=self.dry_run,
+                                    keeps=self._keeps, on_removed=on_removed)
         except NotFound:
             pass
         except (NotEmpty, Stale) as error:  # another client writes there

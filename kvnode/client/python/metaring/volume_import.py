@@ -11,8 +11,8 @@ from collections.abc import Callable
 from typing import Any
 
 from . import local_tree
-from .errors import (Error, ErrorCode, Internal, InvalidArgument, NoSpace, NotFound, Stale,
-                     Unsupported, error_of)
+from .errors import (Error, Internal, InvalidArgument, NoSpace, NotFound, Stale, Unsupported,
+                     error_of)
 from .exclude_rules import ExcludeRules
 from .import_links import HardLinks
 from .import_overlap import check_overlap, shows_directory
@@ -169,8 +169,8 @@ class TreeImport:
         results = self._calls.read('file_import', request).results or []
         if len(results) != len(entries):
             raise Unsupported('the node does not support delete and dry_run; upgrade it')
-        return [created if self._options.delete and result.error is not None
-                and result.error.code == ErrorCode.NOT_EMPTY else result for result in results]
+        return [created if entry.path in self._pruner.vacated else result
+                for entry, result in zip(entries, results)]
 
     def _call(self, entries: list[Any]) -> list[Any]:
         if self._options.dry_run:
