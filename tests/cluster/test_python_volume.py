@@ -120,14 +120,14 @@ class Paths(VolumeTest):
                           ('/../../a/b', inner)):
             with self.subTest(path=path):
                 self.assertEqual(volume.stat(path).ino, ino)
-        self.assertEqual(volume.stat('', follow_symlinks=False).ino, 1)
+        self.assertEqual(volume.stat('/', follow_symlinks=False).ino, 1)
         self.assertEqual(volume.stat('to_file', follow_symlinks=False).symlink_target, 'a/small')
         self.assertEqual(sorted(entry.name for entry in volume.list('a/up/c')),
                          ['café', 'not \udcff utf8'])
         for path, error in (('missing', metaring.NotFound), ('nowhere', metaring.NotFound),
                             ('file/x', metaring.NotDirectory), ('file/.', metaring.NotDirectory),
                             ('loop', metaring.TooManyLinks), ('n' * 256, metaring.NameTooLong),
-                            ('a/' * 2500, metaring.NameTooLong),
+                            ('a/' * 2500, metaring.NameTooLong), ('', metaring.NotFound),
                             ('a\0b', metaring.InvalidArgument)):
             with self.subTest(path=path), self.assertRaises(error):
                 volume.stat(path)

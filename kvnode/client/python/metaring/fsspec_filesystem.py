@@ -175,8 +175,10 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 volume.rmtree(inside)
             else:
                 for entry in volume.list():
-                    remove = volume.rmtree if entry.type == stat.S_IFDIR else volume.unlink
-                    remove(entry.name, missing_ok=True)
+                    if entry.type == stat.S_IFDIR:
+                        volume.rmtree(entry.name, missing_ok=True)
+                    else:
+                        volume.unlink(entry.name, missing_ok=True)
 
     def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
            recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:

@@ -29,7 +29,7 @@ def walk(root: bytes, on_error: OnError, skips: Skips = lambda path, status: Fal
     directories are read whole, so that the number of descriptors does not depend on the depth."""
     with contextlib.ExitStack() as stack:
         levels = [(b'', _names(os.scandir(root), b'', on_error))]
-        stack.callback(lambda: [names.close() for _, names in levels])
+        stack.callback(_close_levels, levels)
         yield _describe(root, b'', os.lstat(root), on_error)
         while levels:
             name = next(levels[-1][1], None)
@@ -59,6 +59,11 @@ def walk(root: bytes, on_error: OnError, skips: Skips = lambda path, status: Fal
                 local = local and local._replace(is_readable=False)
             if local is not None:
                 yield local
+
+
+def _close_levels(levels: list[tuple[bytes, Generator[bytes, None, None]]]) -> None:
+    for _, names in levels:
+        names.close()
 
 
 @contextlib.contextmanager
