@@ -102,12 +102,20 @@ Status WatchReplayer::Follow() {
   return {};
 }
 
+// A forced recovery rejects all older cursors, and the client has to scan again.
+bool WatchReplayer::IsFromBeforeRecovery() const {
+  const cluster::CurrentMap* const newest = keyspace_.parts().map;
+  const Result<watch::Cursor> cursor = watch::ParseCursor(cursor_);
+  return newest != nullptr && cursor &&
+         std::cmp_less(cursor->origin.recovery, newest->Get()->map().recovery_epoch);
+}
+
 void WatchReplayer::Run() {
   while (!stopped_) {
     const bool was_open = stream_.has_value();
     const Status done = was_open ? Follow() : Open();
     if (done) continue;
-    if (done.error().code == ErrorCode::kTrimmed && may_be_trimmed_) {
+    if (done.error().code == ErrorCode::kTrimmed && (may_be_trimmed_ || IsFromBeforeRecovery())) {
       stream_.reset();
       cursor_.clear();
     } else if (was_open && done.error().code != ErrorCode::kUnavailable) {

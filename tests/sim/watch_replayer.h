@@ -42,6 +42,7 @@ class WatchReplayer {
   Status Open();
   Status Follow();
   void Apply(const watch::Change& event);
+  bool IsFromBeforeRecovery() const;
 
   SimKeyspace& keyspace_;
   Invariants& invariants_;
