@@ -52,9 +52,9 @@ class SimMembers {
   void Change(const Edit& edit);
 
   // What `kvctl cluster recover` gets from a node. Nothing if the node does not answer.
-  std::optional<client::ReplicaList> ListReplicas(NodeId node) const;
+  std::optional<client::ReplicaList> ListReplicas(NodeId id) const;
   // As a request of that command. It may be lost.
-  void Recover(NodeId node, const client::RecoveryStep& step);
+  void Recover(NodeId id, const client::RecoveryStep& step);
   // Null: the node is in no cluster.
   std::shared_ptr<const cluster::MapView> MapOf(NodeId node) const {
     return members_.at(node).view;
