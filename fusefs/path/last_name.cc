@@ -65,8 +65,10 @@ Status CheckRenamedNames(const Context& ctx, const LastName& from, const LastNam
   if (!from.IsEntry() || !to.IsEntry()) {
     return Fail(Error{ErrorCode::kInvalidArgument, kEndsInNoName, kDirectoryInUse});
   }
-  if (!from.has_slash && !to.has_slash) return {};
+  const bool is_too_long = to.name.size() > kNameBytesMax;
+  if (!from.has_slash && !to.has_slash && !is_too_long) return {};
   ASSIGN_OR_RETURN(const Node moved, Lookup(ctx, from.parent, from.name));
+  if (is_too_long) return CheckIsFree(ctx, to);
   if (moved.inode.IsDirectory()) return {};
   if (no_replace) RETURN_IF_ERROR(CheckIsFree(ctx, to));
   return SlashAfterNoDirectory();

@@ -16,7 +16,7 @@ from metaring.wire.files import ttypes as wire
 
 SEED = int(os.environ.get('METARING_SEED', '1'))
 CALLS = 1200  # for each of the trees
-TREES = 3
+TREES = 3  # and more, until every errno has occurred
 NAMES = ('a', 'b', 'c')
 
 
@@ -116,7 +116,12 @@ class AgainstTheKernel(FilesTest):
         os.chdir(self.directory)
         rng = random.Random(SEED)
         seen = set()
-        for top in (f'tree{number}' for number in range(TREES)):
+        wanted = {'ENOENT', 'EEXIST', 'ENOTDIR', 'EISDIR', 'EINVAL', 'EBUSY', 'EPERM', 'ENOTEMPTY',
+                  'ENAMETOOLONG'}
+        for number in range(10 * TREES):
+            if number >= TREES and wanted <= seen:
+                break
+            top = f'tree{number}'
             for side in (Local, self.volume):
                 side.mkdir(top, 0o755)
             seen |= {result for _, result in self.compare_calls(rng, top)
@@ -124,8 +129,13 @@ class AgainstTheKernel(FilesTest):
             local = [os.path.join(folder, name) for folder, *names in os.walk(top)
                      for name in itertools.chain(*names)]
             self.assertCountEqual([match.path for match in self.volume.find(top)], [top, *local])
-        self.assertLessEqual({'ENOENT', 'EEXIST', 'ENOTDIR', 'EISDIR', 'EINVAL', 'EBUSY', 'EPERM',
-                              'ENOTEMPTY', 'ENAMETOOLONG'}, seen)
+        self.assertLessEqual(wanted, seen)
+
+    def test_errors_of_a_rename_come_in_the_kernels_order(self):
+        self.volume.touch('/file')
+        for source, expected in (('/missing', 'ENOENT'), ('/file/', 'ENAMETOOLONG')):
+            found = outcome(OPERATIONS['rename'], self.volume, source, 'n' * 256)
+            self.assertEqual(found, expected)
 
     def test_the_root_cannot_be_created_moved_or_removed(self):
         self.volume.touch('/file')
