@@ -16,6 +16,12 @@
 
 namespace metaring {
 
+// A position in a file of a Disk.
+struct FilePlace {
+  std::string file;
+  uint64_t offset = 0;
+};
+
 // Thread-safe for calls on different byte ranges, but for WriteThrough: one caller at a time.
 class File {
  public:
@@ -41,7 +47,11 @@ class File {
   // Extends with zeros to `size` and takes the blocks now, so that later writes cannot meet a full
   // disk.
   virtual Status Allocate(uint64_t size) = 0;
+  // Allocate for a file that will get few and large writes. It does not write the zeros, which
+  // makes the first sync of each block slower.
+  virtual Status AllocateUnwritten(uint64_t size) { return Allocate(size); }
   virtual Result<uint64_t> Size() const = 0;
+  virtual Result<bool> HasOtherLinks() const { return false; }
 };
 
 // Thread-safe.

@@ -50,6 +50,11 @@ enum class Plant : uint8_t {
   kCountdownNotReset,     // a session is renewed beyond what the log says it has left
   kCountdownNotLogged,    // each new leader waits for a whole term again
   kWholeSlotAwaited,      // a new leader makes all requests wait for a dead session
+  // Value files (tests/sim/value_plants_test.cc).
+  kReclaimedUnderReader,   // a value's space is freed while a view can still read it
+  kHoleCutsValue,          // a hole takes the last page of a value
+  kHoleInLog,              // holes are punched into a segment that the log still uses
+  kSharedSegmentRecycled,  // the log overwrites a segment that is a value file
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there

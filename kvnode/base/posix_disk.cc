@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Disk on a directory of the system. What is appended goes past the page cache (direct_writer.h),
-// everything else through it.
+// Disk on a directory of the system. Small appends bypass the page cache (direct_writer.h).
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -60,11 +59,17 @@ class PosixFile : public File {
   }
 
   Status Sync() override {
-    if (::fdatasync(fd_) != 0) return Fail(ErrnoError(errno, "fdatasync " + name_));
-    return {};
+    if (::fdatasync(fd_) == 0) return {};
+    Error error = ErrnoError(errno, "fdatasync " + name_);
+    // The kernel has marked the unwritten pages clean. The next process must not read them and take
+    // them for durable.
+    ::posix_fadvise(fd_, 0, 0, POSIX_FADV_DONTNEED);
+    return Fail(std::move(error));
   }
 
   Status WriteThrough(uint64_t offset, ByteView data) override {
+    // The store reads large values back from the log, so they should stay in the page cache.
+    if (data.size() >= kCachedBytesMin) return File::WriteThrough(offset, data);
     if (!direct_) direct_.emplace(fd_, name_);
     if (!direct_->usable()) return File::WriteThrough(offset, data);
     return direct_->Append(*this, offset, data);
@@ -79,6 +84,19 @@ class PosixFile : public File {
     return {};
   }
 
+  Status AllocateUnwritten(uint64_t size) override {
+    const int error = ::posix_fallocate(fd_, 0, static_cast<off_t>(size));
+    if (error != 0) return Fail(ErrnoError(error, "allocate " + name_));
+    if (::fsync(fd_) != 0) return Fail(ErrnoError(errno, "fsync " + name_));
+    return {};
+  }
+
+  Result<bool> HasOtherLinks() const override {
+    struct stat st {};
+    if (::fstat(fd_, &st) != 0) return Fail(ErrnoError(errno, "fstat " + name_));
+    return st.st_nlink > 1;
+  }
+
   Result<uint64_t> Size() const override {
     struct stat st {};
     if (::fstat(fd_, &st) != 0) return Fail(ErrnoError(errno, "fstat " + name_));
@@ -87,6 +105,7 @@ class PosixFile : public File {
 
  private:
   static constexpr size_t kFetchBytesMin = 2 << 20;
+  static constexpr size_t kCachedBytesMin = 256 << 10;
 
   // Where the filesystem cannot tell, nobody waits to be told.
   bool IsInMemory(uint64_t offset) const {

@@ -7,10 +7,17 @@
 
 #include "kvnode/base/check.h"
 #include "kvnode/base/logging.h"
+#include "kvnode/base/plant.h"
 #include "kvnode/log/read_back.h"
 #include "kvnode/log/segment_reader.h"
 
 namespace metaring::log {
+namespace {
+
+// Files that are never shared. On a full disk the log writes to one while it recycles the other.
+constexpr size_t kOwnFilesMin = 2;
+
+}  // namespace
 
 DurableLog::DurableLog(Disk& disk, const LogOptions& options, uint64_t file_bytes)
     : options_(options),
@@ -50,6 +57,16 @@ Status DurableLog::CreateFirstSegment() {
   return {};
 }
 
+Status DurableLog::FindLinked(const std::vector<Segment>& segments) {
+  for (const Segment& segment : segments) {
+    ASSIGN_OR_RETURN(const auto file, files_.Open(segment));
+    ASSIGN_OR_RETURN(const bool is_linked, file->HasOtherLinks());
+    const MutexLock lock(mutex_);
+    if (is_linked) shared_.AddLinked(segment);
+  }
+  return {};
+}
+
 Status DurableLog::Open() {
   ASSIGN_OR_RETURN(SegmentFiles::Found found, files_.Find());
   {
@@ -62,6 +79,7 @@ Status DurableLog::Open() {
   }
   ASSIGN_OR_RETURN(Recovered recovered,
                    Recover(files_, std::move(found.segments), options_.mends_damage));
+  RETURN_IF_ERROR(FindLinked(recovered.segments));
   ASSIGN_OR_RETURN(auto file, files_.Open(recovered.segments.back()));
   writer_.Attach(recovered.segments.back(), std::move(file));
   opened_end_ = recovered.end;
@@ -112,6 +130,9 @@ Lsn DurableLog::Queue(RecordKind kind, GroupId group, uint8_t type, ByteView pay
   const uint64_t bytes = RecordBytes(payload.size());
   if (!Fits(bytes)) Roll();
   queue_.Add(kind, next_, group, type, payload);
+  if (payload.size() >= options_.shared_bytes_min) {
+    shared_.AddLargeRecord(tail_, next_, payload.size());
+  }
   next_ = Plus(next_, bytes);
   return next_;
 }
@@ -161,6 +182,16 @@ Status DurableLog::CheckSpace(uint64_t payload_bytes, SpaceUse use) {
 // -------------------------------------------------------------------------------------------------
 // Space
 
+// Whether one of the last two segments is worth sharing. The newest may have no applied record yet.
+bool DurableLog::IsSharing() const {
+  return shared_.wanted_end() != Lsn() && shared_.wanted_end() >= tail_.start;
+}
+
+// While sharing, a roll must leave enough files for the new segment to be shared at once.
+size_t DurableLog::SparesWanted() const {
+  return std::max<size_t>(options_.spare_segments, IsSharing() ? kOwnFilesMin + 1 : 0);
+}
+
 // Gets one more spare, or takes the outcome of the thread that is at it.
 Status DurableLog::MakeRoom() {
   Attempt attempt = Attempt::kDone;
@@ -184,7 +215,7 @@ void DurableLog::Replenish() {
   while (attempt == Attempt::kDone) {
     {
       MutexLock lock(mutex_);
-      if (failed_ || allocating_ || spares_.size() >= options_.spare_segments) return;
+      if (failed_ || allocating_ || spares_.size() >= SparesWanted()) return;
       allocating_ = true;
     }
     attempt = AllocateSpare();
@@ -193,7 +224,12 @@ void DurableLog::Replenish() {
 
 // The caller has set allocating_.
 DurableLog::Attempt DurableLog::AllocateSpare() {
-  Result<std::string> spare = files_.AllocateSpare();
+  bool is_sharing = false;
+  {
+    const MutexLock lock(mutex_);
+    is_sharing = IsSharing();
+  }
+  Result<std::string> spare = files_.AllocateSpare(is_sharing);
   MutexLock lock(mutex_);
   if (spare) {
     spares_.push_back(std::move(*spare));
@@ -331,6 +367,13 @@ Result<Segment> DurableLog::HolderOf(Lsn position) const {
               fmt::format("the log has no record at {:#x}", position.value()));
 }
 
+std::optional<FilePlace> DurableLog::Share(Lsn inside) {
+  const MutexLock lock(mutex_);
+  if (failed_ || inside >= durable()) return std::nullopt;
+  const bool may_add = segments_.size() + spares_.size() > shared_.size() + kOwnFilesMin;
+  return shared_.Share(inside, next_, may_add);
+}
+
 // Takes the first segment out of the list, when nothing in it is to be kept.
 bool DurableLog::TakeOldest(Segment& oldest) {
   if (failed_ || segments_.size() < 2 || segments_.front().end() > truncate_to_) return false;
@@ -345,7 +388,8 @@ Status DurableLog::LetGo(const Segment& segment) {
   bool recycle = false;
   {
     MutexLock lock(mutex_);
-    recycle = segment.file_bytes == files_.file_bytes() &&
+    const bool is_shared = shared_.Release(segment) && !IsPlanted(Plant::kSharedSegmentRecycled);
+    recycle = !is_shared && segment.file_bytes == files_.file_bytes() &&
               spares_.size() < options_.spare_segments + options_.recycled_segments_max &&
               segment.start >= recycle_from_;
   }
@@ -392,7 +436,12 @@ LogStats DurableLog::stats() const {
   MutexLock lock(mutex_);
   LogStats stats = stats_;
   stats.segments = segments_.size();
-  stats.lacks_spares = spares_.size() < options_.spare_segments;
+  for (size_t i = segments_.size() - 1; shared_.size() != 0 && i-- > 0;) {
+    if (!shared_.Contains(segments_[i])) continue;
+    stats.shared_end = segments_[i].end();
+    break;
+  }
+  stats.lacks_spares = spares_.size() < SparesWanted();
   stats.cannot_grow = last_attempt_ == Attempt::kNoSpace;
   return stats;
 }

@@ -21,6 +21,7 @@
 #include "kvnode/log/log.h"
 #include "kvnode/log/recovery.h"
 #include "kvnode/log/segment_files.h"
+#include "kvnode/log/shared_segments.h"
 #include "kvnode/log/waiters.h"
 
 namespace metaring::log {
@@ -44,6 +45,7 @@ class DurableLog final : public Log {
   Lsn begin() const override { return Lsn(begin_.load(std::memory_order_acquire)); }
   Status Replay(Lsn from, const std::function<Status(const Record&)>& visit) override;
   std::unique_ptr<RecordReader> NewReader() const override;
+  std::optional<FilePlace> Share(Lsn inside) override;
   Status TruncateBefore(Lsn keep_from) override;
   void Replenish() override;
   void ReleaseSpares() override;
@@ -57,7 +59,10 @@ class DurableLog final : public Log {
   enum class Attempt { kDone, kNoSpace, kFailed };
 
   Status CreateFirstSegment();
+  Status FindLinked(const std::vector<Segment>& segments);
   uint64_t TailRoom() const REQUIRES(mutex_);
+  bool IsSharing() const REQUIRES(mutex_);
+  size_t SparesWanted() const REQUIRES(mutex_);
   bool Fits(uint64_t record_bytes) const REQUIRES(mutex_);
   bool Admits(uint64_t record_bytes, SpaceUse use) const REQUIRES(mutex_);
   Lsn Queue(RecordKind kind, GroupId group, uint8_t type, ByteView payload) REQUIRES(mutex_);
@@ -91,7 +96,8 @@ class DurableLog final : public Log {
   Segment tail_ GUARDED_BY(mutex_);                     // the one that next_ is in
   std::deque<Segment> segments_ GUARDED_BY(mutex_);     // up to and with tail_
   std::vector<std::string> spares_ GUARDED_BY(mutex_);  // not promised to a queued roll
-  Waiters waiters_ GUARDED_BY(mutex_);                  // empty when nobody leads
+  SharedSegments shared_ GUARDED_BY(mutex_);
+  Waiters waiters_ GUARDED_BY(mutex_);  // empty when nobody leads
   bool leading_ GUARDED_BY(mutex_) = false;
   bool allocating_ GUARDED_BY(mutex_) = false;
   uint64_t attempts_ GUARDED_BY(mutex_) = 0;  // that have ended

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/disk.h"
@@ -81,6 +82,7 @@ struct LogOptions {
   // A damaged middle is no error: a lost record takes its place, for good. For an owner who can get
   // from others what stood there.
   bool mends_damage = false;
+  uint64_t shared_bytes_min = 16 << 10;  // of a payload for Log::Share
 };
 
 struct LogStats {
@@ -88,8 +90,9 @@ struct LogStats {
   uint64_t syncs = 0;         // fdatasyncs since Open
   uint64_t bytes = 0;         // written since Open, headers included
   uint64_t segments = 0;      // files in use, spares not counted
-  bool lacks_spares = false;  // fewer than LogOptions::spare_segments
+  bool lacks_spares = false;  // Replenish has work to do
   bool cannot_grow = false;   // the disk refused a spare, and no segment was released since
+  Lsn shared_end = {};        // of the newest full segment that is shared; zero: there is none
 };
 
 // Thread-safe.
@@ -121,6 +124,11 @@ class Log {
   virtual Status Replay(Lsn from, const std::function<Status(const Record&)>& visit) = 0;
 
   virtual std::unique_ptr<RecordReader> NewReader() const = 0;
+
+  // Where the payload ends of the large, durable record that includes position `inside`. The log
+  // will never reuse that file, so the caller may keep it through a hard link. Nothing if the
+  // segment holds mostly small records, or if the log needs it to get by on a full disk.
+  virtual std::optional<FilePlace> Share(Lsn /*inside*/) { return std::nullopt; }
 
   // Lets go of everything before `keep_from`: whole segments are recycled as spares or removed.
   virtual Status TruncateBefore(Lsn keep_from) = 0;

@@ -82,11 +82,12 @@ Result<SegmentFiles::Found> SegmentFiles::Find() {
   return found;
 }
 
-Result<std::string> SegmentFiles::AllocateSpare() {
+Result<std::string> SegmentFiles::AllocateSpare(bool for_large_records) {
   const std::string unfinished = NewName(kNewSuffix);
   auto file = disk_.Create(unfinished);
   if (!file) return Fail(std::move(file).error());
-  Status status = (*file)->Allocate(file_bytes_);
+  Status status =
+      for_large_records ? (*file)->AllocateUnwritten(file_bytes_) : (*file)->Allocate(file_bytes_);
   file->reset();
   const std::string spare = NewName(kSpareSuffix);
   if (status) status = disk_.Rename(unfinished, spare);

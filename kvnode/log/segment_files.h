@@ -50,8 +50,8 @@ class SegmentFiles {
   // What is on disk. Removes unfinished files and spares of another size; ignores foreign names.
   Result<Found> Find();
 
-  // Makes a spare and gives its name. After an error (kNoSpace, kIo) there is nothing of it.
-  Result<std::string> AllocateSpare();
+  // Creates a spare and returns its name. An error (kNoSpace, kIo) leaves nothing behind.
+  Result<std::string> AllocateSpare(bool for_large_records = false);
   // Turns a spare into the empty segment that starts there.
   Result<std::unique_ptr<File>> StartSegment(const std::string& spare, Lsn start);
   // Turns a segment into a spare and gives its name.

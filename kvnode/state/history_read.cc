@@ -40,6 +40,7 @@ class KeyReader {
     if (current_ && current_->version == version.version) {
       record = *std::exchange(current_, std::nullopt);
     } else {
+      const store::ReadScope reading(view_);
       const Bytes row = OldVersionKey(scope_, version.version, key_);
       ASSIGN_OR_RETURN(const auto raw, view_.Get(row));
       if (!raw) return Damaged(row, "is missing; it is an old version of a key");
@@ -116,6 +117,7 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
 }
 
 Result<bool> IsOrphan(const store::View& view, Scope scope, const Timer& timer) {
+  const store::ReadScope reading(view);
   ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, timer.key)));
   if (!raw) return true;
   ASSIGN_OR_RETURN(const int64_t due_ms, DeadlineOf(view, scope, timer.key, *raw));
@@ -143,6 +145,7 @@ Result<DueWork> FindDueWork(const store::View& view, Scope scope, const WriteTer
       continue;
     }
     if (retention.HasHistory()) {
+      const store::ReadScope reading(view);
       ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, timer.key)));
       bytes += raw.value_or(ByteView()).size();
     }

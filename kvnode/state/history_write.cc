@@ -40,8 +40,7 @@ Status CheckStaged(const store::View& view, Scope scope, const ChunkedHead& head
   ASSIGN_OR_RETURN(const auto begun, view.Get(UploadKey(scope, head.upload)));
   bool is_whole = begun.has_value();
   for (uint32_t i = 0; is_whole && i < head.chunks; ++i) {
-    ASSIGN_OR_RETURN(const auto chunk, view.Get(ChunkKey(scope, head.upload, i)));
-    is_whole = chunk.has_value();
+    ASSIGN_OR_RETURN(is_whole, view.Contains(ChunkKey(scope, head.upload, i)));
   }
   if (is_whole) return {};
   return Fail(ErrorCode::kUnavailable, "the upload of the large value has expired; send it again");
@@ -55,6 +54,7 @@ Result<VersionList> Machine::VersionsOf(const store::View& view, Scope scope, By
   // Turning history off is the way to get rid of a damaged list that has no other copy.
   if (!list && !DamagedKey(list.error()).empty() && !retention->policy.IsOn()) list = VersionList();
   if (!list || !list->versions.empty()) return list;
+  const store::ReadScope reading(view);
   const Bytes data_key = StoreKey(scope, KeyKind::kData, key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(data_key));
   if (!raw) return list;
@@ -108,6 +108,7 @@ Status Machine::StoreVersions(store::Txn& txn, Scope scope, ByteView key, Versio
 }
 
 Status Machine::DropOldVersion(store::Txn& txn, Scope scope, ByteView key, uint64_t version) {
+  const store::ReadScope reading(txn);
   const Bytes row = OldVersionKey(scope, version, key);
   ASSIGN_OR_RETURN(const bool chunks, MayHaveChunks(txn, scope));
   std::optional<ByteView> raw;

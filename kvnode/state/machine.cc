@@ -20,6 +20,7 @@ constexpr size_t kReplacedBytesMax = 128 << 20;
 Status CheckReplacedBytes(const store::View& view, Scope scope, const std::vector<Op>& ops) {
   size_t bytes = 0;
   for (const Op& op : ops) {
+    const store::ReadScope reading(view);
     ASSIGN_OR_RETURN(const auto raw, view.Get(StoreKey(scope, KeyKind::kData, op.key)));
     if (raw) bytes += raw->size();
   }
@@ -270,7 +271,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t log_time_na
     return Fail(ErrorCode::kUnknownOutcome,
                 "the upload of the large value was already completed or has expired");
   for (uint32_t i = 0; i < publish.head.chunks; ++i) {
-    ASSIGN_OR_RETURN(const auto chunk, txn.Get(ChunkKey(scope, publish.head.upload, i)));
+    ASSIGN_OR_RETURN(const bool chunk, txn.Contains(ChunkKey(scope, publish.head.upload, i)));
     if (!chunk) return Fail(ErrorCode::kInvalidArgument, "chunks of the large value are missing");
   }
   const Bytes key = StoreKey(scope, KeyKind::kData, publish.key);

@@ -22,6 +22,7 @@ Result<Bytes> ReadChunks(const store::View& view, Scope scope, const ChunkedHead
   Bytes value;
   value.reserve(head.bytes);
   for (uint32_t i = 0; i < head.chunks; ++i) {
+    const store::ReadScope reading(view);
     const Bytes key = ChunkKey(scope, head.upload, i);
     ASSIGN_OR_RETURN(const auto raw, view.Get(key));
     if (!raw) return Damaged(key, "is missing; it is a chunk of a large value");
@@ -59,6 +60,7 @@ Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare,
     RETURN_IF_ERROR(CheckDeadline(cursor->key(), cursor->value(), now_ms));
     return false;
   }
+  const store::ReadScope reading(view);
   const Bytes key = StoreKey(scope, KeyKind::kData, compare.key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(key));
   if (raw) RETURN_IF_ERROR(CheckDeadline(key, *raw, now_ms));
@@ -195,6 +197,7 @@ class PageBuilder {
 
 Result<std::optional<Record>> ReadFrom(const store::View& view, Scope scope, ByteView key,
                                        const ReadPoint& point) {
+  const store::ReadScope reading(view);
   const Bytes data_key = StoreKey(scope, KeyKind::kData, key);
   std::optional<ByteView> raw;
   for (const uint64_t mark : point.marks) {

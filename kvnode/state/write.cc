@@ -35,11 +35,12 @@ Status Machine::Adopt(store::Txn& txn, Scope scope, const HistoryPolicy& policy)
 }
 
 Status Machine::Write(store::Txn& txn, Scope scope, const Change& change, int64_t time_ms) {
+  const store::ReadScope reading(txn);
   const Bytes data_key = StoreKey(scope, KeyKind::kData, change.key);
   const bool is_put = change.kind == ChangeKind::kPut;
   if (!is_put) {
-    ASSIGN_OR_RETURN(const auto old, txn.Get(data_key));
-    if (!old) return {};
+    ASSIGN_OR_RETURN(const bool exists, txn.Contains(data_key));
+    if (!exists) return {};
   }
   ASSIGN_OR_RETURN(const Retention* const retention, RetentionOf(txn, scope));
   bool stays_in_history = false;
@@ -99,6 +100,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   ASSIGN_OR_RETURN(const uint64_t version, VersionOf(txn, scope, index));
   Applied reply;
   for (const Bytes& key : expire.keys) {
+    const store::ReadScope reading(txn);
     ASSIGN_OR_RETURN(const auto raw, txn.Get(StoreKey(scope, KeyKind::kData, key)));
     if (!raw) continue;
     ASSIGN_OR_RETURN(const int64_t due_ms, DeadlineOf(txn, scope, key, *raw));

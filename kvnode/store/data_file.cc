@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/store/data_file.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -12,7 +11,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/store/file_copy.h"
-#include "kvnode/store/key_tree.h"
+#include "kvnode/store/value_table.h"
 
 namespace metaring::store {
 namespace {
@@ -21,15 +20,6 @@ namespace {
 uint64_t PagesOfValue(size_t bytes) {
   constexpr size_t kHeaderBytesMax = 16;
   return (bytes + kHeaderBytesMax + kPageBytes - 1) / kPageBytes;
-}
-
-Status SyncDirectory(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return Fail(ErrnoError(errno, "open directory " + path));
-  const int failed = ::fsync(fd) == 0 ? 0 : errno;
-  ::close(fd);
-  if (failed != 0) return Fail(ErrnoError(failed, "fsync " + path));
-  return {};
 }
 
 Status WriteFirstMeta(const std::string& directory, uint64_t map_bytes) {
@@ -54,7 +44,7 @@ Status MakeFile(const std::string& directory, uint64_t map_bytes) {
   if (::rename((aside + "/data.mdb").c_str(), (directory + "/data.mdb").c_str()) != 0) {
     return Fail(ErrnoError(errno, "rename " + aside + "/data.mdb"));
   }
-  return SyncDirectory(directory);
+  return SyncFileAt(directory);
 }
 
 // Makes the file when there is none. An empty one is a lost one: LMDB would take it for new.
@@ -85,7 +75,27 @@ Result<std::unique_ptr<DataFile>> DataFile::Open(const std::string& directory,
   }
   std::unique_ptr<DataFile> file(new DataFile(directory, options));
   RETURN_IF_ERROR(file->OpenFile());
+  RETURN_IF_ERROR(file->CheckValueDirectory());
+  file->reclaimer_.emplace(file->value_files_, file->value_writer_, file->meta_.last_file);
   return file;
+}
+
+DataFile::DataFile(std::string directory, StoreOptions options)
+    : directory_(std::move(directory)),
+      options_(std::move(options)),
+      value_files_(directory_),
+      logged_values_(options_.value_files.value_bytes_min),
+      value_writer_(value_files_, logged_values_, options_) {}
+
+Status DataFile::CheckValueDirectory() const {
+  if (meta_.value_bytes == 0 || options_.value_files.is_detached) return {};
+  const std::string& path = value_files_.directory();
+  if (::access(path.c_str(), R_OK | W_OK | X_OK) == 0) return {};
+  if (errno != ENOENT) return Fail(ErrnoError(errno, "access " + path));
+  return Fail(ErrorCode::kCorrupt,
+              fmt::format("{} is missing, but data.mdb keeps {} bytes of values there; a copy of a "
+                          "data directory must include it",
+                          path, meta_.value_bytes));
 }
 
 Status DataFile::OpenFile() {
@@ -120,7 +130,7 @@ Status DataFile::Compact(const std::function<bool()>& is_cancelled) {
 }
 
 Status DataFile::SwitchToCopy() {
-  RETURN_IF_ERROR(SyncDirectory(directory_));
+  RETURN_IF_ERROR(SyncFileAt(directory_));
   // Two environments cannot share a reader table. The old one keeps its own, without a name.
   if (::unlink((directory_ + "/lock.mdb").c_str()) != 0 && errno != ENOENT) {
     return Fail(ErrnoError(errno, "remove " + directory_ + "/lock.mdb"));
@@ -143,13 +153,14 @@ Status DataFile::Load() {
     ASSIGN_OR_RETURN(meta_, meta);
     ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
     commit_ = txn.id();
-    use_.keys = entries - 1 - meta_.branches;
+    use_.keys = entries - 1 - meta_.branches - meta_.files;
   }
   return CountUse();
 }
 
-Status DataFile::Write(const Overlay& overlay, uint64_t applied) {
+Status DataFile::Write(const Overlay& overlay, uint64_t applied, bool uses_value_files) {
   RETURN_IF_ERROR(env_->CheckHeaders());
+  if (!placement_) RETURN_IF_ERROR(PlaceValues(overlay, uses_value_files));
   // For two overlays of twice this size, so that an idle store allocates little.
   spare_wanted_bytes_ = 2 * std::min(2 * overlay.pages_max() * kPageBytes, options_.reserve_bytes);
   if (!use_.tight) run_pages_ = 1;
@@ -160,6 +171,22 @@ Status DataFile::Write(const Overlay& overlay, uint64_t applied) {
   if (written || !WasForWantOfSpace(written.error())) return written;
   is_stuck_ = use_.tight = use_.disk_full = true;
   return Fail(ErrorCode::kNoSpace, written.error().message);
+}
+
+Status DataFile::PlaceValues(const Overlay& overlay, bool uses_value_files) {
+  placement_.emplace();
+  if (!uses_value_files || overlay.value_bytes_max() < options_.value_files.value_bytes_min) {
+    return {};
+  }
+  // A write transaction needs no reader slot, of which none may be free.
+  ASSIGN_OR_RETURN(const WriteTxn stored, env_->BeginWrite());
+  placement_ = value_writer_.Place(overlay, stored, meta_.last_file, /*may_copy=*/!use_.tight);
+  return {};
+}
+
+std::optional<ValueReclaimer::Duration> DataFile::ReclaimValues() {
+  if (options_.value_files.is_detached) return std::nullopt;
+  return reclaimer_->Run(*env_, placement_ ? &*placement_ : nullptr);
 }
 
 // LMDB says EIO for a write that was cut short, as the first one on a full disk is. The pages in
@@ -174,15 +201,18 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
   meta.applied = applied;
   ASSIGN_OR_RETURN(WriteTxn txn, env_->BeginWrite());
   const uint64_t commit = txn.id();
+  ValueTable table(placement_->added);
+  KeyTreeWriter::OnOldValue on_old_value;
+  if (meta.files != 0) on_old_value = [&table](ByteView old) { table.Release(old); };
   {
     ASSIGN_OR_RETURN(LmdbCursor cursor, LmdbCursor::Open(txn));
-    KeyTreeWriter writer(cursor, meta);
+    KeyTreeWriter writer(cursor, meta, std::move(on_old_value));
     OverlayCursor write(overlay, UINT64_MAX);
     for (write.SeekFirst(); write.Valid(); write.Next()) {
       RETURN_IF_ERROR(write.deleted() ? writer.Delete(write.key())
-                                      : writer.Put(write.key(), write.value()));
-      if (!write.deleted()) run_pages_ = std::max(run_pages_, PagesOfValue(write.value().size()));
+                                      : PutValue(writer, write.key(), write.value()));
     }
+    RETURN_IF_ERROR(table.Write(cursor, writer, reclaimer_->removed(), meta));
     RETURN_IF_ERROR(cursor.Put(kMetaKey, EncodeMeta(meta)));
   }
   ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
@@ -190,8 +220,23 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
   is_stuck_ = false;
   meta_ = meta;
   commit_ = commit;
-  use_.keys = entries - 1 - meta.branches;
+  use_.keys = entries - 1 - meta.branches - meta.files;
+  placement_.reset();
+  logged_values_.Age();
+  reclaimer_->Committed(table.changed_files());
   return CountUse();
+}
+
+Status DataFile::PutValue(KeyTreeWriter& writer, ByteView key, ByteView value) {
+  run_pages_ = std::max(run_pages_, PagesOfValue(value.size()));
+  if (value.size() >= options_.value_files.value_bytes_min) {
+    const auto placed = placement_->references.find(value.data());
+    if (placed != placement_->references.end()) {
+      return writer.Put(key, EncodeReference(placed->second));
+    }
+  }
+  if (ParseReference(value)) return writer.Put(key, EncodeReference({.head = value}));
+  return writer.Put(key, value);
 }
 
 Status DataFile::CountUse() {
@@ -206,6 +251,7 @@ Status DataFile::CountUse() {
   data_end_bytes_ = end_bytes;
   use_.free_bytes = pages.pages_free * pages.page_bytes;
   use_.bytes = end_bytes - use_.free_bytes;
+  use_.value_bytes = meta_.value_bytes;
   usable_bytes_.reset();
   return JudgeRoom();
 }

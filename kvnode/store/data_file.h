@@ -17,36 +17,45 @@
 #include "kvnode/base/result.h"
 #include "kvnode/store/disk_reserve.h"
 #include "kvnode/store/format.h"
+#include "kvnode/store/key_tree.h"
 #include "kvnode/store/lmdb_env.h"
 #include "kvnode/store/overlay.h"
 #include "kvnode/store/store.h"
+#include "kvnode/store/value_reclaimer.h"
+#include "kvnode/store/value_writer.h"
 
 namespace metaring::store {
 
 struct DataUse {
-  uint64_t bytes = 0;       // of pages in use
-  uint64_t free_bytes = 0;  // of pages in the file for reuse
+  uint64_t bytes = 0;        // of pages in use
+  uint64_t free_bytes = 0;   // of pages in the file for reuse
+  uint64_t value_bytes = 0;  // in value files
   uint64_t keys = 0;
   uint64_t spare_bytes = 0;  // allocated for growth, besides the reserve
   bool tight = false;        // the disk refused a piece of the reserve
   bool disk_full = false;
 };
 
-// One caller, but for env(), whose readers are everybody's.
+// One caller, except for the readers of env(), value_files() and logged_values().
 class DataFile {
  public:
   static Result<std::unique_ptr<DataFile>> Open(const std::string& directory,
                                                 const StoreOptions& options);
 
   const std::shared_ptr<LmdbEnv>& env() const { return env_; }
+  const ValueFiles& value_files() const { return value_files_; }
+  LoggedValues& logged_values() { return logged_values_; }
+  const std::shared_ptr<const void>& pin() const { return reclaimer_->pin(); }
   // Of the last Write, or what was found at Open: the index, the LMDB commit, what is used.
   uint64_t applied() const { return meta_.applied; }
   uint64_t commit() const { return commit_; }
   const DataUse& use() const { return use_; }
 
-  // Durable on return. kNoSpace: nothing was changed, try again later. After any other error
-  // nothing about the file is known any more.
-  Status Write(const Overlay& overlay, uint64_t applied);
+  // Durable on return. kNoSpace: nothing was changed; try again later with the same overlay. After
+  // any other error the state of the file is unknown.
+  Status Write(const Overlay& overlay, uint64_t applied, bool uses_value_files);
+  // ValueReclaimer::Run.
+  std::optional<ValueReclaimer::Duration> ReclaimValues();
 
   // Replaces the file by a copy without free pages; env() and commit() are then the copy's. On
   // error the old file stays: kNoSpace, kCancelled, kCorrupt, kIo.
@@ -66,9 +75,11 @@ class DataFile {
  private:
   static constexpr uint64_t kRetainedPagesMax = 1024;
 
-  DataFile(std::string directory, StoreOptions options)
-      : directory_(std::move(directory)), options_(std::move(options)) {}
+  DataFile(std::string directory, StoreOptions options);
   Status OpenFile();
+  Status CheckValueDirectory() const;
+  Status PlaceValues(const Overlay& overlay, bool uses_value_files);
+  Status PutValue(KeyTreeWriter& writer, ByteView key, ByteView value);
   Status SwitchToCopy();
   bool WasForWantOfSpace(const Error& error);
   Status WriteOnce(const Overlay& overlay, uint64_t applied);
@@ -83,6 +94,11 @@ class DataFile {
   // takes too long for a reader's thread.
   std::vector<std::shared_ptr<LmdbEnv>> replaced_;
   std::unique_ptr<DiskReserve> reserve_;
+  const ValueFiles value_files_;
+  LoggedValues logged_values_;
+  ValueWriter value_writer_;
+  std::optional<ValueReclaimer> reclaimer_;  // set by Open
+  std::optional<Placement> placement_;       // of the overlay being written, until it is committed
   Meta meta_;
   uint64_t commit_ = 0;
   DataUse use_;

@@ -6,12 +6,14 @@
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "kvnode/store/format.h"
 #include "kvnode/store/lmdb_env.h"
+#include "kvnode/store/value_files.h"
 
 namespace metaring::store {
 namespace {
@@ -19,7 +21,7 @@ namespace {
 // LMDB keeps the pages of a transaction in memory.
 constexpr uint64_t kCopyBatchBytes = 16 << 20;
 
-// Appends entries to a new file, and derives the file's meta entry from them. One caller.
+// Appends entries to a new file, and derives its meta entry and extents from them. One caller.
 class CopyWriter {
  public:
   Status Open(const std::string& directory, uint64_t map_bytes) {
@@ -37,21 +39,40 @@ class CopyWriter {
     if (key == kMetaKey) {
       const auto meta = DecodeMeta(value);
       if (!meta && meta.error().code != ErrorCode::kCorrupt) return Fail(meta.error());
-      if (meta) meta_ = {meta->applied, meta->last_branch, 0};
+      if (meta) meta_ = {meta->applied, meta->last_branch, 0, meta->last_file, 0, 0};
       return {};
+    }
+    if (key.starts_with(kMetaKey)) return {};  // Finish writes the extents anew
+    if (const auto reference = ParseReference(value); reference && reference->file != 0) {
+      references_[reference->file].emplace_back(reference->offset, reference->length);
     }
     if (key.size() == kLmdbKeyBytesMax) ++meta_.branches;
     if (key[0] == kBranchTag) {
       meta_.last_branch = std::max(meta_.last_branch, Reader(key.substr(1)).BigU64());
     }
     RETURN_IF_ERROR(cursor_->Append(key, value));
-    bytes_ += key.size() + value.size();
-    if (bytes_ < kCopyBatchBytes) return {};
-    RETURN_IF_ERROR(Commit());
-    return Begin();
+    return CountBytes(key.size() + value.size());
   }
 
-  Status Finish() {
+  // A value file without references gets an empty row, so that it is removed.
+  Status Finish(const std::string& source_directory) {
+    ASSIGN_OR_RETURN(const std::vector<uint64_t> files, ValueFiles(source_directory).List());
+    for (const uint64_t file : files) references_.try_emplace(file);
+    for (const auto& [file, ranges] : references_) {
+      Extents extents;
+      for (const auto& [offset, length] : ranges) {
+        if (!IsUnused(extents, offset, length)) {
+          return Fail(ErrorCode::kCorrupt, "data.mdb has two references to one value");
+        }
+        extents.emplace(offset, length);
+        meta_.value_bytes += length;
+      }
+      ++meta_.files;
+      meta_.last_file = std::max(meta_.last_file, file);
+      const Bytes row = EncodeExtents(file, extents);
+      RETURN_IF_ERROR(cursor_->Put(ExtentsKey(file), row));
+      RETURN_IF_ERROR(CountBytes(row.size()));
+    }
     RETURN_IF_ERROR(cursor_->Put(kMetaKey, EncodeMeta(meta_)));
     return Commit();
   }
@@ -59,6 +80,13 @@ class CopyWriter {
   uint64_t entries() const { return entries_; }
 
  private:
+  Status CountBytes(uint64_t bytes) {
+    bytes_ += bytes;
+    if (bytes_ < kCopyBatchBytes) return {};
+    RETURN_IF_ERROR(Commit());
+    return Begin();
+  }
+
   Status Begin() {
     ASSIGN_OR_RETURN(WriteTxn txn, env_->BeginWrite());
     txn_.emplace(std::move(txn));
@@ -77,6 +105,7 @@ class CopyWriter {
   std::optional<WriteTxn> txn_;
   std::optional<LmdbCursor> cursor_;
   Meta meta_;
+  std::map<uint64_t, std::vector<std::pair<uint64_t, uint64_t>>> references_;  // by file
   uint64_t entries_ = 0;
   uint64_t bytes_ = 0;  // in the open transaction
 };
@@ -151,7 +180,7 @@ Status CopyFile(LmdbEnv& from, const std::string& to, uint64_t map_bytes,
     return writer.Add(key, value);
   }));
   RETURN_IF_ERROR(CheckCount(from, writer.entries()));
-  return writer.Finish();
+  return writer.Finish(from.directory());
 }
 
 Result<std::vector<LostRange>> SalvageFile(const std::string& from, const std::string& to,
@@ -169,6 +198,7 @@ Result<std::vector<LostRange>> SalvageFile(const std::string& from, const std::s
   bool in_gap = false;  // something behind it was unreadable
   const auto copy = [&](ByteView key, ByteView value) -> Status {
     if (key <= last) return Fail(ErrorCode::kCorrupt, "data.mdb has keys out of order");
+    if (ParseExtentsKey(key)) return writer.Add(key, value);  // no key of a user is lost here
     if (std::exchange(in_gap, false)) lost.push_back(LostBetween(last, key));
     last = key;
     return writer.Add(key, value);
@@ -185,7 +215,7 @@ Result<std::vector<LostRange>> SalvageFile(const std::string& from, const std::s
   } while (!next.empty());
   if (in_gap) lost.push_back(LostBetween(last, {}));
   if (lost.empty()) RETURN_IF_ERROR(CheckCount(*env, writer.entries()));
-  RETURN_IF_ERROR(writer.Finish());
+  RETURN_IF_ERROR(writer.Finish(from));
   return lost;
 }
 

@@ -3,13 +3,18 @@
 // The bytes of data.mdb: one LMDB database (the unnamed one), whose keys begin with a tag.
 //
 //   entry  := 00                          -> meta       one, always there
+//           | 00 file                     -> extents    see value_format.h
 //           | 01 chunk                    -> value      a key of up to 509 bytes
 //           | 01 chunk(509) 00            -> branch     the keys that begin with these 509 bytes
 //           | 02 branch chunk             -> value      1 to 501 further bytes of such a key
 //           | 02 branch chunk(501) 00     -> branch     and so on
 //   branch := u64 big-endian, from 1 up, never reused
-//   meta   := version u32, applied u64, last branch u64, branches u64 (all little-endian),
-//             xxh3 u64 little-endian of the 28 bytes before
+//   value  := the value itself, or a reference to it (value_format.h)
+//   meta   := version u32, applied u64, last branch u64, branches u64,
+//             in version 2 also: last file u64, files u64, value bytes u64,
+//             xxh3 u64 of the bytes before (all little-endian)
+//
+// The version is 1 until the store has its first value file.
 //
 // LMDB ends keys at 511 bytes, so a longer key is a path: its first 509 bytes name a branch, in
 // which it goes on. A branch's entry is one byte longer than any chunk may be, and so stands right
@@ -31,6 +36,7 @@
 namespace metaring::store {
 
 inline constexpr uint32_t kDataFormatVersion = 1;
+inline constexpr uint32_t kValueFilesFormatVersion = 2;
 inline constexpr ByteView kMetaKey{"\0", 1};
 inline constexpr char kRootTag = 1;
 inline constexpr char kBranchTag = 2;
@@ -40,6 +46,9 @@ struct Meta {
   uint64_t applied = 0;      // what the data stands for
   uint64_t last_branch = 0;  // the id given last
   uint64_t branches = 0;     // entries that are branches
+  uint64_t last_file = 0;    // the highest number of a value file so far
+  uint64_t files = 0;        // entries that list extents
+  uint64_t value_bytes = 0;  // in all extents
 };
 
 Bytes EncodeMeta(const Meta& meta);

@@ -188,6 +188,10 @@ Status KeyTreeWriter::Put(ByteView key, ByteView value) {
     key.remove_prefix(chunk.size());
   }
   SetEntryKey(lmdb_key, branch, key);
+  if (on_old_value_) {
+    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
+    if (found) on_old_value_(cursor_.value());
+  }
   return cursor_.Put(lmdb_key, value);
 }
 
@@ -208,6 +212,7 @@ Status KeyTreeWriter::Delete(ByteView key) {
   SetEntryKey(lmdb_key, branch, rest);
   ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
   if (!found) return {};
+  if (on_old_value_) on_old_value_(cursor_.value());
   RETURN_IF_ERROR(Erase());
   return RemoveEmptyBranches(key);
 }

@@ -6,7 +6,9 @@
 #define METARING_KVNODE_STORE_KEY_TREE_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "kvnode/base/bytes.h"
@@ -62,21 +64,26 @@ class KeyTreeCursor {
 // are.
 class KeyTreeWriter {
  public:
-  KeyTreeWriter(LmdbCursor& cursor, Meta& meta) : cursor_(cursor), meta_(meta) {}
+  using OnOldValue = std::function<void(ByteView)>;
+
+  // `on_old_value`, if not null, sees each value before it is replaced or deleted.
+  KeyTreeWriter(LmdbCursor& cursor, Meta& meta, OnOldValue on_old_value = nullptr)
+      : cursor_(cursor), meta_(meta), on_old_value_(std::move(on_old_value)) {}
   Status Put(ByteView key, ByteView value);
   // Of a missing key: nothing.
   Status Delete(ByteView key);
+  // Removes the entry under the cursor.
+  Status Erase();
 
  private:
   Status RemoveEmptyBranches(ByteView key);
-  // Removes the entry under the cursor.
-  Status Erase();
   // Moves the cursor to another page, or to the end. `last`, if given, receives the last key that
   // is certainly on the first page.
   Status LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last);
 
   LmdbCursor& cursor_;
   Meta& meta_;
+  const OnOldValue on_old_value_;
   std::vector<uint64_t> branches_;  // scratch: from the root's child down
   // The pages next to those of this range of LMDB keys, both ends included, are readable.
   Bytes checked_first_;

@@ -10,6 +10,7 @@
 #include "kvnode/base/board.h"
 #include "kvnode/store/lmdb_env.h"
 #include "kvnode/store/overlay.h"
+#include "kvnode/store/value_files.h"
 
 namespace metaring::store {
 
@@ -22,6 +23,8 @@ struct Layers {
   // reader.
   uint64_t base_commit = 0;
   std::shared_ptr<LmdbEnv> env;  // readers keep a file open that a compaction has replaced
+  const ValueFiles* value_files = nullptr;
+  std::shared_ptr<const void> pin;  // ValueReclaimer::pin as of base_commit
 
   uint64_t base_commit_max() const { return base_commit + (frozen == nullptr ? 0 : 1); }
 };

@@ -145,6 +145,7 @@ class LmdbEnv {
   Result<ReadTxn> BeginRead();
   Result<WriteTxn> BeginWrite();
 
+  const std::string& directory() const { return directory_; }
   // That are open.
   size_t readers();
   Result<PageUse> pages();

@@ -41,7 +41,9 @@ class LmdbView : public View {
  public:
   explicit LmdbView(Snapshot snapshot) : snapshot_(std::move(snapshot)) {}
   Result<std::optional<ByteView>> Get(ByteView key) const override { return snapshot_.Get(key); }
+  Result<bool> Contains(ByteView key) const override { return snapshot_.Contains(key); }
   std::unique_ptr<Cursor> NewCursor() const override { return snapshot_.NewCursor(); }
+  LoadedValues* loaded_values() const override { return snapshot_.loaded_values(); }
 
  private:
   const Snapshot snapshot_;
@@ -60,6 +62,7 @@ class LmdbStore : public Store {
   uint64_t applied() const override { return applied_.load(std::memory_order_acquire); }
   uint64_t flushed() const override { return flushed_.load(std::memory_order_acquire); }
   Status Flush() override EXCLUDES(mutex_);
+  void EnableValueFiles() override { uses_value_files_ = true; }
   Usage usage() const override EXCLUDES(mutex_);
   void SetBytesElsewhere(uint64_t bytes) override { bytes_elsewhere_ = bytes; }
   size_t readers() const override { return board_.Get()->env->readers(); }
@@ -69,6 +72,7 @@ class LmdbStore : public Store {
   // The open transaction's.
   void Publish(uint64_t applied) EXCLUDES(mutex_);
   void Abandon() EXCLUDES(mutex_);
+  LoggedValues& logged_values() { return file_->logged_values(); }
 
  private:
   bool IsFull(const Overlay& overlay) const REQUIRES(mutex_);
@@ -82,6 +86,7 @@ class LmdbStore : public Store {
   void FlushFrozen() REQUIRES(mutex_);
   void TakeCare(bool quiet) REQUIRES(mutex_);
   void Compact() REQUIRES(mutex_);
+  void ReclaimValues() REQUIRES(mutex_);
   SteadyClock::duration UntilNextWork(SteadyClock::time_point now) const REQUIRES(mutex_);
 
   const StoreOptions options_;
@@ -91,16 +96,19 @@ class LmdbStore : public Store {
   std::atomic<uint64_t> applied_;
   std::atomic<uint64_t> flushed_;  // flushed <= applied
   std::atomic<uint64_t> bytes_elsewhere_{0};
+  std::atomic<bool> uses_value_files_ = false;
 
   mutable Mutex mutex_;
   CondVar work_;  // for the flusher
   CondVar done_;  // a flush has ended, well or not
   std::shared_ptr<Overlay> active_ GUARDED_BY(mutex_);
-  std::shared_ptr<Overlay> frozen_ GUARDED_BY(mutex_);       // null: nothing to flush
-  uint64_t frozen_applied_ GUARDED_BY(mutex_) = 0;           // what `frozen_` stands for
-  uint64_t frozen_last_ GUARDED_BY(mutex_);                  // the applied index of the last freeze
-  uint64_t base_commit_ GUARDED_BY(mutex_);                  // of the last flush
-  std::shared_ptr<LmdbEnv> env_ GUARDED_BY(mutex_);          // that has this commit
+  std::shared_ptr<Overlay> frozen_ GUARDED_BY(mutex_);  // null: nothing to flush
+  uint64_t frozen_applied_ GUARDED_BY(mutex_) = 0;      // what `frozen_` stands for
+  uint64_t frozen_last_ GUARDED_BY(mutex_);             // the applied index of the last freeze
+  uint64_t base_commit_ GUARDED_BY(mutex_);             // of the last flush
+  std::shared_ptr<LmdbEnv> env_ GUARDED_BY(mutex_);     // that has this commit
+  std::shared_ptr<const void> pin_ GUARDED_BY(mutex_);  // for its readers
+  SteadyClock::time_point reclaim_at_ GUARDED_BY(mutex_);
   DataUse use_ GUARDED_BY(mutex_);                           // as of the last flush or care
   SteadyClock::time_point active_since_ GUARDED_BY(mutex_);  // its first commit
   SteadyClock::time_point retry_at_ GUARDED_BY(mutex_);      // not to flush before it
@@ -130,7 +138,9 @@ class LmdbStoreTxn : public Txn {
     store_.Abandon();
   }
   Result<std::optional<ByteView>> Get(ByteView key) const override { return snapshot_.Get(key); }
+  Result<bool> Contains(ByteView key) const override { return snapshot_.Contains(key); }
   std::unique_ptr<Cursor> NewCursor() const override { return snapshot_.NewCursor(); }
+  LoadedValues* loaded_values() const override { return snapshot_.loaded_values(); }
   void Put(ByteView key, ByteView value) override {
     CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax && value.size() <= kValueBytesMax);
     overlay_.Put(snapshot_.sequence(), key, value);
@@ -138,6 +148,9 @@ class LmdbStoreTxn : public Txn {
   void Delete(ByteView key) override {
     CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax);
     overlay_.Delete(snapshot_.sequence(), key);
+  }
+  void NoteLogged(ByteView value, const FilePlace& place) override {
+    store_.logged_values().Add(value, place);
   }
   void Commit(uint64_t applied) override {
     CHECK(open_);
@@ -162,8 +175,10 @@ LmdbStore::LmdbStore(std::unique_ptr<DataFile> file, const StoreOptions& options
       frozen_last_(file_->applied()),
       base_commit_(file_->commit()),
       env_(file_->env()),
+      pin_(file_->pin()),
       use_(file_->use()) {
-  board_.Post(std::make_shared<const Layers>(Layers{active_, nullptr, base_commit_, env_}));
+  const MutexLock lock(mutex_);
+  PostLayers();
   flusher_ = std::thread([this] {
     ::pthread_setname_np(::pthread_self(), "flusher");
     RunFlusher();
@@ -253,7 +268,8 @@ Usage LmdbStore::usage() const {
   MutexLock lock(mutex_);
   Usage usage;
   usage.overlay_bytes = active_->bytes_used() + (frozen_ == nullptr ? 0 : frozen_->bytes_used());
-  usage.bytes_used = use_.bytes + usage.overlay_bytes + bytes_elsewhere_;
+  usage.bytes_used = use_.bytes + use_.value_bytes + usage.overlay_bytes + bytes_elsewhere_;
+  usage.value_bytes = use_.value_bytes;
   usage.bytes_quota = options_.quota_bytes;
   usage.bytes_reserve = options_.reserve_bytes;
   usage.bytes_free = use_.free_bytes;
@@ -308,7 +324,8 @@ void LmdbStore::FreezeIfWanted() {
 }
 
 void LmdbStore::PostLayers() {
-  board_.Post(std::make_shared<const Layers>(Layers{active_, frozen_, base_commit_, env_}));
+  board_.Post(std::make_shared<const Layers>(
+      Layers{active_, frozen_, base_commit_, env_, &file_->value_files(), pin_}));
 }
 
 void LmdbStore::RunFlusher() {
@@ -322,6 +339,7 @@ void LmdbStore::RunFlusher() {
     FreezeIfWanted();
     if (FlushIsDue(now)) {
       FlushFrozen();
+      ReclaimValues();
       last_care = SteadyClock::now();
       if (!compaction_.running) continue;
     }
@@ -330,6 +348,10 @@ void LmdbStore::RunFlusher() {
       continue;
     }
     if (stop_) break;
+    if (now >= reclaim_at_) {
+      ReclaimValues();
+      continue;
+    }
     if (now - last_care >= kCareInterval) {
       TakeCare(frozen_ == nullptr && now - last_large_flush_ >= kQuietAfter);
       last_care = SteadyClock::now();
@@ -348,6 +370,7 @@ SteadyClock::duration LmdbStore::UntilNextWork(SteadyClock::time_point now) cons
   SteadyClock::duration wait = kIdleInterval;
   if (file_->NeedsCare()) wait = kCareInterval;
   if (frozen_ != nullptr) wait = std::max<SteadyClock::duration>(retry_at_ - now, {});
+  wait = std::min<SteadyClock::duration>(wait, reclaim_at_ - now);
   if (ActiveHasCommits()) {
     const auto due = active_since_ + std::chrono::nanoseconds(options_.overlay_age_max_nanos);
     // An overlay that is due and was not frozen now waits for a transaction or a flush to end.
@@ -361,8 +384,9 @@ void LmdbStore::FlushFrozen() {
   const uint64_t applied = frozen_applied_;
   mutex_.Unlock();
   const bool was_full = file_->use().disk_full;
-  const Status written =
-      IsPlanted(Plant::kOverlayDropped) ? Status() : file_->Write(*overlay, applied);
+  const Status written = IsPlanted(Plant::kOverlayDropped)
+                             ? Status()
+                             : file_->Write(*overlay, applied, uses_value_files_);
   if (!written && written.error().code != ErrorCode::kNoSpace) {
     FatalExit("store", "cannot flush to data.mdb: " + written.error().message);
   }
@@ -373,6 +397,7 @@ void LmdbStore::FlushFrozen() {
     retry_delay_ = kRetryDelayMin;
     frozen_ = nullptr;
     base_commit_ = file_->commit();
+    pin_ = file_->pin();
     flushed_.store(applied, std::memory_order_release);
     PostLayers();
   } else {
@@ -416,6 +441,13 @@ void LmdbStore::Compact() {
   TakeCare(false);
   compaction_ = {false, compaction_.finished + 1, std::nullopt};
   if (!compacted) compaction_.error = compacted.error();
+}
+
+void LmdbStore::ReclaimValues() {
+  mutex_.Unlock();
+  const auto pause = file_->ReclaimValues();
+  mutex_.Lock();
+  reclaim_at_ = pause ? SteadyClock::now() + *pause : SteadyClock::time_point::max();
 }
 
 void LmdbStore::TakeCare(bool quiet) {

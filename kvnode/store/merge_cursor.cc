@@ -4,8 +4,8 @@
 namespace metaring::store {
 
 MergeCursor::MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence,
-                         LmdbCursor base)
-    : active_(active, sequence), base_(std::move(base)) {
+                         LmdbCursor base, const ValueFiles& value_files)
+    : active_(active, sequence), base_(std::move(base)), value_files_(value_files) {
   if (frozen != nullptr) frozen_.emplace(*frozen, sequence);
 }
 
@@ -22,9 +22,18 @@ void MergeCursor::Next() {
   Settle();
 }
 
+ByteView MergeCursor::value() const {
+  if (reference_) {
+    load_status_ = value_files_.Load(*reference_, loaded_);
+    value_ = loaded_;
+    reference_.reset();
+  }
+  return value_;
+}
+
 Status MergeCursor::status() const {
   if (base_.error()) return Fail(*base_.error());
-  return {};
+  return load_status_;
 }
 
 // The source that has the smallest key; of equal ones, the newest.
@@ -55,14 +64,17 @@ void MergeCursor::StepPastKey() {
 }
 
 void MergeCursor::Settle() {
+  reference_.reset();
   for (;;) {
     Choose();
-    if (base_.error() || (Valid() && !end_.empty() && key_ >= end_)) source_ = Source::kNone;
+    const bool has_failed = base_.error() || !load_status_;
+    if (has_failed || (Valid() && !end_.empty() && key_ >= end_)) source_ = Source::kNone;
     switch (source_) {
       case Source::kNone:
         return;
       case Source::kBase:
         value_ = base_.value();
+        reference_ = ParseReference(value_);
         return;
       case Source::kActive:
         if (!active_.deleted()) {

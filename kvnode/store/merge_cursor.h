@@ -12,6 +12,7 @@
 #include "kvnode/store/key_tree.h"
 #include "kvnode/store/overlay.h"
 #include "kvnode/store/store.h"
+#include "kvnode/store/value_files.h"
 
 namespace metaring::store {
 
@@ -19,13 +20,14 @@ namespace metaring::store {
 class MergeCursor : public Cursor {
  public:
   // `frozen` may be null.
-  MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence, LmdbCursor base);
+  MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence, LmdbCursor base,
+              const ValueFiles& value_files);
 
   void Seek(ByteView begin, Bytes end) override;
   void Next() override;
   bool Valid() const override { return source_ != Source::kNone; }
   ByteView key() const override { return key_; }
-  ByteView value() const override { return value_; }
+  ByteView value() const override;
   Status status() const override;
 
  private:
@@ -41,7 +43,12 @@ class MergeCursor : public Cursor {
   Bytes end_;
   Source source_ = Source::kNone;  // whose entry this is
   ByteView key_;
-  ByteView value_;
+  const ValueFiles& value_files_;
+  // Set until value() has loaded the referenced value.
+  mutable std::optional<ValueReference> reference_;
+  mutable ByteView value_;
+  mutable Bytes loaded_;
+  mutable Status load_status_;
 };
 
 }  // namespace metaring::store

@@ -67,6 +67,7 @@ void Overlay::Write(uint64_t sequence, ByteView key, bool deleted, ByteView valu
   std::copy(value.begin(), value.end(), version->data());
   node->newest.store(version, std::memory_order_release);
   touched_.push_back(node);
+  value_bytes_max_ = std::max(value_bytes_max_, value.size());
   pages_max_.fetch_add(pages, std::memory_order_relaxed);
   bytes_used_.store(arena_.bytes_used(), std::memory_order_relaxed);
 }

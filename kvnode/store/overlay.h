@@ -52,6 +52,8 @@ class Overlay {
   size_t bytes_used() const { return bytes_used_.load(std::memory_order_relaxed); }
   // Pages of LMDB that its keys can lie on, were they all on different ones.
   size_t pages_max() const { return pages_max_.load(std::memory_order_relaxed); }
+  // The size of its largest value. For the writer, and for anyone after the last write.
+  size_t value_bytes_max() const { return value_bytes_max_; }
 
   // Readers'. Nothing when the key was not written as of `sequence`.
   std::optional<OverlayWrite> Find(ByteView key, uint64_t sequence) const;
@@ -84,6 +86,7 @@ class Overlay {
   Node* const head_;  // before all keys; has all levels
   Random random_{0x6f7665726c6179};
   std::vector<Node*> touched_;
+  size_t value_bytes_max_ = 0;
   std::atomic<size_t> bytes_used_ = 0;
   std::atomic<size_t> pages_max_ = 0;
 };

@@ -38,22 +38,37 @@ Result<Snapshot> Snapshot::Take(const LayerBoard& board, const std::atomic<uint6
   }
 }
 
-Result<std::optional<ByteView>> Snapshot::Get(ByteView key) const {
+std::optional<OverlayWrite> Snapshot::FindInOverlays(ByteView key) const {
   for (const Overlay* overlay : {layers_->active.get(), layers_->frozen.get()}) {
     if (overlay == nullptr) continue;
-    if (const auto write = overlay->Find(key, sequence_)) {
-      if (write->deleted) return std::nullopt;
-      return write->value;
-    }
+    if (const auto write = overlay->Find(key, sequence_)) return write;
   }
-  return KeyTreeGet(base_, key);
+  return std::nullopt;
+}
+
+Result<std::optional<ByteView>> Snapshot::Get(ByteView key) const {
+  if (const auto write = FindInOverlays(key)) {
+    if (write->deleted) return std::nullopt;
+    return write->value;
+  }
+  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, KeyTreeGet(base_, key));
+  const std::optional<ValueReference> reference = stored ? ParseReference(*stored) : std::nullopt;
+  if (!reference) return stored;
+  RETURN_IF_ERROR(layers_->value_files->Load(*reference, loaded_.emplace_back()));
+  return ByteView(loaded_.back());
+}
+
+Result<bool> Snapshot::Contains(ByteView key) const {
+  if (const auto write = FindInOverlays(key)) return !write->deleted;
+  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, KeyTreeGet(base_, key));
+  return stored.has_value();
 }
 
 std::unique_ptr<Cursor> Snapshot::NewCursor() const {
   auto base = LmdbCursor::Open(base_);
   if (!base) return std::make_unique<FailedCursor>(std::move(base).error());
   return std::make_unique<MergeCursor>(*layers_->active, layers_->frozen.get(), sequence_,
-                                       std::move(*base));
+                                       std::move(*base), *layers_->value_files);
 }
 
 }  // namespace metaring::store

@@ -24,8 +24,10 @@ class Snapshot {
   // As of `sequence`, which is read in here, at the right moment.
   static Result<Snapshot> Take(const LayerBoard& board, const std::atomic<uint64_t>& sequence);
 
-  // The value stays valid as long as the snapshot.
+  // The value stays valid as long as the snapshot, unless it is removed from loaded_values().
   Result<std::optional<ByteView>> Get(ByteView key) const;
+  Result<bool> Contains(ByteView key) const;
+  LoadedValues* loaded_values() const { return &loaded_; }
   // Must not be used after the snapshot's end.
   std::unique_ptr<Cursor> NewCursor() const;
 
@@ -37,10 +39,12 @@ class Snapshot {
  private:
   Snapshot(std::shared_ptr<const Layers> layers, ReadTxn base, uint64_t sequence)
       : layers_(std::move(layers)), base_(std::move(base)), sequence_(sequence) {}
+  std::optional<OverlayWrite> FindInOverlays(ByteView key) const;
 
   std::shared_ptr<const Layers> layers_;
   ReadTxn base_;
   uint64_t sequence_;
+  mutable LoadedValues loaded_;
 };
 
 }  // namespace metaring::store

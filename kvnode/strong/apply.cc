@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
+#include "kvnode/state/logged_values.h"
 #include "kvnode/strong/group/group_data.h"
 #include "kvnode/strong/group/ids.h"
 #include "kvnode/strong/group/renewal.h"
@@ -55,7 +56,8 @@ tl::unexpected<Error> Undecodable(LogIndex index, const Error& why) {
 }  // namespace
 
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache, LogIndex index,
-                                  EntryKind kind, ByteView payload) {
+                                  EntryKind kind, ByteView payload,
+                                  const std::optional<FilePlace>& payload_end) {
   if (kind == EntryKind::kNoOp) return state::Applied();
   if (kind == EntryKind::kConfiguration) {
     Result<raft::Configuration> configuration = DecodeConfiguration(payload);
@@ -72,6 +74,11 @@ Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& ca
   RETURN_IF_ERROR(NoteKeyspace(txn, group, cache, command.scope.keyspace));
   ASSIGN_OR_RETURN(command.log_time_nanos,
                    cache.log_times.Advance(txn, command.scope, command.log_time_nanos));
+  if (payload_end) {
+    const auto values_of = [](const auto& body) { return state::ValuesOf(body); };
+    state::NoteLoggedValues(txn, payload, *payload_end, std::visit(values_of, command.body));
+  }
+  const store::ReadScope reading(txn);
   return cache.machine.Apply(txn, index.value(), command);
 }
 
@@ -224,7 +231,11 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index,
   if (kind == EntryKind::kCommand) {
     ASSIGN_OR_RETURN(cache, CacheOf(txn, group));
   }
-  auto reply = ApplyEntry(txn, group.id(), *cache, index, kind, *payload);
+  std::optional<FilePlace> payload_end;
+  if (shared_.uses_value_files && payload->size() >= store::kLargeValueBytes) {
+    payload_end = shared_.world.log.Share(group.entries.Find(index)->position);
+  }
+  auto reply = ApplyEntry(txn, group.id(), *cache, index, kind, *payload, payload_end);
   if (!reply && reply.error().code == ErrorCode::kIo) return Fail(reply.error());
   if (!reply && reply.error().code == ErrorCode::kFormatMismatch) {
     StopGroup(shared_, group, reply.error().message);

@@ -18,8 +18,10 @@ namespace metaring::strong {
 // kIo, which is the store's end, and a damaged record, which is this replica's own (renewal.h).
 // kFormatMismatch is no outcome either: this build cannot fully decode the entry, although another
 // replica may. Nothing was written, and the entry must not count as applied (stop.h).
+// `payload_end` is from Log::Share.
 Result<state::Applied> ApplyEntry(store::Txn& txn, GroupId group, ApplyCache& cache,
-                                  raft::LogIndex index, EntryKind kind, ByteView payload);
+                                  raft::LogIndex index, EntryKind kind, ByteView payload,
+                                  const std::optional<FilePlace>& payload_end = std::nullopt);
 
 // ExtendHistory, but without reading the store for most commands.
 Status NoteApplied(store::Txn& txn, GroupId group, ApplyCache& cache, const AppliedEntry& entry,

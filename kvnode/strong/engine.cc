@@ -112,6 +112,7 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
   if (!reachable) shared.peer_pace.Forget(peer);
   if (!reachable) parts_->rollback.StopAwaiting(peer);
   parts_->waits.SetReachable(peer, reachable);
+  parts_->truncator.SetReachable(peer, reachable);
   for (auto& [id, group] : shared.groups) {
     if (!group.Leads()) continue;
     group.core.SetReachable(peer, reachable);

@@ -29,6 +29,7 @@ void Engine::Parts::RunRound() {
   ++shared.counters.rounds;
   shared.read_back_bytes = 0;
   shared.UpdateTermIds();
+  shared.UpdateValueFiles();
   disk.Run();
   ProposeDeferredSplits(shared);
   lifecycle.StartChildren();

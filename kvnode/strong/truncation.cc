@@ -102,8 +102,40 @@ bool Truncator::MakeRoom() {
   return true;
 }
 
+void Truncator::SetReachable(NodeId peer, bool reachable) {
+  if (!reachable) {
+    unreachable_.insert(peer);
+  } else if (unreachable_.erase(peer) != 0) {
+    followed_end_ = {};
+  }
+}
+
+bool Truncator::AllMembersFollow() const {
+  for (const auto& [id, group] : shared_.groups) {
+    for (const raft::Member& member : group.core.configuration().members()) {
+      const bool hangs = shared_.DiskOf(member.node) == DiskState::kHangs;
+      if (hangs || unreachable_.contains(member.node)) return false;
+    }
+  }
+  return true;
+}
+
+// The space of a deleted value returns only after the log has released its segment. So shared
+// segments are released early, once every member has had a period to fetch their entries.
+void Truncator::TrimShared() {
+  constexpr int64_t kPeriodNanos = 15'000'000'000;
+  if (!shared_.uses_value_files || shared_.Now() < trim_shared_at_ns_) return;
+  trim_shared_at_ns_ = shared_.Now() + kPeriodNanos;
+  const log::Lsn shared_end = shared_.world.log.stats().shared_end;
+  const log::Lsn followed = std::exchange(followed_end_, {});
+  if (shared_end == log::Lsn() || !AllMembersFollow()) return;
+  followed_end_ = shared_.stage.end();
+  trim_to_ = std::max(trim_to_, std::min(followed, shared_end));
+}
+
 void Truncator::Run(bool blocked) {
   constexpr uint64_t kLookEveryBytes = 1 << 20;
+  TrimShared();
   if (shared_.stage.end().value() >= look_at_ || shared_.IsBlocked(shared_.host.self)) {
     look_at_ = shared_.stage.end().value() + kLookEveryBytes;
     MakeRoom();

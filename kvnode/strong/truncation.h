@@ -8,6 +8,8 @@
 #ifndef METARING_KVNODE_STRONG_TRUNCATION_H_
 #define METARING_KVNODE_STRONG_TRUNCATION_H_
 
+#include <set>
+
 #include "kvnode/strong/group/shared.h"
 #include "kvnode/strong/replication.h"
 
@@ -26,11 +28,14 @@ class Truncator {
   // Trims a log that has no disk space to grow, so that it can reuse its segments. Followers that
   // are behind then need a snapshot. True: a trim is under way.
   bool MakeRoom();
+  void SetReachable(NodeId peer, bool reachable);
 
  private:
   enum class Stage { kIdle, kScanning, kWriting };
 
   bool Due() const;
+  void TrimShared();
+  bool AllMembersFollow() const;
   bool Release(Group& group);
   bool ReleaseEntries(Group& group);
   void Finish();
@@ -45,6 +50,10 @@ class Truncator {
   uint64_t flush_asked_ = 0;  // the Txn that a flush was asked for
   int64_t make_room_at_ns_ = INT64_MIN;
   uint64_t look_at_ = 0;  // Run calls MakeRoom when the log reaches this position
+  std::set<NodeId> unreachable_;
+  int64_t trim_shared_at_ns_ = INT64_MIN;
+  log::Lsn
+      followed_end_;  // the log's end at the last TrimShared; zero if a member was behind since
 };
 
 }  // namespace metaring::strong

@@ -35,6 +35,7 @@ Result<std::optional<state::Encoded>> LargeValue(const store::View& view, state:
                                                  ByteView key, uint64_t version,
                                                  const Filter& filter) {
   if (!Admits(filter, state::kListedValueBytesMax + 1)) return std::nullopt;
+  const store::ReadScope reading(view);
   const Bytes data_key = state::StoreKey(scope, state::KeyKind::kData, key);
   ASSIGN_OR_RETURN(const auto raw, view.Get(data_key));
   if (!raw) return std::nullopt;

@@ -19,7 +19,8 @@ def disk_bytes(node):
 class Compact(RepairTest):
     def setUp(self):
         super().setUp()
-        self.start_cluster(store={'reserve_bytes': '4M'})
+        # At this version large values are in data.mdb, and only a compaction frees their space.
+        self.start_cluster(version=2, store={'reserve_bytes': '4M'})
         self.put_all(count=50)
         self.bulk = os.urandom(MIB)
         for number in range(BULK):

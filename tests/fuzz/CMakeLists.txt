@@ -54,6 +54,7 @@ metaring_fuzz(search 1024 DEPS metaring_fs_search metaring_fs_test_volume metari
 metaring_fuzz(user_input 1024 DEPS metaring_ctl_store)
 metaring_fuzz(splits 256 DEPS metaring_strong)
 metaring_fuzz(syscall_line 256 DEPS metaring_fs_mount)
+metaring_fuzz(values 256 DEPS metaring_store)
 metaring_fuzz(watch 1024 DEPS metaring_client metaring_rpc)
 
 get_property(targets GLOBAL PROPERTY METARING_FUZZ_TARGETS)

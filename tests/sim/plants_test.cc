@@ -5,17 +5,15 @@
 // that too little happens in a run.
 #include <gtest/gtest.h>
 
-#include <atomic>
 #include <iostream>
 #include <ostream>
 
 #include "kvnode/base/plant.h"
+#include "tests/sim/planted.h"
 #include "tests/sim/simulation.h"
 
 namespace metaring {
 namespace {
-
-std::atomic<Plant> planted = Plant::kNone;
 
 struct Bug {
   const char* name;

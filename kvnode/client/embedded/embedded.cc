@@ -177,6 +177,7 @@ Result<std::unique_ptr<Embedded>> Finish(Parts parts, Disk& disk, EmbeddedOption
   options.log.payload_bytes_max = state::kTransactionBytesMax + (64 << 10);
   ASSIGN_OR_RETURN(parts.log, log::OpenLog(disk, options.log));
   RETURN_IF_ERROR(Replay(*parts.log, *parts.store));
+  parts.store->EnableValueFiles();
   auto form = std::make_unique<EmbeddedForm>(std::move(parts), options, clock);
   RETURN_IF_ERROR(form->EraseUnnamed());
   return form;
@@ -190,7 +191,9 @@ Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
   ASSIGN_OR_RETURN(parts.directory, store::OpenDirectory(directory, options.if_missing));
   ASSIGN_OR_RETURN(parts.owned_disk,
                    OpenPosixDisk(parts.directory->path() + "/log", Renames::kReserved));
-  ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), options.store));
+  store::StoreOptions store_options = options.store;
+  store_options.value_files.log_directory = parts.directory->path() + "/log";
+  ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), store_options));
   Disk& disk = *parts.owned_disk;
   return Finish(std::move(parts), disk, options, clock);
 }

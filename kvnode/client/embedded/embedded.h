@@ -73,7 +73,7 @@ class Embedded {
   virtual Status Flush() = 0;
 };
 
-// Opens `directory`/{FORMAT,log/,data.mdb}, or makes it, and replays the log.
+// Opens `directory`/{FORMAT,log/,data.mdb,values/}, or makes it, and replays the log.
 Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
                                                const EmbeddedOptions& options, const Clock& clock);
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/state/logged_values.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::client {
@@ -172,6 +173,12 @@ Result<TransactReply> EmbeddedKv::Commit(const Body& body, log::SpaceUse use) {
   const CommitQueue::ApplyFunction apply = [&](store::Txn& txn,
                                                uint64_t version) -> Result<TransactReply> {
     ASSIGN_OR_RETURN(const int64_t log_time, core_.log_times.Advance(txn, scope_, step));
+    if (payload.size() >= store::kLargeValueBytes) {
+      // The version is the end of the record, padding included.
+      const auto end = core_.log.Share(log::Lsn(version - store::kLargeValueBytes));
+      if (end) state::NoteLoggedValues(txn, payload, *end, state::ValuesOf(body));
+    }
+    const store::ReadScope reading(txn);
     Result<TransactReply> applied = core_.machine.Apply(txn, scope_, log_time, version, body);
     due = core_.machine.TakeDue();
     return applied;

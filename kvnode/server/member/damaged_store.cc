@@ -95,6 +95,7 @@ Status Salvage(const Config& config) {
   store::StoreOptions options;
   options.map_bytes = static_cast<uint64_t>(config.map_bytes);
   options.reserve_bytes = 0;
+  options.value_files.is_detached = true;
   ASSIGN_OR_RETURN(const auto lost, store::SalvageFile(directory, copy, options.map_bytes));
   ASSIGN_OR_RETURN(auto salvaged, store::OpenLmdbStore(copy, options));
   ASSIGN_OR_RETURN(const auto incomplete, strong::MarkIncomplete(*salvaged, lost));
@@ -126,7 +127,7 @@ Status SetEverythingAside(const std::string& directory) {
   for (const std::string& each : {aside, incoming, aside, directory}) {
     RETURN_IF_ERROR(SyncPath(each));
   }
-  for (const char* const name : {"NODE", "MAP", "log", "data.mdb", "lock.mdb", "eventual",
+  for (const char* const name : {"NODE", "MAP", "log", "data.mdb", "lock.mdb", "values", "eventual",
                                  "EVENTUAL", "EVENTUAL.lost", kDamageMark}) {
     const std::string from = fmt::format("{}/{}", directory, name);
     if (PathExists(from)) RETURN_IF_ERROR(MovePath(from, fmt::format("{}/{}", incoming, name)));
@@ -151,11 +152,13 @@ Result<bool> OthersCanRebuild(const std::string& directory) {
   return std::count_if(state->map.nodes.begin(), state->map.nodes.end(), is_member) > 2;
 }
 
+// A file with several links is shared out among them.
 uint64_t BlockBytes(const std::string& path) {
   constexpr uint64_t kStatBlockBytes = 512;
   struct stat found {};
   if (::lstat(path.c_str(), &found) != 0 || !S_ISREG(found.st_mode)) return 0;
-  return static_cast<uint64_t>(found.st_blocks) * kStatBlockBytes;
+  return static_cast<uint64_t>(found.st_blocks) * kStatBlockBytes /
+         std::max<nlink_t>(found.st_nlink, 1);
 }
 
 }  // namespace
@@ -223,7 +226,7 @@ uint64_t BytesBelow(const std::string& path) {
 
 uint64_t DataBytes(const std::string& directory) {
   return BlockBytes(directory + "/data.mdb") + BytesBelow(directory + "/log") +
-         BytesBelow(directory + "/eventual");
+         BytesBelow(directory + "/values") + BytesBelow(directory + "/eventual");
 }
 
 std::string NewSetAsideName(const std::string& directory, const std::string& prefix,

@@ -9,6 +9,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/map_file.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/member/damaged_store.h"
 #include "kvnode/server/member/integrity_options.h"
 #include "kvnode/server/member/saved_replica.h"
@@ -90,7 +91,9 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
   RETURN_IF_ERROR(CheckDirectory(state_.map, identity_, path));
   ASSIGN_OR_RETURN(log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   ASSIGN_OR_RETURN(spool_, OpenPosixDisk(path + "/spool"));
-  ASSIGN_OR_RETURN(store_, store::OpenLmdbStore(path, StoreOptionsOf(config_)));
+  store::StoreOptions store_options = StoreOptionsOf(config_);
+  store_options.value_files.log_directory = path + "/log";
+  ASSIGN_OR_RETURN(store_, store::OpenLmdbStore(path, store_options));
   log::LogOptions log_options = LogOptionsOf(config_, strong::EngineOptions());
   // Two others can give back what was lost, and are a majority meanwhile.
   log_options.mends_damage =
@@ -117,6 +120,10 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
   options.election_rank = [&map](GroupId group, NodeId leader, NodeId node) {
     const auto view = map.Get();
     return view == nullptr ? uint8_t{0} : cluster::ElectionRank(*view, group, leader, node);
+  };
+  options.allows_value_files = [&map] {
+    const auto view = map.Get();
+    return view != nullptr && view->map().version >= placement::kClusterVersion3;
   };
   // Less than a rank, so that those who try again stay in that order.
   options.raft.jitter_ticks = 1;

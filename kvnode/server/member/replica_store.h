@@ -3,7 +3,8 @@
 // ReplicaStore: what of a node is on disk, open: the directory with its lock, the log, the store,
 // and the engine that runs on them.
 //
-//   DIRECTORY/FORMAT LOCK data.mdb   store/directory.h, store
+//   DIRECTORY/FORMAT LOCK            store/directory.h
+//   DIRECTORY/data.mdb values/       store
 //   DIRECTORY/log/                   the engine's log
 //   DIRECTORY/spool/                 snapshots on their way; emptied at the start
 //   DIRECTORY/MAP                    cluster/map_file.h

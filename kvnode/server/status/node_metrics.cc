@@ -222,6 +222,8 @@ void AddStore(Families& families, const store::Store& store) {
   families
       .Gauge("metaring_store_free_bytes", "Free bytes inside the data file, available for reuse.")
       .Add(Number(usage.bytes_free));
+  families.Gauge("metaring_store_value_bytes", "Bytes of large values in value files.")
+      .Add(Number(usage.value_bytes));
   families
       .Gauge("metaring_store_overlay_bytes", "Bytes of changes not yet flushed to the data file.")
       .Add(Number(usage.overlay_bytes));

@@ -49,6 +49,9 @@ struct EngineOptions {
   // led yet): each has another one, on all nodes by the same rule. Null: all have the first.
   std::function<uint8_t(GroupId group, NodeId leader, NodeId node)> election_rank;
 
+  // Whether no node will roll back to a release without value files. Null: one might.
+  std::function<bool()> allows_value_files;
+
   uint64_t payload_bytes_max = 64 << 20;      // of applied entries in memory, for followers
   size_t payloads_max = 1 << 18;              // their number
   uint64_t staged_bytes_max = 16 << 20;       // not yet durable; then proposals are refused

@@ -51,6 +51,12 @@ bool Shared::ChecksAllowed() {
   return checks_allowed;
 }
 
+void Shared::UpdateValueFiles() {
+  if (uses_value_files || !options.allows_value_files || !options.allows_value_files()) return;
+  uses_value_files = true;
+  world.store.EnableValueFiles();
+}
+
 void Shared::UpdateTermIds() {
   const auto& accepted = options.integrity.peers_accept_term_ids;
   host.uses_term_ids = host.uses_term_ids || (accepted && accepted());

@@ -39,6 +39,8 @@ struct Shared {
   bool ChecksAllowed();
   // Copies IntegrityOptions::peers_accept_term_ids to `host`. Once true it stays so.
   void UpdateTermIds();
+  // Enables the store's value files once EngineOptions::allows_value_files holds.
+  void UpdateValueFiles();
   DiskState DiskOf(NodeId of) const;
   bool IsBlocked(NodeId of) const { return DiskOf(of) != DiskState::kWell; }
   // After each input to a core: what it says is done in the next round. Brings the entries in line
@@ -95,6 +97,7 @@ struct Shared {
   bool heartbeats_stale = true;       // who is led with whom has changed
   bool failed = false;
   bool checks_allowed = false;
+  bool uses_value_files = false;
   bool rolled_back = false;  // this process has learned that its data directory is an old copy
   bool scrub_soon = false;   // there is a reason to compare all replicas
   std::set<GroupId> diverged;

@@ -10,3 +10,7 @@ metaring_test(store_disk_full_test SOURCES disk_full_test.cc DEPS metaring_store
 metaring_test(store_crash_test
   SOURCES crash_test.cc faulty_disk.cc
   DEPS metaring_store ${CMAKE_DL_LIBS})
+metaring_test(store_value_files_test SOURCES value_files_test.cc DEPS metaring_store metaring_log)
+metaring_test(store_value_crash_test
+  SOURCES value_crash_test.cc faulty_disk.cc
+  DEPS metaring_store metaring_log ${CMAKE_DL_LIBS})

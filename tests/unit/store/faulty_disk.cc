@@ -2,6 +2,7 @@
 #include "tests/unit/store/faulty_disk.h"
 
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -54,7 +55,17 @@ ssize_t MeetFault(bool sync, size_t bytes, const WritePart& write_part) {
   return -2;
 }
 
+bool counts_file_calls = false;
+
+bool FileCallFails() {
+  return counts_file_calls && MeetFault(true, 0, [](size_t) { return ssize_t{0}; }) != -2;
+}
+
 }  // namespace
+
+void CountFileCalls() {
+  counts_file_calls = true;
+}
 
 void ArmFault(Fault fault, uint64_t nth, int error_number, bool syncs_only) {
   armed = {fault, nth, error_number, syncs_only};
@@ -109,6 +120,26 @@ int fdatasync(int fd) {
   const ssize_t met = metaring::store::MeetFault(true, 0, [](size_t) { return ssize_t{0}; });
   if (met != -2) return static_cast<int>(met);
   return metaring::store::armed.fault == metaring::store::Fault::kNone ? real(fd) : 0;
+}
+
+int fsync(int fd) {
+  static auto* const real = metaring::store::Real<decltype(::fsync)>("fsync");
+  return metaring::store::FileCallFails() ? -1 : real(fd);
+}
+
+int link(const char* from, const char* to) noexcept {
+  static auto* const real = metaring::store::Real<decltype(::link)>("link");
+  return metaring::store::FileCallFails() ? -1 : real(from, to);
+}
+
+int unlink(const char* path) noexcept {
+  static auto* const real = metaring::store::Real<decltype(::unlink)>("unlink");
+  return metaring::store::FileCallFails() ? -1 : real(path);
+}
+
+int fallocate(int fd, int mode, off_t offset, off_t length) {
+  static auto* const real = metaring::store::Real<decltype(::fallocate)>("fallocate");
+  return metaring::store::FileCallFails() ? -1 : real(fd, mode, offset, length);
 }
 
 }  // extern "C"
