@@ -5,6 +5,8 @@
 #include <bit>
 #include <new>
 
+#include "kvnode/base/copy_bytes.h"
+
 namespace metaring::store {
 namespace {
 
@@ -64,7 +66,7 @@ void Overlay::Write(uint64_t sequence, ByteView key, bool deleted, ByteView valu
   auto* const version = new (arena_.Allocate(sizeof(Version) + value.size()))
       Version{node->newest.load(std::memory_order_relaxed), sequence,
               static_cast<uint32_t>(value.size()), deleted};
-  std::copy(value.begin(), value.end(), version->data());
+  CopyBehindHeader(value, version->data());
   node->newest.store(version, std::memory_order_release);
   touched_.push_back(node);
   value_bytes_max_ = std::max(value_bytes_max_, value.size());

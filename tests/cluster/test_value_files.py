@@ -116,7 +116,7 @@ class OnThreeNodes(ValueFileTest):
         self.assertFalse((data_of(self.nodes[0]) / 'values').exists())
         self.nodes[0].start()
         self.await_healthy()
-        self.kvctl('cluster', 'upgrade')
+        self.kvctl('cluster', 'upgrade', '--yes')
         self.await_in_files(self.nodes[0], self.put(range(20, 60)) / 2)
         self.restart()
         self.assert_values(range(60))
