@@ -69,8 +69,10 @@ class OnThreeNodes(ValueFileTest):
         for number in range(150):
             if number % 11 != 0:
                 self.keyspace.delete(f'large-{number}')
-        wait_until(lambda: all(allocated_bytes(data_of(node)) < 0.35 * size for node in self.nodes),
-                   'the space is free')
+        for node in self.nodes:
+            wait_until(lambda: allocated_bytes(data_of(node) / 'values') < 0.15 * size,
+                       'the space is free')
+            self.assertLess(allocated_bytes(data_of(node) / 'log'), 0.3 * size)
         self.kvctl('cluster', 'compact')
         self.restart()
         self.assert_values(range(0, 150, 11))
