@@ -33,12 +33,14 @@ DURABLE = {
     "mkdir", "create", "setxattr", "chmod", "rename", "rename-across", "unlink", "rmdir",
 }  # fmt: skip
 FDATASYNC_SHARE = 1.3
-OVERVIEW_SIDES = ["fusefs-three", "writeback", "previous", "moosefs", "seaweedfs", "ceiling"]
+OVERVIEW_SIDES = ["fusefs-three", "writeback", "previous", "moosefs", "moosefs-three", "seaweedfs",
+                  "ceiling"]
 SIDES_HELP = """nullfs, nullfs-flush (told of each close, as fusefs is), nullfs-durable (and each
 change on disk before its answer), fusefs (embedded), fusefs-writeback, ceiling (embedded on tmpfs),
 fusefs-tls (on one node), fusefs-three (on three), writeback (on three, with -o writeback), previous
-and previous-writeback (three nodes of --previous-dir), moosefs, seaweedfs, plain (a directory in
-the scratch directory); +fsync after a name passes --fsync (default: nullfs fusefs)"""
+and previous-writeback (three nodes of --previous-dir), moosefs, moosefs-three (three copies, with
+fsync), seaweedfs, plain (a directory in the scratch directory); +fsync after a name passes --fsync
+(default: nullfs fusefs)"""
 
 
 def bench(setup, side, args, fsync):

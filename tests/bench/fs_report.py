@@ -10,14 +10,15 @@ Rates = dict[str, dict[str, list[float]]]
 SIDE_TITLES = {
     "fusefs-three": "Default", "writeback": "Write-back", "previous": "Previous release",
     "previous-writeback": "Previous write-back",
-    "moosefs": "MooseFS", "seaweedfs": "SeaweedFS", "ceiling": "Ceiling",
+    "moosefs": "MooseFS", "moosefs-three": "MooseFS, three copies", "seaweedfs": "SeaweedFS",
+    "ceiling": "Ceiling",
 }
 STEP_TITLES = {
     "stat-cold": "cold stat", "create-shared": "create in one directory", "tar-x": "tar x, files",
     "rm-rf": "rm -rf, files", "write-large": "large file, MB", "fill": "create all files",
 }
 RATIOS = (("writeback", "moosefs"), ("fusefs-three", "moosefs"), ("fusefs-three", "previous"),
-          ("writeback", "previous-writeback"))
+          ("writeback", "previous-writeback"), ("fusefs-three", "moosefs-three"))
 
 
 def median_ratio(numerators: list[float], denominators: list[float]) -> float:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Starts the servers of MooseFS and SeaweedFS, each with one copy of the data and no fsync.
+"""Starts the servers of MooseFS and SeaweedFS, by default with one copy of the data and no fsync.
 
 Both run in a private network namespace, so they need root and can reach no other host. Each
 function yields a MountCommand.
@@ -62,23 +62,43 @@ def _moosefs_command(program: str, directory: pathlib.Path, **settings: object) 
 
 @contextlib.contextmanager
 def moosefs(directory: pathlib.Path, attributes_s: float, entries_s: float,
-            missing_s: float) -> Iterator[MountCommand]:
-    """One master and one chunk server. The times are those of the kernel's caches."""
+            missing_s: float, copies: int = 1) -> Iterator[MountCommand]:
+    """One master, and one chunk server for each copy. Several copies are written with fsync, once
+    keep_moosefs_copies has been called. The times are those of the kernel's caches."""
     _require(["mfsmaster", "mfschunkserver", "mfsmount"],
              "install moosefs-master, moosefs-chunkserver and moosefs-client")
     network.isolate()
     (directory / "metadata.mfs").write_text("MFSM NEW")
     (directory / "exports").write_text("* / rw,alldirs,maproot=0\n")
-    (directory / "chunks").mkdir()
-    (directory / "disks").write_text(f"{directory / 'chunks'}\n")
     master = _moosefs_command("mfsmaster", directory, EXPORTS_FILENAME=directory / "exports")
-    chunks = _moosefs_command("mfschunkserver", directory, HDD_CONF_FILENAME=directory / "disks",
-                              MASTER_HOST=network.ADDRESS)
     options = (f"mfsattrcacheto={attributes_s:g},mfsentrycacheto={entries_s:g},"
                f"mfsdirentrycacheto={entries_s:g},mfsnegentrycacheto={missing_s:g},mfsnice=0")
-    with (_server(master, MOOSEFS_CHUNK_SERVERS_PORT, directory),
-          _server(chunks, MOOSEFS_CHUNK_PORT, directory)):
+    with contextlib.ExitStack() as servers:
+        servers.enter_context(_server(master, MOOSEFS_CHUNK_SERVERS_PORT, directory))
+        for port in range(MOOSEFS_CHUNK_PORT, MOOSEFS_CHUNK_PORT + copies):
+            own = directory / f"server-{port}"
+            (own / "chunks").mkdir(parents=True)
+            (own / "disks").write_text(f"{own / 'chunks'}\n")
+            chunks = _moosefs_command("mfschunkserver", own, HDD_CONF_FILENAME=own / "disks",
+                                      MASTER_HOST=network.ADDRESS, CSSERV_LISTEN_PORT=port,
+                                      HDD_FSYNC_BEFORE_CLOSE=int(copies > 1))
+            servers.enter_context(_server(chunks, port, own))
         yield lambda _: ["mfsmount", "-f", "-H", network.ADDRESS, "-o", options]
+
+
+def keep_moosefs_copies(mount: pathlib.Path, copies: int) -> None:
+    """Returns when new files get that many copies. Needs MooseFS 4."""
+    _require(["mfssetsclass", "mfsfileinfo"], "install moosefs-client")
+    subprocess.run(["mfssetsclass", f"{copies}CP", mount], check=True, stdout=subprocess.DEVNULL)
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while time.monotonic() < deadline:
+        (mount / "probe").unlink(missing_ok=True)
+        (mount / "probe").write_bytes(bytes(1 << 16))
+        shown = subprocess.run(["mfsfileinfo", mount / "probe"], check=True, capture_output=True)
+        if shown.stdout.count(b"status:VALID") == copies:
+            return
+        time.sleep(0.5)
+    raise TimeoutError(f"MooseFS does not keep {copies} copies: {shown.stdout.decode()}")
 
 
 def _await_seaweedfs_volumes(master_port: int) -> None:

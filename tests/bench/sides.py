@@ -252,16 +252,18 @@ def _previous(setup: Setup, name: str = "previous") -> contextlib.AbstractContex
 
 
 @contextlib.contextmanager
-def _peer(setup: Setup, name: str) -> Iterator[Side]:
+def _peer(setup: Setup, name: str, copies: int = 1) -> Iterator[Side]:
     with _scratch(setup) as scratch:
-        if name == "moosefs":
+        if name.startswith("moosefs"):
             servers = peer_filesystems.moosefs(scratch, setup.attr_timeout, setup.entry_timeout,
-                                               setup.negative_timeout)
+                                               setup.negative_timeout, copies)
         else:
             servers = peer_filesystems.seaweedfs(scratch)
         with servers as command, _network_mount(name, scratch, command, subprocess.DEVNULL) as side:
             # This waits until the chunk server of MooseFS has registered.
             (side.directory / "probe").write_bytes(bytes(1 << 16))
+            if copies > 1:
+                peer_filesystems.keep_moosefs_copies(side.directory, copies)
             yield side
 
 
@@ -285,6 +287,7 @@ SIDES = {
     "previous-writeback": lambda setup: _previous(setup.with_writeback(), "previous-writeback"),
     "ceiling": lambda setup: _fusefs(dataclasses.replace(setup, scratch=TMPFS)),
     "moosefs": functools.partial(_peer, name="moosefs"),
+    "moosefs-three": functools.partial(_peer, name="moosefs-three", copies=3),
     "seaweedfs": functools.partial(_peer, name="seaweedfs"),
     "plain": _plain,
 }
