@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// A copy of bytes that avoids a slow path of the C library.
 #ifndef METARING_KVNODE_BASE_COPY_BYTES_H_
 #define METARING_KVNODE_BASE_COPY_BYTES_H_
 

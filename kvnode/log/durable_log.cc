@@ -12,17 +12,12 @@
 #include "kvnode/log/segment_reader.h"
 
 namespace metaring::log {
-namespace {
-
-// Files that are never shared. On a full disk the log writes to one while it recycles the other.
-constexpr size_t kOwnFilesMin = 2;
-
-}  // namespace
 
 DurableLog::DurableLog(Disk& disk, const LogOptions& options, uint64_t file_bytes)
     : options_(options),
       capacity_(file_bytes - kSegmentHeaderBytes),
       reserve_bytes_(options.spare_segments * (capacity_ / 2)),
+      own_files_min_(2 + (reserve_bytes_ + RecordBytes(options.payload_bytes_max)) / capacity_),
       files_(disk, file_bytes) {}
 
 DurableLog::~DurableLog() {
@@ -189,7 +184,11 @@ bool DurableLog::IsSharing() const {
 
 // While sharing, a roll must leave enough files for the new segment to be shared at once.
 size_t DurableLog::SparesWanted() const {
-  return std::max<size_t>(options_.spare_segments, IsSharing() ? kOwnFilesMin + 1 : 0);
+  return std::max<size_t>(options_.spare_segments, IsSharing() ? own_files_min_ + 1 : 0);
+}
+
+size_t DurableLog::SparesKept() const {
+  return std::max<size_t>(options_.spare_segments, shared_.size() != 0 ? own_files_min_ : 0);
 }
 
 // Gets one more spare, or takes the outcome of the thread that is at it.
@@ -370,7 +369,7 @@ Result<Segment> DurableLog::HolderOf(Lsn position) const {
 std::optional<FilePlace> DurableLog::Share(Lsn inside) {
   const MutexLock lock(mutex_);
   if (failed_ || inside >= durable()) return std::nullopt;
-  const bool may_add = segments_.size() + spares_.size() > shared_.size() + kOwnFilesMin;
+  const bool may_add = segments_.size() + spares_.size() > shared_.size() + own_files_min_;
   return shared_.Share(inside, next_, may_add);
 }
 
@@ -390,7 +389,7 @@ Status DurableLog::LetGo(const Segment& segment) {
     MutexLock lock(mutex_);
     const bool is_shared = shared_.Release(segment) && !IsPlanted(Plant::kSharedSegmentRecycled);
     recycle = !is_shared && segment.file_bytes == files_.file_bytes() &&
-              spares_.size() < options_.spare_segments + options_.recycled_segments_max &&
+              spares_.size() < SparesKept() + options_.recycled_segments_max &&
               segment.start >= recycle_from_;
   }
   if (!recycle) return files_.Remove(segment);
@@ -425,7 +424,7 @@ void DurableLog::ReleaseSpares() {
   {
     const MutexLock lock(mutex_);
     recycle_from_ = next_;
-    for (; spares_.size() > options_.spare_segments; spares_.pop_back()) {
+    for (; spares_.size() > SparesKept(); spares_.pop_back()) {
       surplus.push_back(std::move(spares_.back()));
     }
   }

@@ -63,6 +63,7 @@ class DurableLog final : public Log {
   uint64_t TailRoom() const REQUIRES(mutex_);
   bool IsSharing() const REQUIRES(mutex_);
   size_t SparesWanted() const REQUIRES(mutex_);
+  size_t SparesKept() const REQUIRES(mutex_);
   bool Fits(uint64_t record_bytes) const REQUIRES(mutex_);
   bool Admits(uint64_t record_bytes, SpaceUse use) const REQUIRES(mutex_);
   Lsn Queue(RecordKind kind, GroupId group, uint8_t type, ByteView payload) REQUIRES(mutex_);
@@ -79,6 +80,9 @@ class DurableLog final : public Log {
   const LogOptions options_;
   const uint64_t capacity_;       // of new segments
   const uint64_t reserve_bytes_;  // of room that kNormal leaves
+  // Files that are never shared, so that the log accepts appends on a full disk: a full tail, and
+  // spares for the reserve and the largest record.
+  const size_t own_files_min_;
   SegmentFiles files_;
   Lsn opened_end_;  // set by Open: where Replay ends
 

@@ -110,11 +110,16 @@ void Truncator::SetReachable(NodeId peer, bool reachable) {
   }
 }
 
-bool Truncator::AllMembersFollow() const {
+bool Truncator::AllMembersFollow(log::Lsn up_to) const {
   for (const auto& [id, group] : shared_.groups) {
     for (const raft::Member& member : group.core.configuration().members()) {
       const bool hangs = shared_.DiskOf(member.node) == DiskState::kHangs;
       if (hangs || unreachable_.contains(member.node)) return false;
+    }
+    // A member that is receiving a snapshot will need the entries that follow it.
+    const LogIndex last = LastBefore(group.entries, up_to);
+    for (const raft::Progress& member : group.core.progress()) {
+      if (member.match() < last) return false;
     }
   }
   return true;
@@ -128,7 +133,7 @@ void Truncator::TrimShared() {
   trim_shared_at_ns_ = shared_.Now() + kPeriodNanos;
   const log::Lsn shared_end = shared_.world.log.stats().shared_end;
   const log::Lsn followed = std::exchange(followed_end_, {});
-  if (shared_end == log::Lsn() || !AllMembersFollow()) return;
+  if (shared_end == log::Lsn() || !AllMembersFollow(followed)) return;
   followed_end_ = shared_.stage.end();
   trim_to_ = std::max(trim_to_, std::min(followed, shared_end));
 }

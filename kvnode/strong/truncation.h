@@ -35,7 +35,7 @@ class Truncator {
 
   bool Due() const;
   void TrimShared();
-  bool AllMembersFollow() const;
+  bool AllMembersFollow(log::Lsn up_to) const;
   bool Release(Group& group);
   bool ReleaseEntries(Group& group);
   void Finish();

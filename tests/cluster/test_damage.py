@@ -74,11 +74,11 @@ class DamagedLog(ClusterTest):
 class DamagedRecord(ClusterTest):
     def damaged(self, marker):
         """Flips a bit in every copy of `marker` that the store holds of an unmounted volume."""
-        store = self.volume.data / 'data.mdb'
-        places = find_all(store, marker)
+        files = [self.volume.data / 'data.mdb', *self.volume.data.glob('values/*')]
+        places = [(path, offset) for path in files for offset in find_all(path, marker)]
         self.assertTrue(places, marker)
-        for offset in places:
-            flip(store, offset)
+        for place in places:
+            flip(*place)
 
     def test_small_content(self):
         self.volume = self.mount()

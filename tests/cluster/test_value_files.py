@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Large values in value files, on real nodes: written once, freed, repaired, and safe in a crash."""
+"""Value files on real nodes: large values are written once, freed, repaired and safe in a crash."""
 
 import os
 import pathlib
@@ -72,7 +72,7 @@ class OnThreeNodes(ValueFileTest):
         for node in self.nodes:
             wait_until(lambda: allocated_bytes(data_of(node) / 'values') < 0.15 * size,
                        'the space is free')
-            self.assertLess(allocated_bytes(data_of(node) / 'log'), 0.3 * size)
+            self.assertLess(allocated_bytes(data_of(node) / 'log'), 0.35 * size)
         self.kvctl('cluster', 'compact')
         self.restart()
         self.assert_values(range(0, 150, 11))

@@ -64,6 +64,43 @@ TEST(LogSpace, SegmentsThatAreLetGoTogetherAreAllUsedAgain) {
   EXPECT_EQ(disk.used_bytes(), used);
 }
 
+// The store keeps the shared files, so releasing them frees nothing.
+TEST(LogSpace, ALogThatHasSharedItsSegmentsStillRotatesOnAFullDisk) {
+  for (const uint64_t payload_bytes_max : {20'000U, 40'000U}) {
+    sim::SimDisk disk;
+    LogOptions options = SmallOptions();
+    options.payload_bytes_max = payload_bytes_max;
+    auto log = MustOpen(disk, options);
+    int shared = 0;
+    for (int i = 0; i < 20; ++i) {
+      if (log->Share(MustWrite(*log, Bytes(18'000, 'v')).begin)) ++shared;
+    }
+    EXPECT_GT(shared, 10);
+    log->ReleaseSpares();
+    for (int i = 0; i < 40; ++i) {
+      ASSERT_TRUE(log->TruncateBefore(log->durable()));
+      disk.SetCapacity(disk.used_bytes());
+      ASSERT_TRUE(log->CheckSpace(payload_bytes_max, SpaceUse::kNormal)) << i;
+      (void)log->Share(MustWrite(*log, Bytes(18'000, 'v')).begin);
+    }
+  }
+}
+
+TEST(LogSpace, ASegmentWithMostlySmallRecordsIsNotShared) {
+  sim::SimDisk disk;
+  LogOptions options = SmallOptions();
+  options.spare_segments = 8;
+  auto log = MustOpen(disk, options);
+  for (int i = 0; i < 20; ++i) MustWrite(*log, Bytes(1'000, 's'));
+  const Entry first = MustWrite(*log, Bytes(17'000, 'v'));
+  EXPECT_FALSE(log->Share(first.begin));
+  MustWrite(*log, Bytes(17'000, 'v'));
+  EXPECT_FALSE(log->Share(Lsn(first.begin.value() - 8)));
+  const auto place = log->Share(first.begin);
+  ASSERT_TRUE(place);
+  EXPECT_EQ((*disk.Open(place->file))->ReadAt(place->offset - 17'000, 17'000), first.payload);
+}
+
 TEST(LogSpace, EverythingAcceptedOnAFullDiskIsThere) {
   sim::SimDisk disk;
   auto log = MustOpen(disk);

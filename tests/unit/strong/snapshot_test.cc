@@ -56,6 +56,27 @@ TEST(Truncation, TheLogOfABusyGroupGoes) {
   EXPECT_EQ(cluster.Stored(1, "key99"), Bytes(20'000, static_cast<char>('a' + 1'999 % 26)));
 }
 
+TEST(Truncation, SharedSegmentsGoEarlyUnlessAMemberStillNeedsThem) {
+  EngineOptions options;
+  options.allows_value_files = [] { return true; };
+  for (const Bytes third : {"follows", "is down", "gets no entries"}) {
+    SCOPED_TRACE(third);
+    Cluster cluster(3, options);
+    cluster.Create({1, 2, 3});
+    const uint64_t leader = cluster.Leader();
+    const uint64_t other = leader % 3 + 1;
+    if (third == "is down") cluster.node(other).Crash();
+    cluster.network.filter = [&](NodeId, NodeId to, PeerMessage& message) {
+      if (third == "gets no entries" && to == NodeId(other)) message.groups.clear();
+      return true;
+    };
+    WriteMuch(cluster, leader, 500);
+    ASSERT_GT(cluster.node(leader).log().stats().shared_end, log::Lsn());
+    cluster.Run(50'000);
+    EXPECT_EQ(cluster.node(leader).log().stats().shared_end == log::Lsn(), third == "follows");
+  }
+}
+
 TEST(Truncation, AGroupThatCannotCommitPinsNothing) {
   Cluster cluster(3, SmallLog());
   const GroupId stuck = GroupOf(ClassId(2), kSlot);
