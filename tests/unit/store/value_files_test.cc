@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "kvnode/store/file_copy.h"
+#include "kvnode/store/format.h"
 #include "kvnode/store/value_format.h"
 #include "tests/unit/store/logged_store.h"
 
@@ -88,6 +89,25 @@ class ValueFilesTest : public testing::Test {
   Random random_{33};
   Model model_;
 };
+
+Bytes FromHex(ByteView hex) {
+  Bytes bytes;
+  for (; !hex.empty(); hex.remove_prefix(2)) {
+    bytes.push_back(static_cast<char>(std::stoi(Bytes(hex.substr(0, 2)), nullptr, 16)));
+  }
+  return bytes;
+}
+
+TEST(ValueFormat, TheBytesOfVersion2AreFixed) {
+  EXPECT_EQ(EncodeReference({7, 4096, 65536, "h", "t"}),
+            FromHex("ffff76616c7265660780208080040168017453eca496e0b795d4"));
+  EXPECT_EQ(EncodeExtents(7, {{4096, 65536}, {69642, 20}}),
+            FromHex("80208080040a146f4902022a175820"));
+  EXPECT_EQ(EncodeMeta({1, 2, 3, 7, 4, 5}),
+            FromHex("02000000010000000000000002000000000000000300000000000000"
+                    "070000000000000004000000000000000500000000000000583c34d0dca984e2"));
+  EXPECT_EQ(ValueFileName(26), "000000000000001a");
+}
 
 TEST(ValueWorkload, AgreesWithTheModel) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
