@@ -62,6 +62,7 @@ Result<BlockIndexes> ExistingBlocks(const Context& ctx, const Inode& inode, uint
   scan.end = keys::Block(inode.ino, inode.generation, end);
   scan.limit = state::kScanLimitMax;
   scan.keys_only = true;
+  scan.keep_damaged = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {

@@ -198,6 +198,7 @@ Status ShrinkInSteps(const Context& ctx, const InodeRef& ref, int64_t size) {
   scan.end = keys::Block(inode.ino, inode.generation, BlocksEnd(inode, block_bytes));
   scan.limit = kBatchItemsMax;
   scan.keys_only = true;
+  scan.keep_damaged = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     if (!page.items.empty()) {

@@ -14,6 +14,7 @@ Result<std::optional<keys::Note>> FindNote(const Context& ctx, Ino ino) {
   scan.begin = keys::LeftoverNotePrefix(SessionId{}, ino.value());
   scan.limit = 1;
   scan.keys_only = true;
+  scan.keep_damaged = true;
   ASSIGN_OR_RETURN(const client::ScanPage page, ctx.kv.Scan(scan));
   if (page.items.empty()) return std::nullopt;
   return keys::ParseLeftoverNote(page.items[0].key);

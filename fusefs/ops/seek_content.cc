@@ -32,6 +32,7 @@ Result<uint64_t> FindBlock(const Context& ctx, const Inode& inode, uint64_t firs
   scan.end = keys::Block(inode.ino, inode.generation, end);
   scan.limit = what == Seek::kData ? 1 : 1000;
   scan.keys_only = true;
+  scan.keep_damaged = true;
   uint64_t next = first;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));

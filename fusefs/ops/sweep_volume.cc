@@ -17,6 +17,7 @@ Status DropSessions(const Context& ctx, Bytes prefix) {
   scan.one_place = true;
   scan.begin = std::move(prefix);
   scan.keys_only = true;
+  scan.keep_damaged = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) RETURN_IF_ERROR(ctx.kv.Delete(item.key));
@@ -39,6 +40,7 @@ class Eraser {
     scan.begin = keys::BlockPrefix(content.ino, content.generation);
     scan.limit = kBatchItemsMax;
     scan.keys_only = true;
+    scan.keep_damaged = true;
     do {
       ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
       for (client::ScanItem& item : page.items) {
@@ -73,6 +75,7 @@ Result<uint64_t> SweepContents(const Context& ctx) {
   scan.one_place = true;
   scan.begin = keys::ReclaimPrefix();
   scan.keys_only = true;
+  scan.keep_damaged = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {

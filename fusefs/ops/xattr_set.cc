@@ -32,6 +32,7 @@ Result<std::vector<client::ScanItem>> LoadLargeXattrs(const Context& ctx, const 
   scan.begin = keys::LargeXattrPrefix(stored.home(), stored.inode.ino);
   scan.limit = kXattrCountMax;
   scan.keys_only = keys_only;
+  scan.keep_damaged = keys_only;
   size_t bytes = 0;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));

@@ -212,7 +212,7 @@ Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteVie
   ASSIGN_OR_RETURN(const auto raw, txn.Get(data_key));
   if (!raw) return {};
   if (mark != 0 && IsSeenAt(mark, data_key, *raw)) {
-    txn.Put(KeptKey(scope, mark, user_key), *raw);
+    txn.PutCopy(KeptKey(scope, mark, user_key), *raw, data_key);
   } else if (chunks && !stays_in_history) {
     DropChunksOf(txn, scope, data_key, *raw);
   }
@@ -241,11 +241,10 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   for (const Kept& each : kept.items) {
     const ByteView user_key = ByteView(each.key).substr(kKeptPrefixBytes);
     const Bytes data_key = StoreKey(scope, KeyKind::kData, user_key);
+    const bool is_still_needed = before != 0 && IsSeenAt(before, data_key, each.raw);
+    if (is_still_needed) txn.PutCopy(KeptKey(scope, before, user_key), each.raw, each.key);
     txn.Delete(each.key);
-    if (before != 0 && IsSeenAt(before, data_key, each.raw)) {
-      txn.Put(KeptKey(scope, before, user_key), each.raw);
-      continue;
-    }
+    if (is_still_needed) continue;
     const auto stored = DecodeStored(data_key, each.raw);
     if (!stored || !stored->chunked) continue;
     ASSIGN_OR_RETURN(const auto in_history,

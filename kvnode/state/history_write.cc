@@ -79,8 +79,9 @@ Result<bool> Machine::AddVersion(store::Txn& txn, Scope scope, const Change& cha
   const bool moves = !is_again && CountRetained(versions, retention->policy, time_ms) > 1 &&
                      versions[1].kind == ChangeKind::kPut;
   if (moves) {
-    ASSIGN_OR_RETURN(const auto old, txn.Get(StoreKey(scope, KeyKind::kData, change.key)));
-    if (old) txn.Put(OldVersionKey(scope, versions[1].version, change.key), *old);
+    const Bytes data_key = StoreKey(scope, KeyKind::kData, change.key);
+    ASSIGN_OR_RETURN(const auto old, txn.Get(data_key));
+    if (old) txn.PutCopy(OldVersionKey(scope, versions[1].version, change.key), *old, data_key);
   }
   RETURN_IF_ERROR(StoreVersions(txn, scope, change.key, std::move(list), time_ms));
   return moves;

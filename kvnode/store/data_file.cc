@@ -11,7 +11,6 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/store/file_copy.h"
-#include "kvnode/store/value_table.h"
 
 namespace metaring::store {
 namespace {
@@ -92,10 +91,11 @@ Status DataFile::CheckValueDirectory() const {
   const std::string& path = value_files_.directory();
   if (::access(path.c_str(), R_OK | W_OK | X_OK) == 0) return {};
   if (errno != ENOENT) return Fail(ErrnoError(errno, "access " + path));
-  return Fail(ErrorCode::kCorrupt,
-              fmt::format("{} is missing, but data.mdb keeps {} bytes of values there; a copy of a "
-                          "data directory must include it",
-                          path, meta_.value_bytes));
+  return Fail(
+      ErrorCode::kCorrupt,
+      fmt::format("{} is missing, but data.mdb keeps {} bytes of values there; put it back, or "
+                  "create it empty to treat those values as damaged",
+                  path, meta_.value_bytes));
 }
 
 Status DataFile::OpenFile() {
@@ -201,7 +201,8 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
   meta.applied = applied;
   ASSIGN_OR_RETURN(WriteTxn txn, env_->BeginWrite());
   const uint64_t commit = txn.id();
-  ValueTable table(placement_->added);
+  ValueTable table;
+  for (const auto& [file, extents] : placement_->added) table.AddFile(file);
   KeyTreeWriter::OnOldValue on_old_value;
   if (meta.files != 0) on_old_value = [&table](ByteView old) { table.Release(old); };
   {
@@ -210,7 +211,7 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
     OverlayCursor write(overlay, UINT64_MAX);
     for (write.SeekFirst(); write.Valid(); write.Next()) {
       RETURN_IF_ERROR(write.deleted() ? writer.Delete(write.key())
-                                      : PutValue(writer, write.key(), write.value()));
+                                      : PutValue(writer, table, write.key(), write.value()));
     }
     RETURN_IF_ERROR(table.Write(cursor, writer, reclaimer_->removed(), meta));
     RETURN_IF_ERROR(cursor.Put(kMetaKey, EncodeMeta(meta)));
@@ -227,15 +228,14 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
   return CountUse();
 }
 
-Status DataFile::PutValue(KeyTreeWriter& writer, ByteView key, ByteView value) {
+Status DataFile::PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key, ByteView value) {
   run_pages_ = std::max(run_pages_, PagesOfValue(value.size()));
+  Bytes reference;
   if (value.size() >= options_.value_files.value_bytes_min) {
     const auto placed = placement_->references.find(value.data());
-    if (placed != placement_->references.end()) {
-      return writer.Put(key, EncodeReference(placed->second));
-    }
+    if (placed != placement_->references.end()) value = reference = EncodeReference(placed->second);
   }
-  if (ParseReference(value)) return writer.Put(key, EncodeReference({.head = value}));
+  table.Add(value);
   return writer.Put(key, value);
 }
 

@@ -22,6 +22,7 @@
 #include "kvnode/store/overlay.h"
 #include "kvnode/store/store.h"
 #include "kvnode/store/value_reclaimer.h"
+#include "kvnode/store/value_table.h"
 #include "kvnode/store/value_writer.h"
 
 namespace metaring::store {
@@ -79,7 +80,7 @@ class DataFile {
   Status OpenFile();
   Status CheckValueDirectory() const;
   Status PlaceValues(const Overlay& overlay, bool uses_value_files);
-  Status PutValue(KeyTreeWriter& writer, ByteView key, ByteView value);
+  Status PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key, ByteView value);
   Status SwitchToCopy();
   bool WasForWantOfSpace(const Error& error);
   Status WriteOnce(const Overlay& overlay, uint64_t applied);

@@ -61,12 +61,11 @@ class CopyWriter {
     for (const auto& [file, ranges] : references_) {
       Extents extents;
       for (const auto& [offset, length] : ranges) {
-        if (!IsUnused(extents, offset, length)) {
-          return Fail(ErrorCode::kCorrupt, "data.mdb has two references to one value");
+        if (!AddReference(extents, offset, length)) {
+          return Fail(ErrorCode::kCorrupt, "data.mdb has references to overlapping values");
         }
-        extents.emplace(offset, length);
-        meta_.value_bytes += length;
       }
+      meta_.value_bytes += BytesOf(extents);
       ++meta_.files;
       meta_.last_file = std::max(meta_.last_file, file);
       const Bytes row = EncodeExtents(file, extents);

@@ -143,7 +143,15 @@ class LmdbStoreTxn : public Txn {
   LoadedValues* loaded_values() const override { return snapshot_.loaded_values(); }
   void Put(ByteView key, ByteView value) override {
     CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax && value.size() <= kValueBytesMax);
-    overlay_.Put(snapshot_.sequence(), key, value);
+    const Bytes escaped = ParseReference(value) ? EncodeReference({.head = value}) : Bytes();
+    overlay_.Put(snapshot_.sequence(), key, escaped.empty() ? value : escaped);
+  }
+  // The source keeps the extent in use at least until the flush that also stores the copy.
+  void PutCopy(ByteView key, ByteView value, ByteView source) override {
+    const auto stored = snapshot_.GetStored(source);
+    if (!stored || !*stored || !ParseReference(**stored)) return Put(key, value);
+    CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax);
+    overlay_.Put(snapshot_.sequence(), key, **stored);
   }
   void Delete(ByteView key) override {
     CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax);

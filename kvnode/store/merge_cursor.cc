@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/store/merge_cursor.h"
 
+#include <utility>
+
 namespace metaring::store {
 
 MergeCursor::MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence,
@@ -23,10 +25,10 @@ void MergeCursor::Next() {
 }
 
 ByteView MergeCursor::value() const {
-  if (reference_) {
-    load_status_ = value_files_.Load(*reference_, loaded_);
+  if (std::exchange(is_resolved_, true)) return value_;
+  if (const auto reference = ParseReference(value_)) {
+    load_status_ = value_files_.Load(*reference, loaded_);
     value_ = loaded_;
-    reference_.reset();
   }
   return value_;
 }
@@ -64,7 +66,7 @@ void MergeCursor::StepPastKey() {
 }
 
 void MergeCursor::Settle() {
-  reference_.reset();
+  is_resolved_ = false;
   for (;;) {
     Choose();
     const bool has_failed = base_.error() || !load_status_;
@@ -74,7 +76,6 @@ void MergeCursor::Settle() {
         return;
       case Source::kBase:
         value_ = base_.value();
-        reference_ = ParseReference(value_);
         return;
       case Source::kActive:
         if (!active_.deleted()) {

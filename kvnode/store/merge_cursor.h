@@ -44,8 +44,7 @@ class MergeCursor : public Cursor {
   Source source_ = Source::kNone;  // whose entry this is
   ByteView key_;
   const ValueFiles& value_files_;
-  // Set until value() has loaded the referenced value.
-  mutable std::optional<ValueReference> reference_;
+  mutable bool is_resolved_ = false;  // until then value_ may be a reference
   mutable ByteView value_;
   mutable Bytes loaded_;
   mutable Status load_status_;

@@ -38,20 +38,19 @@ Result<Snapshot> Snapshot::Take(const LayerBoard& board, const std::atomic<uint6
   }
 }
 
-std::optional<OverlayWrite> Snapshot::FindInOverlays(ByteView key) const {
+Result<std::optional<ByteView>> Snapshot::GetStored(ByteView key) const {
   for (const Overlay* overlay : {layers_->active.get(), layers_->frozen.get()}) {
     if (overlay == nullptr) continue;
-    if (const auto write = overlay->Find(key, sequence_)) return write;
+    if (const auto write = overlay->Find(key, sequence_)) {
+      if (write->deleted) return std::nullopt;
+      return write->value;
+    }
   }
-  return std::nullopt;
+  return KeyTreeGet(base_, key);
 }
 
 Result<std::optional<ByteView>> Snapshot::Get(ByteView key) const {
-  if (const auto write = FindInOverlays(key)) {
-    if (write->deleted) return std::nullopt;
-    return write->value;
-  }
-  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, KeyTreeGet(base_, key));
+  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, GetStored(key));
   const std::optional<ValueReference> reference = stored ? ParseReference(*stored) : std::nullopt;
   if (!reference) return stored;
   RETURN_IF_ERROR(layers_->value_files->Load(*reference, loaded_.emplace_back()));
@@ -59,8 +58,7 @@ Result<std::optional<ByteView>> Snapshot::Get(ByteView key) const {
 }
 
 Result<bool> Snapshot::Contains(ByteView key) const {
-  if (const auto write = FindInOverlays(key)) return !write->deleted;
-  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, KeyTreeGet(base_, key));
+  ASSIGN_OR_RETURN(const std::optional<ByteView> stored, GetStored(key));
   return stored.has_value();
 }
 

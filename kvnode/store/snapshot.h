@@ -26,6 +26,8 @@ class Snapshot {
 
   // The value stays valid as long as the snapshot, unless it is removed from loaded_values().
   Result<std::optional<ByteView>> Get(ByteView key) const;
+  // The value as overlays and LMDB have it, which may be a reference.
+  Result<std::optional<ByteView>> GetStored(ByteView key) const;
   Result<bool> Contains(ByteView key) const;
   LoadedValues* loaded_values() const { return &loaded_; }
   // Must not be used after the snapshot's end.
@@ -39,7 +41,6 @@ class Snapshot {
  private:
   Snapshot(std::shared_ptr<const Layers> layers, ReadTxn base, uint64_t sequence)
       : layers_(std::move(layers)), base_(std::move(base)), sequence_(sequence) {}
-  std::optional<OverlayWrite> FindInOverlays(ByteView key) const;
 
   std::shared_ptr<const Layers> layers_;
   ReadTxn base_;

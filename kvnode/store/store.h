@@ -102,6 +102,8 @@ class ReadScope {
 class Txn : public View {
  public:
   virtual void Put(ByteView key, ByteView value) = 0;
+  // Put of `value`, which is what `source` has now. Both keys can then share a value file.
+  virtual void PutCopy(ByteView key, ByteView value, ByteView /*source*/) { Put(key, value); }
   virtual void Delete(ByteView key) = 0;
   // A hint that the log holds `value` durably at `place`, and never overwrites it (Log::Share). A
   // value that is put soon and ends with these bytes need not be written again.

@@ -2,8 +2,10 @@
 #include "kvnode/store/value_files.h"
 
 #include <fcntl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 
@@ -12,8 +14,14 @@
 namespace metaring::store {
 namespace {
 
-// An embedded store shares the descriptor limit with its application.
-constexpr size_t kOpenValueFilesMax = 64;
+// The log, connections and the application of an embedded store need descriptors too.
+size_t OpenValueFilesMax() {
+  constexpr rlim_t kFilesMax = 64;
+  constexpr rlim_t kLimitDivisor = 32;
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  return std::clamp<rlim_t>(limit.rlim_cur / kLimitDivisor, 1, kFilesMax);
+}
 
 // What Linux filesystems return for a missing file and for damaged blocks or metadata.
 bool MeansDamage(int error) {
@@ -23,7 +31,7 @@ bool MeansDamage(int error) {
 }  // namespace
 
 ValueFiles::ValueFiles(const std::string& store_directory)
-    : directory_(store_directory + "/" + kValueDirectory) {}
+    : directory_(store_directory + "/" + kValueDirectory), opened_max_(OpenValueFilesMax()) {}
 
 Result<std::shared_ptr<const Descriptor>> ValueFiles::Open(uint64_t file) const {
   {
@@ -41,7 +49,7 @@ Result<std::shared_ptr<const Descriptor>> ValueFiles::Open(uint64_t file) const 
     const MutexLock lock(mutex_);
     if (descriptor) {
       opened_.Erase(file);
-      if (opened_.size() >= kOpenValueFilesMax) opened_.Erase(opened_.oldest().file);
+      if (opened_.size() >= opened_max_) opened_.Erase(opened_.oldest().file);
       return opened_.Insert({file, std::make_shared<Descriptor>(std::move(descriptor))}).descriptor;
     }
     if ((error != EMFILE && error != ENFILE) || opened_.size() == 0) {

@@ -50,6 +50,7 @@ class ValueFiles {
   void ReportUnreadable(uint64_t file, const std::string& why) const;
 
   const std::string directory_;
+  const size_t opened_max_;
   mutable std::atomic<uint64_t> reported_file_ = 0;
   mutable Mutex mutex_;
   mutable LruMap<uint64_t, Opened> opened_ GUARDED_BY(mutex_);

@@ -59,7 +59,22 @@ bool IsUnused(const Extents& extents, uint64_t offset, uint64_t length) {
   const auto behind = extents.lower_bound(offset + length);
   if (behind == extents.begin()) return true;
   const auto before = std::prev(behind);
-  return before->first + before->second <= offset;
+  return before->first + before->second.length <= offset;
+}
+
+bool AddReference(Extents& extents, uint64_t offset, uint64_t length) {
+  if (const auto same = extents.find(offset);
+      same != extents.end() && same->second.length == length) {
+    ++same->second.references;
+    return true;
+  }
+  return IsUnused(extents, offset, length) && extents.emplace(offset, Extent{length}).second;
+}
+
+uint64_t BytesOf(const Extents& extents) {
+  uint64_t bytes = 0;
+  for (const auto& [offset, extent] : extents) bytes += extent.length;
+  return bytes;
 }
 
 Bytes ExtentsKey(uint64_t file) {
@@ -78,10 +93,11 @@ std::optional<uint64_t> ParseExtentsKey(ByteView key) {
 Bytes EncodeExtents(uint64_t file, const Extents& extents) {
   Bytes raw;
   uint64_t end = 0;
-  for (const auto& [offset, length] : extents) {
+  for (const auto& [offset, extent] : extents) {
     AppendVarint(raw, offset - end);
-    AppendVarint(raw, length);
-    end = offset + length;
+    AppendVarint(raw, extent.length);
+    AppendVarint(raw, extent.references);
+    end = offset + extent.length;
   }
   AppendLittleU64(raw, Xxh3(raw, file));
   return raw;
@@ -95,11 +111,12 @@ std::optional<Extents> ParseExtents(uint64_t file, ByteView raw) {
   for (Reader reader(*summed); !reader.Done();) {
     const uint64_t gap = reader.Varint();
     const uint64_t length = reader.Varint();
-    if (!reader.ok() || gap > kValueOffsetMax || end + gap > kValueOffsetMax || length == 0 ||
-        length > kValueBytesMax) {
+    const uint64_t references = reader.Varint();
+    if (!reader.ok() || references == 0 || gap > kValueOffsetMax || end + gap > kValueOffsetMax ||
+        length == 0 || length > kValueBytesMax) {
       return std::nullopt;
     }
-    extents.emplace_hint(extents.end(), end + gap, length);
+    extents.emplace_hint(extents.end(), end + gap, Extent{length, references});
     end += gap + length;
   }
   return extents;

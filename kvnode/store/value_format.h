@@ -10,12 +10,13 @@
 //     head, tail a varint length and bytes. The value is head, the bytes in the file, and tail.
 //     checksum   xxh3 of all bytes before it, u64 little-endian
 //
-//   00 file(u64 big-endian) -> (gap length)* checksum           the extents in use of a value file
+//   00 file(u64 big-endian) -> (gap length count)* checksum     the extents in use of a value file
 //     gap        varint: unused bytes since the previous extent
 //     length     varint, above 0
+//     count      varint, above 0: of the references to it
 //     checksum   xxh3 of all bytes before it with the file's number as seed, u64 little-endian
 //
-// Exactly one reference owns each extent. A value file is named "values/%016x" by its number.
+// A value file is named "values/%016x" by its number.
 #ifndef METARING_KVNODE_STORE_VALUE_FORMAT_H_
 #define METARING_KVNODE_STORE_VALUE_FORMAT_H_
 
@@ -42,11 +43,19 @@ Bytes EncodeReference(const ValueReference& reference);
 // Nothing for an ordinary value, and for a damaged reference. The result points into `raw`.
 std::optional<ValueReference> ParseReference(ByteView raw);
 
-// Lengths by offset. No two overlap.
-using Extents = std::map<uint64_t, uint64_t>;
+struct Extent {
+  uint64_t length = 0;
+  uint64_t references = 1;
+  friend bool operator==(const Extent&, const Extent&) = default;
+};
+// By offset. No two overlap.
+using Extents = std::map<uint64_t, Extent>;
 
 // Whether no extent overlaps the range.
 bool IsUnused(const Extents& extents, uint64_t offset, uint64_t length);
+// Counts one more reference. False, without a change, if the range overlaps a different extent.
+bool AddReference(Extents& extents, uint64_t offset, uint64_t length);
+uint64_t BytesOf(const Extents& extents);
 
 Bytes ExtentsKey(uint64_t file);
 // The file's number; nothing for any other key of data.mdb.

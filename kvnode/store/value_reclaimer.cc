@@ -21,14 +21,14 @@ constexpr auto kReclaimPause = std::chrono::milliseconds(80);
 constexpr auto kReclaimRetry = std::chrono::seconds(1);
 
 // The ranges of whole pages that no extent touches, as lengths by offset.
-Extents GapsBetween(const Extents& extents, uint64_t file_bytes) {
+std::map<uint64_t, uint64_t> GapsBetween(const Extents& extents, uint64_t file_bytes) {
   const auto round_up = [](uint64_t at) { return (at + kPageBytes - 1) / kPageBytes * kPageBytes; };
-  Extents gaps;
+  std::map<uint64_t, uint64_t> gaps;
   uint64_t begin = 0;
-  for (const auto& [offset, length] : extents) {
+  for (const auto& [offset, extent] : extents) {
     const uint64_t end = offset / kPageBytes * kPageBytes;
     if (begin < end) gaps.emplace(begin, end - begin);
-    begin = round_up(offset + length);
+    begin = round_up(offset + extent.length);
     if (IsPlanted(Plant::kHoleCutsValue)) begin -= kPageBytes;
   }
   if (begin < file_bytes) gaps.emplace(begin, round_up(file_bytes) - begin);
@@ -132,7 +132,7 @@ Result<ValueReclaimer::Outcome> ValueReclaimer::PunchHoles(uint64_t file, const 
   if (found.st_nlink > 1 && !IsPlanted(Plant::kHoleInLog)) return Outcome::kLater;
   writer_.Seal(file);
   const auto file_bytes = static_cast<uint64_t>(found.st_size);
-  const Extents gaps = GapsBetween(extents, file_bytes);
+  const auto gaps = GapsBetween(extents, file_bytes);
   uint64_t needed = file_bytes;
   for (const auto& [offset, length] : gaps) needed -= std::min(needed, length);
   // The filesystem also counts the blocks that map the file.

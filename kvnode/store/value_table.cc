@@ -6,14 +6,30 @@
 
 namespace metaring::store {
 
-ValueTable::ValueTable(const std::map<uint64_t, Extents>& added) {
-  for (const auto& [file, extents] : added) changes_[file].added = extents;
+void ValueTable::Add(ByteView stored) {
+  const std::optional<ValueReference> reference = ParseReference(stored);
+  if (!reference || reference->file == 0) return;
+  changes_[reference->file].added.push_back(
+      {reference->file, reference->offset, reference->length});
 }
 
 void ValueTable::Release(ByteView stored) {
   const std::optional<ValueReference> reference = ParseReference(stored);
   if (!reference || reference->file == 0) return;
-  changes_[reference->file].released.emplace(reference->offset, reference->length);
+  changes_[reference->file].released.push_back(reference->offset);
+}
+
+// False if the extents contradict the references.
+bool ValueTable::Apply(const Change& change, Extents& extents) {
+  for (const ValueReference& reference : change.added) {
+    if (!AddReference(extents, reference.offset, reference.length)) return false;
+  }
+  for (const uint64_t offset : change.released) {
+    const auto extent = extents.find(offset);
+    if (extent == extents.end()) return false;
+    if (--extent->second.references == 0) extents.erase(extent);
+  }
+  return true;
 }
 
 Status ValueTable::Write(LmdbCursor& cursor, KeyTreeWriter& writer,
@@ -28,14 +44,12 @@ Status ValueTable::Write(LmdbCursor& cursor, KeyTreeWriter& writer,
       extents.emplace();
       ++meta.files;
     }
-    for (const auto& [offset, length] : change.added) meta.value_bytes += length;
-    for (const auto& [offset, length] : change.released) {
-      meta.value_bytes -= std::min(meta.value_bytes, length);
-      if (extents) extents->erase(offset);
-    }
     if (!extents) continue;
-    extents->insert(change.added.begin(), change.added.end());
-    RETURN_IF_ERROR(cursor.Put(key, EncodeExtents(file, *extents)));
+    meta.value_bytes -= std::min(meta.value_bytes, BytesOf(*extents));
+    // An empty row counts as damaged, so nothing of the file is freed until a compaction.
+    const Bytes row = Apply(change, *extents) ? EncodeExtents(file, *extents) : Bytes();
+    meta.value_bytes += BytesOf(*extents);
+    RETURN_IF_ERROR(cursor.Put(key, row));
   }
   if (!changes_.empty()) meta.last_file = std::max(meta.last_file, changes_.rbegin()->first);
   for (const uint64_t file : removed) {

@@ -18,9 +18,10 @@ namespace metaring::store {
 // One caller.
 class ValueTable {
  public:
-  explicit ValueTable(const std::map<uint64_t, Extents>& added);
-
-  // `stored` is a value of data.mdb that is being replaced or deleted.
+  // A new file gets a row even if nothing refers to it.
+  void AddFile(uint64_t file) { changes_[file]; }
+  // `stored` is a value that is put into data.mdb, or one that is replaced or deleted.
+  void Add(ByteView stored);
   void Release(ByteView stored);
   // Rewrites the rows of the changed files and erases those of `removed` ones. A damaged row stays
   // as it is, and so does its file.
@@ -30,9 +31,11 @@ class ValueTable {
 
  private:
   struct Change {
-    Extents added;
-    Extents released;
+    std::vector<ValueReference> added;  // without head and tail
+    std::vector<uint64_t> released;     // offsets
   };
+
+  static bool Apply(const Change& change, Extents& extents);
 
   std::map<uint64_t, Change> changes_;
 };

@@ -25,9 +25,9 @@ ValueReference ReferTo(ByteView value, uint64_t length, uint64_t file, uint64_t 
           value.substr(value.size() - kInlineTailBytes)};
 }
 
-void AddReference(Placement& placement, ByteView value, const ValueReference& reference) {
+void PlaceAt(Placement& placement, ByteView value, const ValueReference& reference) {
   placement.references.emplace(value.data(), reference);
-  placement.added[reference.file].emplace(reference.offset, reference.length);
+  placement.added[reference.file].emplace(reference.offset, Extent{reference.length});
 }
 
 Status WriteAll(const Descriptor& file, ByteView data, const std::string& path) {
@@ -68,6 +68,7 @@ Placement ValueWriter::Place(const Overlay& overlay, const LmdbTxn& stored, uint
   OverlayCursor write(overlay, UINT64_MAX);
   for (write.SeekFirst(); write.Valid(); write.Next()) {
     if (write.deleted() || write.value().size() < options_.value_bytes_min) continue;
+    if (ParseReference(write.value())) continue;
     if (PlaceInLog(write.value(), stored, placement)) continue;
     unlogged.push_back(write.value());
     unlogged_bytes += write.value().size();
@@ -117,7 +118,7 @@ bool ValueWriter::PlaceInLog(ByteView value, const LmdbTxn& stored, Placement& p
     if (!IsFree(reference, stored, placement)) continue;
     if (!files_.Load(reference, compared_) || compared_ != value) continue;
     logged_.Remove(hint);
-    AddReference(placement, value, reference);
+    PlaceAt(placement, value, reference);
     return true;
   }
   return false;
@@ -143,7 +144,7 @@ std::optional<uint64_t> ValueWriter::Link(const std::string& segment, Placement&
   return file;
 }
 
-// Whether no other key owns those bytes.
+// Whether no other value is in those bytes.
 bool ValueWriter::IsFree(const ValueReference& reference, const LmdbTxn& stored,
                          const Placement& placement) {
   const auto [row, is_new] = stored_.try_emplace(reference.file);
@@ -176,7 +177,7 @@ Status ValueWriter::Copy(const std::vector<ByteView>& values, Placement& placeme
   uint64_t offset = 0;
   for (const ByteView value : values) {
     const ValueReference reference = ReferTo(value, value.size(), file, offset);
-    AddReference(placement, value, reference);
+    PlaceAt(placement, value, reference);
     offset += reference.length;
   }
   return {};
@@ -184,8 +185,7 @@ Status ValueWriter::Copy(const std::vector<ByteView>& values, Placement& placeme
 
 void ValueWriter::Report(const Error& error) {
   if (error.code == ErrorCode::kNoSpace || std::exchange(has_reported_, true)) return;
-  LogWarn("store", "large values are written to data.mdb instead of value files: {}",
-          error.message);
+  LogWarn("store", "large values are written to disk twice: {}", error.message);
 }
 
 }  // namespace metaring::store

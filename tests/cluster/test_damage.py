@@ -109,6 +109,25 @@ class DamagedRecord(ClusterTest):
         self.volume.end()
         self.assertIn('checksum', self.volume.check(status=4))
 
+    def test_files_with_a_damaged_block_can_be_cut_and_deleted(self):
+        self.volume = self.mount()
+        (self.volume.path / 'good').write_text('good')
+        for name in ('deleted', 'cut'):
+            with open(self.volume.path / name, 'wb') as file:
+                file.seek(200_000)
+                file.write(b'a' * 2_000_000 + b'MARKER-' + b'b' * 200_000)
+        self.volume.end()
+        self.damaged(b'MARKER-')
+        self.volume.start()
+        os.truncate(self.volume.path / 'cut', 300_000)
+        (self.volume.path / 'deleted').unlink()
+        self.volume.kill()
+        self.volume.start()
+        self.assertEqual((self.volume.path / 'cut').read_bytes(), bytes(200_000) + b'a' * 100_000)
+        self.assert_rest_goes_on('good')
+        self.volume.end()
+        self.volume.check()
+
     def test_inode(self):
         self.volume = self.mount()
         (self.volume.path / 'good').write_text('good')

@@ -158,6 +158,18 @@ class OnItsOwnDisk(ValueFileTest):
                 allowed = [None if number is None else value_of(number) for number in numbers]
                 self.assertTrue(self.keyspace.get(f'key-{key}') in allowed, key)
 
+    def test_a_checkpoint_keeps_deleted_values_without_copying_them(self):
+        numbers = [number for number in range(300) if SIZES[number % len(SIZES)] < MIB]
+        self.await_in_files(self.nodes[0], self.put(numbers))
+        with self.keyspace.checkpoint() as held:
+            before = written_bytes(self.nodes[0])
+            self.keyspace.delete_many([f'large-{number}' for number in numbers])
+            self.kvctl('cluster', 'compact')
+            self.assertLess(written_bytes(self.nodes[0]) - before, 25 * MIB)
+            for number in numbers:
+                self.assertTrue(held.get(f'large-{number}') == value_of(number))
+        wait_until(lambda: not value_files(self.nodes[0]), 'the value files are gone')
+
     def test_deleting_frees_space_on_a_full_disk(self):
         size = self.put(range(100))
         self.await_in_files(self.nodes[0], size)

@@ -34,7 +34,9 @@ void RunInput(ByteView input) {
   }
   if (const auto extents = store::ParseExtents(kFile, WithChecksum(input, kFile))) {
     CHECK(store::ParseExtents(kFile, store::EncodeExtents(kFile, *extents)) == extents);
-    for (const auto& [offset, length] : *extents) CHECK(!store::IsUnused(*extents, offset, length));
+    for (const auto& [offset, extent] : *extents) {
+      CHECK(!store::IsUnused(*extents, offset, extent.length));
+    }
   }
   if (const auto file = store::ParseValueFileName(input))
     CHECK(store::ValueFileName(*file) == input);
@@ -43,7 +45,7 @@ void RunInput(ByteView input) {
 
 std::vector<Bytes> Seeds() {
   return {WithoutChecksum(store::EncodeReference({kFile, 4096, 65536, "head", "tail"})),
-          WithoutChecksum(store::EncodeExtents(kFile, {{4096, 65536}, {70000, 20000}})),
+          WithoutChecksum(store::EncodeExtents(kFile, {{4096, {65536, 1}}, {70000, {20000, 2}}})),
           WithoutChecksum(store::EncodeMeta({1, 2, 3, kFile, 1, 65536})),
           store::ValueFileName(kFile)};
 }

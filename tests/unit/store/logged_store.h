@@ -33,6 +33,8 @@ struct NumberedWrite {
     is_delete = random.OneIn(4);
     is_hinted = !random.OneIn(5);
     if (is_delete) return;
+    if (random.OneIn(3)) old_key = "old" + std::to_string(random.Below(8));
+    if (!old_key.empty() && random.OneIn(2)) copy_key = "copy" + std::to_string(random.Below(4));
     head = RandomBytes(random, random.Below(30));
     body = RandomBytes(random, random.OneIn(5) ? 100 : kTestLargeBytes - 20 + random.Below(30'000));
     // Equal values, and zeros that also match a hole.
@@ -40,6 +42,8 @@ struct NumberedWrite {
   }
 
   void ApplyTo(Model& model) const {
+    if (!old_key.empty() && model.contains(key)) model[old_key] = model[key];
+    if (!copy_key.empty() && model.contains(old_key)) model[copy_key] = model[old_key];
     if (is_delete) {
       model.erase(key);
     } else {
@@ -48,6 +52,8 @@ struct NumberedWrite {
   }
 
   Bytes key;
+  Bytes old_key;   // if not empty, gets the value that is replaced
+  Bytes copy_key;  // if not empty, then gets the value of old_key
   Bytes head;
   Bytes body;
   bool is_delete = false;
@@ -124,6 +130,12 @@ class LoggedStore {
     const auto place = log_->Share(log::Lsn(end.value() - sizeof(uint64_t)));
     if (place && write.is_hinted) {
       txn->NoteLogged(write.body, {place->file, place->offset - write.body.size()});
+    }
+    for (const auto& [to, from] :
+         {std::pair(write.old_key, write.key), std::pair(write.copy_key, write.old_key)}) {
+      if (to.empty()) continue;
+      ASSIGN_OR_RETURN(const auto value, txn->Get(from));
+      if (value) txn->PutCopy(to, *value, from);
     }
     if (write.is_delete) {
       txn->Delete(write.key);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Large values in value files: what is read, what is written, and when space returns.
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <chrono>
@@ -101,8 +102,8 @@ Bytes FromHex(ByteView hex) {
 TEST(ValueFormat, TheBytesOfVersion2AreFixed) {
   EXPECT_EQ(EncodeReference({7, 4096, 65536, "h", "t"}),
             FromHex("ffff76616c7265660780208080040168017453eca496e0b795d4"));
-  EXPECT_EQ(EncodeExtents(7, {{4096, 65536}, {69642, 20}}),
-            FromHex("80208080040a146f4902022a175820"));
+  EXPECT_EQ(EncodeExtents(7, {{4096, {65536, 1}}, {69642, {20, 2}}}),
+            FromHex("8020808004010a1402852acb73d1a7e81c"));
   EXPECT_EQ(EncodeMeta({1, 2, 3, 7, 4, 5}),
             FromHex("02000000010000000000000002000000000000000300000000000000"
                     "070000000000000004000000000000000500000000000000583c34d0dca984e2"));
@@ -152,6 +153,41 @@ TEST_F(ValueFilesTest, SpaceReturnsForEachDeletedValue) {
   Put(1);
   Reopen();
   EXPECT_EQ(store_->usage().keys_flushed, 1u);
+}
+
+TEST_F(ValueFilesTest, ACopyTakesNoSpaceAndOutlivesItsSource) {
+  Put(10);
+  auto txn = BeginOf(*store_);
+  for (int i = 0; i < 10; ++i)
+    txn->PutCopy(KeyOf(10 + i), model_[KeyOf(10 + i)] = model_[KeyOf(i)], KeyOf(i));
+  txn->Commit(store_->applied() + 1);
+  txn.reset();
+  EXPECT_LT(store_->usage().overlay_bytes, kValueBytes);
+  ExpectModel();
+  Delete(0, 5);
+  store_->StartCompaction();
+  ASSERT_TRUE(Eventually([&] { return !store_->compaction().running; }));
+  EXPECT_LE(store_->usage().value_bytes, 10 * kValueBytes);
+  Delete(5, 12);
+  EXPECT_TRUE(Eventually([&] { return AllocatedBytes() < 9 * kValueBytes; }));
+  ExpectModel();
+  Delete(12, 20);
+  EXPECT_TRUE(Eventually([&] { return fs::is_empty(Values()); }));
+}
+
+TEST_F(ValueFilesTest, ReadsLeaveDescriptorsToOthers) {
+  rlimit before{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
+  const rlimit low{48, before.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &low), 0);
+  Reopen();
+  for (int i = 0; i < 60; ++i) {
+    PutOne(*store_, KeyOf(i), model_[KeyOf(i)] = RandomBytes(random_, kTestLargeBytes));
+    EXPECT_TRUE(store_->Flush());
+  }
+  ExpectModel();
+  EXPECT_TRUE(std::ifstream("/dev/null"));
+  ::setrlimit(RLIMIT_NOFILE, &before);
 }
 
 TEST_F(ValueFilesTest, SpaceThatAViewHeldReturnsWhenItEnds) {
