@@ -67,6 +67,8 @@ class Disk {
   // Names of the regular files, in byte order.
   virtual Result<std::vector<std::string>> List() const = 0;
   virtual Status SyncDirectory() = 0;
+  // An estimate; very large if it is not known.
+  virtual uint64_t FreeBytes() const { return UINT64_MAX; }
 };
 
 // A rename can need a new block for its directory. kReserved sets 256 KiB aside for that.

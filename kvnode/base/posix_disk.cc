@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -221,6 +222,11 @@ class PosixDisk : public Disk {
   Status SyncDirectory() override {
     if (::fsync(fd_) != 0) return Fail(ErrnoError(errno, "fsync " + path_));
     return {};
+  }
+
+  uint64_t FreeBytes() const override {
+    struct statvfs found {};
+    return ::fstatvfs(fd_, &found) == 0 ? uint64_t{found.f_bavail} * found.f_frsize : UINT64_MAX;
   }
 
  private:

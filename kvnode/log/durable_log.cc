@@ -212,9 +212,14 @@ Status DurableLog::MakeRoom() {
 void DurableLog::Replenish() {
   Attempt attempt = Attempt::kDone;
   while (attempt == Attempt::kDone) {
+    // Spares for sharing must not take the last free space. Where the filesystem copies on write,
+    // that space is the store's reserve.
+    constexpr uint64_t kFreeFilesMin = 6;
+    const bool has_plenty = files_.FilesThatFit() >= kFreeFilesMin;
     {
       MutexLock lock(mutex_);
-      if (failed_ || allocating_ || spares_.size() >= SparesWanted()) return;
+      const size_t wanted = has_plenty ? SparesWanted() : options_.spare_segments;
+      if (failed_ || allocating_ || spares_.size() >= wanted) return;
       allocating_ = true;
     }
     attempt = AllocateSpare();

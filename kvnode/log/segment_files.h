@@ -61,6 +61,7 @@ class SegmentFiles {
   void RemoveSpare(const std::string& spare) { (void)disk_.Remove(spare); }
   Result<std::unique_ptr<File>> Open(const Segment& segment) const;
 
+  uint64_t FilesThatFit() const { return disk_.FreeBytes() / file_bytes_; }
   uint64_t file_bytes() const { return file_bytes_; }
 
  private:

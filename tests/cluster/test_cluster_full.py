@@ -78,8 +78,13 @@ class FullDisks(Filling, ClusterTest):
         # The log reuses its segments, so only new keys use up the reserves.
         for prefix in ('new', 'more', 'yet-more', 'last'):
             wait_until(lambda: self.put_all(prefix) == KEYS, 'the two others take everything')
-        wait_until(lambda: self.put_all('new') and self.cluster.status(full)[LEADERS] == 0,
-                   'it leads nothing')
+        rounds = itertools.count()
+
+        def leads_nothing():
+            # Overwrites alone would free as much space as they take.
+            stored = self.put_all(f'extra-{min(next(rounds), 3)}')
+            return stored and self.cluster.status(full)[LEADERS] == 0
+        wait_until(leads_nothing, 'it leads nothing')
         self.assertEqual(self.put_all('new'), KEYS)
         for number in range(KEYS):
             self.assertTrue(self.keyspace.delete(f'new-{number}'))

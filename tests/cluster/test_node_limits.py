@@ -192,14 +192,31 @@ class NearlyFullDisk(NodeTest):
         disk = self.mount_disk('xfs', 400 * MIB)
         node = self.node_on(disk)
         with node.connect() as client:
-            for number in range(64):
-                client.put('ks', f'key-{number}', bytes([number]) * MIB)
+            for number in range(4400):  # too small for value files
+                client.put('ks', f'key-{number}', bytes([number % 256]) * 16_000)
         node.stop()
         self.assertGreater((disk / 'data/data.mdb').stat().st_size, 64 * MIB)
         self.leave_free(disk, 40 * MIB)
         with node.start().connect() as client:
             client.put('ks', 'after', 'the restart')
-            self.assertEqual(client.get('ks', 'key-63'), bytes([63]) * MIB)
+            self.assertEqual(client.get('ks', 'key-63'), bytes([63]) * 16_000)
+
+    @needs('mkfs.btrfs')
+    def test_btrfs_that_is_filled_with_large_values_can_be_emptied(self):
+        disk = self.mount_disk('btrfs', 400 * MIB)
+        node = self.node()
+        node.configure(node={'data_directory': disk / 'data'})
+        with node.start().connect() as client:
+            client.create('ks')
+            with self.assertRaises(Refused) as caught:
+                for count in range(2000):
+                    client.put('ks', f'key-{count}', os.urandom(MIB // 4))
+            self.assertEqual(caught.exception.code, NO_SPACE)
+            for number in range(count):
+                client.delete('ks', f'key-{number}')
+            wait_until(lambda: client.health() == 1, 'the disk has room again')
+            client.put('ks', 'key', os.urandom(MIB))
+        self.assertNotIn('cannot flush', node.said())
 
     @needs('mkfs.btrfs')
     def test_btrfs_refuses_writes_while_there_is_room_to_flush(self):
