@@ -133,8 +133,8 @@ class Log {
   // Lets go of everything before `keep_from`: whole segments are recycled as spares or removed.
   virtual Status TruncateBefore(Lsn keep_from) = 0;
 
-  // Removes the spares beyond LogOptions::spare_segments. Segments that exist now will be removed,
-  // not recycled, when they are let go.
+  // Removes the spares that a full disk would not need. Segments that exist now will be removed,
+  // not recycled, when they are released.
   virtual void ReleaseSpares() {}
 
   // Allocates the spares that are lacking, as far as the disk has space. Appends and syncs go on
