@@ -50,6 +50,9 @@ enum class Plant : uint8_t {
   kCountdownNotReset,     // a session is renewed beyond what the log says it has left
   kCountdownNotLogged,    // each new leader waits for a whole term again
   kWholeSlotAwaited,      // a new leader makes all requests wait for a dead session
+  // Old copies of a data directory.
+  kTermWithoutId,  // two leaders of one term write entries that log matching takes for equal
+  kCopyVotes,      // a replica on a copied directory votes before its peers have checked it
   // Value files (tests/sim/value_plants_test.cc).
   kReclaimedUnderReader,   // a value's space is freed while a view can still read it
   kHoleCutsValue,          // a hole takes the last page of a value
