@@ -192,11 +192,14 @@ struct LogMark {
   2: optional i64 process
   3: optional i64 opened
   4: optional i64 durable
+  5: optional binary starts       // kvnode/log/mark.h; from cluster version 3 on
 }
 // The receiver runs on an old copy of its data directory.
 struct RollbackNotice {
   1: optional LogMark about
   2: optional i64 era_heard
+  // From cluster version 3 on: only if the receiver's log is shorter than this.
+  3: optional i64 durable_heard
 }
 enum ReportKind {
   DIVERGED = 2,

@@ -52,7 +52,7 @@ enum class Plant : uint8_t {
   kWholeSlotAwaited,      // a new leader makes all requests wait for a dead session
   // Old copies of a data directory.
   kTermWithoutId,  // two leaders of one term write entries that log matching takes for equal
-  kCopyVotes,      // a replica on a copied directory votes before its peers have checked it
+  kCopyVotes,      // the marks of an old copy are accepted, so its replicas vote
   // Value files (tests/sim/value_plants_test.cc).
   kReclaimedUnderReader,   // a value's space is freed while a view can still read it
   kHoleCutsValue,          // a hole takes the last page of a value

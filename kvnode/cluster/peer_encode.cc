@@ -194,11 +194,13 @@ void Write(Fields& to, const strong::LogMark& mark) {
   to.I64(2, mark.process);
   to.I64(3, mark.opened);
   to.I64(4, mark.durable);
+  to.Binary(5, mark.starts);
 }
 
 void Write(Fields& to, const strong::RollbackNotice& notice) {
   to.Struct(1, [&](Fields& fields) { Write(fields, notice.about); });
   to.I64(2, notice.era_heard);
+  to.I64(3, notice.durable_heard);
 }
 
 void Write(Fields& to, const strong::ReplicaReport& report) {

@@ -185,8 +185,10 @@ strong::SnapshotReply SnapshotReplyFrom(Checks& checks, const wire::SnapshotRepl
 constexpr uint64_t kEraMax = uint64_t{1} << (61 - strong::kEraShift);
 
 strong::LogMark MarkFrom(Checks& checks, const wire::LogMark& from) {
+  checks.AtMost("mark.starts", from.starts.size(), log::kStartsBytesMax);
   return {checks.Number("mark.era", from.era, kEraMax), checks.Number("mark.process", from.process),
-          checks.Number("mark.opened", from.opened), checks.Number("mark.durable", from.durable)};
+          checks.Number("mark.opened", from.opened), checks.Number("mark.durable", from.durable),
+          from.starts};
 }
 
 strong::ReplicaReport ReportFrom(Checks& checks, const wire::CheckReport& from) {
@@ -265,7 +267,8 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   if (request.__isset.rollback) {
     message.rollback = strong::RollbackNotice{
         MarkFrom(checks, request.rollback.about),
-        checks.Number("rollback.era_heard", request.rollback.era_heard, kEraMax)};
+        checks.Number("rollback.era_heard", request.rollback.era_heard, kEraMax),
+        checks.Number("rollback.durable_heard", request.rollback.durable_heard)};
   }
   if (checks.ok()) {
     checks.AtMost("payloads", message.PayloadBytes(), strong::kPeerMessageBytesMax);

@@ -79,7 +79,9 @@ void Exchange::SendPackets() {
 
 void Exchange::SendPacket(NodeId to, Bytes packet) {
   if (mark_) {
-    Envelope last{.message = *mark_};
+    StoreMark mark = *mark_;
+    if (!replied_.contains(to)) mark.starts = starts_;
+    Envelope last{.message = std::move(mark)};
     AppendEnvelope(packet, last);
   }
   if (packet.size() <= kPartBytes) return host_.Send(to, std::move(packet));
@@ -143,6 +145,7 @@ void Exchange::Dispatch(NodeId from, Envelope& envelope) {
   }
   const auto call = pending_.find(envelope.call);
   if (call == pending_.end() || call->second.to != from) return;
+  replied_.insert(from);
   pending_.extract(call).mapped().done(&envelope.message);
 }
 

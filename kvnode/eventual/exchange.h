@@ -11,6 +11,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -39,7 +40,9 @@ class Exchange {
   void SetHandler(Handler handler) { handler_ = std::move(handler); }
   void SetFilter(Filter filter) { filter_ = std::move(filter); }
   // Every packet ends with it from now on.
-  void SetMark(std::optional<StoreMark> mark) { mark_ = mark; }
+  void SetMark(std::optional<StoreMark> mark) { mark_ = std::move(mark); }
+  // The marks to a peer also carry these starts, until a reply shows that it has accepted one.
+  void SetStarts(Bytes starts) { starts_ = std::move(starts); }
 
   // Sends the request once `after` is durable. `done` gets null if the node becomes unreachable or
   // the time runs out; the request may have been served then.
@@ -93,6 +96,8 @@ class Exchange {
   Handler handler_;
   Filter filter_;
   std::optional<StoreMark> mark_;
+  Bytes starts_;
+  std::set<NodeId> replied_;
   uint64_t next_id_;  // starts at random, so that replies to an earlier process match nothing
   uint64_t durable_ = 0;
   std::map<CallId, Pending> pending_;

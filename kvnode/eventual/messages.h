@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "kvnode/eventual/layout.h"
+#include "kvnode/log/mark.h"
 #include "kvnode/quorum/record.h"
 
 namespace metaring::eventual {
@@ -254,24 +255,18 @@ struct RecallReply {
   auto Fields() { return std::tie(applied, never_applied); }
 };
 
-// How far the sender's journal has come (rollback.h). It ends each packet from cluster version 3
-// on.
-struct StoreMark {
-  uint64_t era = 0;      // Replicas::era
-  uint64_t process = 0;  // random
-  uint64_t opened = 0;   // the journal's sequence number when that process started
-  uint64_t durable = 0;
-
-  auto Fields() { return std::tie(era, process, opened, durable); }
-};
+// Ends each packet from cluster version 3 on (rollback.h). Its era is Replicas::era, and its
+// positions are sequence numbers of the journal.
+using StoreMark = log::Mark;
 
 // The receiver's store is an older copy.
 struct RollbackNotice {
-  StoreMark about{};  // of the packet that was dropped
+  StoreMark about{};  // of the receiver's packet
   uint64_t era_heard = 0;
   KeyspaceId keyspace_id_next{};  // of the sender's map
+  uint64_t durable_heard = 0;     // if not 0, it holds only if the receiver's journal is shorter
 
-  auto Fields() { return std::tie(about, era_heard, keyspace_id_next); }
+  auto Fields() { return std::tie(about, era_heard, keyspace_id_next, durable_heard); }
 };
 
 // New messages go at the end.

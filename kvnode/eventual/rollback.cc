@@ -14,27 +14,25 @@ constexpr int64_t kCallAgainMillis = 40;
 constexpr int64_t kSaveMarksMillis = 1'000;
 constexpr size_t kWitnesses = 2;
 
+constexpr ByteView kStartsRow = "w";
+
 Bytes MarkRowKey(NodeId node) {
-  Bytes key = "w";
+  Bytes key(kStartsRow);
   AppendBigU64(key, node.value());
   return key;
 }
 
-Bytes EncodeMark(const StoreMark& mark) {
-  Bytes row;
-  for (const uint64_t field : {mark.era, mark.process, mark.opened, mark.durable}) {
-    AppendVarint(row, field);
-  }
-  AppendLittleU64(row, Xxh3(row));
-  return row;
+void PutWithChecksum(Journal& journal, ByteView key, Bytes value) {
+  AppendLittleU64(value, Xxh3(value));
+  journal.Put(key, value);
 }
 
-// A damaged mark must not accuse its node.
-std::optional<StoreMark> DecodeMark(ByteView row) {
-  Reader reader(row);
-  const StoreMark mark{reader.Varint(), reader.Varint(), reader.Varint(), reader.Varint()};
-  if (EncodeMark(mark) != row) return std::nullopt;
-  return mark;
+// Empty if the row is absent or damaged: damage must not make a node look like an old copy.
+Bytes GetIfIntact(Journal& journal, ByteView key) {
+  const ByteView row = journal.Get(key).value_or("");
+  if (row.size() < sizeof(uint64_t)) return {};
+  const ByteView value = row.substr(0, row.size() - sizeof(uint64_t));
+  return Xxh3(value) == LoadLittleU64(row.data() + value.size()) ? Bytes(value) : Bytes();
 }
 
 }  // namespace
@@ -42,11 +40,20 @@ std::optional<StoreMark> DecodeMark(ByteView row) {
 void RollbackWatch::Start() {
   opened_ = context_.journal.durable();
   if (!OwnMark()) return;
+  RecordStart();
   for (const auto& [node, is_out] : context_.layout->members()) {
     if (node != context_.self && !is_out) awaited_.insert(node);
   }
   is_waiting_ = !awaited_.empty();
   wait_ends_ms_ = context_.NowMillis() + context_.options.request_timeout_ms / 2;
+}
+
+void RollbackWatch::RecordStart() {
+  Bytes starts = GetIfIntact(context_.journal, kStartsRow);
+  log::AddStart(starts, process_, opened_);
+  PutWithChecksum(context_.journal, kStartsRow, starts);
+  start_written_ = context_.journal.written();
+  context_.exchange.SetStarts(std::move(starts));
 }
 
 // A write to a sole replica sends no packet, so no peer would learn of it.
@@ -66,6 +73,7 @@ void RollbackWatch::Announce() {
 
 void RollbackWatch::Tick() {
   const int64_t now = context_.NowMillis();
+  if (start_written_ == 0 && OwnMark()) RecordStart();  // the cluster was upgraded
   if (is_waiting_ && now >= next_call_ms_) {
     next_call_ms_ = now + kCallAgainMillis;
     for (const NodeId node : awaited_) {
@@ -79,7 +87,9 @@ void RollbackWatch::Tick() {
   if (unsaved_.empty() || now < next_save_ms_ || context_.journal.IsStalled()) return;
   next_save_ms_ = now + kSaveMarksMillis;
   for (const NodeId node : std::exchange(unsaved_, {})) {
-    context_.journal.Put(MarkRowKey(node), EncodeMark(HeardFrom(node).value()));
+    Bytes row;
+    HeardFrom(node).value().AppendTo(row);
+    PutWithChecksum(context_.journal, MarkRowKey(node), std::move(row));
   }
 }
 
@@ -95,35 +105,44 @@ void RollbackWatch::EndWait(const std::function<void()>& prepare) {
 // Only changes of replicas count, or two nodes would go on storing each other's marks for ever.
 std::optional<StoreMark> RollbackWatch::OwnMark() const {
   if (context_.layout->map().version < placement::kClusterVersion3) return std::nullopt;
-  const uint64_t durable = std::min(context_.journal.durable(), context_.replicas.written());
-  return StoreMark{context_.replicas.era(), process_, opened_, std::max(opened_, durable)};
+  const uint64_t durable = context_.journal.durable();
+  const bool has_start = start_written_ != 0 && durable >= start_written_;
+  const uint64_t changed = has_start ? std::min(durable, context_.replicas.written()) : 0;
+  return StoreMark{context_.replicas.era(), process_, opened_, std::max(opened_, changed)};
 }
 
-std::optional<StoreMark>& RollbackWatch::HeardFrom(NodeId node) {
+std::optional<log::HeardMark>& RollbackWatch::HeardFrom(NodeId node) {
   const auto [entry, is_new] = heard_.try_emplace(node);
-  if (is_new) entry->second = DecodeMark(context_.journal.Get(MarkRowKey(node)).value_or(""));
+  if (!is_new) return entry->second;
+  const Bytes row = GetIfIntact(context_.journal, MarkRowKey(node));
+  Reader reader(row);
+  const log::HeardMark stored = log::HeardMark::Parse(reader);
+  if (reader.Done()) entry->second = stored;
   return entry->second;
 }
 
 bool RollbackWatch::Judge(NodeId from, const StoreMark* mark) {
-  std::optional<StoreMark>& heard = HeardFrom(from);
+  std::optional<log::HeardMark>& heard = HeardFrom(from);
   // A copy from before the upgrade sends no mark until it has the present map.
   if (mark == nullptr) return !heard;
-  if (heard && mark->era == heard->era && mark->process == heard->process) {
-    if (mark->durable <= heard->durable) return true;
-  } else if (heard && std::pair(mark->era, mark->opened) < std::pair(heard->era, heard->durable)) {
-    // It may also be a late packet of an earlier process or era. The peer then ignores the notice.
+  if (!heard) heard.emplace();
+  const log::MarkVerdict verdict = heard->Hear(*mark);
+  if (verdict == log::MarkVerdict::kAdvanced) unsaved_.insert(from);
+  const bool is_old_copy = verdict == log::MarkVerdict::kOldCopy;
+  // Either may be only a late packet. The peer then ignores the notice.
+  if (is_old_copy || verdict == log::MarkVerdict::kBehind) {
     context_.exchange.Reply(
-        {from}, RollbackNotice{*mark, heard->era, context_.layout->map().keyspace_id_next}, 0);
-    return false;
+        {from},
+        RollbackNotice{*mark, heard->era(), context_.layout->map().keyspace_id_next,
+                       is_old_copy ? 0 : heard->durable()},
+        0);
   }
-  heard = *mark;
-  unsaved_.insert(from);
-  return true;
+  return !is_old_copy;
 }
 
 void RollbackWatch::Receive(const RollbackNotice& notice) {
   if (notice.about.process != process_ || notice.about.era != context_.replicas.era()) return;
+  if (notice.durable_heard != 0 && notice.durable_heard <= context_.journal.durable()) return;
   ++context_.counters.rollbacks;
   // The old copy's own map may lack keyspaces that it has had data of since.
   context_.replicas.StartEra(

@@ -3,11 +3,9 @@
 // RollbackWatch notices a store that was replaced by an older copy. Such a store lacks writes that
 // it has acknowledged, and cannot tell by itself.
 //
-// Every packet says how far the sender's journal is durable, and where it ended when the process
-// started (StoreMark). Each node stores the last mark of every peer. A journal never gets shorter
-// within an era, so a peer whose new process started behind its mark is an old copy. Its packets
-// are dropped, and it gets a notice. It then starts a new era, in which all its replicas are
-// unfilled.
+// Every packet carries a mark (log/mark.h), and each node stores the last mark of every peer. The
+// packets of an old copy are dropped, and it gets a notice. It then starts a new era, in which all
+// its replicas are unfilled.
 //
 // After a start, a node serves nothing until each reachable peer has accepted its mark, for at most
 // half of the request timeout. All of this needs cluster version 3.
@@ -50,14 +48,16 @@ class RollbackWatch {
   void EndWait(const std::function<void()>& prepare);
 
  private:
+  void RecordStart();
   void Announce();
-  std::optional<StoreMark>& HeardFrom(NodeId node);
+  std::optional<log::HeardMark>& HeardFrom(NodeId node);
 
   Context& context_;
   const uint64_t process_;
-  uint64_t opened_ = 0;     // the journal's sequence number at Start
-  uint64_t announced_ = 0;  // the last durable one that Announce has seen
-  std::map<NodeId, std::optional<StoreMark>> heard_;
+  uint64_t opened_ = 0;         // the journal's sequence number at Start
+  uint64_t start_written_ = 0;  // the one that records this start; 0: none yet
+  uint64_t announced_ = 0;      // the last durable one that Announce has seen
+  std::map<NodeId, std::optional<log::HeardMark>> heard_;
   std::set<NodeId> unsaved_;  // their marks are newer than those in the store
   int64_t next_save_ms_ = 0;
 

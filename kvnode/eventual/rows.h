@@ -6,8 +6,9 @@
 //   'x'                                    empty; data was lost, and 'm' does not say so yet
 //   'h' node(8) keyspace(4) slot(2) key    empty; a hint
 //   'n' node(8) keyspace(4)                hints(varint) bytes(varint)
-//   'w' node(8)                            its StoreMark as varints, then their xxh3(u64 LE);
-//                                          from cluster version 3 on
+//   'w'                                    this node's starts, then their xxh3(u64 LE)
+//   'w' node(8)                            its heard mark, likewise; log/mark.h defines both, and
+//                                          they need cluster version 3
 //   'k' keyspace(4) kind slot(2) rest
 //     kind 's'                             era actor generation purged filled, each a varint
 //     kind 'l', rest = leaf(1)             digest records tombstones, each a varint

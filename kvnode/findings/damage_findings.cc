@@ -59,8 +59,8 @@ std::vector<Finding> DamageFindings(const NodeFacts& facts) {
   if (const uint64_t count = DamagedReplicas(facts)) {
     findings.push_back({Severity::kProblem, "damage",
                         fmt::format("{} has {}", name, ReplicaCount(count, "damaged")),
-                        "they are rebuilt from intact replicas, if there are any; check for a "
-                        "failing disk on " +
+                        "they are rebuilt if most other replicas are intact; check for a failing "
+                        "disk or an old copy of the data directory on " +
                             HostOf(facts.node),
                         kKernelLog});
   }

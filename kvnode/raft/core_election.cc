@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/base/plant.h"
 #include "kvnode/base/random.h"
 #include "kvnode/raft/core.h"
 #include "kvnode/raft/term.h"
@@ -14,6 +15,7 @@ namespace metaring::raft {
 // A group that has used an id keeps doing so, even on a node whose cluster map is outdated.
 Term Core::TermAfter(Term term) const {
   if (!host_->uses_term_ids && !HasId(term)) return Term(term.value() + 1);
+  if (IsPlanted(Plant::kTermWithoutId)) return NextTermWithId(term, 0);
   return NextTermWithId(term, host_->term_seed + group_.value());
 }
 

@@ -11,4 +11,5 @@ metaring_library(metaring_strong
           snapshot/snapshot_copy.cc snapshot/snapshot_format.cc snapshot/snapshot_receive.cc
           snapshot/snapshot_send.cc
           force.cc group/history.cc group/split.cc group/split_record.cc
+          group/restored_tails.cc
   DEPS metaring_raft metaring_log metaring_store metaring_state metaring_base)

@@ -50,8 +50,7 @@ void DiskWatch::Probe(int64_t now_ns, bool stands_still) {
   if (every_ns == 0 || is_full || (!awaited && now_ns < probe_at_ns_)) return;
   probe_at_ns_ = now_ns + every_ns;
   if (awaited) return;
-  shared_.node_at = shared_.stage.end();
-  shared_.stage.Add(GroupId(), RecordType::kNode, EncodeNode(shared_.node));
+  shared_.RestageNode();
   shared_.stage.Mark([] {});
 }
 

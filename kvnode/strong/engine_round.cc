@@ -202,11 +202,14 @@ void Engine::Parts::ArmWake(std::optional<int64_t> at_ns) {
 bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
   const bool is_current = !message.mark || rollback.Judge(from, *message.mark);
   if (!is_current) shared.scrub_soon = true;
-  if (is_current && message.mark && message.mark_query) {
+  if (is_current && message.mark && (message.mark_query || !message.mark->starts.empty())) {
     shared.outbox.To(from).mark_accepted = message.mark->process;
     shared.Schedule();
   }
-  if (message.mark_accepted == rollback.process()) rollback.StopAwaiting(from);
+  if (message.mark_accepted == rollback.process()) {
+    shared.outbox.MarkAccepted(from);
+    rollback.StopAwaiting(from);
+  }
   // A replica that is being created would be left out. The notice comes again.
   if (message.rollback && !lifecycle.Creates()) rollback.Receive(from, *message.rollback);
   for (const ReplicaReport& report : message.reports) {

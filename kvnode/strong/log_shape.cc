@@ -77,6 +77,7 @@ void LogShape::VisitLost(const log::Record& record) {
   const uint64_t records_max = record.payload.size() + 1;
   node_.incarnation += records_max;
   node_.support = raft::SupportEpoch(node_.support.value() + records_max);
+  node_.starts.clear();  // one may be missing
   for (auto& [id, group] : groups_) {
     const bool later = record.begin < group.record.void_before;
     if (group.record.state == GroupState::kRemoved || later) continue;
@@ -96,9 +97,11 @@ void LogShape::Break(const log::Record& record, std::string why) {
 }
 
 Status LogShape::VisitNode(const log::Record& record) {
-  ASSIGN_OR_RETURN(const NodeRecord node, DecodeNode(record.payload));
+  ASSIGN_OR_RETURN(NodeRecord node, DecodeNode(record.payload));
   node_.incarnation = std::max(node_.incarnation, node.incarnation);
   node_.support = std::max(node_.support, node.support);
+  node_.starts = std::move(node.starts);
+  node_.heard = std::move(node.heard);
   node_at_ = record.begin;
   return {};
 }

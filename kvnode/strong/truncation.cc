@@ -70,8 +70,7 @@ bool Truncator::Release(Group& group) {
 
 void Truncator::Finish() {
   if (shared_.node_at < target_) {
-    shared_.node_at = shared_.stage.end();
-    shared_.stage.Add(GroupId(), RecordType::kNode, EncodeNode(shared_.node));
+    shared_.RestageNode();
     ++shared_.counters.records_rewritten;
   }
   stage_ = Stage::kWriting;

@@ -76,6 +76,65 @@ class OldCopy(RepairTest):
         self.assert_all(count=FEW)
         self.await_verified()
 
+    def restart_all(self, *options):
+        for node in self.nodes:
+            node.stop()
+        for node in self.nodes:
+            node.start(*options)
+
+    def copy_and_go_on(self, nodes):
+        """Every node has stored a mark of each of `nodes` that its copy does not reach."""
+        for node in nodes:
+            node.stop()
+            copy_directory(node)
+            node.start()
+        self.await_healthy()
+        self.put_all(count=FEW)
+        self.await_verified()
+
+    def test_a_sole_replica_stops_although_every_peer_has_restarted(self):
+        self.start_cluster(keyspace={'replicas': 1})
+        self.put_all('old', count=FEW)
+        node = self.nodes[1]
+        self.copy_and_go_on([node])
+        for each in self.nodes:
+            each.kill()
+        restore_directory(node)
+        for each in (self.nodes[0], self.nodes[2], node):
+            each.start()
+        node.await_said('older copy')
+        failures = 0
+        for number in range(FEW):
+            try:
+                self.assertEqual(self.keyspace.get(f'key-{number}', timeout=0.5), value_of(number))
+            except metaring.Error:
+                failures += 1
+        self.assertGreater(failures, 0)
+        self.kvctl('status', status=1)
+
+    def test_a_majority_of_old_copies_serves_once_they_are_accepted(self):
+        self.start_cluster()
+        self.put_all(count=FEW)
+        self.copy_and_go_on(self.nodes[1:])
+        for node in self.nodes:
+            node.stop()
+        self.nodes[0].start()
+        for node in self.nodes[1:]:
+            restore_directory(node)
+            node.start()
+            node.await_said('older copy')
+        with self.assertRaises(metaring.Error):
+            self.keyspace.get('key-0', timeout=3)
+        self.restart_all('--accept-old-copies')
+
+        def is_verified():  # the old copies may have elected a leader without node 1
+            self.kvctl('cluster', 'resolve', '--keep', 1, '--yes', status=None)
+            return self.kvctl('cluster', 'verify', status=None).returncode == 0
+        wait_until(is_verified, 'all replicas are equal')
+        self.assert_all(count=FEW)
+        self.restart_all()
+        self.await_verified()
+
 
 class Diverged(RepairTest):
     def diverge(self, truncate=False, meanwhile=lambda: None, **keyspace):

@@ -157,6 +157,13 @@ class Incidents(IncidentTest):
         self.await_success('health', '--cluster')
         self.restore(sole_copies)
 
+    def keep_sole_copies(self, number):
+        groups = [group['group'] for group in self.report('cluster', 'resolve')['groups']
+                  if group['state'] == 'incomplete']
+        self.assertTrue(groups)
+        for group in groups:
+            self.kvctl('cluster', 'resolve', '--group', group, '--keep', number, '--yes')
+
     def test_diverged(self):
         def forks(kind):
             return not kind.is_eventual and not sole_copies(kind)
@@ -168,6 +175,8 @@ class Incidents(IncidentTest):
         current.start()
         restored.start()
         self.write_all('forgotten', forks)
+        wait_until(lambda: self.counter(current, 'metaring_raft_messages_received_total') > 10,
+                   'node 1 has heard from node 2')
         current.stop()
         restored.kill()
         restore_directory(restored)
@@ -177,6 +186,9 @@ class Incidents(IncidentTest):
             subject.allowed = dict(subject.backed_up)
         self.write_all('kept', forks)
         current.start()
+        restored.await_said('older copy')
+        if self.those(lambda kind: sole_copies(kind) and not kind.is_eventual):
+            self.keep_sole_copies(2)
         if self.those(forks):
             wait_until(lambda: 'diverged' in self.findings(), 'doctor reports the divergence')
             self.check_during(forks)

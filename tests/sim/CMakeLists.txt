@@ -103,7 +103,7 @@ foreach(folder watch strong txn state raft store log fs_session fs_writeback fs_
 endforeach()
 
 metaring_test(plants_test
-  SOURCES plants_test.cc value_plants_test.cc
+  SOURCES plants_test.cc value_plants_test.cc old_copy_plants_test.cc ../unit/strong/cluster.cc
   DEPS ${planted} metaring_simulation
   LABEL sim)
 target_compile_definitions(plants_test PRIVATE METARING_PLANTS)

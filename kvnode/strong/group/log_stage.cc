@@ -12,6 +12,7 @@ LogStage::LogStage(log::Log& log, uint64_t bytes_max)
     : log_(log),
       bytes_max_(bytes_max),
       end_(log.durable()),
+      essential_end_(log.durable()),
       durable_(log.durable()),
       sync_asked_(log.durable()) {}
 
@@ -19,6 +20,11 @@ void LogStage::Add(GroupId group, RecordType type, Bytes payload, raft::LogIndex
   ++added_;
   waiting_bytes_ += log::RecordBytes(payload.size());
   waiting_.push_back({group, type, std::move(payload), index});
+}
+
+void LogStage::AddDispensable(RecordType type, Bytes payload) {
+  Add(GroupId(), type, std::move(payload));
+  waiting_.back().is_dispensable = true;
 }
 
 void LogStage::AddMark(Done done) {
@@ -45,6 +51,7 @@ Result<std::vector<LogStage::Placed>> LogStage::Drain() {
       return Fail(end.error());
     }
     end_ = *end;
+    if (!next.is_dispensable) essential_end_ = end_;
     const uint64_t bytes = log::RecordBytes(next.payload.size());
     if (next.index != raft::LogIndex()) {
       placed.push_back({next.group, next.index, log::Lsn(end_.value() - bytes)});

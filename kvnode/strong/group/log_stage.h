@@ -41,6 +41,8 @@ class LogStage {
 
   // `index`: of an entry, which Drain tells the place of.
   void Add(GroupId group, RecordType type, Bytes payload, raft::LogIndex index = {});
+  // A record of the node whose loss would break no promise to a peer or a client.
+  void AddDispensable(RecordType type, Bytes payload);
   // Everything added so far is one write.
   void Mark(GroupId group, const raft::PersistToken& token);
   void Mark(std::function<void()> then);
@@ -60,6 +62,8 @@ class LogStage {
 
   // One past the last record in the log.
   log::Lsn end() const { return end_; }
+  // One past the last record in the log that is not dispensable.
+  log::Lsn essential_end() const { return essential_end_; }
   // Bytes that are added and not yet durable.
   uint64_t bytes() const { return waiting_bytes_ + (end_.value() - durable_.value()); }
   // Whether so much waits that who can refuse to add should.
@@ -71,6 +75,7 @@ class LogStage {
     RecordType type{};
     Bytes payload;
     raft::LogIndex index;
+    bool is_dispensable = false;
   };
   struct Write {
     uint64_t record = 0;  // the number of its last record
@@ -88,7 +93,8 @@ class LogStage {
   std::deque<Write> writes_;
   size_t ended_ = 0;  // of writes_, those whose `end` is set
   log::Lsn end_;
-  log::Lsn durable_;  // durable_ <= end_
+  log::Lsn essential_end_;  // <= end_
+  log::Lsn durable_;        // durable_ <= end_
   log::Lsn sync_asked_;
 };
 

@@ -14,9 +14,7 @@ Outbox::Open& Outbox::Fit(NodeId peer, uint64_t bytes) {
                     open.message.chunks.size() >= kPeerMessageItemsMax ||
                     open.message.reports.size() >= kPeerMessageItemsMax;
   if (full && !open.message.Empty()) {
-    open.message.mark = mark_;
-    peers_.Send(peer, std::exchange(open.message, {}));
-    ++messages_sent_;
+    SendTo(peer, std::exchange(open.message, {}));
     open.bytes = 0;
   }
   open.bytes += bytes;
@@ -52,13 +50,17 @@ uint64_t Outbox::Room(NodeId peer) const {
   return at == open_.end() ? room : room - std::min(room, at->second.bytes_round);
 }
 
+void Outbox::SendTo(NodeId peer, PeerMessage&& message) {
+  message.mark = mark_;
+  if (message.mark && !accepted_.contains(peer)) message.mark->starts = starts_;
+  peers_.Send(peer, std::move(message));
+  ++messages_sent_;
+}
+
 void Outbox::Send() {
   const WakeBatch together;
   for (auto& [peer, open] : open_) {
-    if (open.message.Empty()) continue;
-    open.message.mark = mark_;
-    peers_.Send(peer, std::move(open.message));
-    ++messages_sent_;
+    if (!open.message.Empty()) SendTo(peer, std::move(open.message));
   }
   open_.clear();
 }

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "kvnode/base/tally.h"
@@ -26,6 +27,9 @@ class Outbox {
   void Add(NodeId peer, const ReplicaReport& report);
   // Every message carries it from now on.
   void SetMark(const LogMark& mark) { mark_ = mark; }
+  // The marks to a peer also carry these starts, until MarkAccepted names it.
+  void SetStarts(Bytes starts) { starts_ = std::move(starts); }
+  void MarkAccepted(NodeId peer) { accepted_.insert(peer); }
   // Whether a peer will have something to write to its log.
   bool HasEntriesFor(NodeId peer) const;
   // Payload bytes that may still be added for a peer in this round.
@@ -42,11 +46,14 @@ class Outbox {
   };
   // Makes room for so many more bytes of payload.
   Open& Fit(NodeId peer, uint64_t bytes);
+  void SendTo(NodeId peer, PeerMessage&& message);
 
   Peers& peers_;
   std::map<NodeId, Open> open_;
   Tally messages_sent_;
   std::optional<LogMark> mark_;
+  Bytes starts_;
+  std::set<NodeId> accepted_;
 };
 
 }  // namespace metaring::strong

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/log/mark.h"
 #include "kvnode/raft/confirm.h"
 #include "kvnode/raft/message.h"
 
@@ -119,17 +120,14 @@ struct SnapshotReply {
 // when it may have forgotten how far they had come.
 inline constexpr int kEraShift = 24;
 
-// How far the sender's log has come (integrity/rollback.h).
-struct LogMark {
-  uint64_t era = 0;
-  uint64_t process = 0;  // random
-  uint64_t opened = 0;   // the end of the log when this process started
-  uint64_t durable = 0;
-};
+using LogMark = log::Mark;
 
+// The receiver runs on an old copy of its disk (integrity/rollback.h).
 struct RollbackNotice {
-  LogMark about;           // of the receiver's message that was dropped
+  LogMark about;           // of the receiver's message
   uint64_t era_heard = 0;  // the receiver's highest
+  // If not 0, the notice holds only if the receiver's log is still shorter. Cluster version 3.
+  uint64_t durable_heard = 0;
 };
 
 enum class ReportKind : uint8_t {
@@ -160,7 +158,8 @@ struct PeerMessage {
   std::optional<LogMark> mark;
   std::optional<RollbackNotice> rollback;
   std::vector<ReplicaReport> reports;
-  // From cluster version 3 on. A query is answered by `rollback` or by `mark_accepted`.
+  // From cluster version 3 on. `rollback` or `mark_accepted` answers a query, and any mark that has
+  // starts.
   bool mark_query = false;
   std::optional<uint64_t> mark_accepted;  // LogMark::process of the query
 

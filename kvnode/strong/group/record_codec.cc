@@ -187,6 +187,12 @@ Bytes EncodeNode(const NodeRecord& record) {
   Bytes raw;
   AppendVarint(raw, record.incarnation);
   AppendVarint(raw, record.support.value());
+  if (record.starts.empty()) return raw;
+  AppendLengthPrefixed(raw, record.starts);
+  for (const auto& [node, heard] : record.heard) {
+    AppendVarint(raw, node.value());
+    heard.AppendTo(raw);
+  }
   return raw;
 }
 
@@ -195,7 +201,15 @@ Result<NodeRecord> DecodeNode(ByteView raw) {
   NodeRecord record;
   record.incarnation = reader.Varint();
   record.support = raft::SupportEpoch(reader.Varint());
-  if (!reader.Done()) return Damaged("node state");
+  if (reader.Done()) return record;
+  record.starts = reader.LengthPrefixed();
+  while (reader.ok() && !reader.Done()) {
+    const NodeId node(reader.Varint());
+    record.heard[node] = log::HeardMark::Parse(reader);
+  }
+  if (!reader.ok() || record.starts.empty() || record.starts.size() % log::kStartBytes != 0) {
+    return Damaged("node state");
+  }
   return record;
 }
 

@@ -11,7 +11,9 @@
 //   kCreated       = write_ack(u8, 128 more: forgot) damage(varint) term(varint) vote(varint)
 //                    configuration
 //   kDestroyed     = (nothing)
-//   kNode          = incarnation(varint) support_epoch(varint)     group 0, of the node
+//   kNode          = incarnation(varint) support_epoch(varint) marks?     group 0, of the node
+//   marks          = length(varint) starts (node(varint) heard_mark)*     log/mark.h; only from
+//                                                                         cluster version 3 on
 //   configuration  = count(varint) member*, ordered by node
 //   member         = node(varint) flags(u8: 1 learner, 2 out of sync)
 //
@@ -24,6 +26,8 @@
 //   ac 02 | 02 | ab 02 | 01
 #ifndef METARING_KVNODE_STRONG_GROUP_RECORD_CODEC_H_
 #define METARING_KVNODE_STRONG_GROUP_RECORD_CODEC_H_
+
+#include <map>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/result.h"
@@ -80,6 +84,8 @@ struct CreatedRecord {
 struct NodeRecord {
   uint64_t incarnation = 0;
   raft::SupportEpoch support;
+  Bytes starts{};                            // of this node; empty below cluster version 3
+  std::map<NodeId, log::HeardMark> heard{};  // of its peers; stored only together with starts
 };
 
 Bytes EncodeEntry(const EntryRecord& entry);

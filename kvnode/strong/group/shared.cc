@@ -51,6 +51,16 @@ bool Shared::ChecksAllowed() {
   return checks_allowed;
 }
 
+void Shared::StageNode() {
+  node_at = stage.end();
+  stage.Add(GroupId(), RecordType::kNode, EncodeNode(node));
+}
+
+void Shared::RestageNode() {
+  node_at = stage.end();
+  stage.AddDispensable(RecordType::kNode, EncodeNode(node));
+}
+
 void Shared::UpdateValueFiles() {
   if (uses_value_files || !options.allows_value_files || !options.allows_value_files()) return;
   uses_value_files = true;

@@ -21,6 +21,7 @@
 #include "kvnode/strong/group/outbox.h"
 #include "kvnode/strong/group/peer_pace.h"
 #include "kvnode/strong/group/read_table.h"
+#include "kvnode/strong/group/restored_tails.h"
 #include "kvnode/strong/group/split_progress.h"
 #include "kvnode/strong/group/world.h"
 
@@ -41,6 +42,10 @@ struct Shared {
   void UpdateTermIds();
   // Enables the store's value files once EngineOptions::allows_value_files holds.
   void UpdateValueFiles();
+  // Stages `node` with a new incarnation, epoch or start.
+  void StageNode();
+  // Stages `node` again, with nothing new but its peers' marks.
+  void RestageNode();
   DiskState DiskOf(NodeId of) const;
   bool IsBlocked(NodeId of) const { return DiskOf(of) != DiskState::kWell; }
   // After each input to a core: what it says is done in the next round. Brings the entries in line
@@ -85,7 +90,7 @@ struct Shared {
   ReadTable table;
   SplitProgress splits;
   EngineCounters counters;
-  NodeRecord node;      // as it was last staged
+  NodeRecord node;      // as it was last staged, except that `heard` is current
   log::Lsn node_at;     // at or before its record
   uint64_t store_txns;  // the number of the last Txn
   std::unique_ptr<log::RecordReader> reader;
@@ -101,6 +106,9 @@ struct Shared {
   bool rolled_back = false;  // this process has learned that its data directory is an old copy
   bool scrub_soon = false;   // there is a reason to compare all replicas
   std::set<GroupId> diverged;
+  RestoredTails tails;
+  std::set<NodeId> awaited;     // peers that have not answered since the start, for a limited time
+  std::set<NodeId> old_copies;  // peers that were rolled back while this node was down
   int64_t save_copy_at_ns = INT64_MIN;  // not before: IntegrityOptions::save_copy has failed
   // Groups whose last applied entry is a scrub marker, with its payload. Of this round.
   std::vector<std::pair<GroupId, std::shared_ptr<const Bytes>>> markers;

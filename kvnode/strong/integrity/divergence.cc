@@ -95,6 +95,33 @@ bool NeedsHistory(const raft::Core& core, const raft::Message& message) {
          });
 }
 
+// `sender` has other entries in place of the group's restored tail. As DivergesFrom.
+Result<bool> DivergesInTail(Shared& shared, Group& group, NodeId sender) {
+  for (const raft::Member& member : group.core.configuration().members()) {
+    if (shared.awaited.contains(member.node)) {
+      return Fail(ErrorCode::kBusy, "a member has not been checked yet");
+    }
+    if (!shared.old_copies.contains(member.node)) continue;
+    Diverge(shared, group,
+            fmt::format("node {} lacks entries that node {} may have acknowledged before it was "
+                        "rolled back",
+                        sender.value(), member.node.value()));
+    return true;
+  }
+  return false;
+}
+
+bool ReplacesTail(const Shared& shared, const Group& group, const raft::Message& message) {
+  if (shared.awaited.empty() && shared.old_copies.empty()) return false;
+  const auto* append = std::get_if<raft::AppendRequest>(&message.body);
+  const std::optional<EntryId> tail = shared.tails.Find(group);
+  if (append == nullptr || !tail || message.term < group.core.term()) return false;
+  const raft::LogIndex common = std::min(tail->index, append->entries.last_index());
+  const auto ours = group.core.log().TermAt(common);
+  const auto theirs = append->entries.TermAt(common);
+  return ours && theirs && *ours != *theirs;
+}
+
 }  // namespace
 
 void Diverge(Shared& shared, Group& group, std::string_view evidence) {
@@ -115,6 +142,10 @@ Result<bool> DivergesFrom(Shared& shared, Group& group, NodeId sender, const His
     fork = FindFork({}, {group.commit, *term}, history, last);
   }
   if (!fork) {
+    if (const auto tail = shared.tails.Find(group); tail && FindFork({}, *tail, history, last)) {
+      ASSIGN_OR_RETURN(const bool has_diverged, DivergesInTail(shared, group, sender));
+      if (has_diverged) return true;
+    }
     RETURN_IF_ERROR(SaveIfOutOfReach(shared, group, history));
     return false;
   }
@@ -136,8 +167,13 @@ Bytes HistoryToSend(Shared& shared, const Group& group, const raft::Message& mes
 }
 
 bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message) {
-  if (message.history.empty() || group.erasing) return true;
+  if (group.erasing) return true;
   const NodeId from = message.message.from;
+  if (ReplacesTail(shared, group, message.message) &&
+      DivergesInTail(shared, group, from).value_or(true)) {
+    return false;
+  }
+  if (message.history.empty()) return true;
   const auto theirs = DecodeLineage(group.id(), message.history);
   if (!theirs) return false;
   const Result<bool> diverges = DivergesFrom(shared, group, from, theirs->history, theirs->last);

@@ -14,6 +14,9 @@
 //   - While a leader's log has terms without an id, as it has at cluster version 2, its history
 //     accompanies its appends until the follower has accepted one.
 //
+// A leader that lacks a restored tail (group/restored_tails.h) has diverged too, if one of the
+// voters was rolled back while this node was down.
+//
 // The scrub (scrubber.h) finds replicas that applied the same entries with different results.
 //
 // A replica that is older than the other's whole history cannot be compared. Its records are saved
@@ -40,7 +43,8 @@ Result<bool> DivergesFrom(Shared& shared, Group& group, NodeId sender, const His
 // GroupMessage::history for an outgoing message; empty if its receiver need not compare.
 Bytes HistoryToSend(Shared& shared, const Group& group, const raft::Message& message);
 
-// Compares the history that a message carries, if any. False: the message must be dropped.
+// Compares the history that a message carries, if any, and protects a restored tail from its
+// entries. False: the message must be dropped.
 bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message);
 
 // At the start: stops or closes a replica whose record is marked as diverged or incomplete.

@@ -4,26 +4,21 @@
 // node has forgotten entries that it acknowledged and votes that it gave, and cannot tell by
 // itself.
 //
-// Every message says how far the sender's log is durable and where it ended when the process
-// started (LogMark). A log never gets shorter. So if a new process of a peer started behind what
-// was heard from an earlier one, its messages are dropped and it is sent a notice. It then treats
-// its replicas as it does after damage in its log: they keep their data, and neither vote nor count
-// towards a majority until their leaders have repaired them. A group's only replica stops. The
-// node's counters jump to the next era, above every number that the lost incarnations used, and
-// peers accept it again.
+// Every message carries a mark (log/mark.h). If it shows an old copy, the message is dropped and
+// its sender gets a notice. The sender then treats its replicas as it does after damage in its log:
+// they keep their data, and neither vote nor count towards a majority until their leaders have
+// repaired them. A group's only replica stops. The node's counters jump to the next era, above
+// every number that the lost incarnations used, and peers accept it again.
 //
-// A group's only replica needs no peer to serve. From cluster version 3 on, it therefore does not
-// campaign after a start until each reachable peer has accepted the node's mark, for at most
-// kVerdictWaitNanos.
-//
-// Marks are kept in memory only. A cluster that is restored as a whole, from copies of different
-// ages, must be able to start.
+// From cluster version 3 on, a node stores its peers' marks in its log, at most two seconds late.
+// After a start it exchanges marks with each reachable peer, for at most kVerdictWaitNanos. Until
+// then a group's only replica does not campaign, and no leader may replace a restored tail
+// (group/restored_tails.h).
 #ifndef METARING_KVNODE_STRONG_INTEGRITY_ROLLBACK_H_
 #define METARING_KVNODE_STRONG_INTEGRITY_ROLLBACK_H_
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <set>
 
@@ -54,16 +49,28 @@ class RollbackWatch {
 
  private:
   void StartEra(uint64_t era);
-  void ReleaseSoleVoters();
+  void AcceptOldCopies();
+  void RecordStart();
+  void EndWait();
+  std::set<NodeId> OtherMembers() const;
+  // These return when they want to run again.
+  std::optional<int64_t> Announce();
+  std::optional<int64_t> QueryPeers();
+  std::optional<int64_t> SaveMarks();
 
   Shared& shared_;
   SupportDriver& support_;
   const std::function<void(Group&)> stage_facts_;
   const std::function<void(Group&)> campaign_;
-  LogMark own_;                // its era moves once the new one is durable
-  bool starting_era_ = false;  // until then
-  std::map<NodeId, LogMark> heard_;
-  std::set<NodeId> awaited_;  // while raft::Host::holds_sole_voters
+  LogMark own_;                   // its era moves once the new one is durable
+  bool starting_era_ = false;     // until then
+  bool stores_marks_ = false;     // from cluster version 3 on
+  bool recording_start_ = false;  // until this process's start is durable
+  std::set<NodeId> unheard_;      // peers whose marks are from before this node's start
+  bool has_unsaved_marks_ = false;
+  int64_t save_at_ns_ = INT64_MIN;      // not before
+  uint64_t announced_ = 0;              // the own mark that all other members were sent
+  int64_t announce_at_ns_ = INT64_MIN;  // not before
   int64_t wait_ends_ns_ = 0;
   int64_t query_at_ns_ = 0;
 };

@@ -30,8 +30,7 @@ void SupportDriver::StartAbove(uint64_t floor) {
 // the same record, so the first one says both.
 void SupportDriver::RaiseEpoch(raft::SupportEpoch epoch) {
   shared_.node.support = epoch;
-  shared_.node_at = shared_.stage.end();
-  shared_.stage.Add(GroupId(), RecordType::kNode, EncodeNode(shared_.node));
+  shared_.StageNode();
   shared_.stage.Mark([this, epoch] {
     started_ = true;
     shared_.host.given.Raised(epoch);

@@ -121,6 +121,22 @@ TEST(EventualRollback, APeerThatReturnsLaterStopsIt) {
   EXPECT_EQ(ReadOf(world, holder, Level::kOne), "error");
 }
 
+TEST(EventualRollback, ItIsNoticedAfterItHasOutgrownItsLossAndRestarted) {
+  World world({.replicas = 1});
+  const NodeId holder = world.ReplicasOf("k").front();
+  const StoreCopy copy = CopyBeforeAWrite(world, Level::kOne);
+  world.Run(1'100);
+  world.Isolate(holder);
+  world.node(holder).StartFrom(copy);
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(world.Put(holder, "k", "alone", Level::kOne));
+  world.node(holder).Crash();
+  world.node(holder).Start();
+  world.Heal();
+  world.Run(1'100);
+  EXPECT_EQ(Rollbacks(world, holder), 1U);
+  EXPECT_EQ(ReadOf(world, holder, Level::kOne), "error");
+}
+
 TEST(EventualRollback, ACopyFromBeforeTheFirstWriteIsNoticed) {
   World world({.replicas = 1});
   const NodeId holder = world.ReplicasOf("k").front();

@@ -122,8 +122,8 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   message.snapshot_replies.push_back(
       {GroupId(81), {82, 83}, strong::SnapshotAnswer::kContinue, 84});
   message.snapshot_replies.push_back({GroupId(85), {86, 87}, strong::SnapshotAnswer::kRefused, 0});
-  message.mark = strong::LogMark{91, 92, 93, 94};
-  message.rollback = strong::RollbackNotice{{95, 96, 97, 98}, 99};
+  message.mark = strong::LogMark{91, 92, 93, 94, "starts"};
+  message.rollback = strong::RollbackNotice{{95, 96, 97, 98}, 99, 103};
   message.mark_query = true;
   message.mark_accepted = 100;
   message.reports.push_back({GroupId(101), strong::ReportKind::kDigest, raft::LogIndex(102),
@@ -161,14 +161,15 @@ std::string Text(const strong::PeerMessage& message) {
                         Escaped(*chunk.data));
   }
   const auto mark_text = [](const strong::LogMark& mark) {
-    return fmt::format("{} {} {} {}\n", mark.era, mark.process, mark.opened, mark.durable);
+    return fmt::format("{} {} {} {} {}\n", mark.era, mark.process, mark.opened, mark.durable,
+                       mark.starts);
   };
   if (message.mark) text += "mark " + mark_text(*message.mark);
   if (message.mark_query) text += "mark query\n";
   if (message.mark_accepted) text += fmt::format("mark accepted {}\n", *message.mark_accepted);
   if (message.rollback) {
-    text += fmt::format("rollback {} {}", message.rollback->era_heard,
-                        mark_text(message.rollback->about));
+    text += fmt::format("rollback {} {} {}", message.rollback->era_heard,
+                        message.rollback->durable_heard, mark_text(message.rollback->about));
   }
   for (const strong::ReplicaReport& report : message.reports) {
     text +=

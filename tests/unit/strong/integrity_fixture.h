@@ -28,6 +28,13 @@ inline EngineOptions WithChecks(int64_t scrub_interval_ns = 0) {
   return options;
 }
 
+// As at cluster version 3.
+inline EngineOptions WithTermIds() {
+  EngineOptions options = WithChecks();
+  options.integrity.peers_accept_term_ids = [] { return true; };
+  return options;
+}
+
 inline Bytes DataKey(const Bytes& key) {
   return state::StoreKey(kScope, state::KeyKind::kData, key);
 }

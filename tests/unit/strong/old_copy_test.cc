@@ -13,12 +13,6 @@
 namespace metaring::strong {
 namespace {
 
-EngineOptions WithTermIds() {
-  EngineOptions options = WithChecks();
-  options.integrity.peers_accept_term_ids = [] { return true; };
-  return options;
-}
-
 class OldCopy : public Integrity, public testing::WithParamInterface<uint64_t> {
  protected:
   OldCopy() : Integrity(WithTermIds()), random(GetParam()) {}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Old copies that only a mark on disk, or a node's list of starts, reveals.
+#include <gtest/gtest.h>
+
+#include <map>
+
+#include "tests/unit/strong/integrity_fixture.h"
+
+namespace metaring::strong {
+namespace {
+
+class StoredMarks : public Integrity {
+ protected:
+  StoredMarks() : Integrity(WithTermIds()) {}
+
+  uint64_t Rollbacks(uint64_t id) { return cluster.engine(id).counters().rollbacks; }
+  void WriteAndStoreMarks(const Bytes& value) {
+    Write(value, 3);
+    cluster.Run(3'000);
+  }
+  void StopAll() {
+    for (const uint64_t id : ids) Stop(id);
+  }
+  void StartAll() {
+    for (const uint64_t id : ids) cluster.node(id).Start();
+  }
+  bool HasLeader() {
+    return std::ranges::any_of(ids, [this](uint64_t id) {
+      return cluster.node(id).up() && Look(id).role == raft::Role::kLeader;
+    });
+  }
+
+  // `leader` alone has an acknowledged write, and has forgotten that it was committed.
+  void ExpectTheLastWriteToSurviveAFork(bool trims) {
+    Stop(third);
+    const NodeImage image = ImageOf(second);
+    Stop(second);
+    cluster.node(second).Start();
+    cluster.Run(4'000);
+    ASSERT_TRUE(cluster.Put(cluster.Leader(), "key-0", "first"));
+    for (const uint64_t id : {leader, second}) cluster.node(id).Crash();
+    Restore(second, image);
+    for (const uint64_t id : {second, third}) cluster.node(id).Start();
+    Write("second", 3);
+    if (trims) TrimLogs({second, third});
+    cluster.node(leader).Start();
+    ASSERT_EQ(cluster.Stored(leader, "key-0"), "old");
+    ASSERT_LE(Look(leader).commit_index.value(), 11U) << "log matching would find the fork";
+    ASSERT_TRUE(cluster.RunUntil([&] { return AllDiverged(); }));
+    Choose(leader);
+    ExpectEverywhere("first");
+  }
+};
+
+TEST_F(StoredMarks, AnOldCopyFormsNoMajorityWithALaggingNodeThatHasRestarted) {
+  const NodeImage image = ImageOf(second);
+  WriteAndStoreMarks("heard");
+  Stop(third);
+  Write("new", 1);
+  for (const uint64_t id : {leader, second}) Stop(id);
+  Restore(second, image);
+  for (const uint64_t id : {second, third}) cluster.node(id).Start();
+  EXPECT_FALSE(cluster.RunUntil([&] { return HasLeader(); }, 10'000));
+  cluster.node(leader).Start();
+  ExpectEverywhere("new");
+}
+
+TEST_F(StoredMarks, AnOldCopyThatOutgrewItsLossAndRestartedIsNoticed) {
+  constexpr GroupId kSole = GroupOf(ClassId(2), SlotId(7));
+  cluster.Create({second}, kSole);
+  const NodeImage image = ImageOf(second);
+  WriteAndStoreMarks("new");
+  StopAll();
+  Restore(second, image);
+  cluster.node(second).Start();
+  ASSERT_TRUE(cluster.Put(cluster.Leader(kSole), "large", Bytes(100'000, 'v'), kSole));
+  Stop(second);
+  StartAll();
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.engine(second).Look(kSole)->stopped; }));
+  EXPECT_EQ(Rollbacks(second), 1U);
+}
+
+TEST_F(StoredMarks, EntriesDoNotReplaceAWriteWhoseCommitWasForgotten) {
+  ExpectTheLastWriteToSurviveAFork(false);
+}
+
+TEST_F(StoredMarks, ASnapshotDoesNotReplaceAWriteWhoseCommitWasForgotten) {
+  ExpectTheLastWriteToSurviveAFork(true);
+}
+
+TEST_F(StoredMarks, AWriteThatWasNeverCommittedIsReplaced) {
+  cluster.Isolate(leader);
+  ASSERT_FALSE(cluster.Put(leader, "key-0", "unacknowledged"));
+  cluster.node(leader).Crash();
+  cluster.Isolate(leader, false);
+  Write("new", 1);
+  cluster.node(leader).Start();
+  ExpectEverywhere("new");
+}
+
+TEST_F(StoredMarks, AProcessThatWasRevertedIsNoticedButALateMessageIsNot) {
+  LogMark last;
+  cluster.node(leader).on_receive = [&](NodeId from, const PeerMessage& message) {
+    if (from == NodeId(second)) last = message.mark.value();
+    return true;
+  };
+  Write("new", 1);
+  for (const bool is_reverted : {false, true}) {
+    PeerMessage message;
+    message.mark = last;
+    message.mark->durable = is_reverted ? last.durable + 100'000 : last.durable - 1;
+    cluster.engine(leader).Receive(NodeId(second), std::move(message));
+    cluster.Run(1'000);
+    EXPECT_EQ(Rollbacks(second), is_reverted ? 1U : 0U);
+  }
+  cluster.node(leader).on_receive = nullptr;
+  ExpectEverywhere("new");
+}
+
+TEST_F(StoredMarks, CopiesOfOneMomentStartByThemselves) {
+  WriteAndStoreMarks("kept");
+  std::map<uint64_t, NodeImage> images;
+  for (const uint64_t id : ids) {
+    images.emplace(id, ImageOf(id));
+    cluster.Run(20'000);  // an idle cluster stays in that moment
+  }
+  WriteAndStoreMarks("lost");
+  StopAll();
+  for (const auto& [id, image] : images) Restore(id, image);
+  StartAll();
+  ExpectEverywhere("kept");
+  for (const uint64_t id : ids) EXPECT_EQ(Rollbacks(id), 0U);
+}
+
+TEST_F(StoredMarks, AnIdleClusterStopsStoringThem) {
+  cluster.Run(5'000);
+  int writes = 0;
+  for (int seconds = 0; seconds < 30; ++seconds) {
+    const log::Lsn before = cluster.node(leader).log().durable();
+    cluster.Run(1'000);
+    if (cluster.node(leader).log().durable() > before) ++writes;
+  }
+  EXPECT_LE(writes, 6) << "one probe of the disk in five seconds";
+}
+
+}  // namespace
+}  // namespace metaring::strong
