@@ -128,6 +128,31 @@ class Fsspec(FilesTest):
             self.assertRaises(metaring.Stale, self.fs.mv, f'{self.name}/f', f'first/{self.name}')
         self.assertEqual(self.files(), {'f': 'f and more'})
 
+    def test_mv_to_another_volume_keeps_hard_links_among_the_moved_names(self) -> None:
+        self.create('d/a', 'd/x', 'd/sub/')
+        self.volume.symlink('nowhere', 'd/s')
+        for old, new in (('a', 'd/sub/b'), ('a', 'c'), ('x', 'd/y'), ('x', 'stays'), ('s', 'd/t')):
+            self.volume.link(f'd/{old}', new)
+        other = self.client.create_volume(f'{self.name}-other')
+        self.fs.mv(self.at('d', 'c'), other.name, recursive=True)
+        inos = [other.lstat(path).ino for path in 'd/a d/sub/b c d/x d/y d/s d/t'.split()]
+        self.assertEqual([inos.index(each) for each in inos], [0, 0, 0, 3, 3, 5, 5])
+        self.assertEqual((other.read_text('c'), other.stat('c').nlink), ('d/a', 3))
+        self.assertEqual(self.files(), {'stays': 'd/x'})
+
+    def test_mv_to_another_volume_keeps_a_file_that_changed_between_its_names(self) -> None:
+        def unlink_and_write(volume: metaring.Volume, path: str, **options: Any) -> None:
+            unlink(volume, path, **options)
+            self.volume.write_text('b', '!')
+            self.volume.utime('b', (1, 1))
+        self.create('a')
+        self.volume.utime('a', (1, 1))
+        self.volume.link('a', 'b')
+        other, unlink = self.client.create_volume(f'{self.name}-other'), metaring.Volume.unlink
+        with mock.patch.object(metaring.Volume, 'unlink', unlink_and_write):
+            self.assertRaises(metaring.Stale, self.fs.mv, self.at('a', 'b'), other.name)
+        self.assertEqual((self.files(), other.listdir()), ({'b': '!'}, ['a']))
+
     def assert_every_read_raises(self, fs: Any, error: Any) -> None:
         file, pattern, other = self.at('d/f', 'd/*', 'e')
         top, local = os.path.dirname(file), str(self.directory / 'local')
@@ -141,7 +166,11 @@ class Fsspec(FilesTest):
             copy=lambda: fs.copy([file], [other], on_error='ignore'),
             get=lambda: fs.get(top, local, recursive=True), mv=lambda: fs.mv(pattern, other),
             rm=lambda: fs.rm(pattern), contains=lambda: 'f' in fs.get_mapper(top),
-            getitems=lambda: fs.get_mapper(top).getitems(['f'], on_error='omit'))
+            getitems=lambda: fs.get_mapper(top).getitems(['f'], on_error='omit'),
+            cat_ranges=lambda: fs.cat_ranges([file], 0, 1), clear=fs.get_mapper(top).clear,
+            keys=lambda: list(fs.get_mapper(top)))
+        calls.update({f'mapper.{name}': lambda name=name: getattr(fs.get_mapper(top), name)('f')
+                      for name in ('get', 'pop', '__delitem__', 'delitems', 'setdefault')})
         for name, call in calls.items():
             with self.subTest(name):
                 self.assertRaises(error, call)
@@ -157,6 +186,44 @@ class Fsspec(FilesTest):
         self.create('d/f')
         with self.cluster.client(**self.certificates('stranger')) as client:
             self.assert_every_read_raises(self.filesystem(client=client), metaring.PermissionDenied)
+
+    def test_every_mapper_raises_when_it_may_not_delete(self) -> None:
+        self.create('d/f')
+        self.kvctl('grant', 'set', 'reader', self.name, 'read')
+        with self.cluster.client(**self.certificates('reader')) as client:
+            by_url = fsspec.get_mapper(f'metaring://{self.name}/d', client=client)
+            unpickled = pickle.loads(pickle.dumps(by_url))
+            self.addCleanup(unpickled.fs.client.close)
+            for mapper in (by_url, unpickled, by_url.fs.get_mapper(by_url.root)):
+                self.assertRaises(PermissionError, mapper.__delitem__, 'f')
+                self.assertRaises(PermissionError, mapper.pop, 'f')
+                self.assertRaises(PermissionError, mapper.clear)
+        self.assertIs(type(fsspec.get_mapper('memory://')), fsspec.FSMap)
+
+    def test_a_mapper_touches_only_the_keys_that_it_is_given(self) -> None:
+        self.create('a', 'b', 'd/f')
+        mapper = self.fs.get_mapper(self.name, check=True)
+        for key in ('?', 'missing', 'd', 'a/below'):
+            self.assertIsNone(mapper.get(key))
+            self.assertRaises(KeyError, mapper.__delitem__, key)
+            self.assertRaises(OSError, mapper.delitems, [key])
+            self.assertEqual(mapper.getitems([key, 'a'], on_error='omit'), {'a': b'a'})
+        self.fs.get_mapper(f'{self.name}/*').clear()
+        self.assertEqual((mapper.pop('b'), list(mapper)), (b'b', ['a', 'd/f']))
+        mapper.clear()
+        self.assertEqual(self.volume.listdir(), [])
+
+    def test_a_walk_raises_an_error_that_does_not_last(self) -> None:
+        self.create('d/f')
+        with mock.patch.object(metaring.Volume, 'list', side_effect=PermissionError):
+            self.assertRaises(PermissionError, self.fs.find, self.name)
+
+    def test_a_recursive_copy_does_not_ignore_a_missing_destination(self) -> None:
+        self.create('d/f')
+        for source, target in (self.at('d/f', 'missing/f'), (*self.at('d'), 'no-volume/d')):
+            self.assertRaises(FileNotFoundError, self.fs.copy, source, target, recursive=True)
+        self.fs.copy(self.at('absent', 'd/f'), self.at('a', 'b'), on_error='ignore')
+        self.assertEqual(self.fs.cat_ranges(self.at('b', 'd/f'), 1, 3), [b'/f', b'/f'])
 
     def test_missing_files_are_not_errors(self) -> None:
         self.create('f')
@@ -247,6 +314,8 @@ class Fsspec(FilesTest):
             file.write('first')
         self.assertRaises(FileExistsError, self.fs.open, path, 'xb')
         self.assertRaises(FileExistsError, self.fs.pipe_file, path, b'', mode='create')
+        with mock.patch.object(self.fs, 'exists', return_value=False):  # it appears just then
+            self.assertRaises(FileExistsError, self.fs.put_file, __file__, path, mode='create')
         self.assertRaises(FileExistsError, self.fs.open, path, 'xb', autocommit=False)
         with self.assertRaises(FileExistsError), self.fs.transaction:
             self.fs.pipe_file(late, b'second', mode='create')

@@ -24,6 +24,7 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 from .client import Client
 from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
                      NotFound, TooManyLinks)
+from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
 from .volume import Volume
@@ -33,6 +34,8 @@ from .volume_stat import NANOS, Stat
 
 # The errors that say that a path leads to no file. After any other, the file may exist.
 _MISSING = (NotFound, NotDirectory, TooManyLinks, NameTooLong)
+# A walk can reach an existing directory whose path is too long.
+_NO_DIRECTORY = (NotFound, NotDirectory, TooManyLinks)
 
 
 class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -106,15 +109,33 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return sorted(found, key=lambda each: str(each['name']))
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True,
-             on_error: Any = 'omit', **options: Any) -> Iterator[Any]:
+             on_error: Any = 'omit', detail: bool = False, **_: Any) -> Iterator[Any]:
         """Omits only missing directories. The base class omits a directory after any OSError, such
         as a missing grant, and older versions offer no way to see that error."""
-        is_omitted = True
-        for step in super().walk(path, maxdepth, topdown=topdown, on_error=on_error, **options):
-            is_omitted = False
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError('maxdepth must be at least 1')
+        path = self._strip_protocol(path)
+        try:
+            listing = self.ls(path)
+        except OSError as error:
+            if callable(on_error):
+                on_error(error)
+            elif on_error == 'raise' or not isinstance(error, _NO_DIRECTORY):
+                raise
+            return
+        directories: dict[str, Any] = {}
+        files: dict[str, Any] = {}
+        for each in listing:
+            name = each['name'][len(path) + 1:]  # empty if `path` is a file
+            (directories if name and each['type'] == 'directory' else files)[name] = each
+        step: Any = (path, directories, files) if detail else (path, [*directories], [*files])
+        if topdown:
             yield step
-        if is_omitted and not callable(on_error):
-            self.exists(path)
+        for name in step[1] if maxdepth != 1 else ():
+            yield from self.walk(f'{path}/{name}', maxdepth and maxdepth - 1, topdown, on_error,
+                                 detail)
+        if not topdown:
+            yield step
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None,
                     **options: Any) -> list[str]:
@@ -174,11 +195,13 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             elif inside != '/':
                 volume.rmtree(inside)
             else:
-                for entry in volume.list():
-                    if entry.type == stat.S_IFDIR:
-                        volume.rmtree(entry.name, missing_ok=True)
-                    else:
-                        volume.unlink(entry.name, missing_ok=True)
+                self.empty_directory(each)
+
+    def empty_directory(self, path: str) -> None:
+        volume, inside = self.locate(path)
+        for entry in volume.list(inside):
+            remove = volume.rmtree if entry.type == stat.S_IFDIR else volume.unlink
+            remove(posixpath.join(inside, entry.name), missing_ok=True)
 
     def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
            recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
@@ -187,20 +210,28 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         would overwrite the source or the result of another."""
         if maxdepth is not None:
             raise InvalidArgument('mv does not support maxdepth')
+        movers: dict[tuple[str, str], Mover] = {}
         for move in MovePlanner(self, recursive).plan(path1, path2):
             source, old = self.locate('/'.join(move.source))
             destination, new = self.locate('/'.join(move.destination))
             if self.auto_mkdir or move.creates_parents:
                 destination.makedirs(posixpath.dirname(new), exist_ok=True)
-            Mover(source, destination).move(old, new, move.merges)
+            mover = movers.setdefault((source.name, destination.name), Mover(source, destination))
+            mover.move(old, new, move.merges)
 
     def lexists(self, path: str, **_: Any) -> bool:
         volume, inside = self.locate(path)
         return volume.exists(inside, follow_symlinks=False)
 
-    def copy(self, path1: Any, path2: Any, *arguments: Any, **options: Any) -> None:
+    def copy(self, path1: Any, path2: Any, recursive: bool = False, *arguments: Any,
+             on_error: str | None = None, **options: Any) -> None:
         """A link to a directory is followed if it is one of the sources. Below them it is copied
-        as a link."""
+        as a link. `on_error` covers only missing sources; the base class would also ignore that
+        the destination's directory is missing."""
+        if arguments and isinstance(arguments[-1], str):  # its position depends on the version
+            arguments, on_error = arguments[:-1], arguments[-1]
+        if arguments and arguments[0] is not None:
+            options['maxdepth'] = arguments[0]
         if isinstance(path1, str) and self._is_odd_name(path1) and self.isfile(path1):
             inside = posixpath.join(path2, posixpath.basename(path1))
             self.cp_file(path1, inside if path2.endswith('/') or self.isdir(path2) else path2)
@@ -208,7 +239,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         path1, path2 = _sorted_pairs(path1, path2, self._strip_protocol)
         named = [path1] if isinstance(path1, (str, os.PathLike)) else path1
         followed = {self._strip_protocol(each) for each in named}
-        super().copy(path1, path2, *arguments, followed=followed, **options)
+        super().copy(path1, path2, recursive, on_error='raise', followed=followed,
+                     missing_ok=recursive if on_error is None else on_error != 'raise', **options)
 
     def get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> None:
         super().get(*_sorted_pairs(rpath, lpath, self._strip_protocol), *arguments, **options)
@@ -216,10 +248,21 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def put(self, lpath: Any, rpath: Any, *arguments: Any, **options: Any) -> None:
         super().put(*_sorted_pairs(lpath, rpath, os.path.abspath), *arguments, **options)
 
-    def cp_file(self, path1: str, path2: str, followed: Container[str] = (), **_: Any) -> None:
+    def put_file(self, lpath: str, rpath: str, *arguments: Any, **options: Any) -> None:
+        """With mode 'create', only one of several concurrent callers succeeds."""
+        exclusive = options.pop('mode', None) == 'create'
+        super().put_file(lpath, rpath, *arguments, exclusive=exclusive, **options)
+
+    def cp_file(self, path1: str, path2: str, followed: Container[str] = (),
+                missing_ok: bool = False, **_: Any) -> None:
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
-        status = source.lstat(old)
+        try:
+            status = source.lstat(old)
+        except NotFound:
+            if missing_ok:
+                return
+            raise
         if status.is_dir() or (self._strip_protocol(path1) in followed and source.is_dir(old)):
             destination.makedirs(new, exist_ok=True)
             return
@@ -238,8 +281,7 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def cat(self, path: str | list[str], recursive: bool = False, on_error: str = 'raise',
             **options: Any) -> Any:
-        """`on_error` covers only paths that are missing or are directories. FSMap.getitems drops
-        the errors that this returns, so it would report an outage as missing keys."""
+        """`on_error` covers only paths that are missing or are directories."""
         paths = self.expand_path(path, recursive=recursive, maxdepth=options.pop('maxdepth', None))
         if not isinstance(path, list) and paths == [self._strip_protocol(path)]:
             return self.cat_file(paths[0], **options)
@@ -252,6 +294,25 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                     raise
                 if on_error == 'return':
                     found[each] = error
+        return found
+
+    def cat_ranges(self, paths: list[str], starts: Any, ends: Any, max_gap: int | None = None,
+                   on_error: str = 'return', **_: Any) -> list[bytes | Error]:
+        """`on_error` covers the same errors as in `cat`."""
+        if max_gap is not None:
+            raise NotImplementedError('cat_ranges does not support max_gap')
+        if not isinstance(paths, list):
+            raise TypeError('paths must be a list')
+        starts, ends = (each if isinstance(each, list) else [each] * len(paths)
+                        for each in (starts, ends))
+        found: list[bytes | Error] = []
+        for path, start, end in zip(paths, starts, ends, strict=True):
+            try:
+                found.append(self.cat_file(path, start, end))
+            except (*_MISSING, IsDirectory) as error:
+                if on_error != 'return':
+                    raise
+                found.append(error)
         return found
 
     def pipe_file(self, path: str, value: bytes, mode: str = 'overwrite', **options: Any) -> None:
@@ -280,7 +341,9 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             self.makedirs(self._parent(path), exist_ok=True)
 
     def _open(self, path: str, mode: str = 'rb', block_size: int | None = None,
-              autocommit: bool = True, cache_options: Any = None, **options: Any) -> Any:
+              autocommit: bool = True, cache_options: Any = None, exclusive: bool = False,
+              **options: Any) -> Any:
+        mode = 'xb' if exclusive else mode
         return MetaringFile(self, path, mode, block_size, autocommit, cache_options=cache_options,
                             **options)
 
@@ -366,3 +429,4 @@ def _details(name: str, status: Stat, volume: Volume, inside: str,
 
 
 fsspec.register_implementation('metaring', MetaringFileSystem, clobber=True)
+register_mapper(MetaringFileSystem)

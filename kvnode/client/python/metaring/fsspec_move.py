@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Moves a file or a tree: by rename within a volume, and file by file between volumes.
 
-Links are never followed. A source is removed only after its copy has its final name, and only if
-the source has not changed since it was read.
+Symbolic links are never followed, and hard links among the moved names are kept. A source is
+removed only after its copy has its final name, and only if it has not changed since it was read.
 """
 
 import contextlib
@@ -11,7 +11,7 @@ import secrets
 import shutil
 from collections.abc import Callable
 
-from .errors import Error, NotEmpty, Unsupported
+from .errors import Error, NotEmpty, Stale, Unsupported
 from .volume import Volume
 from .volume_stat import Stat
 
@@ -22,12 +22,18 @@ def temporary_beside(path: str) -> str:
     return posixpath.join(posixpath.dirname(path), f'.fsspec-{secrets.token_hex(8)}')
 
 
+def _xattrs(volume: Volume, path: str) -> dict[str, bytes]:
+    return {name: volume.get_xattr(path, name, follow_symlinks=False)
+            for name in volume.list_xattr(path, follow_symlinks=False)}
+
+
 class Mover:
-    """Thread-safe. The two volumes may be the same."""
+    """One caller, for one call of `mv`. The two volumes may be the same."""
 
     def __init__(self, source: Volume, destination: Volume) -> None:
         self._source = source
         self._destination = destination
+        self._copies: dict[int, str] = {}  # by the inode of a source that has more names
 
     def move(self, old: str, new: str, merges: bool) -> None:
         """With `merges`, and always between volumes, a directory is merged into an existing one.
@@ -79,14 +85,36 @@ class Mover:
             raise Unsupported(f'cannot move {old!r} to another volume: it is a special file')
         temporary = temporary_beside(new)
         try:
-            self._copy_content(old, temporary, status)
-            self._copy_attributes(old, temporary, status)
+            if status.ino in self._copies:
+                self._destination.link(self._copies.pop(status.ino), temporary)
+                if not self._is_current(old, temporary, status):
+                    raise Stale(f'cannot move {old!r}: the file has changed since another of its '
+                                'names was moved')
+            else:
+                self._copy_content(old, temporary, status)
+                self._copy_attributes(old, temporary, status)
             self._destination.rename(temporary, new)
         except BaseException:
             with contextlib.suppress(Error):
                 self._destination.unlink(temporary)
             raise
         self._source.unlink(old, if_version=status.version)
+        if status.nlink > 1:
+            self._copies[status.ino] = new
+
+    def _is_current(self, old: str, new: str, status: Stat) -> bool:
+        """Whether the copy still equals its source. The version cannot tell, because removing a
+        name changes it. The content is compared only before the source loses its last name."""
+        copy = self._destination.lstat(new)
+        if any(getattr(status, field) != getattr(copy, field)
+               for field in ('mode', 'uid', 'gid', 'size', 'mtime_ns')):
+            return False
+        if not _xattrs(self._source, old).items() <= _xattrs(self._destination, new).items():
+            return False
+        return status.nlink > 1 or not status.is_file() or all(
+            self._source.read_bytes(old, offset, COPY_BYTES)
+            == self._destination.read_bytes(new, offset, COPY_BYTES)
+            for offset in range(0, status.size, COPY_BYTES))
 
     def _copy_content(self, old: str, new: str, status: Stat) -> None:
         if status.is_symlink():
@@ -99,8 +127,7 @@ class Mover:
     def _copy_attributes(self, old: str, new: str, status: Stat) -> None:
         """The owner comes first, because chown clears setuid bits and capabilities."""
         self._destination.chown(new, status.uid, status.gid, follow_symlinks=False)
-        for name in self._source.list_xattr(old, follow_symlinks=False):
-            value = self._source.get_xattr(old, name, follow_symlinks=False)
+        for name, value in _xattrs(self._source, old).items():
             self._destination.set_xattr(new, name, value, follow_symlinks=False)
         if not status.is_symlink():
             self._destination.chmod(new, status.mode & 0o7777)

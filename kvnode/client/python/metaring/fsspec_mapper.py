@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The mapper of `metaring://` URLs.
+
+fsspec's FSMap turns every error of `del` into KeyError, ignores errors in `pop` and `clear`, and
+takes a key such as '*' for a pattern. This subclass does none of that.
+"""
+
+import secrets
+from collections.abc import Iterable
+from typing import Any
+
+from fsspec.mapping import FSMap
+
+
+class MetaringMap(FSMap):  # type: ignore[misc]
+    """Only `missing_exceptions` mean that a key is missing."""
+
+    def __init__(self, root: str, fs: Any, check: bool = False, create: bool = False,
+                 missing_exceptions: Any = None) -> None:
+        # The check of older versions overwrites and deletes the key 'a'.
+        super().__init__(root, fs, False, create, missing_exceptions)
+        self.check = check
+        if check:
+            if not fs.exists(root):
+                raise ValueError(f'{root!r} does not exist; pass create=True to create it')
+            probe = f'{self.root}/.fsspec-{secrets.token_hex(8)}'
+            fs.touch(probe)
+            fs.rm_file(probe)
+
+    def __getitem__(self, key: str, default: Any = None) -> Any:
+        try:
+            return self.fs.cat_file(self._key_to_str(key))
+        except self.missing_exceptions as error:
+            if default is not None:
+                return default
+            raise KeyError(key) from error
+
+    def getitems(self, keys: Iterable[str], on_error: str = 'raise') -> dict[str, Any]:
+        found = {}
+        for key in keys:
+            try:
+                found[key] = self[key]
+            except KeyError as error:
+                if on_error == 'raise':
+                    raise
+                if on_error == 'return':
+                    found[key] = error
+        return found
+
+    def __delitem__(self, key: str) -> None:
+        try:
+            self.fs.rm_file(self._key_to_str(key))
+        except self.missing_exceptions as error:
+            raise KeyError(key) from error
+
+    def delitems(self, keys: Iterable[str]) -> None:
+        for path in dict.fromkeys(map(self._key_to_str, keys)):
+            self.fs.rm_file(path)
+
+    def clear(self) -> None:
+        """The directory itself stays, with its attributes."""
+        if self.fs.exists(self.root):
+            self.fs.empty_directory(self.root)
+
+
+def register_mapper(filesystem: type) -> None:
+    """Makes FSMap(root, fs) a MetaringMap if `fs` is a `filesystem`. fsspec has no hook for this:
+    fsspec.get_mapper and unpickling name FSMap directly. Other mappers are not affected."""
+    previous = FSMap.__new__
+
+    def new(kind: type, *arguments: Any, **options: Any) -> Any:
+        fs = arguments[1] if len(arguments) > 1 else options.get('fs')
+        if kind is FSMap and isinstance(fs, filesystem):
+            return object.__new__(MetaringMap)
+        if previous is object.__new__:
+            return previous(kind)
+        return previous(kind, *arguments, **options)
+
+    FSMap.__new__ = staticmethod(new)
