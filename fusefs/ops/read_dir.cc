@@ -2,6 +2,8 @@
 //
 // A page of a directory, in the order of the names' hashes. The scan is cut only between different
 // hashes, so a cookie of 63 bits is enough to go on from.
+#include "fusefs/ops/read_dir.h"
+
 #include <algorithm>
 
 #include "fusefs/meta/codec.h"
@@ -29,7 +31,7 @@ DirectoryEntry ToDirectoryEntry(const ReadDirRequest& request, const keys::Entry
 }
 
 // Appends the entries of one page.
-Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page,
+Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page, bool is_strict,
                   std::vector<DirectoryEntry>& found) {
   found.reserve(found.size() + page.items.size());
   for (const client::ScanItem& item : page.items) {
@@ -39,6 +41,11 @@ Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page,
     }
     Result<EntryRecord> record = item.damaged ? Fail(ErrorCode::kCorrupt, "checksum mismatch")
                                               : DecodeEntry(item.record.value);
+    if (!record && is_strict) {
+      return Fail(ErrorCode::kCorrupt, "the entry \"" + Escaped(key->name) + "\" is damaged (" +
+                                           record.error().message +
+                                           "); a mount still lists the others");
+    }
     if (!record) {
       // One damaged record must not hide the rest of its directory.
       LogWarn("fusefs", "directory {}: skipping unreadable entry \"{}\": {}",
@@ -81,9 +88,8 @@ Status FillAttributes(const Context& ctx, std::vector<DirectoryEntry>& found) {
   return {};
 }
 
-}  // namespace
-
-Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request) {
+Result<ReadDirReply> ReadDirPage(const Context& ctx, const ReadDirRequest& request,
+                                 bool is_strict) {
   ReadDirReply reply;
   if (request.after >= kCookieMax) {
     reply.end = true;
@@ -100,7 +106,7 @@ Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request) 
   size_t size = 0;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    RETURN_IF_ERROR(AppendPage(request, page, found));
+    RETURN_IF_ERROR(AppendPage(request, page, is_strict, found));
     scan.cursor = std::move(page.cursor);
     size = PageSize(found, limit);
   } while (!scan.cursor.empty() && size == found.size());
@@ -108,6 +114,16 @@ Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request) 
   found.resize(size);
   if (request.attributes) RETURN_IF_ERROR(FillAttributes(ctx, found));
   return reply;
+}
+
+}  // namespace
+
+Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request) {
+  return ReadDirPage(ctx, request, /*is_strict=*/false);
+}
+
+Result<ReadDirReply> ReadDirStrictly(const Context& ctx, const ReadDirRequest& request) {
+  return ReadDirPage(ctx, request, /*is_strict=*/true);
 }
 
 }  // namespace metaring::fusefs

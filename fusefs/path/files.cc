@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/ops/read_dir.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/stored.h"
 #include "kvnode/base/logging.h"
@@ -150,7 +151,7 @@ Result<DirectoryPage> Files::ListPage(std::string_view path, ByteView cursor, si
       return Fail(ErrorCode::kInvalidArgument, "the cursor is not from a directory listing");
     }
   }
-  ASSIGN_OR_RETURN(ReadDirReply reply, ReadDir(context(), request));
+  ASSIGN_OR_RETURN(ReadDirReply reply, ReadDirStrictly(context(), request));
   DirectoryPage page;
   page.entries = std::move(reply.entries);
   if (!reply.end && !page.entries.empty()) {

@@ -109,6 +109,9 @@ Result<Node> Files::UpdateObject(std::string_view path, Follow follow, const Upd
   return Update(options, frees, [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
     ASSIGN_OR_RETURN(const Node node, resolver_.Resolve(ctx, path, follow));
     RETURN_IF_ERROR(kv.Require(ctx, node));
+    if (options.if_ino && *options.if_ino != node.inode.ino) {
+      return Fail(ErrorCode::kConflict, "another client has replaced the file");
+    }
     InodeRef ref = node.ref();
     ref.closed = true;  // if it loses this name first, the path is resolved again
     return step(ctx, ref);

@@ -32,6 +32,8 @@ struct UpdateOptions {
   std::optional<uint64_t> if_version = {};
   // The update is applied at most once under this id.
   std::optional<client::RequestId> request_id = {};
+  // For updates of content and attributes: kConflict if the path leads to another file.
+  std::optional<Ino> if_ino = {};
 };
 
 // One caller.

@@ -3,11 +3,14 @@
 
 import json
 import os
+import subprocess
 import urllib.request
 
 from files_harness import FilesTest
-from harness import COMMAND_SECONDS, held_port, main, run
+from harness import COMMAND_SECONDS, held_port, main, run, wait_until
 from node_harness import KVCTL
+
+import metaring
 
 MARCH = 1_772_323_200  # 2026-03-01T00:00:00Z
 
@@ -18,6 +21,39 @@ class Commands(FilesTest):
 
     def paths(self):
         return sorted(match.path for match in self.volume.find(mindepth=1))
+
+    def start(self, command, *arguments):
+        files = [f'--{flag}={path}' for flag, path in self.certificates().items()]
+        return self.enterContext(subprocess.Popen(
+            [KVCTL, 'fs', command, self.name, *arguments, *files, '-e', self.cluster.endpoints],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+
+    def test_write_does_not_continue_in_a_file_that_took_the_name(self):
+        self.volume.touch('/file')
+        self.volume.write_text('/other', 'intact')
+        writer = self.start('write', '/file')
+        writer.stdin.write(b'a' * (600 << 10))
+        wait_until(lambda: self.volume.stat('/file').size, 'the first piece is written')
+        self.volume.rename('/other', '/file')
+        self.assertIn(b'has replaced', writer.communicate(timeout=COMMAND_SECONDS)[1])
+        self.assertEqual((writer.returncode, self.volume.read_text('/file')), (1, 'intact'))
+
+    def test_cat_of_a_range_does_not_continue_in_a_file_that_took_the_name(self):
+        for name in (b'a', b'b'):
+            self.volume.write_bytes(name, name * (3 << 20))
+        reader = self.start('cat', '/a', '--offset=1')
+        reader.stdout.read(1)
+        self.volume.rename('/b', '/a')
+        printed = reader.communicate(timeout=COMMAND_SECONDS)[0]
+        self.assertEqual((reader.returncode, printed.count(b'b')), (1, 0))
+
+    def test_a_listing_does_not_omit_a_damaged_entry(self):
+        self.volume.touch('/victim')
+        records = self.client.keyspace(self.name)
+        key, = (each.key for each in records.scan('/') if each.key.endswith(b'victim'))
+        records.put(key, b'\xff\xff')
+        self.assertRaisesRegex(metaring.Corrupt, 'victim', self.volume.listdir)
+        self.assertIn('"victim" is damaged', self.fs('ls', status=1))
 
     def test_mv_needs_a_directory_before_a_slash(self):
         self.volume.touch('/file')

@@ -142,9 +142,14 @@ Result<int> List(Files& files, const FsArguments& args) {
 
 Result<int> CatRange(Files& files, const FsArguments& args) {
   int64_t offset = Given<int64_t>(args.offset).value_or(0);
+  std::optional<fusefs::Ino> ino;
   for (uint64_t left = args.length;;) {
     const size_t length = std::min<uint64_t>(left, fusefs::kReadBytesMax);
     ASSIGN_OR_RETURN(const fusefs::FileContent content, files.Read(args.path, offset, length));
+    if (ino && *ino != content.node.inode.ino) {
+      return Fail(ErrorCode::kConflict, "another client has replaced the file");
+    }
+    ino = content.node.inode.ino;
     Print(content.data);
     left -= content.data.size();
     if (left == 0 || content.data.size() < length) return kExitOk;
@@ -311,6 +316,7 @@ Result<int> Write(Files& files, const FsArguments& args) {
     ASSIGN_OR_RETURN(piece, ReadPiece(from, args.input));
     if (piece.empty()) break;
     if (options.if_version) options.if_version = fusefs::FileVersion(*node);
+    if (!args.append) options.if_ino = node->inode.ino;
     node = files.Write(args.path, mode, offset, piece, options);
   }
   return Updated(node, args);
