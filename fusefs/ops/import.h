@@ -57,6 +57,7 @@ struct ImportEntry {
   Bytes data = {};
   std::string link_to = {};  // not empty: a hard link to that path; attributes are not stored
   Ino staged = {};           // for kPublish and kDiscard: the file that kStage created
+  bool may_defer = false;    // allows kDeferred
 
   // The bytes of its strings.
   size_t Size() const;
@@ -69,6 +70,7 @@ enum class ImportOutcome : uint8_t {
   kUpdated = 2,
   kUnchanged = 3,
   kNeedsContent = 4,
+  kDeferred = 5,  // not applied, because a hard-linked file would lose the name; never on the wire
 };
 
 struct ImportResult {
@@ -88,6 +90,10 @@ Result<std::vector<ImportResult>> Import(const Context& ctx, Ino root,
 // existed. It changes nothing, and has kCreated or kUpdated in place of kNeedsContent.
 Result<std::vector<ImportResult>> PreviewImport(const Context& ctx, Ino root,
                                                 std::span<const ImportEntry> entries);
+
+inline bool IsHardLinked(const Inode& inode) {
+  return !inode.IsDirectory() && inode.nlink > 1;
+}
 
 // kUnsupported unless the volume may hold files without content.
 Status CheckIsCatalog(const Volume& volume);

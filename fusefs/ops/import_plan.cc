@@ -58,6 +58,10 @@ bool IsContentCurrent(const std::optional<Stored>& object, const ImportEntry& en
          (!inode.content_absent || entry.content == ImportContent::kOmit);
 }
 
+bool DefersReplacing(const std::optional<Stored>& old, const ImportEntry& entry) {
+  return entry.may_defer && old && IsHardLinked(old->inode);
+}
+
 // An entry without content must not replace stored content, which may be the only copy.
 Status CheckKeepsContent(const std::optional<Stored>& old, const ImportEntry& entry) {
   if (entry.content != ImportContent::kOmit || !old || !old->inode.IsRegular() ||
@@ -67,6 +71,19 @@ Status CheckKeepsContent(const std::optional<Stored>& old, const ImportEntry& en
   return Fail(ErrorCode::kExists,
               "the volume has a different file of this name, with content; remove or rename it, "
               "or import with content");
+}
+
+// If the first name has vanished from the source or could not be read, the volume may still have an
+// unrelated file there. The attributes of a link's entry are optional.
+Status CheckIsLinkTarget(const Inode& target, const ImportEntry& entry) {
+  if (entry.mode == 0 || entry.mtime == Time{}) return {};
+  if ((target.mode & S_IFMT) == (entry.mode & S_IFMT) &&
+      (!target.IsRegular() || (target.size == entry.size && target.mtime == entry.mtime))) {
+    return {};
+  }
+  return Fail(
+      ErrorCode::kConflict,
+      "the first name of this hard link has changed or was not imported; run the import again");
 }
 
 bool AreEqual(const XattrSet& a, const XattrSet& b) {
@@ -335,6 +352,9 @@ Result<ImportResult> ImportPlan::AddObject(const ImportEntry& entry, ImportName&
   }
   const bool is_current = IsContentCurrent(name.object, entry);
   if (!is_same || !is_current) {
+    if (DefersReplacing(name.object, entry)) {
+      return ImportResult{.outcome = ImportOutcome::kDeferred};
+    }
     if (Status kept = CheckKeepsContent(name.object, entry); !kept) return Refused(kept.error());
   }
   if (!is_current && entry.content == ImportContent::kCompare && entry.size > 0) {
@@ -358,6 +378,7 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   Status allowed = CheckLinkable(file);
   if (allowed) allowed = CheckReplaceable(name);
   if (allowed) allowed = CheckKeepsContent(name.object, entry);
+  if (allowed) allowed = CheckIsLinkTarget(file.inode, entry);
   if (!allowed) return Refused(allowed.error());
   ImportResult result =
       Outcome(name.object ? ImportOutcome::kUpdated : ImportOutcome::kCreated, file);
@@ -446,10 +467,17 @@ Result<ImportResult> ImportPlan::Preview(const ImportStep& step) {
   if (is_linked && IsSameObject(old, entry) && IsContentCurrent(old, entry)) {
     return is_link ? Outcome(ImportOutcome::kUnchanged, *old) : Update(entry, step.name, false);
   }
+  if (DefersReplacing(old, entry)) return ImportResult{.outcome = ImportOutcome::kDeferred};
   Status allowed = CheckReplaceable(step.name);
   if (allowed) allowed = CheckKeepsContent(old, entry);
   if (!allowed) return Refused(allowed.error());
-  return ImportResult{.outcome = ImportOutcome::kUpdated};
+  ImportResult result{.outcome = ImportOutcome::kUpdated};
+  if (!is_linked && HasSameType(step.source->object, old->inode) &&
+      (old->inode.mode & S_IFMT) == (entry.mode & S_IFMT)) {
+    Stored file = *step.source->object;
+    ASSIGN_OR_RETURN(result.error, MergeXattrs(ctx_, batch_, *old, entry, file));
+  }
+  return result;
 }
 
 Result<bool> ImportPlan::Commit() {

@@ -106,7 +106,7 @@ class Files {
   // A file or an empty directory.
   Status Remove(std::string_view path, Removable what = Removable::kAny,
                 const UpdateOptions& options = {});
-  // As rm -r, one entry at a time. It follows no symbolic link at or below the last name.
+  // As rm -r, and not atomic. It follows no symbolic link at or below the last name.
   Status RemoveAll(std::string_view path);
   Result<Node> Rename(std::string_view from, std::string_view to, bool no_replace,
                       const UpdateOptions& options = {});

@@ -276,8 +276,10 @@ Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& i
 
 Status Files::RemoveAll(std::string_view path) {
   ASSIGN_OR_RETURN(const LastName at, resolver_.ResolveParent(context(), path));
-  ASSIGN_OR_RETURN(const Node node, FindRemoved(context(), at, Removable::kAny));
-  return RemoveTree(*this, at.parent, at.name, node.inode, {});
+  DirectoryEntry top;
+  top.name = at.name;
+  ASSIGN_OR_RETURN(top.node, FindRemoved(context(), at, Removable::kAny));
+  return RemoveTrees(*this, at.parent, {&top, 1}, {});
 }
 
 Result<Node> Files::Rename(std::string_view from, std::string_view to, bool no_replace,

@@ -32,13 +32,13 @@ bool HardLinks::MayKeep(const Inode& stored, const ImportEntry& entry, LocalId i
 
 Status HardLinks::Separate(ImportSender& sender, ImportBatch& batch) {
   std::vector<size_t> linked;
-  std::vector<std::string_view> paths;
+  std::vector<ImportEntry> entries;
   for (size_t i = 0; i < batch.entries.size(); ++i) {
     if (batch.entries[i].nlink < 2) continue;
     linked.push_back(i);
-    paths.push_back(batch.entries[i].path);
+    entries.push_back(batch.entries[i]);
   }
-  ASSIGN_OR_RETURN(const std::vector<Result<Node>> nodes, sender.Stat(paths));
+  ASSIGN_OR_RETURN(const std::vector<Result<Node>> nodes, sender.Stat(entries));
   for (size_t i = 0; i < nodes.size(); ++i) {
     ImportEntry& entry = batch.entries[linked[i]];
     const bool may_keep = nodes[i] ? MayKeep(nodes[i]->inode, entry, batch.ids[linked[i]])

@@ -31,33 +31,41 @@ Result<bool> ImportPruner::IsExtraneous(int source, const std::string& path,
   return !is_directory || parts_.excludes.Excludes(path, true);
 }
 
-Status ImportPruner::Delete(const std::string& prefix, Ino directory, const std::string& name) {
+Result<bool> ImportPruner::Keeps(const std::string& path, const Inode& inode) {
+  if (parts_.excludes.Excludes(path, inode.IsDirectory())) return true;
+  const bool has_content = inode.IsRegular() && !inode.content_absent && inode.size > 0;
+  if (parts_.options.metadata_only && has_content) {
+    parts_.sender.NoteError(path, {ErrorCode::kExists,
+                                   "not deleted: the volume may have the only copy of its content; "
+                                   "remove it yourself, or import with content"});
+    return true;
+  }
+  if (IsHardLinked(inode)) RETURN_IF_ERROR(parts_.await_earlier());
+  return false;
+}
+
+Status ImportPruner::Delete(const std::string& prefix, Ino directory,
+                            std::vector<DirectoryEntry> entries) {
+  for (DirectoryEntry& entry : entries) {
+    Result<Node> node = parts_.files.StatEntry(directory, entry.name);
+    if (!node && node.error().code != ErrorCode::kNotFound) return Fail(node.error());
+    if (node) entry.node = *std::move(node);
+  }
   RemovalOptions removal{.dry_run = parts_.options.dry_run};
   removal.keeps = [&](const std::string& path, const Inode& inode) {
-    if (parts_.excludes.Excludes(prefix + path, inode.IsDirectory())) return true;
-    const bool has_content = inode.IsRegular() && !inode.content_absent && inode.size > 0;
-    if (!parts_.options.metadata_only || !has_content) return false;
-    parts_.sender.NoteError(prefix + path,
-                            {ErrorCode::kExists,
-                             "not deleted: the volume may have the only copy of its content; "
-                             "remove it yourself, or import with content"});
-    return true;
+    return Keeps(prefix + path, inode);
   };
-  bool is_gone = false;
-  removal.on_removed = [&](const std::string& path) {
-    is_gone = path == name;
-    parts_.sender.NoteDeleted(prefix + path);
+  removal.on_removed = [&](const std::string& path, const Inode& inode) {
+    parts_.sender.NoteDeleted(prefix + path, inode);
+    if (inode.IsDirectory() && path.find('/') == std::string::npos) {
+      parts_.sender.NoteVacated(prefix + path);
+    }
     return parts_.poll();
   };
-  const Result<Node> node = parts_.files.StatEntry(directory, name);
-  Status removed =
-      node ? RemoveTree(parts_.files, directory, name, node->inode, removal) : Fail(node.error());
-  if (is_gone && node->inode.IsDirectory()) parts_.sender.NoteVacated(prefix + name);
-  if (removed || removed.error().code == ErrorCode::kNotFound) return {};
-  const ErrorCode code = removed.error().code;
-  if (code != ErrorCode::kNotEmpty && code != ErrorCode::kConflict) return removed;
-  parts_.sender.NoteError(prefix + name, removed.error());  // another client writes there
-  return {};
+  removal.on_conflict = [&](const std::string& path, const Error& error) {
+    parts_.sender.NoteError(prefix + path, error);
+  };
+  return RemoveTrees(parts_.files, directory, entries, removal);
 }
 
 Status ImportPruner::PruneOne(const Directory& directory, ReadDirReply page) {
@@ -69,14 +77,16 @@ Status ImportPruner::PruneOne(const Directory& directory, ReadDirReply page) {
   }
   const std::string prefix = path.empty() ? "" : path + "/";
   for (;;) {
+    std::vector<DirectoryEntry> extraneous;
     for (const DirectoryEntry& entry : page.entries) {
       const Result<bool> is_extraneous = IsExtraneous(source->get(), prefix + entry.name, entry);
       if (!is_extraneous) {
         parts_.sender.NoteError(path, is_extraneous.error());
         return {};
       }
-      if (*is_extraneous) RETURN_IF_ERROR(Delete(prefix, directory.ino, entry.name));
+      if (*is_extraneous) extraneous.push_back(entry);
     }
+    RETURN_IF_ERROR(Delete(prefix, directory.ino, std::move(extraneous)));
     RETURN_IF_ERROR(parts_.poll());
     if (page.end || page.entries.empty()) return {};
     ASSIGN_OR_RETURN(page, parts_.sender.List(directory.ino, page.entries.back().cookie));

@@ -26,8 +26,9 @@ class ImportPruner {
     const LocalTree& tree;
     const ExcludeRules& excludes;
     const TreeImportOptions& options;
-    ImportSender& sender;          // counts and reports
-    std::function<Status()> poll;  // called often; an error stops the import
+    ImportSender& sender;                   // counts and reports
+    std::function<Status()> poll;           // called often; an error stops the import
+    std::function<Status()> await_earlier;  // as for ImportSender::Send
   };
   explicit ImportPruner(Parts parts) : parts_(std::move(parts)) {}
 
@@ -44,7 +45,8 @@ class ImportPruner {
   Result<std::vector<ReadDirReply>> FirstPages(std::span<const Directory> directories);
   Status PruneOne(const Directory& directory, ReadDirReply page);
   Result<bool> IsExtraneous(int source, const std::string& path, const DirectoryEntry& entry) const;
-  Status Delete(const std::string& prefix, Ino directory, const std::string& name);
+  Result<bool> Keeps(const std::string& path, const Inode& inode);
+  Status Delete(const std::string& prefix, Ino directory, std::vector<DirectoryEntry> entries);
 
   const Parts parts_;
 };

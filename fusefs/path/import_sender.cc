@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 #include <thread>
 
 #include "fusefs/meta/batch.h"
@@ -52,9 +53,10 @@ void ImportSender::NoteChange(ImportChange change, const std::string& path) {
   if (options_.on_change) changes_.emplace_back(change, LocalPath(path_, path));
 }
 
-void ImportSender::NoteDeleted(const std::string& path) {
+void ImportSender::NoteDeleted(const std::string& path, const Inode& inode) {
   const MutexLock lock(mutex_);
   NoteChange(ImportChange::kDelete, path);
+  if (options_.dry_run) forecast_.NoteDeleted(inode);
 }
 
 void ImportSender::NoteVacated(const std::string& path) {
@@ -77,18 +79,26 @@ ImportCounts ImportSender::counts() const {
   return counts_;
 }
 
-Result<std::vector<Result<Node>>> ImportSender::Stat(std::span<const std::string_view> paths) {
+Result<std::vector<Result<Node>>> ImportSender::Stat(std::span<const ImportEntry> entries) {
   std::vector<Result<Node>> all;
-  while (all.size() < paths.size()) {
+  while (all.size() < entries.size()) {
     std::vector<std::string> some;
-    for (size_t bytes = 0; all.size() + some.size() < paths.size() && some.size() < kStatPathsMax &&
-                           bytes < kStatPathBytesMax / 2;) {
-      some.push_back(LocalPath(path_, std::string(paths[all.size() + some.size()])));
+    for (size_t bytes = 0; all.size() + some.size() < entries.size() &&
+                           some.size() < kStatPathsMax && bytes < kStatPathBytesMax / 2;) {
+      some.push_back(LocalPath(path_, entries[all.size() + some.size()].path));
       bytes += some.back().size();
     }
     ASSIGN_OR_RETURN(auto nodes,
                      Repeat(stopped_, [&] { return files_.StatMany(some, Follow::kNotLast); }));
     for (Result<Node>& node : nodes) all.push_back(std::move(node));
+  }
+  if (!options_.dry_run || is_missing_ || entries.empty()) return all;
+  // StatMany follows symbolic links that a real import would have replaced by directories.
+  ASSIGN_OR_RETURN(const std::vector<ImportResult> previews,
+                   Repeat(stopped_, [&] { return files_.PreviewImport(path_, entries); }));
+  for (size_t i = 0; i < all.size(); ++i) {
+    if (previews[i].outcome != ImportOutcome::kCreated) continue;
+    all[i] = Fail(ErrorCode::kNotFound, "no such file");
   }
   return all;
 }
@@ -111,9 +121,24 @@ Result<std::vector<ImportResult>> ImportSender::Preview(std::span<const ImportEn
   return results;
 }
 
+// The preview of entries that were deferred.
+Result<std::vector<ImportResult>> ImportSender::Forecast(std::span<const ImportEntry> entries) {
+  std::vector<ImportEntry> unlimited(entries.begin(), entries.end());
+  for (ImportEntry& entry : unlimited) entry.nlink = std::numeric_limits<uint32_t>::max();
+  ASSIGN_OR_RETURN(std::vector<ImportResult> results, Preview(entries));
+  ASSIGN_OR_RETURN(const std::vector<ImportResult> kept, Preview(unlimited));
+  ASSIGN_OR_RETURN(const std::vector<Result<Node>> nodes, Stat(entries));
+  const MutexLock lock(mutex_);
+  for (size_t i = 0; i < results.size(); ++i) {
+    if (nodes[i]) results[i] = forecast_.Predict(entries[i], nodes[i]->inode, results[i], kept[i]);
+  }
+  forecast_.EndBatch();
+  return results;
+}
+
 Result<std::vector<ImportResult>> ImportSender::Call(std::span<const ImportEntry> entries) {
   if (entries.empty()) return std::vector<ImportResult>();
-  if (options_.dry_run) return Preview(entries);
+  if (options_.dry_run) return entries.front().may_defer ? Preview(entries) : Forecast(entries);
   return Repeat(stopped_, [&] { return files_.Import(path_, entries); });
 }
 
@@ -195,15 +220,32 @@ Status ImportSender::SendContent(LocalEntry local, ImportBatch& small_files) {
   return {};
 }
 
-Status ImportSender::Send(const ImportBatch& batch) {
+Result<ImportBatch> ImportSender::SendOnce(const ImportBatch& batch) {
   ASSIGN_OR_RETURN(const std::vector<ImportResult> results, CallAndCount(batch.entries));
+  ImportBatch deferred;
   ImportBatch small_files;
   for (size_t i = 0; i < results.size(); ++i) {
-    if (results[i].outcome != ImportOutcome::kNeedsContent) continue;
-    RETURN_IF_ERROR(SendContent({batch.entries[i], batch.ids[i]}, small_files));
+    const bool is_deferred = results[i].outcome == ImportOutcome::kDeferred;
+    if (!is_deferred && results[i].outcome != ImportOutcome::kNeedsContent) continue;
+    LocalEntry local{batch.entries[i], batch.ids[i]};
+    local.entry.may_defer = false;
+    if (is_deferred) {
+      deferred.Add(std::move(local));
+      continue;
+    }
+    RETURN_IF_ERROR(SendContent(std::move(local), small_files));
     if (small_files.IsFull()) RETURN_IF_ERROR(CallAndCount(std::exchange(small_files, {}).entries));
   }
   RETURN_IF_ERROR(CallAndCount(small_files.entries));
+  return deferred;
+}
+
+Status ImportSender::Send(ImportBatch batch, const std::function<Status()>& await_earlier) {
+  for (ImportEntry& entry : batch.entries) entry.may_defer = true;
+  ASSIGN_OR_RETURN(const ImportBatch deferred, SendOnce(batch));
+  if (deferred.entries.empty()) return {};
+  RETURN_IF_ERROR(await_earlier());
+  RETURN_IF_ERROR(SendOnce(deferred));
   return {};
 }
 

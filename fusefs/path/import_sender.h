@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // ImportSender imports batches of local entries with their content, and counts the outcomes.
+//
+// What happens to a name of a hard-linked file depends on how many names the file still has. So an
+// entry that takes a name from such a file waits for all earlier batches. The outcomes are then the
+// same in every run, and a dry run can predict them.
 #ifndef METARING_FUSEFS_PATH_IMPORT_SENDER_H_
 #define METARING_FUSEFS_PATH_IMPORT_SENDER_H_
 
 #include <atomic>
+#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -13,6 +18,7 @@
 #include <vector>
 
 #include "fusefs/path/files.h"
+#include "fusefs/path/link_forecast.h"
 #include "fusefs/path/local_tree.h"
 #include "fusefs/path/tree_import.h"
 #include "kvnode/base/mutex.h"
@@ -49,18 +55,18 @@ class ImportSender {
         is_missing_(is_missing) {}
 
   // An error ends the whole import. Errors of single entries are noted instead.
-  Status Send(const ImportBatch& batch);
+  Status Send(ImportBatch batch, const std::function<Status()>& await_earlier);
   // What Send would do. It counts nothing.
   Result<std::vector<ImportResult>> Preview(std::span<const ImportEntry> entries);
-  // Of relative paths, any number of them.
-  Result<std::vector<Result<Node>>> Stat(std::span<const std::string_view> paths);
+  // What the volume has under the names of these entries, once their directories are imported.
+  Result<std::vector<Result<Node>>> Stat(std::span<const ImportEntry> entries);
   // Without attributes. A directory that has been removed is empty.
   Result<ReadDirReply> List(Ino directory, Cookie after);
   // Makes calls of Send return soon, with kCancelled.
   void Stop() { stopped_ = true; }
 
   void NoteError(const std::string& path, const Error& error);
-  void NoteDeleted(const std::string& path);
+  void NoteDeleted(const std::string& path, const Inode& inode);
   // Pruning removes this whole directory, so a dry run predicts that a file of that name is new.
   void NoteVacated(const std::string& path);
   Errors TakeErrors();
@@ -70,6 +76,9 @@ class ImportSender {
  private:
   Result<std::vector<ImportResult>> Call(std::span<const ImportEntry> entries);
   Result<std::vector<ImportResult>> CallAndCount(std::span<const ImportEntry> entries);
+  Result<std::vector<ImportResult>> Forecast(std::span<const ImportEntry> entries);
+  // Returns the entries that were deferred.
+  Result<ImportBatch> SendOnce(const ImportBatch& batch);
   void NoteChange(ImportChange change, const std::string& path) REQUIRES(mutex_);
   Status SendContent(LocalEntry local, ImportBatch& small_files);
   Status SendStaged(ImportEntry entry, const LocalFile& file);
@@ -88,6 +97,7 @@ class ImportSender {
   Errors errors_ GUARDED_BY(mutex_);
   Changes changes_ GUARDED_BY(mutex_);
   std::set<std::string> vacated_ GUARDED_BY(mutex_);  // only in a dry run
+  LinkForecast forecast_ GUARDED_BY(mutex_);          // likewise
 };
 
 }  // namespace metaring::fusefs

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <deque>
 #include <optional>
+#include <set>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -54,8 +55,8 @@ class ImportWorkers {
 
   void Add(ImportBatch batch) {
     const MutexLock lock(mutex_);
-    queue_.push_back(std::move(batch));
-    ++unfinished_;
+    queue_.push_back({++added_, std::move(batch)});
+    unfinished_.insert(added_);
     queued_.NotifyOne();
   }
 
@@ -63,27 +64,40 @@ class ImportWorkers {
   // Fails with the first error of a batch.
   Result<bool> AwaitAtMost(size_t count) {
     const MutexLock lock(mutex_);
-    if (status_ && unfinished_ > count) finished_.WaitFor(mutex_, kImportProgressEvery);
+    if (status_ && unfinished_.size() > count) finished_.WaitFor(mutex_, kImportProgressEvery);
     if (!status_) return Fail(status_.error());
-    return unfinished_ <= count;
+    return unfinished_.size() <= count;
   }
 
  private:
-  std::optional<ImportBatch> Take() {
+  struct Job {
+    uint64_t number = 0;
+    ImportBatch batch;
+  };
+
+  std::optional<Job> Take() {
     const MutexLock lock(mutex_);
     while (queue_.empty() && !closed_) queued_.Wait(mutex_);
     if (closed_) return std::nullopt;
-    ImportBatch batch = std::move(queue_.front());
+    Job job = std::move(queue_.front());
     queue_.pop_front();
-    return batch;
+    return job;
+  }
+
+  // Jobs are taken in order, so the earlier ones are running and will finish.
+  Status AwaitEarlier(uint64_t number) {
+    const MutexLock lock(mutex_);
+    while (*unfinished_.begin() != number) finished_.Wait(mutex_);
+    return status_;
   }
 
   void Work() {
-    while (const std::optional<ImportBatch> batch = Take()) {
-      Status sent = sender_.Send(*batch);
+    while (std::optional<Job> job = Take()) {
+      const uint64_t number = job->number;
+      Status sent = sender_.Send(std::move(job->batch), [&] { return AwaitEarlier(number); });
       const MutexLock lock(mutex_);
       if (status_) status_ = std::move(sent);
-      --unfinished_;
+      unfinished_.erase(number);
       finished_.NotifyAll();
     }
   }
@@ -93,8 +107,9 @@ class ImportWorkers {
   Mutex mutex_;
   CondVar queued_;
   CondVar finished_;
-  std::deque<ImportBatch> queue_ GUARDED_BY(mutex_);
-  size_t unfinished_ GUARDED_BY(mutex_) = 0;  // queued or being sent
+  std::deque<Job> queue_ GUARDED_BY(mutex_);
+  uint64_t added_ GUARDED_BY(mutex_) = 0;
+  std::set<uint64_t> unfinished_ GUARDED_BY(mutex_);  // queued or being sent
   Status status_ GUARDED_BY(mutex_);
   bool closed_ GUARDED_BY(mutex_) = false;
 };
@@ -114,7 +129,8 @@ class ImportScheduler {
         options_(options),
         in_flight_max_(HasQuota(files.volume().options) ? 0 : kImportWorkers),
         workers_(sender),
-        pruner_({files, tree, excludes, options, sender, [this] { return Poll(); }}) {}
+        pruner_({files, tree, excludes, options, sender, [this] { return Poll(); },
+                 [this] { return Await(0); }}) {}
 
   Status Run() {
     while (std::optional<LocalEntry> local = tree_.Next()) {
@@ -145,9 +161,9 @@ class ImportScheduler {
 
   // Pruning comes first, because it frees quota and changes the directories' times.
   Status SendDirectories() {
-    const ImportBatch directories = std::exchange(directories_, {});
+    ImportBatch directories = std::exchange(directories_, {});
     if (options_.deletes) RETURN_IF_ERROR(pruner_.Prune(directories));
-    RETURN_IF_ERROR(sender_.Send(directories));
+    RETURN_IF_ERROR(sender_.Send(std::move(directories), [this] { return Await(0); }));
     return Await(in_flight_max_);
   }
 

@@ -1,21 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/path/tree_removal.h"
 
+#include <algorithm>
+#include <atomic>
+#include <deque>
+#include <future>
 #include <utility>
 #include <vector>
 
 namespace metaring::fusefs {
 namespace {
 
+constexpr size_t kRemovalThreads = 16;
+constexpr size_t kRemovalsQueuedMax = 256;
+
 // One caller.
 class TreeRemoval {
  public:
   TreeRemoval(Files& files, const RemovalOptions& options) : files_(files), options_(options) {}
 
-  Status Run(Ino parent, const std::string& name, const Inode& inode) {
-    RETURN_IF_ERROR(Visit({parent, name, name, inode}));
-    while (!levels_.empty()) RETURN_IF_ERROR(Step());
-    return {};
+  Status Run(Ino parent, std::span<const DirectoryEntry> tops) {
+    for (const DirectoryEntry& top : tops) {
+      if (top.node) RETURN_IF_ERROR(Visit({parent, top.name, top.name, top.node->inode}));
+      while (!levels_.empty()) RETURN_IF_ERROR(Step());
+    }
+    return RemoveQueued();
   }
 
  private:
@@ -37,23 +46,77 @@ class TreeRemoval {
     if (!levels_.empty()) levels_.back().stays = true;
   }
 
-  Status Remove(const Object& object) {
-    Status removed;
-    if (!options_.dry_run) removed = files_.RemoveEntry(object.parent, object.name, object.inode);
-    if (removed) return options_.on_removed ? options_.on_removed(object.path) : Status();
-    if (removed.error().code == ErrorCode::kNotFound) return {};
+  Status Report(const Object& object, Status removed) {
+    if (removed) {
+      return options_.on_removed ? options_.on_removed(object.path, object.inode) : Status();
+    }
+    const ErrorCode code = removed.error().code;
+    if (code == ErrorCode::kNotFound) return {};
+    if (options_.on_conflict && (code == ErrorCode::kNotEmpty || code == ErrorCode::kConflict)) {
+      options_.on_conflict(object.path, removed.error());
+      KeepAbove();
+      return {};
+    }
     removed.error().message.insert(0, Escaped(object.path, kPathBytesMax) + ": ");
     return removed;
   }
 
+  Status Remove(const Object& object) {
+    if (options_.dry_run) return Report(object, {});
+    return Report(object, files_.RemoveEntry(object.parent, object.name, object.inode));
+  }
+
+  // The results of a prefix of the queue. A failure ends it, so an outage is waited for only once.
+  std::vector<Status> RemoveInParallel() {
+    std::vector<Status> results(queue_.size());
+    std::atomic<size_t> next = 0;
+    std::atomic<bool> has_failed = false;
+    const auto work = [&] {
+      while (!has_failed) {
+        const size_t i = next++;
+        if (i >= queue_.size()) return;
+        results[i] = files_.RemoveEntry(queue_[i].parent, queue_[i].name, queue_[i].inode);
+        if (!results[i]) has_failed = true;
+      }
+    };
+    std::vector<std::future<void>> threads(std::min(kRemovalThreads, queue_.size()) - 1);
+    for (std::future<void>& thread : threads) thread = std::async(std::launch::async, work);
+    work();
+    for (std::future<void>& thread : threads) thread.get();
+    results.resize(std::min(next.load(), results.size()));
+    return results;
+  }
+
+  // Every removal is reported, also after an error.
+  Status RemoveQueued() {
+    Status first;
+    while (first && !queue_.empty()) {
+      for (Status& removed : RemoveInParallel()) {
+        Status reported = Report(queue_.front(), std::move(removed));
+        if (first) first = std::move(reported);
+        queue_.pop_front();
+      }
+    }
+    return first;
+  }
+
   Status Visit(Object object) {
-    if (options_.keeps && options_.keeps(object.path, object.inode)) {
-      KeepAbove();
+    if (options_.keeps) {
+      ASSIGN_OR_RETURN(const bool stays, options_.keeps(object.path, object.inode));
+      if (stays) {
+        KeepAbove();
+        return {};
+      }
+    }
+    if (object.inode.IsDirectory()) {
+      RETURN_IF_ERROR(RemoveQueued());
+      levels_.push_back({std::move(object)});
       return {};
     }
-    if (!object.inode.IsDirectory()) return Remove(object);
-    levels_.push_back({std::move(object)});
-    return {};
+    // Removals of one file's names would conflict with each other.
+    if (options_.dry_run || object.inode.nlink > 1) return Remove(object);
+    queue_.push_back(std::move(object));
+    return queue_.size() < kRemovalsQueuedMax ? Status() : RemoveQueued();
   }
 
   Status ReadPage(Level& level) {
@@ -75,6 +138,7 @@ class TreeRemoval {
                     entry.node->inode});
     }
     if (!level.page.end) return ReadPage(level);
+    RETURN_IF_ERROR(RemoveQueued());
     const Level emptied = std::move(level);
     levels_.pop_back();
     if (!emptied.stays) return Remove(emptied.directory);
@@ -85,13 +149,14 @@ class TreeRemoval {
   Files& files_;
   const RemovalOptions& options_;
   std::vector<Level> levels_;
+  std::deque<Object> queue_;  // files of the deepest level
 };
 
 }  // namespace
 
-Status RemoveTree(Files& files, Ino parent, const std::string& name, const Inode& inode,
-                  const RemovalOptions& options) {
-  return TreeRemoval(files, options).Run(parent, name, inode);
+Status RemoveTrees(Files& files, Ino parent, std::span<const DirectoryEntry> tops,
+                   const RemovalOptions& options) {
+  return TreeRemoval(files, options).Run(parent, tops);
 }
 
 }  // namespace metaring::fusefs

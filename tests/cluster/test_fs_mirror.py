@@ -111,17 +111,67 @@ class ByKvctl(FilesTest):
     def paths(self, top='/copy'):
         return sorted(each.path[len(top) + 1:] for each in self.volume.find(top, mindepth=1))
 
-    def load_as_predicted(self, exclude):
-        """A dry run may add only updates, of names that have hard links."""
-        linked = {each.path for each in self.volume.find('/', attributes=True)
-                  if each.stat.nlink > 1 and not each.stat.is_dir()}
-        dry = self.load(delete=True, exclude=exclude, dry_run=True)
-        real = self.load(delete=True, exclude=exclude)
+    def inodes(self):
+        return {each.path: each.stat.ino for each in self.volume.find('/copy', attributes=True)}
+
+    def load_as_predicted(self, exclude=(), delete=True):
+        before = self.inodes()
+        dry = self.load(delete=delete, exclude=exclude, dry_run=True)
+        real = self.load(delete=delete, exclude=exclude)
+        after = self.inodes()
         self.assertEqual((dry.errors, real.errors), (0, 0))
-        self.assertEqual((dry.created, dry.deleted), (real.created, real.deleted))
-        self.assertLessEqual(set(real.changes), set(dry.changes))  # kvctl only counts real ones
-        certain = {path for change, path in dry.changes if change == 'update'} - linked
-        self.assertTrue(len(certain) <= real.updated <= dry.updated, (dry, real))
+        for name in ('created', 'updated', 'unchanged', 'deleted'):
+            self.assertEqual(getattr(dry, name), getattr(real, name), f'{name} with seed {SEED}')
+        if real.changes:  # kvctl only counts real ones
+            self.assertCountEqual(dry.changes, real.changes)
+        replaced = {path for path, _ in before.items() ^ after.items()}
+        self.assertLessEqual(replaced, {path for _, path in dry.changes})
+
+    def test_a_dry_run_predicts_names_that_are_linked_at_random(self):
+        rng = random.Random(SEED)
+        names = [f'{folder}/{number}' for folder in 'abc' for number in range(8)]
+        for folder in 'abc':
+            (self.source / folder).mkdir()
+            with open(self.source / folder / 'ends-a-batch', 'wb') as file:
+                file.truncate(4 << 20)
+        self.load()
+        for _ in range(ROUNDS):
+            for path in (self.source / name for name in rng.sample(names, 10)):
+                if path.is_dir():
+                    path.rmdir()
+                path.unlink(missing_ok=True)
+                files = [self.source / name for name in names if (self.source / name).is_file()]
+                draw = rng.random()
+                if draw < 0.55 and files:
+                    os.link(rng.choice(files), path)
+                elif draw < 0.85:
+                    path.write_text(rng.choice(['', 'same']))
+                    os.utime(path, (1, 1))
+                elif draw < 0.9:
+                    path.mkdir()
+            self.load_as_predicted(delete=rng.random() < 0.7)
+
+    def test_a_dry_run_does_not_look_through_a_link_that_becomes_a_directory(self):
+        for top, link, folder in (('p', 'a', 'b'), ('q', 'b', 'a')):
+            self.write(f'{top}/{folder}/f')
+            os.link(self.source / top / folder / 'f', self.source / top / folder / 'g')
+            (self.source / top / link).symlink_to(folder)
+        self.load()
+        for link in ('p/a', 'q/b'):
+            (self.source / link).unlink()
+            self.write(f'{link}/f')
+            os.link(self.source / link / 'f', self.source / link / 'g')
+        self.load_as_predicted()
+
+    def test_more_files_are_deleted_than_are_removed_at_once(self):
+        self.write('d/kept.o', *(f'{folder}/{number}' for folder in '.d' for number in range(300)))
+        for number in range(20):
+            os.link(self.source / 'd/0', self.source / f'd/link-{number}')
+        self.load()
+        shutil.rmtree(self.source)
+        self.source.mkdir()
+        self.load_as_predicted(['*.o'])
+        self.assertEqual(self.paths(), ['d', 'd/kept.o'])
 
     def test_a_changing_tree_is_copied_as_by_rsync_and_tags_survive(self):
         rng = random.Random(SEED)
@@ -252,7 +302,8 @@ class ByKvctl(FilesTest):
             self.volume.set_xattr(f'/copy/{name}', 'user.tag', name)
         (self.source / 'b').unlink()
         os.link(self.source / 'a', self.source / 'b')
-        self.assertIn('cannot take its xattr user.tag', self.load().problems)
+        for dry_run in (True, False):
+            self.assertIn('cannot take its xattr user.tag', self.load(dry_run=dry_run).problems)
 
     def test_the_import_does_not_copy_or_delete_itself_through_a_mount(self):
         self.volume.makedirs('/copy/inner')
@@ -312,6 +363,16 @@ class ByPython(ByKvctl):
             self.source, path, on_change=lambda *change: changes.append(change),
             on_error=lambda *problem: problems.append(problem), **options)
         return types.SimpleNamespace(**vars(summary), changes=changes, problems=str(problems))
+
+    def test_a_name_is_not_linked_to_the_old_file_of_a_first_name_that_vanishes(self):
+        self.write('a', 'b')
+        self.load()
+        (self.source / 'a').write_text('new')
+        (self.source / 'b').unlink()
+        os.link(self.source / 'a', self.source / 'b')
+        first, second = os.listdir(self.source)
+        result = self.load(on_progress=lambda _: (self.source / first).unlink(missing_ok=True))
+        self.assertEqual((self.volume.read_text(f'/copy/{second}'), result.errors), (second, 1))
 
     def test_a_new_file_with_the_inode_number_of_a_deleted_one_is_no_link_to_it(self):
         def listed(path, mtime):

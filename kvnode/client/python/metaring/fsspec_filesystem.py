@@ -200,8 +200,11 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def empty_directory(self, path: str) -> None:
         volume, inside = self.locate(path)
         for entry in volume.list(inside):
-            remove = volume.rmtree if entry.type == stat.S_IFDIR else volume.unlink
-            remove(posixpath.join(inside, entry.name), missing_ok=True)
+            below = posixpath.join(inside, entry.name)
+            if entry.type == stat.S_IFDIR:
+                volume.rmtree(below, missing_ok=True)
+            else:
+                volume.unlink(below, missing_ok=True)
 
     def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
            recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:

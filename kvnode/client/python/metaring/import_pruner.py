@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Deletes what the source of an import no longer has, as fusefs/path/import_pruner.h explains."""
 
+import contextlib
 import dataclasses
 import os
 import posixpath
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import local_tree, volume_tree
@@ -26,7 +27,7 @@ class Pruner:
     excludes: ExcludeRules
     dry_run: bool
     on_error: OnError
-    on_deleted: Callable[[bytes], None]
+    on_deleted: Callable[[bytes, Stat], None]
     keeps_content: bool = False
     # In a dry run, the directories that would be removed whole. A file of such a name is new.
     vacated: set[bytes] = dataclasses.field(default_factory=set)
@@ -36,9 +37,7 @@ class Pruner:
         path = directory.entry.path
         try:
             with local_tree.reopened(self.root, directory) as source:
-                for entry in volume_tree.entries(self.calls, posixpath.join(self.top, path), False):
-                    if self._is_extraneous(source, posixpath.join(path, entry.name), entry):
-                        self._delete(posixpath.join(path, entry.name))
+                self._delete(path, self._extraneous(source, path))
         except OSError as error:
             if isinstance(error, Error):
                 raise
@@ -68,19 +67,23 @@ class Pruner:
             'or import with content'))
         return True
 
-    def _delete(self, path: bytes) -> None:
-        whole = posixpath.join(self.top, path)
+    def _extraneous(self, source: int, path: bytes) -> Iterator[tuple[bytes, Stat]]:
+        for entry in volume_tree.entries(self.calls, posixpath.join(self.top, path), False):
+            if self._is_extraneous(source, posixpath.join(path, entry.name), entry):
+                whole = posixpath.join(self.top, path, entry.name)
+                with contextlib.suppress(NotFound):
+                    yield whole, self.calls.stat(whole, follow_symlinks=False)
 
-        def on_removed(removed: bytes) -> None:
-            if self.dry_run and removed == whole and found.is_dir():
-                self.vacated.add(path)
-            self.on_deleted(self._relative(removed))
+    def _delete(self, path: bytes, extraneous: Iterator[tuple[bytes, Stat]]) -> None:
+        def on_removed(whole: bytes, found: Stat) -> None:
+            removed = self._relative(whole)
+            if self.dry_run and found.is_dir() and posixpath.dirname(removed) == path:
+                self.vacated.add(removed)
+            self.on_deleted(removed, found)
 
-        try:
-            found = self.calls.stat(whole, follow_symlinks=False)
-            volume_tree.remove_tree(self.calls, whole, found, dry_run=self.dry_run,
-                                    keeps=self._keeps, on_removed=on_removed)
-        except NotFound:
-            pass
-        except (NotEmpty, Stale) as error:  # another client writes there
-            self.on_error(path, error)
+        removal = volume_tree.TreeRemoval(self.calls, self.dry_run, self._keeps, on_removed)
+        while True:
+            try:
+                return removal.run(extraneous)
+            except (NotEmpty, Stale) as error:  # another client writes there; go on with the rest
+                self.on_error(path, error)

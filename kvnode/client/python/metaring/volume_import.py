@@ -14,12 +14,13 @@ from . import local_tree
 from .errors import (Error, Internal, InvalidArgument, NoSpace, NotFound, Stale, Unsupported,
                      error_of)
 from .exclude_rules import ExcludeRules
+from .import_forecast import LinkForecast
 from .import_links import HardLinks
 from .import_overlap import check_overlap, shows_directory
 from .import_pruner import Pruner
 from .local_tree import Local
 from .volume_calls import WRITE_BYTES_MAX, VolumeCalls
-from .volume_stat import text
+from .volume_stat import Stat, text
 from .wire.files import constants, ttypes
 
 _Content = ttypes.FileImportContent
@@ -86,7 +87,8 @@ class TreeImport:
         self._summary = ImportSummary()
         self._links = HardLinks(calls, path)
         self._pruner = Pruner(calls, self._root, path, self._excludes, options.dry_run,
-                              self._report, lambda deleted: self._count('delete', deleted))
+                              self._report, self._note_deleted)
+        self._forecast = LinkForecast(calls, path, self._preview)
         self._top_ino = self._find_top()
         if self._top_ino is not None:
             check_overlap(calls, local_dir, path, self._excludes, options.delete)
@@ -135,6 +137,20 @@ class TreeImport:
             self._options.on_change(
                 change, text(posixpath.join(self._path, path) if path else self._path))
 
+    def _note_deleted(self, path: bytes, stored: Stat) -> None:
+        if self._options.dry_run:
+            self._forecast.note_deleted(stored)
+        self._count('delete', path)
+
+    def _separate_links(self, items: list[Local]) -> None:
+        linked = [each for each in items if each.status.st_nlink > 1]
+        if self._options.dry_run:
+            # A stat follows symbolic links that a real import would have replaced by directories.
+            previewed = self._preview([each.entry for each in linked])
+            linked = [each for each, found in zip(linked, previewed)
+                      if found.outcome != _Outcome.CREATED]
+        self._links.separate(linked)
+
     def _import_directories(self, directories: list[Local]) -> None:
         """Pruning comes first, because it frees quota and changes the directories' times."""
         if self._options.delete and directories:
@@ -148,7 +164,7 @@ class TreeImport:
         """Hard links go last, when their first names have content."""
         self._import_directories([each for each in batch if stat.S_ISDIR(each.status.st_mode)])
         items = [each for each in batch if not stat.S_ISDIR(each.status.st_mode)]
-        self._links.separate(items)
+        self._separate_links(items)
         objects = [each for each in items if each.entry.link_to is None]
         small_files = _Batch()
         for local, result in zip(objects, self._send(objects)):
@@ -163,7 +179,7 @@ class TreeImport:
 
     def _preview(self, entries: list[Any]) -> list[Any]:
         created = ttypes.FileImportResult(outcome=_Outcome.CREATED)
-        if self._top_ino is None:
+        if self._top_ino is None or not entries:
             return [created] * len(entries)
         request = ttypes.FileImportRequest(path=self._path, previewed=entries)
         results = self._calls.read('file_import', request).results or []
@@ -174,7 +190,7 @@ class TreeImport:
 
     def _call(self, entries: list[Any]) -> list[Any]:
         if self._options.dry_run:
-            return self._preview(entries)
+            return self._forecast.results(entries)
         # Like a read, it may be repeated without a request id.
         request = ttypes.FileImportRequest(path=self._path, entries=entries)
         results: list[Any] = self._calls.read('file_import', request).results or []

@@ -2,15 +2,19 @@
 """Listing many paths of a volume, and removing a tree."""
 
 import contextlib
+import dataclasses
 import posixpath
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from .errors import Error, Internal, NotFound, Stale, error_of
+from .parallel import run_parts
 from .volume_calls import VolumeCalls
 from .volume_errors import about_path
 from .volume_stat import Stat, stat_of
 from .wire.files import constants, ttypes
+
+_REMOVALS_QUEUED_MAX = 256
 
 
 def stat_many(calls: VolumeCalls, paths: Iterable[bytes],
@@ -37,44 +41,70 @@ def entries(calls: VolumeCalls, path: bytes, attributes: bool) -> Iterator[Any]:
                 return
 
 
-def remove_tree(calls: VolumeCalls, top: bytes, status: Stat, *, dry_run: bool = False,
-                keeps: Callable[[bytes, Stat], bool] = lambda path, status: False,
-                on_removed: Callable[[bytes], object] = lambda path: None) -> None:
-    """Removes a file, or a directory with everything below it. What `keeps` chooses stays, with the
-    directories above it. Entries that vanish meanwhile are no error."""
-    def remove(path: bytes, found: Stat) -> None:
+def remove_tree(calls: VolumeCalls, top: bytes, status: Stat) -> None:
+    """Removes a directory with everything below it."""
+    TreeRemoval(calls).run(_children(calls, top))
+    _remove_one(calls, top, status)  # NotFound if the path led through something that is gone now
+
+
+@dataclasses.dataclass
+class TreeRemoval:
+    """Removes files, and directories with everything below them. Entries that vanish meanwhile are
+    no error. The files of a directory are removed in parallel, but the callbacks run on the calling
+    thread. One caller."""
+
+    calls: VolumeCalls
+    dry_run: bool = False
+    # What it chooses stays, with the directories above it.
+    keeps: Callable[[bytes, Stat], bool] = lambda path, status: False
+    on_removed: Callable[[bytes, Stat], object] = lambda path, status: None
+
+    def run(self, tops: Iterable[tuple[bytes, Stat]]) -> None:
+        directories: list[tuple[bytes, Stat]] = []  # that are being emptied
+        files: list[tuple[bytes, Stat]] = []  # of the last of them
+        listings = [iter(tops)]
+        kept = 0  # so many of the directories stay
+        while listings:
+            child = next(listings[-1], None)
+            # Removals of one file's names would conflict with each other.
+            if (child is None or child[1].is_dir() or len(files) == _REMOVALS_QUEUED_MAX
+                    or any(found.ino == child[1].ino for _, found in files)):
+                self._remove(files)
+                files = []
+            if child is None:
+                listings.pop()
+                if len(directories) > kept:
+                    self._remove(directories[-1:])
+                del directories[-1:]
+                kept = min(kept, len(directories))
+            elif self.keeps(*child):
+                kept = len(directories)
+            elif child[1].is_dir():
+                directories.append(child)
+                listings.append(_children(self.calls, child[0]))
+            else:
+                files.append(child)
+
+    def _remove(self, objects: list[tuple[bytes, Stat]]) -> None:
+        removed = list(objects) if self.dry_run else []
+
+        def remove(each: tuple[bytes, Stat]) -> tuple[()]:
+            with contextlib.suppress(NotFound):
+                _remove_one(self.calls, *each)
+                removed.append(each)
+            return ()
+
         try:
-            if not dry_run:
-                _remove_one(calls, path, found)
-        except NotFound:
-            if path == top:  # the path may have led through something that is gone now
-                raise
-        else:
-            on_removed(path)
+            run_parts([] if self.dry_run else objects, remove)
+        finally:
+            for each in removed:
+                self.on_removed(*each)
 
-    def children(path: bytes) -> Iterator[tuple[bytes, Stat]]:
-        for entry in entries(calls, path, True):
-            if entry.stat is not None:
-                yield posixpath.join(path, entry.name), stat_of(entry.stat)
 
-    directories: list[tuple[bytes, Stat]] = []  # that are being emptied
-    listings = [iter([(top, status)])]
-    kept = 0  # so many of the directories stay
-    while listings:
-        child = next(listings[-1], None)
-        if child is None:
-            listings.pop()
-            if len(directories) > kept:
-                remove(*directories[-1])
-            del directories[-1:]
-            kept = min(kept, len(directories))
-        elif keeps(*child):
-            kept = len(directories)
-        elif child[1].is_dir():
-            directories.append(child)
-            listings.append(children(child[0]))
-        else:
-            remove(*child)
+def _children(calls: VolumeCalls, path: bytes) -> Iterator[tuple[bytes, Stat]]:
+    for entry in entries(calls, path, True):
+        if entry.stat is not None:
+            yield posixpath.join(path, entry.name), stat_of(entry.stat)
 
 
 def _remove_one(calls: VolumeCalls, path: bytes, listed: Stat) -> None:
