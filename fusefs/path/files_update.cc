@@ -109,6 +109,9 @@ Result<Node> Files::UpdateObject(std::string_view path, Follow follow, const Upd
   return Update(options, frees, [&](const Context& ctx, UpdateKv& kv) -> Result<Node> {
     ASSIGN_OR_RETURN(const Node node, resolver_.Resolve(ctx, path, follow));
     RETURN_IF_ERROR(kv.Require(ctx, node));
+    if (options.if_ino && *options.if_ino != node.inode.ino) {
+      return Fail(ErrorCode::kConflict, "another client has replaced the file");
+    }
     InodeRef ref = node.ref();
     ref.closed = true;  // if it loses this name first, the path is resolved again
     return step(ctx, ref);
@@ -273,8 +276,10 @@ Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& i
 
 Status Files::RemoveAll(std::string_view path) {
   ASSIGN_OR_RETURN(const LastName at, resolver_.ResolveParent(context(), path));
-  ASSIGN_OR_RETURN(const Node node, FindRemoved(context(), at, Removable::kAny));
-  return RemoveTree(*this, at.parent, at.name, node.inode, {});
+  DirectoryEntry top;
+  top.name = at.name;
+  ASSIGN_OR_RETURN(top.node, FindRemoved(context(), at, Removable::kAny));
+  return RemoveTrees(*this, at.parent, {&top, 1}, {});
 }
 
 Result<Node> Files::Rename(std::string_view from, std::string_view to, bool no_replace,
