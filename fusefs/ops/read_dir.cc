@@ -31,7 +31,7 @@ DirectoryEntry ToDirectoryEntry(const ReadDirRequest& request, const keys::Entry
 }
 
 // Appends the entries of one page.
-Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page, bool is_strict,
+Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page, DamagedEntry damaged,
                   std::vector<DirectoryEntry>& found) {
   found.reserve(found.size() + page.items.size());
   for (const client::ScanItem& item : page.items) {
@@ -41,15 +41,17 @@ Status AppendPage(const ReadDirRequest& request, const client::ScanPage& page, b
     }
     Result<EntryRecord> record = item.damaged ? Fail(ErrorCode::kCorrupt, "checksum mismatch")
                                               : DecodeEntry(item.record.value);
-    if (!record && is_strict) {
+    if (!record && damaged == DamagedEntry::kFail) {
       return Fail(ErrorCode::kCorrupt, "the entry \"" + Escaped(key->name) + "\" is damaged (" +
-                                           record.error().message +
-                                           "); a mount still lists the others");
+                                           record.error().message + "); run `fusefs check`");
     }
     if (!record) {
       // One damaged record must not hide the rest of its directory.
-      LogWarn("fusefs", "directory {}: skipping unreadable entry \"{}\": {}",
-              request.directory.value(), Escaped(key->name), record.error().message);
+      LogWarn("fusefs", "directory {}: unreadable entry \"{}\": {}", request.directory.value(),
+              Escaped(key->name), record.error().message);
+      if (damaged == DamagedEntry::kList) {
+        found.push_back({std::string(key->name), key->hash >> 1, kUnknownIno, 0, std::nullopt});
+      }
       continue;
     }
     found.push_back(ToDirectoryEntry(request, *key, *std::move(record), item.record.version));
@@ -72,7 +74,8 @@ Status FillAttributes(const Context& ctx, std::vector<DirectoryEntry>& found) {
   std::vector<Ino> directories;
   std::vector<Ino> owns;
   for (const DirectoryEntry& entry : found) {
-    if (!entry.node) (S_ISDIR(entry.type) ? directories : owns).push_back(entry.ino);
+    if (entry.node || entry.type == 0) continue;
+    (S_ISDIR(entry.type) ? directories : owns).push_back(entry.ino);
   }
   if (directories.empty() && owns.empty()) return {};
   ASSIGN_OR_RETURN(auto directory_nodes, LoadDirectories(ctx, directories));
@@ -80,7 +83,7 @@ Status FillAttributes(const Context& ctx, std::vector<DirectoryEntry>& found) {
   auto next_directory = directory_nodes.begin();
   auto next_own = own_nodes.begin();
   for (DirectoryEntry& entry : found) {
-    if (entry.node) continue;
+    if (entry.node || entry.type == 0) continue;
     auto& stored = S_ISDIR(entry.type) ? *next_directory++ : *next_own++;
     if (stored)
       entry.node = Node{std::move(stored->inode), std::move(stored->place), stored->version};
@@ -88,8 +91,10 @@ Status FillAttributes(const Context& ctx, std::vector<DirectoryEntry>& found) {
   return {};
 }
 
-Result<ReadDirReply> ReadDirPage(const Context& ctx, const ReadDirRequest& request,
-                                 bool is_strict) {
+}  // namespace
+
+Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request,
+                             DamagedEntry damaged) {
   ReadDirReply reply;
   if (request.after >= kCookieMax) {
     reply.end = true;
@@ -106,7 +111,7 @@ Result<ReadDirReply> ReadDirPage(const Context& ctx, const ReadDirRequest& reque
   size_t size = 0;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    RETURN_IF_ERROR(AppendPage(request, page, is_strict, found));
+    RETURN_IF_ERROR(AppendPage(request, page, damaged, found));
     scan.cursor = std::move(page.cursor);
     size = PageSize(found, limit);
   } while (!scan.cursor.empty() && size == found.size());
@@ -116,14 +121,8 @@ Result<ReadDirReply> ReadDirPage(const Context& ctx, const ReadDirRequest& reque
   return reply;
 }
 
-}  // namespace
-
 Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request) {
-  return ReadDirPage(ctx, request, /*is_strict=*/false);
-}
-
-Result<ReadDirReply> ReadDirStrictly(const Context& ctx, const ReadDirRequest& request) {
-  return ReadDirPage(ctx, request, /*is_strict=*/true);
+  return ReadDir(ctx, request, DamagedEntry::kSkip);
 }
 
 }  // namespace metaring::fusefs

@@ -8,8 +8,17 @@
 
 namespace metaring::fusefs {
 
-// As ReadDir, but a damaged entry is kCorrupt instead of being skipped.
-Result<ReadDirReply> ReadDirStrictly(const Context& ctx, const ReadDirRequest& request);
+enum class DamagedEntry : uint8_t {
+  kSkip,  // as ReadDir without this argument
+  kFail,  // kCorrupt
+  kList,  // with its name, kUnknownIno and the type 0; looking it up gives kCorrupt
+};
+
+// As libfuse's FUSE_UNKNOWN_INO. The C library can hide an entry whose number is 0.
+inline constexpr Ino kUnknownIno{0xffff'ffff};
+
+Result<ReadDirReply> ReadDir(const Context& ctx, const ReadDirRequest& request,
+                             DamagedEntry damaged);
 
 }  // namespace metaring::fusefs
 

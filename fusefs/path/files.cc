@@ -151,7 +151,7 @@ Result<DirectoryPage> Files::ListPage(std::string_view path, ByteView cursor, si
       return Fail(ErrorCode::kInvalidArgument, "the cursor is not from a directory listing");
     }
   }
-  ASSIGN_OR_RETURN(ReadDirReply reply, ReadDirStrictly(context(), request));
+  ASSIGN_OR_RETURN(ReadDirReply reply, ReadDir(context(), request, DamagedEntry::kFail));
   DirectoryPage page;
   page.entries = std::move(reply.entries);
   if (!reply.end && !page.entries.empty()) {
@@ -162,7 +162,7 @@ Result<DirectoryPage> Files::ListPage(std::string_view path, ByteView cursor, si
 }
 
 Result<ReadDirReply> Files::ListEntries(Ino directory, Cookie after, bool attributes) {
-  return ReadDir(context(), {directory, after, kListEntriesMax, attributes});
+  return ReadDir(context(), {directory, after, kListEntriesMax, attributes}, DamagedEntry::kFail);
 }
 
 Result<std::optional<Node>> Files::FindDirectory(Ino directory) {

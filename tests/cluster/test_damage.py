@@ -137,6 +137,8 @@ class DamagedRecord(ClusterTest):
         self.damaged(b'MARKER-')
         self.volume.start()
         self.assert_errno(errno.EIO, os.stat, self.volume.path / 'bad')
+        # Otherwise cp -r and tar would leave the file out, and report success.
+        self.assertCountEqual(os.listdir(self.volume.path), ['good', 'bad'])
         self.assert_rest_goes_on('good')
         self.volume.end()
         self.volume.check(status=4)

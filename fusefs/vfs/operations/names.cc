@@ -8,6 +8,8 @@
 #include <span>
 #include <utility>
 
+#include "fusefs/ops/read_dir.h"
+
 namespace metaring::fusefs::vfs {
 namespace {
 
@@ -211,7 +213,7 @@ Result<bool> Names::List(const Request& request, Ino directory, Cookie after, Li
   read.limit = std::clamp<size_t>(all_bytes / listing.BytesOf("sixteen bytes ok"), 1, kEntriesMax);
   read.attributes = listing.has_attributes();
   const FlushMark mark = parts_.attributes.Mark();
-  ASSIGN_OR_RETURN(const ReadDirReply found, ReadDir(parts_.context, read));
+  ASSIGN_OR_RETURN(const ReadDirReply found, ReadDir(parts_.context, read, DamagedEntry::kList));
   for (std::span<const DirectoryEntry> rest = found.entries; !rest.empty();) {
     const auto run = FirstRun(rest);
     size_t bytes = 0;
