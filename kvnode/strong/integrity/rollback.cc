@@ -20,6 +20,19 @@ bool IsSameProcess(const LogMark& a, const LogMark& b) {
   return a.era == b.era && a.process == b.process && a.opened == b.opened;
 }
 
+// A new directory starts at a multiple of 2^32 (EngineOptions::numbers_from).
+bool IsLaterEraOfSameDirectory(uint64_t era, uint64_t earlier) {
+  constexpr int kDirectoryShift = 32 - kEraShift;
+  return era > earlier && era >> kDirectoryShift == earlier >> kDirectoryShift;
+}
+
+// A rollback causes the first damage of its era.
+bool AwaitsRepairAfterRollback(const Shared& shared, const Group& group) {
+  const uint64_t era = group.damage.value() >> kEraShift;
+  return group.core.damaged() && group.damage.value() == (era << kEraShift) + 1 &&
+         era > shared.options.numbers_from >> kEraShift;
+}
+
 }  // namespace
 
 RollbackWatch::RollbackWatch(Shared& shared, SupportDriver& support,
@@ -43,11 +56,11 @@ void RollbackWatch::Start() {
   bool needs_answers = false;
   for (auto& [id, group] : shared_.groups) {
     const raft::Configuration& members = group.core.configuration();
+    if (AwaitsRepairAfterRollback(shared_, group)) shared_.rolled_back = true;
     is_version_3 = is_version_3 || raft::HasId(group.core.term());
     if (shared_.tails.Add(group) || IsLastCopy(members, shared_.host.self)) needs_answers = true;
   }
   std::set<NodeId> peers = OtherMembers();
-  std::erase_if(shared_.node.heard, [&](const auto& each) { return !peers.contains(each.first); });
   for (const auto& [peer, heard] : shared_.node.heard) unheard_.insert(peer);
   if (is_version_3) RecordStart();
   if (!is_version_3 || !needs_answers || peers.empty()) return EndWait();
@@ -67,14 +80,13 @@ std::set<NodeId> RollbackWatch::OtherMembers() const {
 
 void RollbackWatch::AcceptOldCopies() {
   shared_.node.heard.clear();
+  shared_.old_copies = OtherMembers();
   size_t accepted = 0;
   for (auto& [id, group] : shared_.groups) {
-    // Only a rollback raises a damage number beyond the directory's first era.
-    const bool was_rolled_back = group.core.damaged() && group.damage.value() >> kEraShift >
-                                                             shared_.options.numbers_from >>
-                                                             kEraShift;
+    if (!AwaitsRepairAfterRollback(shared_, group) || group.diverged || group.incomplete) continue;
+    // An empty replica may vote for one that has data, but must not be elected itself.
     const bool is_empty = group.core.log().last_index() == raft::LogIndex();
-    if (!was_rolled_back || is_empty || group.diverged || group.incomplete) continue;
+    if (is_empty && group.core.configuration().IsVoter(shared_.host.self)) continue;
     group.core.Resume();
     shared_.Touch(group);
     ++accepted;
@@ -83,6 +95,17 @@ void RollbackWatch::AcceptOldCopies() {
           "old copies of data directories are accepted, and {} replicas vote again; omit "
           "--accept-old-copies at the next start",
           accepted);
+}
+
+// One of two voters keeps its vote after a rollback, since the other has every committed entry.
+// That no longer holds once both are old copies.
+void RollbackWatch::StopPairsWith(NodeId peer) {
+  for (auto& [id, group] : shared_.groups) {
+    const raft::Configuration& members = group.core.configuration();
+    if (members.voters() == 2 && members.IsVoter(peer) && members.IsVoter(shared_.host.self)) {
+      Diverge(shared_, group, "both are old copies, and may lack acknowledged writes");
+    }
+  }
 }
 
 void RollbackWatch::RecordStart() {
@@ -172,6 +195,9 @@ bool RollbackWatch::Judge(NodeId from, const LogMark& mark) {
     shared_.outbox.To(from).rollback = RollbackNotice{mark, heard.era()};
     shared_.Schedule();
     return false;
+  }
+  if (stores_marks_ && shared_.rolled_back && IsLaterEraOfSameDirectory(mark.era, before.era())) {
+    StopPairsWith(from);
   }
   if (unheard_.erase(from) > 0 && mark.era == before.era()) shared_.old_copies.erase(from);
   if (verdict == log::MarkVerdict::kBehind && stores_marks_) {

@@ -50,6 +50,7 @@ class RollbackWatch {
  private:
   void StartEra(uint64_t era);
   void AcceptOldCopies();
+  void StopPairsWith(NodeId peer);
   void RecordStart();
   void EndWait();
   std::set<NodeId> OtherMembers() const;

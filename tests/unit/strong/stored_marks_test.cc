@@ -81,6 +81,19 @@ TEST_F(StoredMarks, AnOldCopyThatOutgrewItsLossAndRestartedIsNoticed) {
   EXPECT_EQ(Rollbacks(second), 1U);
 }
 
+TEST_F(StoredMarks, AGroupOfTwoStopsIfBothAreOldCopies) {
+  constexpr GroupId kPair = GroupOf(ClassId(2), SlotId(8));
+  cluster.Create({second, third}, kPair);
+  ASSERT_NE(cluster.Leader(kPair), 0U);
+  const std::map<uint64_t, NodeImage> images{{second, ImageOf(second)}, {third, ImageOf(third)}};
+  WriteAndStoreMarks("new");
+  StopAll();
+  for (const auto& [id, image] : images) Restore(id, image);
+  StartAll();
+  cluster.Run(3'000);
+  for (const uint64_t id : {second, third}) EXPECT_TRUE(cluster.engine(id).Look(kPair)->stopped);
+}
+
 TEST_F(StoredMarks, EntriesDoNotReplaceAWriteWhoseCommitWasForgotten) {
   ExpectTheLastWriteToSurviveAFork(false);
 }
