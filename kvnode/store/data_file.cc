@@ -62,6 +62,12 @@ Status MakeIfMissing(const std::string& directory, uint64_t map_bytes) {
   return {};
 }
 
+bool HasKeyIndex(const LmdbTxn& txn) {
+  const Bytes key = IndexRowKey(kIndexedEnd);
+  const auto row = txn.Get(key);
+  return row && *row && ParseIndexRow(key, **row);
+}
+
 }  // namespace
 
 Result<std::unique_ptr<DataFile>> DataFile::Open(const std::string& directory,
@@ -143,6 +149,9 @@ Status DataFile::Load() {
   {
     ASSIGN_OR_RETURN(const ReadTxn txn, env_->BeginRead());
     ASSIGN_OR_RETURN(const auto raw, txn.Get(kMetaKey));
+    if (!raw && HasKeyIndex(txn)) {
+      return Fail(env_->ReportDamage({ErrorCode::kCorrupt, "data.mdb has lost its meta record"}));
+    }
     if (!raw)
       return Fail(ErrorCode::kFormatMismatch,
                   "data.mdb is not a Metaring store; check the path of the data directory");
@@ -153,7 +162,7 @@ Status DataFile::Load() {
     ASSIGN_OR_RETURN(meta_, meta);
     ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
     commit_ = txn.id();
-    use_.keys = entries - 1 - meta_.branches - meta_.files;
+    use_.keys = entries - meta_.own_entries();
   }
   return CountUse();
 }
@@ -162,7 +171,8 @@ Status DataFile::Write(const Overlay& overlay, uint64_t applied, bool uses_value
   RETURN_IF_ERROR(env_->CheckHeaders());
   if (!placement_) RETURN_IF_ERROR(PlaceValues(overlay, uses_value_files));
   // For two overlays of twice this size, so that an idle store allocates little.
-  spare_wanted_bytes_ = 2 * std::min(2 * overlay.pages_max() * kPageBytes, options_.reserve_bytes);
+  spare_wanted_bytes_ =
+      2 * std::min(2 * use_.PagesFor(overlay) * kPageBytes, options_.reserve_bytes);
   if (!use_.tight) run_pages_ = 1;
   Status written = WriteOnce(overlay, applied);
   // Where there was no room before, somebody may have made some while it was written.
@@ -200,32 +210,68 @@ Status DataFile::WriteOnce(const Overlay& overlay, uint64_t applied) {
   Meta meta = meta_;
   meta.applied = applied;
   ASSIGN_OR_RETURN(WriteTxn txn, env_->BeginWrite());
-  const uint64_t commit = txn.id();
   ValueTable table;
   for (const auto& [file, extents] : placement_->added) table.AddFile(file);
   KeyTreeWriter::OnOldValue on_old_value;
   if (meta.files != 0) on_old_value = [&table](ByteView old) { table.Release(old); };
   {
     ASSIGN_OR_RETURN(LmdbCursor cursor, LmdbCursor::Open(txn));
-    KeyTreeWriter writer(cursor, meta, std::move(on_old_value));
+    EntryWriter entries(txn, cursor, meta);
+    KeyTreeWriter writer(entries, meta, std::move(on_old_value));
     OverlayCursor write(overlay, UINT64_MAX);
     for (write.SeekFirst(); write.Valid(); write.Next()) {
       RETURN_IF_ERROR(write.deleted() ? writer.Delete(write.key())
                                       : PutValue(writer, table, write.key(), write.value()));
     }
-    RETURN_IF_ERROR(table.Write(cursor, writer, reclaimer_->removed(), meta));
-    RETURN_IF_ERROR(cursor.Put(kMetaKey, EncodeMeta(meta)));
+    RETURN_IF_ERROR(table.Write(cursor, entries, reclaimer_->removed(), meta));
+    RETURN_IF_ERROR(entries.SaveIndex());
   }
-  ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
-  RETURN_IF_ERROR(txn.Commit());
+  RETURN_IF_ERROR(Commit(txn, meta));
   is_stuck_ = false;
-  meta_ = meta;
-  commit_ = commit;
-  use_.keys = entries - 1 - meta.branches - meta.files;
   placement_.reset();
   logged_values_.Age();
   reclaimer_->Committed(table.changed_files());
   return CountUse();
+}
+
+Result<bool> DataFile::ExtendIndex() {
+  if (use_.tight) return Fail(ErrorCode::kNoSpace, "the disk is full");
+  RETURN_IF_ERROR(env_->CheckHeaders());
+  Meta meta = meta_;
+  ASSIGN_OR_RETURN(WriteTxn txn, env_->BeginWrite());
+  bool is_complete = false;
+  {
+    ASSIGN_OR_RETURN(LmdbCursor cursor, LmdbCursor::Open(txn));
+    if (meta.is_indexed()) {
+      ASSIGN_OR_RETURN(const IndexRange last, FindRange(cursor, kBehindAllEntries));
+      if (last.is_listed) return true;
+    }
+    ASSIGN_OR_RETURN(is_complete, EntryWriter(txn, cursor, meta).ExtendIndex());
+  }
+  const bool was_under_way = meta_.is_indexed();
+  if (const Status committed = Commit(txn, meta); !committed) {
+    const Error& error = committed.error();
+    return Fail(WasForWantOfSpace(error) ? ErrorCode::kNoSpace : error.code, error.message);
+  }
+  if (!was_under_way && !is_complete)
+    LogInfo("store", "indexing the keys of {}/data.mdb", directory_);
+  if (was_under_way && is_complete) LogInfo("store", "indexed all keys of {}/data.mdb", directory_);
+  RETURN_IF_ERROR(CountUse());
+  return is_complete;
+}
+
+Status DataFile::Commit(WriteTxn& txn, const Meta& meta) {
+  {
+    ASSIGN_OR_RETURN(LmdbCursor cursor, LmdbCursor::Open(txn));
+    RETURN_IF_ERROR(cursor.Put(kMetaKey, EncodeMeta(meta)));
+  }
+  const uint64_t commit = txn.id();
+  ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
+  RETURN_IF_ERROR(txn.Commit());
+  meta_ = meta;
+  commit_ = commit;
+  use_.keys = entries - meta.own_entries();
+  return {};
 }
 
 Status DataFile::PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key, ByteView value) {
@@ -240,6 +286,7 @@ Status DataFile::PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key
 }
 
 Status DataFile::CountUse() {
+  use_.index_rows = meta_.ranges;
   ASSIGN_OR_RETURN(const PageUse pages, env_->pages());
   const uint64_t end_bytes = pages.pages_end * pages.page_bytes;
   const uint64_t grown_bytes = end_bytes - std::min(end_bytes, data_end_bytes_);

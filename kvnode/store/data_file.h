@@ -6,6 +6,7 @@
 #ifndef METARING_KVNODE_STORE_DATA_FILE_H_
 #define METARING_KVNODE_STORE_DATA_FILE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -35,6 +36,14 @@ struct DataUse {
   uint64_t spare_bytes = 0;  // allocated for growth, besides the reserve
   bool tight = false;        // the disk refused a piece of the reserve
   bool disk_full = false;
+  uint64_t index_rows = 0;
+
+  // Pages that a flush of the overlay could touch. Each key can also change a page of the key
+  // index, and such a page holds at least two rows.
+  uint64_t PagesFor(const Overlay& overlay) const {
+    const uint64_t pages = overlay.pages_max();
+    return pages + std::min(pages, index_rows / 2);
+  }
 };
 
 // One caller, except for the readers of env(), value_files() and logged_values().
@@ -55,6 +64,8 @@ class DataFile {
   // Durable on return. kNoSpace: nothing was changed; try again later with the same overlay. After
   // any other error the state of the file is unknown.
   Status Write(const Overlay& overlay, uint64_t applied, bool uses_value_files);
+  // EntryWriter::ExtendIndex in a commit of its own. kNoSpace and kCorrupt change nothing.
+  Result<bool> ExtendIndex();
   // ValueReclaimer::Run.
   std::optional<ValueReclaimer::Duration> ReclaimValues();
 
@@ -84,6 +95,7 @@ class DataFile {
   Status SwitchToCopy();
   bool WasForWantOfSpace(const Error& error);
   Status WriteOnce(const Overlay& overlay, uint64_t applied);
+  Status Commit(WriteTxn& txn, const Meta& meta);
   Status Load();
   Status CountUse();
   Status JudgeRoom();

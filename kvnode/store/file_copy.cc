@@ -11,6 +11,8 @@
 #include <optional>
 #include <utility>
 
+#include "kvnode/store/copy_audit.h"
+#include "kvnode/store/entry_writer.h"
 #include "kvnode/store/format.h"
 #include "kvnode/store/lmdb_env.h"
 #include "kvnode/store/value_files.h"
@@ -20,6 +22,10 @@ namespace {
 
 // LMDB keeps the pages of a transaction in memory.
 constexpr uint64_t kCopyBatchBytes = 16 << 20;
+
+tl::unexpected<Error> CopyCancelled() {
+  return Fail(ErrorCode::kCancelled, "the store is being closed");
+}
 
 // Appends entries to a new file, and derives its meta entry and extents from them. One caller.
 class CopyWriter {
@@ -35,7 +41,6 @@ class CopyWriter {
   }
 
   Status Add(ByteView key, ByteView value) {
-    ++entries_;
     if (key == kMetaKey) {
       const auto meta = DecodeMeta(value);
       if (!meta && meta.error().code != ErrorCode::kCorrupt) return Fail(meta.error());
@@ -46,12 +51,23 @@ class CopyWriter {
     if (const auto reference = ParseReference(value); reference && reference->file != 0) {
       references_[reference->file].emplace_back(reference->offset, reference->length);
     }
-    if (key.size() == kLmdbKeyBytesMax) ++meta_.branches;
+    if (IsBranchKey(key)) ++meta_.branches;
     if (key[0] == kBranchTag) {
       meta_.last_branch = std::max(meta_.last_branch, Reader(key.substr(1)).BigU64());
     }
     RETURN_IF_ERROR(cursor_->Append(key, value));
     return CountBytes(key.size() + value.size());
+  }
+
+  // Call it after the last Add.
+  Status BuildIndex(const std::function<bool()>& is_cancelled) {
+    constexpr uint64_t kExtensionBytesMax = 256 << 10;
+    for (bool is_complete = false; !is_complete;) {
+      if (is_cancelled()) return CopyCancelled();
+      ASSIGN_OR_RETURN(is_complete, EntryWriter(*txn_, *cursor_, meta_).ExtendIndex());
+      RETURN_IF_ERROR(CountBytes(kExtensionBytesMax));
+    }
+    return {};
   }
 
   // A value file without references gets an empty row, so that it is removed.
@@ -75,8 +91,6 @@ class CopyWriter {
     RETURN_IF_ERROR(cursor_->Put(kMetaKey, EncodeMeta(meta_)));
     return Commit();
   }
-
-  uint64_t entries() const { return entries_; }
 
  private:
   Status CountBytes(uint64_t bytes) {
@@ -105,28 +119,21 @@ class CopyWriter {
   std::optional<LmdbCursor> cursor_;
   Meta meta_;
   std::map<uint64_t, std::vector<std::pair<uint64_t, uint64_t>>> references_;  // by file
-  uint64_t entries_ = 0;
   uint64_t bytes_ = 0;  // in the open transaction
 };
 
 // Calls `visit(key, value)` for each entry from `from` on; an empty `from` is the first.
 template <typename Visit>
-Status VisitEntries(LmdbEnv& env, ByteView from, const Visit& visit) {
+Status VisitEntries(LmdbEnv& env, ByteView from, Result<bool> (LmdbCursor::*step)(),
+                    const Visit& visit) {
   ASSIGN_OR_RETURN(const ReadTxn txn, env.BeginRead());
   ASSIGN_OR_RETURN(LmdbCursor cursor, LmdbCursor::Open(txn));
   ASSIGN_OR_RETURN(bool more, from.empty() ? cursor.Next() : cursor.SeekAtLeast(from));
   while (more) {
     RETURN_IF_ERROR(visit(cursor.key(), cursor.value()));
-    ASSIGN_OR_RETURN(more, cursor.Next());
+    ASSIGN_OR_RETURN(more, (cursor.*step)());
   }
   return {};
-}
-
-Status CheckCount(LmdbEnv& env, uint64_t copied) {
-  ASSIGN_OR_RETURN(const ReadTxn txn, env.BeginRead());
-  ASSIGN_OR_RETURN(const uint64_t entries, txn.EntryCount());
-  if (entries == copied) return {};
-  return Fail(env.ReportDamage({ErrorCode::kCorrupt, "data.mdb has lost entries"}));
 }
 
 // Seeks to `probe`, and from there walks back to the damage behind `last`. Returns the lowest key
@@ -146,7 +153,7 @@ Result<Bytes> WalkBack(LmdbEnv& env, const Bytes& probe, const Bytes& last) {
 // greater keys, in growing steps, until one leads to another page.
 Result<Bytes> FindKeyBehindDamage(LmdbEnv& env, const Bytes& last) {
   constexpr size_t kProbeBytesMin = 8;
-  Bytes probe = last.size() > 1 ? last : Bytes(1, kRootTag);
+  Bytes probe = last > kIndexedBegin ? last : Bytes(1, kRootTag);
   probe.resize(std::max(probe.size(), kProbeBytesMin));
   for (probe = PrefixEnd(probe); !probe.empty(); probe = PrefixEnd(probe)) {
     ASSIGN_OR_RETURN(Bytes found, WalkBack(env, probe, last));
@@ -155,15 +162,62 @@ Result<Bytes> FindKeyBehindDamage(LmdbEnv& env, const Bytes& last) {
   return Bytes();
 }
 
-// Their entries do not say which key they belong to.
-tl::unexpected<Error> LongKeysLost() {
-  return Fail(ErrorCode::kCorrupt, "data.mdb has lost parts of long keys");
-}
+// One caller. Passes on the entries of a damaged file in ascending order. It holds each one back
+// until it has seen the next, or a key that damage has made too high would displace all up to it.
+class OrderFilter {
+ public:
+  OrderFilter(CopyAudit& audit, CopyWriter& writer) : audit_(audit), writer_(writer) {}
 
-LostRange LostBetween(ByteView after, ByteView before) {
-  const auto untagged = [](ByteView key) { return Bytes(key.substr(key.empty() ? 0 : 1)); };
-  return LostRange{untagged(after), untagged(before)};
-}
+  // The views must stay valid, as they do in a file that nobody writes.
+  Status Add(ByteView key, ByteView value) {
+    if (key <= last_) return Skip(key, value);
+    const bool is_ordered = key > held_key_;
+    if (is_ordered) {
+      RETURN_IF_ERROR(Release());
+      listed_skips_ = 0;
+    } else {
+      ASSIGN_OR_RETURN(const bool is_held_right, audit_.Expects(held_key_, held_value_));
+      if (is_held_right) return Skip(key, value);
+      audit_.NoteSkipped();
+    }
+    held_key_ = key;
+    held_value_ = value;
+    has_gap_behind_ = !is_ordered;  // this key may be the damaged one of the two
+    return {};
+  }
+
+  // Passes on the entry that is held back.
+  Status Release() {
+    if (!held_key_.empty()) {
+      last_ = std::exchange(held_key_, {});
+      ASSIGN_OR_RETURN(const bool is_admitted, audit_.Admit(last_, held_value_));
+      if (is_admitted) RETURN_IF_ERROR(writer_.Add(last_, held_value_));
+    }
+    if (std::exchange(has_gap_behind_, false)) audit_.NoteSkipped();
+    return {};
+  }
+
+  ByteView last() const { return last_; }
+  // If so, some of the entries passed on may be from an old version of their page.
+  bool met_misplaced_page() const { return met_misplaced_page_; }
+
+ private:
+  Status Skip(ByteView key, ByteView value) {
+    has_gap_behind_ = true;
+    ASSIGN_OR_RETURN(const bool is_listed, audit_.Lists(key, value));
+    if (is_listed && ++listed_skips_ > 1) met_misplaced_page_ = true;
+    return {};
+  }
+
+  CopyAudit& audit_;
+  CopyWriter& writer_;
+  ByteView last_;
+  ByteView held_key_;  // empty: none
+  ByteView held_value_;
+  bool has_gap_behind_ = false;  // the held entry
+  uint64_t listed_skips_ = 0;    // since the last entry that was in order
+  bool met_misplaced_page_ = false;
+};
 
 }  // namespace
 
@@ -172,13 +226,20 @@ Status CopyFile(LmdbEnv& from, const std::string& to, uint64_t map_bytes,
   constexpr uint64_t kEntriesBetweenLooks = 256;
   CopyWriter writer;
   RETURN_IF_ERROR(writer.Open(to, map_bytes));
-  RETURN_IF_ERROR(VisitEntries(from, {}, [&](ByteView key, ByteView value) -> Status {
-    if (writer.entries() % kEntriesBetweenLooks == 0 && is_cancelled()) {
-      return Fail(ErrorCode::kCancelled, "the store is being closed");
-    }
-    return writer.Add(key, value);
-  }));
-  RETURN_IF_ERROR(CheckCount(from, writer.entries()));
+  ASSIGN_OR_RETURN(CopyAudit audit, CopyAudit::Open(from));
+  uint64_t entries = 0;
+  const auto copy = [&](ByteView key, ByteView value) -> Status {
+    if (entries++ % kEntriesBetweenLooks == 0 && is_cancelled()) return CopyCancelled();
+    ASSIGN_OR_RETURN(const bool is_admitted, audit.Admit(key, value));
+    return is_admitted ? writer.Add(key, value) : Status();
+  };
+  RETURN_IF_ERROR(VisitEntries(from, {}, &LmdbCursor::Next, copy));
+  const auto lost = audit.Finish();
+  if (!lost && lost.error().code != ErrorCode::kCorrupt) return Fail(lost.error());
+  if (!lost || !lost->empty()) {
+    return Fail(from.ReportDamage({ErrorCode::kCorrupt, "data.mdb has lost entries"}));
+  }
+  if (audit.is_indexed()) RETURN_IF_ERROR(writer.BuildIndex(is_cancelled));
   return writer.Finish(from.directory());
 }
 
@@ -192,28 +253,22 @@ Result<std::vector<LostRange>> SalvageFile(const std::string& from, const std::s
   ASSIGN_OR_RETURN(const auto env, LmdbEnv::Open(from, map_bytes));
   CopyWriter writer;
   RETURN_IF_ERROR(writer.Open(to, map_bytes));
-  std::vector<LostRange> lost;
-  Bytes last;           // the last key that was copied
-  bool in_gap = false;  // something behind it was unreadable
-  const auto copy = [&](ByteView key, ByteView value) -> Status {
-    if (key <= last) return Fail(ErrorCode::kCorrupt, "data.mdb has keys out of order");
-    if (ParseExtentsKey(key)) return writer.Add(key, value);  // no key of a user is lost here
-    if (std::exchange(in_gap, false)) lost.push_back(LostBetween(last, key));
-    last = key;
-    return writer.Add(key, value);
-  };
+  ASSIGN_OR_RETURN(CopyAudit audit, CopyAudit::Open(*env));
+  OrderFilter filter(audit, writer);
+  const auto copy = [&](ByteView key, ByteView value) { return filter.Add(key, value); };
   Bytes next;
   do {
-    const Status copied = VisitEntries(*env, next, copy);
+    const Status copied = VisitEntries(*env, next, &LmdbCursor::NextInAnyOrder, copy);
+    if (!copied && copied.error().code != ErrorCode::kCorrupt) return Fail(copied.error());
+    RETURN_IF_ERROR(filter.Release());
     if (copied) break;
-    if (copied.error().code != ErrorCode::kCorrupt) return Fail(copied.error());
-    if (last.starts_with(kBranchTag)) return LongKeysLost();
-    in_gap = true;
-    ASSIGN_OR_RETURN(next, FindKeyBehindDamage(*env, std::max(last, next)));
-    if (next.starts_with(kBranchTag)) return LongKeysLost();
+    audit.NoteSkipped();
+    ASSIGN_OR_RETURN(next, FindKeyBehindDamage(*env, std::max(Bytes(filter.last()), next)));
   } while (!next.empty());
-  if (in_gap) lost.push_back(LostBetween(last, {}));
-  if (lost.empty()) RETURN_IF_ERROR(CheckCount(*env, writer.entries()));
+  if (filter.met_misplaced_page())
+    return Fail(ErrorCode::kCorrupt, "data.mdb has pages out of order");
+  ASSIGN_OR_RETURN(auto lost, audit.Finish());
+  if (audit.is_indexed()) RETURN_IF_ERROR(writer.BuildIndex([] { return false; }));
   RETURN_IF_ERROR(writer.Finish(from));
   return lost;
 }

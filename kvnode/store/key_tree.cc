@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/store/key_tree.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
 #include <cstdint>
@@ -56,7 +54,7 @@ Bytes EncodeBranch(uint64_t branch) {
 
 }  // namespace
 
-Result<std::optional<ByteView>> KeyTreeGet(const LmdbTxn& txn, ByteView key) {
+Result<std::optional<ByteView>> KeyTreeGet(const LmdbTxn& txn, bool is_indexed, ByteView key) {
   // No allocation on the way of a point read.
   std::array<char, kLmdbKeyBytesMax> buffer;
   uint64_t branch = kRoot;
@@ -71,9 +69,9 @@ Result<std::optional<ByteView>> KeyTreeGet(const LmdbTxn& txn, ByteView key) {
     const ByteView chunk = key.substr(0, ChunkBytesMax(branch));
     size = static_cast<size_t>(std::copy(chunk.begin(), chunk.end(), buffer.data() + size) -
                                buffer.data());
-    if (chunk.size() == key.size()) return txn.Get({buffer.data(), size});
+    if (chunk.size() == key.size()) return CheckedGet(txn, is_indexed, {buffer.data(), size});
     buffer[size++] = '\0';
-    ASSIGN_OR_RETURN(const auto value, txn.Get({buffer.data(), size}));
+    ASSIGN_OR_RETURN(const auto value, CheckedGet(txn, is_indexed, {buffer.data(), size}));
     if (!value) return std::nullopt;
     ASSIGN_OR_RETURN(branch, DecodeBranch(*value));
     key.remove_prefix(chunk.size());
@@ -177,22 +175,22 @@ Status KeyTreeWriter::Put(ByteView key, ByteView value) {
   while (key.size() > ChunkBytesMax(branch)) {
     const ByteView chunk = key.substr(0, ChunkBytesMax(branch));
     SetBranchKey(lmdb_key, branch, chunk);
-    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
+    ASSIGN_OR_RETURN(const auto found, entries_.Get(lmdb_key));
     if (found) {
-      ASSIGN_OR_RETURN(branch, DecodeBranch(cursor_.value()));
+      ASSIGN_OR_RETURN(branch, DecodeBranch(*found));
     } else {
       branch = ++meta_.last_branch;
       ++meta_.branches;
-      RETURN_IF_ERROR(cursor_.Put(lmdb_key, EncodeBranch(branch)));
+      RETURN_IF_ERROR(entries_.Put(lmdb_key, EncodeBranch(branch)));
     }
     key.remove_prefix(chunk.size());
   }
   SetEntryKey(lmdb_key, branch, key);
   if (on_old_value_) {
-    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
-    if (found) on_old_value_(cursor_.value());
+    ASSIGN_OR_RETURN(const auto found, entries_.Get(lmdb_key));
+    if (found) on_old_value_(*found);
   }
-  return cursor_.Put(lmdb_key, value);
+  return entries_.Put(lmdb_key, value);
 }
 
 Status KeyTreeWriter::Delete(ByteView key) {
@@ -203,17 +201,17 @@ Status KeyTreeWriter::Delete(ByteView key) {
   while (rest.size() > ChunkBytesMax(branch)) {
     const ByteView chunk = rest.substr(0, ChunkBytesMax(branch));
     SetBranchKey(lmdb_key, branch, chunk);
-    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
+    ASSIGN_OR_RETURN(const auto found, entries_.Get(lmdb_key));
     if (!found) return {};
-    ASSIGN_OR_RETURN(branch, DecodeBranch(cursor_.value()));
+    ASSIGN_OR_RETURN(branch, DecodeBranch(*found));
     branches_.push_back(branch);
     rest.remove_prefix(chunk.size());
   }
   SetEntryKey(lmdb_key, branch, rest);
-  ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
+  ASSIGN_OR_RETURN(const auto found, entries_.Get(lmdb_key));
   if (!found) return {};
-  if (on_old_value_) on_old_value_(cursor_.value());
-  RETURN_IF_ERROR(Erase());
+  if (on_old_value_) on_old_value_(*found);
+  RETURN_IF_ERROR(entries_.Erase(lmdb_key));
   return RemoveEmptyBranches(key);
 }
 
@@ -222,49 +220,17 @@ Status KeyTreeWriter::RemoveEmptyBranches(ByteView key) {
   Bytes lmdb_key;
   for (; !branches_.empty(); branches_.pop_back()) {
     SetPrefix(lmdb_key, branches_.back());
-    ASSIGN_OR_RETURN(const bool any, cursor_.SeekAtLeast(lmdb_key));
-    if (any && cursor_.key().starts_with(lmdb_key)) return {};
+    ASSIGN_OR_RETURN(const bool any, entries_.HasPrefix(lmdb_key));
+    if (any) return {};
     const size_t depth = branches_.size();
     const uint64_t parent = depth == 1 ? kRoot : branches_[depth - 2];
     const size_t chunk_begin =
         depth == 1 ? 0 : kRootChunkBytesMax + (depth - 2) * kBranchChunkBytesMax;
     SetBranchKey(lmdb_key, parent, key.substr(chunk_begin, ChunkBytesMax(parent)));
-    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(lmdb_key));
-    if (!found) return Fail(BadBranch());
-    RETURN_IF_ERROR(Erase());
+    RETURN_IF_ERROR(entries_.Erase(lmdb_key));
     --meta_.branches;
   }
   return {};
-}
-
-// A delete makes LMDB step onto a neighbouring page, or take entries from it, without any check. If
-// that page is zeroed, LMDB reads and writes out of bounds. Cursor moves do check, so the cursor
-// visits both neighbours first. Deletes come in key order, so this happens about once per page.
-Status KeyTreeWriter::Erase() {
-  if (cursor_.key() < checked_first_ || cursor_.key() > checked_last_) {
-    checked_first_ = checked_last_ = cursor_.key();
-    RETURN_IF_ERROR(LeavePage(&LmdbCursor::Previous, nullptr));
-    RETURN_IF_ERROR(cursor_.SeekExact(checked_first_));
-    RETURN_IF_ERROR(LeavePage(&LmdbCursor::Next, &checked_last_));
-    ASSIGN_OR_RETURN(const bool found, cursor_.SeekExact(checked_first_));
-    if (!found) return Fail(ErrorCode::kCorrupt, "data.mdb has keys out of order");
-  }
-  return cursor_.Erase();
-}
-
-// LMDB does not tell where a page ends, but keys point into their pages. A page that this
-// transaction has changed is on the heap and need not be aligned.
-Status KeyTreeWriter::LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last) {
-  static const auto kSystemPageBytes = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
-  const auto address = [this] { return reinterpret_cast<uintptr_t>(cursor_.key().data()); };
-  const uintptr_t start = address();
-  for (;;) {
-    ASSIGN_OR_RETURN(const bool moved, (cursor_.*step)());
-    if (!moved || std::max(address(), start) - std::min(address(), start) >= kSystemPageBytes)
-      return {};
-    if (address() / kSystemPageBytes != start / kSystemPageBytes) last = nullptr;
-    if (last != nullptr) *last = cursor_.key();
-  }
 }
 
 }  // namespace metaring::store

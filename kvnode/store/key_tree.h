@@ -13,18 +13,19 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/result.h"
+#include "kvnode/store/entry_writer.h"
 #include "kvnode/store/format.h"
-#include "kvnode/store/lmdb_env.h"
+#include "kvnode/store/key_index.h"
 
 namespace metaring::store {
 
 // The value stays valid as long as the transaction.
-Result<std::optional<ByteView>> KeyTreeGet(const LmdbTxn& txn, ByteView key);
+Result<std::optional<ByteView>> KeyTreeGet(const LmdbTxn& txn, bool is_indexed, ByteView key);
 
 // One caller.
 class KeyTreeCursor {
  public:
-  explicit KeyTreeCursor(LmdbCursor cursor) : cursor_(std::move(cursor)) {}
+  explicit KeyTreeCursor(CheckedCursor cursor) : cursor_(std::move(cursor)) {}
 
   void Seek(ByteView key);
   void Next();
@@ -48,7 +49,7 @@ class KeyTreeCursor {
   bool Take(const Result<bool>& moved);
   void Stop(Error error);
 
-  LmdbCursor cursor_;
+  CheckedCursor cursor_;
   std::vector<Level> levels_;  // from the root to where the cursor is
   Bytes prefix_;               // of all LMDB keys of the last level
   Bytes path_;                 // the bytes of the key before the last level
@@ -67,27 +68,19 @@ class KeyTreeWriter {
   using OnOldValue = std::function<void(ByteView)>;
 
   // `on_old_value`, if not null, sees each value before it is replaced or deleted.
-  KeyTreeWriter(LmdbCursor& cursor, Meta& meta, OnOldValue on_old_value = nullptr)
-      : cursor_(cursor), meta_(meta), on_old_value_(std::move(on_old_value)) {}
+  KeyTreeWriter(EntryWriter& entries, Meta& meta, OnOldValue on_old_value = nullptr)
+      : entries_(entries), meta_(meta), on_old_value_(std::move(on_old_value)) {}
   Status Put(ByteView key, ByteView value);
   // Of a missing key: nothing.
   Status Delete(ByteView key);
-  // Removes the entry under the cursor.
-  Status Erase();
 
  private:
   Status RemoveEmptyBranches(ByteView key);
-  // Moves the cursor to another page, or to the end. `last`, if given, receives the last key that
-  // is certainly on the first page.
-  Status LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last);
 
-  LmdbCursor& cursor_;
+  EntryWriter& entries_;
   Meta& meta_;
   const OnOldValue on_old_value_;
   std::vector<uint64_t> branches_;  // scratch: from the root's child down
-  // The pages next to those of this range of LMDB keys, both ends included, are readable.
-  Bytes checked_first_;
-  Bytes checked_last_;
 };
 
 }  // namespace metaring::store

@@ -18,15 +18,16 @@ namespace metaring::store {
 struct Layers {
   std::shared_ptr<Overlay> active;
   std::shared_ptr<Overlay> frozen;  // being flushed; may be null
-  // The last LMDB commit that was known when these were the layers. With a frozen overlay, the
-  // commit that holds it (base_commit + 1) may be there already, which makes no difference to a
-  // reader.
+  // The last LMDB commit that was known when these were the layers. The next one may be there
+  // already, which makes no difference to a reader: it holds the oldest of these overlays, or only
+  // extends the key index.
   uint64_t base_commit = 0;
   std::shared_ptr<LmdbEnv> env;  // readers keep a file open that a compaction has replaced
   const ValueFiles* value_files = nullptr;
   std::shared_ptr<const void> pin;  // ValueReclaimer::pin as of base_commit
+  bool is_indexed = false;          // base_commit has a key index
 
-  uint64_t base_commit_max() const { return base_commit + (frozen == nullptr ? 0 : 1); }
+  uint64_t base_commit_max() const { return base_commit + 1; }
 };
 
 using LayerBoard = Board<Layers>;

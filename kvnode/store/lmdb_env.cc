@@ -41,6 +41,7 @@ Error LmdbError(int code, std::string_view what) {
       return error(ErrorCode::kFormatMismatch);
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
+    case MDB_CURSOR_FULL:  // branch pages form a cycle
       return error(ErrorCode::kCorrupt);
     case MDB_READERS_FULL:
       return error(ErrorCode::kBusy);
@@ -175,6 +176,11 @@ Result<bool> LmdbCursor::Next() {
   return Move(MDB_NEXT, {});
 }
 
+Result<bool> LmdbCursor::NextInAnyOrder() {
+  key_ = {};
+  return Next();
+}
+
 Result<bool> LmdbCursor::Previous() {
   return Move(MDB_PREV, {});
 }
@@ -202,6 +208,11 @@ Result<bool> LmdbCursor::Move(int operation, ByteView key) {
   key_ = ToView(key_val);
   value_ = ToView(value);
   return true;
+}
+
+Error LmdbCursor::ReportDamage(std::string message) const {
+  const LmdbEnv& env = OwnerOf(mdb_txn_env(mdb_cursor_txn(cursor_)));
+  return env.ReportDamage({ErrorCode::kCorrupt, std::move(message)});
 }
 
 Status LmdbCursor::Put(ByteView key, ByteView value) {

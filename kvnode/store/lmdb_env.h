@@ -100,11 +100,15 @@ class LmdbCursor {
   // To the entry of `key`; false when there is none.
   Result<bool> SeekExact(ByteView key);
   Result<bool> Next();
+  // Next that does not take a key out of order for an error.
+  Result<bool> NextInAnyOrder();
   Result<bool> Previous();
   Result<bool> SeekLast();
   // Of the entry that it stands on.
   ByteView key() const { return key_; }
   ByteView value() const { return value_; }
+  // Tells the damage handler, and returns kCorrupt.
+  Error ReportDamage(std::string message) const;
 
   // In a write transaction only.
   Status Put(ByteView key, ByteView value);

@@ -62,7 +62,7 @@ class LmdbStore : public Store {
   uint64_t applied() const override { return applied_.load(std::memory_order_acquire); }
   uint64_t flushed() const override { return flushed_.load(std::memory_order_acquire); }
   Status Flush() override EXCLUDES(mutex_);
-  void EnableValueFiles() override { uses_value_files_ = true; }
+  void EnableValueFiles() override EXCLUDES(mutex_);
   Usage usage() const override EXCLUDES(mutex_);
   void SetBytesElsewhere(uint64_t bytes) override { bytes_elsewhere_ = bytes; }
   size_t readers() const override { return board_.Get()->env->readers(); }
@@ -86,6 +86,7 @@ class LmdbStore : public Store {
   void FlushFrozen() REQUIRES(mutex_);
   void TakeCare(bool quiet) REQUIRES(mutex_);
   void Compact() REQUIRES(mutex_);
+  void ExtendIndex() REQUIRES(mutex_);
   void ReclaimValues() REQUIRES(mutex_);
   SteadyClock::duration UntilNextWork(SteadyClock::time_point now) const REQUIRES(mutex_);
 
@@ -109,6 +110,7 @@ class LmdbStore : public Store {
   std::shared_ptr<LmdbEnv> env_ GUARDED_BY(mutex_);     // that has this commit
   std::shared_ptr<const void> pin_ GUARDED_BY(mutex_);  // for its readers
   SteadyClock::time_point reclaim_at_ GUARDED_BY(mutex_);
+  SteadyClock::time_point index_at_ GUARDED_BY(mutex_) = SteadyClock::time_point::max();
   DataUse use_ GUARDED_BY(mutex_);                           // as of the last flush or care
   SteadyClock::time_point active_since_ GUARDED_BY(mutex_);  // its first commit
   SteadyClock::time_point retry_at_ GUARDED_BY(mutex_);      // not to flush before it
@@ -272,6 +274,13 @@ Status LmdbStore::Flush() {
   return {};
 }
 
+void LmdbStore::EnableValueFiles() {
+  if (uses_value_files_.exchange(true)) return;
+  const MutexLock lock(mutex_);
+  index_at_ = {};
+  work_.NotifyOne();
+}
+
 Usage LmdbStore::usage() const {
   MutexLock lock(mutex_);
   Usage usage;
@@ -306,11 +315,11 @@ bool LmdbStore::IsFull(const Overlay& overlay) const {
   // Free pages may be too scattered for its values.
   if (use_.tight && overlay.bytes_used() >= std::max(reserve / kDiskFullDivisor, kOverlayBytesMin))
     return true;
-  const uint64_t taken = frozen_ == nullptr ? 0 : frozen_->pages_max() * kPageBytes;
+  const uint64_t taken = frozen_ == nullptr ? 0 : use_.PagesFor(*frozen_) * kPageBytes;
   const uint64_t spare = use_.spare_bytes - std::min(use_.spare_bytes, taken);
   const uint64_t room = use_.tight ? (reserve + use_.free_bytes) / kDiskFullDivisor
                                    : std::clamp(spare, reserve / kDiskFullDivisor, reserve);
-  return overlay.pages_max() >= std::max(room / kPageBytes, kOverlayPagesMin);
+  return use_.PagesFor(overlay) >= std::max(room / kPageBytes, kOverlayPagesMin);
 }
 
 bool LmdbStore::ActiveHasCommits() const {
@@ -332,14 +341,15 @@ void LmdbStore::FreezeIfWanted() {
 }
 
 void LmdbStore::PostLayers() {
-  board_.Post(std::make_shared<const Layers>(
-      Layers{active_, frozen_, base_commit_, env_, &file_->value_files(), pin_}));
+  board_.Post(std::make_shared<const Layers>(Layers{
+      active_, frozen_, base_commit_, env_, &file_->value_files(), pin_, use_.index_rows != 0}));
 }
 
 void LmdbStore::RunFlusher() {
   mutex_.Lock();
   auto last_care = SteadyClock::now();
   for (;;) {
+    if (SteadyClock::now() >= index_at_) ExtendIndex();
     const auto now = SteadyClock::now();
     const bool old =
         now - active_since_ >= std::chrono::nanoseconds(options_.overlay_age_max_nanos);
@@ -378,7 +388,7 @@ SteadyClock::duration LmdbStore::UntilNextWork(SteadyClock::time_point now) cons
   SteadyClock::duration wait = kIdleInterval;
   if (file_->NeedsCare()) wait = kCareInterval;
   if (frozen_ != nullptr) wait = std::max<SteadyClock::duration>(retry_at_ - now, {});
-  wait = std::min<SteadyClock::duration>(wait, reclaim_at_ - now);
+  wait = std::min<SteadyClock::duration>(wait, std::min(reclaim_at_, index_at_) - now);
   if (ActiveHasCommits()) {
     const auto due = active_since_ + std::chrono::nanoseconds(options_.overlay_age_max_nanos);
     // An overlay that is due and was not frozen now waits for a transaction or a flush to end.
@@ -449,6 +459,30 @@ void LmdbStore::Compact() {
   TakeCare(false);
   compaction_ = {false, compaction_.finished + 1, std::nullopt};
   if (!compacted) compaction_.error = compacted.error();
+}
+
+// Takes at most a quarter of the flusher's time.
+void LmdbStore::ExtendIndex() {
+  mutex_.Unlock();
+  const auto start = SteadyClock::now();
+  const Result<bool> is_complete = file_->ExtendIndex();
+  const auto end = SteadyClock::now();
+  auto next = SteadyClock::time_point::max();
+  if (is_complete) {
+    if (!*is_complete) next = end + 3 * (end - start);
+  } else if (const Error& error = is_complete.error(); error.code == ErrorCode::kCorrupt) {
+    // An embedded store has no repair, and its other keys must stay readable.
+    LogError("store", "cannot index the keys: {}", error.message);
+  } else if (error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kBusy) {
+    next = end + kCareInterval;
+  } else {
+    FatalExit("store", "cannot index the keys: " + error.message);
+  }
+  mutex_.Lock();
+  index_at_ = next;
+  base_commit_ = file_->commit();
+  use_ = file_->use();
+  PostLayers();
 }
 
 void LmdbStore::ReclaimValues() {

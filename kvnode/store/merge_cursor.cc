@@ -6,7 +6,7 @@
 namespace metaring::store {
 
 MergeCursor::MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence,
-                         LmdbCursor base, const ValueFiles& value_files)
+                         CheckedCursor base, const ValueFiles& value_files)
     : active_(active, sequence), base_(std::move(base)), value_files_(value_files) {
   if (frozen != nullptr) frozen_.emplace(*frozen, sequence);
 }

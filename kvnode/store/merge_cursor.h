@@ -20,7 +20,7 @@ namespace metaring::store {
 class MergeCursor : public Cursor {
  public:
   // `frozen` may be null.
-  MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence, LmdbCursor base,
+  MergeCursor(const Overlay& active, const Overlay* frozen, uint64_t sequence, CheckedCursor base,
               const ValueFiles& value_files);
 
   void Seek(ByteView begin, Bytes end) override;

@@ -25,7 +25,7 @@ class FailedCursor : public Cursor {
 }  // namespace
 
 // First the layers, then LMDB, then the sequence number. LMDB may be ahead of the layers by then:
-// by the commit of their frozen overlay, which changes nothing, or by later ones, which hold
+// by one commit (layers.h), which changes nothing, or by later ones, which hold
 // versions newer than the snapshot's and cannot be told from it any more; then the board has newer
 // layers. The number may be ahead of the layers too: then the snapshot is as of the last commit
 // that the layers hold.
@@ -46,7 +46,7 @@ Result<std::optional<ByteView>> Snapshot::GetStored(ByteView key) const {
       return write->value;
     }
   }
-  return KeyTreeGet(base_, key);
+  return KeyTreeGet(base_, layers_->is_indexed, key);
 }
 
 Result<std::optional<ByteView>> Snapshot::Get(ByteView key) const {
@@ -63,7 +63,7 @@ Result<bool> Snapshot::Contains(ByteView key) const {
 }
 
 std::unique_ptr<Cursor> Snapshot::NewCursor() const {
-  auto base = LmdbCursor::Open(base_);
+  auto base = CheckedCursor::Open(base_, layers_->is_indexed);
   if (!base) return std::make_unique<FailedCursor>(std::move(base).error());
   return std::make_unique<MergeCursor>(*layers_->active, layers_->frozen.get(), sequence_,
                                        std::move(*base), *layers_->value_files);

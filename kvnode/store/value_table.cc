@@ -32,7 +32,7 @@ bool ValueTable::Apply(const Change& change, Extents& extents) {
   return true;
 }
 
-Status ValueTable::Write(LmdbCursor& cursor, KeyTreeWriter& writer,
+Status ValueTable::Write(LmdbCursor& cursor, EntryWriter& writer,
                          const std::vector<uint64_t>& removed, Meta& meta) const {
   for (const auto& [file, change] : changes_) {
     const Bytes key = ExtentsKey(file);
@@ -55,7 +55,7 @@ Status ValueTable::Write(LmdbCursor& cursor, KeyTreeWriter& writer,
   for (const uint64_t file : removed) {
     ASSIGN_OR_RETURN(const bool found, cursor.SeekExact(ExtentsKey(file)));
     if (!found) continue;
-    RETURN_IF_ERROR(writer.Erase());
+    RETURN_IF_ERROR(writer.Erase(ExtentsKey(file)));
     --meta.files;
   }
   return {};

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "kvnode/base/result.h"
+#include "kvnode/store/entry_writer.h"
 #include "kvnode/store/format.h"
-#include "kvnode/store/key_tree.h"
 #include "kvnode/store/value_format.h"
 
 namespace metaring::store {
@@ -25,7 +25,7 @@ class ValueTable {
   void Release(ByteView stored);
   // Rewrites the rows of the changed files and erases those of `removed` ones. A damaged row stays
   // as it is, and so does its file.
-  Status Write(LmdbCursor& cursor, KeyTreeWriter& writer, const std::vector<uint64_t>& removed,
+  Status Write(LmdbCursor& cursor, EntryWriter& writer, const std::vector<uint64_t>& removed,
                Meta& meta) const;
   std::vector<uint64_t> changed_files() const;
 

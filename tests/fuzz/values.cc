@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// References to value files and lists of extents, as a damaged data.mdb may hold them.
+// References to value files, lists of extents and index rows, as a damaged data.mdb may hold them.
 #include <vector>
 
 #include "kvnode/base/check.h"
 #include "kvnode/store/format.h"
+#include "kvnode/store/index_format.h"
 #include "kvnode/store/value_format.h"
 #include "tests/fuzz/fuzz_target.h"
 
@@ -40,6 +41,11 @@ void RunInput(ByteView input) {
   }
   if (const auto file = store::ParseValueFileName(input))
     CHECK(store::ValueFileName(*file) == input);
+  const Bytes row = store::IndexRowKey(store::kIndexedEnd);
+  if (const auto range = store::ParseIndexRow(row, WithChecksum(input, Xxh3(row)))) {
+    const auto again = store::ParseIndexRow(row, store::EncodeIndexRow(*range));
+    CHECK(again && again->begin == range->begin && again->entries.Sum() == range->entries.Sum());
+  }
   Ended(store::DecodeMeta(summed));
 }
 
@@ -47,7 +53,7 @@ std::vector<Bytes> Seeds() {
   return {WithoutChecksum(store::EncodeReference({kFile, 4096, 65536, "head", "tail"})),
           WithoutChecksum(store::EncodeExtents(kFile, {{4096, {65536, 1}}, {70000, {20000, 2}}})),
           WithoutChecksum(store::EncodeMeta({1, 2, 3, kFile, 1, 65536})),
-          store::ValueFileName(kFile)};
+          store::ValueFileName(kFile), WithoutChecksum(store::EncodeIndexRow({"\x01", "\x03"}))};
 }
 
 }  // namespace metaring::fuzz

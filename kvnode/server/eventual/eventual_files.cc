@@ -147,6 +147,8 @@ Result<std::unique_ptr<EventualFiles>> EventualFiles::Open(const Setup& setup) {
   ASSIGN_OR_RETURN(files->own_directory_, OpenPosixDisk(path));
   ASSIGN_OR_RETURN(files->log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   store::StoreOptions store_options = setup.store_options;
+  // This log shares no segments with the store, so value files would save no write.
+  store_options.value_files.value_bytes_min = SIZE_MAX;
   // Damage that is met while opening fails the open, and needs no restart.
   store_options.on_damage = [restart = setup.store_options.on_damage,
                              own = files.get()](const Error& error) {

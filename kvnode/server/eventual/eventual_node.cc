@@ -276,6 +276,7 @@ void EventualNode::ResumeWaiters() {
 void EventualNode::Tick(int64_t now_ns) {
   tick_at_ns_ = now_ns + kTickEveryNanos;
   links_->Tick();
+  if (view_->map().version >= placement::kClusterVersion3) files_->store().EnableValueFiles();
   ExpireWaiters(std::chrono::steady_clock::now());
   strong_bytes_ = strong_store_.usage().bytes_used - eventual_bytes_;
   files_->store().SetBytesElsewhere(strong_bytes_);

@@ -14,3 +14,4 @@ metaring_test(store_value_files_test SOURCES value_files_test.cc DEPS metaring_s
 metaring_test(store_value_crash_test
   SOURCES value_crash_test.cc faulty_disk.cc
   DEPS metaring_store metaring_log ${CMAKE_DL_LIBS})
+metaring_test(store_key_index_test SOURCES key_index_test.cc DEPS metaring_store)

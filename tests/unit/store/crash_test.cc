@@ -28,6 +28,7 @@ StoreOptions Options() {
   options.overlay_age_max_nanos = INT64_MAX / 2;
   options.map_bytes = 256 << 20;
   options.reserve_bytes = 1 << 20;
+  options.value_files.value_bytes_min = SIZE_MAX;
   return options;
 }
 
@@ -75,6 +76,7 @@ int Work(const std::string& path, std::atomic<uint64_t>& flushed) {
   auto store = OpenLmdbStore(path, Options());
   if (!store) return kExitGaveUp;
   for (uint64_t index = (*store)->applied() + 1; index <= kCommits; ++index) {
+    if (index > 2 * kCommitsPerFlush) (*store)->EnableValueFiles();  // starts the key index
     auto txn = (*store)->Begin();
     if (!txn) return kExitGaveUp;
     ForEachWrite(index, [&](bool deleted, ByteView key, ByteView value) {

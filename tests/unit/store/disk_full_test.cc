@@ -26,7 +26,7 @@ class DiskFull : public testing::Test {
     options_.overlay_bytes_max = 512 << 10;
     options_.reserve_bytes = kReserveBytes;
     options_.map_bytes = uint64_t{1} << 30;
-    store_ = OpenAt(mount_point_.path(), options_);
+    store_ = OpenIndexed(mount_point_.path(), options_);
   }
   void TearDown() override {
     store_.reset();
@@ -100,7 +100,7 @@ INSTANTIATE_TEST_SUITE_P(AfterWrites, SuddenlyFullDisk, testing::Values(0, 10, 5
 TEST_P(SuddenlyFullDisk, LeavesHalfOfTheReserveForGrantedWritesAndMoreForDeletes) {
   store_.reset();
   options_.overlay_bytes_max = kDiskBytes;
-  store_ = OpenAt(mount_point_.path(), options_);
+  store_ = OpenIndexed(mount_point_.path(), options_);
   for (int i = 0; i < GetParam(); ++i) PutLarge();
   ASSERT_TRUE(store_->Flush().has_value());
   TakeTheRest();
@@ -164,7 +164,7 @@ TEST_F(ScatteredFreePages, AreRoomForSmallValues) {
 TEST_F(DiskFull, ABusyStoreLeavesASmallDisksSpaceToOthers) {
   store_.reset();
   options_.overlay_bytes_max = kDiskBytes;
-  store_ = OpenAt(mount_point_.path(), options_);
+  store_ = OpenIndexed(mount_point_.path(), options_);
   PutOne(*store_, "large", Bytes(kReserveBytes, 'l'));
   ASSERT_TRUE(store_->Flush().has_value());
   EXPECT_GT(FreeBytes(), kDiskBytes - 3 * kReserveBytes);
@@ -201,7 +201,7 @@ TEST_F(DiskFull, KeepsAnOverlayThatFindsNoRoomAndWritesItLater) {
   ::unlink(other_.c_str());
   ASSERT_TRUE(store_->Flush().has_value());
   store_.reset();
-  store_ = OpenAt(mount_point_.path(), options_);
+  store_ = OpenIndexed(mount_point_.path(), options_);
   EXPECT_EQ(GetOr(*ViewOf(*store_), "large", "-"), large);
 }
 
@@ -209,7 +209,7 @@ TEST_F(DiskFull, AStoreThatWasFlushedIsOpenedAndRead) {
   Put(1);
   store_.reset();
   TakeTheRest();
-  store_ = OpenAt(mount_point_.path(), options_);
+  store_ = OpenIndexed(mount_point_.path(), options_);
   EXPECT_EQ(Scan(*ViewOf(*store_)), model_);
 }
 

@@ -15,11 +15,13 @@ namespace {
 
 constexpr uint64_t kPage = 4096;
 
-class StoreFile : public testing::Test {
+// The parameter: whether the file has a key index.
+class StoreFile : public testing::TestWithParam<bool> {
  protected:
   StoreFile() {
     options.reserve_bytes = 0;
     options.on_damage = [this](const Error&) { ++damage_reports; };
+    if (GetParam()) OpenIndexed(directory.path(), options);
   }
 
   std::string File() const { return directory.path() + "/data.mdb"; }
@@ -69,7 +71,9 @@ class StoreFile : public testing::Test {
   Model model;
 };
 
-TEST_F(StoreFile, CompactionShrinksItAndKeepsEverything) {
+INSTANTIATE_TEST_SUITE_P(KeyIndex, StoreFile, testing::Bool());
+
+TEST_P(StoreFile, CompactionShrinksItAndKeepsEverything) {
   auto store = OpenAt(directory.path(), options);
   Random random(1);
   {
@@ -102,7 +106,7 @@ TEST_F(StoreFile, CompactionShrinksItAndKeepsEverything) {
   EXPECT_EQ(damage_reports, 0);
 }
 
-TEST_F(StoreFile, WritesDuringCompactionsAreKept) {
+TEST_P(StoreFile, WritesDuringCompactionsAreKept) {
   auto store = OpenAt(directory.path(), options);
   for (int i = 0; store->compaction().finished < 5; ++i) {
     store->StartCompaction();
@@ -113,7 +117,7 @@ TEST_F(StoreFile, WritesDuringCompactionsAreKept) {
   EXPECT_EQ(Scan(*ViewOf(*OpenAt(directory.path(), options))), model);
 }
 
-TEST_F(StoreFile, ADamagedOneIsNotCompacted) {
+TEST_P(StoreFile, ADamagedOneIsNotCompacted) {
   const auto store = OpenAt(directory.path(), options);
   Write(*store, 0, 500, 200);
   ASSERT_FALSE(Compact(*store).error);
@@ -127,7 +131,7 @@ TEST_F(StoreFile, ADamagedOneIsNotCompacted) {
   EXPECT_FALSE(std::filesystem::exists(directory.path() + "/data.new"));
 }
 
-TEST_F(StoreFile, SalvageReportsEveryKeyThatAZeroedPageOrSectorTook) {
+TEST_P(StoreFile, SalvageReportsEveryKeyThatAZeroedPageOrSectorTook) {
   Write(*OpenAt(directory.path(), options), 0, 300, 200);
   const std::string whole = directory.path() + "/whole";
   const std::string salvaged = directory.path() + "/salvaged";

@@ -346,7 +346,7 @@ TEST_F(BadDataFile, OfANewerVersionIsRefusedWithBothNumbers) {
   PutRaw(ByteView("\0", 1), MetaRecord(9));
   EXPECT_EQ(OpenError(), ErrorCode::kFormatMismatch);
   EXPECT_NE(message_.find("version 9"), std::string::npos) << message_;
-  EXPECT_NE(message_.find("versions 1 and 2"), std::string::npos) << message_;
+  EXPECT_NE(message_.find("versions 1 to 3"), std::string::npos) << message_;
 }
 
 TEST_F(BadDataFile, WithADamagedRecordOfItsIndexIsCorrupt) {

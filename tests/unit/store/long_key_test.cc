@@ -40,7 +40,7 @@ class LongKeys : public testing::Test {
   void SetUp() override {
     Random random(5);
     for (size_t i = keys_.size(); i > 1; --i) std::swap(keys_[i - 1], keys_[random.Below(i)]);
-    store_ = OpenAt(directory_.path());
+    store_ = OpenIndexed(directory_.path());
   }
   void Put(const Bytes& key) {
     const Bytes value = std::to_string(model_.size());

@@ -104,6 +104,14 @@ inline std::unique_ptr<Store> OpenAt(const std::string& path, const StoreOptions
   return std::move(*store);
 }
 
+// With the key index, but with all values in data.mdb.
+inline std::unique_ptr<Store> OpenIndexed(const std::string& path, StoreOptions options = {}) {
+  options.value_files.value_bytes_min = SIZE_MAX;
+  auto store = OpenAt(path, options);
+  store->EnableValueFiles();
+  return store;
+}
+
 inline void PutOne(Store& store, ByteView key, ByteView value) {
   auto txn = BeginOf(store);
   txn->Put(key, value);

@@ -28,6 +28,7 @@ class Subject {
   void Reopen() {
     store_.reset();
     Open();
+    store_->EnableValueFiles();  // so a run covers the formats before and after an upgrade
   }
 
  private:
