@@ -80,9 +80,12 @@ Result<bool> CopyAudit::Admit(ByteView key, ByteView value) {
     if (!listed) return false;
     position_ = *listed + 1;
   }
+  if (key.starts_with(kRootTag) && IsBranchKey(key)) {
+    if (!long_keys_) long_keys_ = LostRange{Untagged(last_), {}};
+    long_keys_->before = PrefixEnd(key.substr(1, key.size() - 2));
+  }
   CloseGap(key);
   is_unproven_ = !has_range;
-  has_branches_ = has_branches_ || IsBranchKey(key);
   return true;
 }
 
@@ -132,15 +135,22 @@ Result<std::vector<LostRange>> CopyAudit::Finish() {
     lost_.insert(lost_.end(), unproven_.begin(), unproven_.end());
   }
   if (!range_.is_listed && !has_skipped_ && lost_.empty()) RETURN_IF_ERROR(CheckCount());
+  return LostKeys();
+}
+
+Result<std::vector<LostRange>> CopyAudit::LostKeys() const {
   std::vector<LostRange> lost;
+  bool has_lost_long_keys = false;
   for (const Gap& gap : lost_) {
-    // The entries of a branch do not say which key they belong to.
-    if (gap.before.empty() ? has_branches_ || gap.after.starts_with(kBranchTag)
-                           : gap.before.starts_with(kBranchTag)) {
-      return Fail(ErrorCode::kCorrupt, "data.mdb has lost parts of long keys");
-    }
-    lost.push_back({Untagged(gap.after), Untagged(gap.before)});
+    const bool ends_in_root = gap.before.starts_with(kRootTag);
+    if (!ends_in_root) has_lost_long_keys = true;
+    if (gap.after.starts_with(kBranchTag)) continue;
+    lost.push_back({Untagged(gap.after), ends_in_root ? Untagged(gap.before) : Bytes()});
   }
+  if (!has_lost_long_keys || !long_keys_) return lost;
+  // Without the meta row, the id of a branch that has lost all entries could be given out again.
+  if (!expected_sum_) return Fail(ErrorCode::kCorrupt, "data.mdb has lost parts of long keys");
+  lost.push_back(*long_keys_);
   return lost;
 }
 

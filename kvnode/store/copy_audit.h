@@ -49,13 +49,15 @@ class CopyAudit {
   Status EnterRangeOf(ByteView key);
   void CloseGap(ByteView key);
   Status CheckCount() const;
+  Result<std::vector<LostRange>> LostKeys() const;
 
   LmdbEnv& env_;
   bool is_indexed_ = false;
   std::optional<uint64_t> expected_sum_;  // nothing: the meta row is damaged
   uint64_t sum_ = 0;      // of the ranges entered, and of the entries that have none
   uint64_t entries_ = 0;  // of any kind, given to Admit
-  bool has_branches_ = false;
+  // Spans all long keys, because the entries of a branch do not say which key they belong to.
+  std::optional<LostRange> long_keys_;
   bool has_skipped_ = false;
   bool is_past_entries_ = false;  // Admit has reached the rows of the index
 

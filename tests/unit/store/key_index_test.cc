@@ -298,6 +298,17 @@ TEST_F(KeyIndex, AChangedKeyCostsOnlyItself) {
   }
 }
 
+TEST_F(KeyIndex, ALostPartOfALongKeyCostsOnlyTheSpanOfLongKeys) {
+  Open();
+  Write({"a", Bytes(600, 'l'), "ll~", Bytes(600, 'm'), "z"});
+  Bytes second_branch(1, kBranchTag);
+  AppendBigU64(second_branch, 2);
+  RemoveRows(second_branch);
+  Open();
+  ExpectNothingVanishes();
+  EXPECT_EQ(Salvage(), 3u);
+}
+
 TEST_F(KeyIndex, WritesDoNotHideALostRow) {
   Open();
   Write(Keys(0, 300, 100));
