@@ -68,6 +68,7 @@ size_t MemoryOf(const watch::Commit& commit) {
 void MergedCommits::Advance(FileCursor& cursor) const {
   cursor.partial_slot = {};
   cursor.partial_events = 0;
+  cursor.partial_parts = 0;
   cursor.has_split = has_split;
   for (size_t i = 0; i < commits.size(); ++i) {
     const watch::Commit& commit = commits[i];
@@ -268,15 +269,18 @@ void CommitMerger::SplitOne() {
   transaction->second.parts.erase(queue->first);
   if (transaction->second.parts.empty()) transactions_.erase(transaction);
   part.reset();
+  queue->second.front().is_split = true;
 }
 
 CommitMerger::Step CommitMerger::Deliver(SlotId lead) {
   first_.reset();
   Queued& front = queues_.at(lead).front();
   std::map<SlotId, Queued*> parts = {{lead, &front}};
+  bool is_split = front.is_split;
   if (front.commit.part) {
     Transaction transaction = std::move(transactions_.extract(front.commit.part->id).mapped());
     parts = std::move(transaction.parts);
+    is_split = transaction.is_abandoned;
     if (!transaction.others && !has_split_) {
       // Its home part precedes the watch, so its client may have had the reply by then.
       for (const auto& [slot, part] : parts) part->commit.changes.clear();
@@ -286,6 +290,7 @@ CommitMerger::Step CommitMerger::Deliver(SlotId lead) {
   }
   Step step{.kind = Step::Kind::kDeliver};
   step.merged.lead = lead;
+  step.merged.is_split = is_split;
   step.merged.has_split = has_split_;
   for (const auto& [slot, part] : parts) {
     Queue& queue = queues_.at(slot);
@@ -293,7 +298,6 @@ CommitMerger::Step CommitMerger::Deliver(SlotId lead) {
     // A part that is ahead leaves an empty commit, which moves the cursor later.
     step.merged.commits.push_back(
         std::exchange(part->commit, EmptyCommit(slot, where.second, part->commit.hash)));
-    step.merged.time = std::max(step.merged.time, part->time);
     step.merged.is_ahead.push_back(part != &queue.front());
     bytes_ -= std::exchange(part->bytes, 0);
     if (step.merged.is_ahead.back()) {

@@ -32,7 +32,7 @@ struct MergedCommits {
   std::vector<bool> is_ahead;  // for each commit: earlier ones of its slot are still to come
   SlotId lead;                 // of a commit that is not ahead
   bool has_split = false;      // as FileCursor::has_split, after this transaction
-  int64_t time = 0;            // the latest of its commits, as SlimCommit returns it
+  bool is_split = false;       // some of its parts are delivered separately, or precede the watch
 
   void Advance(FileCursor& cursor) const;
 };
@@ -73,6 +73,7 @@ class CommitMerger {
     watch::Commit commit;
     int64_t time = 0;
     size_t bytes = 0;
+    bool is_split = false;  // it was taken out of its transaction
   };
   struct Transaction {
     std::map<SlotId, Queued*> parts;

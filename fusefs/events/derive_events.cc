@@ -257,11 +257,34 @@ std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits) {
     std::vector<std::string> changed = ChangedParts(object);
     if (changed.empty()) continue;
     const uint32_t file_type = object.after.inode->mode & S_IFMT;
-    const bool is_named_here = object.after.place.own() && !object.after.names.empty();
-    const Place& place = is_named_here ? object.after.names.front() : object.after.place;
-    events.push_back({EventType::kChange, ino, file_type, place, {}, std::move(changed)});
+    events.push_back({EventType::kChange, ino, file_type, object.after.place, object.before.place,
+                      std::move(changed)});
   }
   return events;
+}
+
+bool LacksOldRecords(const watch::Commit& commit) {
+  return std::ranges::any_of(commit.changes, [](const watch::Change& change) {
+    if (change.previous_version == 0 || change.previous_value) return false;
+    const std::optional<keys::Under> under = keys::ParseUnder(change.key);
+    return under && (under->rest == "h" || under->rest.starts_with('e') ||
+                     (under->rest == "i" && change.value));
+  });
+}
+
+std::vector<DirectoryMove> DeriveMoves(std::span<const watch::Commit> commits) {
+  std::vector<DirectoryMove> moves;
+  for (const watch::Commit& commit : commits) {
+    for (const watch::Change& change : commit.changes) {
+      const std::optional<keys::Under> under = keys::ParseUnder(change.key);
+      if (!under || under->rest != "h") continue;
+      const auto before = Decoded(change.previous_value, DecodeDirectory);
+      const auto after = Decoded(change.value, DecodeDirectory);
+      if (!before || !after || before->parent == after->parent) continue;
+      moves.push_back({under->ino, before->parent, after->parent});
+    }
+  }
+  return moves;
 }
 
 }  // namespace metaring::fusefs

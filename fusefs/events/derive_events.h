@@ -17,6 +17,11 @@ namespace metaring::fusefs {
 // Every record of an entry, inode or directory is smaller.
 inline constexpr int64_t kObjectRecordBytesMax = 8 << 10;
 
+// Selects what the functions below need.
+inline watch::Filter FileFilter() {
+  return {.value_bytes_max = kObjectRecordBytesMax, .previous_values = true, .all_parts = true};
+}
+
 // Drops the changes and values that DeriveEvents does not use. Returns when the commit was made by
 // its writer's clock, in nanoseconds since 1970, or 0 if it does not say.
 int64_t SlimCommit(watch::Commit& commit);
@@ -26,6 +31,18 @@ int64_t SlimCommit(watch::Commit& commit);
 // after them. Only names that are exchanged have no such order. Records that cannot be decoded
 // count as absent.
 std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits);
+
+// Whether the change list left out a previous value that DeriveEvents needs.
+bool LacksOldRecords(const watch::Commit& commit);
+
+struct DirectoryMove {
+  Ino directory;
+  Ino from;
+  Ino to;
+};
+
+// The directories whose headers got another parent.
+std::vector<DirectoryMove> DeriveMoves(std::span<const watch::Commit> commits);
 
 }  // namespace metaring::fusefs
 

@@ -9,16 +9,11 @@
 #include "fusefs/meta/keys.h"
 
 namespace metaring::fusefs {
-namespace {
-
-constexpr uint64_t kFirstStepBack = 64;  // commits
-
-}  // namespace
 
 DirectoryHistory::DirectoryHistory(Ino directory, SlotId slot,
                                    const std::optional<client::Record>& header, uint64_t position)
     : directory_(directory), slot_(slot), version_(header ? header->version : 0), from_(position) {
-  if (header) AppendHeader(stays_, 0, header->value);
+  if (header) AppendHeader(stays_, {}, header->value);
 }
 
 void DirectoryHistory::Append(std::vector<Stay>& stays, Stay stay) {
@@ -29,11 +24,11 @@ void DirectoryHistory::Append(std::vector<Stay>& stays, Stay stay) {
   }
 }
 
-void DirectoryHistory::AppendHeader(std::vector<Stay>& stays, uint64_t position, ByteView raw) {
+void DirectoryHistory::AppendHeader(std::vector<Stay>& stays, Stay stay, ByteView raw) {
   Result<DirectoryHeader> header = DecodeDirectory(raw);
   if (!header) return;
-  Append(stays,
-         {position, NanosFromTime(header->ctime), {header->parent, std::move(header->name)}});
+  stay.place = {header->parent, std::move(header->name)};
+  Append(stays, std::move(stay));
 }
 
 std::optional<Place> DirectoryHistory::place() const {
@@ -53,8 +48,9 @@ Status DirectoryHistory::ReadBackTo(watch::Watcher& watcher, uint64_t position) 
       const auto change = std::ranges::find(commit.changes, key, &watch::Change::key);
       if (commit.position > from_ || change == commit.changes.end()) continue;
       has_creation = has_creation || !change->previous_value;
-      if (change->previous_value) AppendHeader(earlier, 0, change->previous_value->value);
-      if (change->value) AppendHeader(earlier, commit.position, change->value->value);
+      if (change->previous_value) AppendHeader(earlier, {}, change->previous_value->value);
+      if (!change->value) continue;
+      AppendHeader(earlier, {commit.position, IsDecision(commit)}, change->value->value);
     }
     at = page.progress.empty() ? watch::Progress{} : page.progress.front();
   }
@@ -66,28 +62,20 @@ Status DirectoryHistory::ReadBackTo(watch::Watcher& watcher, uint64_t position) 
   return {};
 }
 
-Ino DirectoryHistory::ParentAfter(const std::function<bool(uint64_t)>& has_happened) const {
-  if (stays_.empty()) return {};
-  size_t last = stays_.size() - 1;
-  while (last > 0 && !has_happened(stays_[last].position)) --last;
-  return stays_[last].place.parent;
+std::vector<Ino> DirectoryHistory::Parents(uint64_t from, uint64_t to) const {
+  auto stay = std::ranges::upper_bound(stays_, from, {}, &Stay::position);
+  if (stay != stays_.begin()) --stay;
+  std::vector<Ino> parents;
+  for (; stay != stays_.end() && (parents.empty() || stay->position <= to); ++stay) {
+    parents.push_back(stay->place.parent);
+  }
+  return parents;
 }
 
-Result<std::optional<Ino>> DirectoryHistory::ParentAt(watch::Watcher& watcher, int64_t time) {
-  // The start of the list is not known, so the step doubles until it passes it, and then halves.
-  uint64_t step = kFirstStepBack;
-  for (bool has_passed = false;;) {
-    const auto began_before = [time](const Stay& stay) { return stay.time <= time; };
-    const auto stay = std::find_if(stays_.rbegin(), stays_.rend(), began_before);
-    if (stay != stays_.rend()) return stay->place.parent;
-    if (from_ == 0) return stays_.empty() ? Ino{} : stays_.front().place.parent;
-    if (is_trimmed_) return std::nullopt;
-    const Status read = ReadBackTo(watcher, from_ - std::min(from_, step));
-    if (!read && read.error().code != ErrorCode::kTrimmed) return Fail(read.error());
-    has_passed = has_passed || !read;
-    step = has_passed ? step / 2 : step * 2;
-    is_trimmed_ = step == 0;
-  }
+// Only the next move can be under way, because it locks the header.
+uint64_t DirectoryHistory::DecidedBy(uint64_t position) const {
+  const auto next = std::ranges::upper_bound(stays_, position, {}, &Stay::position);
+  return next == stays_.end() || next->is_decided_here ? position : next->position;
 }
 
 }  // namespace metaring::fusefs

@@ -6,7 +6,6 @@
 #define METARING_FUSEFS_EVENTS_DIRECTORY_HISTORY_H_
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <vector>
 
@@ -14,6 +13,11 @@
 #include "kvnode/watch/watcher.h"
 
 namespace metaring::fusefs {
+
+// Whether the commit's transaction took effect at the commit's position, and not earlier.
+inline bool IsDecision(const watch::Commit& commit) {
+  return !commit.part || commit.part->home == commit.slot;
+}
 
 // One caller. Errors are those of Watcher::ReadSlot.
 class DirectoryHistory {
@@ -31,27 +35,26 @@ class DirectoryHistory {
 
   // Includes the changes after `position`.
   Status ReadBackTo(watch::Watcher& watcher, uint64_t position);
-  // Its parent after the commits for which `has_happened(position)` holds. Zero: it is not known.
-  Ino ParentAfter(const std::function<bool(uint64_t)>& has_happened) const;
-  // Its parent at a time by the writers' clocks. It reads further back as needed, and must follow
-  // ReadBackTo or a known position. Zero: it has none. Nothing: the changes were trimmed.
-  Result<std::optional<Ino>> ParentAt(watch::Watcher& watcher, int64_t time);
+  // The parents that it had from position `from` to position `to`. Empty: they are not known.
+  std::vector<Ino> Parents(uint64_t from, uint64_t to) const;
+  // The last position whose move may have been decided when the slot applied `position`. A move
+  // that another slot decides takes effect before this slot lists it.
+  uint64_t DecidedBy(uint64_t position) const;
 
  private:
-  // A period under one parent. The first may have begun before its position and time.
+  // A period under one parent. The first may have begun before its position.
   struct Stay {
     uint64_t position = 0;
-    int64_t time = 0;
+    bool is_decided_here = true;
     Place place = {};  // with the last name
   };
   static void Append(std::vector<Stay>& stays, Stay stay);
-  static void AppendHeader(std::vector<Stay>& stays, uint64_t position, ByteView raw);
+  static void AppendHeader(std::vector<Stay>& stays, Stay stay, ByteView raw);
 
   Ino directory_;
   SlotId slot_;
   uint64_t version_;
   uint64_t from_;            // all changes after it are included; 0 once the creation is
-  bool is_trimmed_ = false;  // the change list begins at from_
   std::vector<Stay> stays_;  // oldest first
 };
 

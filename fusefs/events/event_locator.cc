@@ -2,16 +2,22 @@
 #include "fusefs/events/event_locator.h"
 
 #include <algorithm>
-#include <deque>
 
 #include "fusefs/meta/keys.h"
-#include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
 namespace {
 
-constexpr size_t kLinkSearchPageEntries = 2000;
-constexpr size_t kDepthMax = 4096;  // ends a walk through headers that form a loop
+tl::unexpected<Error> CursorOfAnotherCluster() {
+  return Fail(ErrorCode::kTrimmed, "the cursor belongs to another cluster; start a new watch");
+}
+
+// Whether the operation excludes a move of its directory. An exchange between directories locks
+// only one of them, and a whiteout, which is a character device, does not lock its own.
+bool LocksParent(const FileEvent& event) {
+  if (event.type == EventType::kCreate) return !S_ISCHR(event.file_type);
+  return event.type == EventType::kRename && event.old_place.parent == event.place.parent;
+}
 
 }  // namespace
 
@@ -41,35 +47,40 @@ void PlaceHints::KeepHistory(const watch::Origin& origin, Ino directory,
   histories_.insert_or_assign({origin.keyspace, directory}, history);
 }
 
-EventLocator::EventLocator(const Context& ctx, watch::Watcher& watcher, PlaceHints& hints,
-                           const FileCursor& cursor, std::span<const MergedCommits> page)
-    : ctx_(ctx), watcher_(watcher), hints_(hints), cursor_(cursor), after_(cursor) {
-  for (const MergedCommits& transaction : page) {
-    transaction.Advance(after_);
+Result<std::vector<uint64_t>> PageSource::ReadEnds() const {
+  ASSIGN_OR_RETURN(const auto present, open_watcher(FileFilter(), std::nullopt));
+  if (present->cursor().positions.size() != cursor.keyspace.positions.size()) {
+    return CursorOfAnotherCluster();
+  }
+  return present->cursor().positions;
+}
+
+EventLocator::EventLocator(const PageSource& source, const EventPage& page)
+    : source_(source),
+      cursor_(source.cursor),
+      page_(page),
+      slots_(source.ctx.kv.slots()),
+      page_starts_(cursor_.keyspace.positions),
+      is_irregular_(!cursor_.ahead.empty() ||
+                    std::ranges::any_of(page.transactions, &MergedCommits::is_split)),
+      page_ends_(page_starts_) {
+  for (const MergedCommits& transaction : page.transactions) {
     for (size_t i = 0; i < transaction.commits.size(); ++i) {
-      uint64_t& version = versions_[transaction.commits[i].slot];
-      if (!transaction.is_ahead[i]) version = std::max(version, transaction.commits[i].version);
+      const watch::Commit& commit = transaction.commits[i];
+      if (transaction.is_ahead[i]) continue;
+      page_ends_[commit.slot.value()] = commit.position;
+      versions_[commit.slot] = std::max(versions_[commit.slot], commit.version);
+    }
+  }
+  for (const auto& [transaction, move] : page.moves) moved_.insert(move.directory);
+  for (const FileEvent& event : page.events) {
+    if (event.type == EventType::kRemove && S_ISDIR(event.file_type)) {
+      places_[event.ino] = event.place;
     }
   }
 }
 
-// --- directories ---------------------------------------------------------------------------------
-
-Result<DirectoryHistory*> EventLocator::LoadHistory(Ino directory,
-                                                    const std::optional<client::Record>& header) {
-  const SlotId slot = ctx_.kv.slots().Of(keys::Header(directory));
-  if (slot.value() >= after_.keyspace.positions.size()) {
-    return Fail(ErrorCode::kTrimmed, "the cursor belongs to another cluster; start a new watch");
-  }
-  const uint64_t position = (header ? after_ : cursor_).keyspace.positions[slot.value()];
-  std::optional<DirectoryHistory> history = hints_.FindHistory(cursor_.keyspace.origin, directory);
-  if (!history || history->version() != (header ? header->version : 0)) {
-    const bool is_older_than_page = header && header->version <= versions_[slot];
-    history.emplace(directory, slot, header, is_older_than_page ? position : UINT64_MAX);
-  }
-  RETURN_IF_ERROR(history->ReadBackTo(watcher_, position));
-  return &histories_.insert_or_assign(directory, *std::move(history)).first->second;
-}
+// --- reading directories -------------------------------------------------------------------------
 
 Status EventLocator::LoadDirectory(Ino directory, const std::optional<client::Record>& header) {
   if (header && cursor_.root == kRootIno) {  // everything is inside, so only the path is needed
@@ -77,84 +88,59 @@ Status EventLocator::LoadDirectory(Ino directory, const std::optional<client::Re
     if (place) places_[directory] = *place;
     return {};
   }
-  ASSIGN_OR_RETURN(const DirectoryHistory* const history, LoadHistory(directory, header));
-  const std::optional<Place> place = history->place();
-  if (!place) return {};
-  places_[directory] = *place;
-  parents_[directory] = history->ParentAfter([&](uint64_t position) {
-    return position <= after_.keyspace.positions[history->slot().value()] ||
-           after_.ahead.contains({history->slot(), position});
-  });
+  const bool may_move_in_page = is_irregular_ || moved_.contains(directory);
+  if (!header && !may_move_in_page && places_.contains(directory)) return {};
+  const SlotId slot = slots_.Of(keys::Header(directory));
+  if (slot.value() >= page_ends_.size()) return CursorOfAnotherCluster();
+  const watch::Origin& origin = cursor_.keyspace.origin;
+  std::optional<DirectoryHistory> history = source_.hints.FindHistory(origin, directory);
+  if (!history || history->version() != (header ? header->version : 0)) {
+    const bool ends_in_page = header && header->version <= versions_[slot];
+    history.emplace(directory, slot, header, ends_in_page ? page_ends_[slot.value()] : UINT64_MAX);
+  }
+  const std::vector<uint64_t>& from = header && !may_move_in_page ? page_ends_ : page_starts_;
+  RETURN_IF_ERROR(history->ReadBackTo(source_.watcher, from[slot.value()]));
+  source_.hints.KeepHistory(origin, directory, *history);
+  if (const std::optional<Place> place = history->place()) places_[directory] = *place;
+  histories_.emplace(directory, *std::move(history));
   return {};
 }
 
 Status EventLocator::LoadAncestors(std::set<Ino> directories) {
-  for (std::set<Ino> seen = {kRootIno, Ino{}}; !directories.empty();) {
+  while (!directories.empty()) {
     std::vector<Ino> level;
     std::vector<Bytes> wanted;
     while (!directories.empty() && level.size() < state::kMultiGetKeysMax) {
       const Ino directory = directories.extract(directories.begin()).value();
-      if (!seen.insert(directory).second) continue;
-      if (const auto known = places_.find(directory); known != places_.end()) {
-        directories.insert(known->second.parent);
-      } else {
-        level.push_back(directory);
-        wanted.push_back(keys::Header(directory));
-      }
+      if (!loaded_.insert(directory).second) continue;
+      level.push_back(directory);
+      wanted.push_back(keys::Header(directory));
     }
     if (level.empty()) break;
-    ASSIGN_OR_RETURN(const auto records, ctx_.kv.MultiGet(wanted));
+    ASSIGN_OR_RETURN(const auto records, source_.ctx.kv.MultiGet(wanted));
     for (size_t i = 0; i < level.size(); ++i) {
       RETURN_IF_ERROR(LoadDirectory(level[i], records[i]));
       const auto place = places_.find(level[i]);
-      if (place != places_.end()) directories.insert({place->second.parent, ParentOf(level[i])});
+      if (place != places_.end()) directories.insert(place->second.parent);
     }
   }
   return {};
 }
 
-// By the order of delivery. Zero: it is not known.
-Ino EventLocator::ParentOf(Ino directory) const {
-  if (const auto moved = parents_.find(directory); moved != parents_.end()) return moved->second;
-  const auto place = places_.find(directory);
-  return place == places_.end() ? Ino{} : place->second.parent;
-}
-
-Result<std::optional<Ino>> EventLocator::ParentAt(Ino directory, int64_t time) {
-  if (!histories_.contains(directory)) {
-    ASSIGN_OR_RETURN(const auto header, ctx_.kv.Get(keys::Header(directory)));
-    RETURN_IF_ERROR(LoadHistory(directory, header));
+Status EventLocator::Prefetch() {
+  std::set<Ino> directories;
+  for (const FileEvent& event : page_.events) {
+    directories.insert({event.place.parent, event.old_place.parent});
   }
-  return histories_.at(directory).ParentAt(watcher_, time);
+  return LoadAncestors(std::move(directories));
 }
 
-bool EventLocator::IsInside(Ino directory) const {
-  if (cursor_.root == kRootIno) return true;
-  for (size_t steps = places_.size() + parents_.size(); directory != cursor_.root; --steps) {
-    if (steps == 0 || directory == kRootIno || directory == Ino{}) return false;
-    directory = ParentOf(directory);
-  }
-  return true;
-}
-
-Result<bool> EventLocator::WasInside(Ino directory, int64_t time) {
-  if (IsInside(directory)) return true;
-  if (time == 0) return false;
-  Ino above = ParentOf(directory);
-  for (size_t steps = kDepthMax; above != cursor_.root; --steps) {
-    if (steps == 0 || above == kRootIno || above == Ino{}) return false;
-    ASSIGN_OR_RETURN(const std::optional<Ino> parent, ParentAt(above, time));
-    if (!parent) return true;  // in doubt, an event from outside is better than a missing one
-    above = *parent;
-  }
-  return true;
-}
-
-std::string EventLocator::PathOf(const Place& place) const {
+Result<std::string> EventLocator::PathOf(const Place& place) {
+  RETURN_IF_ERROR(LoadAncestors({place.parent}));
   std::vector<std::string_view> names = {place.name};
   for (Ino directory = place.parent; directory != kRootIno;) {
     const auto above = places_.find(directory);
-    if (above == places_.end() || names.size() > places_.size()) return {};
+    if (above == places_.end() || names.size() > places_.size()) return std::string();
     names.push_back(above->second.name);
     directory = above->second.parent;
   }
@@ -163,106 +149,104 @@ std::string EventLocator::PathOf(const Place& place) const {
   return path;
 }
 
-// --- hard links ----------------------------------------------------------------------------------
+// --- judging -------------------------------------------------------------------------------------
 
-Result<bool> EventLocator::CheckLinkHint(Ino file) {
-  const std::optional<Place> hint = hints_.Find(cursor_.keyspace.origin, file);
-  if (!hint) return false;
-  ASSIGN_OR_RETURN(const auto entry, LoadEntry(ctx_, hint->parent, hint->name));
-  if (!entry || entry->record.ino != file) return false;
-  RETURN_IF_ERROR(LoadAncestors({hint->parent}));
-  if (!IsInside(hint->parent)) return false;
-  links_[file] = *hint;
-  return true;
+// The transaction's commit in the slot that lists the directory's moves, or null.
+const watch::Commit* EventLocator::CommitBeside(Ino directory,
+                                                const MergedCommits* transaction) const {
+  if (transaction == nullptr || transaction->is_split) return nullptr;
+  const SlotId slot = slots_.Of(keys::Header(directory));
+  const auto commit = std::ranges::find(transaction->commits, slot, &watch::Commit::slot);
+  return commit == transaction->commits.end() ? nullptr : &*commit;
 }
 
-// False if the tree is too large to tell about all of them.
-Result<bool> EventLocator::SearchLinks(std::set<Ino> files) {
-  std::deque<ReadDirRequest> listings = {{cursor_.root, 0, kLinkSearchPageEntries}};
-  size_t entries = 0;
-  for (size_t done = 0; !files.empty() && !listings.empty(); ++done, listings.pop_front()) {
-    if (done == kLinkSearchListingsMax || entries >= kLinkSearchEntriesMax) return false;
-    const Ino directory = listings.front().directory;
-    const Result<ReadDirReply> page = ReadDir(ctx_, listings.front());
-    if (!page && page.error().code != ErrorCode::kNotFound) return Fail(page.error());
-    if (!page || page->entries.empty()) continue;
-    entries += page->entries.size();
-    if (!page->end) {
-      listings.push_back({directory, page->entries.back().cookie, kLinkSearchPageEntries});
-    }
-    for (const DirectoryEntry& entry : page->entries) {
-      if (S_ISDIR(entry.type)) listings.push_back({entry.ino, 0, kLinkSearchPageEntries});
-      if (files.erase(entry.ino) == 0) continue;
-      links_[entry.ino] = {directory, entry.name};
-      hints_.Keep(cursor_.keyspace.origin, entry.ino, links_[entry.ino]);
-    }
+// Leaves out the parents from before the cursor. Empty: they are not known.
+Result<std::vector<Ino>> EventLocator::ParentsAt(Ino directory, const watch::Commit* commit,
+                                                 bool is_locked) {
+  RETURN_IF_ERROR(LoadAncestors({directory}));
+  const auto found = histories_.find(directory);
+  if (found == histories_.end()) {
+    const auto place = places_.find(directory);
+    return place == places_.end() ? std::vector<Ino>() : std::vector{place->second.parent};
+  }
+  const DirectoryHistory& history = found->second;
+  const uint64_t from = cursor_.keyspace.positions[history.slot().value()];
+  if (commit == nullptr) return history.Parents(from, UINT64_MAX);
+  return history.Parents(from, is_locked ? commit->position : history.DecidedBy(commit->position));
+}
+
+// `is_ordered`: the transaction follows the directory's own moves before the cursor.
+bool EventLocator::MayHaveLeftAfter(Ino directory, const MergedCommits* transaction,
+                                    bool is_ordered) const {
+  const Departures& departures = cursor_.departures;
+  // A part without the rest of its transaction may be older than any fence.
+  if (transaction != nullptr && transaction->is_split) return departures.has_any;
+  if (is_ordered && !departures.IsCoarse()) return false;
+  if (departures.waiting.contains(directory)) return true;
+  if (!departures.fenced.contains(directory)) return false;
+  return transaction == nullptr ||
+         std::ranges::none_of(transaction->commits, [&](const watch::Commit& commit) {
+           return IsDecision(commit) && departures.IsBeyondFence(commit.slot, commit.position);
+         });
+}
+
+Result<bool> EventLocator::MayBeInside(Ino directory, const MergedCommits* transaction,
+                                       bool is_locked) {
+  if (cursor_.root == kRootIno) return true;
+  std::set<Ino> seen;
+  for (std::vector<Ino> open = {directory}; !open.empty(); is_locked = false) {
+    const Ino next = open.back();
+    open.pop_back();
+    if (next == cursor_.root) return true;
+    if (!seen.insert(next).second) continue;
+    const watch::Commit* const commit = CommitBeside(next, transaction);
+    const bool is_ordered = commit != nullptr && IsDecision(*commit);
+    if (MayHaveLeftAfter(next, transaction, is_ordered)) return true;
+    if (next == kRootIno) continue;
+    ASSIGN_OR_RETURN(const std::vector<Ino> parents, ParentsAt(next, commit, is_locked));
+    if (parents.empty()) return true;
+    open.insert(open.end(), parents.begin(), parents.end());
+  }
+  return false;
+}
+
+Result<bool> EventLocator::StaysInside(Ino directory) {
+  for (std::set<Ino> seen = {kRootIno}; directory != cursor_.root;) {
+    if (!seen.insert(directory).second) return false;
+    ASSIGN_OR_RETURN(const std::vector<Ino> parents, ParentsAt(directory, nullptr, false));
+    if (parents.size() != 1) return false;
+    directory = parents.front();
   }
   return true;
 }
 
-// --- the page ------------------------------------------------------------------------------------
-
-Result<bool> EventLocator::IsWatched(const FileEvent& event) {
+Result<bool> EventLocator::IsWatched(const FileEvent& event, const MergedCommits& transaction) {
   if (event.ino == cursor_.root) return true;
-  ASSIGN_OR_RETURN(const bool is_inside, WasInside(event.place.parent, event.time));
-  if (is_inside || event.type != EventType::kRename) return is_inside;
-  return WasInside(event.old_place.parent, event.time);
+  ASSIGN_OR_RETURN(const bool is_inside,
+                   MayBeInside(event.place.parent, &transaction, LocksParent(event)));
+  if (is_inside || event.old_place.own() || event.old_place.parent == event.place.parent) {
+    return is_inside;
+  }
+  return MayBeInside(event.old_place.parent, &transaction);
 }
 
-// Goes backwards and undoes the page's moves, so that each event is judged by the tree of its time.
-Result<std::vector<bool>> EventLocator::Select(std::span<FileEvent> events, bool found_all_links) {
-  std::vector<bool> selected(events.size());
-  for (size_t i = events.size(); i-- > 0;) {
-    FileEvent& event = events[i];
-    if (event.place.own()) {
-      const auto link = links_.find(event.ino);
-      if (link != links_.end()) event.place = link->second;
-      selected[i] = link != links_.end() || !found_all_links;
-      continue;
-    }
-    ASSIGN_OR_RETURN(const bool is_watched, IsWatched(event));
-    selected[i] = is_watched;
-    const Place& before = event.type == EventType::kRename ? event.old_place : event.place;
-    if (S_ISDIR(event.file_type)) {
-      parents_[event.ino] = before.parent;
-    } else if (event.type != EventType::kCreate && IsInside(before.parent)) {
-      links_[event.ino] = before;
-    } else if (const auto link = links_.find(event.ino);
-               link != links_.end() && link->second == event.place) {
-      links_.erase(link);
-    }
+Status EventLocator::Pass(size_t index) {
+  Departures& departures = cursor_.departures;
+  const auto [begin, end] = page_.moves.equal_range(index);
+  for (auto each = begin; each != end && cursor_.root != kRootIno; ++each) {
+    const DirectoryMove& move = each->second;
+    ASSIGN_OR_RETURN(const bool was_inside, MayBeInside(move.from));
+    ASSIGN_OR_RETURN(const bool stays_inside, StaysInside(move.to));
+    if (was_inside && !stays_inside) departures.Add(move.directory, move.to);
   }
-  return selected;
-}
-
-Result<std::vector<bool>> EventLocator::Locate(std::span<FileEvent> events) {
-  std::set<Ino> directories;
-  std::set<Ino> linked_files;
-  for (const FileEvent& event : events) {
-    if (event.type == EventType::kRemove && S_ISDIR(event.file_type)) {
-      places_[event.ino] = event.place;
-    }
-    if (event.place.own()) linked_files.insert(event.ino);
-    directories.insert({event.place.parent, event.old_place.parent});
+  page_.transactions[index].Advance(cursor_);
+  departures.Pass(cursor_.keyspace.positions);
+  if (!departures.NeedsFence()) return {};
+  if (fence_.empty()) {
+    ASSIGN_OR_RETURN(fence_, source_.ReadEnds());
   }
-  std::set<Ino> unnamed;
-  for (const Ino file : linked_files) {
-    ASSIGN_OR_RETURN(const bool is_known, CheckLinkHint(file));
-    if (!is_known) unnamed.insert(file);
-  }
-  ASSIGN_OR_RETURN(const bool found_all_links, SearchLinks(std::move(unnamed)));
-  for (const auto& [file, place] : links_) directories.insert(place.parent);
-  RETURN_IF_ERROR(LoadAncestors(std::move(directories)));
-  ASSIGN_OR_RETURN(std::vector<bool> selected, Select(events, found_all_links));
-  for (const auto& [directory, history] : histories_) {
-    hints_.KeepHistory(cursor_.keyspace.origin, directory, history);
-  }
-  for (size_t i = 0; i < events.size(); ++i) {
-    if (!selected[i]) continue;
-    events[i].path = PathOf(events[i].place);
-    events[i].old_path = PathOf(events[i].old_place);
-  }
-  return selected;
+  departures.SetFence(fence_, cursor_.keyspace.positions);
+  return {};
 }
 
 }  // namespace metaring::fusefs

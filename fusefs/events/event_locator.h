@@ -4,9 +4,8 @@
 // directory. Events name only a parent, so it follows directory headers to the root. Directories
 // may have moved or been removed since the event, so it also reads their histories.
 //
-// An event and the moves of its own directory are in one slot, which orders them exactly. The moves
-// of higher directories are in other slots, and may be delivered long before or after the event. An
-// event is therefore kept if it is inside by the order of delivery or by the writers' clocks.
+// Slots have no common order, so a directory may have had one of several parents at an event. The
+// event is kept if any of them leads to the watched directory. README.md lists what rules one out.
 #ifndef METARING_FUSEFS_EVENTS_EVENT_LOCATOR_H_
 #define METARING_FUSEFS_EVENTS_EVENT_LOCATOR_H_
 
@@ -15,12 +14,12 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "fusefs/events/commit_merger.h"
+#include "fusefs/events/derive_events.h"
 #include "fusefs/events/directory_history.h"
 #include "fusefs/events/file_cursor.h"
 #include "fusefs/events/file_event.h"
@@ -29,10 +28,6 @@
 #include "kvnode/watch/watcher.h"
 
 namespace metaring::fusefs {
-
-// A hard-linked file does not record its names, so the watched tree is searched, up to these.
-inline constexpr size_t kLinkSearchEntriesMax = 100'000;
-inline constexpr size_t kLinkSearchListingsMax = 2000;
 
 // Caches what is costly to find: the history of a directory, and a name of a hard-linked file.
 // Thread-safe. Watchers of any volumes may share one.
@@ -51,40 +46,69 @@ class PlaceHints {
   std::map<std::pair<uint32_t, Ino>, DirectoryHistory> histories_ GUARDED_BY(mutex_);
 };
 
+struct EventPage {
+  std::vector<MergedCommits> transactions;  // without their changes
+  std::vector<size_t> ends;                 // for each transaction, the end of its events
+  std::vector<FileEvent> events;
+  std::multimap<size_t, DirectoryMove> moves;  // by the index of their transaction
+};
+
+// What the events of a page are located with.
+struct PageSource {
+  const Context& ctx;
+  watch::Watcher& watcher;
+  const watch::OpenWatcher& open_watcher;
+  PlaceHints& hints;
+  FileCursor& cursor;  // starts before the page; EventLocator::Pass moves it
+
+  // The present end of each slot's change list. It needs a leader in every slot.
+  Result<std::vector<uint64_t>> ReadEnds() const;
+};
+
 // For one page. One caller. All arguments outlive it.
 class EventLocator {
  public:
-  // `cursor` is the one before the page.
-  EventLocator(const Context& ctx, watch::Watcher& watcher, PlaceHints& hints,
-               const FileCursor& cursor, std::span<const MergedCommits> page);
+  EventLocator(const PageSource& source, const EventPage& page);
 
-  // Says for each event whether to deliver it, and sets the paths of those.
-  Result<std::vector<bool>> Locate(std::span<FileEvent> events);
+  // Reads the directories of the page's events in a few requests. Others are read when needed.
+  Status Prefetch();
+  // Whether an event that has a place may have been inside. Its transaction is the next one.
+  Result<bool> IsWatched(const FileEvent& event, const MergedCommits& transaction);
+  // Moves the cursor over the next transaction, which has that index.
+  Status Pass(size_t index);
+
+  // Whether the directory may have been inside at `transaction`, which is the next one. Null: at
+  // any undelivered one. `is_locked`: the transaction compared the directory's header.
+  Result<bool> MayBeInside(Ino directory, const MergedCommits* transaction = nullptr,
+                           bool is_locked = false);
+  // Whether it is inside without any move from the cursor to the present.
+  Result<bool> StaysInside(Ino directory);
+  // Empty if it is not known.
+  Result<std::string> PathOf(const Place& place);
+  // The position of each slot after the page.
+  const std::vector<uint64_t>& page_ends() const { return page_ends_; }
 
  private:
   Status LoadAncestors(std::set<Ino> directories);
   Status LoadDirectory(Ino directory, const std::optional<client::Record>& header);
-  Result<DirectoryHistory*> LoadHistory(Ino directory, const std::optional<client::Record>& header);
-  Result<std::optional<Ino>> ParentAt(Ino directory, int64_t time);
-  Result<bool> CheckLinkHint(Ino file);
-  Result<bool> SearchLinks(std::set<Ino> files);
-  Ino ParentOf(Ino directory) const;
-  bool IsInside(Ino directory) const;
-  Result<bool> WasInside(Ino directory, int64_t time);
-  Result<bool> IsWatched(const FileEvent& event);
-  Result<std::vector<bool>> Select(std::span<FileEvent> events, bool found_all_links);
-  std::string PathOf(const Place& place) const;
+  Result<std::vector<Ino>> ParentsAt(Ino directory, const watch::Commit* commit, bool is_locked);
+  const watch::Commit* CommitBeside(Ino directory, const MergedCommits* transaction) const;
+  bool MayHaveLeftAfter(Ino directory, const MergedCommits* transaction, bool is_ordered) const;
 
-  const Context& ctx_;
-  watch::Watcher& watcher_;
-  PlaceHints& hints_;
-  const FileCursor& cursor_;
-  FileCursor after_;                     // the page
+  const PageSource& source_;
+  FileCursor& cursor_;
+  const EventPage& page_;
+  const client::KeySlots slots_;
+  const std::vector<uint64_t> page_starts_;
+  // `moved_` may lack a move: one that overtook the page, or one that was split.
+  const bool is_irregular_;
+  std::vector<uint64_t> page_ends_;
   std::map<SlotId, uint64_t> versions_;  // of the last commit of the page in each slot
-  std::map<Ino, DirectoryHistory> histories_;
-  std::map<Ino, Place> places_;  // of directories, now or at their removal
-  std::map<Ino, Ino> parents_;   // of directories that moved, at the event that is being judged
-  std::map<Ino, Place> links_;   // of hard-linked files, a name below the watched directory
+  std::set<Ino> moved_;                  // by the page
+  std::set<Ino> loaded_ = {kRootIno, Ino{}};
+  std::map<Ino, Place> places_;                // of directories, now or at their removal
+  std::map<Ino, DirectoryHistory> histories_;  // of those that may have moved
+  std::vector<uint64_t> fence_;                // read when the page first needs one
 };
 
 }  // namespace metaring::fusefs

@@ -22,7 +22,8 @@ struct FileEvent {
   // Parent and name at the time of the event. The root is its own parent and has no name. The
   // parent is zero for a change of a hard-linked file none of whose names was found.
   Place place = {};
-  Place old_place = {};  // of a rename
+  // Of a rename. Until it is located, a change has the place from before its transaction here.
+  Place old_place = {};
   // Of a change: "content", "mode", "owner", "mtime" and "xattrs", in this order.
   std::vector<std::string> changed = {};
 
@@ -30,7 +31,6 @@ struct FileEvent {
   std::string path = {};
   std::string old_path = {};
   std::string cursor = {};  // resumes after this event
-  int64_t time = 0;         // by the writer's clock, in nanoseconds since 1970; 0: not known
 };
 
 }  // namespace metaring::fusefs

@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "fusefs/events/derive_events.h"
+#include "fusefs/events/link_names.h"
+#include "fusefs/meta/keys.h"
 #include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs {
@@ -22,9 +24,66 @@ constexpr milliseconds kPageTimeMax{500};
 constexpr milliseconds kPollWaitMax = std::chrono::hours(24 * 365);
 // How long to wait for commits that are known to be on their way.
 constexpr milliseconds kExpectedWait{100};
+constexpr int kStartAttemptsMax = 3;
 
-watch::Filter FileFilter() {
-  return {.value_bytes_max = kObjectRecordBytesMax, .previous_values = true, .all_parts = true};
+// The event with its name and paths, or nothing if it happened outside.
+Result<std::optional<FileEvent>> LocateEvent(EventLocator& locator, LinkNames& links,
+                                             const EventPage& page, size_t index,
+                                             const MergedCommits& transaction) {
+  FileEvent event = page.events[index];
+  if (event.place.own()) {
+    ASSIGN_OR_RETURN(std::optional<Place> name, links.NameAt(index, transaction));
+    if (!name) return std::nullopt;
+    event.place = *std::move(name);
+  } else {
+    ASSIGN_OR_RETURN(const bool is_watched, locator.IsWatched(event, transaction));
+    if (!is_watched) return std::nullopt;
+  }
+  if (event.type != EventType::kRename) event.old_place = {};
+  ASSIGN_OR_RETURN(event.path, locator.PathOf(event.place));
+  ASSIGN_OR_RETURN(event.old_path, locator.PathOf(event.old_place));
+  return event;
+}
+
+// One half of a rename also looks like a removal.
+Result<bool> RemovesRoot(const PageSource& source, const FileEvent& event) {
+  if (event.type != EventType::kRemove || event.ino != source.cursor.root) return false;
+  ASSIGN_OR_RETURN(const auto header, source.ctx.kv.Get(keys::Header(event.ino)));
+  return !header.has_value();
+}
+
+// Returns the events to deliver, and moves the source's cursor over the page.
+Result<std::deque<FileEvent>> SelectEvents(const PageSource& source, const EventPage& page) {
+  FileCursor& cursor = source.cursor;
+  EventLocator locator(source, page);
+  RETURN_IF_ERROR(locator.Prefetch());
+  LinkNames links(source, locator, page);
+  RETURN_IF_ERROR(links.Search());
+  std::deque<FileEvent> selected;
+  size_t begin = 0;
+  for (size_t t = 0; t < page.transactions.size(); begin = page.ends[t++]) {
+    const MergedCommits& transaction = page.transactions[t];
+    const auto parts = static_cast<uint32_t>(transaction.is_split ? transaction.commits.size() : 0);
+    // Other parts give other events, so the count would skip the wrong ones.
+    if (cursor.partial_parts != parts) cursor.partial_events = 0;
+    bool has_last = false;
+    for (size_t i = begin + cursor.partial_events; i < page.ends[t] && cursor.root != Ino{}; ++i) {
+      ASSIGN_OR_RETURN(auto event, LocateEvent(locator, links, page, i, transaction));
+      if (!event) continue;
+      ASSIGN_OR_RETURN(const bool removes_root, RemovesRoot(source, *event));
+      if (removes_root) cursor.root = {};
+      cursor.partial_slot = transaction.lead;
+      cursor.partial_events = static_cast<uint32_t>(i + 1 - begin);
+      cursor.partial_parts = parts;
+      for (const watch::Commit& commit : transaction.commits) cursor.keyspace.Pin(commit);
+      has_last = i + 1 == page.ends[t];
+      if (!has_last) event->cursor = FormatFileCursor(cursor);
+      selected.push_back(*std::move(event));
+    }
+    RETURN_IF_ERROR(locator.Pass(t));
+    if (has_last) selected.back().cursor = FormatFileCursor(cursor);
+  }
+  return selected;
 }
 
 }  // namespace
@@ -40,16 +99,29 @@ Result<std::unique_ptr<FileWatcher>> FileWatcher::Open(Parts parts, std::string_
   return watcher;
 }
 
+// Slots report their positions one after another. True: these are the positions of one instant.
+Result<bool> FileWatcher::OpenAtPresent() {
+  ASSIGN_OR_RETURN(watcher_, parts_.open_watcher(FileFilter(), std::nullopt));
+  for (int attempt = 0; attempt < kStartAttemptsMax; ++attempt) {
+    const std::vector<uint64_t> before = watcher_->cursor().positions;
+    ASSIGN_OR_RETURN(watcher_, parts_.open_watcher(FileFilter(), std::nullopt));
+    if (watcher_->cursor().positions == before) return true;
+  }
+  return false;
+}
+
 Status FileWatcher::Start(std::string_view path) {
   if (path.empty()) return Fail(ErrorCode::kNotFound, "the path is empty; the root is /");
   // In this order, so that the removal of the directory cannot be missed.
-  ASSIGN_OR_RETURN(watcher_, parts_.open_watcher(FileFilter(), std::nullopt));
+  ASSIGN_OR_RETURN(const bool is_instant, OpenAtPresent());
   ASSIGN_OR_RETURN(const Node node, Walk(context(), path, Follow::kAll));
   if (!node.inode.IsDirectory()) {
     return Fail(ErrorCode::kNotDirectory, "only a directory can be watched");
   }
   const auto now_ms = static_cast<uint64_t>(parts_.clock.WallNanos() / 1'000'000);
   cursor_ = {node.inode.ino, HashWatchedPath(path), now_ms, watcher_->cursor()};
+  // A rename from before the cursor may then take away a name that was created after the cursor.
+  cursor_.has_split = !is_instant;
   merger_.emplace(cursor_, parts_.clock);
   return {};
 }
@@ -141,8 +213,15 @@ Result<FileWatcher::Page> FileWatcher::Gather(TimePoint until) {
     }
     if (page.transactions.empty()) page.began = steady_clock::now();
     has_delivered_ = true;
+    if (std::ranges::any_of(step.merged.commits, LacksOldRecords)) {
+      return Fail(ErrorCode::kTrimmed,
+                  "a transaction replaced more records than the nodes retain for watches; start a "
+                  "new watch and list the directory");
+    }
     std::vector<FileEvent> events = DeriveEvents(step.merged.commits);
-    for (FileEvent& event : events) event.time = step.merged.time;
+    for (const DirectoryMove& move : DeriveMoves(step.merged.commits)) {
+      page.moves.emplace(page.transactions.size(), move);
+    }
     std::move(events.begin(), events.end(), std::back_inserter(page.events));
     page.ends.push_back(page.events.size());
     for (watch::Commit& commit : step.merged.commits) commit.changes = {};
@@ -153,29 +232,12 @@ Result<FileWatcher::Page> FileWatcher::Gather(TimePoint until) {
 
 Status FileWatcher::ReadPage(TimePoint until) {
   if (watcher_ == nullptr) RETURN_IF_ERROR(Connect());
-  ASSIGN_OR_RETURN(Page page, Gather(until));
+  ASSIGN_OR_RETURN(const Page page, Gather(until));
   const Context ctx = context();
-  ASSIGN_OR_RETURN(
-      const std::vector<bool> selected,
-      EventLocator(ctx, *watcher_, parts_.hints, cursor_, page.transactions).Locate(page.events));
-  size_t begin = 0;
-  for (size_t t = 0; t < page.transactions.size(); begin = page.ends[t++]) {
-    const MergedCommits& transaction = page.transactions[t];
-    const size_t end = page.ends[t];
-    const size_t skipped = cursor_.partial_events;
-    for (size_t i = begin + skipped; i < end; ++i) {
-      if (!selected[i] || cursor_.root == Ino{}) continue;
-      FileEvent& event = page.events[i];
-      if (event.type == EventType::kRemove && event.ino == cursor_.root) cursor_.root = {};
-      cursor_.partial_slot = transaction.lead;
-      cursor_.partial_events = static_cast<uint32_t>(i + 1 - begin);
-      for (const watch::Commit& commit : transaction.commits) cursor_.keyspace.Pin(commit);
-      if (i + 1 == end) transaction.Advance(cursor_);
-      event.cursor = FormatFileCursor(cursor_);
-      ready_.push_back(std::move(event));
-    }
-    transaction.Advance(cursor_);
-  }
+  FileCursor cursor = cursor_;
+  const PageSource source{ctx, *watcher_, parts_.open_watcher, parts_.hints, cursor};
+  ASSIGN_OR_RETURN(ready_, SelectEvents(source, page));
+  cursor_ = std::move(cursor);
   return {};
 }
 

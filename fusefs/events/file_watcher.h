@@ -49,10 +49,7 @@ class FileWatcher {
 
  private:
   using TimePoint = std::chrono::steady_clock::time_point;
-  struct Page {
-    std::vector<MergedCommits> transactions;
-    std::vector<size_t> ends;  // for each transaction, the end of its events
-    std::vector<FileEvent> events;
+  struct Page : EventPage {
     TimePoint began;                      // with its first transaction
     std::optional<TimePoint> awaited_at;  // when it first had to wait for a part
   };
@@ -60,6 +57,7 @@ class FileWatcher {
   FileWatcher(Parts parts, Volume volume);
   Context context() { return {parts_.kv, volume_, inos_, usage_, parts_.clock}; }
   Status Start(std::string_view path);
+  Result<bool> OpenAtPresent();
   Status Resume(std::string_view path, std::string_view cursor);
   Status Connect();
   Status Check(const watch::Batch& batch);

@@ -102,6 +102,31 @@ class WatchTest(FilesTest):
         rest = take(self.volume.watch('/w', events[6]['cursor']), len(events) - 7)
         self.assertCountEqual([each.path for each in rest], removed[7:])
 
+    def test_a_watch_that_lags_behind_a_move_misses_nothing(self):
+        names = [f'a/{number}/deep/f' for number in range(8)]
+        for name in names:
+            self.volume.makedirs(f'/w/{os.path.dirname(name)}')
+        top = self.mounted().path
+        self.volume.touch('/out/linked')
+        os.link(top / 'out/linked', top / 'w/a/0/link')
+        cursor = self.volume.watch('/w').cursor
+        self.volume.chmod('/out/linked', 0o600)
+        for name in names:
+            self.volume.touch(f'/w/{name}')
+        self.volume.rename('/w/a', '/out/a')
+        expected = ['/out/a', '/out/a/0/link'] + [f'/out/{name}' for name in names]
+        paths = []
+        for _ in expected:
+            [event] = self.by_kvctl(cursor, 1)
+            paths.append(event['path'])
+            cursor = event['cursor']
+        self.assertCountEqual(paths, expected)
+        for name in names:
+            self.volume.chmod(f'/out/{name}', 0o600)
+        self.volume.touch('/w/last')
+        events = take(self.volume.watch('/w', cursor), 1)
+        self.assertEqual([brief(each) for each in events], ['create /w/last'])
+
     def test_a_mount_that_writes_back_gives_the_same_tree(self):
         mount = self.mounted('writeback')
         watcher = self.volume.watch('/w')

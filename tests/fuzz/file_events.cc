@@ -30,6 +30,7 @@ void CheckCursor(const std::string& text) {
   if (!cursor) return;
   const Result<fusefs::FileCursor> again = fusefs::ParseFileCursor(FormatFileCursor(*cursor));
   CHECK(again && again->root == cursor->root && again->ahead == cursor->ahead &&
+        again->departures == cursor->departures && again->partial_parts == cursor->partial_parts &&
         again->keyspace == cursor->keyspace);
 }
 
@@ -63,9 +64,9 @@ void RunInput(ByteView input) {
 
 std::vector<Bytes> Seeds() {
   const Bytes entry = fusefs::EncodeReference(fusefs::Ino{2}, S_IFDIR);
-  return {"f1.2.3.0.0.0.1.7", Field(fusefs::keys::Entry(fusefs::kRootIno, 6, "a")) + Field(entry) +
-                                  Field("") + Field(fusefs::keys::Entry(fusefs::kRootIno, 8, "b")) +
-                                  Field("") + Field(entry)};
+  return {"f1.2.3.0.0.0.1.7", "f1.2.3.0.0.0.0.8000000000000007.2.4000000000000009",
+          Field(fusefs::keys::Entry(fusefs::kRootIno, 6, "a")) + Field(entry) + Field("") +
+              Field(fusefs::keys::Entry(fusefs::kRootIno, 8, "b")) + Field("") + Field(entry)};
 }
 
 }  // namespace metaring::fuzz

@@ -2,7 +2,6 @@
 #include "fusefs/events/file_watcher.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -14,92 +13,10 @@
 #include <vector>
 
 #include "fusefs/meta/keys.h"
-#include "tests/unit/fusefs/events/listed_kv.h"
-#include "tests/unit/fusefs/ops/expect.h"
-#include "tests/unit/fusefs/ops/test_volume.h"
-#include "tests/unit/fusefs/ops/walk_to_parent.h"
+#include "tests/unit/fusefs/events/watched_volume.h"
 
 namespace metaring::fusefs {
 namespace {
-
-using Lines = std::vector<std::string>;
-using Names = std::map<std::pair<Ino, std::string>, Ino>;
-
-std::string LineOf(const FileEvent& event) {
-  constexpr const char* kTypes[] = {"", "create", "change", "rename", "remove"};
-  std::string line = fmt::format("{} ", kTypes[static_cast<int>(event.type)]);
-  if (event.type == EventType::kRename) line += event.old_path + " ";
-  line += event.path;
-  return event.changed.empty() ? line : fmt::format("{} {}", line, fmt::join(event.changed, ","));
-}
-
-// A volume whose directories are spread over eight slots.
-struct WatchedVolume {
-  explicit WatchedVolume(uint32_t seed = 1) : kv(volume.kv(), volume.clock(), 8, seed) {}
-
-  Context ctx() {
-    volume.Tick();
-    return {kv, volume.volume(), inos, usage, volume.clock(), nullptr, /*shared=*/true};
-  }
-  Result<std::unique_ptr<FileWatcher>> Open(std::string_view path, std::string_view cursor = {}) {
-    return FileWatcher::Open({kv, kv.Watchers(), *hints, volume.clock()}, path, cursor);
-  }
-  std::string Start(std::string_view path) {
-    kv.SettleAll();
-    return Open(path).value()->cursor();
-  }
-  // With a new watcher for every `limit` events.
-  std::vector<FileEvent> Drain(std::string_view path, std::string& cursor, size_t limit) {
-    kv.SettleAll();
-    std::vector<FileEvent> all;
-    for (std::string before; before != cursor;) {
-      before = cursor;
-      const auto watcher = Open(path, cursor).value();
-      const auto events = watcher->Poll({}, limit);
-      if (!events) break;
-      all.insert(all.end(), events->begin(), events->end());
-      cursor = watcher->cursor();
-    }
-    return all;
-  }
-  Lines LinesAfter(std::string_view path, std::string& cursor) {
-    Lines lines;
-    for (const FileEvent& event : Drain(path, cursor, 1000)) lines.push_back(LineOf(event));
-    return lines;
-  }
-
-  Place At(std::string_view path) {
-    ParentAndName at = WalkToParent(ctx(), path).value();
-    return {at.parent, std::move(at.name)};
-  }
-  Node Find(std::string_view path) { return Walk(ctx(), path, Follow::kNotLast).value(); }
-  Result<Node> Add(const Place& place, uint32_t type) {
-    return Make(ctx(), {place.parent, place.name, type | 0755, 0, "target", {}});
-  }
-  void Add(std::string_view path, uint32_t type = S_IFREG) { ASSERT_OK(Add(At(path), type)); }
-  void Move(std::string_view from, std::string_view to) {
-    ASSERT_OK(Rename(ctx(), MoveOf(At(from), At(to))));
-  }
-  bool Remove(const Place& place) {
-    return Unlink(ctx(), {place.parent, place.name, IfLast::kErase, {}}) ||
-           Rmdir(ctx(), place.parent, place.name);
-  }
-  void Remove(std::string_view path) { ASSERT_TRUE(Remove(At(path))); }
-  void HardLink(std::string_view from, std::string_view to) {
-    const Place place = At(to);
-    ASSERT_OK(Link(ctx(), {Find(from).ref(), place.parent, place.name}));
-  }
-  void Tag(std::string_view path, const Bytes& value = "v") {
-    ASSERT_OK(SetXattr(ctx(), {Find(path).ref(), "user.tag", value}));
-  }
-  void ForgetHints() { hints = std::make_unique<PlaceHints>(); }
-
-  TestVolume volume;
-  ListedKv kv;
-  InoAllocator inos{volume.kv()};
-  UsageLedger usage;
-  std::unique_ptr<PlaceHints> hints = std::make_unique<PlaceHints>();
-};
 
 class FileWatcherTest : public testing::Test, protected WatchedVolume {
  protected:
@@ -229,10 +146,16 @@ class DeepWatchTest : public FileWatcherTest {
       Add("/w/a/deep", S_IFDIR);
     }
     cursor_ = Start("/w");
-    for (size_t i = 0; i < kFiles; ++i) Add(fmt::format("/w/a/deep/inside-{}", i));
+    // The writer's clock is ahead, so these claim to follow the move.
+    const int64_t now = volume.clock().WallNanos();
+    volume.clock().SetWall(2 * now);
+    AddFiles("/w/a/deep/inside-");
+    volume.clock().SetWall(now);
     Move("/w/a", "/out/a");
-    for (size_t i = 0; i < kFiles; ++i) Add(fmt::format("/out/a/deep/outside-{}", i));
     kv.SettleAll();
+  }
+  void AddFiles(std::string_view prefix) {
+    for (size_t i = 0; i < kFiles; ++i) Add(fmt::format("{}{}", prefix, i));
   }
   // Stops after the move.
   Lines SeenUntilTheMove() {
@@ -250,6 +173,7 @@ class DeepWatchTest : public FileWatcherTest {
 TEST_F(DeepWatchTest, AMoveThatIsDeliveredFirstHidesNoEarlierEvents) {
   const size_t before = CountNamed(SeenUntilTheMove(), "inside-");
   ASSERT_LT(before, kFiles);
+  AddFiles("/out/a/deep/outside-");
   ForgetHints();
   const Lines rest = Seen();
   EXPECT_EQ(before + CountNamed(rest, "inside-"), kFiles);
@@ -261,6 +185,126 @@ TEST_F(DeepWatchTest, AMoveThatWasTrimmedHidesNoEarlierEvents) {
   kv.Trim(SlotOf("/out/a"));
   ForgetHints();
   EXPECT_EQ(before + CountNamed(Seen(), "inside-"), kFiles);
+}
+
+TEST_F(DeepWatchTest, OnlyEventsThatNothingOrdersAgainstTheMoveAreExtra) {
+  AddFiles("/out/a/deep/unordered-");
+  AddFiles("/out/a/outside-");
+  AddFiles("/out/outside-");
+  const Lines seen = Seen();
+  EXPECT_EQ(CountNamed(seen, "inside-"), kFiles);
+  EXPECT_EQ(CountNamed(seen, "create /out/a/deep/unordered-"), kFiles);
+  EXPECT_EQ(CountNamed(seen, "outside-"), 0U);
+  AddFiles("/out/a/deep/outside-");
+  EXPECT_EQ(Seen(), Lines{});
+}
+
+TEST_F(FileWatcherTest, ManyDeparturesKeepTheCursorShortAndHideNoEvents) {
+  constexpr size_t kDirectories = 150;
+  for (size_t i = 0; i < kDirectories; ++i) {
+    Add(fmt::format("/w/{}", i), S_IFDIR);
+    Add(fmt::format("/w/{}/deep", i), S_IFDIR);
+    Add(fmt::format("/out/{}", i), S_IFDIR);
+  }
+  cursor_ = Start("/w");
+  const int64_t now = volume.clock().WallNanos();
+  for (size_t i = 0; i < kDirectories; ++i) {
+    volume.clock().SetWall(2 * now);
+    Add(fmt::format("/w/{}/deep/inside", i));
+    volume.clock().SetWall(now);
+    Move(fmt::format("/w/{}", i), fmt::format("/out/{}/d", i));
+  }
+  const std::vector<FileEvent> events = Drain("/w", cursor_, 50);
+  EXPECT_EQ(events.size(), 2 * kDirectories);
+  for (const FileEvent& event : events) EXPECT_LT(event.cursor.size(), 2800U);
+  Add("/out/0/d/deep/outside");
+  EXPECT_EQ(Seen(), Lines{});
+}
+
+TEST_F(FileWatcherTest, AHardLinkThatIsLostBeyondThePageHidesNoChange) {
+  for (const char* name : {"/out/f", "/out/g", "/out/other"}) Add(name);
+  HardLink("/out/f", "/w/a/f");
+  HardLink("/out/g", "/w/b/g");
+  HardLink("/out/other", "/out/other2");
+  Seen();
+  for (const char* name : {"/out/f", "/out/g", "/out/other"}) Tag(name);
+  for (size_t i = 0; i < kWatchEventsMax; ++i) Add(fmt::format("/w/a/{}", i));
+  Remove("/w/a/f");
+  Move("/w/b", "/out/b");
+  Lines seen = Seen();
+  std::erase_if(seen, [](const std::string& line) { return !line.starts_with("change"); });
+  std::ranges::sort(seen);
+  EXPECT_EQ(seen, (Lines{"change /out/b/g xattrs", "change /w/a/f xattrs"}));
+}
+
+TEST_F(FileWatcherTest, ABatchThatMovesAFileOutKeepsItsChange) {
+  Add("/w/a/f");
+  Seen();
+  kv.BeginBatch();
+  Tag("/w/a/f");
+  Move("/w/a/f", "/out/f");
+  kv.EndBatch();
+  EXPECT_EQ(Seen(), (Lines{"rename /w/a/f /out/f", "change /out/f xattrs"}));
+}
+
+TEST_F(FileWatcherTest, ARemovalWithoutItsOldRecordIsAnError) {
+  Add("/w/a/f");
+  Seen();
+  kv.OmitPreviousValues();
+  Remove("/w/a/f");
+  kv.SettleAll();
+  EXPECT_CODE(Open("/w", cursor_).value()->Poll({}, 1), ErrorCode::kTrimmed);
+}
+
+TEST_F(FileWatcherTest, ARenameDuringTheStartLeavesNoStaleName) {
+  const size_t early = kv.slots().Of(keys::Header(Find("/w/a").inode.ino)).value();
+  int files = 0;
+  // The slot of /w/a reports its position before a file passes through it, and the others after.
+  const watch::OpenWatcher racing = [&](const watch::Filter& filter, const auto& /*cursor*/) {
+    const uint64_t position = kv.Watchers()(filter, {}).value()->cursor().positions[early];
+    Add("/w/a/f");
+    Move("/w/a/f", fmt::format("/w/b/{}", ++files));
+    kv.SettleAll();
+    watch::Cursor cursor = kv.Watchers()(filter, {}).value()->cursor();
+    cursor.positions[early] = position;
+    return kv.Watchers()(filter, cursor);
+  };
+  cursor_ = FileWatcher::Open({kv, racing, *hints, volume.clock()}, "/w", {}).value()->cursor();
+  EXPECT_EQ(Seen(), (Lines{"create /w/a/f", "remove /w/a/f"}));
+}
+
+// Waits until the watch gives up on the parts that are not applied.
+FileEvent FirstHalf(WatchedVolume& watched, const std::string& cursor) {
+  const auto watcher = watched.Open("/w", cursor).value();
+  std::vector<FileEvent> events;
+  while (events.empty()) {
+    watched.volume.clock().Advance(std::chrono::nanoseconds(2 * kPartWaitMax).count());
+    events = watcher->Poll({}, 1).value();
+  }
+  return events.front();
+}
+
+TEST_F(FileWatcherTest, APartThatArrivesBetweenTwoEventsOfItsTransactionIsNotSkipped) {
+  for (const char* name : {"/w/a/f", "/w/a/g"}) Add(name);
+  Seen();
+  kv.BeginBatch();
+  Move("/w/a/f", "/w/b/f");
+  Move("/w/a/g", "/w/b/g");
+  kv.EndBatch();
+  cursor_ = FirstHalf(*this, cursor_).cursor;
+  EXPECT_EQ(CountNamed(Seen(), "rename"), 2U);
+}
+
+TEST_F(FileWatcherTest, HalfARenameOfTheWatchedDirectoryDoesNotEndTheWatch) {
+  Move("/w/a", "/a");
+  Move("/w/b", "/b");
+  Move("/w", "/a/w");
+  Seen();
+  Move("/a/w", "/b/w");
+  cursor_ = FirstHalf(*this, cursor_).cursor;
+  EXPECT_EQ(Seen(), Lines{"remove /a/w"});
+  Add("/b/w/f");
+  EXPECT_EQ(Seen(), Lines{"create /b/w/f"});
 }
 
 TEST_F(FileWatcherTest, RemovedParentsAreFoundBeyondThePage) {

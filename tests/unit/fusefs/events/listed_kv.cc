@@ -98,7 +98,8 @@ void ListedKv::EndBatch() {
     watch::Change change{.type = after ? watch::ChangeType::kPut : watch::ChangeType::kDelete,
                          .key = key};
     if (after) change.value = state::Encoded{after->value};
-    if (before) change.previous_value = state::Encoded{before->value};
+    if (before) change.previous_version = before->version;
+    if (before && has_previous_values_) change.previous_value = state::Encoded{before->value};
     parts_[slots_.Of(key)].commit.changes.push_back(std::move(change));
   }
   std::erase_if(unsettled_, [&](const Part& earlier) {

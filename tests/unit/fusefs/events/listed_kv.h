@@ -36,6 +36,8 @@ class ListedKv final : public client::PassingKv {
   bool IsTrimmed(SlotId slot, uint64_t position) const {
     return trimmed_.contains(slot) && position < trimmed_.at(slot);
   }
+  // Later commits have no previous values, like the end of a very large one.
+  void OmitPreviousValues() { has_previous_values_ = false; }
 
   watch::OpenWatcher Watchers();
   watch::Batch Page(SlotId slot, uint64_t position, const watch::Filter& filter) const;
@@ -52,6 +54,7 @@ class ListedKv final : public client::PassingKv {
   const Clock& clock_;
   const client::KeySlots slots_;
   std::mt19937 random_;
+  bool has_previous_values_ = true;
   bool is_batching_ = false;
   std::optional<SlotId> home_;
   std::map<SlotId, Part> parts_;
