@@ -77,10 +77,11 @@ Verdict StoreOne(Context& context, Replica& replica, const Bytes& key, quorum::R
     context.replicas.Replace(replica, key, old, merged);
   }
   // A coordinator that has missed the future stamp must not acknowledge a write that loses to it.
-  const bool loses = is_key_ahead && merged.seen.entries().empty() &&
+  // If this node's clock is still wrong, it cannot tell which stamps are in the future.
+  const bool may_be_later = sender.clock_differs || (is_key_ahead && context.IsRecent(stamp));
+  const bool loses = may_be_later && merged.seen.entries().empty() &&
                      (merged.stamp() != stamp || merged.versions.front().actor != actor);
-  return loses && sender.is_replica && context.IsRecent(stamp) ? Verdict::kTooFarAhead
-                                                               : Verdict::kOk;
+  return loses && sender.is_replica ? Verdict::kTooFarAhead : Verdict::kOk;
 }
 
 }  // namespace
@@ -157,7 +158,10 @@ CallId Context::Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
                                   wait_for_disk ? replica.written : 0,
                                   Allowing(options.request_timeout_ms, bytes),
                                   [this, scope, callback = std::move(done)](SlotReply* reply) {
-                                    if (reply != nullptr) Adopt(scope, *reply);
+                                    if (reply == nullptr) return callback(nullptr);
+                                    Adopt(scope, *reply);
+                                    reply->is_unordered = reply->verdict == Verdict::kUnordered;
+                                    if (reply->is_unordered) reply->verdict = Verdict::kOk;
                                     callback(reply);
                                   });
 }

@@ -27,7 +27,8 @@ inline constexpr int64_t kRetryMillis = 1'000;
 struct Sender {
   // Its clock is right, so a future stamp in its records was left there by a wrong clock earlier.
   bool clock_agrees = false;
-  bool is_replica = false;  // of the slot
+  bool clock_differs = false;  // neither flag is set while its clock is unknown
+  bool is_replica = false;     // of the slot
 };
 
 // One caller.
@@ -43,6 +44,8 @@ struct Context {
     return stamp + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 >= Wall();
   }
   bool IsReachable(NodeId node) const { return node == self || host.IsReachable(node); }
+  // Whether a former replica may still hold a copy of the slot.
+  bool MayHaveStrays(Scope scope) const { return !no_strays_since && layout->MayHaveStrays(scope); }
   // The time to allow for a message that carries `bytes`.
   static int64_t Allowing(int64_t millis, size_t bytes) {
     return millis + static_cast<int64_t>(bytes >> 12);

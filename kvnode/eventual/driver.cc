@@ -84,9 +84,10 @@ struct Driver::Impl {
   Hints hints{context};
   Reads reads{context};
   PeerClocks peer_clocks{context};
+  ClockWitness witness{context};
   RecentPuts recent_puts{context};
-  Writes writes{context, hints, peer_clocks, recent_puts};
-  WriteRouter router{context, reads, writes, recent_puts};
+  Writes writes{context, hints, peer_clocks, witness, recent_puts};
+  WriteRouter router{context, reads, writes, peer_clocks, recent_puts};
   Synchronizer synchronizer{context};
   Purger purger{context};
   Scrubber scrubber{context};
@@ -103,7 +104,7 @@ void Driver::Impl::Handle(Caller caller, Message& message) {
         [this, caller, held = std::move(message)]() mutable { Handle(caller, held); });
   }
   if (auto* store = std::get_if<StoreRequest>(&message)) {
-    return Serve(context, peer_clocks, caller, *store);
+    return Serve(context, peer_clocks, witness, caller, *store);
   }
   if (auto* read = std::get_if<ReadRequest>(&message)) return Serve(context, caller, *read);
   if (auto* compare = std::get_if<CompareRequest>(&message)) {
@@ -120,7 +121,7 @@ void Driver::Impl::Handle(Caller caller, Message& message) {
   }
   context.exchange.Reply(
       caller, CensusReply{context.layout->epoch(), synchronizer.HoldsStrayData(), context.Wall()},
-      0);
+      witness.NoteTold(caller.node));
 }
 
 void Driver::Impl::Write(WriteRequest request, Done<state::Written> done) {
@@ -176,6 +177,7 @@ void Driver::Impl::Tick() {
   rollback.Tick();
   reads.Tick();
   peer_clocks.Tick();
+  witness.Tick();
   if (rollback.is_waiting()) return;
   writes.Tick();
   synchronizer.Tick();
@@ -268,6 +270,7 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   impl_->synchronizer.OnLayout(replicas_changed);
   impl_->purger.OnLayout(epoch_changed);
   impl_->scrubber.OnLayout();
+  if (!old) impl_->witness.Load();
   if (replicas_changed || old->keyspaces().size() != layout.keyspaces().size()) {
     impl_->hints.OnLayout();
   }

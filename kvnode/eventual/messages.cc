@@ -49,7 +49,7 @@ class FieldReader {
 
   void Take(Bytes& bytes) { bytes = reader_.LengthPrefixed(); }
   void Take(Verdict& verdict) {
-    verdict = static_cast<Verdict>(UpTo(static_cast<uint64_t>(Verdict::kTooBig)));
+    verdict = static_cast<Verdict>(UpTo(static_cast<uint64_t>(Verdict::kUnordered)));
   }
   void Take(quorum::Record& record) {
     std::optional<quorum::Record> parsed = quorum::ParseRecord(reader_);

@@ -34,6 +34,9 @@ enum class Verdict : uint8_t {
   kNoSpace,
   kTooFarAhead,  // a stamp is beyond the skew limit
   kTooBig,
+  // The records are stored, but another replica may have older writes with higher stamps
+  // (clock_witness.h). Cluster version 3.
+  kUnordered,
 };
 
 // What the sender of a request knows about a slot.
@@ -53,6 +56,7 @@ struct SlotReply {
   Verdict verdict = Verdict::kOk;
   uint64_t generation = 0;
   quorum::Stamp purged = 0;
+  bool is_unordered = false;  // not sent: Context::Push turns kUnordered into kOk and this flag
 
   auto Fields() { return std::tie(verdict, generation, purged); }
 };

@@ -64,9 +64,7 @@ void Purger::TakeCensus() {
 }
 
 bool Purger::MayPurge(Scope scope) const {
-  const Layout& layout = *context_.layout;
-  return layout.Find(scope)->next.empty() &&
-         (context_.no_strays_since || !layout.MayHaveStrays(scope));
+  return context_.layout->Find(scope)->next.empty() && !context_.MayHaveStrays(scope);
 }
 
 void Purger::PlanRound() {

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::eventual {
@@ -151,14 +152,22 @@ char CompareRange(store::Cursor& cursor, const RangesRequest& request, const Key
 
 }  // namespace
 
-void Serve(Context& context, const PeerClocks& clocks, Caller caller, StoreRequest& request) {
+void Serve(Context& context, const PeerClocks& clocks, const ClockWitness& witness, Caller caller,
+           StoreRequest& request) {
   Replica* replica = Admit(context, request.head);
   Verdict verdict = Verdict::kOtherMap;
   // A replica that is new here does not know the generation yet, so it cannot refuse by that.
   if (replica != nullptr && (replica->saved || request.head.epoch >= context.layout->epoch())) {
+    const bool is_lww = !context.layout->Find(replica->scope.keyspace)->HasSiblings();
     const Sender sender{.clock_agrees = clocks.Agrees(caller.node),
+                        .clock_differs = is_lww && clocks.Differs(caller.node),
                         .is_replica = context.layout->IsReplica(replica->scope, caller.node)};
     verdict = context.Store(*replica, request.head.generation, std::move(request.records), sender);
+    if (verdict == Verdict::kOk && (sender.clock_differs || witness.Doubts(replica->scope)) &&
+        (caller.node == context.self ||
+         context.layout->map().version >= placement::kClusterVersion3)) {
+      verdict = Verdict::kUnordered;
+    }
   }
   context.exchange.Reply(caller, ReplyOf(replica, verdict), WrittenOf(replica));
 }

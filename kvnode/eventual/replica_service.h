@@ -5,11 +5,13 @@
 #ifndef METARING_KVNODE_EVENTUAL_REPLICA_SERVICE_H_
 #define METARING_KVNODE_EVENTUAL_REPLICA_SERVICE_H_
 
+#include "kvnode/eventual/clock_witness.h"
 #include "kvnode/eventual/peer_clocks.h"
 
 namespace metaring::eventual {
 
-void Serve(Context& context, const PeerClocks& clocks, Caller caller, StoreRequest& request);
+void Serve(Context& context, const PeerClocks& clocks, const ClockWitness& witness, Caller caller,
+           StoreRequest& request);
 void Serve(Context& context, Caller caller, const ReadRequest& request);
 void Serve(Context& context, Caller caller, const CompareRequest& request);
 void Serve(Context& context, Caller caller, const RangesRequest& request);

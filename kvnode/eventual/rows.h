@@ -4,6 +4,7 @@
 //
 //   'm'                                    format(varint) era(varint) refill_below(varint)
 //   'x'                                    empty; data was lost, and 'm' does not say so yet
+//   'c' node(8)                            the highest time told to it(varint); cluster version 3
 //   'h' node(8) keyspace(4) slot(2) key    empty; a hint
 //   'n' node(8) keyspace(4)                hints(varint) bytes(varint)
 //   'w' node(8)                            its StoreMark as varints, then their xxh3(u64 LE);

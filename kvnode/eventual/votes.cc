@@ -39,6 +39,22 @@ void Votes::Note(NodeId node, Verdict verdict) {
   verdicts_.push_back({node, verdict});
 }
 
+void Votes::NoteUnordered(NodeId node) {
+  if (!HasVoted(node)) verdicts_.push_back({node, Verdict::kOk, true});
+}
+
+bool Votes::HasUnordered() const {
+  return std::ranges::any_of(verdicts_, &Entry::is_unordered);
+}
+
+Votes Votes::OnlyOrdered() const {
+  Votes ordered = *this;
+  for (Entry& entry : ordered.verdicts_) {
+    if (entry.is_unordered) entry.verdict = Verdict::kUnordered;
+  }
+  return ordered;
+}
+
 bool Votes::HasAccepted(NodeId node) const {
   const Entry* entry = Find(node);
   return entry != nullptr && entry->verdict == Verdict::kOk;

@@ -14,11 +14,16 @@ class Votes {
  public:
   // kOtherMap and kOldGeneration leave the vote open, since asking again may succeed.
   void Note(NodeId node, Verdict verdict);
+  // An acceptance with SlotReply::is_unordered.
+  void NoteUnordered(NodeId node);
   void Clear() { verdicts_.clear(); }
 
   bool HasVoted(NodeId node) const { return Find(node) != nullptr; }
   bool HasAccepted(NodeId node) const;
   bool HasRefusal(Verdict verdict) const;
+  bool HasUnordered() const;
+  // The same votes, with each unordered acceptance as a refusal.
+  Votes OnlyOrdered() const;
   // Whether the node can still be expected to vote.
   bool Awaits(const Context& context, NodeId node) const {
     return !HasVoted(node) && context.IsReachable(node);
@@ -34,6 +39,7 @@ class Votes {
   struct Entry {
     NodeId node{};
     Verdict verdict = Verdict::kOk;
+    bool is_unordered = false;
   };
 
   const Entry* Find(NodeId node) const;

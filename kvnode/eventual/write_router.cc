@@ -143,8 +143,11 @@ void WriteRouter::Route(Routed routed) {
 
 void WriteRouter::Coordinate(Scope scope, Routed routed) {
   WriteRequest& write = routed.write;
-  if (!write.order.replay || !write.value ||
-      !context_.layout->Find(scope.keyspace)->HasSiblings()) {
+  const bool has_siblings = context_.layout->Find(scope.keyspace)->HasSiblings();
+  if (!has_siblings && clocks_.NeedsProbes(*context_.layout->Find(scope))) {
+    return StartAfterProbes(scope, std::move(routed));
+  }
+  if (!write.order.replay || !write.value || !has_siblings) {
     return writes_.Start(scope, std::move(write), std::move(routed.done));
   }
   if (const auto dot = FindLocalPut(context_, recent_, scope, write)) {
@@ -158,10 +161,25 @@ void WriteRouter::Coordinate(Scope scope, Routed routed) {
               if (!node) return retry->done(Fail(node.error()));
               retry->is_located = node->has_value();
               if (retry->is_located) return Forward(**node, std::move(*retry));
-              if (!context_.layout->IsReplica(scope, context_.self))
-                return Route(std::move(*retry));
-              writes_.Start(scope, std::move(retry->write), std::move(retry->done));
+              Resume(scope, std::move(*retry));
             });
+}
+
+void WriteRouter::StartAfterProbes(Scope scope, Routed routed) {
+  const bool at_one = routed.write.target.level == placement::Consistency::kOne;
+  const Options& options = context_.options;
+  ++waiting_;
+  clocks_.AwaitProbes(*context_.layout->Find(scope),
+                      at_one ? 2 * options.resend_ms : options.request_timeout_ms,
+                      [this, scope, held = std::make_shared<Routed>(std::move(routed))] {
+                        --waiting_;
+                        Resume(scope, std::move(*held));
+                      });
+}
+
+void WriteRouter::Resume(Scope scope, Routed routed) {
+  if (!context_.layout->IsReplica(scope, context_.self)) return Route(std::move(routed));
+  writes_.Start(scope, std::move(routed.write), std::move(routed.done));
 }
 
 void WriteRouter::Forward(NodeId node, Routed routed) {

@@ -18,8 +18,9 @@ namespace metaring::eventual {
 // One caller.
 class WriteRouter {
  public:
-  WriteRouter(Context& context, Reads& reads, Writes& writes, RecentPuts& recent)
-      : context_(context), reads_(reads), writes_(writes), recent_(recent) {}
+  WriteRouter(Context& context, Reads& reads, Writes& writes, PeerClocks& clocks,
+              RecentPuts& recent)
+      : context_(context), reads_(reads), writes_(writes), clocks_(clocks), recent_(recent) {}
 
   void Write(WriteRequest write, Done<state::Written> done);
   void Serve(Caller caller, ForwardRequest& request);
@@ -41,12 +42,16 @@ class WriteRouter {
   void Route(Routed routed);
   // This node is a replica of `scope`.
   void Coordinate(Scope scope, Routed routed);
+  void StartAfterProbes(Scope scope, Routed routed);
+  // Routes the write again if the slot has moved away while it waited.
+  void Resume(Scope scope, Routed routed);
   void Forward(NodeId node, Routed routed);
   void OnForwardReply(NodeId node, Routed routed, ForwardReply* reply);
 
   Context& context_;
   Reads& reads_;
   Writes& writes_;
+  PeerClocks& clocks_;
   RecentPuts& recent_;
   size_t waiting_ = 0;
 };

@@ -111,13 +111,51 @@ Status Writes::CheckLevel(Scope scope, placement::Consistency level) const {
   return Fail(none.Explain(context_, level, tally, false));
 }
 
+quorum::Tally::Outcome Writes::JudgeOrder(const Request& request, const Votes& votes) const {
+  using enum quorum::Tally::Outcome;
+  const bool is_ahead = !request.written.dot && context_.IsFuture(request.written.stamp);
+  if (!is_ahead && !votes.HasUnordered()) return kMet;
+  const SlotReplicas& sets = *context_.layout->Find(request.scope);
+  const auto count = [&](const Votes& some, placement::Consistency level) {
+    return some.Count(context_, level, quorum::Access::kWrite, sets).outcome;
+  };
+  const auto by_all =
+      context_.MayHaveStrays(request.scope) ? kUnmet : count(votes, placement::Consistency::kAll);
+  const auto by_level = is_ahead ? kUnmet : count(votes.OnlyOrdered(), request.level);
+  if (by_all == kMet || by_level == kMet) return kMet;
+  return by_all == kUnmet && by_level == kUnmet ? kUnmet : kWaiting;
+}
+
+Status Writes::CheckOrder(const Request& request) const {
+  Votes own;
+  if (witness_.Doubts(request.scope)) own.NoteUnordered(context_.self);
+  if (JudgeOrder(request, own) != quorum::Tally::Outcome::kUnmet) return {};
+  return Fail(Unordered(request, false));
+}
+
+Error Writes::Unordered(const Request& request, bool maybe_applied) const {
+  constexpr auto kAll = placement::Consistency::kAll;
+  const quorum::Tally tally = request.votes.Count(context_, kAll, quorum::Access::kWrite,
+                                                  *context_.layout->Find(request.scope));
+  Error error = context_.host.LevelUnmet(kAll, tally.needed, tally.available, maybe_applied);
+  // Without the counts a client retries, which outlasts the handover by a former replica.
+  if (tally.outcome != quorum::Tally::Outcome::kUnmet) error.ask.clear();
+  error.message = fmt::format(
+      "a wrong clock may have left a stamp in the future on this key, so every node with a copy "
+      "must confirm the write, and not all can; {}; synchronize the clocks, restore or remove any "
+      "missing nodes, and write again",
+      maybe_applied ? "the write may have been applied" : "nothing was written");
+  return error;
+}
+
 void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   const KeyspaceLayout& keyspace = *context_.layout->Find(scope.keyspace);
   const placement::Consistency level = *write.target.level;
   if (const Status met = CheckLevel(scope, level); !met) return done(Fail(met.error()));
-  if (const Status in_step = clocks_.Check(*context_.layout->Find(scope)); !in_step) {
-    return done(Fail(in_step.error()));
-  }
+  const SlotReplicas& sets = *context_.layout->Find(scope);
+  Status in_step = clocks_.Check(sets);
+  if (in_step && !keyspace.HasSiblings()) in_step = clocks_.Confirm(sets, level);
+  if (!in_step) return done(Fail(in_step.error()));
   if (!HasSpaceFor(write)) return done(Fail(OutOfSpace(keyspace, {context_.self})));
   std::optional<PutId> put;
   if (keyspace.HasSiblings() && write.value && recent_.IsRetryable(write.order)) {
@@ -133,9 +171,13 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   quorum::Record record = old.record;
   Result<state::Written> written = Apply(replica, write, record);
   if (!written) return done(std::move(written));
-  context_.replicas.Replace(replica, write.key, old, record);
-  if (put) recent_.NoteApplied(*put, written->dot.value());
-  Replicate({scope, std::move(write.key), level, std::move(*written), std::move(done)}, record);
+  Request request{scope, std::move(write.key), level, std::move(*written), std::move(done)};
+  if (const Status ordered = CheckOrder(request); !ordered) {
+    return request.done(Fail(ordered.error()));
+  }
+  context_.replicas.Replace(replica, request.key, old, record);
+  if (put) recent_.NoteApplied(*put, request.written.dot.value());
+  Replicate(std::move(request), record);
 }
 
 void Writes::Repeat(Scope scope, WriteRequest write, state::Dot dot, Done<state::Written> done) {
@@ -184,6 +226,7 @@ void Writes::Send(uint64_t id, Request& request, NodeId node, std::vector<KeyedR
   const auto on_reply = [this, id, node](const SlotReply* reply) {
     if (reply == nullptr) return;
     Request& answered = requests_.at(id);
+    if (reply->is_unordered) answered.votes.NoteUnordered(node);
     answered.votes.Note(node, reply->verdict);
     if (!answered.votes.HasVoted(node)) answered.timer.Hurry(context_.NowMillis());
     Decide(id);
@@ -214,7 +257,11 @@ void Writes::Decide(uint64_t id) {
     const quorum::Tally tally =
         request.votes.Count(context_, request.level, quorum::Access::kWrite, sets);
     if (tally.outcome == quorum::Tally::Outcome::kMet) {
-      Answer(request, request.written);
+      const quorum::Tally::Outcome order = JudgeOrder(request, request.votes);
+      if (order == quorum::Tally::Outcome::kWaiting && !expired) return;
+      Answer(request, order == quorum::Tally::Outcome::kMet
+                          ? Result<state::Written>(request.written)
+                          : Fail(Unordered(request, true)));
     } else if (tally.outcome == quorum::Tally::Outcome::kUnmet || expired) {
       Answer(request, Fail(request.votes.Explain(context_, request.level, tally, true)));
     } else {

@@ -6,7 +6,9 @@
 // afterwards.
 //
 // A stamp is always above that of the key's record. If a wrong clock has left a future stamp there,
-// the key's stamps count up from it, and the node's clock is not affected.
+// the key's stamps count up from it, and the node's clock is not affected. Such stamps say nothing
+// about the order of lww writes, so every copy of the slot must confirm that the write wins. The
+// same holds if the level is met only with replicas that answer Verdict::kUnordered.
 #ifndef METARING_KVNODE_EVENTUAL_WRITES_H_
 #define METARING_KVNODE_EVENTUAL_WRITES_H_
 
@@ -14,6 +16,7 @@
 #include <map>
 #include <vector>
 
+#include "kvnode/eventual/clock_witness.h"
 #include "kvnode/eventual/hints.h"
 #include "kvnode/eventual/peer_clocks.h"
 #include "kvnode/eventual/recent_puts.h"
@@ -24,8 +27,9 @@ namespace metaring::eventual {
 // One caller.
 class Writes {
  public:
-  Writes(Context& context, Hints& hints, PeerClocks& clocks, RecentPuts& recent)
-      : context_(context), hints_(hints), clocks_(clocks), recent_(recent) {}
+  Writes(Context& context, Hints& hints, PeerClocks& clocks, const ClockWitness& witness,
+         RecentPuts& recent)
+      : context_(context), hints_(hints), clocks_(clocks), witness_(witness), recent_(recent) {}
 
   // The request is valid and names its level, and this node is a replica of `scope`. A retried
   // sibling put has passed LocatePut.
@@ -52,6 +56,11 @@ class Writes {
   };
 
   Status CheckLevel(Scope scope, placement::Consistency level) const;
+  // Whether the votes show that no earlier write with a future stamp can replace this one.
+  quorum::Tally::Outcome JudgeOrder(const Request& request, const Votes& votes) const;
+  // Refuses a write for which they cannot show that, before it is stored.
+  Status CheckOrder(const Request& request) const;
+  Error Unordered(const Request& request, bool maybe_applied) const;
   Result<quorum::Stamp> StampFor(const Replica& replica, const state::WriteOrder& order,
                                  quorum::Stamp above, bool has_siblings);
   // Changes `record`.
@@ -68,6 +77,7 @@ class Writes {
   Context& context_;
   Hints& hints_;
   PeerClocks& clocks_;
+  const ClockWitness& witness_;
   RecentPuts& recent_;
   uint64_t next_id_ = 0;
   size_t unanswered_ = 0;

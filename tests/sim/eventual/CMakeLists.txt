@@ -24,7 +24,7 @@ endif()
 metaring_test(eventual_sim_test ONE_THREAD
   SOURCES history_test.cc plants_test.cc random_test.cc repair_test.cc
           scrub_test.cc requests_test.cc
-          lost_replicas_test.cc rollback_test.cc
+          lost_replicas_test.cc rollback_test.cc clocks_test.cc
   DEPS metaring_eventual_world ${driver}
   LABEL sim)
 if(METARING_ANALYSIS_ONLY OR METARING_SANITIZE)

@@ -148,13 +148,13 @@ TEST(EventualRequests, StampsBeyondTheSkewLimitAreRefused) {
   ahead.order.stamp_min = world.node(kFirst).stamp() + 201'000;
   EXPECT_EQ(CodeOf(world.Write(kFirst, ahead)), "invalid_argument");
 
-  // It has not heard from the others yet, so it cannot know that its clock is wrong.
-  world.node(kFirst).clock_offset_ms = 3'600'000;
-  const std::string outcome = Outcome(world.Put(kFirst, "k", "future", Level::kQuorum));
+  // A majority confirms the coordinator's clock, and the replica that is behind refuses.
+  world.node(kSecond).clock_offset_ms = -3'600'000;
+  const std::string outcome = Outcome(world.Put(kFirst, "k", "future", Level::kAll));
   EXPECT_NE(outcome.find("too far ahead"), std::string::npos) << outcome;
-  world.node(kFirst).clock_offset_ms = 0;
-  EXPECT_TRUE(world.Put(kFirst, "other", "v", Level::kAll));
   EXPECT_TRUE(world.Get(kSecond, "k", Level::kOne).value().versions->deleted);
+  world.node(kSecond).clock_offset_ms = 0;
+  EXPECT_TRUE(world.Put(kFirst, "other", "v", Level::kAll));
 }
 
 TEST(EventualRequests, ANodeWhoseClockDiffersFromTheOthersCoordinatesNoWrite) {
