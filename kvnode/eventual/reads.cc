@@ -62,6 +62,14 @@ void Reads::Get(const KeyspaceLayout& keyspace, placement::Consistency level,
   Start(std::move(request));
 }
 
+void Reads::GetRemains(const KeyspaceLayout& keyspace, placement::Consistency level, Bytes key,
+                       Done<std::vector<ReadResult>> done) {
+  Request request{.level = level, .got = std::move(done), .accepts_damage = true};
+  request.parts.push_back({.scope = context_.layout->ScopeOf(keyspace, key), .keys = {0}});
+  request.keys.push_back(std::move(key));
+  Start(std::move(request));
+}
+
 void Reads::Scan(KeyspaceId keyspace, placement::Consistency level,
                  const std::vector<SlotId>& slots, ReadRequest range, Done<ScanResult> done) {
   Request request{.level = level, .range = std::move(range), .scanned = std::move(done)};
@@ -195,20 +203,20 @@ void Reads::Decide(uint64_t id) {
     const quorum::Tally tally =
         part.votes.Count(context_, request.level, quorum::Access::kRead, sets);
     if (tally.outcome == Outcome::kMet) continue;
-    is_met = false;
-    if (tally.outcome == Outcome::kWaiting && !expired) continue;
-    Error error = part.votes.Explain(context_, request.level, tally, false);
-    if (part.votes.HasRefusal(Verdict::kTooBig)) {
-      error = {ErrorCode::kTooBig, fmt::format("the values exceed {} bytes together; read fewer "
-                                               "keys at a time",
-                                               state::kReadBytesMax)};
-    } else if (part.votes.HasRefusal(Verdict::kDamaged) && sets.all.size() == 1) {
-      error = {ErrorCode::kCorrupt,
-               "a record has a wrong checksum and no other replica; put its key again"};
-    } else if (auto loss = DescribeLoss(context_, part.scope, part.votes)) {
-      error.message = *std::move(loss);
+    const bool has_damage = part.votes.HasRefusal(Verdict::kDamaged);
+    if (has_damage && request.accepts_damage && std::ranges::all_of(sets.current, [&](NodeId node) {
+          return part.votes.HasAccepted(node) || part.votes.HasDamage(node);
+        })) {
+      request.results.front().is_damaged = true;
+      continue;
     }
-    Answer(request, std::move(error));
+    is_met = false;
+    // The remaining answers show whether an intact copy exists.
+    const bool awaits_copy = has_damage && std::ranges::any_of(sets.current, [&](NodeId node) {
+                               return part.votes.Awaits(context_, node);
+                             });
+    if ((tally.outcome == Outcome::kWaiting || awaits_copy) && !expired) continue;
+    Answer(request, Explain(request, part, tally));
     return Finish(id);
   }
   if (!is_met) return;
@@ -216,6 +224,34 @@ void Reads::Decide(uint64_t id) {
   if (expired || !awaits_replies || request.keys.empty() || !context_.options.read_repair) {
     Finish(id);
   }
+}
+
+Error Reads::Explain(const Request& request, const Part& part, const quorum::Tally& tally) const {
+  if (part.votes.HasRefusal(Verdict::kTooBig)) {
+    return {ErrorCode::kTooBig,
+            fmt::format("the values exceed {} bytes together; read fewer keys at a time",
+                        state::kReadBytesMax)};
+  }
+  const std::vector<NodeId>& replicas = context_.layout->Find(part.scope)->current;
+  const auto has_damage = [&](NodeId node) { return part.votes.HasDamage(node); };
+  const bool is_damaged = part.votes.HasRefusal(Verdict::kDamaged);
+  // With several keys, each replica may have a different one damaged.
+  if (is_damaged && (part.keys.size() == 1 || replicas.size() == 1) &&
+      std::ranges::all_of(replicas, has_damage)) {
+    return {ErrorCode::kCorrupt,
+            "a record has a wrong checksum and no other replica has an intact copy; put its key "
+            "again, or delete it"};
+  }
+  Error error = part.votes.Explain(context_, request.level, tally, false);
+  const auto has_voted = [&](NodeId node) { return part.votes.HasVoted(node); };
+  if (auto loss = DescribeLoss(context_, part.scope, part.votes)) {
+    error.message = *std::move(loss);
+  } else if (is_damaged && std::ranges::all_of(replicas, has_voted)) {
+    error.message =
+        fmt::format("too few replicas are intact for this consistency level{}; run `kvctl doctor`",
+                    part.votes.Reasons());
+  }
+  return error;
 }
 
 void Reads::Answer(Request& request, std::optional<Error> error) {

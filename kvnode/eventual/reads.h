@@ -21,6 +21,7 @@ namespace metaring::eventual {
 struct ReadResult {
   quorum::Record record{};
   quorum::Stamp settled = 0;
+  bool is_damaged = false;  // GetRemains only: values may be missing
 };
 
 struct ScanResult {
@@ -36,6 +37,10 @@ class Reads {
   // The arguments are valid, and `keys` and `slots` are not empty.
   void Get(const KeyspaceLayout& keyspace, placement::Consistency level, std::vector<Bytes> keys,
            Done<std::vector<ReadResult>> done, bool with_history = false);
+  // As Get, but damaged records do not fail it once every replica has answered. The result then has
+  // all values of the key that are left.
+  void GetRemains(const KeyspaceLayout& keyspace, placement::Consistency level, Bytes key,
+                  Done<std::vector<ReadResult>> done);
   // `range` has no slots yet.
   void Scan(KeyspaceId keyspace, placement::Consistency level, const std::vector<SlotId>& slots,
             ReadRequest range, Done<ScanResult> done);
@@ -66,6 +71,7 @@ class Reads {
     ScanResult scan{};
     Done<std::vector<ReadResult>> got{};
     Done<ScanResult> scanned{};
+    bool accepts_damage = false;
     bool answered = false;  // it only waits for further replies to repair
     Timer timer{};
     std::vector<CallId> calls{};
@@ -77,6 +83,7 @@ class Reads {
   void OnReply(uint64_t id, NodeId node, const std::vector<size_t>& parts, ReadReply& reply);
   void TakeAnswer(Request& request, Part& part, NodeId node, SlotAnswer& answer);
   void Decide(uint64_t id);
+  Error Explain(const Request& request, const Part& part, const quorum::Tally& tally) const;
   void Answer(Request& request, std::optional<Error> error);
   void Finish(uint64_t id);
   void Repair(const Request& request, const Part& part);

@@ -54,6 +54,13 @@ Verdict ReadKeys(Context& context, Replica& replica, const std::vector<Bytes>& k
   return Verdict::kOk;
 }
 
+// An unfilled replica serves no record, but it knows which ones are damaged.
+Verdict RefusalOf(Context& context, const Replica& replica, const std::vector<Bytes>& keys) {
+  const auto is_damaged = [&](const Bytes& key) { return !context.replicas.Load(replica, key); };
+  return replica.only_damaged && std::ranges::any_of(keys, is_damaged) ? Verdict::kDamaged
+                                                                       : Verdict::kFilling;
+}
+
 struct SlotCursor {
   size_t index = 0;  // in the request
   std::unique_ptr<store::Cursor> cursor{};
@@ -185,7 +192,7 @@ void Serve(Context& context, Caller caller, const ReadRequest& request) {
     answer.settled = context.SettledAt(*replica);
     answer.reply.verdict = replica->filled ? ReadKeys(context, *replica, read.keys,
                                                       request.with_history, answer, bytes)
-                                           : Verdict::kFilling;
+                                           : RefusalOf(context, *replica, read.keys);
   }
   if (request.limit > 0) ScanSlots(context, request, reply);
   context.exchange.Reply(caller, std::move(reply), written);

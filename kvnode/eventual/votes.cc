@@ -60,6 +60,11 @@ bool Votes::HasAccepted(NodeId node) const {
   return entry != nullptr && entry->verdict == Verdict::kOk;
 }
 
+bool Votes::HasDamage(NodeId node) const {
+  const Entry* entry = Find(node);
+  return entry != nullptr && entry->verdict == Verdict::kDamaged;
+}
+
 bool Votes::HasRefusal(Verdict verdict) const {
   return std::ranges::find(verdicts_, verdict, &Entry::verdict) != verdicts_.end();
 }
@@ -78,11 +83,17 @@ Error Votes::Explain(const Context& context, placement::Consistency level,
   Error error = context.host.LevelUnmet(
       level, tally.needed, timed_out ? tally.answered : tally.available, maybe_applied);
   if (timed_out) error.message += "; the other replicas did not answer in time";
+  error.message += Reasons();
+  return error;
+}
+
+std::string Votes::Reasons() const {
+  std::string reasons;
   for (const Entry& entry : verdicts_) {
     const std::string_view reason = ReasonOf(entry.verdict);
-    if (!reason.empty()) error.message += fmt::format("; node {} {}", entry.node.value(), reason);
+    if (!reason.empty()) reasons += fmt::format("; node {} {}", entry.node.value(), reason);
   }
-  return error;
+  return reasons;
 }
 
 Error OutOfSpace(const KeyspaceLayout& keyspace, const std::vector<NodeId>& nodes) {

@@ -4,6 +4,7 @@
 #ifndef METARING_KVNODE_EVENTUAL_VOTES_H_
 #define METARING_KVNODE_EVENTUAL_VOTES_H_
 
+#include <string>
 #include <vector>
 
 #include "kvnode/eventual/context.h"
@@ -20,6 +21,7 @@ class Votes {
 
   bool HasVoted(NodeId node) const { return Find(node) != nullptr; }
   bool HasAccepted(NodeId node) const;
+  bool HasDamage(NodeId node) const;
   bool HasRefusal(Verdict verdict) const;
   bool HasUnordered() const;
   // The same votes, with each unordered acceptance as a refusal.
@@ -34,6 +36,8 @@ class Votes {
   // The error for a tally that is not met, with the reasons that replicas gave.
   Error Explain(const Context& context, placement::Consistency level, const quorum::Tally& tally,
                 bool maybe_applied) const;
+  // Those reasons, each after a semicolon.
+  std::string Reasons() const;
 
  private:
   struct Entry {

@@ -103,14 +103,14 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
     WriteRequest with_context = write;
     with_context.order.context = quorum::EncodeContext(write.target.keyspace, write.key,
                                                        quorum::ContextWithout(record, 0, later));
-    Route({std::move(with_context),
-           [done, existed = record.HasValue()](Result<state::Written> written) {
+    Route({std::move(with_context), [done, existed = record.HasValue() || read->front().is_damaged](
+                                        Result<state::Written> written) {
              if (written) written->existed = existed;
              done(std::move(written));
            }});
   };
-  reads_.Get(*context_.layout->Find(write.target.keyspace), *write.target.level, {write.key},
-             on_read);
+  reads_.GetRemains(*context_.layout->Find(write.target.keyspace), *write.target.level, write.key,
+                    on_read);
 }
 
 void WriteRouter::Route(Routed routed) {

@@ -171,6 +171,7 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   quorum::Record record = old.record;
   Result<state::Written> written = Apply(replica, write, record);
   if (!written) return done(std::move(written));
+  written->existed = written->existed || old.was_damaged;
   Request request{scope, std::move(write.key), level, std::move(*written), std::move(done)};
   if (const Status ordered = CheckOrder(request); !ordered) {
     return request.done(Fail(ordered.error()));

@@ -46,6 +46,19 @@ class Damage(EventualTest):
         self.write(1, 'single', {b'note': b'again'})
         self.repair('single')
 
+    def test_siblings_that_are_damaged_everywhere_are_deleted(self):
+        self.start(store={'scrub_interval_seconds': 0})
+        self.create('tags', '--conflict', 'siblings')
+        self.write(1, 'tags', {b'key': b'EVERYWHERE'}, ALL)
+        for number in (1, 2, 3):
+            self.overwrite(number, b'EVERYWHERE', lambda fd, at: os.pwrite(fd, b'0', at))
+        for number in (1, 2, 3):  # waits until they reach each other
+            self.write(number, 'tags', {b'probe': None}, ALL)
+        self.assertIn('or delete it', self.kvctl('get', 'tags', 'key', status=None))
+        self.kvctl('delete', 'tags', 'key')
+        wait_until(lambda: 'does not exist' in self.kvctl('get', 'tags', 'key', status=None),
+                   'the replicas serve the slot again')
+
     def test_a_zeroed_page_costs_the_only_replica_just_the_keys_near_it(self):
         self.start(1)
         self.create('single', '--replicas', '1')

@@ -141,6 +141,40 @@ TEST(EventualScrub, AKeyThatIsDamagedEverywhereFailsUntilItIsWritten) {
   }
 }
 
+void ExpectThatDamageCanBeDeleted(const Settings& setup, Level level, int64_t pause_ms) {
+  World world(WithoutScrub(setup));
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
+  for (const NodeId id : world.Members()) Damage(world, id, Defect::kValue);
+  world.Run(1'000);
+  EXPECT_EQ(world.Get(kScrubbed, "key", level).error().code, ErrorCode::kCorrupt);
+  world.Run(pause_ms);
+  const auto deleted = world.Delete(kScrubbed, "key", level);
+  ASSERT_TRUE(deleted) << deleted.error().message;
+  EXPECT_TRUE(deleted->existed);
+  world.Run(3'000);
+  EXPECT_TRUE(ValuesOf(world.Get(kScrubbed, "key", Level::kAll).value()).empty());
+  for (const NodeId id : world.Members()) EXPECT_EQ(RepairAt(world, id).unrepaired, 0U);
+}
+
+TEST(EventualScrub, AKeyThatIsDamagedEverywhereCanBeDeleted) {
+  for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
+    for (const Level level : {Level::kOne, Level::kQuorum, Level::kAll}) {
+      ExpectThatDamageCanBeDeleted({.nodes = 1, .replicas = 1, .conflict = conflict}, level, 0);
+      ExpectThatDamageCanBeDeleted({.conflict = conflict}, level, 0);
+      ExpectThatDamageCanBeDeleted({.conflict = conflict}, level, 3'000);
+    }
+  }
+}
+
+TEST(EventualScrub, ADamagedKeyIsNotDeletedWhileItsIntactSiblingsAreDown) {
+  World world(WithoutScrub({.conflict = placement::Conflict::kSiblings}));
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
+  world.node(NodeId(3)).Crash();
+  for (const NodeId id : {kScrubbed, NodeId(2)}) Damage(world, id, Defect::kValue);
+  world.Run(1'000);
+  EXPECT_FALSE(world.Delete(kScrubbed, "key", Level::kQuorum));
+}
+
 // "new" is on nodes 1 and 2, and node 3 has "old".
 void WriteWithoutTheThird(World& world) {
   ASSERT_TRUE(world.Put(kScrubbed, "key", "old", Level::kAll));
