@@ -274,6 +274,10 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
                    {EntryKind::kCommand, std::make_shared<const Bytes>(std::move(command))});
 }
 
+bool Engine::IsFull(NodeId node) const {
+  return parts_->shared.DiskOf(node) == DiskState::kFull;
+}
+
 void Engine::Read(GroupId id, ReadMode mode, ReadCallback done) {
   Shared& shared = parts_->shared;
   Group* const group = shared.Find(id);

@@ -106,6 +106,8 @@ class Engine {
   // kUnknownOutcome: leadership ended first; a retry under the same
   // request id tells. Other errors are the command's own outcome (state::Machine).
   void Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallback done);
+  // Whether the disk or the quota of this node, or of a follower, was last known to be full.
+  bool IsFull(NodeId node) const;
   // Answered when a read may be tried; read_table.h says how. kUnavailable: not the leader here.
   void Read(GroupId id, ReadMode mode, ReadCallback done);
   // Answered when somebody who seems to be there leads the group, this node or another one; with

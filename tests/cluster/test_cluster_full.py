@@ -145,6 +145,64 @@ class FullDisks(Filling, ClusterTest):
 
 
 @needs_root
+class CopiesForACheckpoint(Filling, ClusterTest):
+    """Cluster version 2 has no value files, so a checkpoint copies each value that is deleted."""
+
+    def start(self, count, ring_size):
+        self.disk = mount_image(self, 'disk', DISK_BYTES)
+        data = [self.disk / 'data', self.directory / '2', self.directory / '3']
+        self.cluster = Cluster(self, count=count, data=data, ring_size=ring_size, version=2,
+                               store={'reserve_bytes': '4M', 'overlay_age_ms': 100},
+                               commit_log={'segment_bytes': '4M'})
+        client = self.cluster.client()
+        self.addCleanup(client.close)
+        client.keyspace_create('ks')
+        self.cluster.await_whole()
+        self.keyspace = client.keyspace('ks')
+        self.keys = []
+        for _ in range(250):
+            self.put_another()
+
+    def put_another(self):
+        self.keys.append(f'key-{len(self.keys)}')
+        return self.keyspace.put(self.keys[-1], VALUE)
+
+    def store(self, name):
+        with self.cluster.nodes[0].connect() as connection:
+            return connection.stats()[f'metaring_store_{name}']
+
+    def delete_all(self):
+        transaction = metaring.Transaction()
+        for key in self.keys:
+            transaction.delete(key)
+        self.keyspace.transact(transaction)
+
+    def assert_deletes_free_space(self):
+        with self.keyspace.checkpoint() as held:
+            self.delete_all()
+            wait_until(lambda: self.store('used_bytes') < 15 << 20, 'the deletes are flushed')
+            self.assertRaisesRegex(metaring.NotFound, 'full', lambda: list(held.scan()))
+        self.assertNotIn('cannot flush', self.cluster.nodes[0].said())
+
+    def test_they_are_made_if_they_fit(self):
+        self.start(1, 1)
+        with self.keyspace.checkpoint() as held:
+            self.delete_all()
+            self.assertEqual(len(list(held.scan())), len(self.keys))
+
+    def test_a_full_disk_drops_the_checkpoint(self):
+        self.start(1, 1)
+        self.fill_with_ballast(self.disk)
+        self.assert_deletes_free_space()
+
+    def test_a_full_follower_drops_the_checkpoint_of_several_slots(self):
+        self.start(3, 2)
+        self.fill_with_ballast(self.disk)
+        wait_until(lambda: self.put_another() and self.store('full'), 'the node is full')
+        self.assert_deletes_free_space()
+
+
+@needs_root
 class HangingDisks(ClusterTest):
     def test_the_others_go_on(self):
         """A disk hangs while the filesystem that has its image is frozen."""

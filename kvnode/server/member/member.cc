@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <future>
 #include <random>
 #include <utility>
@@ -57,9 +58,13 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
   const auto has_grant = [this](std::string_view client, std::string_view keyspace) {
     return parts_.grants.Of(client, keyspace).has_value();
   };
+  const auto free_disk_bytes = [this] {
+    std::error_code ignored;  // the result is then the largest number
+    return std::filesystem::space(parts_.config.data_directory, ignored).available;
+  };
   replicated_ = std::make_unique<ReplicatedParts>(
       ReplicatedParts::World{self, loop(), store_->store(), map_, parts_.fibers, parts_.clock,
-                             StepsFunction(), seed, change_lists, has_grant});
+                             StepsFunction(), seed, change_lists, has_grant, free_disk_bytes});
   keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{self, store_->disk(), map_,
                                                          parts_.keyspaces, parts_.grants,
                                                          *replicated_, [this] { Wake(); }});

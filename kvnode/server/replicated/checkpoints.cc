@@ -36,6 +36,7 @@ bool IsPassing(ErrorCode code) {
 // --- uses ----------------------------------------------------------------------------------------
 
 void CheckpointUses::Note(CheckpointId id) {
+  recent_until_ns_ = clock_.MonotonicNanos() + kRecentNanos;
   const MutexLock lock(mutex_);
   used_at_ns_[id] = clock_.MonotonicNanos();
   if (used_at_ns_.size() <= kKnownMax) return;
@@ -45,6 +46,7 @@ void CheckpointUses::Note(CheckpointId id) {
 }
 
 std::chrono::nanoseconds CheckpointUses::IdleTime(CheckpointId id) {
+  recent_until_ns_ = clock_.MonotonicNanos() + kRecentNanos;
   {
     const MutexLock lock(mutex_);
     const auto known = used_at_ns_.find(id);

@@ -17,6 +17,7 @@
 // A client renews its checkpoint, and the nodes note that in memory. The leader of a slot ends a
 // checkpoint there that has been idle for its limit, or whose client has lost its grant. A node
 // whose store is full ends one that keeps overwritten or deleted records, to free their space.
+// copy_budget.h ends one before it keeps more than the disk can take.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_CHECKPOINTS_H_
 
@@ -44,12 +45,16 @@ class CheckpointUses {
   void Note(state::CheckpointId id);
   // Since then; of one that it never heard of, from now on.
   std::chrono::nanoseconds IdleTime(state::CheckpointId id);
+  // Whether either was called in the last minutes, as they are while a checkpoint exists.
+  bool IsAnyRecent() const { return clock_.MonotonicNanos() < recent_until_ns_; }
 
  private:
   // Over it those that were longest without use are forgotten, and count as new.
   static constexpr size_t kKnownMax = 1024;
+  static constexpr int64_t kRecentNanos = 600'000'000'000;
 
   const Clock& clock_;
+  std::atomic<int64_t> recent_until_ns_{0};
   Mutex mutex_;
   std::map<state::CheckpointId, int64_t> used_at_ns_ GUARDED_BY(mutex_);
 };

@@ -441,11 +441,14 @@ Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> com
   std::optional<Error> failed;
   state::Applied last;
   size_t left = commands.size();
+  // Only chunks come several at a time, and they replace nothing.
+  const auto copies = parts_.copies.Estimate(ScopeOf(slot), commands.back(), use);
   const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
     if (const Status holds = proof.Check(engine, group); !holds) {
       failed = holds.error();
       return ended.Post();
     }
+    parts_.copies.MakeRoom(engine, group, copies);
     for (Bytes& command : commands) {
       engine.Propose(group, std::move(command), use, [&](Result<state::Applied> reply) {
         if (!reply && !failed) failed = reply.error();

@@ -12,6 +12,7 @@
 #include "kvnode/base/mutex.h"
 #include "kvnode/server/replicated/change_lists.h"
 #include "kvnode/server/replicated/checkpoints.h"
+#include "kvnode/server/replicated/copy_budget.h"
 #include "kvnode/server/replicated/expirer.h"
 #include "kvnode/server/replicated/leftovers.h"
 
@@ -32,6 +33,7 @@ class ReplicatedParts {
     uint64_t seed = 0;  // random, of this life of the node: names are made of it
     ChangeListLimits change_lists = {};
     HasGrant has_grant = {};
+    FreeDiskBytes free_disk_bytes = {};
   };
   explicit ReplicatedParts(const World& world);
 
@@ -48,6 +50,7 @@ class ReplicatedParts {
   const GroupReads reads;
   WriteGate gate;  // through which clients' writes come
   CheckpointUses checkpoint_uses;
+  CopyBudget copies;
   LeaseTables lease_tables;
   LeaseGate leases;
   SlotSteps steps;

@@ -8,6 +8,7 @@
 #include "kvnode/cluster/groups.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/replicated/checkpoints.h"
+#include "kvnode/server/replicated/copy_budget.h"
 #include "kvnode/server/replicated/settled_reads.h"
 #include "kvnode/state/read.h"
 
@@ -208,12 +209,15 @@ Result<Applied> SlotSteps::ProposeHere(const SharedStep& step) const {
 void SlotSteps::Propose(const SharedStep& step, Done done, LeaseProof proof) const {
   const auto use = step->uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal;
   const auto shared = std::make_shared<const Done>(std::move(done));
-  const bool posted = parts_.loop.Post([this, step, use, shared,
+  auto copies =
+      parts_.copies.Estimate({strong::SlotOf(step->group), step->keyspace}, step->command, use);
+  const bool posted = parts_.loop.Post([this, step, use, shared, copies = std::move(copies),
                                         proof = std::move(proof)](strong::Engine& engine) {
     const GroupId group = OwnerOf(*step);
     if (const Status holds = proof.Check(engine, group); !holds) {
       return (*shared)(Fail(holds.error()));
     }
+    parts_.copies.MakeRoom(engine, group, copies);
     engine.Propose(group, Bytes(step->command), use, [this, step, shared](Result<Applied> answer) {
       if (!answer && answer.error().code == ErrorCode::kUnavailable) {
         return (*shared)(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));

@@ -25,6 +25,7 @@
 namespace metaring::server {
 
 class CheckpointUses;
+class CopyBudget;
 
 // Thread-safe.
 class SlotSteps {
@@ -45,6 +46,7 @@ class SlotSteps {
     WriteGate& gate;
     CheckpointUses& uses;
     LeaseGate& leases;
+    CopyBudget& copies;
   };
   explicit SlotSteps(Parts parts) : parts_(std::move(parts)) {}
 

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// CopyBudget keeps checkpoints from stalling a node whose disk is short of space.
+//
+// A checkpoint keeps a copy of each record that is replaced or deleted, unless the value is in a
+// value file. The old pages become free only after the copies are flushed, so a small command can
+// need far more than the store's reserve, and a replica cannot refuse a committed command. The
+// leader therefore estimates the copies first. If they may not fit, it ends the slot's checkpoints
+// ahead of the command in the same log, and nothing is copied.
+#ifndef METARING_KVNODE_SERVER_REPLICATED_COPY_BUDGET_H_
+#define METARING_KVNODE_SERVER_REPLICATED_COPY_BUDGET_H_
+
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "kvnode/base/clock.h"
+#include "kvnode/state/checkpoint.h"
+#include "kvnode/strong/engine.h"
+
+namespace metaring::server {
+
+class CheckpointUses;
+
+// The free bytes of the disk that holds the store.
+using FreeDiskBytes = std::function<uint64_t()>;
+
+// Estimate is thread-safe. MakeRoom runs on the engine's loop.
+class CopyBudget {
+ public:
+  struct Copies {
+    state::Scope scope{};
+    std::vector<state::CheckpointId> checkpoints{};  // oldest first
+    uint64_t bytes = 0;
+    uint64_t inline_bytes = 0;  // the part that this node does not have in value files
+    uint64_t free_disk_bytes = 0;
+  };
+
+  // The references outlive it. Without `free_disk_bytes`, everything fits.
+  CopyBudget(const store::Store& store, const Clock& clock, const CheckpointUses& uses,
+             FreeDiskBytes free_disk_bytes);
+
+  // What the checkpoints of `scope` would keep if the encoded command were applied now.
+  Copies Estimate(state::Scope scope, ByteView command, log::SpaceUse use) const;
+  // Call it just before proposing that command.
+  void MakeRoom(strong::Engine& engine, GroupId group, const Copies& copies);
+
+ private:
+  const store::Store& store_;
+  const Clock& clock_;
+  const CheckpointUses& uses_;
+  const FreeDiskBytes free_disk_bytes_;
+  // Copies that were admitted in this period and in the one before. They may not be flushed yet.
+  int64_t period_ = 0;
+  uint64_t bytes_now_ = 0;
+  uint64_t bytes_before_ = 0;
+};
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_REPLICATED_COPY_BUDGET_H_
