@@ -86,6 +86,30 @@ class Starting(ClusterTest):
             node.kill()
         self.assertEqual(self.first_answers(nodes[2])['list'], [b'ks'])
 
+    def test_a_node_without_a_majority_denies_nothing_and_serves_what_it_knows(self):
+        nodes = Nodes(self.directory, self.addCleanup)
+        nodes.init()
+        nodes.kvctl('keyspace', 'create', 'old', '--mode', 'eventual', '--consistency', 'one')
+        nodes[2].stop()
+        self.create_keyspace(nodes)
+        for node in nodes.all:
+            node.kill()
+        alone = nodes[2].start()
+        self.assertEqual(when_available(alone, alone.context('root'), keyspace_names), [b'old'])
+        for who in ('root', 'alice'):
+            with alone.connect(who) as connection, self.assertRaises(Refused) as caught:
+                connection.get('ks', 'key')
+            self.assertEqual(caught.exception.code, UNAVAILABLE, caught.exception.message)
+        self.assertNotIn('does not exist',
+                         nodes.kvctl('keyspace', 'show', 'ks', '--timeout', '2', status=3))
+        nodes.kvctl('put', 'old', 'key', 'value')
+
+        nodes[0].start()
+        nodes.kvctl('keyspace', 'show', 'ks')
+        for node in (nodes[0], alone):
+            refused = when_available(node, node.context('root'), lambda to: to.get('none', 'key'))
+            self.assertIn('does not exist', refused.message)
+
     def test_a_node_without_a_cluster_does_not_answer_for_one(self):
         nodes = Nodes(self.directory, self.addCleanup, count=1)
         nodes.start()

@@ -45,6 +45,11 @@ Result<std::vector<T>> ListFromWire(std::vector<From>&& from) {
   return to;
 }
 
+bool IsInconclusive(ErrorCode code) {
+  return code == ErrorCode::kUnavailable || code == ErrorCode::kDeadlineExceeded ||
+         code == ErrorCode::kBusy || code == ErrorCode::kCancelled;
+}
+
 Status Ended(const Result<Done>& outcome) {
   if (!outcome) return Fail(outcome.error());
   return {};
@@ -124,10 +129,21 @@ Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline)
 }
 
 Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
-  ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all, ListKeyspaces(deadline));
-  const auto found = std::find_if(all.begin(), all.end(),
-                                  [&](const KeyspaceInfo& info) { return info.name == name; });
-  if (found != all.end()) return std::move(*found);
+  // A list comes from one node's map, which may be behind. A request that names the keyspace makes
+  // the node confirm its absence.
+  constexpr int kListsMax = 3;
+  for (int lists = 1;; ++lists) {
+    ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all, ListKeyspaces(deadline));
+    const auto found = std::ranges::find(all, name, &KeyspaceInfo::name);
+    if (found != all.end()) return std::move(*found);
+    const Result<SlotStatus> slot = GetSlotStatus(name, "", deadline);
+    if (!slot && IsInconclusive(slot.error().code)) return Fail(slot.error());
+    if (!slot) break;
+    if (lists == kListsMax) {
+      return Fail(ErrorCode::kUnavailable,
+                  fmt::format("not all nodes know keyspace '{}' yet; try again", Escaped(name)));
+    }
+  }
   return Fail(ErrorCode::kNotFound,
               fmt::format("keyspace '{}' does not exist, or this client has no grant for it",
                           Escaped(name)));

@@ -98,22 +98,17 @@ Result<int> List(Store& store, const KeyspaceArguments& args) {
 }
 
 Result<int> Show(Store& store, const KeyspaceArguments& args) {
-  ASSIGN_OR_RETURN(const auto keyspaces, store.List());
-  for (const client::KeyspaceInfo& info : keyspaces) {
-    if (info.name != args.name) continue;
-    const nlohmann::json properties = KeyspaceJson(info);
-    if (args.store.json()) {
-      RETURN_IF_ERROR(PrintJson(properties));
-      return kExitOk;
-    }
-    for (const auto& [name, value] : properties.items()) {
-      Print(fmt::format("{:<22} {}\n", name,
-                        value.is_string() ? value.get<std::string>() : value.dump()));
-    }
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name));
+  const nlohmann::json properties = KeyspaceJson(info);
+  if (args.store.json()) {
+    RETURN_IF_ERROR(PrintJson(properties));
     return kExitOk;
   }
-  return Fail(ErrorCode::kNotFound,
-              fmt::format("keyspace \"{}\" does not exist", Escaped(args.name)));
+  for (const auto& [name, value] : properties.items()) {
+    Print(fmt::format("{:<22} {}\n", name,
+                      value.is_string() ? value.get<std::string>() : value.dump()));
+  }
+  return kExitOk;
 }
 
 // Files do not go by the way.

@@ -50,8 +50,7 @@ Result<eventual::RepairProgress> RepairProgressOf(Driver& driver, KeyspaceId key
 
 Result<wire::KeyspaceRepairReply> RepairEventual(Member& member, const Exchange& exchange,
                                                  const wire::KeyspaceRepairRequest& request) {
-  ASSIGN_OR_RETURN(const auto keyspace, member.keyspaces().Find(request.name, std::nullopt));
-  const placement::KeyspaceInfo& info = keyspace->info();
+  const placement::KeyspaceInfo& info = exchange.keyspace->info();
   if (!info.options.IsEventual()) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("keyspace \"{}\" is strong and needs no repair", info.name));

@@ -144,27 +144,27 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   // What no grant would allow is denied whatever state the node is in.
   if (!IsAllowed(row, peer.role, Access::kAdmin)) return Fail(Denied(exchange));
   RETURN_IF_ERROR(parts_.readiness.CheckServes(exchange.rpc));
-  // Taken before the look-ups, so that a map that arrives in between cannot confirm an old miss.
-  Status map_is_current = parts_.readiness.CheckMapIsCurrent();
   const bool lists = exchange.rpc == Rpc::kKeyspaceList || exchange.rpc == Rpc::kGrantList;
-  if (lists && !map_is_current) return map_is_current;
+  if (lists) RETURN_IF_ERROR(parts_.readiness.CheckMayList());
   if (peer.role == rpc::Role::kClient && row.client == Right::kByGrant) {
     exchange.granted = parts_.grants.Of(peer.name, keyspace);
+    if (!IsAllowed(row, peer.role, exchange.granted)) {
+      RETURN_IF_ERROR(parts_.readiness.CheckMapIsCurrent());
+      exchange.granted = parts_.grants.Of(peer.name, keyspace);  // that map may have just arrived
+    }
   }
-  if (!IsAllowed(row, peer.role, exchange.granted)) {
-    if (!map_is_current) return map_is_current;
-    return Fail(Denied(exchange));
-  }
+  if (!IsAllowed(row, peer.role, exchange.granted)) return Fail(Denied(exchange));
   if (claims->checkpoint && row.grant != Access::kRead) {
     return Fail(ErrorCode::kReadOnly, "target.checkpoint: a checkpoint is read-only");
   }
   if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
-  if (claims->needs_keyspace) {
+  if (claims->needs_keyspace || exchange.rpc == Rpc::kKeyspaceRepair) {
     auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
-    if (!found && !map_is_current) return map_is_current;
+    exchange.keyspace_id = claims->keyspace_id;
+    exchange.misses_keyspace = !found && parts_.readiness.MayExist(claims->keyspace_id);
     ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
     exchange.consistency = claims->consistency;
-    if (exchange.keyspace->info().options.IsEventual()) {
+    if (claims->needs_keyspace && exchange.keyspace->info().options.IsEventual()) {
       return AdmitEventual(exchange, claims->expects_strong);
     }
   }
@@ -195,6 +195,36 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
   if (find_eventual_) exchange.eventual = find_eventual_();
   if (exchange.eventual != nullptr) return {};
   return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
+}
+
+class Front::PendingMiss : public Job {
+ public:
+  PendingMiss(Front& front, Exchange&& exchange, Error miss)
+      : front_(front), exchange_(std::move(exchange)), miss_(std::move(miss)) {}
+
+  Exchange& exchange() { return exchange_; }
+  std::chrono::steady_clock::time_point deadline() const override {
+    return exchange_.call.deadline();
+  }
+  void Run() override {
+    const Status absent =
+        front_.parts_.readiness.ConfirmAbsent(exchange_.about, exchange_.keyspace_id);
+    front_.Refuse(exchange_, absent ? miss_ : absent.error());
+  }
+
+ private:
+  Front& front_;
+  Exchange exchange_;
+  const Error miss_;
+};
+
+void Front::TurnAway(Exchange&& exchange, const Error& error) {
+  if (!exchange.misses_keyspace) return Refuse(exchange, error);
+  auto pending = std::make_unique<PendingMiss>(*this, std::move(exchange), error);
+  Exchange& waiting = pending->exchange();
+  std::unique_ptr<Job> job = std::move(pending);
+  if (RunElsewhere(Runs::kOnFiber, job)) return;
+  Refuse(waiting, Error{ErrorCode::kBusy, "the node's request queue is full; retry later"});
 }
 
 Error Front::Denied(const Exchange& exchange) {

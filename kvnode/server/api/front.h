@@ -78,7 +78,9 @@ struct Exchange {
   std::unique_ptr<Forwardable> forwardable;       // null: the request is not forwarded
   EventualNode* eventual = nullptr;               // serves the keyspace, if it is an eventual one
   std::optional<placement::Consistency> consistency;
-  std::optional<Access> granted;  // to a client in the keyspace; an admin needs none
+  std::optional<Access> granted;          // to a client in the keyspace; an admin needs none
+  std::optional<KeyspaceId> keyspace_id;  // as the request names it
+  bool misses_keyspace = false;           // this node lacks it, but a newer map may have it
 };
 
 // Thread-safe, after all Add.
@@ -122,6 +124,7 @@ class Front {
  private:
   template <Rpc kRpc, typename Body>
   class Pending;
+  class PendingMiss;
   template <Rpc kRpc>
   friend class ForwardableRequest;
 
@@ -150,6 +153,8 @@ class Front {
   // Allowed, and its keyspace is there.
   Status Admit(Exchange& exchange, Result<Claims>&& claims);
   Status AdmitEventual(Exchange& exchange, bool expects_strong) const;
+  // Refuses a request that was not admitted. A missing keyspace is confirmed first, on a fiber.
+  void TurnAway(Exchange&& exchange, const Error& error);
   // Audits it too.
   Error Denied(const Exchange& exchange);
   // An error when nobody waits for the answer any more.
@@ -266,7 +271,7 @@ void Front::Add(rpc::Dispatcher& dispatcher, Runs runs, Body body) {
       [this, runs, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
         const Status admitted = Receive<kRpc>(exchange, arguments.request);
-        if (!admitted) return Refuse(exchange, admitted.error());
+        if (!admitted) return TurnAway(std::move(exchange), admitted.error());
         if (runs == Runs::kHere) {
           return Finish<kRpc>(exchange, body(std::as_const(exchange), arguments.request));
         }
@@ -282,7 +287,7 @@ void Front::AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body) {
                                            rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
         const Status admitted = Receive<kRpc>(exchange, arguments.request);
-        if (!admitted) return Refuse(exchange, admitted.error());
+        if (!admitted) return TurnAway(std::move(exchange), admitted.error());
         if (auto reply = tried(std::as_const(exchange), arguments.request)) {
           return Finish<kRpc>(exchange, *reply);
         }
@@ -312,7 +317,8 @@ void Front::AddLongPoll(rpc::Dispatcher& dispatcher, Body body) {
                               const auto exchange =
                                   std::make_shared<Exchange>(kRpc, std::move(call));
                               const Status admitted = Receive<kRpc>(*exchange, arguments.request);
-                              if (!admitted) return Refuse(*exchange, admitted.error());
+                              if (!admitted)
+                                return TurnAway(std::move(*exchange), admitted.error());
                               NoteEnd(*exchange, nullptr);
                               body(std::as_const(*exchange), arguments.request,
                                    [exchange](const Result<typename MethodOf<kRpc>::Reply>& reply) {

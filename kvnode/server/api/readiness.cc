@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/api/readiness.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <vector>
 
@@ -34,8 +36,7 @@ Status Readiness::CheckServes(Rpc rpc) const {
 
 Status Readiness::CheckMapIsCurrent() const {
   if (map_is_current_) return {};
-  const std::chrono::nanoseconds waited(clock_.MonotonicNanos() - opened_at_ns_);
-  if (waited < kMapWaitMax && !PeersConfirmMap()) {
+  if (CompareWithPeers() != Peers::kConfirm) {
     return Fail(ErrorCode::kUnavailable,
                 "the node has restarted and is fetching the cluster map; retry, or use another "
                 "node");
@@ -44,17 +45,54 @@ Status Readiness::CheckMapIsCurrent() const {
   return {};
 }
 
-bool Readiness::PeersConfirmMap() const {
+Status Readiness::CheckMayList() const {
+  const std::chrono::nanoseconds waited(clock_.MonotonicNanos() - opened_at_ns_);
+  if (!map_is_current_ && waited >= kMapWaitMax && CompareWithPeers() == Peers::kAreTooFew)
+    return {};
+  return CheckMapIsCurrent();
+}
+
+// Ids are never given out again, so a keyspace that this map has dropped stays dropped.
+bool Readiness::MayExist(std::optional<KeyspaceId> id) const {
   const Member* const member = membership_.Get();
   if (member == nullptr) return false;
+  const auto view = member->map().Get();
+  return !id || *id >= view->map().keyspace_id_next ||
+         std::ranges::count(view->map().keyspaces, *id, &placement::KeyspaceInfo::id) > 0;
+}
+
+Status Readiness::ConfirmAbsent(std::string_view name, std::optional<KeyspaceId> id) const {
+  ASSIGN_OR_RETURN(Member* const member, membership_.Need());
+  const auto state = member->keeper().ReadFromLeader();
+  if (!state) {
+    return Fail(ErrorCode::kUnavailable,
+                fmt::format("this node does not know keyspace \"{}\", and cannot confirm that its "
+                            "cluster map is current: {}",
+                            Escaped(name), state.error().message));
+  }
+  const auto is_wanted = [&](const placement::KeyspaceInfo& each) {
+    return each.name == name && id.value_or(each.id) == each.id;
+  };
+  if (std::ranges::none_of(state->map.keyspaces, is_wanted)) return {};
+  return Fail(ErrorCode::kUnavailable,
+              "the node is fetching the cluster map; retry, or use another node");
+}
+
+Readiness::Peers Readiness::CompareWithPeers() const {
+  Member* const member = membership_.Get();
+  if (member == nullptr) return Peers::kAreTooFew;
+  const int64_t epoch = member->keeper().published_epoch();
   const MemberReport report = member->LastReport();
   const std::vector<NodeId> control = cluster::ControlNodes(member->map().Get()->map());
   auto heard = std::count(control.begin(), control.end(), NodeId(member->identity().node_id));
   for (const MemberReport::Peer& peer : report.peers) {
-    if (peer.map_epoch > report.map_epoch) return false;
+    if (peer.map_epoch > epoch) {
+      return peer.health.liveness == cluster::Liveness::kAlive ? Peers::kHaveNewer
+                                                               : Peers::kAreTooFew;
+    }
     if (peer.map_epoch > 0) heard += std::count(control.begin(), control.end(), peer.node);
   }
-  return 2 * static_cast<size_t>(heard) > control.size();
+  return 2 * static_cast<size_t>(heard) > control.size() ? Peers::kConfirm : Peers::kAreTooFew;
 }
 
 }  // namespace metaring::server

@@ -3,15 +3,19 @@
 // Readiness: whether the node knows enough to answer a request. It listens before it has opened its
 // data directory, and the cluster map that it finds there may be out of date. In both cases "no
 // such keyspace" or "no grant" could be wrong, so the node answers kUnavailable and the client
-// tries again or goes elsewhere.
+// tries again or goes elsewhere. The map of a running node can be behind too, so only the leader of
+// the map can confirm that a keyspace does not exist.
 #ifndef METARING_KVNODE_SERVER_API_READINESS_H_
 #define METARING_KVNODE_SERVER_API_READINESS_H_
 
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <optional>
+#include <string_view>
 
 #include "kvnode/base/clock.h"
+#include "kvnode/base/ids.h"
 #include "kvnode/base/result.h"
 #include "kvnode/server/access/access.h"
 
@@ -22,7 +26,7 @@ class Membership;
 // Thread-safe.
 class Readiness {
  public:
-  // A restarted node that cannot reach a majority trusts its own map after this long.
+  // A restarted node that cannot reach a majority lists its own map after this long.
   static constexpr std::chrono::seconds kMapWaitMax{3};
 
   // Both outlive it. `needs_cluster` is false if keyspaces are served without a cluster map.
@@ -35,11 +39,20 @@ class Readiness {
   // kUnavailable before Opened, and for methods that need a cluster while the node is in none.
   Status CheckServes(Rpc rpc) const;
   // kUnavailable until a restarted node has compared its map with a majority of the map's replicas.
-  // Call it before answering that something does not exist.
+  // Call it before answering that a client has no grant.
   Status CheckMapIsCurrent() const;
+  // The same, but it passes after kMapWaitMax unless a live peer has a newer map. Clients open a
+  // keyspace by listing them all, which must work without a majority.
+  Status CheckMayList() const;
+
+  // After this node did not find a keyspace: whether a newer map could have it.
+  bool MayExist(std::optional<KeyspaceId> id) const;
+  // kUnavailable unless the leader of the map has no such keyspace either. Waits as a fiber does.
+  Status ConfirmAbsent(std::string_view name, std::optional<KeyspaceId> id) const;
 
  private:
-  bool PeersConfirmMap() const;
+  enum class Peers : uint8_t { kConfirm, kHaveNewer, kAreTooFew };
+  Peers CompareWithPeers() const;
 
   const Membership& membership_;
   const Clock& clock_;

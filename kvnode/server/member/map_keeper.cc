@@ -117,6 +117,7 @@ void MapKeeper::Publish(ClusterState&& state) {
   const auto view = parts_.map.Get();
   parts_.keyspaces.Publish(view->map().keyspaces, parts_.replicated);
   PublishGrants(view->state());
+  published_epoch_ = epoch;
   LogDebug(kMapLog, "using the cluster map of epoch {}", epoch);
   const MutexLock lock(mutex_);
   published_.NotifyAll();
@@ -151,6 +152,18 @@ Result<MapKeeper::Read> MapKeeper::ReadState() const {
     read.state = now->state();
   }
   return read;
+}
+
+Result<ClusterState> MapKeeper::ReadFromLeader() const {
+  cluster::SlotStep step;
+  step.group = kMapGroup;
+  step.keys.emplace_back(kMapKey);
+  ASSIGN_OR_RETURN(const state::Applied read, parts_.replicated.steps.DoOne(std::move(step)));
+  const auto own = parts_.map.Get();  // as in ReadState
+  if (read.reads.empty() || !read.reads.front()) return own->state();
+  ASSIGN_OR_RETURN(ClusterState state, StateOf(*read.reads.front()));
+  if (own->epoch() > state.map.epoch) return own->state();
+  return state;
 }
 
 Status MapKeeper::Write(const Edit& edit) {

@@ -11,6 +11,7 @@
 #ifndef METARING_KVNODE_SERVER_MEMBER_MAP_KEEPER_H_
 #define METARING_KVNODE_SERVER_MEMBER_MAP_KEEPER_H_
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -57,6 +58,10 @@ class MapKeeper {
   Status Change(const Edit& edit, TimePoint deadline);
   // Until `holds` does of the state in force. kDeadlineExceeded.
   Status Await(const std::function<bool(const cluster::ClusterState&)>& holds, TimePoint deadline);
+  // The newest committed state, from the leader of the map. Waits as a fiber or a thread does.
+  Result<cluster::ClusterState> ReadFromLeader() const;
+  // The keyspaces and grants of this epoch are published. The map itself is published before them.
+  int64_t published_epoch() const { return published_epoch_; }
 
  private:
   struct Read {
@@ -70,6 +75,7 @@ class MapKeeper {
 
   const Parts parts_;
   const std::unique_ptr<ReplicatedKv> system_;
+  std::atomic<int64_t> published_epoch_{0};
 
   // Of one caller.
   raft::LogIndex followed_;
