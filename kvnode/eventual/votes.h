@@ -4,6 +4,7 @@
 #ifndef METARING_KVNODE_EVENTUAL_VOTES_H_
 #define METARING_KVNODE_EVENTUAL_VOTES_H_
 
+#include <string>
 #include <vector>
 
 #include "kvnode/eventual/context.h"
@@ -14,11 +15,17 @@ class Votes {
  public:
   // kOtherMap and kOldGeneration leave the vote open, since asking again may succeed.
   void Note(NodeId node, Verdict verdict);
+  // An acceptance with SlotReply::is_unordered.
+  void NoteUnordered(NodeId node);
   void Clear() { verdicts_.clear(); }
 
   bool HasVoted(NodeId node) const { return Find(node) != nullptr; }
   bool HasAccepted(NodeId node) const;
+  bool HasDamage(NodeId node) const;
   bool HasRefusal(Verdict verdict) const;
+  bool HasUnordered() const;
+  // The same votes, with each unordered acceptance as a refusal.
+  Votes OnlyOrdered() const;
   // Whether the node can still be expected to vote.
   bool Awaits(const Context& context, NodeId node) const {
     return !HasVoted(node) && context.IsReachable(node);
@@ -29,11 +36,14 @@ class Votes {
   // The error for a tally that is not met, with the reasons that replicas gave.
   Error Explain(const Context& context, placement::Consistency level, const quorum::Tally& tally,
                 bool maybe_applied) const;
+  // Those reasons, each after a semicolon.
+  std::string Reasons() const;
 
  private:
   struct Entry {
     NodeId node{};
     Verdict verdict = Verdict::kOk;
+    bool is_unordered = false;
   };
 
   const Entry* Find(NodeId node) const;

@@ -103,14 +103,14 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
     WriteRequest with_context = write;
     with_context.order.context = quorum::EncodeContext(write.target.keyspace, write.key,
                                                        quorum::ContextWithout(record, 0, later));
-    Route({std::move(with_context),
-           [done, existed = record.HasValue()](Result<state::Written> written) {
+    Route({std::move(with_context), [done, existed = record.HasValue() || read->front().is_damaged](
+                                        Result<state::Written> written) {
              if (written) written->existed = existed;
              done(std::move(written));
            }});
   };
-  reads_.Get(*context_.layout->Find(write.target.keyspace), *write.target.level, {write.key},
-             on_read);
+  reads_.GetRemains(*context_.layout->Find(write.target.keyspace), *write.target.level, write.key,
+                    on_read);
 }
 
 void WriteRouter::Route(Routed routed) {
@@ -143,8 +143,11 @@ void WriteRouter::Route(Routed routed) {
 
 void WriteRouter::Coordinate(Scope scope, Routed routed) {
   WriteRequest& write = routed.write;
-  if (!write.order.replay || !write.value ||
-      !context_.layout->Find(scope.keyspace)->HasSiblings()) {
+  const bool has_siblings = context_.layout->Find(scope.keyspace)->HasSiblings();
+  if (!has_siblings && clocks_.NeedsProbes(*context_.layout->Find(scope))) {
+    return StartAfterProbes(scope, std::move(routed));
+  }
+  if (!write.order.replay || !write.value || !has_siblings) {
     return writes_.Start(scope, std::move(write), std::move(routed.done));
   }
   if (const auto dot = FindLocalPut(context_, recent_, scope, write)) {
@@ -158,10 +161,25 @@ void WriteRouter::Coordinate(Scope scope, Routed routed) {
               if (!node) return retry->done(Fail(node.error()));
               retry->is_located = node->has_value();
               if (retry->is_located) return Forward(**node, std::move(*retry));
-              if (!context_.layout->IsReplica(scope, context_.self))
-                return Route(std::move(*retry));
-              writes_.Start(scope, std::move(retry->write), std::move(retry->done));
+              Resume(scope, std::move(*retry));
             });
+}
+
+void WriteRouter::StartAfterProbes(Scope scope, Routed routed) {
+  const bool at_one = routed.write.target.level == placement::Consistency::kOne;
+  const Options& options = context_.options;
+  ++waiting_;
+  clocks_.AwaitProbes(*context_.layout->Find(scope),
+                      at_one ? 2 * options.resend_ms : options.request_timeout_ms,
+                      [this, scope, held = std::make_shared<Routed>(std::move(routed))] {
+                        --waiting_;
+                        Resume(scope, std::move(*held));
+                      });
+}
+
+void WriteRouter::Resume(Scope scope, Routed routed) {
+  if (!context_.layout->IsReplica(scope, context_.self)) return Route(std::move(routed));
+  writes_.Start(scope, std::move(routed.write), std::move(routed.done));
 }
 
 void WriteRouter::Forward(NodeId node, Routed routed) {
