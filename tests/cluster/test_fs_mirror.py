@@ -374,6 +374,22 @@ class ByPython(ByKvctl):
         result = self.load(on_progress=lambda _: (self.source / first).unlink(missing_ok=True))
         self.assertEqual((self.volume.read_text(f'/copy/{second}'), result.errors), (second, 1))
 
+    def test_nothing_is_deleted_through_a_link_that_replaces_a_directory(self):
+        def replace_the_other(change, path):
+            if change == 'delete' and not self.volume.exists(f'{top}-moved'):
+                other = f'{top}/d/b' if '/a/' in path else f'{top}/d/a'
+                self.volume.rename(other, f'{top}-moved')
+                self.volume.symlink('/outside', other)
+        for top in ('/vanished', '/emptied'):
+            for path in (f'{top}/d/a', f'{top}/d/b', '/outside'):
+                self.volume.makedirs(path, exist_ok=True)
+                self.volume.touch(f'{path}/f')
+            with self.subTest(top):
+                summary = self.volume.import_tree(self.source, top, delete=True,
+                                                  on_change=replace_the_other, on_error=print)
+                self.assertEqual((self.volume.listdir('/outside'), summary.errors), (['f'], 1))
+            self.write('d/a/new', 'd/b/new')
+
     def test_a_new_file_with_the_inode_number_of_a_deleted_one_is_no_link_to_it(self):
         def listed(path, mtime):
             status = types.SimpleNamespace(st_dev=1, st_ino=7, st_nlink=3, st_mode=stat.S_IFREG,

@@ -32,12 +32,12 @@ class Pruner:
     # In a dry run, the directories that would be removed whole. A file of such a name is new.
     vacated: set[bytes] = dataclasses.field(default_factory=set)
 
-    def prune(self, directory: Local) -> None:
-        """Call it before any file of the directory is sent."""
+    def prune(self, directory: Local, ino: int) -> None:
+        """Call it before any file of the directory is sent. `ino` is that of its copy."""
         path = directory.entry.path
         try:
             with local_tree.reopened(self.root, directory) as source:
-                self._delete(path, self._extraneous(source, path))
+                self._delete(path, self._extraneous(source, path, ino))
         except OSError as error:
             if isinstance(error, Error):
                 raise
@@ -67,12 +67,17 @@ class Pruner:
             'or import with content'))
         return True
 
-    def _extraneous(self, source: int, path: bytes) -> Iterator[tuple[bytes, Stat]]:
-        for entry in volume_tree.entries(self.calls, posixpath.join(self.top, path), False):
+    def _extraneous(self, source: int, path: bytes, ino: int) -> Iterator[tuple[bytes, Stat]]:
+        directory, is_checked = posixpath.join(self.top, path), False
+        for entry in volume_tree.entries(self.calls, directory, False):
             if self._is_extraneous(source, posixpath.join(path, entry.name), entry):
-                whole = posixpath.join(self.top, path, entry.name)
+                whole = posixpath.join(directory, entry.name)
                 with contextlib.suppress(NotFound):
-                    yield whole, self.calls.stat(whole, follow_symlinks=False)
+                    found = self.calls.stat(whole, follow_symlinks=False)
+                    if not is_checked or found.ino != entry.ino:
+                        volume_tree.check_same_directory(self.calls, directory, ino)
+                        is_checked = True
+                    yield whole, found
 
     def _delete(self, path: bytes, extraneous: Iterator[tuple[bytes, Stat]]) -> None:
         def on_removed(whole: bytes, found: Stat) -> None:

@@ -157,7 +157,7 @@ class TreeImport:
             previewed = self._preview([each.entry for each in directories])
             for local, found in zip(directories, previewed):
                 if found.ino is not None and local.is_readable:
-                    self._pruner.prune(local)
+                    self._pruner.prune(local, found.ino)
         self._send(directories)
 
     def _import(self, batch: list[Local]) -> None:

@@ -41,9 +41,16 @@ def entries(calls: VolumeCalls, path: bytes, attributes: bool) -> Iterator[Any]:
                 return
 
 
+def check_same_directory(calls: VolumeCalls, path: bytes, ino: int) -> None:
+    """Call it between a listing and a removal. The listing follows a symbolic link that has taken
+    the place of the directory, or of one above it."""
+    if calls.stat(path, follow_symlinks=False).ino != ino:
+        raise about_path(Stale('another client has replaced the directory'), path)
+
+
 def remove_tree(calls: VolumeCalls, top: bytes, status: Stat) -> None:
     """Removes a directory with everything below it."""
-    TreeRemoval(calls).run(_children(calls, top))
+    TreeRemoval(calls).run(_children(calls, top, status))
     _remove_one(calls, top, status)  # NotFound if the path led through something that is gone now
 
 
@@ -81,7 +88,7 @@ class TreeRemoval:
                 kept = len(directories)
             elif child[1].is_dir():
                 directories.append(child)
-                listings.append(_children(self.calls, child[0]))
+                listings.append(_children(self.calls, *child))
             else:
                 files.append(child)
 
@@ -101,10 +108,13 @@ class TreeRemoval:
                 self.on_removed(*each)
 
 
-def _children(calls: VolumeCalls, path: bytes) -> Iterator[tuple[bytes, Stat]]:
-    for entry in entries(calls, path, True):
-        if entry.stat is not None:
-            yield posixpath.join(path, entry.name), stat_of(entry.stat)
+def _children(calls: VolumeCalls, path: bytes, listed: Stat) -> Iterator[tuple[bytes, Stat]]:
+    with contextlib.suppress(NotFound):
+        for number, entry in enumerate(entries(calls, path, True)):
+            if number == 0:  # later pages are of the same directory
+                check_same_directory(calls, path, listed.ino)
+            if entry.stat is not None:
+                yield posixpath.join(path, entry.name), stat_of(entry.stat)
 
 
 def _remove_one(calls: VolumeCalls, path: bytes, listed: Stat) -> None:
