@@ -12,10 +12,12 @@ from unittest import mock
 
 import fsspec
 from files_harness import FilesTest
+from fsspec.implementations.dirfs import DirFileSystem
 from harness import held_port, main
 
 import metaring
 import metaring.fsspec_filesystem
+from metaring.volume_calls import VolumeCalls
 
 
 class Fsspec(FilesTest):
@@ -199,6 +201,124 @@ class Fsspec(FilesTest):
                 self.assertRaises(PermissionError, mapper.pop, 'f')
                 self.assertRaises(PermissionError, mapper.clear)
         self.assertIs(type(fsspec.get_mapper('memory://')), fsspec.FSMap)
+
+    def wrapped_mappers(self, fs: Any) -> list[Any]:
+        caches = [fsspec.filesystem(kind, fs=fs, cache_storage=str(self.directory / kind))
+                  for kind in ('simplecache', 'filecache', 'blockcache')]
+        return [*(cache.get_mapper(f'{self.name}/d') for cache in caches),
+                DirFileSystem(self.name, fs).get_mapper('d'),
+                DirFileSystem(f'{self.name}/d', fs).get_mapper('')]
+
+    def test_wrapped_mappers_hide_no_error(self) -> None:
+        self.create('outside')
+        for mapper in self.wrapped_mappers(self.fs):
+            self.create('d/f', 'd/sub/g')
+            with mock.patch.object(VolumeCalls, 'update', side_effect=PermissionError):
+                self.assertRaises(PermissionError, mapper.__delitem__, 'f')
+                self.assertRaises(PermissionError, mapper.pop, 'f')
+                self.assertRaises(PermissionError, mapper.clear)
+            with mock.patch.object(VolumeCalls, 'read', side_effect=PermissionError):
+                self.assertRaises(PermissionError, mapper.__contains__, 'f')
+                self.assertRaises(PermissionError, mapper.get, 'sub/g')
+            for _ in range(2):
+                self.assertEqual(mapper.getitems(['f', 'absent', '*'], 'omit'), {'f': b'd/f'})
+            self.assertEqual((mapper.pop('f'), 'f' in mapper), (b'd/f', False))
+            mapper.clear()
+            self.assertEqual(self.files(), {'outside': 'outside'})
+
+    def test_a_failed_download_changes_no_local_file(self) -> None:
+        self.create('d/f')
+        kept = self.directory / 'local/kept'
+        kept.parent.mkdir()
+        kept.write_text('kept')
+        caches = self.wrapped_mappers(self.fs)[:2]
+        with mock.patch.object(VolumeCalls, 'read_range', side_effect=TimeoutError):
+            for local in (str(kept), f'{kept}-new'):
+                self.assertRaises(TimeoutError, self.fs.get, *self.at('d/f'), local)
+            for cache in caches:
+                self.assertRaises(TimeoutError, cache.get, 'f')
+        self.assertEqual([cache['f'] for cache in caches], [b'd/f'] * 2)
+        self.assertEqual((os.listdir(kept.parent), kept.read_text()), (['kept'], 'kept'))
+        with kept.open() as opened:
+            self.fs.get(*self.at('d/f'), str(kept))
+            self.assertEqual(opened.read(), 'd/f')
+
+    def test_two_lists_are_copied_whole_and_in_order(self) -> None:
+        self.create('1', '2', 'd/x')
+        self.fs.copy(self.at('2', '1'), self.at('3', '2'))
+        self.assertEqual(self.volume.read_text('3'), '2')
+        local, progress = [str(self.directory / 'local')], fsspec.Callback()
+        self.fs.copy(self.at('d'), self.at('e'), recursive=True)
+        self.fs.get(self.at('e'), local, recursive=True)
+        self.fs.put(local, self.at('f'), True, progress)
+        self.assertEqual((self.volume.read_text('f/x'), progress.value), ('d/x', 2))
+        self.assertRaises(metaring.InvalidArgument, self.fs.copy, self.at('1', '2'), self.at('4'))
+
+    def test_two_sources_are_not_copied_to_one_file(self) -> None:
+        self.create('p/x', 'q/x', 'to/p/', 'to/q/')
+        sources, local = self.at('p/x', 'q/x'), str(self.directory / 'local')
+        self.assertRaises(metaring.InvalidArgument, self.fs.get, sources, [local, local])
+        self.assertRaises(metaring.InvalidArgument, self.fs.put, [local, __file__], self.at(*'ff'))
+        with contextlib.suppress(metaring.InvalidArgument):  # older versions keep p and q
+            self.fs.copy(sources, *self.at('to/'))
+        self.assertIn(b'p/x', self.fs.cat(self.fs.find(*self.at('to'))).values())
+
+    def test_get_and_put_take_no_existing_name_for_a_pattern(self) -> None:
+        self.create('d[1]/f', 'd1/f', 'to/')
+        for name in ('d[1]', 'd1'):
+            self.fs.get(*self.at(name), f'{self.directory}/{name}', recursive=True)
+        self.fs.put(f'{self.directory}/d[1]/f', *self.at('file'))
+        self.fs.put([f'{self.directory}/d[1]'], *self.at('to'), recursive=True)
+        self.assertEqual(self.files(), {'d1/f': 'd1/f', 'd[1]/f': 'd[1]/f', 'file': 'd[1]/f',
+                                        'to/d[1]/f': 'd[1]/f'})
+
+    def test_a_refused_value_leaves_the_old_one(self) -> None:
+        self.kvctl('volume', 'create', f'{self.name}-small', '--max-bytes', '64K')
+        mapper = self.fs.get_mapper(f'{self.name}-small')
+        mapper['key'] = b'old'
+        self.assertRaises(metaring.NoSpace, mapper.__setitem__, 'key', b'x' * 200_000)
+        self.assertEqual(mapper['key'], b'old')
+        with self.assertRaises(metaring.NoSpace), self.fs.transaction:
+            with contextlib.suppress(metaring.NoSpace):
+                mapper['key'] = b'x' * 200_000
+        self.assertEqual(dict(mapper), {'key': b'old'})
+
+    def test_a_failed_buffer_is_not_written_twice(self) -> None:
+        def write_and_fail(*arguments: Any, **options: Any) -> None:
+            write(*arguments, **options)
+            raise TimeoutError
+        write, file = VolumeCalls.write, self.fs.open(*self.at('log'), 'ab', block_size=2)
+        with mock.patch.object(VolumeCalls, 'write', write_and_fail):
+            self.assertRaises(TimeoutError, file.write, b'once')
+        self.assertRaises(TimeoutError, file.close)
+        self.assertEqual(self.files(), {'log': 'once'})
+
+    def test_a_transaction_replaces_only_content_and_only_at_its_commit(self) -> None:
+        self.create('f')
+        self.volume.chown('f', 5, 6)
+        self.volume.chmod('f', 0o600)
+        self.volume.set_xattr('f', 'user.tag', 'red')
+        with self.fs.transaction:
+            self.fs.touch(*self.at('f'))
+            self.fs.open(*self.at('f'), 'wb').write(b'not closed')
+            self.assertEqual(self.volume.read_text('f'), 'f')
+        self.assertEqual(self.files(), {'f': 'not closed'})
+        status, tag = self.volume.stat('f'), self.volume.get_xattr('f', 'user.tag')
+        self.assertEqual((status.uid, status.gid, status.mode & 0o777, tag), (5, 6, 0o600, b'red'))
+
+    def test_an_offset_is_not_applied_to_another_file(self) -> None:
+        def replace_and_read(*arguments: Any) -> bytes:
+            self.volume.rename('the longer one', 'short')
+            return read(*arguments)
+        self.create('short', 'the longer one')
+        read, pickled = metaring.Volume.read_bytes, None
+        if '__reduce__' in vars(fsspec.spec.AbstractBufferedFile):
+            pickled = pickle.dumps(self.fs.open(*self.at('short')))
+            self.assertEqual(pickle.loads(pickled).read(), b'short')
+        with mock.patch.object(metaring.Volume, 'read_bytes', replace_and_read):
+            self.assertRaises(metaring.Stale, self.fs.cat_file, *self.at('short'), -3)
+        if pickled:
+            self.assertRaises(metaring.Stale, pickle.loads, pickled)
 
     def test_a_mapper_touches_only_the_keys_that_it_is_given(self) -> None:
         self.create('a', 'b', 'd/f')

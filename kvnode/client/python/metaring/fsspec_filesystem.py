@@ -14,16 +14,18 @@ import os
 import posixpath
 import shutil
 import stat
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from glob import has_magic
 from typing import Any
 
 import fsspec
+from fsspec.implementations.local import LocalFileSystem
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 
 from .client import Client
 from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
-                     NotFound, TooManyLinks)
+                     NotFound, Stale, TooManyLinks)
+from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs
 from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
@@ -36,6 +38,7 @@ from .volume_stat import NANOS, Stat
 _MISSING = (NotFound, NotDirectory, TooManyLinks, NameTooLong)
 # A walk can reach an existing directory whose path is too long.
 _NO_DIRECTORY = (NotFound, NotDirectory, TooManyLinks)
+_LOCAL = LocalFileSystem()
 
 
 class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -235,29 +238,56 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             arguments, on_error = arguments[:-1], arguments[-1]
         if arguments and arguments[0] is not None:
             options['maxdepth'] = arguments[0]
-        if isinstance(path1, str) and self._is_odd_name(path1) and self.isfile(path1):
-            inside = posixpath.join(path2, posixpath.basename(path1))
-            self.cp_file(path1, inside if path2.endswith('/') or self.isdir(path2) else path2)
-            return
-        path1, path2 = _sorted_pairs(path1, path2, self._strip_protocol)
         named = [path1] if isinstance(path1, (str, os.PathLike)) else path1
-        followed = {self._strip_protocol(each) for each in named}
-        super().copy(path1, path2, recursive, on_error='raise', followed=followed,
-                     missing_ok=recursive if on_error is None else on_error != 'raise', **options)
+        options.update(followed={self._strip_protocol(each) for each in named}, targets=Targets(),
+                       missing_ok=recursive if on_error is None else on_error != 'raise')
+        pairs = exact_pairs(self, path1, self, path2, recursive, options.get('maxdepth'))
+        if pairs is None:
+            super().copy(path1, path2, recursive, on_error='raise', **options)
+        else:
+            copy_pairs(self.cp_file, pairs, **options)
 
-    def get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> None:
-        super().get(*_sorted_pairs(rpath, lpath, self._strip_protocol), *arguments, **options)
+    def get(self, rpath: Any, lpath: Any, recursive: bool = False, *arguments: Any,
+            **options: Any) -> None:
+        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets())
+        pairs = exact_pairs(self, rpath, _LOCAL, lpath, recursive, options.get('maxdepth'))
+        if pairs is None:
+            super().get(rpath, lpath, recursive, **options)
+        else:
+            copy_pairs(self.get_file, pairs, **options)
 
-    def put(self, lpath: Any, rpath: Any, *arguments: Any, **options: Any) -> None:
-        super().put(*_sorted_pairs(lpath, rpath, os.path.abspath), *arguments, **options)
+    def put(self, lpath: Any, rpath: Any, recursive: bool = False, *arguments: Any,
+            **options: Any) -> None:
+        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets())
+        pairs = exact_pairs(_LOCAL, lpath, self, rpath, recursive, options.get('maxdepth'))
+        if pairs is None:
+            super().put(lpath, rpath, recursive, **options)
+        else:
+            copy_pairs(self.put_file, pairs, **options)
 
-    def put_file(self, lpath: str, rpath: str, *arguments: Any, **options: Any) -> None:
+    def get_file(self, rpath: str, lpath: Any = None, *arguments: Any,
+                 targets: Targets | None = None, **options: Any) -> None:
+        """A failed read leaves the local path as it was."""
+        options.update(zip(('callback', 'outfile'), arguments))
+        if (not isinstance(lpath, (str, os.PathLike)) or options.get('outfile') is not None
+                or self.isdir(rpath)):
+            super().get_file(rpath, lpath, **options)
+            return
+        if targets:
+            targets.claim(rpath, os.fspath(lpath))
+        with download_to(os.fspath(lpath)) as file:
+            super().get_file(rpath, file, **options)
+
+    def put_file(self, lpath: str, rpath: str, *arguments: Any, targets: Targets | None = None,
+                 **options: Any) -> None:
         """With mode 'create', only one of several concurrent callers succeeds."""
+        if targets and not os.path.isdir(lpath):
+            targets.claim(lpath, rpath)
         exclusive = options.pop('mode', None) == 'create'
         super().put_file(lpath, rpath, *arguments, exclusive=exclusive, **options)
 
     def cp_file(self, path1: str, path2: str, followed: Container[str] = (),
-                missing_ok: bool = False, **_: Any) -> None:
+                missing_ok: bool = False, targets: Targets | None = None, **_: Any) -> None:
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
         try:
@@ -269,6 +299,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if status.is_dir() or (self._strip_protocol(path1) in followed and source.is_dir(old)):
             destination.makedirs(new, exist_ok=True)
             return
+        if targets:
+            targets.claim(path1, path2)
         self.prepare_parent(path2)
         if status.is_symlink() and not source.is_file(old):
             destination.symlink(status.symlink_target, new)
@@ -320,6 +352,12 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def pipe_file(self, path: str, value: bytes, mode: str = 'overwrite', **options: Any) -> None:
         """With mode 'create', only one of several concurrent callers succeeds."""
+        if mode != 'create' and not self._intrans and not options:
+            # An open would empty the file first, and readers would see that.
+            volume, inside = self.locate(path)
+            self.prepare_parent(path)
+            volume.write_bytes(inside, value)
+            return
         with self.open(path, 'xb' if mode == 'create' else 'wb', **options) as file:
             file.write(value)
 
@@ -327,17 +365,21 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                  **_: Any) -> bytes:
         volume, inside = self.locate(path)
         if (start or 0) < 0 or (end or 0) < 0:
-            start, end, _step = slice(start, end).indices(volume.stat(inside).size)
+            status = volume.stat(inside)
+            data = self.cat_file(path, *slice(start, end).indices(status.size)[:2])
+            if volume.stat(inside).ino != status.ino:
+                raise about_path(Stale('the file was replaced during the read'), encoded(inside))
+            return data
         start = start or 0
         return volume.read_bytes(inside, start, None if end is None else max(end - start, 0))
 
     def touch(self, path: str, truncate: bool = True, **_: Any) -> None:
+        if truncate:
+            self.pipe_file(path, b'')
+            return
         volume, inside = self.locate(path)
         self.prepare_parent(path)
-        if truncate:
-            volume.write_bytes(inside, b'')
-        else:
-            volume.touch(inside)
+        volume.touch(inside)
 
     def prepare_parent(self, path: str) -> None:
         if self.auto_mkdir:
@@ -355,7 +397,8 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
     """In a transaction it writes a temporary file, which the commit renames."""
 
     def __init__(self, fs: MetaringFileSystem, path: str, mode: str, block_size: int | None,
-                 autocommit: bool, **options: Any) -> None:
+                 autocommit: bool, ino: int | None = None, **options: Any) -> None:
+        """`ino` is set when fsspec unpickles a file, which it opens with the same options."""
         self._volume, self._final = fs.locate(path)
         self._inside = self._final
         if mode not in ('rb', 'wb', 'xb', 'ab') or (mode == 'ab' and not autocommit):
@@ -369,10 +412,28 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
                     error.errno = errno.EEXIST
                     raise about_path(error, encoded(self._final))
                 self._inside = temporary_beside(self._final)
-        self._file = self._volume.open(self._inside, mode, buffering=0)
+        self._file: Any = self._volume.open(self._inside, mode, buffering=0)
+        self._write_error: BaseException | None = None
+        if ino not in (None, self._file.ino):
+            raise about_path(Stale('the file was replaced after it was opened'),
+                             encoded(self._final))
+        if self._inside != self._final:
+            self._inherit_attributes()
         # Older versions of fsspec do not know 'xb'.
-        super().__init__(fs, path, mode.replace('x', 'w'), block_size, autocommit, **options)
+        super().__init__(fs, path, mode.replace('x', 'w'), block_size, autocommit,
+                         ino=self._file.ino, **options)
         self.loc = self._file.tell()
+
+    def _inherit_attributes(self) -> None:
+        volume = self._volume
+        if not volume.is_file(self._final):
+            return
+        old = volume.stat(self._final)
+        volume.chown(self._inside, old.uid, old.gid)
+        volume.chmod(self._inside, old.mode & 0o777)
+        for name in volume.list_xattr(self._final):
+            if name.startswith('user.'):
+                volume.set_xattr(self._inside, name, volume.get_xattr(self._final, name))
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         self._file.seek(start)
@@ -382,12 +443,25 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
         return bytes(data)
 
     def _upload_chunk(self, final: bool = False) -> bool:
-        self._file.write(self.buffer.getvalue())
+        """fsspec offers a failed buffer again, although a part of it may have been written."""
+        if self._write_error:
+            raise self._write_error
+        try:
+            self._file.write(self.buffer.getvalue())
+        except BaseException as error:
+            self._write_error = error
+            raise
         return True
 
     def commit(self) -> None:
         if self._inside == self._final:
             return
+        try:
+            self.close()
+        finally:
+            if self._write_error:
+                self.discard()
+                raise self._write_error
         try:
             self._volume.rename(self._inside, self._final, no_replace=self._is_exclusive)
         except Exists:
@@ -397,15 +471,6 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
     def discard(self) -> None:
         if self._inside != self._final:
             self._volume.unlink(self._inside, missing_ok=True)
-
-
-def _sorted_pairs(sources: Any, targets: Any, key: Callable[[Any], str]) -> tuple[Any, Any]:
-    """Older versions of fsspec sort a list of sources, but not the list of their targets."""
-    are_lists = isinstance(sources, list) and isinstance(targets, list)
-    if not are_lists or len(sources) != len(targets):
-        return sources, targets
-    pairs = sorted(zip(sources, targets), key=lambda pair: key(pair[0]))
-    return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
 
 
 def _details(name: str, status: Stat, volume: Volume, inside: str,

@@ -9,6 +9,8 @@ import secrets
 from collections.abc import Iterable
 from typing import Any
 
+from fsspec.implementations.cached import CachingFileSystem
+from fsspec.implementations.dirfs import DirFileSystem
 from fsspec.mapping import FSMap
 
 
@@ -47,6 +49,11 @@ class MetaringMap(FSMap):  # type: ignore[misc]
                     found[key] = error
         return found
 
+    def __contains__(self, key: str) -> bool:
+        """A cache would answer False after any error."""
+        fs, path = _unwrapped(self.fs, self._key_to_str(key))
+        return bool(super().__contains__(key) or (fs is not self.fs and fs.isfile(path)))
+
     def __delitem__(self, key: str) -> None:
         try:
             self.fs.rm_file(self._key_to_str(key))
@@ -59,18 +66,26 @@ class MetaringMap(FSMap):  # type: ignore[misc]
 
     def clear(self) -> None:
         """The directory itself stays, with its attributes."""
-        if self.fs.exists(self.root):
-            self.fs.empty_directory(self.root)
+        fs, root = _unwrapped(self.fs, self.root)
+        if fs.exists(root):
+            fs.empty_directory(root)
+
+
+def _unwrapped(fs: Any, path: str) -> tuple[Any, str]:
+    """The filesystem below any caches and DirFileSystems, and the path in it."""
+    while isinstance(fs, (CachingFileSystem, DirFileSystem)):
+        fs, path = fs.fs, fs._join(path) if isinstance(fs, DirFileSystem) else path
+    return fs, path
 
 
 def register_mapper(filesystem: type) -> None:
-    """Makes FSMap(root, fs) a MetaringMap if `fs` is a `filesystem`. fsspec has no hook for this:
-    fsspec.get_mapper and unpickling name FSMap directly. Other mappers are not affected."""
+    """Makes FSMap(root, fs) a MetaringMap if `fs` is or wraps a `filesystem`. fsspec has no hook
+    for this: fsspec.get_mapper and unpickling name FSMap directly."""
     previous = FSMap.__new__
 
     def new(kind: type, *arguments: Any, **options: Any) -> Any:
         fs = arguments[1] if len(arguments) > 1 else options.get('fs')
-        if kind is FSMap and isinstance(fs, filesystem):
+        if kind is FSMap and isinstance(_unwrapped(fs, '')[0], filesystem):
             return object.__new__(MetaringMap)
         if previous is object.__new__:
             return previous(kind)

@@ -75,6 +75,10 @@ class VolumeFile(io.RawIOBase):
             raise about_path(IsDirectory('is a directory'), path)
         self._position = self._known.size if 'a' in mode else 0
 
+    @property
+    def ino(self) -> int:
+        return self._known.ino
+
     def readable(self) -> bool:
         return 'r' in self.mode or '+' in self.mode
 

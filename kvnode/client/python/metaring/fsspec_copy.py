@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts of `copy`, `get` and `put` that cannot be left to fsspec.
+
+Depending on its version, fsspec reorders one of two lists, drops the end of the longer one, or
+copies a listed directory without its content. It also takes the name 'a[1]' for a pattern, lets two
+sources overwrite each other, and leaves a partial download, which its caches then serve as whole.
+"""
+
+import contextlib
+import os
+import posixpath
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from glob import has_magic
+from typing import IO, Any
+
+from fsspec.callbacks import Callback
+
+from .errors import InvalidArgument
+from .fsspec_move import COPY_BYTES, temporary_beside
+
+Pairs = list[tuple[str, str]]
+
+
+class Targets:
+    """The files that one call has written."""
+
+    def __init__(self) -> None:
+        self._sources: dict[str, str] = {}
+
+    def claim(self, source: str, target: str) -> None:
+        first = self._sources.setdefault(target, source)
+        if first != source:
+            raise InvalidArgument(f'{source!r} would overwrite {target!r}, the copy of {first!r}')
+
+
+def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recursive: bool,
+                maxdepth: int | None) -> Pairs | None:
+    """Each source with its target, in the caller's order. None if fsspec can expand the paths."""
+    names = [os.fspath(each) for each in
+             ([sources] if isinstance(sources, (str, os.PathLike)) else sources)]
+    if isinstance(sources, list) and isinstance(targets, list):
+        if len(sources) != len(targets):
+            raise InvalidArgument(f'{len(sources)} sources cannot have {len(targets)} destinations')
+        tops = list(zip(names, targets))
+    elif isinstance(targets, (str, os.PathLike)) and any(
+            has_magic(name) and source_fs.exists(name) for name in names):
+        target = os.path.expanduser(targets)
+        is_into = isinstance(sources, list) or target.endswith('/') or target_fs.isdir(target)
+        tops = [(each, posixpath.join(target, posixpath.basename(each)) if is_into else target)
+                for name in names
+                for each in ([name] if source_fs.exists(name) else source_fs.expand_path(name))]
+    else:
+        return None
+    pairs = []
+    for source, target in tops:
+        source = source_fs._strip_protocol(source)
+        pairs.append((source, target))
+        if recursive and source_fs.isdir(source):
+            pairs += ((each, posixpath.join(target, posixpath.relpath(each, source)))
+                      for each in source_fs.find(source, maxdepth=maxdepth, withdirs=True)
+                      if each != source)
+    return list(dict.fromkeys(pairs))
+
+
+def copy_pairs(copy_file: Callable[..., None], pairs: Pairs, callback: Any = None,
+               maxdepth: int | None = None, **options: Any) -> None:
+    """`maxdepth` is ignored, because `exact_pairs` has applied it."""
+    callback = Callback.as_callback(callback)
+    callback.set_size(len(pairs))
+    for source, target in callback.wrap(pairs):
+        if hasattr(Callback, 'branched'):
+            with callback.branched(source, target) as child:
+                copy_file(source, target, callback=child, **options)
+        else:
+            callback.branch(source, target, options)
+            copy_file(source, target, **options)
+
+
+@contextlib.contextmanager
+def download_to(path: str) -> Iterator[IO[bytes]]:
+    """The local path changes only if the block succeeds. An existing file keeps its inode, because
+    the caller may have it open."""
+    directory = os.path.dirname(path) or '.'
+    if os.path.exists(path) and not os.path.isfile(path):  # a device or a pipe
+        with open(path, 'wb') as file:
+            yield file
+    elif os.path.lexists(path):
+        is_beside = os.access(directory, os.W_OK) and not os.path.islink(path)
+        with tempfile.TemporaryFile(dir=directory if is_beside else None) as whole:
+            yield whole
+            whole.seek(0)
+            with open(path, 'wb') as file:
+                shutil.copyfileobj(whole, file, COPY_BYTES)
+    else:
+        os.makedirs(directory, exist_ok=True)
+        temporary = temporary_beside(path)
+        try:
+            with open(temporary, 'xb') as file:
+                yield file
+            os.replace(temporary, path)
+        finally:
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(temporary)
