@@ -160,8 +160,8 @@ class Store {
   // tries again.
   virtual Status Flush() = 0;
 
-  // From now on flushes may keep large values in value files. The first one that does so raises
-  // the format of data.mdb to version 2, which release 0.2.0 refuses.
+  // From now on flushes may keep large values in value files, and the store builds its key index.
+  // That raises the format of data.mdb to version 3, which release 0.2.0 refuses.
   virtual void EnableValueFiles() {}
 
   virtual Usage usage() const = 0;
