@@ -114,15 +114,18 @@ class ObjectChanges {
 };
 
 // Link counts, access times and change times are left out.
-std::vector<std::string> ChangedParts(const ObjectChange& object) {
+std::vector<std::string> ChangedParts(const ObjectChange& object, bool is_split) {
   std::vector<std::string> changed;
   if (!object.before.inode || !object.after.inode || object.after.inode->nlink == 0) return changed;
   const Inode& a = *object.before.inode;
   const Inode& b = *object.after.inode;
   // What lies beside a record is written again when the record moves.
   const bool stayed = object.before.home == object.after.home;
-  if (a.size != b.size || a.generation != b.generation || a.content_absent != b.content_absent ||
-      object.wrote_blocks || (object.wrote_small_content && (stayed || a.mtime != b.mtime))) {
+  const bool may_have_written = is_split && b.IsRegular() && b.size > 0 && a.ctime != b.ctime &&
+                                a.nlink == b.nlink && object.before.names.empty();
+  if (may_have_written || a.size != b.size || a.generation != b.generation ||
+      a.content_absent != b.content_absent || object.wrote_blocks ||
+      (object.wrote_small_content && (stayed || a.mtime != b.mtime))) {
     changed.emplace_back("content");
   }
   if (a.mode != b.mode) changed.emplace_back("mode");
@@ -245,7 +248,7 @@ int64_t SlimCommit(watch::Commit& commit) {
   return time;
 }
 
-std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits) {
+std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits, bool is_split) {
   ObjectChanges objects;
   for (const watch::Commit& commit : commits) {
     for (const watch::Change& change : commit.changes) objects.Add(change);
@@ -254,7 +257,7 @@ std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits) {
   for (const auto& [ino, object] : objects.all()) AddNameEvents(ino, object, events);
   events = InCausalOrder(std::move(events));
   for (const auto& [ino, object] : objects.all()) {
-    std::vector<std::string> changed = ChangedParts(object);
+    std::vector<std::string> changed = ChangedParts(object, is_split);
     if (changed.empty()) continue;
     const uint32_t file_type = object.after.inode->mode & S_IFMT;
     events.push_back({EventType::kChange, ino, file_type, object.after.place, object.before.place,

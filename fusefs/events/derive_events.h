@@ -29,8 +29,8 @@ int64_t SlimCommit(watch::Commit& commit);
 // The net effect of the commits, without paths and cursors. The same commits give the same events.
 // A name is vacated before it is taken, and a directory is created before its children and removed
 // after them. Only names that are exchanged have no such order. Records that cannot be decoded
-// count as absent.
-std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits);
+// count as absent. `is_split`: the transaction has further parts, which may have written blocks.
+std::vector<FileEvent> DeriveEvents(std::span<const watch::Commit> commits, bool is_split = false);
 
 // Whether the change list left out a previous value that DeriveEvents needs.
 bool LacksOldRecords(const watch::Commit& commit);

@@ -218,7 +218,7 @@ Result<FileWatcher::Page> FileWatcher::Gather(TimePoint until) {
                   "a transaction replaced more records than the nodes retain for watches; start a "
                   "new watch and list the directory");
     }
-    std::vector<FileEvent> events = DeriveEvents(step.merged.commits);
+    std::vector<FileEvent> events = DeriveEvents(step.merged.commits, step.merged.is_split);
     for (const DirectoryMove& move : DeriveMoves(step.merged.commits)) {
       page.moves.emplace(page.transactions.size(), move);
     }

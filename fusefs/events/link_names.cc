@@ -5,6 +5,7 @@
 #include <deque>
 
 #include "fusefs/events/derive_events.h"
+#include "fusefs/ops/read_dir.h"
 #include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
@@ -103,7 +104,7 @@ Status LinkNames::SearchBelow(Ino top) {
       break;
     }
     const Ino directory = listings.front().directory;
-    const Result<ReadDirReply> page = ReadDir(source_.ctx, listings.front());
+    const Result<ReadDirReply> page = ReadDir(source_.ctx, listings.front(), DamagedEntry::kList);
     if (!page && page.error().code != ErrorCode::kNotFound) return Fail(page.error());
     if (!page || page->entries.empty()) continue;
     entries_ += page->entries.size();
@@ -111,6 +112,7 @@ Status LinkNames::SearchBelow(Ino top) {
       listings.push_back({directory, page->entries.back().cookie, kLinkSearchPageEntries});
     }
     for (const DirectoryEntry& entry : page->entries) {
+      if (entry.type == 0) is_cut_short_ = true;  // a damaged entry may be the name
       if (S_ISDIR(entry.type)) listings.push_back({entry.ino, 0, kLinkSearchPageEntries});
       if (!wanted_.contains(entry.ino)) continue;
       NoteEntry(entry.ino, {directory, entry.name}, top == source_.cursor.root);

@@ -12,6 +12,8 @@
 #include <string>
 #include <vector>
 
+#include "fusefs/events/derive_events.h"
+#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "tests/unit/fusefs/events/watched_volume.h"
 
@@ -293,6 +295,20 @@ TEST_F(FileWatcherTest, APartThatArrivesBetweenTwoEventsOfItsTransactionIsNotSki
   kv.EndBatch();
   cursor_ = FirstHalf(*this, cursor_).cursor;
   EXPECT_EQ(CountNamed(Seen(), "rename"), 2U);
+}
+
+TEST_F(FileWatcherTest, AWriteIsReportedWithoutThePartThatHasItsBlocks) {
+  Add("/f");
+  Inode inode = Find("/f").inode;
+  inode.size = 1 << 20;
+  watch::Commit commit;
+  watch::Change& change = commit.changes.emplace_back();
+  change.key = keys::Entry(kRootIno, keys::EntryHash(volume.volume().hash_seed, "f"), "f");
+  change.previous_value.emplace().value = EncodeEntry(inode);
+  inode.ctime = {};
+  change.value.emplace().value = EncodeEntry(inode);
+  EXPECT_TRUE(DeriveEvents({&commit, 1}).empty());
+  EXPECT_EQ(DeriveEvents({&commit, 1}, /*is_split=*/true).at(0).changed, Lines{"content"});
 }
 
 TEST_F(FileWatcherTest, HalfARenameOfTheWatchedDirectoryDoesNotEndTheWatch) {
