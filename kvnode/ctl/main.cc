@@ -25,6 +25,7 @@
 #include "kvnode/ctl/completion.h"
 #include "kvnode/ctl/data/keyspace.h"
 #include "kvnode/ctl/data/kv.h"
+#include "kvnode/ctl/data/salvage.h"
 #include "kvnode/ctl/data/txn.h"
 #include "kvnode/ctl/data/watch.h"
 #include "kvnode/ctl/dev/dev.h"
@@ -49,12 +50,12 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   using namespace metaring::ctl;  // NOLINT(google-build-using-namespace)
   std::vector<Command> all;
   for (const auto& add :
-       {AddKvCommands,       AddTxnCommand,    AddWatchCommand,    AddKeyspaceCommands,
-        AddVolumeCommands,   AddFsCommands,    AddBackupCommands,  AddCheckpointCommands,
-        AddStatusCommand,    AddTopCommand,    AddDoctorCommand,   AddDebugCommands,
-        AddRingCommands,     AddRepairCommand, AddClusterCommands, AddGrantCommands,
-        AddCertCommands,     AddDevCommands,   AddBenchCommands,   AddBenchKvCommand,
-        AddCompletionCommand}) {
+       {AddKvCommands,     AddTxnCommand,       AddWatchCommand,   AddKeyspaceCommands,
+        AddVolumeCommands, AddFsCommands,       AddBackupCommands, AddCheckpointCommands,
+        AddStatusCommand,  AddTopCommand,       AddDoctorCommand,  AddDebugCommands,
+        AddRingCommands,   AddRepairCommand,    AddSalvageCommand, AddClusterCommands,
+        AddGrantCommands,  AddCertCommands,     AddDevCommands,    AddBenchCommands,
+        AddBenchKvCommand, AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

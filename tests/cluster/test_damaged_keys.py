@@ -2,6 +2,8 @@
 """A stored key changes, and its page stays readable. No scrub runs, so a read must notice."""
 
 import contextlib
+import errno
+import os
 from pathlib import Path
 
 from eventual_harness import ALL, ONE, EventualTest, target
@@ -97,6 +99,26 @@ class Embedded(ClusterTest):
         change_key(self.directory / 'store')
         self.assertIn('is missing or has changed',
                       run(KVCTL, 'get', 'ks', KEY.decode(), *store, status=1))
+
+    def test_a_salvaged_volume_keeps_its_other_files(self) -> None:
+        volume = self.mount()
+        kept = {f'file-{number}': bytes([number]) * number * 20_000 for number in range(20)}
+        for name, content in {**kept, KEY.decode(): b''}.items():
+            (volume.path / name).write_bytes(content)
+        volume.end()
+        change_key(volume.data)
+        volume.start()
+        self.assert_errno(errno.EIO, os.listdir, volume.path)
+        self.assertIn('kvctl salvage', volume.said())
+        self.assertIn('in use', run(KVCTL, 'salvage', volume.data, '--yes', status=1))
+        volume.kill()
+        damaged = (volume.data / 'data.mdb').read_bytes()
+        self.assertIn('lost: 1', run(KVCTL, 'salvage', volume.data, status=2))
+        run(KVCTL, 'salvage', volume.data, '--yes')
+        self.assertTrue((volume.data / 'damaged/data-1.mdb').read_bytes() == damaged)
+        volume.check('--repair', status=1)
+        volume.start()
+        self.assertEqual({path.name: path.read_bytes() for path in volume.path.iterdir()}, kept)
 
 
 if __name__ == '__main__':

@@ -20,7 +20,7 @@ OPTIONS = 'OPTIONS'
 # Which page has the commands of kvctl that are no group of their own name.
 PAGE_OF = {'get': 'kv', 'put': 'kv', 'delete': 'kv', 'scan': 'kv', 'txn': 'kv',
            'history': 'kv', 'ttl': 'kv',
-           'repair': 'keyspace', 'watch': 'kv',
+           'repair': 'keyspace', 'salvage': 'keyspace', 'watch': 'kv',
            'restore': 'backup', 'health': 'status', 'stats': 'status', 'ring': 'status',
            'transfer-leader': 'status'}
 GENERATED = '.\\" From packaging/kvnode.toml: tests/lint/manual.py --write\n'

@@ -3,6 +3,8 @@
 
 #include <fmt/format.h>
 
+#include <atomic>
+
 #include "kvnode/base/logging.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/embedded/embedded_kv.h"
@@ -193,6 +195,14 @@ Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
                    OpenPosixDisk(parts.directory->path() + "/log", Renames::kReserved));
   store::StoreOptions store_options = options.store;
   store_options.value_files.log_directory = parts.directory->path() + "/log";
+  if (!store_options.on_damage) {
+    store_options.on_damage =
+        [directory, said = std::make_shared<std::atomic<bool>>()](const Error& /*damage*/) {
+          if (said->exchange(true)) return;
+          LogError(kEmbeddedLog, "{}/data.mdb is damaged; `kvctl salvage` keeps what is readable",
+                   directory);
+        };
+  }
   ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), store_options));
   Disk& disk = *parts.owned_disk;
   return Finish(std::move(parts), disk, options, clock);
