@@ -100,8 +100,10 @@ class Starting(ClusterTest):
             with alone.connect(who) as connection, self.assertRaises(Refused) as caught:
                 connection.get('ks', 'key')
             self.assertEqual(caught.exception.code, UNAVAILABLE, caught.exception.message)
-        self.assertNotIn('does not exist',
-                         nodes.kvctl('keyspace', 'show', 'ks', '--timeout', '2', status=3))
+        hasty = self.directory / 'hasty.toml'
+        hasty.write_text('deadline_ms = 2000\n')
+        said = nodes.kvctl('--config', hasty, 'keyspace', 'show', 'ks', status=1)
+        self.assertRegex(said, 'unavailable|deadline_exceeded')
         nodes.kvctl('put', 'old', 'key', 'value')
 
         nodes[0].start()

@@ -12,6 +12,9 @@
 namespace metaring::server {
 namespace {
 
+// A node with a full disk may be unable to take the newer map.
+constexpr std::chrono::seconds kFetchWaitMax{30};
+
 bool WorksWithoutCluster(Rpc rpc) {
   return rpc == Rpc::kHello || rpc == Rpc::kHealthCheck || rpc == Rpc::kStats ||
          rpc == Rpc::kClusterInit || rpc == Rpc::kIdentify || rpc == Rpc::kAdopt;
@@ -47,9 +50,10 @@ Status Readiness::CheckMapIsCurrent() const {
 
 Status Readiness::CheckMayList() const {
   const std::chrono::nanoseconds waited(clock_.MonotonicNanos() - opened_at_ns_);
-  if (!map_is_current_ && waited >= kMapWaitMax && CompareWithPeers() == Peers::kAreTooFew)
-    return {};
-  return CheckMapIsCurrent();
+  Status current = CheckMapIsCurrent();
+  if (current || waited < kMapWaitMax) return current;
+  if (waited < kFetchWaitMax && CompareWithPeers() == Peers::kHaveNewer) return current;
+  return {};
 }
 
 // Ids are never given out again, so a keyspace that this map has dropped stays dropped.
