@@ -149,8 +149,8 @@ class CopiesForACheckpoint(Filling, ClusterTest):
     """Cluster version 2 has no value files, so a checkpoint copies each value that is deleted."""
 
     def start(self, count, ring_size):
-        self.disk = mount_image(self, 'disk', DISK_BYTES)
-        data = [self.disk / 'data', self.directory / '2', self.directory / '3']
+        self.disks = [mount_image(self, f'disk-{number}', DISK_BYTES) for number in range(count)]
+        data = [disk / 'data' for disk in self.disks]
         self.cluster = Cluster(self, count=count, data=data, ring_size=ring_size, version=2,
                                store={'reserve_bytes': '4M', 'overlay_age_ms': 100},
                                commit_log={'segment_bytes': '4M'})
@@ -161,11 +161,14 @@ class CopiesForACheckpoint(Filling, ClusterTest):
         self.keyspace = client.keyspace('ks')
         self.keys = []
         for _ in range(250):
-            self.put_another()
+            self.assertTrue(self.put_another())
 
     def put_another(self):
         self.keys.append(f'key-{len(self.keys)}')
-        return self.keyspace.put(self.keys[-1], VALUE)
+        try:
+            return self.keyspace.put(self.keys[-1], VALUE)
+        except metaring.NoSpace:
+            return False
 
     def store(self, name):
         with self.cluster.nodes[0].connect() as connection:
@@ -192,13 +195,16 @@ class CopiesForACheckpoint(Filling, ClusterTest):
 
     def test_a_full_disk_drops_the_checkpoint(self):
         self.start(1, 1)
-        self.fill_with_ballast(self.disk)
+        self.fill_with_ballast(self.disks[0])
         self.assert_deletes_free_space()
 
-    def test_a_full_follower_drops_the_checkpoint_of_several_slots(self):
-        self.start(3, 2)
-        self.fill_with_ballast(self.disk)
-        wait_until(lambda: self.put_another() and self.store('full'), 'the node is full')
+    def test_full_followers_drop_the_checkpoint_of_several_slots(self):
+        self.start(3, 4)
+        wait_until(lambda: self.cluster.status(self.cluster.nodes[2])[LEADERS] > 0, 'it leads')
+        for disk in self.disks[:2]:
+            self.fill_with_ballast(disk)
+        wait_until(lambda: not any([self.put_another() for _ in range(20)]) and self.store('full'),
+                   'each leader knows that a majority is full')
         self.assert_deletes_free_space()
 
 

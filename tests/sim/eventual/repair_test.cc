@@ -195,7 +195,7 @@ TEST(EventualRepair, ADroppedKeyspaceLeavesNoRows) {
   const auto view = world.node(kWriter).store().NewView();
   const auto cursor = view.value()->NewCursor();
   for (cursor->Seek("", {}); cursor->Valid(); cursor->Next()) {
-    const bool is_mark_of_a_peer = cursor->key().starts_with('w');
+    const bool is_mark_of_a_peer = cursor->key().starts_with('w') || cursor->key().starts_with('c');
     EXPECT_TRUE(cursor->key() == eventual::kMetaRow || is_mark_of_a_peer) << Escaped(cursor->key());
   }
 }

@@ -142,8 +142,8 @@ TEST(EventualRequests, TheLargestKeyAndValueReplicateAndSurviveACrash) {
 }
 
 TEST(EventualRequests, StampsBeyondTheSkewLimitAreRefused) {
-  // At this version a node serves before it has heard from the others.
-  World world({.version = placement::kClusterVersion2});
+  World world({});
+  world.Run(100);  // the first write would wait for the clocks of the others
   eventual::WriteRequest ahead{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "v"};
   ahead.order.stamp_min = world.node(kFirst).stamp() + 201'000;
   EXPECT_EQ(CodeOf(world.Write(kFirst, ahead)), "invalid_argument");
