@@ -4,6 +4,7 @@
 import os
 import re
 
+from cluster_harness import metaring
 from eventual_harness import ALL, ONE, EventualTest, target
 from harness import main, wait_until
 from kv_wire import UNAVAILABLE, Refused
@@ -49,12 +50,16 @@ class Damage(EventualTest):
     def test_siblings_that_are_damaged_everywhere_are_deleted(self):
         self.start(store={'scrub_interval_seconds': 0})
         self.create('tags', '--conflict', 'siblings')
-        self.write(1, 'tags', {b'key': b'EVERYWHERE'}, ALL)
+        self.write(1, 'tags', {b'key': b'EVERYWHERE', b'python': b'EVERYWHERE'}, ALL)
         for number in (1, 2, 3):
             self.overwrite(number, b'EVERYWHERE', lambda fd, at: os.pwrite(fd, b'0', at))
         for number in (1, 2, 3):  # waits until they reach each other
             self.write(number, 'tags', {b'probe': None}, ALL)
         self.assertIn('or delete it', self.kvctl('get', 'tags', 'key', status=None))
+        pki = self.node(1).pki
+        with metaring.Client(self.node(1).address, ca=pki / 'ca.crt', cert=pki / 'root.crt',
+                             key=pki / 'root.key') as client:
+            self.assertTrue(client.delete('tags', 'python'))
         self.kvctl('delete', 'tags', 'key')
         wait_until(lambda: 'does not exist' in self.kvctl('get', 'tags', 'key', status=None),
                    'the replicas serve the slot again')

@@ -314,6 +314,11 @@ EventualKv::Handle EventualKv::Delete(Bytes key, Bytes context, const EventualOp
   chain->Add(Read(key, options, deadline,
                   [self = shared_from_this(), chain, key, options, deadline,
                    done = std::move(done)](Result<MaybeRecord> record) {
+                    // No replica has an intact copy, so there is no context.
+                    if (!record && record.error().code == ErrorCode::kCorrupt) {
+                      chain->Add(self->SendDelete(key, Bytes(), options, deadline, done));
+                      return;
+                    }
                     if (!record) return done(Fail(std::move(record).error()));
                     if (!HasValue(*record) || !(*record)->versions) return done(state::Written());
                     // Only the coordinator can delete the values that it has withheld.

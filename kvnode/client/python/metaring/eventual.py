@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from . import fork
 from .admin import Consistency, KeyspaceInfo, Mode, Resolution, to_keyspace
-from .errors import Error, InvalidArgument, Unavailable
+from .errors import Corrupt, Error, InvalidArgument, Unavailable
 from .eventual_writes import EventualWrites
 from .keyspace import Caller
 from .node_set import NodeSet, Route
@@ -126,7 +126,10 @@ class EventualCall:
             return bool(self._write('delete_key', request, context).existed)
         # The coordinator could read the context too, but a retry would then delete later values.
         # An empty context is that of a read which found nothing.
-        record = self.read([key])[0] if context is None else None
+        try:
+            record = self.read([key])[0] if context is None else None
+        except Corrupt:  # no replica has an intact copy, so there is no context
+            return bool(self._write('delete_key', request, None).existed)
         if record is not None:
             # Only the coordinator can delete the values that it has withheld.
             self._write('delete_key', request, None if has_withheld(record) else record.context)
