@@ -63,13 +63,6 @@ class RemoteStore : public Store {
   Result<client::OpenedKeyspace> OpenEncoded(const std::string& keyspace) override {
     auto opened = client::OpenRemote(*cluster_, keyspace, cluster_->DefaultDeadline());
     if (opened) return client::OpenedKeyspace{std::move(opened->info), std::move(opened->kv)};
-    if (opened.error().code == ErrorCode::kNotFound) {
-      // A client is shown only what it has grants for. A request is refused for the lack of one,
-      // whether the keyspace is there or not, and the node logs who wanted it.
-      KeyspaceInfo unseen;
-      unseen.name = keyspace;
-      (void)client::RemoteKv(*cluster_, std::move(unseen)).Get("");
-    }
     return Fail(std::move(opened).error());
   }
   Result<std::unique_ptr<Instant>> OpenInstant(const std::string& keyspace,

@@ -214,7 +214,7 @@ class Operating(KvctlNodeTest):
         for name in ('ks', 'other'):
             self.as_alice('put', name, 'key', 'value', status=1)
             self.assertIn(f"'{name}' does not exist, or this client has no grant", self.said)
-        self.server.await_said('method=get about=ks')
+        self.server.await_said('method=slot_status about=ks')
         self.kvctl('grant', 'set', 'alice', 'ks', 'read')
         self.as_alice('put', 'ks', 'key', 'value', status=1)
         self.assertIn('permission_denied', self.said)
