@@ -261,17 +261,15 @@ Status Files::Remove(std::string_view path, Removable what, const UpdateOptions&
   return {};
 }
 
+// Not through Update, which would clean up after each file. The caller does that for many at once.
 Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& inode) {
-  const auto remove = [&](const Context& ctx, UpdateKv& /*kv*/) {
-    Result<Node> removed = RemoveName(ctx, directory, name, inode.ino, inode.IsDirectory());
-    // Update would repeat kStale, and the name would still mean the other file.
-    if (!removed && removed.error().code == ErrorCode::kStale) {
-      removed.error() = {ErrorCode::kConflict, "another client has replaced the file"};
-    }
-    return removed;
-  };
-  RETURN_IF_ERROR(Update({}, inode.IsRegular() && !inode.small_content, remove));
-  return {};
+  RETURN_IF_ERROR(CheckWritable());
+  const Result<Node> removed =
+      RemoveName(context(), directory, name, inode.ino, inode.IsDirectory());
+  if (inode.IsRegular()) needs_sweep_ = true;
+  if (removed) return {};
+  if (removed.error().code != ErrorCode::kStale) return Fail(removed.error());
+  return Fail(ErrorCode::kConflict, "another client has replaced the file");
 }
 
 Status Files::RemoveAll(std::string_view path) {

@@ -24,7 +24,9 @@ class TreeRemoval {
       if (top.node) RETURN_IF_ERROR(Visit({parent, top.name, top.name, top.node->inode}));
       while (!levels_.empty()) RETURN_IF_ERROR(Step());
     }
-    return RemoveQueued();
+    RETURN_IF_ERROR(RemoveQueued());
+    if (removed_ > 0) files_.CleanUp();
+    return {};
   }
 
  private:
@@ -48,6 +50,7 @@ class TreeRemoval {
 
   Status Report(const Object& object, Status removed) {
     if (removed) {
+      if (++removed_ % kRemovalsQueuedMax == 0) files_.CleanUp();
       return options_.on_removed ? options_.on_removed(object.path, object.inode) : Status();
     }
     const ErrorCode code = removed.error().code;
@@ -150,6 +153,7 @@ class TreeRemoval {
   const RemovalOptions& options_;
   std::vector<Level> levels_;
   std::deque<Object> queue_;  // files of the deepest level
+  size_t removed_ = 0;
 };
 
 }  // namespace

@@ -351,6 +351,8 @@ Status VolumeSession::End() {
   Status swept;
   if (others_.empty() && !options_.reader_seed) {
     if (auto all = SweepNotes(ctx_, notes, Claims::kRespect); !all) swept = Fail(all.error());
+    // Nobody else would find what the sweep has counted beside removed directories.
+    if (Status settled = ctx_.usage.Settle(ctx_.kv); !settled) swept = std::move(settled);
   }
   RETURN_IF_ERROR(DeleteSession(ctx_.kv, std::exchange(id_, {})));
   return swept;
