@@ -93,7 +93,10 @@ class OldCopy(RepairTest):
         self.await_verified()
 
     def test_a_sole_replica_stops_although_every_peer_has_restarted(self):
-        self.start_cluster(keyspace={'replicas': 1})
+        self.start_cluster()
+        self.client.keyspace_create('sole', replicas=1)
+        self.cluster.classes = None
+        self.keyspace = self.client.keyspace('sole')
         self.put_all('old', count=FEW)
         node = self.nodes[1]
         self.copy_and_go_on([node])
