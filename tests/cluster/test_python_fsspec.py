@@ -13,7 +13,7 @@ from unittest import mock
 import fsspec
 from files_harness import FilesTest
 from fsspec.implementations.dirfs import DirFileSystem
-from harness import held_port, main
+from harness import held_port, main, run
 
 import metaring
 import metaring.fsspec_filesystem
@@ -305,6 +305,48 @@ class Fsspec(FilesTest):
         self.assertEqual(self.files(), {'f': 'not closed'})
         status, tag = self.volume.stat('f'), self.volume.get_xattr('f', 'user.tag')
         self.assertEqual((status.uid, status.gid, status.mode & 0o777, tag), (5, 6, 0o600, b'red'))
+
+    def test_a_transaction_writes_through_a_link_and_drops_no_acl(self) -> None:
+        self.create('d/f')
+        self.volume.symlink('d/f', 'link')
+        with self.fs.transaction:
+            self.fs.pipe_file(*self.at('link'), b'new')
+        self.assertEqual(self.volume.read_text('d/f'), 'new')
+        run('setfacl', '-m', 'u:5:---', self.mounted().path / 'd/f')
+        with self.assertRaisesRegex(metaring.Unsupported, 'ACL'), self.fs.transaction:
+            self.fs.pipe_file(*self.at('d/f'), b'newer')
+        self.assertEqual(self.volume.listdir('d'), ['f'])
+
+    def test_get_and_put_copy_a_nested_link_to_a_directory_as_a_link(self) -> None:
+        self.create('d/real/f')
+        self.volume.symlink('real', 'd/link')
+        local = self.directory / 'local'
+        self.fs.get(*self.at('d'), str(local), recursive=True)
+        self.fs.put(str(local), *self.at('e'), recursive=True)
+        self.assertEqual((os.readlink(local / 'link'), self.volume.lstat('e/link').symlink_target),
+                         ('real', 'real'))
+        self.fs.get(*self.at('d/link'), f'{local}/named', recursive=True)
+        self.assertEqual(((local / 'named').is_symlink(), os.listdir(local / 'named')),
+                         (False, ['f']))
+
+    def test_setitems_creates_parents(self) -> None:
+        self.fs.get_mapper(self.name).setitems({'a/0': b'x', 'b/0': b'y'})
+        self.assertEqual(self.files(), {'a/0': 'x', 'b/0': 'y'})
+
+    def test_a_conditional_write_notices_an_update_between_its_pieces(self) -> None:
+        def write_and_interfere(calls: VolumeCalls, path: bytes, data: bytes, **how: Any) -> Any:
+            written = write(calls, path, data, **how)
+            if how.get('replace'):
+                write(calls, path, b'other', replace=True)
+            return written
+        self.create('f')
+        write, content = VolumeCalls.write, os.urandom(1_200_000)
+        self.volume.write_bytes('f', content, if_version=self.volume.stat('f').version)
+        self.assertTrue(self.volume.read_bytes('f') == content)
+        with mock.patch.object(VolumeCalls, 'write', write_and_interfere):
+            self.assertRaises(metaring.Stale, self.volume.write_bytes, 'f', content,
+                              if_version=self.volume.stat('f').version)
+        self.assertEqual(self.volume.read_text('f'), 'other')
 
     def test_an_offset_is_not_applied_to_another_file(self) -> None:
         def replace_and_read(*arguments: Any) -> bytes:

@@ -35,6 +35,12 @@ class Targets:
             raise InvalidArgument(f'{source!r} would overwrite {target!r}, the copy of {first!r}')
 
 
+def named_paths(fs: Any, sources: Any) -> set[str]:
+    """Links to directories are followed only if they are among these."""
+    named = [sources] if isinstance(sources, (str, os.PathLike)) else sources
+    return {fs._strip_protocol(each).rstrip('/') for each in named}
+
+
 def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recursive: bool,
                 maxdepth: int | None) -> Pairs | None:
     """Each source with its target, in the caller's order. None if fsspec can expand the paths."""

@@ -24,14 +24,15 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 
 from .client import Client
 from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
-                     NotFound, Stale, TooManyLinks)
-from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs
+                     NotFound, Stale, TooManyLinks, Unsupported)
+from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs, named_paths
 from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
 from .volume import Volume
 from .volume_calls import encoded
 from .volume_errors import about_path
+from .volume_file import behind_links
 from .volume_stat import NANOS, Stat
 
 # The errors that say that a path leads to no file. After any other, the file may exist.
@@ -238,8 +239,7 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             arguments, on_error = arguments[:-1], arguments[-1]
         if arguments and arguments[0] is not None:
             options['maxdepth'] = arguments[0]
-        named = [path1] if isinstance(path1, (str, os.PathLike)) else path1
-        options.update(followed={self._strip_protocol(each) for each in named}, targets=Targets(),
+        options.update(followed=named_paths(self, path1), targets=Targets(),
                        missing_ok=recursive if on_error is None else on_error != 'raise')
         pairs = exact_pairs(self, path1, self, path2, recursive, options.get('maxdepth'))
         if pairs is None:
@@ -249,7 +249,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, *arguments: Any,
             **options: Any) -> None:
-        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets())
+        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets(),
+                       followed=named_paths(self, rpath))
         pairs = exact_pairs(self, rpath, _LOCAL, lpath, recursive, options.get('maxdepth'))
         if pairs is None:
             super().get(rpath, lpath, recursive, **options)
@@ -258,7 +259,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def put(self, lpath: Any, rpath: Any, recursive: bool = False, *arguments: Any,
             **options: Any) -> None:
-        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets())
+        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets(),
+                       followed=named_paths(_LOCAL, lpath))
         pairs = exact_pairs(_LOCAL, lpath, self, rpath, recursive, options.get('maxdepth'))
         if pairs is None:
             super().put(lpath, rpath, recursive, **options)
@@ -266,12 +268,21 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             copy_pairs(self.put_file, pairs, **options)
 
     def get_file(self, rpath: str, lpath: Any = None, *arguments: Any,
-                 targets: Targets | None = None, **options: Any) -> None:
+                 targets: Targets | None = None, followed: Container[str] | None = None,
+                 **options: Any) -> None:
         """A failed read leaves the local path as it was."""
         options.update(zip(('callback', 'outfile'), arguments))
-        if (not isinstance(lpath, (str, os.PathLike)) or options.get('outfile') is not None
-                or self.isdir(rpath)):
+        if not isinstance(lpath, (str, os.PathLike)) or options.get('outfile') is not None:
             super().get_file(rpath, lpath, **options)
+            return
+        if self.isdir(rpath):
+            volume, inside = self.locate(rpath)
+            link = volume.lstat(inside).symlink_target
+            if not link or followed is None or self._strip_protocol(rpath) in followed:
+                os.makedirs(lpath, exist_ok=True)
+            elif not os.path.islink(lpath) or os.readlink(lpath) != link:
+                os.makedirs(os.path.dirname(lpath) or '.', exist_ok=True)
+                os.symlink(link, lpath)
             return
         if targets:
             targets.claim(rpath, os.fspath(lpath))
@@ -279,8 +290,16 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             super().get_file(rpath, file, **options)
 
     def put_file(self, lpath: str, rpath: str, *arguments: Any, targets: Targets | None = None,
-                 **options: Any) -> None:
+                 followed: Container[str] | None = None, **options: Any) -> None:
         """With mode 'create', only one of several concurrent callers succeeds."""
+        if (followed is not None and lpath not in followed and os.path.islink(lpath)
+                and os.path.isdir(lpath)):
+            volume, inside = self.locate(rpath)
+            link = os.readlink(lpath)
+            if not self.lexists(rpath) or volume.lstat(inside).symlink_target != link:
+                volume.makedirs(posixpath.dirname(inside), exist_ok=True)
+                volume.symlink(link, inside)
+            return
         if targets and not os.path.isdir(lpath):
             targets.claim(lpath, rpath)
         exclusive = options.pop('mode', None) == 'create'
@@ -411,6 +430,7 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
                     error = Exists('file exists')
                     error.errno = errno.EEXIST
                     raise about_path(error, encoded(self._final))
+                self._final = behind_links(self._volume.lstat, self._final)
                 self._inside = temporary_beside(self._final)
         self._file: Any = self._volume.open(self._inside, mode, buffering=0)
         self._write_error: BaseException | None = None
@@ -434,6 +454,10 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
         for name in volume.list_xattr(self._final):
             if name.startswith('user.'):
                 volume.set_xattr(self._inside, name, volume.get_xattr(self._final, name))
+        if _acl_of(volume, self._final) != _acl_of(volume, self._inside):
+            self.discard()
+            raise Unsupported(f'a transaction cannot keep the ACL of {self._final!r}; write the '
+                              'file outside one')
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         self._file.seek(start)
@@ -471,6 +495,11 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
     def discard(self) -> None:
         if self._inside != self._final:
             self._volume.unlink(self._inside, missing_ok=True)
+
+
+def _acl_of(volume: Volume, path: str) -> bytes | None:
+    name = 'system.posix_acl_access'
+    return volume.get_xattr(path, name) if name in volume.list_xattr(path) else None
 
 
 def _details(name: str, status: Stat, volume: Volume, inside: str,

@@ -49,6 +49,10 @@ class MetaringMap(FSMap):  # type: ignore[misc]
                     found[key] = error
         return found
 
+    def setitems(self, values_dict: dict[str, Any]) -> None:
+        """Creates missing parents, as the assignment of one key does."""
+        self.update(values_dict)
+
     def __contains__(self, key: str) -> bool:
         """A cache would answer False after any error."""
         fs, path = _unwrapped(self.fs, self._key_to_str(key))

@@ -260,7 +260,12 @@ class Volume(VolumeSearch):
         name, view = encoded(path), memoryview(data).cast('B')
         status = write_or_create(self._calls, name, bytes(view[:WRITE_BYTES_MAX]), replace=True,
                                  if_version=if_version)
-        if len(view) > WRITE_BYTES_MAX:
+        if if_version is not None:  # no other update may come between the pieces
+            for offset in range(WRITE_BYTES_MAX, len(view), WRITE_BYTES_MAX):
+                version = (status or self._calls.stat(name)).version
+                status = self._calls.write(name, bytes(view[offset:offset + WRITE_BYTES_MAX]),
+                                           offset=offset, if_version=version)
+        elif len(view) > WRITE_BYTES_MAX:
             with VolumeFile(self._calls, name, 'r+', status) as file:
                 file.seek(WRITE_BYTES_MAX)
                 file.write(view[WRITE_BYTES_MAX:])

@@ -10,6 +10,7 @@ import contextlib
 import io
 import os
 import posixpath
+from collections.abc import Callable
 from typing import Any
 
 from .errors import (Conflict, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
@@ -51,6 +52,19 @@ def _create_through_links(calls: VolumeCalls, path: bytes) -> None:
         if not found.is_symlink():
             return
         path = posixpath.join(posixpath.dirname(path), encoded(found.symlink_target or ''))
+
+
+def behind_links(lstat: Callable[[str], Stat], path: str) -> str:
+    """The path that a chain of symbolic links ends at. It need not exist."""
+    for _ in range(_SYMLINKS_MAX + 1):
+        try:
+            found = lstat(path)
+        except NotFound:
+            return path
+        if not found.is_symlink():
+            return path
+        path = posixpath.join(posixpath.dirname(path), found.symlink_target or '')
+    raise about_path(TooManyLinks('too many levels of symbolic links'), encoded(path))
 
 
 class VolumeFile(io.RawIOBase):
