@@ -95,6 +95,7 @@ class OldCopy(RepairTest):
     def test_a_sole_replica_stops_although_every_peer_has_restarted(self):
         self.start_cluster()
         self.client.keyspace_create('sole', replicas=1)
+        self.kvctl('cluster', 'wait')
         self.cluster.classes = None
         self.keyspace = self.client.keyspace('sole')
         self.put_all('old', count=FEW)

@@ -10,6 +10,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/clock.h"
+#include "kvnode/findings/leader_findings.h"
 
 namespace metaring::ctl {
 namespace {
@@ -50,6 +51,20 @@ Status AskFacts(client::RemoteCluster& node, findings::NodeFacts& to) {
 Status AskOne(const client::RemoteOptions& options, size_t index, const AskNode& ask) {
   ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(options));
   return ask(index, *cluster);
+}
+
+std::vector<findings::NodeFacts> GatherFacts(const client::RemoteOptions& options,
+                                             const client::ClusterMap& map) {
+  const auto nodes = NodesOf(map);
+  std::vector<findings::NodeFacts> facts(nodes.size());
+  const auto outcomes = AskNodes(options, map, nodes, [&](size_t i, client::RemoteCluster& node) {
+    return AskFacts(node, facts[i]);
+  });
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    facts[i].node = nodes[i];
+    if (!outcomes[i]) facts[i].error = outcomes[i].error();
+  }
+  return facts;
 }
 
 }  // namespace
@@ -128,16 +143,13 @@ std::vector<Status> AskNodes(const client::RemoteOptions& of_cluster, const clie
 
 std::vector<findings::NodeFacts> FactsOf(const client::RemoteOptions& options,
                                          const client::ClusterMap& map) {
-  const auto nodes = NodesOf(map);
-  std::vector<findings::NodeFacts> facts(nodes.size());
-  const auto outcomes = AskNodes(options, map, nodes, [&](size_t i, client::RemoteCluster& node) {
-    return AskFacts(node, facts[i]);
-  });
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    facts[i].node = nodes[i];
-    if (!outcomes[i]) facts[i].error = outcomes[i].error();
+  constexpr std::chrono::seconds kElectionWaitMax{5};
+  constexpr std::chrono::milliseconds kAskAgainAfter{250};
+  const auto end = std::chrono::steady_clock::now() + kElectionWaitMax;
+  for (;; std::this_thread::sleep_for(kAskAgainAfter)) {
+    std::vector<findings::NodeFacts> facts = GatherFacts(options, map);
+    if (!LeaderFinding(map, facts) || std::chrono::steady_clock::now() >= end) return facts;
   }
-  return facts;
 }
 
 }  // namespace metaring::ctl

@@ -47,7 +47,7 @@ std::vector<Status> AskEach(const std::vector<Result<client::RemoteOptions>>& to
 std::vector<Status> AskNodes(const client::RemoteOptions& of_cluster, const client::ClusterMap& map,
                              const std::vector<client::ClusterNode>& nodes, const AskNode& ask);
 
-// What each node of the map says, by id, with its settings.
+// What each node of the map says, by id, with its settings. It waits briefly for elections.
 std::vector<findings::NodeFacts> FactsOf(const client::RemoteOptions& options,
                                          const client::ClusterMap& map);
 

@@ -12,6 +12,7 @@
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/findings/cluster_findings.h"
 #include "kvnode/findings/eventual_health_findings.h"
+#include "kvnode/findings/leader_findings.h"
 #include "kvnode/findings/node_facts.h"
 
 namespace metaring::ctl {
@@ -29,6 +30,7 @@ class StatusReport {
         nodes_(std::move(nodes)),
         seen_(SeenOf(nodes_)),
         findings_(ClusterFindings(nodes_)) {
+    if (auto leader = LeaderFinding(map_, nodes_)) findings_.push_back(*std::move(leader));
     AddEventualHealth(map_, nodes_, findings_);
   }
 

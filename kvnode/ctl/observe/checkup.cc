@@ -17,6 +17,7 @@
 #include "kvnode/findings/cluster_findings.h"
 #include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/findings/keyspace_findings.h"
+#include "kvnode/findings/leader_findings.h"
 
 namespace metaring::ctl {
 namespace {
@@ -216,6 +217,9 @@ std::vector<Finding> FindingsOf(const Checkup& checkup) {
   AddMounts(checkup, findings);
   AddVersions(checkup, findings);
   if (checkup.map) {
+    if (auto leader = LeaderFinding(*checkup.map, checkup.nodes)) {
+      findings.insert(findings.begin(), *std::move(leader));
+    }
     AddEventualHealth(*checkup.map, checkup.nodes, findings);
     AddReplicas(checkup, findings);
     if (auto ring = RingFinding(checkup.map->ring_size, checkup.nodes.size())) {
