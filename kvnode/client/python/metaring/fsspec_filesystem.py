@@ -280,7 +280,7 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             link = volume.lstat(inside).symlink_target
             if not link or followed is None or self._strip_protocol(rpath) in followed:
                 os.makedirs(lpath, exist_ok=True)
-            elif not os.path.islink(lpath) or os.readlink(lpath) != link:
+            elif not os.path.islink(lpath) or os.readlink(os.fspath(lpath)) != link:
                 os.makedirs(os.path.dirname(lpath) or '.', exist_ok=True)
                 os.symlink(link, lpath)
             return
