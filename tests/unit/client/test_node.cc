@@ -372,7 +372,8 @@ void TestNode::AddCluster() {
     status.leaders = 64;
     return ToWire(status);
   });
-  Add(kSlotStatus, [](wire::SlotStatusRequest&& request) -> Result<wire::SlotStatusReply> {
+  Add(kSlotStatus, [this](wire::SlotStatusRequest&& request) -> Result<wire::SlotStatusReply> {
+    RETURN_IF_ERROR(store().OpenEncoded(request.target.keyspace));
     SlotStatus status;
     status.slot = SlotId(static_cast<uint16_t>(request.key.size()));
     status.role = ReplicaRole::kLeader;

@@ -93,6 +93,7 @@ TEST_F(RemoteAdminTest, AFoundationWhoseReplyIsLostIsUnknownAndNotRepeated) {
 
 TEST_F(RemoteAdminTest, AsksANodeForItsStatusAndThatOfASlot) {
   EXPECT_EQ(admin_.GetNodeStatus(Soon())->leaders, 64U);
+  ASSERT_TRUE(node_.store().Create("ks", {}));
   const auto slot = admin_.GetSlotStatus("ks", "abc", Soon());
   ASSERT_TRUE(slot);
   EXPECT_EQ(slot->slot, SlotId(3));
