@@ -12,7 +12,7 @@
 namespace metaring::placement {
 
 Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
-  bool any = lost.empty();
+  bool any = false;
   for (const NodeId id : lost) {
     const ClusterNode* const node = FindNode(map, id);
     if (node == nullptr) {

@@ -235,11 +235,14 @@ void Core::LogDamaged(RepairId damage, LogIndex first_lost) {
 }
 
 void Core::RolledBack(RepairId damage) {
-  if (configuration().voters() == 1) {  // no leader could repair it
+  // No majority exists without this replica, so none could repair it. With two voters the other one
+  // has every committed entry, and knows of every election.
+  const size_t voters = configurations_.latest().voters();
+  if (voters == 1 || voters == 2) {
     damage_ = damage;
     return;
   }
-  if (configuration().voters() != 2 || damage != host_->rollback_damage) forgot_ = true;
+  forgot_ = true;
   LogDamaged(damage, Next(log_.last_index()));
 }
 
