@@ -329,6 +329,15 @@ class Fsspec(FilesTest):
         self.assertEqual(((local / 'named').is_symlink(), os.listdir(local / 'named')),
                          (False, ['f']))
 
+    def test_a_link_that_a_pattern_matches_is_not_written_through(self) -> None:
+        self.create('keep/f', 't/other')
+        self.volume.symlink('../keep', 't/link')
+        (self.directory / 'keep').mkdir()
+        (self.directory / 'keep/f').write_text('local')
+        self.fs.get(*self.at('t/*'), f'{self.directory}/out/', recursive=True)
+        self.assertEqual((self.directory / 'keep/f').read_text(), 'local')
+        self.assertEqual((self.directory / 'out/link/f').read_text(), 'keep/f')
+
     def test_setitems_creates_parents(self) -> None:
         self.fs.get_mapper(self.name).setitems({'a/0': b'x', 'b/0': b'y'})
         self.assertEqual(self.files(), {'a/0': 'x', 'b/0': 'y'})

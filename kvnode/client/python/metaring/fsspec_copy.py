@@ -36,9 +36,11 @@ class Targets:
 
 
 def named_paths(fs: Any, sources: Any) -> set[str]:
-    """Links to directories are followed only if they are among these."""
+    """Links to directories are followed only if they are among these. fsspec enters a link that a
+    pattern matches, so the files below it would be written through a copy of that link."""
     named = [sources] if isinstance(sources, (str, os.PathLike)) else sources
-    return {fs._strip_protocol(each).rstrip('/') for each in named}
+    paths = {fs._strip_protocol(each).rstrip('/') for each in named}
+    return paths | {match for path in paths if has_magic(path) for match in fs.glob(path)}
 
 
 def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recursive: bool,
