@@ -439,6 +439,11 @@ class Fsspec(FilesTest):
         self.fs.rm(self.at('a[1]', 'd[1]'), recursive=True)
         self.assertEqual(self.files(), {'a1': 'a1', 'copy': 'a[1]', 'd1/f': 'd1/f'})
 
+    def test_a_name_that_is_an_invalid_pattern_is_copied(self) -> None:
+        self.create('[z-a]')
+        self.fs.copy(*self.at('[z-a]', 'copy'))
+        self.assertEqual(self.volume.read_text('copy'), '[z-a]')
+
     def test_a_pattern_with_a_final_slash_matches_only_directories(self) -> None:
         self.create('file', 'd/f', 'e/f')
         self.fs.mv(f'{self.name}/[ef]*/', self.at('d')[0], recursive=True)

@@ -40,7 +40,8 @@ def named_paths(fs: Any, sources: Any) -> set[str]:
     pattern matches, so the files below it would be written through a copy of that link."""
     named = [sources] if isinstance(sources, (str, os.PathLike)) else sources
     paths = {fs._strip_protocol(each).rstrip('/') for each in named}
-    return paths | {match for path in paths if has_magic(path) for match in fs.glob(path)}
+    patterns = (path for path in paths if has_magic(path) and not fs.exists(path))
+    return paths | {match for pattern in patterns for match in fs.glob(pattern)}
 
 
 def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recursive: bool,
