@@ -938,7 +938,7 @@ struct RecoveryOrder {
 // Orders that do not apply are skipped: list the replicas again to see the result. CONFLICT: a lost
 // node is alive, or an order for a slot came before the lost nodes were fenced.
 struct ClusterRecoverRequest {
-  1: optional list<i64> lost      // node ids; at least one
+  1: optional list<i64> lost      // node ids; empty if only data was lost
   2: optional list<RecoveryOrder> orders  // at most 2048
   3: optional bool fence          // after the orders, mark the lost nodes as removed in the map
   4: optional bool settle         // then resolve prepared transactions in the slots led here

@@ -39,8 +39,7 @@ Bytes GetIfIntact(Journal& journal, ByteView key) {
 
 void RollbackWatch::Start() {
   opened_ = context_.journal.durable();
-  if (!OwnMark()) return;
-  RecordStart();
+  if (OwnMark()) RecordStart();
   for (const auto& [node, is_out] : context_.layout->members()) {
     if (node != context_.self && !is_out) awaited_.insert(node);
   }

@@ -8,7 +8,8 @@
 // its replicas are unfilled.
 //
 // After a start, a node serves nothing until each reachable peer has accepted its mark, for at most
-// half of the request timeout. All of this needs cluster version 3.
+// half of the request timeout. Marks need cluster version 3. A node of version 2 waits too, since
+// it may be a copy from before the upgrade.
 #ifndef METARING_KVNODE_EVENTUAL_ROLLBACK_H_
 #define METARING_KVNODE_EVENTUAL_ROLLBACK_H_
 

@@ -12,7 +12,7 @@
 namespace metaring::placement {
 
 Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
-  bool any = false;
+  bool any = lost.empty();
   for (const NodeId id : lost) {
     const ClusterNode* const node = FindNode(map, id);
     if (node == nullptr) {

@@ -235,14 +235,11 @@ void Core::LogDamaged(RepairId damage, LogIndex first_lost) {
 }
 
 void Core::RolledBack(RepairId damage) {
-  // No majority exists without this replica, so none could repair it. With two voters the other one
-  // has every committed entry, and knows of every election.
-  const size_t voters = configurations_.latest().voters();
-  if (voters == 1 || voters == 2) {
+  if (configuration().voters() == 1) {  // no leader could repair it
     damage_ = damage;
     return;
   }
-  forgot_ = true;
+  if (configuration().voters() != 2 || damage != host_->rollback_damage) forgot_ = true;
   LogDamaged(damage, Next(log_.last_index()));
 }
 

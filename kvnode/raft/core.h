@@ -253,6 +253,7 @@ class Core {
   bool IsElectable() const;
   bool MayCampaign() const;
   bool SoleVoter() const;
+  bool VotesDespiteDamage() const;
   bool Bound() const;
   bool LeaderLeaves() const;
   bool LeaderSupported(NodeId candidate) const;

@@ -28,13 +28,19 @@ bool Core::IsElectable() const {
 }
 
 bool Core::MayCampaign() const {
-  if (stopped_ || (host_->holds_sole_voters && SoleVoter())) return false;
+  if (stopped_ || (host_->holds_small_groups && configuration().voters() <= 2)) return false;
   return !damaged_ && !outside_ && IsElectable() && !(following_ && following_->installs()) &&
          log_.HasRoomFor(Term(term().value() + 1));
 }
 
 bool Core::SoleVoter() const {
   return configurations_.latest().IsVoter(host_->self) && configurations_.latest().voters() == 1;
+}
+
+// The other of two voters has every committed entry and knows of every election, but cannot be
+// elected alone. If it is an old copy too, neither campaigns.
+bool Core::VotesDespiteDamage() const {
+  return !forgot_ && damage_ == host_->rollback_damage && configuration().voters() == 2;
 }
 
 bool Core::Bound() const {
@@ -231,7 +237,7 @@ Dropped Core::OnVoteRequest(const Message& message, const VoteRequest& request) 
     following_->promised = SupportEpoch();
     Pending().role_changed = true;
   }
-  if (damaged_) return Dropped::kDamaged;
+  if (damaged_ && !VotesDespiteDamage()) return Dropped::kDamaged;
   const bool up_to_date = log_.IsUpToDate(request.last_index, request.last_term);
   if (request.pre_vote) {
     Send(candidate, up_to_date ? message.term : term(), VoteReply{true, up_to_date});

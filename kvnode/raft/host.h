@@ -38,8 +38,10 @@ struct Host {
   // Whether candidates choose terms with an id (term.h). Every node of the cluster must support it.
   bool uses_term_ids = false;
   uint64_t term_seed = 0;  // of those ids; it differs in each process
-  // While it is set, the only voter of a group does not campaign.
-  bool holds_sole_voters = false;
+  // While it is set, the voters of a group of one or two do not campaign.
+  bool holds_small_groups = false;
+  // The damage that the replicas got when the node last learned that it runs on an old copy.
+  RepairId rollback_damage{};
 };
 
 }  // namespace metaring::raft

@@ -25,7 +25,7 @@ int Wrong(const std::string& message) {
   return kExitUsage;
 }
 
-int Run(const std::string& config_file, bool only_check, bool gives_up, bool accepts_old_copies) {
+int Run(const std::string& config_file, bool only_check, bool gives_up) {
   auto loaded = metaring::server::LoadConfig(config_file);
   if (!loaded) return Wrong(loaded.error().message);
   if (only_check) {
@@ -36,7 +36,6 @@ int Run(const std::string& config_file, bool only_check, bool gives_up, bool acc
     return 0;
   }
   loaded->config.gives_up_lost_slots = gives_up;
-  loaded->config.accepts_old_copies = accepts_old_copies;
   std::error_code ignored;
   loaded->config.restart_command = {std::filesystem::read_symlink("/proc/self/exe", ignored),
                                     "--config", config_file};
@@ -53,7 +52,6 @@ int main(int argc, char** argv) {
   bool only_check = false;
   bool sample = false;
   bool gives_up = false;
-  bool accepts_old_copies = false;
   app.set_version_flag("--version", metaring::server::kSoftware);
   app.add_option("--config", config_file,
                  "Configuration file (TOML); conf.d/*.toml next to it is read too");
@@ -63,8 +61,6 @@ int main(int argc, char** argv) {
   app.add_flag(
       "--give-up-lost-slots", gives_up,
       "Recreate, empty, the slots whose only replica this node lost; read kvnode(8) first");
-  app.add_flag("--accept-old-copies", accepts_old_copies,
-               "Continue from restored data directories of different ages; read kvnode(8) first");
   app.footer(
       "Signals: SIGHUP reloads the certificates and the configuration. SIGTERM drains and exits.\n"
       "Exit status: 0 success, 1 failure, 2 usage or configuration error, 70 disk failure.");
@@ -78,5 +74,5 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (config_file.empty()) return Wrong("--config FILE is required; see --help");
-  return Run(config_file, only_check, gives_up, accepts_old_copies);
+  return Run(config_file, only_check, gives_up);
 }

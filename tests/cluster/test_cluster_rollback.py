@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that starts from an old copy of its data directory."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from cluster_harness import LEADERS, metaring
 from harness import main, wait_until
 from repair_harness import RepairTest, copy_directory, restore_directory, set_aside, value_of
@@ -76,12 +78,6 @@ class OldCopy(RepairTest):
         self.assert_all(count=FEW)
         self.await_verified()
 
-    def restart_all(self, *options):
-        for node in self.nodes:
-            node.stop()
-        for node in self.nodes:
-            node.start(*options)
-
     def copy_and_go_on(self, nodes):
         """Every node has stored a mark of each of `nodes` that its copy does not reach."""
         for node in nodes:
@@ -116,28 +112,30 @@ class OldCopy(RepairTest):
         self.assertGreater(failures, 0)
         self.kvctl('status', status=1)
 
-    def test_a_majority_of_old_copies_serves_once_they_are_accepted(self):
-        self.start_cluster()
-        self.put_all(count=FEW)
-        self.copy_and_go_on(self.nodes[1:])
-        for node in self.nodes:
-            node.stop()
-        self.nodes[0].start()
-        for node in self.nodes[1:]:
-            restore_directory(node)
-            node.start()
-            node.await_said('older copy')
-        with self.assertRaises(metaring.Error):
-            self.keyspace.get('key-0', timeout=3)
-        self.restart_all('--accept-old-copies')
-
-        def is_verified():  # the old copies may have elected a leader without node 1
-            self.kvctl('cluster', 'resolve', '--keep', 1, '--yes', status=None)
-            return self.kvctl('cluster', 'verify', status=None).returncode == 0
-        wait_until(is_verified, 'all replicas are equal')
-        self.assert_all(count=FEW)
-        self.restart_all()
+    def test_a_copy_from_before_the_upgrade_returns_no_old_value(self):
+        self.start_cluster(version=2)
+        self.client.keyspace_create('strong', replicas=1)
+        self.kvctl('keyspace', 'create', 'lww', '--mode', 'eventual', '--replicas', 1)
+        self.kvctl('cluster', 'wait')
+        keys = [(name, f'key-{number}') for name in ('strong', 'lww') for number in range(FEW)]
+        for key in keys:
+            self.client.put(*key, 'old')
+        node = self.nodes[0]
+        node.stop()
+        copy_directory(node)
+        node.start()
+        wait_until(lambda: self.kvctl('cluster', 'upgrade', '--yes', status=None).returncode == 0,
+                   'the cluster is upgraded')
+        for key in keys:
+            self.client.put(*key, 'new')
         self.await_verified()
+        node.kill()
+        restore_directory(node)
+        node.start()
+        with self.cluster.client(timeout=2) as client, ThreadPoolExecutor(len(keys)) as pool:
+            reads = [pool.submit(client.get, *key) for key in keys]
+        self.assertNotIn(b'old', [read.result() for read in reads if not read.exception()])
+        self.assertTrue(any(read.exception() for read in reads))
 
 
 class Diverged(RepairTest):

@@ -121,7 +121,7 @@ wire::ClusterRecoverRequest ToWire(const RecoveryStep& step) {
 }
 
 Result<RecoveryStep> FromWire(const wire::ClusterRecoverRequest& from) {
-  if (from.lost.empty()) return Wrong("lost", "missing");
+  if (!from.__isset.lost) return Wrong("lost", "missing");
   if (from.orders.size() > kRecoveryOrdersMax) {
     return Wrong("orders", "the limit is " + std::to_string(kRecoveryOrdersMax));
   }

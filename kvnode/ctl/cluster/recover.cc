@@ -33,13 +33,14 @@ struct RecoverArguments {
 
 Result<std::vector<NodeId>> ParseLostIds(std::string_view list) {
   std::vector<NodeId> ids;
+  if (list == "none") return ids;
   for (const std::string_view item : SplitAtCommas(list)) {
     uint64_t id = 0;
     const auto [stop, error] = std::from_chars(item.data(), item.data() + item.size(), id);
     if (error != std::errc() || stop != item.data() + item.size() || id < 1 || id > INT64_MAX) {
-      return Fail(
-          ErrorCode::kInvalidArgument,
-          fmt::format("--lost: \"{}\" is not a node id; use a list such as 2,3", Escaped(item)));
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("--lost: \"{}\" is not a node id; use a list such as 2,3, or none",
+                              Escaped(item)));
     }
     ids.emplace_back(id);
   }
@@ -144,14 +145,29 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
   return text;
 }
 
-Status ConfirmRecovery() {
+Status CheckNeed(const RecoveryPlan& plan, const std::vector<NodeId>& lost) {
+  if (plan.without_majority + plan.stopped > 0) return {};
+  if (lost.empty()) {
+    if (!plan.orders.empty()) return {};
+    return Fail(ErrorCode::kConflict,
+                "every group has a majority of intact replicas, so there is nothing to recover");
+  }
+  if (plan.stranded > 0 || plan.map_loss != Loss::kNone) return {};
+  return Fail(ErrorCode::kConflict,
+              "every group still has a majority, and no eventual slot needs the lost nodes, so "
+              "there is nothing to recover; use `kvctl cluster remove ID` to replace the "
+              "replicas of a dead node");
+}
+
+Status ConfirmRecovery(const std::vector<NodeId>& lost) {
   if (::isatty(STDIN_FILENO) == 0) {
     return Fail(
         ErrorCode::kInvalidArgument,
         "recovery can lose acknowledged writes and cannot be undone; pass --yes to confirm");
   }
   std::fflush(stdout);
-  std::cerr << "\nThe lost nodes will be fenced for ever. This cannot be undone.\n"
+  std::cerr << (lost.empty() ? "\n" : "\nThe lost nodes will be fenced for ever. ")
+            << "This cannot be undone.\n"
                "Type \"recover\" to continue: ";
   std::string answer;
   if (std::getline(std::cin, answer) && answer == "recover") return {};
@@ -174,23 +190,23 @@ Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArgument
     if (as_json) RETURN_IF_ERROR(PrintJson(report));
     return kExitOk;
   }
-  if (plan.without_majority + plan.stopped + plan.stranded == 0 && plan.map_loss == Loss::kNone) {
-    return Fail(ErrorCode::kConflict,
-                "every group still has a majority, and no eventual slot needs the lost nodes, so "
-                "there is nothing to recover; use `kvctl cluster remove ID` to replace the "
-                "replicas of a dead node");
-  }
+  RETURN_IF_ERROR(CheckNeed(plan, lost));
   // A later run cannot reconstruct the report, so it must not depend on this run's success.
   if (as_json) std::cerr << RecoveryText(survey, lost, plan);
-  if (!args.yes) RETURN_IF_ERROR(ConfirmRecovery());
+  if (!args.yes) RETURN_IF_ERROR(ConfirmRecovery(lost));
   say("\n");
   ASSIGN_OR_RETURN(const uint64_t settled,
                    RunRecovery(cluster, lost, [&](const std::string& line) { say(line + "\n"); }));
-  say(fmt::format(
-      "Recovered: every slot has a leader. Prepared transactions resolved: {}.\n"
-      "Never start the lost nodes on their old data directories. Next, take a backup, check each\n"
-      "volume that may have lost writes, and add new nodes with new ids (`kvctl cluster add`).\n",
-      settled));
+  say(fmt::format("Recovered: every slot has a leader. Prepared transactions resolved: {}.\n",
+                  settled));
+  if (lost.empty()) {
+    say("Next, take a backup, and check each volume that may have lost writes.\n");
+  } else {
+    say("Never start the lost nodes on their old data directories. Next, take a backup, check "
+        "each\n"
+        "volume that may have lost writes, and add new nodes with new ids (`kvctl cluster "
+        "add`).\n");
+  }
   if (plan.stranded > 0) {
     say("Eventual slots are now being rebuilt. `kvctl doctor` names any that need a further "
         "step.\n");
@@ -207,12 +223,15 @@ Command DeclareRecover(CLI::App& group) {
   CLI::App* app = AddCommand(group, "recover", "Revive a cluster that has lost its majority");
   auto args = std::make_shared<RecoverArguments>();
   DeclareClusterOptions(*app, args->store);
-  AddOption(*app, "--lost", args->lost, "ID[,ID...]: the nodes that are gone for good")->required();
+  AddOption(*app, "--lost", args->lost, "ID[,ID...]: the nodes that are gone for good, or none")
+      ->required();
   AddFlag(*app, "--dry-run", args->dry_run, "Report what may be lost and change nothing");
   AddFlag(*app, "--yes", args->yes, "Do not ask for confirmation");
   app->footer(
       "Use this only if the lost nodes cannot be brought back: it can lose acknowledged writes.\n"
       "Every other node must be running. The lost node ids are fenced for ever.\n"
+      "With --lost none, it revives the slots of which too many replicas were wiped or rolled "
+      "back.\n"
       "If the command is interrupted, run it again.");
   return {app, [args] {
             const auto lost = ParseLostIds(args->lost);

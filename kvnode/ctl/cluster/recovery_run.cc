@@ -12,6 +12,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/findings/eventual_health_findings.h"
+#include "kvnode/placement/fence.h"
 
 namespace metaring::ctl {
 namespace {
@@ -157,13 +158,17 @@ class RecoveryRun {
       : options_(options), lost_(lost), survey_(std::move(survey)) {}
 
   Result<uint64_t> Run(const std::function<void(const std::string&)>& progress) {
+    const int64_t fenced_epoch = survey_.map.epoch + placement::kFenceEpochSkip;
     std::string state;
     auto latest = RecoveryClock::now();
     for (;;) {
       RETURN_IF_ERROR(RefreshSurvey(options_, lost_, survey_));
       RecoveryPlan plan = PlanRecovery(survey_.map, lost_, survey_.survivors);
       std::string now;
-      if (!MembersWhere(survey_.map, lost_, true).empty()) {
+      if (lost_.empty() && survey_.map.epoch < fenced_epoch) {
+        now = "recording the recovery in the cluster map";
+        Send(FencingSteps(plan, previous_, lost_));
+      } else if (!MembersWhere(survey_.map, lost_, true).empty()) {
         now = "fencing the lost nodes";
         Send(FencingSteps(plan, previous_, lost_));
       } else if (plan.without_leader > 0) {

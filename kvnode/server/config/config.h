@@ -23,9 +23,8 @@ namespace metaring::server {
 
 // The values here are the defaults. Meanings and limits: config_table.cc.
 struct Config {
-  // Command-line options, which last for one run of the process.
-  bool gives_up_lost_slots = false;  // Member::GiveUpLost
-  bool accepts_old_copies = false;   // strong::IntegrityOptions
+  // Of the command line alone, for one life of the process: Member::GiveUpLost.
+  bool gives_up_lost_slots = false;
   // How the process executes itself again (member/damaged_store.h); empty: it does not.
   std::vector<std::string> restart_command;
 

@@ -290,7 +290,11 @@ void EventualNode::Tick(int64_t now_ns) {
 }
 
 void EventualNode::Publish(EventualSummary summary) {
-  if (summary.counters.slots_given_up > this->summary().counters.slots_given_up) {
+  // The operator stops the node at this message, so it waits for the last slot.
+  const auto reopened = [](const EventualSummary& of) {
+    return of.status && of.status->incoming > 0 ? 0 : of.counters.slots_given_up;
+  };
+  if (reopened(summary) > reopened(this->summary())) {
     LogWarn(kEventualLog,
             "{} eventual slots had too few intact replicas and now serve the data that is left "
             "(--give-up-lost-slots)",

@@ -44,7 +44,6 @@ strong::IntegrityOptions IntegrityOptionsOf(const Config& config, const cluster:
   options.scrub_interval_ns = config.scrub_interval_seconds * 1'000'000'000;
   options.scrub_bytes_per_second = static_cast<uint64_t>(config.scrub_bytes_per_second);
   options.disk_probe_ns = kDiskProbeNanos;
-  options.accepts_old_copies = config.accepts_old_copies;
   return options;
 }
 

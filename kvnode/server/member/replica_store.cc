@@ -128,6 +128,10 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
   // Less than a rank, so that those who try again stay in that order.
   options.raft.jitter_ticks = 1;
   options.integrity = IntegrityOptionsOf(config_, map);
+  // The engine starts before `map` is set.
+  if (state().map.version >= placement::kClusterVersion2) {
+    options.integrity.peers_take_part = [] { return true; };
+  }
   options.integrity.save_copy = [this](GroupId group) -> Status {
     RETURN_IF_ERROR(SaveReplica(*store_, config_.data_directory, group));
     return {};

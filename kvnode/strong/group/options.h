@@ -29,9 +29,6 @@ struct IntegrityOptions {
   int64_t scrub_interval_ns = 0;               // zero: no background scrub
   uint64_t scrub_bytes_per_second = 16 << 20;  // above zero
   int64_t disk_probe_ns = 0;  // an idle log is written this often, to notice a hang; zero: never
-  // The operator has restored the cluster from copies of different ages. The node forgets its
-  // peers' marks, and its replicas vote again if a rollback has cost them their votes.
-  bool accepts_old_copies = false;
 };
 
 // Bounds are of the whole engine, unless they say otherwise.

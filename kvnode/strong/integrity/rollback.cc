@@ -20,10 +20,9 @@ bool IsSameProcess(const LogMark& a, const LogMark& b) {
   return a.era == b.era && a.process == b.process && a.opened == b.opened;
 }
 
-// A new directory starts at a multiple of 2^32 (EngineOptions::numbers_from).
-bool IsLaterEraOfSameDirectory(uint64_t era, uint64_t earlier) {
-  constexpr int kDirectoryShift = 32 - kEraShift;
-  return era > earlier && era >> kDirectoryShift == earlier >> kDirectoryShift;
+bool VotesInPair(const Group& group, NodeId node) {
+  const raft::Configuration& members = group.core.configuration();
+  return members.voters() == 2 && members.IsVoter(node);
 }
 
 // A rollback causes the first damage of its era.
@@ -42,28 +41,35 @@ RollbackWatch::RollbackWatch(Shared& shared, SupportDriver& support,
       support_(support),
       stage_facts_(std::move(stage_facts)),
       campaign_(std::move(campaign)) {
-  shared.host.holds_sole_voters = true;
+  shared.host.holds_small_groups = true;
   own_.era = shared.node.incarnation >> kEraShift;
   own_.process = (shared.options.seed ^ static_cast<uint64_t>(shared.Now())) & INT64_MAX;
   own_.opened = own_.durable = shared.world.log.durable().value();
 }
 
 void RollbackWatch::Start() {
-  if (shared_.options.integrity.accepts_old_copies) AcceptOldCopies();
   shared_.UpdateTermIds();
   // The node may not have loaded its map yet, but its log shows the cluster version too.
   bool is_version_3 = shared_.host.uses_term_ids || !shared_.node.starts.empty();
-  bool needs_answers = false;
+  bool has_tails = false;
+  bool has_small_groups = false;
   for (auto& [id, group] : shared_.groups) {
     const raft::Configuration& members = group.core.configuration();
-    if (AwaitsRepairAfterRollback(shared_, group)) shared_.rolled_back = true;
+    if (AwaitsRepairAfterRollback(shared_, group)) {
+      shared_.rolled_back = true;
+      shared_.host.rollback_damage = std::max(shared_.host.rollback_damage, group.damage);
+    }
     is_version_3 = is_version_3 || raft::HasId(group.core.term());
-    if (shared_.tails.Add(group) || IsLastCopy(members, shared_.host.self)) needs_answers = true;
+    if (shared_.tails.Add(group)) has_tails = true;
+    if (members.voters() <= 2 && members.IsVoter(shared_.host.self)) has_small_groups = true;
   }
   std::set<NodeId> peers = OtherMembers();
   for (const auto& [peer, heard] : shared_.node.heard) unheard_.insert(peer);
   if (is_version_3) RecordStart();
-  if (!is_version_3 || !needs_answers || peers.empty()) return EndWait();
+  // A directory of version 2 may be a copy from before the upgrade.
+  const bool needs_answers =
+      (has_small_groups && shared_.ChecksAllowed()) || (has_tails && is_version_3);
+  if (!needs_answers || peers.empty()) return EndWait();
   shared_.awaited = std::move(peers);
   wait_ends_ns_ = shared_.Now() + kVerdictWaitNanos;
 }
@@ -78,34 +84,22 @@ std::set<NodeId> RollbackWatch::OtherMembers() const {
   return peers;
 }
 
-void RollbackWatch::AcceptOldCopies() {
-  shared_.node.heard.clear();
-  shared_.old_copies = OtherMembers();
-  size_t accepted = 0;
+// The process that repaired this node's replicas may itself turn out to run on an old copy. The
+// groups that have no third voter then wait for the operator.
+void RollbackWatch::CheckPartner(NodeId peer, const LogMark& mark) {
+  Partner& partner = partners_.try_emplace(peer, Partner{mark.process, mark.era}).first->second;
+  if (!shared_.rolled_back) partner = {mark.process, mark.era};
+  if (mark.process != partner.process || mark.era <= partner.era) return;
+  partner.era = mark.era;
   for (auto& [id, group] : shared_.groups) {
-    if (!AwaitsRepairAfterRollback(shared_, group) || group.diverged || group.incomplete) continue;
-    // An empty replica may vote for one that has data, but must not be elected itself.
-    const bool is_empty = group.core.log().last_index() == raft::LogIndex();
-    if (is_empty && group.core.configuration().IsVoter(shared_.host.self)) continue;
-    group.core.Resume();
+    if (!VotesInPair(group, peer) || !VotesInPair(group, shared_.host.self)) continue;
+    group.damage = raft::RepairId(std::max(group.damage, shared_.host.rollback_damage).value() + 1);
+    group.core.RolledBack(group.damage);
+    stage_facts_(group);
     shared_.Touch(group);
-    ++accepted;
   }
-  LogWarn("strong",
-          "old copies of data directories are accepted, and {} replicas vote again; omit "
-          "--accept-old-copies at the next start",
-          accepted);
-}
-
-// One of two voters keeps its vote after a rollback, since the other has every committed entry.
-// That no longer holds once both are old copies.
-void RollbackWatch::StopPairsWith(NodeId peer) {
-  for (auto& [id, group] : shared_.groups) {
-    const raft::Configuration& members = group.core.configuration();
-    if (members.voters() == 2 && members.IsVoter(peer) && members.IsVoter(shared_.host.self)) {
-      Diverge(shared_, group, "both are old copies, and may lack acknowledged writes");
-    }
-  }
+  shared_.stage.Mark([] {});
+  shared_.Schedule();
 }
 
 void RollbackWatch::RecordStart() {
@@ -123,9 +117,10 @@ void RollbackWatch::StopAwaiting(NodeId peer) {
 
 void RollbackWatch::EndWait() {
   shared_.awaited.clear();
-  if (!std::exchange(shared_.host.holds_sole_voters, false)) return;
+  if (!std::exchange(shared_.host.holds_small_groups, false)) return;
   for (auto& [id, group] : shared_.groups) {
     if (IsLastCopy(group.core.configuration(), shared_.host.self)) campaign_(group);
+    if (group.core.NeedsTick()) shared_.Touch(group);
   }
 }
 
@@ -196,9 +191,7 @@ bool RollbackWatch::Judge(NodeId from, const LogMark& mark) {
     shared_.Schedule();
     return false;
   }
-  if (stores_marks_ && shared_.rolled_back && IsLaterEraOfSameDirectory(mark.era, before.era())) {
-    StopPairsWith(from);
-  }
+  CheckPartner(from, mark);
   if (unheard_.erase(from) > 0 && mark.era == before.era()) shared_.old_copies.erase(from);
   if (verdict == log::MarkVerdict::kBehind && stores_marks_) {
     shared_.outbox.To(from).rollback = RollbackNotice{mark, heard.era(), heard.durable()};
@@ -218,7 +211,7 @@ void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {
            "node {} has seen a longer log of this node: the data directory is an older copy. Its "
            "replicas do not vote until their leaders have brought them up to date. Its slots of "
            "keyspaces with one replica have lost the writes made since the copy, and stop. "
-           "If most nodes were restored, see --accept-old-copies in kvnode(8)",
+           "If slots stay without a leader, run `kvctl doctor`",
            from.value());
   ++shared_.counters.rollbacks;
   StartEra(std::max(notice.era_heard, shared_.node.incarnation >> kEraShift) + 1);
@@ -227,6 +220,7 @@ void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {
 void RollbackWatch::StartEra(uint64_t era) {
   starting_era_ = shared_.rolled_back = shared_.scrub_soon = true;
   const uint64_t floor = era << kEraShift;
+  shared_.host.rollback_damage = raft::RepairId(floor + 1);
   for (auto& [id, group] : shared_.groups) {
     group.damage = raft::RepairId(std::max(group.damage.value(), floor) + 1);
     group.core.RolledBack(group.damage);

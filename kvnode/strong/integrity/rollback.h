@@ -7,18 +7,20 @@
 // Every message carries a mark (log/mark.h). If it shows an old copy, the message is dropped and
 // its sender gets a notice. The sender then treats its replicas as it does after damage in its log:
 // they keep their data, and neither vote nor count towards a majority until their leaders have
-// repaired them. A group's only replica stops. The node's counters jump to the next era, above
-// every number that the lost incarnations used, and peers accept it again.
+// repaired them. One of two voters still votes for the other, and a group's only replica stops. The
+// node's counters jump to the next era, above every number that the lost incarnations used, and
+// peers accept it again.
 //
 // From cluster version 3 on, a node stores its peers' marks in its log, at most two seconds late.
 // After a start it exchanges marks with each reachable peer, for at most kVerdictWaitNanos. Until
-// then a group's only replica does not campaign, and no leader may replace a restored tail
+// then groups of one or two voters do not campaign, and no leader may replace a restored tail
 // (group/restored_tails.h).
 #ifndef METARING_KVNODE_STRONG_INTEGRITY_ROLLBACK_H_
 #define METARING_KVNODE_STRONG_INTEGRITY_ROLLBACK_H_
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 
@@ -48,9 +50,13 @@ class RollbackWatch {
   std::optional<int64_t> Run();
 
  private:
+  struct Partner {
+    uint64_t process = 0;
+    uint64_t era = 0;
+  };
+
   void StartEra(uint64_t era);
-  void AcceptOldCopies();
-  void StopPairsWith(NodeId peer);
+  void CheckPartner(NodeId peer, const LogMark& mark);
   void RecordStart();
   void EndWait();
   std::set<NodeId> OtherMembers() const;
@@ -63,11 +69,12 @@ class RollbackWatch {
   SupportDriver& support_;
   const std::function<void(Group&)> stage_facts_;
   const std::function<void(Group&)> campaign_;
-  LogMark own_;                   // its era moves once the new one is durable
-  bool starting_era_ = false;     // until then
-  bool stores_marks_ = false;     // from cluster version 3 on
-  bool recording_start_ = false;  // until this process's start is durable
-  std::set<NodeId> unheard_;      // peers whose marks are from before this node's start
+  LogMark own_;                         // its era moves once the new one is durable
+  bool starting_era_ = false;           // until then
+  bool stores_marks_ = false;           // from cluster version 3 on
+  bool recording_start_ = false;        // until this process's start is durable
+  std::set<NodeId> unheard_;            // peers whose marks are from before this node's start
+  std::map<NodeId, Partner> partners_;  // the peers at the time of this node's rollback
   bool has_unsaved_marks_ = false;
   int64_t save_at_ns_ = INT64_MIN;      // not before
   uint64_t announced_ = 0;              // the own mark that all other members were sent

@@ -110,9 +110,9 @@ Result<std::optional<Bytes>> Cluster::Get(uint64_t id, ReadMode mode, const Byte
   return value;
 }
 
-std::optional<Bytes> Cluster::Stored(uint64_t id, const Bytes& key) {
+std::optional<Bytes> Cluster::Stored(uint64_t id, const Bytes& key, GroupId group) {
   const auto view = node(id).store().NewView();
-  const auto record = state::Read(**view, kScope, key);
+  const auto record = state::Read(**view, {SlotOf(group), kScope.keyspace}, key);
   CHECK(record);
   if (!*record) return std::nullopt;
   return (*record)->value;

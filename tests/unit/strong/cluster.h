@@ -44,7 +44,7 @@ class Cluster : public sim::SimCluster {
                                    GroupId group = kGroup);
   Result<std::optional<Bytes>> Get(uint64_t id, ReadMode mode, const Bytes& key);
   // What the node's store has, whoever may read it.
-  std::optional<Bytes> Stored(uint64_t id, const Bytes& key);
+  std::optional<Bytes> Stored(uint64_t id, const Bytes& key, GroupId group = kGroup);
 };
 
 Bytes PutCommand(const Bytes& key, const Bytes& value, state::Scope scope = kScope);

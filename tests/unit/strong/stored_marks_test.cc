@@ -81,17 +81,86 @@ TEST_F(StoredMarks, AnOldCopyThatOutgrewItsLossAndRestartedIsNoticed) {
   EXPECT_EQ(Rollbacks(second), 1U);
 }
 
-TEST_F(StoredMarks, AGroupOfTwoStopsIfBothAreOldCopies) {
-  constexpr GroupId kPair = GroupOf(ClassId(2), SlotId(8));
-  cluster.Create({second, third}, kPair);
-  ASSERT_NE(cluster.Leader(kPair), 0U);
-  const std::map<uint64_t, NodeImage> images{{second, ImageOf(second)}, {third, ImageOf(third)}};
-  WriteAndStoreMarks("new");
+// `second` and `third` form a group, and have images that lack its last write.
+class OldPair : public StoredMarks {
+ protected:
+  static constexpr GroupId kPair = GroupOf(ClassId(2), SlotId(8));
+
+  void SetUp() override {
+    StoredMarks::SetUp();
+    cluster.Create({second, third}, kPair);
+    ASSERT_NE(cluster.Leader(kPair), 0U);
+    for (const uint64_t id : {second, third}) images_.emplace(id, ImageOf(id));
+    ASSERT_TRUE(cluster.Put(cluster.Leader(kPair), "key", "new", kPair));
+    WriteAndStoreMarks("new");
+  }
+  void StartOldCopy(uint64_t id) {
+    Restore(id, images_.at(id));
+    cluster.node(id).Start();
+  }
+  bool GetsLeader() {
+    const auto leads = [this](uint64_t id) {
+      return cluster.engine(id).Look(kPair)->role == raft::Role::kLeader;
+    };
+    return cluster.RunUntil([&] { return leads(second) || leads(third); }, 10'000);
+  }
+
+ private:
+  std::map<uint64_t, NodeImage> images_;
+};
+
+TEST_F(OldPair, HasNoLeaderIfBothAreOldCopies) {
   StopAll();
-  for (const auto& [id, image] : images) Restore(id, image);
-  StartAll();
+  cluster.node(leader).Start();
+  for (const uint64_t id : {second, third}) StartOldCopy(id);
+  EXPECT_FALSE(GetsLeader());
+}
+
+TEST_F(OldPair, HasNoLeaderIfBothRestartBeforeTheyMeet) {
+  for (const uint64_t id : {second, third}) Stop(id);
+  for (const uint64_t id : {second, third}) {
+    StartOldCopy(id);
+    cluster.Run(3'000);
+    ASSERT_EQ(Rollbacks(id), 1U);
+    Stop(id);
+  }
+  for (const uint64_t id : {second, third}) cluster.node(id).Start();
+  EXPECT_FALSE(GetsLeader());
+}
+
+TEST_F(OldPair, StopsIfTheSecondIsNoticedAfterItHasRepairedTheFirst) {
+  StopAll();
+  cluster.node(leader).Start();
+  cluster.node(leader).on_receive = [this](NodeId from, const PeerMessage&) {
+    return from != NodeId(third);
+  };
+  for (const uint64_t id : {second, third}) StartOldCopy(id);
+  ASSERT_TRUE(GetsLeader());
+  cluster.Run(1'000);
+  cluster.node(leader).on_receive = nullptr;
+  ASSERT_TRUE(cluster.RunUntil([&] { return Rollbacks(third) == 1; }));
+  cluster.Run(1'000);
+  EXPECT_FALSE(GetsLeader());
+}
+
+TEST_F(OldPair, RepairsOneOldCopyAfterTheOther) {
+  for (const uint64_t id : {second, third}) {
+    Stop(id);
+    StartOldCopy(id);
+    cluster.Run(8'000);
+    EXPECT_EQ(Rollbacks(id), 1U);
+    ASSERT_TRUE(GetsLeader());
+    EXPECT_EQ(cluster.Stored(id, "key", kPair), "new");
+  }
+}
+
+TEST_F(OldPair, RepairsAnOldCopyThatHasRestarted) {
+  for (const uint64_t id : {second, third}) Stop(id);
+  StartOldCopy(second);
   cluster.Run(3'000);
-  for (const uint64_t id : {second, third}) EXPECT_TRUE(cluster.engine(id).Look(kPair)->stopped);
+  Stop(second);
+  for (const uint64_t id : {second, third}) cluster.node(id).Start();
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(second, "key", kPair) == "new"; }));
 }
 
 TEST_F(StoredMarks, EntriesDoNotReplaceAWriteWhoseCommitWasForgotten) {
