@@ -13,6 +13,7 @@ namespace {
 
 constexpr size_t kDirectoriesAtOnce = kBatchPlacesMax - 1;  // one place is the volume's
 constexpr int kAttempts = 64;
+constexpr int kCarefulAttempts = 8;  // after these, every counter is taken to be changing
 constexpr keys::Used kAll[] = {keys::Used::kInodes, keys::Used::kBytes};
 
 // Adds to `batch` that what stands at `key` goes to the volume. A counter that nobody changes just
@@ -33,7 +34,10 @@ Status Move(Batch& batch, Bytes key, const client::Record& record, keys::Used wh
   return {};
 }
 
-Result<bool> TryMoveAll(client::Kv& kv, std::span<const Ino> directories, bool changes) {
+// Two clients can both subtract the value of a changing counter. Its writer corrects that when it
+// settles, so only a counter that has changed since the first attempt is moved that way.
+Result<bool> TryMoveAll(client::Kv& kv, std::span<const Ino> directories, int attempt,
+                        std::vector<uint64_t>& first_versions) {
   std::vector<Bytes> wanted;
   for (const Ino directory : directories) {
     for (const keys::Used what : kAll) wanted.push_back(keys::UsedInDirectory(directory, what));
@@ -42,7 +46,9 @@ Result<bool> TryMoveAll(client::Kv& kv, std::span<const Ino> directories, bool c
   Batch batch;
   batch.FreesSpace();
   for (size_t i = 0; i < records.size(); ++i) {
+    if (attempt == 0) first_versions.push_back(records[i] ? records[i]->version : 0);
     if (!records[i]) continue;
+    const bool changes = records[i]->version != first_versions[i] || attempt >= kCarefulAttempts;
     const keys::Used what = kAll[i % std::size(kAll)];
     RETURN_IF_ERROR(Move(batch, std::move(wanted[i]), *records[i], what, changes));
   }
@@ -52,8 +58,9 @@ Result<bool> TryMoveAll(client::Kv& kv, std::span<const Ino> directories, bool c
 }
 
 Status MoveAll(client::Kv& kv, std::span<const Ino> directories) {
+  std::vector<uint64_t> first_versions;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
-    ASSIGN_OR_RETURN(const bool moved, TryMoveAll(kv, directories, /*changes=*/attempt > 0));
+    ASSIGN_OR_RETURN(const bool moved, TryMoveAll(kv, directories, attempt, first_versions));
     if (moved) return {};
   }
   return Fail(ErrorCode::kConflict,

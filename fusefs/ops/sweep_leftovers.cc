@@ -42,8 +42,13 @@ class HomeSweep {
  public:
   // Files that were open stay if they are of an `expired` epoch, whose mount cannot claim them.
   HomeSweep(const Context& ctx, Ino home, EpochNumbers epochs, const EpochNumbers& expired,
-            Claims claims)
-      : ctx_(ctx), home_(home), epochs_(std::move(epochs)), expired_(expired), claims_(claims) {}
+            Claims claims, Counting counting)
+      : ctx_(ctx),
+        home_(home),
+        epochs_(std::move(epochs)),
+        expired_(expired),
+        claims_(claims),
+        counting_(counting) {}
 
   // False when something must stay for now.
   Result<bool> Run() {
@@ -151,7 +156,7 @@ class HomeSweep {
     const Usage usage = std::exchange(usage_, {});
     places_ = 0;
     batch.FreesSpace();
-    batch.Count(ctx_.usage.counting(), counted_at, usage);
+    batch.Count(counting_, counted_at, usage);
     ASSIGN_OR_RETURN(const auto reply, fusefs::Commit(ctx_, batch));
     if (reply.succeeded) {
       orphans_ += static_cast<uint64_t>(-usage.inodes);
@@ -166,6 +171,7 @@ class HomeSweep {
   const EpochNumbers epochs_;
   const EpochNumbers& expired_;
   const Claims claims_;
+  const Counting counting_;
   bool claims_known_ = false;  // in the second pass
   std::set<Ino> claimed_;
   Batch batch_;
@@ -174,6 +180,16 @@ class HomeSweep {
   bool done_ = true;
   uint64_t orphans_ = 0;
 };
+
+// Only its notes lead to a removed directory, so its counts must reach the volume before they go.
+Status SettleHomes(const Context& ctx, const std::vector<keys::Note>& notes) {
+  const auto is_counted = [&](const keys::Note& note) { return ctx.usage.HasCounted(note.home); };
+  if (std::ranges::any_of(notes, is_counted)) RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));
+  // A client that has crashed may have counted there, or another thread may still be settling.
+  UsageLedger homes;
+  for (const keys::Note& note : notes) homes.Note(note.home, {});
+  return homes.Settle(ctx.kv);
+}
 
 Status DeleteNotes(const Context& ctx, const std::vector<keys::Note>& notes) {
   for (size_t begin = 0; begin < notes.size(); begin += kBatchItemsMax) {
@@ -194,17 +210,24 @@ Result<Swept> SweepNotes(const Context& ctx, const std::vector<keys::Note>& note
   if (claims == Claims::kRespect && !notes.empty()) {
     ASSIGN_OR_RETURN(expired, EpochsOfExpired(ctx));
   }
+  // A client without a session sweeps after each removal, which should take no further transaction.
+  const bool is_one_removal = ctx.epochs == nullptr && homes.size() == 1;
+  const Counting counting = is_one_removal ? Counting::kInVolume : ctx.usage.counting();
   Swept swept;
   std::vector<keys::Note> over;
   for (const auto& [home, of_home] : homes) {
     EpochNumbers epochs;
     for (const keys::Note& note : of_home) epochs.insert(note.epoch);
-    HomeSweep sweep(ctx, home, std::move(epochs), expired, claims);
+    HomeSweep sweep(ctx, home, std::move(epochs), expired, claims, counting);
     ASSIGN_OR_RETURN(const bool done, sweep.Run());
     swept.orphans += sweep.orphans();
     std::vector<keys::Note>& to = done ? over : swept.later;
     to.insert(to.end(), of_home.begin(), of_home.end());
   }
+  const bool settles_later = is_one_removal && ctx.usage.HasCounted(notes.front().home);
+  const Status settled = settles_later ? Status() : SettleHomes(ctx, notes);
+  // A corrupt counter is for fusefs check to repair, and must not stop the sweeps.
+  if (!settled && settled.error().code != ErrorCode::kCorrupt) return Fail(settled.error());
   RETURN_IF_ERROR(DeleteNotes(ctx, over));
   return swept;
 }

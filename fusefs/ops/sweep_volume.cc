@@ -101,8 +101,6 @@ Result<uint64_t> SweepVolume(const Context& ctx, bool orphans_too) {
     finished = swept.orphans;
     RETURN_IF_ERROR(DropSessions(ctx, keys::SessionPrefix()));
     RETURN_IF_ERROR(DropSessions(ctx, keys::ExpiredSessionPrefix()));
-    // Who left them has perhaps not counted there to the end.
-    for (const keys::Note& note : notes) ctx.usage.Note(note.home, {});
     RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));
   }
   ASSIGN_OR_RETURN(const uint64_t contents, SweepContents(ctx));

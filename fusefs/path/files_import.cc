@@ -16,7 +16,10 @@ Result<std::vector<ImportResult>> Files::Import(std::string_view directory,
   for (size_t i = 0; i < entries.size(); ++i) {
     const bool may_have_replaced = !results || (*results)[i].outcome == ImportOutcome::kUpdated ||
                                    entries[i].content == ImportContent::kStage;
-    if (may_have_replaced) needs_sweep_ = true;
+    // As in Files::Update, a sweep may free the quota.
+    const bool is_full =
+        results && (*results)[i].error && (*results)[i].error->code == ErrorCode::kNoSpace;
+    if (may_have_replaced || is_full) needs_sweep_ = true;
   }
   if (results && cleanup_ == Cleanup::kAfterEachUpdate) CleanUp();
   return results;

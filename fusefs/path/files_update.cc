@@ -99,8 +99,10 @@ Result<Node> Files::Update(const UpdateOptions& options, bool frees, const Step&
   }
   const bool is_unknown = !node && node.error().code == ErrorCode::kUnknownOutcome;
   if (is_unknown) node.error().retry_settles = options.request_id.has_value();
-  if (frees && (node || is_unknown)) needs_sweep_ = true;
-  if (node && cleanup_ == Cleanup::kAfterEachUpdate) CleanUp();
+  // Files that a client removed just before it crashed count against the quota until a sweep.
+  const bool is_full = !node && node.error().code == ErrorCode::kNoSpace;
+  if (is_full || (frees && (node || is_unknown))) needs_sweep_ = true;
+  if ((node || is_full) && cleanup_ == Cleanup::kAfterEachUpdate) CleanUp();
   return node;
 }
 
@@ -266,7 +268,7 @@ Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& i
   RETURN_IF_ERROR(CheckWritable());
   const Result<Node> removed =
       RemoveName(context(), directory, name, inode.ino, inode.IsDirectory());
-  if (inode.IsRegular()) needs_sweep_ = true;
+  needs_sweep_ = true;  // a client that crashed may have emptied this directory
   if (removed) return {};
   if (removed.error().code != ErrorCode::kStale) return Fail(removed.error());
   return Fail(ErrorCode::kConflict, "another client has replaced the file");

@@ -292,8 +292,6 @@ void VolumeSession::Inherit(const std::vector<keys::Note>& notes) {
   for (const keys::Note& note : notes) {
     if (note.session == id_ || others_.contains(note.session)) continue;
     dead.notes.push_back(note);
-    // Who left it has perhaps not counted there to the end.
-    ctx_.usage.Note(note.home, {});
   }
   if (!dead.notes.empty()) waiting_.push_back(std::move(dead));
 }
@@ -351,8 +349,6 @@ Status VolumeSession::End() {
   Status swept;
   if (others_.empty() && !options_.reader_seed) {
     if (auto all = SweepNotes(ctx_, notes, Claims::kRespect); !all) swept = Fail(all.error());
-    // Nobody else would find what the sweep has counted beside removed directories.
-    if (Status settled = ctx_.usage.Settle(ctx_.kv); !settled) swept = std::move(settled);
   }
   RETURN_IF_ERROR(DeleteSession(ctx_.kv, std::exchange(id_, {})));
   return swept;
