@@ -75,6 +75,7 @@ struct Driver::Impl {
   void Publish();
   Status Commit();
   void CommitIfLarge();
+  bool HasBlockedKeys(const Replica& replica) const;
   KeyspaceStatus StatusOf(const KeyspaceLayout& keyspace);
 
   Context context;
@@ -204,6 +205,20 @@ void Driver::Impl::CommitIfLarge() {
   if (context.journal.uncommitted_bytes() > kTurnBytesMax) context.journal.Check(Commit());
 }
 
+bool Driver::Impl::HasBlockedKeys(const Replica& replica) const {
+  if (!context.IsFuture(std::max(replica.newest, replica.purged))) return false;
+  bool misses_copy = false;
+  for (const auto& [node, is_out] : context.layout->members()) {
+    const bool is_replica = context.layout->IsReplica(replica.scope, node);
+    if (!context.IsReachable(node)) {
+      misses_copy = misses_copy || is_replica || context.MayHaveStrays(replica.scope);
+    } else if (is_replica && !peer_clocks.Agrees(node)) {
+      return false;  // the stamps may be right, and this node's clock behind
+    }
+  }
+  return misses_copy;
+}
+
 KeyspaceStatus Driver::Impl::StatusOf(const KeyspaceLayout& keyspace) {
   KeyspaceStatus status{.keyspace = keyspace.info.id};
   quorum::Stamp agreed = context.Wall();
@@ -218,6 +233,8 @@ KeyspaceStatus Driver::Impl::StatusOf(const KeyspaceLayout& keyspace) {
     status.damaged += replica.damaged;
     if (replica.damaged > 0) status.damaged_key = replica.damaged_key;
     newest = std::max({newest, replica.newest, replica.purged});
+    if (witness.Doubts(replica.scope)) status.has_doubts = true;
+    if (!keyspace.HasSiblings() && HasBlockedKeys(replica)) status.has_blocked_keys = true;
     status.tombstones += replica.tombstones;
     agreed = std::min(agreed, context.AgreedAt(replica));
   }

@@ -94,6 +94,9 @@ struct KeyspaceStatus {
   // Empty while the move makes progress on this node. Otherwise the slots that are left to copy, to
   // receive or to hand over.
   placement::SlotSet stuck{};
+  bool has_doubts = false;  // ClockWitness::Doubts, of any slot
+  // An lww slot has future stamps, and a node that may have a copy of it is unreachable.
+  bool has_blocked_keys = false;
 };
 
 // Totals since the node started.

@@ -10,6 +10,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/discovery/endpoint.h"
+#include "kvnode/findings/clock_findings.h"
 #include "kvnode/findings/damage_findings.h"
 #include "kvnode/findings/eventual_findings.h"
 #include "kvnode/findings/setting_findings.h"
@@ -123,6 +124,9 @@ constexpr KnownWarning kKnownWarnings[] = {
      "kvctl cert create-ca --dir new-pki"},
     {"wall clock", "clock", "enable time synchronization on every node",
      "timedatectl set-ntp true"},
+    {kDoubtsWarning, "clock", "it does so automatically; see whether a node is down",
+     "kvctl status"},
+    {kBlockedKeysWarning, "clock", "see which nodes are down", "kvctl status"},
     {kOfSetting, "setting", kShareSetting, kRestartNode},
     {"copy of its data directory", "copy",
      "stop one of the two processes, then follow \"A data directory was copied or rolled back\"",
@@ -257,6 +261,8 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
   for (const NodeFacts& facts : nodes) {
     if (facts.error) findings.push_back(Silent(facts));
   }
+  const bool all_answer = findings.empty();
+  if (auto old_copies = OldCopiesFinding(nodes)) findings.push_back(*std::move(old_copies));
   std::vector<Finding> damage_warnings;
   bool any_status = false;
   std::map<NodeId, SeenBy> seen = SeenOf(nodes);
@@ -273,8 +279,10 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
   }
   if (any_status && MapLeaderOf(nodes) == nullptr) {
     findings.push_back({Severity::kProblem, "map", "no reachable node leads the cluster map",
-                        "a majority must run; on each stopped node",
-                        "systemctl start metaring-node"});
+                        all_answer
+                            ? "all nodes run; fix the problems above, or read the nodes' logs"
+                            : "a majority must run; on each stopped node",
+                        all_answer ? kReadLog : "systemctl start metaring-node"});
   }
   for (Finding& warning : damage_warnings) findings.push_back(std::move(warning));
   for (Finding& warning : SettingFindings(nodes)) findings.push_back(std::move(warning));

@@ -75,6 +75,26 @@ std::vector<Finding> DamageFindings(const NodeFacts& facts) {
   return findings;
 }
 
+std::optional<Finding> OldCopiesFinding(const std::vector<NodeFacts>& nodes) {
+  size_t leaderless = 0;
+  bool awaits_repair = false;
+  for (const NodeFacts& facts : nodes) {
+    if (facts.error || !facts.status) return std::nullopt;
+    if (GaugeOf(facts, "metaring_raft_leaderless") <= facts.status->stopped) continue;
+    ++leaderless;
+    // Stopped replicas count as damaged too, but have another remedy. The counter of rollbacks is
+    // of no use here, because a restart resets it.
+    if (facts.status->damaged > facts.status->stopped) awaits_repair = true;
+  }
+  // A single node may just not have heard from its leaders yet.
+  if (leaderless < 2 || !awaits_repair) return std::nullopt;
+  return Finding{Severity::kProblem, "copy",
+                 "old or damaged replicas have no leader to repair them, although all nodes are up",
+                 "if this lasts, as after a restore from copies of different ages, resolve any "
+                 "stopped replicas; then see what a recovery in place would lose",
+                 "kvctl cluster recover --lost none --dry-run"};
+}
+
 const char* DamageState(const NodeFacts& facts) {
   if (HungSeconds(facts) > 0) return "disk_hung";
   if (DivergedReplicas(facts) > 0) return "diverged";

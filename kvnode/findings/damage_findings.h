@@ -6,6 +6,7 @@
 #define METARING_KVNODE_FINDINGS_DAMAGE_FINDINGS_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "kvnode/findings/finding.h"
@@ -18,6 +19,10 @@ inline constexpr int64_t kDiskStallSecondsMax = 5;
 
 // Of a node that has answered. Problems first.
 std::vector<Finding> DamageFindings(const NodeFacts& facts);
+
+// Replicas wait for a repair that no leader can give them, as after a restore from
+// copies of different ages. Nothing while a node is unreachable: it may have the newer writes.
+std::optional<Finding> OldCopiesFinding(const std::vector<NodeFacts>& nodes);
 
 // For the column STATE: "disk_hung", "diverged" or "damaged"; null if the node is none of these.
 const char* DamageState(const NodeFacts& facts);

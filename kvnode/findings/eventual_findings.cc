@@ -28,8 +28,8 @@ Finding FutureStamps(const std::string& node, const std::string& keyspace,
       Severity::kWarning, "eventual",
       fmt::format("{}: keyspace {} has stamps up to {} minutes in the future, from a wrong clock",
                   node, keyspace, std::chrono::ceil<std::chrono::minutes>(ahead).count()),
-      "synchronize the clocks; the keys can be written, but until that time their tombstones "
-      "stay and their writes are not retried",
+      "synchronize the clocks; until that time the keys' tombstones stay, their writes are not "
+      "retried, and lww writes need every copy",
       "timedatectl status"};
 }
 

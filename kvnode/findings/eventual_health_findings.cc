@@ -6,6 +6,9 @@
 #include <algorithm>
 #include <set>
 #include <string>
+#include <utility>
+
+#include "kvnode/findings/clock_findings.h"
 
 namespace metaring::findings {
 namespace {
@@ -72,20 +75,30 @@ void AddEventualHealth(const client::ClusterMap& map, const std::vector<NodeFact
                        std::vector<Finding>& findings) {
   placement::EventualNodes states;
   std::vector<Finding> problems;
+  bool has_blocked_keys = false;
   for (const NodeFacts& facts : nodes) {
     if (facts.error) continue;
     placement::EventualNodeState& state = states[facts.node.id];
-    if (facts.status) state = EventualStateOf(*facts.status);
+    if (facts.status) {
+      state = EventualStateOf(*facts.status);
+      state.clock_offset_ms = facts.clock_difference.count();
+    }
+    state.has_doubts = WarnsOf(facts.health, kDoubtsWarning);
+    if (WarnsOf(facts.health, kBlockedKeysWarning)) has_blocked_keys = true;
     state.is_full = facts.health.health == client::Health::kReadOnly;
     if (state.unfilled.empty()) continue;
-    problems.push_back({Severity::kProblem, "replicas",
-                        fmt::format("{} has {} eventual slots that are not refilled yet",
-                                    Escaped(facts.node.name), facts.status->eventual->incoming),
-                        "the other replicas refill them; check that the number decreases",
-                        "kvctl status"});
+    problems.push_back(
+        {Severity::kProblem, "replicas",
+         fmt::format("{} has {} eventual slots that are not refilled yet", Escaped(facts.node.name),
+                     facts.status->eventual->incoming),
+         "the other replicas refill them if enough are intact; check that the number decreases",
+         "kvctl status"});
   }
   const Keyspaces keyspaces = placement::AssessEventual(map, states);
   AddUnavailable(keyspaces, problems);
+  for (Finding& each : ClockFindings(keyspaces, has_blocked_keys)) {
+    problems.push_back(std::move(each));
+  }
   AddUnrecoverable(keyspaces, problems);
   findings.insert(std::ranges::find(findings, Severity::kWarning, &Finding::severity),
                   problems.begin(), problems.end());

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -16,10 +17,16 @@
 
 namespace metaring::placement {
 
+inline constexpr int64_t kEventualSkewMillisMax = 5'000;  // as eventual::Options::skew_max_ms
+
 struct EventualNodeState {
   bool serves = true;  // its eventual store is open
   bool is_full = false;
   ByKeyspace<SlotSet> unfilled{};
+  // Its wall clock less a reference that is the same for all nodes. None: it is taken to be right.
+  std::optional<int64_t> clock_offset_ms{};
+  // Its clock was set back (eventual/clock_witness.h). This is taken to concern all of its slots.
+  bool has_doubts = false;
 };
 // The nodes that are reachable.
 using EventualNodes = std::map<NodeId, EventualNodeState>;
@@ -36,6 +43,10 @@ struct EventualHealth {
   // All replicas are reachable, but too few are intact, because `emptied` have lost their data.
   uint32_t lost = 0;
   std::set<NodeId> emptied{};
+  // Enough replicas are up for a write at the default level, but it fails because their clocks
+  // differ, or else because some have doubts and not every copy can confirm it.
+  uint32_t skewed = 0;
+  uint32_t doubted = 0;
 };
 
 // One entry for each eventual keyspace, in the order of the map.

@@ -10,14 +10,17 @@ metaring_binary(volume_driver SOURCES volume_driver.cc DEPS metaring_fs_path)
 metaring_binary(mirror_driver SOURCES mirror_driver.cc DEPS metaring_fs_path)
 if(METARING_ANALYSIS_ONLY)
   add_library(held_notifications OBJECT held_notifications.cc)
+  add_library(shifted_clock OBJECT shifted_clock.cc)
   return()
 endif()
-# The programs that fusefs starts load it too, and they have no sanitizer's runtime.
-add_library(held_notifications MODULE held_notifications.cc)
-target_compile_options(held_notifications PRIVATE -fno-sanitize=all)
-target_link_options(held_notifications PRIVATE -fno-sanitize=all)
-set_target_properties(held_notifications PROPERTIES
-  PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+# The programs that fusefs starts inherit LD_PRELOAD, and they have no sanitizer's runtime.
+foreach(library held_notifications shifted_clock)
+  add_library(${library} MODULE ${library}.cc)
+  target_compile_options(${library} PRIVATE -fno-sanitize=all)
+  target_link_options(${library} PRIVATE -fno-sanitize=all)
+  set_target_properties(${library} PROPERTIES
+    PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+endforeach()
 
 set(environment
   METARING_BUILD=${CMAKE_BINARY_DIR}

@@ -18,12 +18,15 @@
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/client/wire/wire_status.h"
 #include "kvnode/cluster/groups.h"
+#include "kvnode/eventual/host.h"
+#include "kvnode/findings/clock_findings.h"
 #include "kvnode/findings/damage_findings.h"
 #include "kvnode/findings/eventual_health_findings.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/eventual_health.h"
 #include "kvnode/server/api/cluster_client.h"
 #include "kvnode/server/api/forwarded_scan.h"
+#include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/cluster_sight.h"
 #include "kvnode/server/member/membership.h"
 
@@ -38,6 +41,7 @@ constexpr std::chrono::seconds kProbeTimeMax{5};
 constexpr std::chrono::seconds kDefectQueryTimeMax{1};
 constexpr std::chrono::seconds kResultReusedFor{1};
 constexpr char kProbedPrefix[] = "\xff\xff\xff\xffhealth";
+static_assert(placement::kEventualSkewMillisMax == eventual::Options().skew_max_ms);
 
 // The groups of one replica class that hold data.
 struct ProbedClass {
@@ -109,6 +113,8 @@ struct NodeDefects {
   std::set<NodeId> full{};
   std::set<NodeId> hung{};
   std::set<NodeId> silent{};
+  std::set<NodeId> with_doubts{};
+  bool has_blocked_keys = false;
   std::vector<std::string> with_lost_records{};  // their names
 
   bool CanStore(NodeId node) const {
@@ -144,6 +150,8 @@ NodeDefects AskForDefects(client::RemoteCluster& remote, const placement::Cluste
     }
     if (report->health == client::Health::kReadOnly) nodes.full.insert(node.id);
     if (report->disk_hung) nodes.hung.insert(node.id);
+    if (findings::WarnsOf(*report, findings::kDoubtsWarning)) nodes.with_doubts.insert(node.id);
+    if (findings::WarnsOf(*report, findings::kBlockedKeysWarning)) nodes.has_blocked_keys = true;
     if (report->has_lost_records) nodes.with_lost_records.push_back(Escaped(node.name));
   }
   return nodes;
@@ -197,7 +205,10 @@ placement::EventualNodes AskEventualNodes(client::RemoteCluster& remote, const M
   });
   placement::EventualNodes nodes;
   for (const std::optional<client::NodeStatus>& status : statuses) {
-    if (status) nodes[status->node] = findings::EventualStateOf(*status);
+    if (!status) continue;
+    nodes[status->node] = findings::EventualStateOf(*status);
+    // The nodes were asked together and had less than the skew limit to answer.
+    nodes[status->node].clock_offset_ms = status->clock.count();
   }
   return nodes;
 }
@@ -208,6 +219,7 @@ DataHealth JudgeEventual(const placement::ClusterMap& map, const placement::Even
   placement::EventualNodes nodes = reached;
   for (auto& [id, node] : nodes) {
     node.is_full = defects.full.contains(id);
+    node.has_doubts = defects.with_doubts.contains(id);
     // A read waits until the slot's last write is on disk.
     if (defects.hung.contains(id)) node.serves = false;
   }
@@ -222,6 +234,8 @@ DataHealth JudgeEventual(const placement::ClusterMap& map, const placement::Even
       !slots.empty()) {
     return {true, false, slots + " cannot be written, because too many replicas are full"};
   }
+  const auto clocks = findings::ClockFindings(keyspaces, defects.has_blocked_keys);
+  if (!clocks.empty()) return {true, false, clocks.front().text + "; " + clocks.front().advice};
   return {true, true, ""};
 }
 
@@ -246,6 +260,9 @@ void AddDefects(const Member& member, client::HealthReport& report) {
   report.has_lost_records =
       last.replicas.beyond_repair > 0 ||
       (last.eventual && last.eventual->damaged > 0 && last.eventual->incoming == 0);
+  const EventualSummary summary = member.eventual().summary();
+  if (summary.has_doubts) report.warnings.emplace_back(findings::kDoubtsWarning);
+  if (summary.has_blocked_keys) report.warnings.emplace_back(findings::kBlockedKeysWarning);
 }
 
 DataHealth DataCheck::Run(TimePoint deadline) {

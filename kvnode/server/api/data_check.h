@@ -26,7 +26,8 @@ class ClusterClient;
 class Member;
 class Membership;
 
-// Sets HealthReport::disk_hung and has_lost_records, for the checks of other nodes.
+// Sets HealthReport::disk_hung, has_lost_records and the warnings of findings/clock_findings.h, for
+// the checks of other nodes.
 void AddDefects(const Member& member, client::HealthReport& report);
 
 // Thread-safe.

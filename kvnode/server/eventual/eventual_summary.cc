@@ -61,6 +61,8 @@ EventualSummary EventualSummary::Of(const eventual::DriverStatus& driver,
     status.outgoing += keyspace.slots_to_send;
     summary.records += keyspace.records;
     summary.tombstones += keyspace.tombstones;
+    if (keyspace.has_doubts) summary.has_doubts = true;
+    if (keyspace.has_blocked_keys) summary.has_blocked_keys = true;
     AddDefects(keyspace, map, status);
     agreed_at_ms = std::min(agreed_at_ms, keyspace.agreed_at_ms);
   }

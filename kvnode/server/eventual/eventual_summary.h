@@ -21,6 +21,8 @@ struct EventualSummary {
   eventual::Counters counters{};
   uint64_t records = 0;  // with tombstones
   uint64_t tombstones = 0;
+  bool has_doubts = false;  // both as in eventual::KeyspaceStatus, of any keyspace
+  bool has_blocked_keys = false;
 
   // `map` is the one that the driver has.
   static EventualSummary Of(const eventual::DriverStatus& driver, const placement::ClusterMap& map);

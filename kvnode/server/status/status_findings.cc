@@ -72,6 +72,7 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
     findings.push_back(std::move(each));
   }
   if (report.replicas.leaderless == 0) return findings;
+  const bool all_run = sight.missing_nodes() == 0;
   const auto first_warning =
       std::find_if(findings.begin(), findings.end(),
                    [](const Finding& finding) { return finding.severity == Severity::kWarning; });
@@ -79,9 +80,9 @@ std::vector<Finding> FindingsOf(const ClusterSight& sight, const MemberReport& r
                   {Severity::kProblem, "leader",
                    fmt::format("{} of {} slots on {} have no leader, and cannot be written",
                                report.replicas.leaderless, report.replicas.replicas, own_name),
-                   "they elect one when a majority of their replicas is running; start the stopped "
-                   "nodes, on each",
-                   "systemctl start metaring-node"});
+                   "they elect one when a majority of their replicas is running and intact; " +
+                       std::string(all_run ? "find the cause" : "start the stopped nodes, on each"),
+                   all_run ? "kvctl doctor" : "systemctl start metaring-node"});
   return findings;
 }
 

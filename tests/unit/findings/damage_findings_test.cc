@@ -27,6 +27,18 @@ TEST_F(DamagedNodes, DivergedReplicasAreNotSaidToBeRebuilt) {
   EXPECT_EQ(Found().back(), "problem damage: node-1 has 1 damaged replica");
 }
 
+TEST_F(DamagedNodes, ARecoveryIsAdvisedOnlyIfNothingElseCanRepairOldCopies) {
+  nodes_[2].status->damaged = 4;
+  EXPECT_FALSE(OldCopiesFinding(nodes_)) << "their leaders repair them";
+  for (NodeFacts& facts : nodes_) facts.counters["metaring_raft_leaderless"] = 4;
+  EXPECT_TRUE(Found().front().starts_with("problem copy: old or damaged"));
+  nodes_[2].status->stopped = 4;
+  EXPECT_FALSE(OldCopiesFinding(nodes_));
+  nodes_[2].status->stopped = 0;
+  nodes_[0].error = Error{ErrorCode::kUnavailable, "it may have the newest writes"};
+  EXPECT_FALSE(OldCopiesFinding(nodes_));
+}
+
 TEST_F(DamagedNodes, DataThatWasSetAsideIsAWarningBehindAllProblems) {
   nodes_[0].counters["metaring_store_set_aside_bytes"] = 1536;
   nodes_[2].status->damaged = 1;
