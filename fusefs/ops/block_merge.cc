@@ -36,7 +36,11 @@ Result<std::map<uint64_t, Bytes>> LoadBases(const Context& ctx, const Stored& st
   }
   ASSIGN_OR_RETURN(auto records, ctx.kv.MultiGet(wanted));
   for (size_t i = 0; i < records.size(); ++i) {
-    if (records[i]) bases[indexes[i]] = std::move(records[i]->value);
+    if (records[i]) {
+      bases[indexes[i]] = std::move(records[i]->value);
+    } else {
+      RETURN_IF_ERROR(CheckNotLost(ctx, stored, indexes[i]));
+    }
   }
   return bases;
 }

@@ -68,11 +68,25 @@ Result<std::optional<bool>> TryShrinkStep(const Context& ctx, const InodeRef& re
 
 }  // namespace
 
+bool MustHaveBlock(const Context& ctx, const Inode& inode, uint64_t index) {
+  if (inode.small_content) return index == 0 && inode.bytes_allocated > 0;
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  return index < BlocksOf(inode.size, block_bytes) && IsDense(inode, block_bytes);
+}
+
+Status CheckNotLost(const Context& ctx, const Stored& stored, uint64_t index) {
+  if (!MustHaveBlock(ctx, stored.inode, index)) return {};
+  ASSIGN_OR_RETURN(const auto record, ctx.kv.Get(RecordKey(ctx, stored)));
+  if (!record || record->version != stored.version) return {};
+  return Fail(ErrorCode::kCorrupt, "a part of the file's content is lost; run `fusefs check`");
+}
+
 Result<Bytes> LoadSmallContent(const Context& ctx, const Stored& stored) {
   if (stored.inode.bytes_allocated == 0) return Bytes();
   ASSIGN_OR_RETURN(auto record, ctx.kv.Get(keys::SmallContent(stored.home(), stored.inode.ino)));
-  if (!record) return Bytes();
-  return std::move(record->value);
+  if (record) return std::move(record->value);
+  RETURN_IF_ERROR(CheckNotLost(ctx, stored, 0));
+  return Bytes();
 }
 
 Status MoveBeside(const Context& ctx, Batch& batch, const Stored& stored, Ino new_home) {

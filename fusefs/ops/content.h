@@ -20,7 +20,13 @@ namespace metaring::fusefs {
 // Blocks that a removed or truncated file may have so that they are erased at once and not queued.
 inline constexpr uint64_t kEraseAtOnceBlocksMax = 16;
 
-// Small content; empty when there is none.
+// Whether the record alone proves that the block is stored. Small content is block 0.
+bool MustHaveBlock(const Context& ctx, const Inode& inode, uint64_t index);
+// For a block that was found missing after `stored` was read. kCorrupt if it can neither be a hole
+// nor have been removed by a later change of the file.
+Status CheckNotLost(const Context& ctx, const Stored& stored, uint64_t index);
+
+// Small content; empty when there is none. kCorrupt when it is lost.
 Result<Bytes> LoadSmallContent(const Context& ctx, const Stored& stored);
 
 // Copies what lies beside a file (small content, large xattrs) from its home to another and deletes

@@ -3,6 +3,7 @@
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
+#include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/stored.h"
 
@@ -12,12 +13,25 @@ namespace {
 // Up to so many blocks are read by their keys; more by a scan, which skips holes of any length.
 constexpr uint64_t kPointReadsMax = 8;
 
-// A block that is missing is a hole only if the content is still where `node` says.
-Status CheckNotMoved(const Context& ctx, const Node& node) {
+// A block of [first, end) that was not found is a hole only if the content is still where `node`
+// says, and the block is not lost.
+Status CheckHoles(const Context& ctx, const Node& node, const std::vector<Block>& found,
+                  uint64_t first, uint64_t end) {
   ASSIGN_OR_RETURN(const Stored stored, LoadByRef(ctx, node.ref()));
   if (stored.place != node.place || stored.inode.generation != node.inode.generation ||
       stored.inode.small_content != node.inode.small_content || stored.inode.content_absent) {
     return Fail(ErrorCode::kStale, "the file was moved or truncated during the read");
+  }
+  const Inode& inode = stored.inode;
+  for (uint64_t index = first; index < end && MustHaveBlock(ctx, inode, index); ++index) {
+    if (std::ranges::binary_search(found, index, {}, &Block::index)) continue;
+    // A write may have filled the hole since.
+    const Bytes key = inode.small_content ? keys::SmallContent(stored.home(), inode.ino)
+                                          : keys::Block(inode.ino, inode.generation, index);
+    ASSIGN_OR_RETURN(const auto filled, ctx.kv.Get(key));
+    if (filled) continue;
+    RETURN_IF_ERROR(CheckNotLost(ctx, stored, index));
+    return Fail(ErrorCode::kStale, "the file was changed during the read");
   }
   return {};
 }
@@ -90,7 +104,7 @@ Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint
   } else {
     ASSIGN_OR_RETURN(blocks, ReadRange(ctx, inode, first, end));
   }
-  if (blocks.size() < end - first) RETURN_IF_ERROR(CheckNotMoved(ctx, node));
+  if (blocks.size() < end - first) RETURN_IF_ERROR(CheckHoles(ctx, node, blocks, first, end));
   for (const Block& block : blocks) {
     if (block.data.size() > block_bytes) {
       return Fail(ErrorCode::kCorrupt, "a block exceeds the volume's block size");
