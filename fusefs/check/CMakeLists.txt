@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_check
-  SOURCES check.cc check_main.cc problems.cc survey.cc
+  SOURCES check.cc check_main.cc problems.cc survey.cc lost_content.cc volume_rebuild.cc
   DEPS metaring_fs_locks
        metaring_fs_session metaring_fs_ops metaring_client CLI11::CLI11)

@@ -9,7 +9,7 @@ namespace {
 
 // What is mended can show the next thing (a name removed changes a count), so rounds follow until
 // nothing is left that can be mended.
-constexpr int kRepairRoundsMax = 5;
+constexpr int kRepairRoundsMax = 8;
 
 // Mends what can be mended, if it is as it was read. False: there was nothing to try.
 Result<bool> Mend(const Context& ctx, const std::vector<Problem>& problems) {
@@ -24,11 +24,12 @@ Result<bool> Mend(const Context& ctx, const std::vector<Problem>& problems) {
   return tried;
 }
 
-void ListFindings(const std::vector<Problem>& problems, CheckReport& report) {
+// A repair lists all of them, because no later check can tell the paths that it has removed.
+void ListFindings(const std::vector<Problem>& problems, bool all, CheckReport& report) {
   report.found = problems.size();
   for (const Problem& problem : problems) {
-    if (report.findings.size() >= kFindingsMax) break;
-    report.findings.push_back({problem.what, false});
+    if (!all && report.findings.size() >= kFindingsMax) break;
+    report.findings.push_back({problem.what, problem.paths, false});
   }
 }
 
@@ -60,7 +61,7 @@ Result<CheckReport> CheckVolume(const Context& ctx, const CheckOptions& options)
   if (options.repair) RETURN_IF_ERROR(SweepLocks(ctx.kv));
   std::vector<Problem> problems;
   ASSIGN_OR_RETURN(CheckReport report, Look(ctx, options, problems));
-  ListFindings(problems, report);
+  ListFindings(problems, options.repair, report);
   if (!options.repair) return report;
   if (problems.empty()) {
     RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));

@@ -7,8 +7,7 @@
 // content and large xattrs belong to an inode that has them, stored sizes, orphans, the queue of
 // content to erase, and the volume's counters.
 //
-// Memory: a few dozen bytes for each directory, each inode with several links and each file with
-// content in blocks; nothing for other files.
+// README.md says how much memory it takes.
 #ifndef METARING_FUSEFS_CHECK_CHECK_H_
 #define METARING_FUSEFS_CHECK_CHECK_H_
 
@@ -26,6 +25,7 @@ inline constexpr size_t kFindingsMax = 1000;  // listed; more are only counted
 
 struct Finding {
   std::string what;       // one sentence with ino and name
+  std::string paths;      // of the file or directory before the repair; empty: none is known
   bool repaired = false;  // with CheckOptions::repair
 };
 
@@ -47,7 +47,7 @@ struct CheckReport {
   uint64_t bytes = 0;  // of stored content
   uint64_t found = 0;
   uint64_t repaired = 0;
-  std::vector<Finding> findings;  // the first kFindingsMax
+  std::vector<Finding> findings;  // the first kFindingsMax; all after a repair
 
   bool clean() const { return found == 0; }
 };
@@ -57,10 +57,8 @@ struct CheckReport {
 // a repair sweeps them first, but for orphans that others may have open. Errors: kCorrupt when the
 // volume itself cannot be understood, kIo, and those of `freeze`.
 //
-// What repair does: removes what nothing refers to (content, xattrs, inodes without a name go to
-// "/lost+found.<n>" when they hold data, else away), removes entries that lead nowhere and records
-// that cannot be read, and corrects counts by what they are off. Each step holds only if what it
-// goes by has not changed since it was read: then the next round sees it anew.
+// README.md says what a repair does. Each step holds only if what it goes by has not changed since
+// it was read: then the next round sees it anew.
 Result<CheckReport> CheckVolume(const Context& ctx, const CheckOptions& options);
 
 }  // namespace metaring::fusefs

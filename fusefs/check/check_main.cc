@@ -8,6 +8,7 @@
 #include <cstdio>
 
 #include "fusefs/check/check.h"
+#include "fusefs/check/volume_rebuild.h"
 #include "fusefs/session/writer_kv.h"
 #include "kvnode/base/logging.h"
 
@@ -16,12 +17,12 @@ namespace {
 
 constexpr int kReaders = 4;
 
-enum ExitStatus { kClean = 0, kRepaired = 1, kProblemsLeft = 4, kNotChecked = 8, kUsage = 16 };
+enum ExitStatus { kNotChecked = 8, kUsage = 16 };
 
 struct Arguments {
   std::string source;
   std::vector<std::string> options;
-  bool repair = false;
+  RepairOptions repairs;
 };
 
 int NotChecked(const Error& error) {
@@ -32,6 +33,7 @@ int NotChecked(const Error& error) {
 void Print(const CheckReport& report, const VolumeToCheck& checked) {
   const std::string& name = checked.name;
   for (const Finding& finding : report.findings) {
+    if (!finding.paths.empty()) fmt::print("{}: ", finding.paths);
     fmt::print("{}{}\n", finding.what, finding.repaired ? " (repaired)" : "");
   }
   if (report.found > report.findings.size()) {
@@ -46,17 +48,18 @@ void Print(const CheckReport& report, const VolumeToCheck& checked) {
   }
 }
 
-Status MayRepair(const VolumeToCheck& checked) {
-  if (checked.volume.read_only) {
+Status MayRepair(const Volume& volume) {
+  if (volume.read_only) {
     return Fail(ErrorCode::kFormatMismatch,
                 "cannot repair the volume: it uses features of a newer version; upgrade fusefs");
   }
   return {};
 }
 
-Result<CheckReport> Check(const VolumeToCheck& checked, bool repair, const Clock& clock) {
-  if (repair) RETURN_IF_ERROR(MayRepair(checked));
-  Writer writer(*checked.kv, checked.volume, clock, NewWriterId());
+Result<CheckReport> Check(const VolumeToCheck& checked, const Volume& volume, bool repair,
+                          const Clock& clock) {
+  if (repair) RETURN_IF_ERROR(MayRepair(volume));
+  Writer writer(*checked.kv, volume, clock, NewWriterId());
   WriterKv kv(*checked.kv, writer);
   InoAllocator inos(kv);
   UsageLedger usage;
@@ -69,7 +72,7 @@ Result<CheckReport> Check(const VolumeToCheck& checked, bool repair, const Clock
     check.progress = [](uint64_t records) { fmt::print(stderr, "\r{} records read", records); };
   }
   const bool shared = checked.freeze != nullptr;
-  const Context ctx{kv, checked.volume, inos, usage, clock, nullptr, shared};
+  const Context ctx{kv, volume, inos, usage, clock, nullptr, shared};
   auto report = CheckVolume(ctx, check);
   if (terminal) fmt::print(stderr, "\r\x1b[K");
   (void)writer.Leave();  // who cannot be told waits a while before he takes this one for gone
@@ -80,14 +83,32 @@ int OpenAndCheck(const Arguments& arguments, const VolumeOpener& open) {
   const SystemClock clock;
   const auto checked = open(arguments.source, arguments.options, clock);
   if (!checked) return NotChecked(checked.error());
-  const auto report = Check(*checked, arguments.repair, clock);
-  if (!report) return NotChecked(report.error());
-  Print(*report, *checked);
-  if (report->clean()) return kClean;
-  return report->repaired == report->found ? kRepaired : kProblemsLeft;
+  const auto outcome = CheckAndPrint(*checked, arguments.repairs, clock);
+  return outcome ? static_cast<int>(*outcome) : NotChecked(outcome.error());
 }
 
 }  // namespace
+
+Result<CheckOutcome> CheckAndPrint(const VolumeToCheck& checked, const RepairOptions& repairs,
+                                   const Clock& clock) {
+  Result<Volume> volume = LoadVolume(*checked.kv);
+  const bool is_lost = !volume && IsVolumeRecordLost(volume.error());
+  if (is_lost && !repairs.rebuild) {
+    volume.error().message += "; if a volume has lost its record, see --rebuild in fusefs(8)";
+  } else if (is_lost) {
+    volume = RebuildVolume(*checked.kv, repairs.block_bytes, clock);
+  }
+  if (!volume) return Fail(volume.error());
+  ASSIGN_OR_RETURN(CheckReport report, Check(checked, *volume, repairs.repair, clock));
+  if (is_lost) {
+    report.findings.push_back({"the volume record is lost, and the quota with it", "", true});
+    ++report.found;
+    ++report.repaired;
+  }
+  Print(report, checked);
+  if (report.clean()) return CheckOutcome::kClean;
+  return report.repaired == report.found ? CheckOutcome::kRepaired : CheckOutcome::kProblemsLeft;
+}
 
 int RunCheck(int argc, char** argv, const std::string& options_help, const VolumeOpener& open) {
   CLI::App app{
@@ -100,9 +121,15 @@ int RunCheck(int argc, char** argv, const std::string& options_help, const Volum
       ->type_name("OPTIONS")
       ->expected(1)
       ->take_all();
-  app.add_flag(
-      "--repair", arguments.repair,
-      "Remove unreferenced records, link nameless files into the root, and correct counters");
+  app.add_flag("--repair", arguments.repairs.repair,
+               "Move damaged and nameless files into the root, and correct the other records");
+  app.add_flag("--rebuild", arguments.repairs.rebuild,
+               "Replace a lost volume record; stop all clients of the volume first")
+      ->needs("--repair");
+  app.add_option("--block-size", arguments.repairs.block_bytes,
+                 "Block size of the volume, if its files do not reveal it")
+      ->type_name("BYTES")
+      ->needs("--rebuild");
   app.footer("Options:\n" + options_help +
              "\n"
              "Exit status: 0 clean, 1 all problems repaired, 4 problems remain,\n"
@@ -110,7 +137,7 @@ int RunCheck(int argc, char** argv, const std::string& options_help, const Volum
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? kClean : kUsage;
+    return app.exit(error) == 0 ? 0 : kUsage;
   }
   if (Status logging = InitLogging("", LogLevel::kWarn); !logging)
     return NotChecked(logging.error());

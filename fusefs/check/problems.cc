@@ -2,17 +2,19 @@
 //
 // What the facts of a survey show when they are held against each other.
 #include <fmt/format.h>
+#include <unistd.h>
 
+#include "fusefs/check/lost_content.h"
 #include "fusefs/check/survey.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
-#include "fusefs/ops/block_allocation.h"
+#include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
 namespace {
 
-// What scans of a mend, and the mend, take at once.
-constexpr size_t kRemovalsAtOnce = 1000;
+// Mounts may have leased numbers above the highest one that is stored.
+constexpr uint64_t kSkippedInos = 1 << 28;
 
 class Judge {
  public:
@@ -22,11 +24,11 @@ class Judge {
   std::vector<Problem> Run() {
     for (const auto& [ino, directory] : survey_.directories) JudgeDirectory(ino, directory);
     for (const auto& [ino, own] : survey_.owns) JudgeOwn(ino, own);
-    for (const auto& [content, facts] : survey_.contents) JudgeContent(content, facts);
     for (const auto& [home, epoch] : survey_.leftovers) {
       if (IsNoted(home)) continue;
       // With a note it is swept, as it should have been.
       Add(
+          home,
           "directory {} has leftovers of removed or renamed files that are not queued for cleanup",
           [&, home = home, epoch = epoch] {
             Batch note;
@@ -35,8 +37,13 @@ class Judge {
           },
           home.value());
     }
+    JudgeNextIno();
     JudgeCounters();
-    return std::move(survey_.problems);
+    // First, because a damaged block that is removed can pass for a hole.
+    std::vector<Problem> problems = FindLostContent(ctx_, survey_, with_mends_);
+    std::ranges::move(survey_.problems, std::back_inserter(problems));
+    for (Problem& problem : problems) problem.paths = PathsOf(survey_, problem.about);
+    return problems;
   }
 
  private:
@@ -44,14 +51,12 @@ class Judge {
 
   // `mend` makes the transactions that mend it.
   template <typename Mend, typename... Args>
-  void Add(fmt::format_string<Args...> format, const Mend& mend, Args&&... args) {
+  void Add(Ino about, fmt::format_string<Args...> format, const Mend& mend, Args&&... args) {
     survey_.problems.push_back(
-        {fmt::format(format, std::forward<Args>(args)...), with_mends_ ? mend() : Mends{}});
+        {fmt::format(format, std::forward<Args>(args)...), with_mends_ ? mend() : Mends{}, about});
   }
   static Mends NoMend() { return {}; }
 
-  // A new name in the root for what has lost its own.
-  static std::string FoundName(Ino ino) { return fmt::format("lost+found.{}", ino.value()); }
   void PutFoundEntry(Batch& batch, Ino ino, uint32_t type) const {
     const std::string name = FoundName(ino);
     Bytes key = keys::Entry(kRootIno, keys::EntryHash(ctx_.volume.hash_seed, name), name);
@@ -89,30 +94,37 @@ class Judge {
     return batch;
   }
 
-  // Removes the entries that refer to `ino`, or makes its header say what the one entry says.
-  Mends EntriesOf(Ino ino, bool remove) const {
+  Mends RemovedEntries(Ino ino) const {
     Mends mend;
-    for (const auto& [parent, facts] : survey_.directories) {
-      client::ScanRequest scan;
-      scan.one_place = true;
-      scan.begin = keys::EntryPrefix(parent);
-      scan.keep_damaged = true;
-      do {
-        auto page = ctx_.kv.Scan(scan);
-        if (!page) return {};
-        for (const client::ScanItem& item : page->items) {
-          const auto entry = DecodeEntry(item.record.value);
-          if (item.damaged || !entry || entry->ino != ino || entry->inode) continue;
-          if (remove) {
-            mend.push_back(Removal(item.key, item.record.version));
-          } else if (const auto name = keys::ParseEntry(parent, item.key)) {
-            return MovedHeader(ino, parent, std::string(name->name));
-          }
-        }
-        scan.cursor = std::move(page->cursor);
-      } while (!scan.cursor.empty());
+    for (const Place& place : NamesOf(survey_, ino)) {
+      const auto entry = LoadEntry(ctx_, place.parent, place.name);
+      if (!entry || !*entry || (*entry)->record.ino != ino || (*entry)->record.inode) continue;
+      mend.push_back(Removal(EntryKey(ctx_, place), (*entry)->version));
     }
     return mend;
+  }
+
+  // The permissions are lost, so only the user who repairs gets access.
+  Mends NewHeader(Ino ino) const {
+    const auto record = ctx_.kv.Get(keys::Header(ino));
+    if (!record) return {};
+    DirectoryHeader header;
+    header.parent = kRootIno;
+    if (const auto name = survey_.names.find(ino); name != survey_.names.end()) {
+      header.parent = name->second.parent;
+      header.name = name->second.name;
+    } else if (ino != kRootIno) {
+      header.name = FoundName(ino);
+    }
+    header.mode = S_IFDIR | S_IRWXU;
+    header.uid = ::geteuid();
+    header.gid = ::getegid();
+    header.atime = header.mtime = header.ctime = TimeFromNanos(ctx_.clock.WallNanos());
+    if (*record) return {Replacement(keys::Header(ino), **record, EncodeDirectory(header))};
+    Batch batch;
+    batch.RequireAbsent(keys::Header(ino));
+    batch.Put(keys::Header(ino), EncodeDirectory(header));
+    return {std::move(batch)};
   }
 
   // Of a directory that is still there. Others may be counting: what is missing is added.
@@ -126,15 +138,14 @@ class Judge {
   void JudgeDirectory(Ino ino, const DirectoryFacts& directory) {
     if (!directory.has_header) {
       Add(
-          "directory {} has {} names and {} entries, but no header",
-          [&] { return EntriesOf(ino, true); }, ino.value(), directory.references,
-          directory.entries);
+          ino, "directory {} has {} names and {} entries, but no header",
+          [&] { return NewHeader(ino); }, ino.value(), survey_.names.count(ino), directory.entries);
       return;
     }
     JudgeName(ino, directory);
     if (directory.counted_entries != static_cast<int64_t>(directory.entries)) {
       Add(
-          "directory {} has {} entries, but its counter says {}",
+          ino, "directory {} has {} entries, but its counter says {}",
           [&] {
             return Recount(ino, keys::Counter::kEntries, directory.entries,
                            directory.counted_entries);
@@ -143,7 +154,7 @@ class Judge {
     }
     if (directory.counted_subdirectories != static_cast<int64_t>(directory.subdirectories)) {
       Add(
-          "directory {} has {} subdirectories, but its counter says {}",
+          ino, "directory {} has {} subdirectories, but its counter says {}",
           [&] {
             return Recount(ino, keys::Counter::kSubdirectories, directory.subdirectories,
                            directory.counted_subdirectories);
@@ -153,23 +164,25 @@ class Judge {
   }
 
   void JudgeName(Ino ino, const DirectoryFacts& directory) {
+    const std::vector<Place> names = NamesOf(survey_, ino);
     if (ino == kRootIno) {
-      if (directory.references != 0) {
-        Add("a directory entry refers to the root directory", [&] { return EntriesOf(ino, true); });
+      if (!names.empty()) {
+        Add(ino, "a directory entry refers to the root directory",
+            [&] { return RemovedEntries(ino); });
       }
       return;
     }
-    if (directory.references == 0) {
+    if (names.empty()) {
       Add(
-          "directory {} has no name", [&] { return FoundDirectory(ino); }, ino.value());
-    } else if (directory.references > 1) {
-      Add("directory {} has {} names", NoMend, ino.value(), directory.references);
-    } else if (directory.header_name != directory.entry_name) {
+          ino, "directory {} has no name", [&] { return FoundDirectory(ino); }, ino.value());
+    } else if (names.size() > 1) {
+      Add(ino, "directory {} has {} names", NoMend, ino.value(), names.size());
+    } else if (directory.header_name != NameHash(names[0].parent, names[0].name)) {
       Add(
-          "the header of directory {} does not match its directory entry",
-          [&] { return EntriesOf(ino, false); }, ino.value());
+          ino, "the header of directory {} does not match its directory entry",
+          [&] { return MovedHeader(ino, names[0].parent, names[0].name); }, ino.value());
     } else if (!ReachesRoot(ino)) {
-      Add("directory {} is not reachable from the root", NoMend, ino.value());
+      Add(ino, "directory {} is not reachable from the root", NoMend, ino.value());
     }
   }
 
@@ -187,21 +200,22 @@ class Judge {
   }
 
   void JudgeOwn(Ino ino, const OwnFacts& own) {
+    const auto references = static_cast<uint32_t>(survey_.names.count(ino));
     if (!own.has_record) {
       Add(
-          "inode {} has {} names but no record", [&] { return EntriesOf(ino, true); }, ino.value(),
-          own.references);
+          ino, "inode {} has {} names but no record", [&] { return RemovedEntries(ino); },
+          ino.value(), references);
       return;
     }
-    if (own.references == 0) {
+    if (references == 0) {
       if (IsNoted(ino)) return;  // a mount has it open, or a crash left it
       Add(
-          "inode {} has no name but a link count above zero",
+          ino, "inode {} has no name but a link count above zero",
           [&] { return FoundFile(ino, own.type); }, ino.value());
-    } else if (own.references != own.nlink) {
+    } else if (references != own.nlink) {
       Add(
-          "inode {} has {} names, but its link count is {}",
-          [&] { return WithLinks(ino, own.references); }, ino.value(), own.references, own.nlink);
+          ino, "inode {} has {} names, but its link count is {}",
+          [&] { return WithLinks(ino, references); }, ino.value(), references, own.nlink);
     }
   }
 
@@ -219,60 +233,14 @@ class Judge {
     return {Replacement(keys::OwnInode(ino), **record, EncodeInode(*inode))};
   }
 
-  void JudgeContent(const std::pair<Ino, uint64_t>& content, const ContentFacts& facts) {
-    const auto [ino, generation] = content;
-    if (survey_.reclaims.contains(content)) return;  // waits to be erased
-    if (!facts.has_inode) {
-      Add(
-          "{} blocks belong to no file: inode {}, generation {}",
-          [&, ino = ino, generation = generation] { return BlocksOf(ino, generation); },
-          facts.blocks, ino.value(), generation);
-      return;
-    }
-    const int64_t bytes = BytesOfBlocks(content, facts);
-    if (bytes != facts.bytes_allocated) {
-      Add("inode {} has {} bytes in blocks, but its record says {}", NoMend, ino.value(), bytes,
-          facts.bytes_allocated);
-    }
-  }
-
-  // Removes them. A file that gets this generation one day writes blocks of its own.
-  Mends BlocksOf(Ino ino, uint64_t generation) const {
-    Mends mend;
-    client::ScanRequest scan;
-    scan.one_place = true;
-    scan.begin = keys::BlockPrefix(ino, generation);
-    scan.limit = kRemovalsAtOnce;
-    scan.keys_only = true;
-    do {
-      auto page = ctx_.kv.Scan(scan);
-      if (!page) return {};
-      Batch& batch = mend.emplace_back();
-      for (client::ScanItem& item : page->items) {
-        batch.RequireVersion(item.key, item.record.version);
-        batch.Delete(std::move(item.key));
-      }
-      scan.cursor = std::move(page->cursor);
-    } while (!scan.cursor.empty());
-    return mend;
-  }
-
-  // What the blocks count for (ops/block_allocation.h): all whole, however few bytes they hold, but
-  // for the one in which the file ends.
-  int64_t BytesOfBlocks(const std::pair<Ino, uint64_t>& content, const ContentFacts& facts) {
-    const uint32_t block_bytes = ctx_.volume.options.block_bytes;
-    const int64_t whole = static_cast<int64_t>(facts.blocks) * block_bytes;
-    const uint64_t last = static_cast<uint64_t>(facts.size) / block_bytes;
-    // Behind the file's end lie only preallocated blocks: then the last one must be looked for.
-    const bool has_last = facts.blocks_end > last + 1
-                              ? Exists(keys::Block(content.first, content.second, last))
-                              : facts.blocks_end == last + 1;
-    return has_last ? whole - block_bytes + BlockSpan(last, facts.size, block_bytes) : whole;
-  }
-
-  bool Exists(const Bytes& key) {
-    const auto record = ctx_.kv.Get(key);
-    return record && record->has_value();
+  void JudgeNextIno() {
+    const uint64_t highest = survey_.highest_ino.value();
+    if (std::cmp_greater(survey_.next_ino, highest)) return;
+    Add(Ino{}, "the volume's inode number counter is missing or too low", [&] {
+      Batch batch;
+      batch.Max(keys::NextIno(), static_cast<int64_t>(highest + kSkippedInos));
+      return Mends{std::move(batch)};
+    });
   }
 
   void JudgeCounters() {
@@ -285,7 +253,7 @@ class Judge {
   void JudgeCounter(keys::Used what, const char* name, int64_t found, int64_t counted) {
     if (counted == found) return;
     Add(
-        "the volume has {} {}, but its counter says {}",
+        Ino{}, "the volume has {} {}, but its counter says {}",
         [&] {
           Batch batch;
           batch.Add(keys::UsedInVolume(what), found - counted);
@@ -309,6 +277,11 @@ class Judge {
 }  // namespace
 
 std::vector<Problem> FindProblems(const Context& ctx, Survey survey, bool with_mends) {
+  // The nodes will restore such a record, so what depends on it only seems to be lost.
+  if (ctx.shared && survey.has_damaged_records) {
+    with_mends = false;
+    for (Problem& problem : survey.problems) problem.mend.clear();
+  }
   return Judge(ctx, std::move(survey), with_mends).Run();
 }
 

@@ -2,6 +2,7 @@
 #include "fusefs/check/survey.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <iterator>
@@ -9,6 +10,7 @@
 
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/block_allocation.h"
 #include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs {
@@ -20,7 +22,7 @@ constexpr uint64_t kProgressEvery = 20'000;
 // within its group, the keys of one directory or place, which the key order keeps together.
 class Surveyor {
  public:
-  explicit Surveyor(const Context& ctx) : ctx_(ctx) {}
+  Surveyor(const Context& ctx, bool lists_inodes) : ctx_(ctx), lists_inodes_(lists_inodes) {}
 
   void Take(const client::ScanItem& item) {
     ++survey_.records;
@@ -32,6 +34,7 @@ class Surveyor {
     }
     if (under->ino != group_) EndGroup();
     group_ = under->ino;
+    NoteIno(group_);
     switch (under->rest[0]) {
       case 'b':
         return TakeBlock(item, *under);
@@ -68,31 +71,40 @@ class Surveyor {
     uint64_t version = 0;
   };
   struct Beside {
-    uint64_t content_bytes = 0;
-    std::vector<Seen> content;  // one at most
+    int64_t content_bytes = 0;
+    bool has_content = false;
     std::vector<Seen> xattrs;
     bool claimed_content = false;
     bool claimed_xattrs = false;
   };
 
+  void NoteIno(Ino ino) { survey_.highest_ino = std::max(survey_.highest_ino, ino); }
+
   // Removing what is given mends it.
   template <typename... Args>
   void Report(const std::vector<Seen>& removed, fmt::format_string<Args...> format,
               Args&&... args) {
-    Problem problem{fmt::format(format, std::forward<Args>(args)...), {}};
+    Problem problem{fmt::format(format, std::forward<Args>(args)...), {}, group_};
     for (const Seen& each : removed) problem.mend.push_back(Removal(each.key, each.version));
     survey_.problems.push_back(std::move(problem));
   }
   template <typename... Args>
   void Report(const client::ScanItem& removed, fmt::format_string<Args...> format, Args&&... args) {
-    Report(std::vector<Seen>{{removed.key, removed.record.version}}, format,
-           std::forward<Args>(args)...);
+    survey_.problems.push_back({fmt::format(format, std::forward<Args>(args)...),
+                                {Removal(removed.key, removed.record.version)},
+                                InoOf(removed)});
+  }
+  static Ino InoOf(const client::ScanItem& item) {
+    const auto under = keys::ParseUnder(item.key);
+    return under ? under->ino : Ino{};
   }
 
   // On a cluster another replica has it whole, and the nodes see to that.
   void TakeDamaged(const client::ScanItem& item) {
     Problem problem{fmt::format("record {} cannot be read: checksum mismatch", Escaped(item.key)),
-                    {}};
+                    {},
+                    InoOf(item)};
+    survey_.has_damaged_records = true;
     if (!ctx_.shared) problem.mend.emplace_back().Delete(item.key);
     survey_.problems.push_back(std::move(problem));
   }
@@ -103,6 +115,11 @@ class Surveyor {
       const auto number = state::DecodeI64(item.record.value);
       if (!number) return Report(item, "a volume counter is not a number: {}", item.key);
       (counts_inodes ? survey_.counted.inodes : survey_.counted.bytes) += *number;
+    }
+    if (item.key == keys::NextIno()) {
+      const auto number = state::DecodeI64(item.record.value);
+      if (!number) return Report(item, "a volume counter is not a number: {}", item.key);
+      survey_.next_ino = *number;
     }
     if (const auto note = keys::ParseLeftoverNote(item.key)) {
       survey_.notes.insert({note->home, note->epoch});
@@ -121,20 +138,24 @@ class Surveyor {
     }
     DirectoryFacts& directory = survey_.directories[group_];
     ++directory.entries;
+    NoteIno(entry->ino);
     if (entry->IsDirectory()) {
       ++directory.subdirectories;
-      DirectoryFacts& child = survey_.directories[entry->ino];
-      ++child.references;
-      child.entry_name = NameHash(group_, name->name);
+      survey_.directories.try_emplace(entry->ino);
     } else if (entry->RefersToOwn()) {
-      ++survey_.owns[entry->ino].references;
+      survey_.owns.try_emplace(entry->ino);
     } else {
-      TakeInode(*entry->inode);
+      const bool is_complete = TakeInode(*entry->inode);
       if (entry->inode->nlink != 1) {
-        Report(std::vector<Seen>{}, "inode {} has one name, but its link count is {}",
-               entry->ino.value(), entry->inode->nlink);
+        survey_.problems.push_back({fmt::format("inode {} has one name, but its link count is {}",
+                                                entry->ino.value(), entry->inode->nlink),
+                                    {},
+                                    entry->ino});
+      } else if (is_complete) {
+        return;
       }
     }
+    survey_.names.emplace(entry->ino, Place{group_, std::string(name->name)});
   }
 
   void TakeDirectory(const client::ScanItem& item) {
@@ -195,26 +216,28 @@ class Surveyor {
     if (leftover->inode) TakeInode(*leftover->inode);
   }
 
-  void TakeInode(const Inode& inode) {
+  // Returns whether its content is already known to be complete.
+  bool TakeInode(const Inode& inode) {
+    NoteIno(inode.ino);
+    if (lists_inodes_) survey_.inodes.push_back(inode.ino);
     ++survey_.files;
     survey_.bytes += static_cast<uint64_t>(inode.bytes_allocated);
     if (inode.small_content) {
-      if (inode.bytes_allocated == 0 && !inode.has_large_xattrs) return;
+      if (inode.bytes_allocated == 0 && !inode.has_large_xattrs) return true;
       Beside& beside = beside_[inode.ino];
       beside.claimed_content = true;
       if (inode.has_large_xattrs) beside.claimed_xattrs = true;
-      if (beside.content_bytes != static_cast<uint64_t>(inode.bytes_allocated)) {
-        Report(std::vector<Seen>{},
-               "inode {} has {} bytes of small content, but its record says {}", inode.ino.value(),
-               beside.content_bytes, inode.bytes_allocated);
-      }
-      return;
+      if (beside.content_bytes == inode.bytes_allocated) return true;
+      survey_.small_contents.push_back(
+          {inode.ino, group_, true, inode.bytes_allocated, beside.content_bytes});
+      return false;
     }
     if (inode.has_large_xattrs) beside_[inode.ino].claimed_xattrs = true;
     ContentFacts& content = survey_.contents[{inode.ino, inode.generation}];
     content.has_inode = true;
     content.size = inode.size;
     content.bytes_allocated = inode.bytes_allocated;
+    return false;
   }
 
   // 'd' comes before the records ('e', 'h', 'i') that claim it, 'x' after them.
@@ -223,8 +246,9 @@ class Surveyor {
     if (!ino)
       return Report(item, "record {} has an invalid inode number in its key", Escaped(item.key));
     Beside& beside = beside_[*ino];
-    beside.content_bytes = item.record.value.size();
-    beside.content = {{item.key, item.record.version}};
+    beside.content_bytes = std::ssize(item.record.value);
+    beside.has_content = true;
+    NoteIno(*ino);
   }
 
   void TakeXattr(const client::ScanItem& item, const keys::Under& under) {
@@ -236,7 +260,7 @@ class Surveyor {
 
   void TakeBlock(const client::ScanItem& item, const keys::Under& under) {
     const auto index = keys::ParseBlock(item.key);
-    if (!index)
+    if (!index || *index >= BlocksOf(kFileBytesMax, ctx_.volume.options.block_bytes))
       return Report(item, "record {} has an invalid block index in its key", Escaped(item.key));
     ContentFacts& content = survey_.contents[{under.ino, under.generation}];
     ++content.blocks;
@@ -245,9 +269,8 @@ class Surveyor {
 
   void EndGroup() {
     for (auto& [ino, beside] : beside_) {
-      if (!beside.content.empty() && !beside.claimed_content) {
-        Report(beside.content, "small content belongs to no file: inode {}, stored under inode {}",
-               ino.value(), group_.value());
+      if (beside.has_content && !beside.claimed_content) {
+        survey_.small_contents.push_back({ino, group_, false, 0, beside.content_bytes});
       }
       if (!beside.xattrs.empty() && !beside.claimed_xattrs) {
         Report(beside.xattrs, "{} large xattrs belong to no file: inode {}, stored under inode {}",
@@ -258,6 +281,7 @@ class Surveyor {
   }
 
   const Context& ctx_;
+  const bool lists_inodes_;
   Survey survey_;
   Ino group_;
   std::unordered_map<Ino, Beside> beside_;  // of the current group
@@ -292,8 +316,6 @@ void Merge(Survey part, Survey& all) {
       directory.parent = facts.parent;
       directory.header_name = facts.header_name;
     }
-    if (facts.references > 0) directory.entry_name = facts.entry_name;
-    directory.references += facts.references;
     directory.entries += facts.entries;
     directory.subdirectories += facts.subdirectories;
     directory.counted_entries += facts.counted_entries;
@@ -306,7 +328,6 @@ void Merge(Survey part, Survey& all) {
       own.type = facts.type;
       own.nlink = facts.nlink;
     }
-    own.references += facts.references;
   }
   for (const auto& [key, facts] : part.contents) {
     ContentFacts& content = all.contents[key];
@@ -318,6 +339,12 @@ void Merge(Survey part, Survey& all) {
     content.blocks += facts.blocks;
     content.blocks_end = std::max(content.blocks_end, facts.blocks_end);
   }
+  std::ranges::copy(part.small_contents, std::back_inserter(all.small_contents));
+  std::ranges::copy(part.inodes, std::back_inserter(all.inodes));
+  all.names.merge(part.names);
+  all.highest_ino = std::max(all.highest_ino, part.highest_ino);
+  all.next_ino = std::max(all.next_ino, part.next_ino);
+  all.has_damaged_records |= part.has_damaged_records;
   all.leftovers.merge(part.leftovers);
   all.notes.merge(part.notes);
   all.reclaims.merge(part.reclaims);
@@ -331,8 +358,8 @@ void Merge(Survey part, Survey& all) {
 // Hands out the parts, and gathers what is found in them. Thread-safe.
 class Readers {
  public:
-  Readers(const Context& ctx, const std::function<void(uint64_t)>& progress)
-      : ctx_(ctx), progress_(progress), parts_(AllParts()) {}
+  Readers(const Context& ctx, const CheckOptions& options)
+      : ctx_(ctx), options_(options), parts_(AllParts()) {}
 
   // Until nothing is left to read, or something has failed.
   void Run() {
@@ -350,6 +377,8 @@ class Readers {
   Result<Survey> Finish() {
     const MutexLock lock(mutex_);
     RETURN_IF_ERROR(outcome_);
+    survey_.directories.try_emplace(kRootIno);
+    std::sort(survey_.inodes.begin(), survey_.inodes.end());
     return std::move(survey_);
   }
 
@@ -360,7 +389,7 @@ class Readers {
   }
 
   Result<Survey> Read(const Part& part) {
-    Surveyor surveyor(ctx_);
+    Surveyor surveyor(ctx_, options_.repair);
     client::ScanRequest scan;
     scan.begin = part.begin;
     scan.end = part.end;
@@ -377,13 +406,13 @@ class Readers {
   void Tell(uint64_t more) {
     const MutexLock lock(mutex_);
     records_ += more;
-    if (!progress_ || (told_ > 0 && records_ - told_ < kProgressEvery)) return;
-    progress_(records_);
+    if (!options_.progress || (told_ > 0 && records_ - told_ < kProgressEvery)) return;
+    options_.progress(records_);
     told_ = records_;
   }
 
   const Context& ctx_;
-  const std::function<void(uint64_t)>& progress_;
+  const CheckOptions& options_;
   const std::vector<Part> parts_;
   Mutex mutex_;
   size_t next_ GUARDED_BY(mutex_) = 0;
@@ -393,7 +422,33 @@ class Readers {
   Survey survey_ GUARDED_BY(mutex_);
 };
 
+std::string PathOf(const Survey& survey, Place place) {
+  std::string path;
+  for (std::set<Ino> seen; seen.insert(place.parent).second;) {
+    path.insert(0, "/" + Escaped(place.name));
+    if (place.parent == kRootIno) return path;
+    const auto above = survey.names.find(place.parent);
+    if (above != survey.names.end()) place = above->second;
+  }
+  return fmt::format("<directory {}>{}", place.parent.value(), path);
+}
+
 }  // namespace
+
+std::vector<Place> NamesOf(const Survey& survey, Ino ino) {
+  std::vector<Place> names;
+  for (auto [name, end] = survey.names.equal_range(ino); name != end; ++name) {
+    names.push_back(name->second);
+  }
+  return names;
+}
+
+std::string PathsOf(const Survey& survey, Ino ino) {
+  if (ino == kRootIno) return "/";
+  std::set<std::string> paths;
+  for (const Place& place : NamesOf(survey, ino)) paths.insert(PathOf(survey, place));
+  return fmt::format("{}", fmt::join(paths, ", "));
+}
 
 Batch Removal(Bytes key, uint64_t version) {
   Batch removal;
@@ -407,7 +462,7 @@ uint64_t NameHash(Ino parent, std::string_view name) {
 }
 
 Result<Survey> TakeSurvey(const Context& ctx, const CheckOptions& options) {
-  Readers readers(ctx, options.progress);
+  Readers readers(ctx, options);
   std::vector<std::thread> others;
   for (int i = 1; i < options.readers; ++i) others.emplace_back([&readers] { readers.Run(); });
   readers.Run();

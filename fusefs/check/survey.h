@@ -23,14 +23,14 @@ namespace metaring::fusefs {
 struct Problem {
   std::string what;
   std::vector<Batch> mend;
+  Ino about = {};          // the file or directory, if the record tells it
+  std::string paths = {};  // of `about`; set by FindProblems
 };
 
 struct DirectoryFacts {
   bool has_header = false;
   Ino parent;                // as the header says
   uint64_t header_name = 0;  // hash of parent and name, as the header says
-  uint64_t entry_name = 0;   // the same, as the entry that refers to it says
-  uint32_t references = 0;   // entries that refer to it
   uint64_t entries = 0;      // found
   uint64_t subdirectories = 0;
   int64_t counted_entries = 0;  // as its counters say
@@ -40,8 +40,7 @@ struct DirectoryFacts {
 struct OwnFacts {
   bool has_record = false;
   uint32_t type = 0;
-  uint32_t nlink = 0;       // as the record says
-  uint32_t references = 0;  // entries that refer to it
+  uint32_t nlink = 0;  // as the record says
 };
 
 // Content in blocks: as the inode says, and as the blocks are.
@@ -53,11 +52,27 @@ struct ContentFacts {
   uint64_t blocks_end = 0;  // one past the highest index
 };
 
+// Small content that differs from what its inode says, or has no inode.
+struct SmallFacts {
+  Ino ino;
+  Ino home;
+  bool has_inode = false;
+  int64_t bytes_allocated = 0;
+  int64_t bytes = 0;  // found
+};
+
 struct Survey {
   std::vector<Problem> problems;  // what one record shows by itself
   std::unordered_map<Ino, DirectoryFacts> directories;
   std::unordered_map<Ino, OwnFacts> owns;
   std::map<std::pair<Ino, uint64_t>, ContentFacts> contents;  // by ino and generation
+  std::vector<SmallFacts> small_contents;
+  // The entries of all those, and of files that have a problem.
+  std::unordered_multimap<Ino, Place> names;
+  std::vector<Ino> inodes;  // of all files, sorted; only for a repair
+  Ino highest_ino = kRootIno;
+  int64_t next_ino = 0;  // as the volume's counter says
+  bool has_damaged_records = false;
   // Where something was left, by directory (or inode with a place of its own) and epoch; and where
   // notes say so.
   std::set<std::pair<Ino, uint64_t>> leftovers;
@@ -74,9 +89,13 @@ struct Survey {
 // time.
 Result<Survey> TakeSurvey(const Context& ctx, const CheckOptions& options);
 
-// What the facts, held against each other, show; appended to what the survey found already. To say
-// how it is mended costs for some problems a scan of every directory, so only `with_mends`.
+// What the facts, held against each other, show, and what the survey found already. To say how it
+// is mended costs reads, so only `with_mends`.
 std::vector<Problem> FindProblems(const Context& ctx, Survey survey, bool with_mends);
+
+std::vector<Place> NamesOf(const Survey& survey, Ino ino);
+// For messages. A path that does not reach the root begins with "<directory N>".
+std::string PathsOf(const Survey& survey, Ino ino);
 
 // A mend that removes what was read.
 Batch Removal(Bytes key, uint64_t version);

@@ -153,7 +153,7 @@ Result<VolumeToCheck> OpenToCheck(const std::string& source_text,
     return Fail(ErrorCode::kInvalidArgument,
                 "a check covers a whole volume; remove the directory from SOURCE");
   }
-  ASSIGN_OR_RETURN(OpenedVolume opened, OpenVolume(source, options, clock));
+  ASSIGN_OR_RETURN(OpenedVolume opened, OpenSource(source, options, clock));
   if (opened.cluster && opened.cluster->options().read_mode == client::ReadMode::kStale) {
     return Fail(ErrorCode::kInvalidArgument,
                 "a check cannot use read_mode stale; use -o read_mode=lease or read_index");
@@ -161,7 +161,6 @@ Result<VolumeToCheck> OpenToCheck(const std::string& source_text,
   auto store = std::make_shared<OpenedVolume>(std::move(opened));
   VolumeToCheck checked;
   checked.kv = store->kv.get();
-  checked.volume = store->volume;
   checked.name = VolumeOf(source, options);
   if (store->cluster) {
     store->cluster->SetDeadline(OpTimeoutOf(options));

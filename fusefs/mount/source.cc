@@ -241,7 +241,7 @@ Result<std::unique_ptr<client::Embedded>> OpenStore(const std::string& directory
   }
 }
 
-Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& options,
+Result<OpenedVolume> OpenSource(const Source& source, const MountOptions& options,
                                 const Clock& clock) {
   OpenedVolume opened;
   const std::string volume = VolumeOf(source, options);
@@ -257,6 +257,12 @@ Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& option
         std::max<std::chrono::milliseconds>(OpTimeoutOf(options), kConnectWithin)));
     ASSIGN_OR_RETURN(opened.kv, OpenKeyspace(*opened.cluster, volume, options));
   }
+  return opened;
+}
+
+Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& options,
+                                const Clock& clock) {
+  ASSIGN_OR_RETURN(OpenedVolume opened, OpenSource(source, options, clock));
   ASSIGN_OR_RETURN(opened.volume, LoadOrFormat(opened, options, clock));
   if (opened.cluster) opened.kv = std::make_unique<vfs::ClusterRefusals>(std::move(opened.kv));
   return opened;

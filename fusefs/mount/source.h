@@ -54,6 +54,9 @@ struct OpenedVolume {
 // changed.
 Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& options,
                                 const Clock& clock);
+// Opens only the keyspace, and leaves OpenedVolume::volume empty.
+Result<OpenedVolume> OpenSource(const Source& source, const MountOptions& options,
+                                const Clock& clock);
 
 }  // namespace metaring::fusefs::mount
 

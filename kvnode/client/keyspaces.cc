@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <functional>
 #include <utility>
@@ -20,6 +21,7 @@ constexpr uint8_t kFormatOfCompressionOnly = 1;
 constexpr uint8_t kFormatOfUnfinished = 3;  // the same as kFormat, then what it is filled from
 constexpr uint8_t kFormatOfHistory = 4;     // the same as that, then the history policy
 constexpr int kAttemptsMax = 16;
+constexpr int64_t kProbedIds = 4096;  // beyond the highest known id, in case the counter is lost
 
 // What becomes of one that is there. kNotFound; kConflict: others change it.
 Status ChangeKeyspace(Kv& system, const std::string& name,
@@ -40,6 +42,19 @@ Status ChangeKeyspace(Kv& system, const std::string& name,
   ASSIGN_OR_RETURN(const TransactReply reply, system.Transact(transaction));
   if (reply.succeeded) return {};
   return Fail(ErrorCode::kConflict, "keyspace \"" + name + "\" is being changed; try again");
+}
+
+Status RemoveDamagedRecords(Kv& system) {
+  ScanRequest request;
+  request.keep_damaged = true;
+  do {
+    ASSIGN_OR_RETURN(const ScanPage page, system.Scan(request));
+    for (const ScanItem& item : page.items) {
+      if (item.damaged) RETURN_IF_ERROR(system.Delete(item.key));
+    }
+    request.cursor = page.cursor;
+  } while (!request.cursor.empty());
+  return {};
 }
 
 }  // namespace
@@ -198,6 +213,28 @@ Result<std::vector<KeyspaceId>> ListUnnamed(Kv& system) {
 
 Status ForgetUnnamed(Kv& system, KeyspaceId id) {
   RETURN_IF_ERROR(system.Delete(kDroppedPrefix + std::to_string(id.value())));
+  return {};
+}
+
+Status RepairCatalog(Kv& system, const std::function<Result<bool>(KeyspaceId)>& has_keys) {
+  RETURN_IF_ERROR(RemoveDamagedRecords(system));
+  ASSIGN_OR_RETURN(const auto named, ListKeyspaces(system));
+  ASSIGN_OR_RETURN(const auto counter, system.Get(kNextIdKey));
+  int64_t next = counter ? state::DecodeI64(counter->value).value_or(1) : 1;
+  for (const KeyspaceInfo& keyspace : named)
+    next = std::max(next, int64_t{keyspace.id.value()} + 1);
+  for (int64_t number = 1; number < next + kProbedIds; ++number) {
+    const KeyspaceId id(static_cast<uint32_t>(number));
+    if (std::ranges::count(named, id, &KeyspaceInfo::id) > 0) continue;
+    ASSIGN_OR_RETURN(const bool is_lost, has_keys(id));
+    if (!is_lost) continue;
+    std::string name = fmt::format("lost-{}", number);
+    while (std::ranges::count(named, name, &KeyspaceInfo::name) > 0) name += "-x";
+    RETURN_IF_ERROR(
+        system.Put(kPrefix + name, EncodeKeyspace({name, id, VolumeKeyspaceOptions()})));
+    next = std::max(next, number + 1);
+  }
+  RETURN_IF_ERROR(system.Put(kNextIdKey, state::EncodeI64(next)));
   return {};
 }
 

@@ -15,6 +15,7 @@
 #ifndef METARING_KVNODE_CLIENT_KEYSPACES_H_
 #define METARING_KVNODE_CLIENT_KEYSPACES_H_
 
+#include <functional>
 #include <vector>
 
 #include "kvnode/client/keyspace_info.h"
@@ -43,6 +44,10 @@ Status UnnameKeyspace(Kv& system, const std::string& name);
 // Those without a name, and the end of one, when it is empty.
 Result<std::vector<KeyspaceId>> ListUnnamed(Kv& system);
 Status ForgetUnnamed(Kv& system, KeyspaceId id);
+
+// After a salvage: removes the catalog's damaged records, and enters each keyspace that has keys
+// but no record as "lost-ID", with the options of a volume. Its id is then not given out again.
+Status RepairCatalog(Kv& system, const std::function<Result<bool>(KeyspaceId)>& has_keys);
 
 }  // namespace metaring::client
 

@@ -19,11 +19,11 @@ NO_SCRUB = {'scrub_interval_seconds': 0}
 STALE = I32(3)  # ReadMode
 
 
-def change_key(directory: Path) -> None:
-    offsets = find_all(directory / 'data.mdb', KEY)
+def change_key(directory: Path, key: bytes = KEY) -> None:
+    offsets = find_all(directory / 'data.mdb', key)
     assert offsets
     for offset in offsets:
-        flip(directory / 'data.mdb', offset + len(KEY) - 1)
+        flip(directory / 'data.mdb', offset + len(key) - 1)
 
 
 class Strong(RepairTest):
@@ -103,10 +103,16 @@ class Embedded(ClusterTest):
     def test_a_salvaged_volume_keeps_its_other_files(self) -> None:
         volume = self.mount()
         kept = {f'file-{number}': bytes([number]) * number * 20_000 for number in range(20)}
-        for name, content in {**kept, KEY.decode(): b''}.items():
+        empty = {f'victim-{letter}-file': b'' for letter in 'abc'}
+        kept.update(empty)
+        for name, content in kept.items():
             (volume.path / name).write_bytes(content)
+        # Entries lie in the order of a random hash, and a seek checks the key before its target.
+        # Damage to the last entry would also fail the stat of the root, whose header follows it.
+        victim = [name for name in os.listdir(volume.path) if name in empty][1]
+        del kept[victim]
         volume.end()
-        change_key(volume.data)
+        change_key(volume.data, victim.encode())
         volume.start()
         self.assert_errno(errno.EIO, os.listdir, volume.path)
         self.assertIn('kvctl salvage', volume.said())
@@ -114,9 +120,9 @@ class Embedded(ClusterTest):
         volume.kill()
         damaged = (volume.data / 'data.mdb').read_bytes()
         self.assertIn('lost: 1', run(KVCTL, 'salvage', volume.data, status=2))
-        run(KVCTL, 'salvage', volume.data, '--yes')
+        self.assertIn('(repaired)', run(KVCTL, 'salvage', volume.data, '--yes'))
         self.assertTrue((volume.data / 'damaged/data-1.mdb').read_bytes() == damaged)
-        volume.check('--repair', status=1)
+        volume.check()
         volume.start()
         self.assertEqual({path.name: path.read_bytes() for path in volume.path.iterdir()}, kept)
 

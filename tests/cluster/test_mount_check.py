@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`fusefs check` of a volume of three nodes while two mounts change it, and its repair."""
 
+import errno
 import os
 import threading
 
@@ -72,6 +73,25 @@ class LiveCheck(ThreeNodesTest):
         self.assertIn('is clean', self.one.check())
         found = next(name for name in os.listdir(self.two.path) if name.startswith('lost+found.'))
         self.assertEqual((self.two.path / found / 'kept').read_text(), 'kept')
+
+    def test_a_volume_survives_the_loss_of_slots(self) -> None:
+        (self.one.path / 'kept').write_bytes(b'k' * 200_000)
+        self.one.remount()
+        earlier = set(self.kvctl('scan', 'vol', '/', '--keys-only').split())
+        (self.one.path / 'hurt').write_bytes(b'h' * 200_000)
+        self.one.end()
+        for key in set(self.kvctl('scan', 'vol', '/', '--keys-only').split()) - earlier:
+            if '/b0' in key:
+                self.kvctl('delete', 'vol', key)
+        self.assert_errno(errno.EIO, (self.two.path / 'hurt').read_bytes)
+        self.two.end()
+        for key in self.kvctl('scan', 'vol', '/~/0/', '--keys-only').split():
+            self.kvctl('delete', 'vol', key)
+        self.assertIn('--rebuild', self.one.check('--repair', status=8))
+        self.assertIn('/hurt: ', self.one.check('--repair', '--rebuild', status=1))
+        self.one.start()
+        self.assertEqual((self.one.path / 'kept').read_bytes(), b'k' * 200_000)
+        self.assertFalse((self.one.path / 'hurt').exists())
 
 
 if __name__ == '__main__':

@@ -55,7 +55,7 @@ ALLOWED = {
     # ctl -> evictions.h: kvctl volume evict leaves the mark that the mount looks for.
     'kvnode/ctl': ['kvnode/state/versions.h', 'fusefs/session/evictions.h',
                    'kvnode/client', 'kvnode/findings', 'kvnode/rpc', 'kvnode/placement',
-                   'fusefs/path', 'fusefs/locks', 'fusefs/ops', 'fusefs/meta'],
+                   'fusefs/path', 'fusefs/locks', 'fusefs/ops', 'fusefs/meta', 'fusefs/check'],
     # client -> state: kv.h takes its vocabulary from the state machine.
     # meta, ops, cache -> fiber: what they wait for must not hold the thread of a request.
     # meta -> contradiction.h: to a batch that is a lost race, not a mistake.

@@ -2,12 +2,14 @@
 #include "kvnode/client/embedded/embedded.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <atomic>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/embedded/embedded_kv.h"
+#include "kvnode/client/embedded/salvage.h"
 #include "kvnode/client/keyspaces.h"
 #include "kvnode/client/volume_key.h"
 #include "kvnode/state/log_time.h"
@@ -162,6 +164,16 @@ class EmbeddedForm : public Embedded {
     }
     return {};
   }
+  Status NameLostKeyspaces() {
+    return RepairCatalog(system_, [this](KeyspaceId id) -> Result<bool> {
+      ScanRequest request;
+      request.limit = 1;
+      request.keys_only = true;
+      request.keep_damaged = true;
+      ASSIGN_OR_RETURN(const ScanPage page, EmbeddedKv(core_, id).Scan(request));
+      return !page.items.empty() || !page.cursor.empty();
+    });
+  }
   EmbeddedStats stats() const override { return {parts_.log->stats(), parts_.store->usage()}; }
   Status Flush() override {
     RETURN_IF_ERROR(parts_.store->Flush());
@@ -174,8 +186,8 @@ class EmbeddedForm : public Embedded {
   DecodingKv system_;
 };
 
-Result<std::unique_ptr<Embedded>> Finish(Parts parts, Disk& disk, EmbeddedOptions options,
-                                         const Clock& clock) {
+Result<std::unique_ptr<EmbeddedForm>> Finish(Parts parts, Disk& disk, EmbeddedOptions options,
+                                             const Clock& clock) {
   options.log.payload_bytes_max = state::kTransactionBytesMax + (64 << 10);
   ASSIGN_OR_RETURN(parts.log, log::OpenLog(disk, options.log));
   RETURN_IF_ERROR(Replay(*parts.log, *parts.store));
@@ -185,12 +197,12 @@ Result<std::unique_ptr<Embedded>> Finish(Parts parts, Disk& disk, EmbeddedOption
   return form;
 }
 
-}  // namespace
-
-Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
-                                               const EmbeddedOptions& options, const Clock& clock) {
+Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Directory> locked,
+                                                 const EmbeddedOptions& options,
+                                                 const Clock& clock) {
+  const std::string directory = locked->path();
   Parts parts;
-  ASSIGN_OR_RETURN(parts.directory, store::OpenDirectory(directory, options.if_missing));
+  parts.directory = std::move(locked);
   ASSIGN_OR_RETURN(parts.owned_disk,
                    OpenPosixDisk(parts.directory->path() + "/log", Renames::kReserved));
   store::StoreOptions store_options = options.store;
@@ -206,6 +218,25 @@ Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
   ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), store_options));
   Disk& disk = *parts.owned_disk;
   return Finish(std::move(parts), disk, options, clock);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
+                                               const EmbeddedOptions& options, const Clock& clock) {
+  ASSIGN_OR_RETURN(auto locked, store::OpenDirectory(directory, options.if_missing));
+  if (::access((directory + "/" + kSalvageMark).c_str(), F_OK) == 0) {
+    return Fail(ErrorCode::kCorrupt,
+                "the salvage of " + directory + " did not finish; run `kvctl salvage` again");
+  }
+  return OpenLocked(std::move(locked), options, clock);
+}
+
+Result<std::unique_ptr<Embedded>> OpenSalvaged(const std::string& directory, const Clock& clock) {
+  ASSIGN_OR_RETURN(auto locked, store::OpenDirectory(directory, store::IfMissing::kFail));
+  ASSIGN_OR_RETURN(auto form, OpenLocked(std::move(locked), {}, clock));
+  RETURN_IF_ERROR(form->NameLostKeyspaces());
+  return form;
 }
 
 Result<std::unique_ptr<Embedded>> OpenEmbeddedOn(std::unique_ptr<store::Store> store, Disk& disk,

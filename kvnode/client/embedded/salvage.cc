@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
+#include <fstream>
 
 #include "kvnode/base/disk.h"
 #include "kvnode/store/directory.h"
@@ -43,6 +44,8 @@ Result<Salvaged> CopyAndReplace(const std::string& directory, const std::string&
     if (::link(file.c_str(), salvaged.kept_file.c_str()) == 0) break;
     if (errno != EEXIST) return Fail(ErrnoError(errno, "link data.mdb to " + salvaged.kept_file));
   }
+  const std::string mark = directory + "/" + kSalvageMark;
+  if (!std::ofstream(mark)) return Fail(ErrnoError(errno, "create " + mark));
   RETURN_IF_ERROR(aside->SyncDirectory());
   RETURN_IF_ERROR(disk->SyncDirectory());
   if (::rename((copy + "/data.mdb").c_str(), file.c_str()) != 0) {
@@ -65,6 +68,13 @@ Result<Salvaged> SalvageEmbedded(const std::string& directory, bool replaces) {
   Result<Salvaged> salvaged = CopyAndReplace(directory, copy, replaces);
   std::filesystem::remove_all(copy, ignored);
   return salvaged;
+}
+
+Status FinishSalvage(const std::string& directory) {
+  const std::string mark = directory + "/" + kSalvageMark;
+  if (::unlink(mark.c_str()) != 0) return Fail(ErrnoError(errno, "remove " + mark));
+  ASSIGN_OR_RETURN(const auto disk, OpenPosixDisk(directory));
+  return disk->SyncDirectory();
 }
 
 }  // namespace metaring::client

@@ -9,8 +9,12 @@
 #include <string>
 
 #include "kvnode/base/result.h"
+#include "kvnode/client/embedded/embedded.h"
 
 namespace metaring::client {
+
+// OpenEmbedded refuses a directory with this file: its volumes have not been repaired yet.
+inline constexpr char kSalvageMark[] = "SALVAGING";
 
 struct Salvaged {
   size_t lost_ranges = 0;  // of keys
@@ -21,6 +25,11 @@ struct Salvaged {
 // removed otherwise. An error or a crash leaves one of the two in place. kBusy: the store is open.
 // kInvalidArgument: the directory is a node's. kCorrupt: it is beyond repair.
 Result<Salvaged> SalvageEmbedded(const std::string& directory, bool replaces);
+
+// After the file was replaced, only OpenSalvaged opens the store until FinishSalvage is called.
+// It repairs the catalog (RepairCatalog).
+Result<std::unique_ptr<Embedded>> OpenSalvaged(const std::string& directory, const Clock& clock);
+Status FinishSalvage(const std::string& directory);
 
 }  // namespace metaring::client
 

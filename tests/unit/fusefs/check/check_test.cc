@@ -183,7 +183,7 @@ TEST_F(CheckTest, LostEntriesOfALinkedFile) {
       Lookup(fs_.ctx(), kRootIno, "lost+found." + std::to_string(linked_.inode.ino.value())));
 }
 
-TEST_F(CheckTest, LostEntryOfAFileLeavesContentThatIsTakenAway) {
+TEST_F(CheckTest, LostEntryOfAFileLeavesContentThatIsKept) {
   ASSERT_TRUE(fs_.kv().Delete(EntryKey(kRootIno, "small")));
   ASSERT_TRUE(fs_.kv().Delete(EntryKey(directory_.inode.ino, "big")));
   const CheckReport found = Check();
@@ -193,7 +193,54 @@ TEST_F(CheckTest, LostEntryOfAFileLeavesContentThatIsTakenAway) {
   EXPECT_NE(all.find("large xattrs belong to no file"), std::string::npos) << all;
   EXPECT_NE(all.find("blocks belong to no file"), std::string::npos) << all;
   ExpectFoundAndMended("but its counter says");
+  EXPECT_EQ(Check().bytes,
+            found.bytes + static_cast<uint64_t>(small_.inode.size + big_.inode.size));
 }
+
+TEST_F(CheckTest, ContentOfAnotherGenerationBecomesAFileOfItsOwn) {
+  const CheckReport before = Check();
+  ASSERT_TRUE(fs_.kv().Put(keys::Block(small_.inode.ino, 1, 0), "newer"));
+  ASSERT_TRUE(fs_.kv().Put(keys::SmallContent(kRootIno, big_.inode.ino), "older"));
+  ASSERT_TRUE(fs_.kv().Delete(keys::NextIno()));
+  ExpectFoundAndMended("belong to no file");
+  EXPECT_EQ(Check().files, before.files + 2);
+  EXPECT_EQ(Check().bytes, before.bytes + 10);
+}
+
+// Loses one run of adjacent keys. The parameters are its start and length.
+class LostKeysTest : public CheckTest,
+                     public testing::WithParamInterface<std::tuple<size_t, size_t>> {};
+
+TEST_P(LostKeysTest, OneRepairLeavesOnlyIntactFilesUnderTheirNames) {
+  const auto content_of = [&](const char* path) -> Result<Bytes> {
+    ASSIGN_OR_RETURN(const Node node, Walk(fs_.ctx(), path, Follow::kAll));
+    ASSIGN_OR_RETURN(const auto blocks, ReadBlocks(fs_.ctx(), node, 0, 100));
+    Bytes content;
+    for (const Block& block : blocks) content += block.data;
+    return content;
+  };
+  fs_.Write(linked_, 0, "linked content");
+  std::vector<std::pair<const char*, Bytes>> files;
+  for (const char* path : {"small", "sparse", "linked", "dir/second", "dir/big"}) {
+    files.emplace_back(path, content_of(path).value());
+  }
+  const auto items = fs_.kv().Scan({}).value().items;
+  const auto [start, length] = GetParam();
+  for (size_t i = start; i < start + length; ++i) {
+    ASSERT_TRUE(fs_.kv().Delete(items[i % items.size()].key));
+  }
+  Check(true);
+  for (const Finding& finding : Check().findings) ADD_FAILURE() << finding.what;
+  EXPECT_TRUE(GetAttr(fs_.ctx(), {kRootIno, {}}));
+  for (const auto& [path, content] : files) {
+    const auto now = content_of(path);
+    EXPECT_TRUE(now ? *now == content : now.error().code == ErrorCode::kNotFound) << path;
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Runs, LostKeysTest,
+                         testing::Combine(testing::Range<size_t>(0, 36),
+                                          testing::Values<size_t>(1, 4, 12)));
 
 TEST_F(CheckTest, WrongCounts) {
   const Ino ino = directory_.inode.ino;
@@ -300,6 +347,24 @@ TEST_F(SharedCheckTest, WhatHasChangedSinceItWasReadIsLeftAlone) {
   RacedKv kv(fs_.kv(), [&] { ASSERT_TRUE(fs_.kv().Put(key, whole)); });
   Repair(kv);
   EXPECT_TRUE(Lookup(fs_.ctx(), kRootIno, "small"));
+}
+
+TEST_F(SharedCheckTest, NothingIsRepairedWhileTheNodesMayRestoreARecord) {
+  struct DamagedBlocks : client::PassingKv {
+    using PassingKv::PassingKv;
+    Result<client::ScanPage> Scan(const client::ScanRequest& request) override {
+      auto page = PassingKv::Scan(request);
+      for (auto& item : page.value().items) item.damaged = keys::ParseBlock(item.key).has_value();
+      return page;
+    }
+  } kv(fs_.kv());
+  Context ctx = fs_.ctx().Over(kv);
+  ctx.shared = true;
+  CheckOptions options;
+  options.repair = true;
+  EXPECT_FALSE(CheckVolume(ctx, options).value().clean());
+  EXPECT_TRUE(Lookup(fs_.ctx(), kRootIno, "sparse"));
+  EXPECT_TRUE(Check().clean());
 }
 
 TEST_F(SharedCheckTest, CountsThatGoOnAreCorrectedByWhatTheyAreOff) {
