@@ -120,9 +120,9 @@ class Embedded(ClusterTest):
         volume.kill()
         damaged = (volume.data / 'data.mdb').read_bytes()
         self.assertIn('lost: 1', run(KVCTL, 'salvage', volume.data, status=2))
-        run(KVCTL, 'salvage', volume.data, '--yes')
+        self.assertIn('(repaired)', run(KVCTL, 'salvage', volume.data, '--yes'))
         self.assertTrue((volume.data / 'damaged/data-1.mdb').read_bytes() == damaged)
-        volume.check('--repair', status=1)
+        volume.check()
         volume.start()
         self.assertEqual({path.name: path.read_bytes() for path in volume.path.iterdir()}, kept)
 
