@@ -338,6 +338,39 @@ class Fsspec(FilesTest):
         self.assertEqual((self.directory / 'keep/f').read_text(), 'local')
         self.assertEqual((self.directory / 'out/link/f').read_text(), 'keep/f')
 
+    def copies_of_two_trees(self):
+        """For get, put and copy: a function that copies a tree to out/, and the parent of out/."""
+        mounted = self.mounted().path
+        (self.directory / 'get').mkdir()
+        self.create('put/', 'copy/')
+
+        def copier(method, source, target):
+            return lambda tree: method([f'{source}/{tree}'], [f'{target}/out'], recursive=True)
+        return ((copier(self.fs.get, self.name, self.directory / 'get'), self.directory / 'get'),
+                (copier(self.fs.put, mounted, f'{self.name}/put'), mounted / 'put'),
+                (copier(self.fs.copy, self.name, f'{self.name}/copy'), mounted / 'copy'))
+
+    def test_a_second_copy_does_not_write_through_the_links_of_the_first(self) -> None:
+        self.create('keep/', 'first/d/', 'second/d/link/f')
+        self.volume.symlink('../../keep', 'first/d/link')
+        for copy, top in self.copies_of_two_trees():
+            with self.subTest(top.name):
+                (top / 'keep').mkdir()
+                (top / 'keep/f').write_text('kept')
+                copy('first')
+                self.assertRaisesRegex(metaring.InvalidArgument, 'out/d/link', copy, 'second')
+                self.assertEqual((top / 'keep/f').read_text(), 'kept')
+
+    def test_dangling_and_changed_links_are_copied(self) -> None:
+        self.create('first/d/', 'second/d/', 'second/e/')
+        self.volume.symlink('nowhere', 'first/d/link')
+        self.volume.symlink('../e', 'second/d/link')
+        for copy, top in self.copies_of_two_trees():
+            with self.subTest(top.name):
+                for tree, target in (('first', 'nowhere'), ('second', '../e')):
+                    copy(tree)
+                    self.assertEqual(os.readlink(top / 'out/d/link'), target)
+
     def test_setitems_creates_parents(self) -> None:
         self.fs.get_mapper(self.name).setitems({'a/0': b'x', 'b/0': b'y'})
         self.assertEqual(self.files(), {'a/0': 'x', 'b/0': 'y'})

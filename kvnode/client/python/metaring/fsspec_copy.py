@@ -24,22 +24,48 @@ Pairs = list[tuple[str, str]]
 
 
 class Targets:
-    """The files that one call has written."""
+    """The paths that one call writes on the filesystem `fs`."""
 
-    def __init__(self) -> None:
+    def __init__(self, fs: Any, destinations: Any, recursive: bool,
+                 is_link: Callable[[str], bool]) -> None:
+        self._fs = fs
+        self._is_link = is_link
         self._sources: dict[str, str] = {}
+        # The caller's own paths, and those below them that are no links.
+        self._safe = _stripped(fs, destinations) if recursive else set()
 
-    def claim(self, source: str, target: str) -> None:
+    def refuse_links(self, target: str) -> None:
+        """An earlier recursive copy may have left a link that leads out of the destination."""
+        path, below = self._fs._strip_protocol(target).rstrip('/'), []
+        while path not in self._safe:
+            if not path:
+                return
+            below.append(path)
+            path = path.rpartition('/')[0]
+        for each in reversed(below):
+            if self._is_link(each):
+                raise InvalidArgument(f'a recursive copy does not write through the link {each!r}; '
+                                      'remove the link, or name it as the destination')
+        self._safe.update(below[1:])
+
+    def claim(self, source: str, target: str, is_link: bool = False) -> None:
+        """For anything but a directory."""
+        self.refuse_links(posixpath.dirname(target) if is_link else target)
         first = self._sources.setdefault(target, source)
         if first != source:
             raise InvalidArgument(f'{source!r} would overwrite {target!r}, the copy of {first!r}')
 
 
+def _stripped(fs: Any, paths: Any) -> set[str]:
+    named = [paths] if isinstance(paths, (str, os.PathLike)) else paths
+    return {fs._strip_protocol(each).rstrip('/') for each in named
+            if isinstance(each, (str, os.PathLike))}
+
+
 def named_paths(fs: Any, sources: Any) -> set[str]:
     """Links to directories are followed only if they are among these. fsspec enters a link that a
     pattern matches, so the files below it would be written through a copy of that link."""
-    named = [sources] if isinstance(sources, (str, os.PathLike)) else sources
-    paths = {fs._strip_protocol(each).rstrip('/') for each in named}
+    paths = _stripped(fs, sources)
     patterns = (path for path in paths if has_magic(path) and not fs.exists(path))
     return paths | {match for pattern in patterns for match in fs.glob(pattern)}
 
@@ -85,6 +111,14 @@ def copy_pairs(copy_file: Callable[..., None], pairs: Pairs, callback: Any = Non
         else:
             callback.branch(source, target, options)
             copy_file(source, target, **options)
+
+
+def link_locally(link: str, path: str) -> None:
+    """Replaces an existing link, but no file."""
+    os.makedirs(os.path.dirname(path) or '.', exist_ok=True)
+    if os.path.islink(path):
+        os.unlink(path)
+    os.symlink(link, path)
 
 
 @contextlib.contextmanager

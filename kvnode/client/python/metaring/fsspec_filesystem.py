@@ -25,7 +25,7 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 from .client import Client
 from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
                      NotFound, Stale, TooManyLinks, Unsupported)
-from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs, named_paths
+from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs, link_locally, named_paths
 from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
@@ -239,7 +239,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             arguments, on_error = arguments[:-1], arguments[-1]
         if arguments and arguments[0] is not None:
             options['maxdepth'] = arguments[0]
-        options.update(followed=named_paths(self, path1), targets=Targets(),
+        options.update(followed=named_paths(self, path1),
+                       targets=Targets(self, path2, recursive, self._is_link),
                        missing_ok=recursive if on_error is None else on_error != 'raise')
         pairs = exact_pairs(self, path1, self, path2, recursive, options.get('maxdepth'))
         if pairs is None:
@@ -249,8 +250,9 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, *arguments: Any,
             **options: Any) -> None:
-        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets(),
-                       followed=named_paths(self, rpath))
+        options.update(zip(('callback', 'maxdepth'), arguments),
+                       targets=Targets(_LOCAL, lpath, recursive, os.path.islink),
+                       followed=named_paths(self, rpath) if recursive else None)
         pairs = exact_pairs(self, rpath, _LOCAL, lpath, recursive, options.get('maxdepth'))
         if pairs is None:
             super().get(rpath, lpath, recursive, **options)
@@ -259,8 +261,9 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def put(self, lpath: Any, rpath: Any, recursive: bool = False, *arguments: Any,
             **options: Any) -> None:
-        options.update(zip(('callback', 'maxdepth'), arguments), targets=Targets(),
-                       followed=named_paths(_LOCAL, lpath))
+        options.update(zip(('callback', 'maxdepth'), arguments),
+                       targets=Targets(self, rpath, recursive, self._is_link),
+                       followed=named_paths(_LOCAL, lpath) if recursive else None)
         pairs = exact_pairs(_LOCAL, lpath, self, rpath, recursive, options.get('maxdepth'))
         if pairs is None:
             super().put(lpath, rpath, recursive, **options)
@@ -275,33 +278,33 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if not isinstance(lpath, (str, os.PathLike)) or options.get('outfile') is not None:
             super().get_file(rpath, lpath, **options)
             return
-        if self.isdir(rpath):
-            volume, inside = self.locate(rpath)
-            link = volume.lstat(inside).symlink_target
-            if not link or followed is None or self._strip_protocol(rpath) in followed:
-                os.makedirs(lpath, exist_ok=True)
-            elif not os.path.islink(lpath) or os.readlink(os.fspath(lpath)) != link:
-                os.makedirs(os.path.dirname(lpath) or '.', exist_ok=True)
-                os.symlink(link, lpath)
+        link = None if followed is None else self._link_to_copy(rpath, followed)
+        if not link and self.isdir(rpath):
+            if targets:
+                targets.refuse_links(os.fspath(lpath))
+            os.makedirs(lpath, exist_ok=True)
             return
         if targets:
-            targets.claim(rpath, os.fspath(lpath))
+            targets.claim(rpath, os.fspath(lpath), bool(link))
+        if link:
+            link_locally(link, os.fspath(lpath))
+            return
         with download_to(os.fspath(lpath)) as file:
             super().get_file(rpath, file, **options)
 
     def put_file(self, lpath: str, rpath: str, *arguments: Any, targets: Targets | None = None,
                  followed: Container[str] | None = None, **options: Any) -> None:
         """With mode 'create', only one of several concurrent callers succeeds."""
-        if (followed is not None and lpath not in followed and os.path.islink(lpath)
-                and os.path.isdir(lpath)):
-            volume, inside = self.locate(rpath)
-            link = os.readlink(lpath)
-            if not self.lexists(rpath) or volume.lstat(inside).symlink_target != link:
-                volume.makedirs(posixpath.dirname(inside), exist_ok=True)
-                volume.symlink(link, inside)
+        is_link = (followed is not None and os.path.islink(lpath) and not os.path.isfile(lpath)
+                   and (lpath not in followed or not os.path.exists(lpath)))
+        if targets and (is_link or not os.path.isdir(lpath)):
+            targets.claim(lpath, rpath, is_link)
+        elif targets:
+            targets.refuse_links(rpath)
+        if is_link:
+            self.makedirs(self._parent(rpath), exist_ok=True)
+            self._link(os.readlink(lpath), rpath)
             return
-        if targets and not os.path.isdir(lpath):
-            targets.claim(lpath, rpath)
         exclusive = options.pop('mode', None) == 'create'
         super().put_file(lpath, rpath, *arguments, exclusive=exclusive, **options)
 
@@ -316,13 +319,16 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 return
             raise
         if status.is_dir() or (self._strip_protocol(path1) in followed and source.is_dir(old)):
+            if targets:
+                targets.refuse_links(path2)
             destination.makedirs(new, exist_ok=True)
             return
+        is_link = status.is_symlink() and not source.is_file(old)
         if targets:
-            targets.claim(path1, path2)
+            targets.claim(path1, path2, is_link)
         self.prepare_parent(path2)
-        if status.is_symlink() and not source.is_file(old):
-            destination.symlink(status.symlink_target, new)
+        if is_link:
+            self._link(status.symlink_target, path2)
             return
         if (source.name == destination.name and source.exists(new)
                 and source.stat(new).ino == source.stat(old).ino):
@@ -332,6 +338,27 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
             with destination.open(new, 'wb') as writer:
                 writer.write(first)
                 shutil.copyfileobj(reader, writer, COPY_BYTES)
+
+    def _is_link(self, path: str) -> bool:
+        volume, inside = self.locate(path)
+        return volume.is_symlink(inside)
+
+    def _link_to_copy(self, path: str, followed: Container[str]) -> str | None:
+        """The target of a link that is copied as a link."""
+        volume, inside = self.locate(path)
+        link = volume.lstat(inside).symlink_target
+        if not link or volume.is_file(inside):
+            return None
+        return None if self._strip_protocol(path) in followed and volume.is_dir(inside) else link
+
+    def _link(self, link: str, path: str) -> None:
+        """Replaces an existing link, but no file."""
+        volume, inside = self.locate(path)
+        if volume.is_symlink(inside):
+            if volume.readlink(inside) == link:
+                return
+            volume.unlink(inside)
+        volume.symlink(link, inside)
 
     def cat(self, path: str | list[str], recursive: bool = False, on_error: str = 'raise',
             **options: Any) -> Any:
