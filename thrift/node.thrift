@@ -103,6 +103,7 @@ struct VoteReply {
   1: optional bool pre_vote
   2: optional bool granted
   3: optional i64 left_at         // a configuration without the asking node is committed there
+  160: optional bool old_copy     // the vote counts only in a group of two members
 }
 
 enum EntryKind {
@@ -132,6 +133,7 @@ struct AppendReply {
   7: optional i64 damage
   8: optional bool forgot         // it is not repaired, and votes may be lost with it
   160: optional bool damaged      // it is not repaired; only delays the promotion of a learner
+  161: optional bool old_copy     // as `forgot`, except in a group of two members
 }
 struct SnapshotHead {
   1: optional i64 last_index      // that it covers

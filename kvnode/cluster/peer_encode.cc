@@ -109,6 +109,7 @@ struct BodyWriter {
       fields.Bool(1, reply.pre_vote);
       fields.Bool(2, reply.granted);
       fields.I64(3, reply.left_at.value());
+      fields.Bool(160, reply.old_copy);
     });
   }
   void operator()(const raft::AppendRequest& append) const {
@@ -125,6 +126,7 @@ struct BodyWriter {
       fields.I64(7, reply.damage.value());
       fields.Bool(8, reply.forgot);
       fields.Bool(160, reply.damaged);
+      fields.Bool(161, reply.old_copy);
     });
   }
   void operator()(const raft::InstallSnapshot& snapshot) const {

@@ -80,6 +80,7 @@ raft::AppendReply AppendReplyFrom(Checks& checks, const wire::AppendReply& from)
   reply.damage = checks.IdOf<raft::RepairId>("append_reply.damage", from.damage);
   reply.forgot = from.forgot;
   reply.damaged = from.damaged;
+  reply.old_copy = from.old_copy;
   return reply;
 }
 
@@ -123,8 +124,9 @@ strong::GroupMessage GroupMessageFrom(Checks& checks, wire::GroupMessage&& from,
   if (has.vote_request) message.body = VoteFrom(checks, from.vote_request);
   if (has.vote_reply) {
     const wire::VoteReply& reply = from.vote_reply;
-    message.body = raft::VoteReply{reply.pre_vote, reply.granted,
-                                   IndexFrom(checks, "vote_reply.left_at", reply.left_at)};
+    message.body =
+        raft::VoteReply{reply.pre_vote, reply.granted,
+                        IndexFrom(checks, "vote_reply.left_at", reply.left_at), reply.old_copy};
   }
   if (has.append_request) {
     message.body = AppendFrom(checks, std::move(from.append_request), group.entries);

@@ -182,7 +182,7 @@ void Core::Persisted(const PersistToken& token) {
   if (election_) return AskForVotes();
   if (following_->vote_owed && persistence_.HardStateDurable()) {
     following_->vote_owed = false;
-    Send(hard_state_.vote, term(), VoteReply{.granted = true});
+    Send(hard_state_.vote, term(), VoteReply{.granted = true, .old_copy = IsOldCopyOfPair()});
   }
   CheckRepair();
   OfferInstall();
@@ -247,6 +247,12 @@ void Core::Resume() {
   if (damaged_) Pending().repaired = true;
   stopped_ = damaged_ = forgot_ = outside_ = false;
   Pending().role_changed = true;
+}
+
+void Core::Rejoin(RepairId damage) {
+  stopped_ = false;
+  forgot_ = true;
+  LogDamaged(damage, Next(log_.last_index()));
 }
 
 void Core::Stop() {

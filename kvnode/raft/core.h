@@ -110,6 +110,8 @@ class Core {
   void Stop();
   // Undoes Stop, by an operator's decision: what this replica has counts as whole from now on.
   void Resume();
+  // Undoes Stop for a replica that a leader has to repair. `damage` is as for RolledBack.
+  void Rejoin(RepairId damage);
   bool stopped() const { return stopped_; }
 
   // To the network: what became of orders. `base` is that of the message, `last` the last entry
@@ -253,7 +255,8 @@ class Core {
   bool IsElectable() const;
   bool MayCampaign() const;
   bool SoleVoter() const;
-  bool VotesDespiteDamage() const;
+  bool IsOldCopyOfPair() const;
+  bool IsPair() const { return configuration().members().size() == 2; }
   bool Bound() const;
   bool LeaderLeaves() const;
   bool LeaderSupported(NodeId candidate) const;

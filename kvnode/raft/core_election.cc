@@ -39,8 +39,8 @@ bool Core::SoleVoter() const {
 
 // The other of two voters has every committed entry and knows of every election, but cannot be
 // elected alone. If it is an old copy too, neither campaigns.
-bool Core::VotesDespiteDamage() const {
-  return !forgot_ && damage_ == host_->rollback_damage && configuration().voters() == 2;
+bool Core::IsOldCopyOfPair() const {
+  return damaged_ && !forgot_ && damage_ == host_->rollback_damage;
 }
 
 bool Core::Bound() const {
@@ -237,10 +237,10 @@ Dropped Core::OnVoteRequest(const Message& message, const VoteRequest& request) 
     following_->promised = SupportEpoch();
     Pending().role_changed = true;
   }
-  if (damaged_ && !VotesDespiteDamage()) return Dropped::kDamaged;
+  if (damaged_ && !IsOldCopyOfPair()) return Dropped::kDamaged;
   const bool up_to_date = log_.IsUpToDate(request.last_index, request.last_term);
   if (request.pre_vote) {
-    Send(candidate, up_to_date ? message.term : term(), VoteReply{true, up_to_date});
+    Send(candidate, up_to_date ? message.term : term(), VoteReply{true, up_to_date, {}, damaged_});
     // It cannot win, and this one can: it need not wait for its turn.
     if (!up_to_date && following_ && MayCampaign()) Campaign(true, false);
     return Dropped::kNo;
@@ -256,7 +256,8 @@ Dropped Core::OnVoteRequest(const Message& message, const VoteRequest& request) 
   if (hard_state_.vote == NodeId()) SetHardState({term(), candidate});
   elapsed_ticks_ = 0;
   following_->vote_owed = !persistence_.HardStateDurable();
-  if (!following_->vote_owed) Send(candidate, term(), VoteReply{.granted = true});
+  if (!following_->vote_owed)
+    Send(candidate, term(), VoteReply{.granted = true, .old_copy = damaged_});
   return Dropped::kNo;
 }
 
@@ -277,6 +278,7 @@ Dropped Core::OnVoteReply(const Message& message, const VoteReply& reply) {
   }
   const Term asked_for = election_->pre_vote ? TermAfter(term()) : term();
   if (message.term != asked_for || !election_->asked) return Dropped::kStale;
+  if (reply.old_copy && !IsPair()) return Dropped::kDamaged;
   election_->votes.Grant(message.from);
   CountVotes();
   return Dropped::kNo;

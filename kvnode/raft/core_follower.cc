@@ -109,6 +109,7 @@ void Core::RejectAppend(const AppendRequest& append) {
   reply.damage = damage_;
   reply.forgot = forgot_;
   reply.damaged = damaged_;
+  reply.old_copy = IsOldCopyOfPair();
   Send(following_->leader, term(), reply);
 }
 
@@ -127,6 +128,7 @@ void Core::Acknowledge(bool at_once) {
   reply.damage = damage_;
   reply.forgot = forgot_;
   reply.damaged = damaged_;
+  reply.old_copy = IsOldCopyOfPair();
   // Who may have voted for a later leader can promise nothing to this one.
   if (!forgot_ && !LeaderLeaves()) reply.support = host_->given.Current(following_->leader);
   // Without a new promise the last one binds for as long as it is not ended.

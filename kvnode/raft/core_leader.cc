@@ -196,7 +196,7 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
   if (reply.damage > member->repair) {
     member->ForgetMatch(reply.damage);
     member->notify = true;
-    if (reply.forgot) {
+    if (reply.forgot || (reply.old_copy && !IsPair())) {
       member->forgot = member->unrepaired = true;
       counts_from_ = AppendNoOp();
     }
@@ -205,7 +205,7 @@ Dropped Core::OnAppendReply(const Message& message, const AppendReply& reply) {
   if (!reply.rejected) member->unrepaired = reply.damaged || reply.forgot;
   member->silent_ticks = 0;
   member->reachable = true;
-  member->support = std::max(member->support, reply.support);
+  if (member->counts()) member->support = std::max(member->support, reply.support);
   member->commit = std::max(member->commit, reply.commit);
   Pending();
   if (reply.rejected) {

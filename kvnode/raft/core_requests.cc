@@ -124,7 +124,7 @@ void Core::MaybeConfirmReads() {
 
 bool Core::Follows(NodeId leader, Term asked) const {
   return following_ && following_->leader == leader && term() == asked && !forgot_ &&
-         persistence_.HardStateDurable();
+         !IsOldCopyOfPair() && persistence_.HardStateDurable();
 }
 
 ReadGate Core::Gate() const {

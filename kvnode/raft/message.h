@@ -36,6 +36,9 @@ struct VoteReply {
   // Where a configuration is committed that is without the candidate, which lacks that entry: the
   // group went on without it. Zero: it is a member, or may be.
   LogIndex left_at{};
+  // The voter is an old copy of one of two replicas. The group may have grown since, so the vote
+  // counts only if the candidate knows of no third member.
+  bool old_copy = false;
 };
 
 // AppendEntries (5.3); without entries a heartbeat.
@@ -71,6 +74,8 @@ struct AppendReply {
   bool forgot = false;
   // That damage is not repaired. Nodes of releases up to 0.2.0 report only `forgot`.
   bool damaged = false;
+  // As in VoteReply: a leader that knows of a third member treats it as `forgot`.
+  bool old_copy = false;
 };
 
 // The driver has received a whole snapshot of the leader's and can install it.

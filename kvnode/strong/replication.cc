@@ -67,6 +67,7 @@ void Replication::Receive(NodeId from, GroupMessage&& message) {
   // What would be written comes again; what waits for the disk already must not grow without end.
   if (!message.entries.empty() && shared_.stage.Full()) return;
   if (!AgreesWith(shared_, *group, message)) return;
+  if (RejoinIfLed(shared_, *group, message.message)) StageFacts(*group);
   const raft::Stepped stepped = group->core.Step(message.message);
   ++shared_.counters.dropped[static_cast<size_t>(stepped.dropped)];
   if (stepped.dropped == raft::Dropped::kContradiction ||

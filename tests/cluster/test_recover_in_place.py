@@ -88,6 +88,39 @@ class InPlace(RepairTest):
         self.assertEqual(self.recover(), 'none')
         self.assert_all(count=FEW)
 
+    def copy_and_grow(self, replicas):
+        """The first change gives the keyspace groups of its own, which the second one enlarges."""
+        self.start(replicas=3)
+        self.kvctl('keyspace', 'alter', 'data', '--replicas', replicas, '--wait')
+        self.copy(self.nodes[0])
+        self.kvctl('keyspace', 'alter', 'data', '--replicas', 3, '--wait')
+
+    def test_a_former_sole_replica_is_rebuilt_from_the_later_ones(self):
+        self.copy_and_grow(1)
+        self.roll_back(self.nodes[0])
+        self.await_healthy()
+        self.await_verified()
+        self.assert_all(count=FEW)
+
+    def test_one_of_a_former_pair_forms_no_majority_with_a_lagging_replica(self):
+        self.copy_and_grow(2)
+        old, lagging, intact = self.nodes
+        self.await_verified()
+        lagging.stop()
+        self.put_all(count=FEW)
+        old.kill()
+        intact.stop()
+        restore_directory(old)
+        lagging.start()
+        old.start()
+        old.await_said('older copy')
+        for number in range(FEW):
+            with self.assertRaises(metaring.Error):
+                self.keyspace.get(f'key-{number}', timeout=0.4)
+        intact.start()
+        self.await_healthy()
+        self.assert_all(count=FEW)
+
     def test_a_copy_from_before_replicas_were_removed(self):
         self.roll_back_across_alter(3, 1)
         self.await_advice()

@@ -126,10 +126,17 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
       const bool first = at == each.slots.rbegin();
       // "No loss" is said only of a whole keyspace.
       const bool part = !first && at->first == Loss::kNone;
+      const bool untouched = lost.empty() && at->first == Loss::kNone;
+      const std::string outcome = part ? "intact" : LossText(at->first);
       text += fmt::format(kLossRow, first ? Shown(each.name) : "",
                           first ? std::to_string(each.replicas) : "", at->second,
-                          part ? "intact" : LossText(at->first));
+                          untouched ? "unchanged" : outcome);
     }
+  }
+  if (lost.empty()) {
+    text +=
+        "\nThis report leaves out eventual keyspaces, losses that `kvctl cluster resolve` has\n"
+        "accepted, and, if all nodes were restored, the writes after the newest copy.\n";
   }
   if (plan.stranded > 0) {
     text +=
@@ -146,12 +153,8 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
 }
 
 Status CheckNeed(const RecoveryPlan& plan, const std::vector<NodeId>& lost) {
+  if (lost.empty()) return CheckNeedInPlace(plan);
   if (plan.without_majority + plan.stopped > 0) return {};
-  if (lost.empty()) {
-    if (!plan.orders.empty()) return {};
-    return Fail(ErrorCode::kConflict,
-                "every group has a majority of intact replicas, so there is nothing to recover");
-  }
   if (plan.stranded > 0 || plan.map_loss != Loss::kNone) return {};
   return Fail(ErrorCode::kConflict,
               "every group still has a majority, and no eventual slot needs the lost nodes, so "
@@ -200,7 +203,8 @@ Result<int> RecoverCluster(client::RemoteCluster& cluster, const RecoverArgument
   say(fmt::format("Recovered: every slot has a leader. Prepared transactions resolved: {}.\n",
                   settled));
   if (lost.empty()) {
-    say("Next, take a backup, and check each volume that may have lost writes.\n");
+    say("Next, run `kvctl doctor`, take a backup, and repair each volume that may have lost "
+        "writes.\n");
   } else {
     say("Never start the lost nodes on their old data directories. Next, take a backup, check "
         "each\n"

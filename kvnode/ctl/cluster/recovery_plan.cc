@@ -132,7 +132,8 @@ class RecoveryPlanner {
       : map_(map),
         eventual_(map),
         eventual_nodes_(std::move(eventual)),
-        first_survivor_(survivors.empty() ? NodeId() : survivors.begin()->first) {
+        first_survivor_(survivors.empty() ? NodeId() : survivors.begin()->first),
+        fences_(!lost.empty()) {
     for (const auto& [node, list] : survivors) {
       for (const client::ReplicaReport& each : list.replicas) groups_[each.group].Add(node, each);
       eventual_nodes_.try_emplace(node);
@@ -149,7 +150,9 @@ class RecoveryPlanner {
     for (const placement::ReplicaClass& each : map_.classes) {
       for (uint32_t slot = 0; slot < map_.ring_size; ++slot) PlanSlot(each, slot);
     }
-    for (const placement::KeyspaceInfo& keyspace : map_.keyspaces) Assess(keyspace);
+    for (const placement::KeyspaceInfo& keyspace : map_.keyspaces) {
+      if (fences_ || !keyspace.options.IsEventual()) Assess(keyspace);
+    }
     for (const auto& keyspace : placement::AssessEventual(map_, eventual_nodes_)) {
       plan_.stranded += keyspace.stranded;
     }
@@ -169,9 +172,14 @@ class RecoveryPlanner {
       plan_.map_loss = repeated_ || forced ? Loss::kUnknown : Loss::kNone;
       return;
     }
-    ++plan_.without_majority;
     // Every node keeps a copy of the map outside the group, so the map is never lost entirely.
     plan_.map_loss = Loss::kRecentWrites;
+    if (group.Best() != nullptr && group.Best()->report->stopped) {
+      plan_.is_map_stopped = true;
+      ++plan_.stopped;
+      return;
+    }
+    ++plan_.without_majority;
     const SurvivingReplica* const best = group.Best();
     plan_.map_node = best == nullptr ? first_survivor_ : best->node;
     plan_.map_orders = {best == nullptr ? client::RecoveryOrder{kClusterMapGroup}
@@ -260,6 +268,7 @@ class RecoveryPlanner {
   const placement::EventualRing eventual_;
   placement::EventualNodes eventual_nodes_;  // the survivors
   const NodeId first_survivor_;
+  const bool fences_;      // otherwise eventual keyspaces are not affected
   bool repeated_ = false;  // an earlier run has fenced a lost node
   std::unordered_map<GroupId, Survivors> groups_;
   RecoveryPlan plan_;

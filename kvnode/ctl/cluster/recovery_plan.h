@@ -59,6 +59,7 @@ struct RecoveryPlan {
   size_t without_leader = 0;                      // groups that cannot serve yet
   size_t stopped = 0;   // groups that are left alone because a replica is stopped
   size_t stranded = 0;  // slots of eventual keyspaces that cannot move without the lost nodes
+  bool is_map_stopped = false;  // then no order can be sent
   Loss map_loss = Loss::kNone;
   std::vector<KeyspaceLoss> keyspaces;  // by name
 };

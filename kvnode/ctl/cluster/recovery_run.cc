@@ -78,10 +78,9 @@ Error SurvivorFailed(const client::ClusterNode& node, const Error& error) {
                                     "current version on every surviving node first",
                                     NodeLabel(node))};
   }
-  return {
-      ErrorCode::kUnavailable,
-      fmt::format("{} does not answer: {}. Start it, or add it to --lost if it is gone for good",
-                  NodeLabel(node), error.message)};
+  return {ErrorCode::kUnavailable, fmt::format("{} does not answer: {}. Start it, or add it to "
+                                               "--lost if it is gone for good or has lost its disk",
+                                               NodeLabel(node), error.message)};
 }
 
 // Fills in the lists. If a survivor has a newer map, `survey.map` becomes that map.
@@ -150,6 +149,18 @@ Status RefreshSurvey(const client::RemoteOptions& options, const std::vector<Nod
   }
 }
 
+// A survey is not a snapshot: a group whose members are changing can seem to have no majority.
+// A recovery invalidates all watch cursors, so the need for it must last.
+Status ConfirmNeedInPlace(const client::RemoteOptions& options, RecoverySurvey& survey) {
+  constexpr int kSurveys = 5;
+  for (int i = 0; i < kSurveys; ++i) {
+    std::this_thread::sleep_for(kRecoveryPause);
+    RETURN_IF_ERROR(RefreshSurvey(options, {}, survey));
+    RETURN_IF_ERROR(CheckNeedInPlace(PlanRecovery(survey.map, {}, survey.survivors)));
+  }
+  return {};
+}
+
 // One caller.
 class RecoveryRun {
  public:
@@ -164,6 +175,7 @@ class RecoveryRun {
     for (;;) {
       RETURN_IF_ERROR(RefreshSurvey(options_, lost_, survey_));
       RecoveryPlan plan = PlanRecovery(survey_.map, lost_, survey_.survivors);
+      if (plan.is_map_stopped) return Fail(GroupsAreStopped(plan.stopped));
       std::string now;
       if (lost_.empty() && survey_.map.epoch < fenced_epoch) {
         now = "recording the recovery in the cluster map";
@@ -253,10 +265,18 @@ Result<RecoverySurvey> SurveyForRecovery(client::RemoteCluster& cluster,
   return survey;
 }
 
+Status CheckNeedInPlace(const RecoveryPlan& plan) {
+  if (plan.without_majority > 0 || !plan.orders.empty()) return {};
+  if (plan.stopped > 0) return Fail(GroupsAreStopped(plan.stopped));
+  return Fail(ErrorCode::kConflict,
+              "every group has a majority of intact replicas, so there is nothing to recover");
+}
+
 Result<uint64_t> RunRecovery(client::RemoteCluster& cluster, const std::vector<NodeId>& lost,
                              const std::function<void(const std::string&)>& progress) {
   // The operator may have taken a long time to confirm, so check everything again.
   ASSIGN_OR_RETURN(RecoverySurvey survey, SurveyForRecovery(cluster, lost));
+  if (lost.empty()) RETURN_IF_ERROR(ConfirmNeedInPlace(cluster.options(), survey));
   return RecoveryRun(cluster.options(), lost, std::move(survey)).Run(progress);
 }
 

@@ -33,6 +33,9 @@ struct RecoverySurvey {
 Result<RecoverySurvey> SurveyForRecovery(client::RemoteCluster& cluster,
                                          const std::vector<NodeId>& lost);
 
+// For a plan without lost nodes. kConflict if a recovery would change no group.
+Status CheckNeedInPlace(const RecoveryPlan& plan);
+
 // Returns how many prepared transactions it resolved. Errors as above, and kDeadlineExceeded.
 Result<uint64_t> RunRecovery(client::RemoteCluster& cluster, const std::vector<NodeId>& lost,
                              const std::function<void(const std::string&)>& progress);

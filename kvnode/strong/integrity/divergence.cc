@@ -196,6 +196,22 @@ void StopRolledBackCopy(Shared& shared, Group& group) {
   StoreMarks(shared, group);
 }
 
+bool RejoinIfLed(Shared& shared, Group& group, const raft::Message& message) {
+  if (!group.incomplete || group.diverged || !group.core.stopped() ||
+      !IsLastCopy(group.core.configuration(), shared.host.self) ||
+      !std::holds_alternative<raft::AppendRequest>(message.body) ||
+      message.term <= group.core.term()) {
+    return false;
+  }
+  group.damage = raft::RepairId(group.damage.value() + 1);
+  group.core.Rejoin(group.damage);
+  shared.table.Forget(group.id());
+  shared.table.Close(group.id());
+  ++shared.counters.damages;
+  shared.Tick(group);
+  return true;
+}
+
 void KeepCopy(Shared& shared, Group& group) {
   LogWarn("strong", "group {:#x} continues from the copy on this node, at entry {}",
           group.id().value(), group.applied.value());

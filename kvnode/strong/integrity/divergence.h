@@ -54,6 +54,10 @@ void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record);
 // acknowledged writes that no other node has, so it stops durably as incomplete.
 void StopRolledBackCopy(Shared& shared, Group& group);
 
+// Such a copy may be from before its group got more replicas. If the message is from a leader of
+// those, the copy resumes to be rebuilt by it. True: the group's facts must be staged.
+bool RejoinIfLed(Shared& shared, Group& group, const raft::Message& message);
+
 // The operator has chosen this copy: it serves again as it is.
 void KeepCopy(Shared& shared, Group& group);
 

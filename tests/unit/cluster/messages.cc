@@ -29,7 +29,8 @@ struct BodyText {
                        vote.last_term.value());
   }
   std::string operator()(const raft::VoteReply& reply) const {
-    return fmt::format("vote {} {} {}", reply.pre_vote, reply.granted, reply.left_at.value());
+    return fmt::format("vote {} {} {} {}", reply.pre_vote, reply.granted, reply.left_at.value(),
+                       reply.old_copy);
   }
   std::string operator()(const raft::AppendRequest& append) const {
     std::string text =
@@ -41,9 +42,10 @@ struct BodyText {
     return text;
   }
   std::string operator()(const raft::AppendReply& reply) const {
-    return fmt::format("ack {} {} {} {} {} {} {} {} {}", reply.rejected, reply.match.value(),
+    return fmt::format("ack {} {} {} {} {} {} {} {} {} {}", reply.rejected, reply.match.value(),
                        reply.rejected_base.value(), reply.hint_term.value(), reply.commit.value(),
-                       reply.support.value(), reply.damage.value(), reply.forgot, reply.damaged);
+                       reply.support.value(), reply.damage.value(), reply.forgot, reply.damaged,
+                       reply.old_copy);
   }
   std::string operator()(const raft::InstallSnapshot& snapshot) const {
     return fmt::format("install {} {} [{}]", snapshot.index.value(), snapshot.term.value(),
@@ -91,7 +93,7 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   add(raft::VoteRequest{true, false, LogIndex(21), Term(5)});
   add(raft::VoteRequest{false, true, LogIndex(22), Term(4)});
   add(raft::VoteReply{true, false, LogIndex(23)});
-  add(raft::VoteReply{false, true});
+  add(raft::VoteReply{false, true, {}, true});
   raft::AppendRequest append;
   append.entries =
       *raft::LogView::FromRuns({{LogIndex(30), Term(2)}, {LogIndex(32), Term(3)}}, LogIndex(33));
@@ -103,7 +105,7 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
                                    EntryOf(EntryKind::kConfiguration, "members")};
   message.groups.back().history = Bytes("h\0", 2);
   add(raft::AppendReply{true, LogIndex(41), LogIndex(42), Term(7), LogIndex(43),
-                        raft::SupportEpoch(44), raft::RepairId(45), true, true});
+                        raft::SupportEpoch(44), raft::RepairId(45), true, true, true});
   add(SnapshotOf(51));
   add(raft::TimeoutNow{});
   add(raft::LeadershipEnded{});

@@ -129,6 +129,13 @@ TEST_F(RecoveryPlanTest, AStoppedGroupIsLeftToTheOperator) {
   EXPECT_EQ(Plan().stopped, 1u);
 }
 
+TEST_F(RecoveryPlanTest, AStoppedMapIsLeftToTheOperator) {
+  Keyspace(3);
+  Replica(1, kClusterMapGroup, {1, 2, 3}, 1, 10).stopped = true;
+  EXPECT_TRUE(Plan().map_orders.empty());
+  EXPECT_TRUE(Plan().is_map_stopped);
+}
+
 TEST_F(RecoveryPlanTest, AnOutdatedConfigurationMakesNoMajority) {
   Keyspace(3);
   Replica(1, group, {1, 2, 3}, 1, 10);
