@@ -76,18 +76,21 @@ std::vector<Finding> DamageFindings(const NodeFacts& facts) {
 }
 
 std::optional<Finding> OldCopiesFinding(const std::vector<NodeFacts>& nodes) {
+  constexpr std::chrono::seconds kStarting{10};
   size_t leaderless = 0;
+  bool has_started = false;
   bool awaits_repair = false;
   for (const NodeFacts& facts : nodes) {
     if (facts.error || !facts.status) return std::nullopt;
     if (GaugeOf(facts, "metaring_raft_leaderless") <= facts.status->stopped) continue;
     ++leaderless;
+    if (facts.health.uptime >= kStarting) has_started = true;
     // Stopped replicas count as damaged too, but have another remedy. The counter of rollbacks is
     // of no use here, because a restart resets it.
     if (facts.status->damaged > facts.status->stopped) awaits_repair = true;
   }
-  // A single node may just not have heard from its leaders yet.
-  if (leaderless < 2 || !awaits_repair) return std::nullopt;
+  // A single node that is starting may not have heard from its leaders yet.
+  if ((leaderless < 2 && !has_started) || !awaits_repair) return std::nullopt;
   return Finding{Severity::kProblem, "copy",
                  "old or damaged replicas have no leader to repair them, although all nodes are up",
                  "if this lasts, as after a restore from copies of different ages, resolve any "
