@@ -371,6 +371,16 @@ class Fsspec(FilesTest):
                     copy(tree)
                     self.assertEqual(os.readlink(top / 'out/d/link'), target)
 
+    def test_a_link_is_followed_only_in_the_pair_that_names_it(self) -> None:
+        self.create('run/f', 'd/', 'into/')
+        self.volume.symlink('../run', 'd/link')
+        self.volume.symlink('nowhere', 'dangling')
+        self.fs.copy(self.at('d', 'd/link'), self.at('t', 'u'), recursive=True)
+        self.assertEqual((self.volume.readlink('t/link'), self.volume.is_symlink('u'),
+                          self.volume.listdir('u')), ('../run', False, ['f']))
+        self.fs.copy(self.at('run/f', 'dangling'), *self.at('into/'), recursive=True)
+        self.assertEqual(sorted(self.volume.listdir('into')), ['dangling', 'f'])
+
     def test_setitems_creates_parents(self) -> None:
         self.fs.get_mapper(self.name).setitems({'a/0': b'x', 'b/0': b'y'})
         self.assertEqual(self.files(), {'a/0': 'x', 'b/0': 'y'})

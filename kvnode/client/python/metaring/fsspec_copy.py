@@ -2,8 +2,9 @@
 """The parts of `copy`, `get` and `put` that cannot be left to fsspec.
 
 Depending on its version, fsspec reorders one of two lists, drops the end of the longer one, or
-copies a listed directory without its content. It also takes the name 'a[1]' for a pattern, lets two
-sources overwrite each other, and leaves a partial download, which its caches then serve as whole.
+copies a listed directory without its content. It also takes the name 'a[1]' for a pattern, skips a
+named dangling link, lets two sources overwrite each other, and leaves a partial download, which
+its caches then serve as whole.
 """
 
 import contextlib
@@ -20,7 +21,7 @@ from fsspec.callbacks import Callback
 from .errors import InvalidArgument
 from .fsspec_move import COPY_BYTES, temporary_beside
 
-Pairs = list[tuple[str, str]]
+Pairs = dict[tuple[str, str], bool]  # a source and its target: whether the caller has named it
 
 
 class Targets:
@@ -80,23 +81,25 @@ def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recu
             raise InvalidArgument(f'{len(sources)} sources cannot have {len(targets)} destinations')
         tops = list(zip(names, targets))
     elif isinstance(targets, (str, os.PathLike)) and any(
-            has_magic(name) and source_fs.exists(name) for name in names):
+            source_fs.lexists(name) and (has_magic(name) or not source_fs.exists(name))
+            for name in names if recursive or has_magic(name)):
         target = os.path.expanduser(targets)
         is_into = isinstance(sources, list) or target.endswith('/') or target_fs.isdir(target)
         tops = [(each, posixpath.join(target, posixpath.basename(each)) if is_into else target)
                 for name in names
-                for each in ([name] if source_fs.exists(name) else source_fs.expand_path(name))]
+                for each in ([name] if source_fs.lexists(name) else source_fs.expand_path(name))]
     else:
         return None
-    pairs = []
+    pairs: Pairs = {}
     for source, target in tops:
         source = source_fs._strip_protocol(source)
-        pairs.append((source, target))
+        pairs[source, target] = True
         if recursive and source_fs.isdir(source):
-            pairs += ((each, posixpath.join(target, posixpath.relpath(each, source)))
-                      for each in source_fs.find(source, maxdepth=maxdepth, withdirs=True)
-                      if each != source)
-    return list(dict.fromkeys(pairs))
+            for each in source_fs.find(source, maxdepth=maxdepth, withdirs=True):
+                if each != source:
+                    below = posixpath.join(target, posixpath.relpath(each, source))
+                    pairs.setdefault((each, below), False)
+    return pairs
 
 
 def copy_pairs(copy_file: Callable[..., None], pairs: Pairs, callback: Any = None,
@@ -105,6 +108,8 @@ def copy_pairs(copy_file: Callable[..., None], pairs: Pairs, callback: Any = Non
     callback = Callback.as_callback(callback)
     callback.set_size(len(pairs))
     for source, target in callback.wrap(pairs):
+        if options['followed'] is not None:
+            options['followed'] = {source} if pairs[source, target] else set()
         if hasattr(Callback, 'branched'):
             with callback.branched(source, target) as child:
                 copy_file(source, target, callback=child, **options)
