@@ -30,8 +30,8 @@ class FileStore {
 
   // The file's record as it is now.
   virtual Result<Node> Load(Ino ino) = 0;
-  // The blocks of [first, first + count) that exist. `node` is as last seen; only its inode number
-  // and where its content lies are used.
+  // As fusefs::ReadBlocks. After kStale the caller loads the record again, because the size may
+  // have changed too.
   virtual Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first,
                                                 uint64_t count) = 0;
   // As fusefs::Append; `append` may be empty. The place in `request.ref` is filled in by the store.

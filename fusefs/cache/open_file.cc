@@ -61,7 +61,9 @@ Result<std::optional<Bytes>> OpenFile::TryRead(int64_t offset, size_t length) co
   if (offset < node.inode.size && length > 0) {
     const uint64_t first = static_cast<uint64_t>(offset) / block_bytes;
     const uint64_t last = (static_cast<uint64_t>(offset) + length - 1) / block_bytes;
-    ASSIGN_OR_RETURN(blocks, context_.store.ReadBlocks(node, first, last - first + 1));
+    auto read = context_.store.ReadBlocks(node, first, last - first + 1);
+    if (!read && read.error().code == ErrorCode::kStale) return std::nullopt;
+    ASSIGN_OR_RETURN(blocks, std::move(read));
   }
 
   const fiber::PreemptibleLock lock(mutex_);
@@ -92,8 +94,9 @@ Result<Bytes> OpenFile::Read(int64_t offset, size_t length) {
     return {};
   };
   for (int attempt = 0; attempt < kReadsWithoutTurn && !bytes; ++attempt) RETURN_IF_ERROR(read());
-  if (!bytes) RETURN_IF_ERROR(InTurn(read));
-  CHECK(bytes.has_value());
+  // In the turn, only other clients change the file.
+  for (int attempt = 0; attempt < kAttemptsMax && !bytes; ++attempt) RETURN_IF_ERROR(InTurn(read));
+  if (!bytes) return Fail(ErrorCode::kStale, "the file changed during every attempt to read it");
   return *std::move(bytes);
 }
 

@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// ReadBlocks. A file's record and its blocks are read at different times. A gap, which is a missing
+// or short block, reads as zeros. But a truncation or rename in between leaves a gap too, so each
+// gap is checked against a later reading of the record.
 #include <algorithm>
+#include <map>
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/retry.h"
 #include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
@@ -13,70 +19,132 @@ namespace {
 // Up to so many blocks are read by their keys; more by a scan, which skips holes of any length.
 constexpr uint64_t kPointReadsMax = 8;
 
-// A block of [first, end) that was not found is a hole only if the content is still where `node`
-// says, and the block is not lost.
-Status CheckHoles(const Context& ctx, const Node& node, const std::vector<Block>& found,
-                  uint64_t first, uint64_t end) {
-  ASSIGN_OR_RETURN(const Stored stored, LoadByRef(ctx, node.ref()));
-  if (stored.place != node.place || stored.inode.generation != node.inode.generation ||
-      stored.inode.small_content != node.inode.small_content || stored.inode.content_absent) {
-    return Fail(ErrorCode::kStale, "the file was moved or truncated during the read");
-  }
-  const Inode& inode = stored.inode;
-  for (uint64_t index = first; index < end && MustHaveBlock(ctx, inode, index); ++index) {
-    if (std::ranges::binary_search(found, index, {}, &Block::index)) continue;
-    // A write may have filled the hole since.
-    const Bytes key = inode.small_content ? keys::SmallContent(stored.home(), inode.ino)
-                                          : keys::Block(inode.ino, inode.generation, index);
-    ASSIGN_OR_RETURN(const auto filled, ctx.kv.Get(key));
-    if (filled) continue;
-    RETURN_IF_ERROR(CheckNotLost(ctx, stored, index));
-    return Fail(ErrorCode::kStale, "the file was changed during the read");
-  }
-  return {};
-}
+// The blocks [first, end) of a file. The range is not empty, and begins within the file.
+class BlockReader {
+ public:
+  using Records = std::map<uint64_t, client::Record>;  // by index
 
-Result<std::vector<Block>> ReadSmall(const Context& ctx, const Node& node) {
-  std::vector<Block> blocks;
-  if (node.inode.bytes_allocated == 0) return blocks;
-  const Ino home = node.place.own() ? node.inode.ino : node.place.parent;
-  ASSIGN_OR_RETURN(auto record, ctx.kv.Get(keys::SmallContent(home, node.inode.ino)));
-  if (record) blocks.push_back({0, std::move(record->value)});
-  return blocks;
-}
+  BlockReader(const Context& ctx, const Node& node, uint64_t first, uint64_t end)
+      : ctx_(ctx), node_(node), first_(first), end_(end) {}
 
-Result<std::vector<Block>> ReadPoints(const Context& ctx, const Inode& inode, uint64_t first,
-                                      uint64_t end) {
-  std::vector<Bytes> wanted;
-  for (uint64_t index = first; index < end; ++index) {
-    wanted.push_back(keys::Block(inode.ino, inode.generation, index));
-  }
-  ASSIGN_OR_RETURN(auto records, ctx.kv.MultiGet(wanted));
-  std::vector<Block> blocks;
-  for (size_t i = 0; i < records.size(); ++i) {
-    if (records[i]) blocks.push_back({first + i, std::move(records[i]->value)});
-  }
-  return blocks;
-}
-
-Result<std::vector<Block>> ReadRange(const Context& ctx, const Inode& inode, uint64_t first,
-                                     uint64_t end) {
-  std::vector<Block> blocks;
-  client::ScanRequest scan;
-  scan.one_place = true;
-  scan.begin = keys::Block(inode.ino, inode.generation, first);
-  scan.end = keys::Block(inode.ino, inode.generation, end);
-  do {
-    ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    for (client::ScanItem& item : page.items) {
-      const auto index = keys::ParseBlock(item.key);
-      if (!index) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
-      blocks.push_back({*index, std::move(item.record.value)});
+  Result<Records> Read() const {
+    for (int attempt = 1;; ++attempt) {
+      ASSIGN_OR_RETURN(Records found, Load());
+      if (!HasGaps(found)) return found;
+      ASSIGN_OR_RETURN(const Stored now, LoadByRef(ctx_, node_.ref()));
+      if (!StillCovers(now)) return Changed();
+      if (now.version != node_.version) {
+        RETURN_IF_ERROR(CheckGapsLast(found, now.inode));
+        return found;
+      }
+      if (!LacksContent(found, now.inode)) return found;
+      if (attempt == kLagAttemptsMax) {
+        return Fail(ErrorCode::kCorrupt,
+                    "a part of the file's content is lost, unless a stale read has reached a "
+                    "lagging replica; run `fusefs check`");
+      }
+      BackOff(attempt);
     }
-    scan.cursor = std::move(page.cursor);
-  } while (!scan.cursor.empty());
-  return blocks;
-}
+  }
+
+ private:
+  static tl::unexpected<Error> Changed() {
+    return Fail(ErrorCode::kStale, "the file was moved or changed during the read");
+  }
+
+  uint32_t block_bytes() const { return ctx_.volume.options.block_bytes; }
+
+  Bytes KeyOf(uint64_t index) const {
+    return keys::Block(node_.inode.ino, node_.inode.generation, index);
+  }
+
+  Result<Records> Load() const {
+    if (node_.inode.small_content) return LoadSmall();
+    return end_ - first_ <= kPointReadsMax ? LoadByKeys() : LoadByScan();
+  }
+
+  Result<Records> LoadSmall() const {
+    Records found;
+    if (node_.inode.bytes_allocated == 0) return found;
+    const Ino home = node_.place.own() ? node_.inode.ino : node_.place.parent;
+    ASSIGN_OR_RETURN(auto record, ctx_.kv.Get(keys::SmallContent(home, node_.inode.ino)));
+    if (record) found.emplace(0, *std::move(record));
+    return found;
+  }
+
+  Result<Records> LoadByKeys() const {
+    std::vector<Bytes> wanted;
+    for (uint64_t index = first_; index < end_; ++index) wanted.push_back(KeyOf(index));
+    ASSIGN_OR_RETURN(auto records, ctx_.kv.MultiGet(wanted));
+    Records found;
+    for (size_t i = 0; i < records.size(); ++i) {
+      if (auto& record = records[i]) found.emplace(first_ + i, *std::move(record));
+    }
+    return found;
+  }
+
+  Result<Records> LoadByScan() const {
+    Records found;
+    client::ScanRequest scan;
+    scan.one_place = true;
+    scan.begin = KeyOf(first_);
+    scan.end = KeyOf(end_);
+    do {
+      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
+      for (client::ScanItem& item : page.items) {
+        const auto index = keys::ParseBlock(item.key);
+        if (!index) return Fail(ErrorCode::kCorrupt, "a block has an invalid key");
+        found.emplace(*index, std::move(item.record));
+      }
+      scan.cursor = std::move(page.cursor);
+    } while (!scan.cursor.empty());
+    return found;
+  }
+
+  bool IsShort(uint64_t index, const client::Record& block) const {
+    const int64_t rest = node_.inode.size - static_cast<int64_t>(index * block_bytes());
+    return std::ssize(block.value) < std::min<int64_t>(rest, block_bytes());
+  }
+
+  bool HasGaps(const Records& found) const {
+    return found.size() < end_ - first_ || std::ranges::any_of(found, [this](const auto& each) {
+             return IsShort(each.first, each.second);
+           });
+  }
+
+  // Whether the content is still under the same keys, and reaches as far.
+  bool StillCovers(const Stored& now) const {
+    const Inode& before = node_.inode;
+    return now.place == node_.place && now.inode.generation == before.generation &&
+           now.inode.small_content == before.small_content && !now.inode.content_absent &&
+           now.inode.size >= std::min(before.size, static_cast<int64_t>(end_ * block_bytes()));
+  }
+
+  // Whether the record alone rules out one of the gaps.
+  bool LacksContent(const Records& found, const Inode& inode) const {
+    if (inode.small_content && !found.empty()) {
+      return std::ssize(found.begin()->second.value) < inode.bytes_allocated;
+    }
+    return found.size() < end_ - first_ && MustHaveBlock(ctx_, inode, first_);
+  }
+
+  // For a file that is being written, whose record may never stay the same during a read. Gaps that
+  // are the same before and after `now` was read belong to that state of the file.
+  Status CheckGapsLast(const Records& found, const Inode& now) const {
+    if (LacksContent(found, now)) return Changed();
+    ASSIGN_OR_RETURN(const Records again, Load());
+    const bool are_same = std::ranges::equal(found, again, [this](const auto& a, const auto& b) {
+      return a.first == b.first &&
+             (a.second.version == b.second.version || !IsShort(a.first, a.second));
+    });
+    return are_same ? Status{} : Changed();
+  }
+
+  const Context& ctx_;
+  const Node& node_;
+  const uint64_t first_;
+  const uint64_t end_;
+};
 
 }  // namespace
 
@@ -90,25 +158,19 @@ Status CheckHasContent(const Inode& inode) {
 Result<std::vector<Block>> ReadBlocks(const Context& ctx, const Node& node, uint64_t first,
                                       uint64_t count) {
   std::vector<Block> blocks;
-  const Inode& inode = node.inode;
   const uint32_t block_bytes = ctx.volume.options.block_bytes;
-  const uint64_t blocks_in_file = BlocksOf(inode.size, block_bytes);
+  const uint64_t blocks_in_file = BlocksOf(node.inode.size, block_bytes);
   if (first >= blocks_in_file || count == 0) return blocks;
-  RETURN_IF_ERROR(CheckHasContent(inode));
+  RETURN_IF_ERROR(CheckHasContent(node.inode));
+  if (node.inode.small_content && first > 0) return blocks;
   const uint64_t end = first + std::min(count, blocks_in_file - first);
-  if (inode.small_content) {
-    if (first > 0) return blocks;
-    ASSIGN_OR_RETURN(blocks, ReadSmall(ctx, node));
-  } else if (end - first <= kPointReadsMax) {
-    ASSIGN_OR_RETURN(blocks, ReadPoints(ctx, inode, first, end));
-  } else {
-    ASSIGN_OR_RETURN(blocks, ReadRange(ctx, inode, first, end));
-  }
-  if (blocks.size() < end - first) RETURN_IF_ERROR(CheckHoles(ctx, node, blocks, first, end));
-  for (const Block& block : blocks) {
-    if (block.data.size() > block_bytes) {
+  ASSIGN_OR_RETURN(auto found, BlockReader(ctx, node, first, end).Read());
+  blocks.reserve(found.size());
+  for (auto& [index, record] : found) {
+    if (record.value.size() > block_bytes) {
       return Fail(ErrorCode::kCorrupt, "a block exceeds the volume's block size");
     }
+    blocks.push_back({index, std::move(record.value)});
   }
   return blocks;
 }

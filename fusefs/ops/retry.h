@@ -25,6 +25,10 @@ inline bool IsTransient(ErrorCode code) {
          code == ErrorCode::kConflict;
 }
 
+// With stale reads, the replicas of two slots can contradict each other for a moment. So many
+// attempts wait about 0.3 seconds for that to pass.
+inline constexpr int kLagAttemptsMax = 17;
+
 // Waits before the attempt after `losses` (at least 1).
 void BackOff(int losses);
 

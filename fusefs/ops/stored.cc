@@ -6,6 +6,7 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/leftovers.h"
+#include "fusefs/ops/retry.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -230,6 +231,7 @@ Result<std::vector<std::optional<Stored>>> LoadOwns(const Context& ctx, std::spa
 Result<Stored> LoadByName(const Context& ctx, Ino directory, std::string_view name) {
   RETURN_IF_ERROR(CheckName(name));
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    if (attempt > 1 && attempt < kLagAttemptsMax) BackOff(attempt);
     ASSIGN_OR_RETURN(auto entry, LoadEntry(ctx, directory, name));
     if (!entry) return Fail(ErrorCode::kNotFound, "no such file or directory");
     ASSIGN_OR_RETURN(auto stored, LoadTarget(ctx, directory, name, std::move(*entry)));

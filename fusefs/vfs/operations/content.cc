@@ -21,13 +21,13 @@ bool BypassesPages(const Access& access) {
   return !access.is_mapping && (access.handle.is_direct() || (access.flags & O_DIRECT) != 0);
 }
 
-Result<Bytes> ReadStored(Locator& locator, const Node& node, int64_t offset, size_t length,
-                         uint32_t block_bytes) {
+Result<Bytes> ReadStored(const Context& context, const Node& node, int64_t offset, size_t length) {
+  const uint32_t block_bytes = context.volume.options.block_bytes;
   if (offset >= node.inode.size || length == 0) return Bytes{};
   Bytes bytes(std::min(length, static_cast<size_t>(node.inode.size - offset)), '\0');
   const uint64_t first = static_cast<uint64_t>(offset) / block_bytes;
   const uint64_t last = (static_cast<uint64_t>(offset) + bytes.size() - 1) / block_bytes;
-  ASSIGN_OR_RETURN(const auto blocks, locator.ReadBlocks(node, first, last - first + 1));
+  ASSIGN_OR_RETURN(const auto blocks, ReadBlocks(context, node, first, last - first + 1));
   for (const Block& block : blocks) {
     CopyOverlap(block.data, static_cast<int64_t>(block.index * block_bytes), bytes, offset);
   }
@@ -87,12 +87,15 @@ Result<Content::Loaded> Content::Load(Ino ino, int64_t offset, size_t length) {
     ASSIGN_OR_RETURN(loaded.data, file->Read(offset, length));
     return loaded;
   }
-  ASSIGN_OR_RETURN(Node node, parts_.locator.Load(ino));
-  ASSIGN_OR_RETURN(loaded.data, ReadStored(parts_.locator, node, offset, length,
-                                           parts_.context.volume.options.block_bytes));
-  parts_.atimes.Overlay(node.inode);
-  loaded.inode = std::move(node.inode);
-  return loaded;
+  for (int attempt = 1;; ++attempt) {
+    ASSIGN_OR_RETURN(Node node, parts_.locator.Load(ino));
+    Result<Bytes> data = ReadStored(parts_.context, node, offset, length);
+    if (!data && data.error().code == ErrorCode::kStale && attempt < kAttemptsMax) continue;
+    ASSIGN_OR_RETURN(loaded.data, std::move(data));
+    parts_.atimes.Overlay(node.inode);
+    loaded.inode = std::move(node.inode);
+    return loaded;
+  }
 }
 
 // The kernel fills the rest of a short reply with zeros, which a larger size would expose. So a

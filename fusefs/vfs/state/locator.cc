@@ -37,16 +37,6 @@ Result<Node> Locator::Load(Ino ino, uint32_t opening) {
   return WithRef(ino, get, opening);
 }
 
-Result<std::vector<Block>> Locator::ReadBlocks(const Node& node, uint64_t first, uint64_t count) {
-  auto blocks = fusefs::ReadBlocks(parts_.context, node, first, count);
-  for (int attempt = 1; attempt < kAttemptsMax; ++attempt) {
-    if (blocks || blocks.error().code != ErrorCode::kStale) break;
-    ASSIGN_OR_RETURN(const Node fresh, Load(node.inode.ino));
-    blocks = fusefs::ReadBlocks(parts_.context, fresh, first, count);
-  }
-  return blocks;
-}
-
 void Locator::SetRoot(const Node& root) {
   // A reference that the kernel never gives back.
   parts_.inodes.Remember(root.ref());

@@ -47,8 +47,6 @@ class Locator {
 
   // The record, without unflushed changes.
   Result<Node> Load(Ino ino, uint32_t opening = 0);
-  // As fusefs::ReadBlocks; it follows the file if that has moved since `node` was read.
-  Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count);
 
   // The last attributes of an inode that this mount has removed. Nothing while a handle is open:
   // the file is still in use then, and only its record is current.

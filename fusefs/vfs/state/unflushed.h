@@ -106,7 +106,7 @@ class Unflushed final : private FileStore {
  private:
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override {
-    return parts_.locator.ReadBlocks(node, first, count);
+    return fusefs::ReadBlocks(parts_.context, node, first, count);
   }
   Result<Node> WriteBack(WriteBackRequest& request, PendingAppend& append) override;
   void FenceHandles(Ino ino, const Error& why) override;

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reads of a file that another client changes between any two of the reader's requests.
+#include <gtest/gtest.h>
+
+#include <functional>
+
+#include "fusefs/meta/keys.h"
+#include "kvnode/client/passing_kv.h"
+#include "tests/unit/fusefs/ops/expect.h"
+#include "tests/unit/fusefs/ops/test_volume.h"
+
+namespace metaring::fusefs {
+namespace {
+
+class BeforeEachRead final : public client::PassingKv {
+ public:
+  BeforeEachRead(client::Kv& kv, std::function<void()> before)
+      : PassingKv(kv), before_(std::move(before)) {}
+
+  Result<std::optional<client::Record>> Get(ByteView key) override {
+    before_();
+    return PassingKv::Get(key);
+  }
+  Result<std::vector<std::optional<client::Record>>> MultiGet(
+      std::span<const Bytes> keys) override {
+    before_();
+    return PassingKv::MultiGet(keys);
+  }
+
+ private:
+  const std::function<void()> before_;
+};
+
+class ReadRaces : public testing::Test {
+ protected:
+  Node File() { return Lookup(fs_.ctx(), kRootIno, "f").value(); }
+
+  Result<Bytes> Read(std::function<void()> before_each_request) {
+    BeforeEachRead kv(fs_.kv(), std::move(before_each_request));
+    return ReadAll(fs_.ctx().Over(kv), File());
+  }
+
+  // `change` and `undo` alternate, before every subset of the reader's first requests.
+  void ExpectNoZeros(const std::function<void()>& change, const std::function<void()>& undo) {
+    for (unsigned schedule = 0; schedule < 32; ++schedule) {
+      bool is_changed = false;
+      const Result<Bytes> read = Read([&, rest = schedule]() mutable {
+        if (rest % 2 == 1) (std::exchange(is_changed, !is_changed) ? undo : change)();
+        rest /= 2;
+      });
+      if (is_changed) undo();
+      if (read || schedule == 0) {
+        EXPECT_EQ(read.value().find('\0'), Bytes::npos) << "schedule " << schedule;
+      } else {
+        EXPECT_CODE(read, ErrorCode::kStale);
+      }
+    }
+  }
+
+  void Truncate(int64_t size) {
+    SetAttrRequest request;
+    request.ref = File().ref();
+    request.size = size;
+    EXPECT_OK(SetAttr(fs_.ctx(), request));
+  }
+
+  TestVolume fs_;
+  const int64_t block_ = fs_.volume().options.block_bytes;
+};
+
+TEST_F(ReadRaces, ATruncationGivesNoZeros) {
+  fs_.MakeFile("f");
+  const std::pair<int64_t, int64_t> sizes[] = {
+      {1000, 0}, {1000, 10}, {block_ + 1000, block_ + 10}, {3 * block_, block_}, {3 * block_, 0}};
+  for (const auto& each : sizes) {
+    SCOPED_TRACE(testing::PrintToString(each));
+    const auto fill = [&] { fs_.Write(File(), 0, Bytes(static_cast<size_t>(each.first), 'w')); };
+    fill();
+    ExpectNoZeros([&] { Truncate(each.second); }, fill);
+  }
+}
+
+TEST_F(ReadRaces, ARenameThereAndBackGivesNoZeros) {
+  fs_.Write(fs_.MakeFile("f"), 0, "small");
+  const Place here{kRootIno, "f"};
+  const Place there{fs_.MakeDirectory("d").inode.ino, "f"};
+  ExpectNoZeros([&] { EXPECT_OK(Rename(fs_.ctx(), MoveOf(here, there))); },
+                [&] { EXPECT_OK(Rename(fs_.ctx(), MoveOf(there, here))); });
+}
+
+TEST_F(ReadRaces, ASparseFileCanBeReadWhileItIsWritten) {
+  fs_.Write(fs_.Write(fs_.MakeFile("f"), 0, "short"), 3 * block_, "x");
+  const Bytes content = fs_.Read(File());
+  EXPECT_TRUE(Read([&] { fs_.Write(File(), 3 * block_, "x"); }).value() == content);
+}
+
+TEST_F(ReadRaces, AReplicaThatLagsBrieflyHasLostNothing) {
+  const Node file = fs_.Write(fs_.MakeFile("f"), 0, "small");
+  const Bytes key = keys::SmallContent(kRootIno, file.inode.ino);
+  ASSERT_OK(fs_.kv().Delete(key));
+  EXPECT_CODE(Read([] {}), ErrorCode::kCorrupt);
+  const auto catch_up = [&, requests = 0]() mutable {
+    if (++requests < 10) return;
+    EXPECT_OK(fs_.kv().Put(key, "small"));
+  };
+  EXPECT_EQ(Read(catch_up).value_or("an error"), "small");
+}
+
+}  // namespace
+}  // namespace metaring::fusefs
