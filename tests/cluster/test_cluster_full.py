@@ -97,14 +97,23 @@ class FullDisks(Filling, ClusterTest):
         full = self.cluster.nodes[2]
         self.client.grant_set('alice', 'ks', metaring.Access.READ)
         ballast = self.fill_with_ballast(self.disks[2])
-        # To the last block, which large writes leave.
-        run('sync', '-f', self.disks[2])
-        run('dd', 'if=/dev/zero', f'of={self.disks[2]}/rest', 'bs=1k', 'oflag=sync', status=None)
+        attempts = itertools.count()
+
+        def cannot_save():
+            # Large writes leave a few blocks, and the node frees an unfinished spare segment.
+            name = f'rest-{next(attempts)}'
+            run('sync', '-f', self.disks[2])
+            run('dd', 'if=/dev/zero', f'of={self.disks[2]}/{name}', 'bs=1k', 'oflag=sync',
+                status=None)
+            self.client.grant_set(name, 'ks', metaring.Access.READ)
+            return 'cannot save the cluster map' in full.said()
+        wait_until(cannot_save, 'the node cannot save the cluster map')
         saved = self.disks[2] / 'data/MAP'
         before = saved.read_bytes()
+        failures = full.said().count('cannot save the cluster map')
         self.client.keyspace_create('new')
         self.client.grant_set('alice', 'ks', None)
-        full.await_said('cannot save the cluster map')
+        full.await_said('cannot save the cluster map', failures + 1)
         with full.connect('alice') as alice, self.assertRaises(Refused) as raised:
             alice.call('get', {1: {1: 'ks'}, 2: 'old-0'})
         self.assertEqual(raised.exception.code, PERMISSION_DENIED)

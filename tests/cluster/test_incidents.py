@@ -45,7 +45,8 @@ CROSSED = {
 }
 # These do not depend on the kind of keyspace. test_runbooks.py names the test of each.
 NOT_CROSSED = ['A replica has stopped', 'ZooKeeper is down', 'A mount hangs or is dead',
-               'A mount could not store changes', 'A stuck mount blocks other mounts']
+               'A mount could not store changes', 'A stuck mount blocks other mounts',
+               'A volume lost records']
 
 
 class Table(unittest.TestCase):

@@ -29,6 +29,7 @@ DRILLS = {
     'Eventual replicas disagree':
         'eventual.a_lone_restarted_node_serves_and_its_hints_are_delivered',
     'Data on a node is damaged': 'cluster_pages.a_page_of_records_at_the_start',
+    'A volume lost records': 'salvage.files_that_lost_content_lose_their_names',
     'A replica has stopped': 'upgrade.the_replica_stops_and_the_others_go_on',
     'A disk is slow or hangs': 'cluster_compact.status_and_doctor_name_it_although_nobody_writes',
     'A disk or quota is full': 'mount_full.deletes_make_room_again',
