@@ -246,6 +246,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
     txn.Delete(each.key);
     if (is_still_needed) continue;
     const auto stored = DecodeStored(data_key, each.raw);
+    if (!stored) damage_ = stored.error();  // see DropChunksOf
     if (!stored || !stored->chunked) continue;
     ASSIGN_OR_RETURN(const auto in_history,
                      txn.Get(OldVersionKey(scope, stored->version, user_key)));

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "kvnode/state/locks.h"
 #include "kvnode/state/outcomes.h"
@@ -162,9 +163,15 @@ Status Machine::CheckNumbers(const store::View& view, Scope scope, const std::ve
   return {};
 }
 
+std::optional<Error> Machine::TakeDamage() {
+  if (auto damage = changes_.TakeDamage()) damage_ = std::move(damage);
+  return std::exchange(damage_, std::nullopt);
+}
+
 void Machine::DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, ByteView raw) {
-  // Of a damaged record the chunks cannot be known: it goes without a look at them.
   const auto stored = DecodeStored(data_key, raw);
+  // The chunks of a damaged record are unknown. They stay here, while intact replicas drop them.
+  if (!stored) damage_ = stored.error();
   if (!stored || !stored->chunked) return;
   const auto head = DecodeHead(data_key, *stored);
   if (!head) return;

@@ -139,6 +139,8 @@ class Machine {
   // Only this form writes change lists.
   Result<Applied> Apply(store::Txn& txn, uint64_t version, const Command& command);
   ChangeRecorder& changes() { return changes_; }
+  // Damage that a command has passed over without failing. This replica may now differ from others.
+  std::optional<Error> TakeDamage();
 
   // The earliest timer that commands have set in each scope since the last call.
   std::vector<DueScope> TakeDue();
@@ -175,7 +177,7 @@ class Machine {
   // it, else its chunks go, unless it stays in the history.
   Status LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key,
                  bool stays_in_history);
-  static void DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, ByteView raw);
+  void DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, ByteView raw);
 
   // In write.cc. A pointer is valid until another scope is used.
   Result<Retention*> RetentionOf(const store::View& view, Scope scope);
@@ -205,6 +207,7 @@ class Machine {
                         const EditChangeList& edit);
 
   ChangeRecorder changes_;
+  std::optional<Error> damage_;
   std::vector<Known> known_;
   std::vector<DueScope> due_;
 };

@@ -246,7 +246,7 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index,
     group.stuck = true;
     return false;
   }
-  if (const auto damage = cache->machine.changes().TakeDamage()) Distrust(shared_, group, *damage);
+  if (const auto damage = cache->machine.TakeDamage()) Distrust(shared_, group, *damage);
   if (kind == EntryKind::kNoOp && !payload->empty()) {
     shared_.markers.emplace_back(group.id(), payload);
   }

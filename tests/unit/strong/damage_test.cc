@@ -205,6 +205,17 @@ TEST_F(Damage, AListOfVersionsIsRepairedAndItsKeyStaysWritable) {
   ExpectEqualData();
 }
 
+TEST_F(Damage, AnOverwrittenHeadOfALargeValueLeavesNoChunks) {
+  constexpr uint64_t kUpload = 0x2121212121212121;
+  Do(state::StageChunk{kUpload, 0, "chunk"});
+  Do(state::Publish{KeyOf(7), state::Codec::kNone, {kUpload, 1, 5}, std::nullopt});
+  FlipBit(follower, state::StoreKey(kScope, state::KeyKind::kData, KeyOf(7)), "!!!!");
+  EXPECT_TRUE(cluster.Put(cluster.Leader(), KeyOf(7), "value"));
+  EXPECT_TRUE(cluster.RunUntil([&] { return IsRenewed(); }));
+  const auto view = cluster.node(follower).store().NewView();
+  EXPECT_FALSE(*(*view)->Contains(state::ChunkKey(kScope, kUpload, 0)));
+}
+
 TEST_F(Damage, OfWhatIsPreparedDoesNotBecomeAValue) {
   state::Prepare prepare{{1, 1}, SlotId(1), {}};
   prepare.part.then_ops.push_back({.key = "new", .value = "prepared"});
