@@ -332,6 +332,7 @@ enum OpKind {
   ADD = 3,     // the value is a little-endian i64 (missing: 0); wraps around
   MAX = 4,     // the value is a little-endian i64 (missing: set)
   PUT_EXPIRING = 5,  // see history.thrift. PUT removes the TTL of a key; ADD and MAX keep it.
+  PUT_STAGED = 6,    // see StageRequest
 }
 struct Op {
   1: optional OpKind kind
@@ -340,6 +341,7 @@ struct Op {
   4: optional Codec codec    // PUT: of `value`; absent: NONE
   5: optional i64 delta      // ADD: the summand; MAX: the candidate
   200: optional i64 ttl_ms   // PUT_EXPIRING only
+  201: optional i64 staged   // PUT_STAGED only: the id of its value
 }
 
 // If every compare holds all ops are applied in their order, else none is and the reads are done.
@@ -364,6 +366,27 @@ struct TransactReply {
   // Not succeeded: the else_reads, in their order; one snapshot, if all keys are in one slot.
   4: optional list<MaybeRecord> reads
   120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
+}
+
+// Stores values ahead of a transaction, which then puts them with PUT_STAGED. They do not count
+// towards its 2 MiB, and many of these requests can be in flight. Needs cluster version 3.
+//
+// A staged value is invisible and can be put once. `key`, the key of that put and the transaction's
+// first key must be in one slot. An unused value is dropped after 30 seconds or more, and its
+// transaction then fails with CONFLICT. A request can always be repeated, and gets new ids.
+struct StagedValue {
+  1: optional binary value  // not empty
+  2: optional Codec codec   // absent: NONE
+}
+struct StageRequest {
+  1: optional Target target
+  2: optional binary key                // selects the slot; absent: the empty key
+  3: optional list<StagedValue> values  // at most 1 MiB together
+  4: optional list<i64> dropped         // ids to drop now if unused; with `values`, at most 8192
+  5: optional bool frees_space          // as in the transaction
+}
+struct StageReply {
+  1: optional i64 first  // the values have consecutive ids from this one
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------
@@ -960,6 +983,7 @@ service Kv {
   // Thrift reserves the word "delete".
   DeleteReply delete_key(1: DeleteRequest request) throws (1: KvError error)
   TransactReply transact(1: TransactRequest request) throws (1: KvError error)
+  StageReply stage(1: StageRequest request) throws (1: KvError error)
 
   CheckpointCreateReply checkpoint_create(1: CheckpointCreateRequest request)
       throws (1: KvError error)

@@ -52,10 +52,11 @@ class Batch {
     return Require(client::Compare::Kind::kRangeEmpty, std::move(prefix));
   }
 
-  void Put(Bytes key, Bytes value) {
+  void Put(Bytes key, Bytes value, bool may_stage = false) {
     client::Op& op = Append(client::Op::Kind::kPut, std::move(key));
     bytes_ += value.size();
     op.value = std::move(value);
+    op.may_stage = may_stage;
   }
   void Delete(Bytes key) { Append(client::Op::Kind::kDelete, std::move(key)); }
   // Nothing for 0.

@@ -6,6 +6,9 @@
 // A large write takes several transactions, or shares. All but the last have their home in the slot
 // of the blocks, so that the content is applied at once and only the record is prepared. Their
 // replies do not tell the record's new version, so the next share compares its value if it can.
+//
+// Where the Kv can stage values, those shares are much larger, and their blocks travel
+// concurrently.
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -100,6 +103,7 @@ struct WriteShare {
   WriteBasis* basis = nullptr;
   bool is_granted = false;
   std::optional<Bytes> record_value = {};  // compared instead of the version
+  bool is_staged = false;
 };
 
 Status CheckBasis(const WriteBackRequest& request, const Inode& inode) {
@@ -109,14 +113,32 @@ Status CheckBasis(const WriteBackRequest& request, const Inode& inode) {
 
 // The leading ranges that fit into one transaction. Each block counts in full, since its stored
 // bytes are written again.
-std::span<const BlockRange> FirstShare(std::span<const BlockRange> ranges, uint32_t block_bytes) {
-  const size_t blocks_max = std::clamp<size_t>(kBatchBytesMax / block_bytes, 1, kBatchItemsMax);
+std::span<const BlockRange> FirstShare(std::span<const BlockRange> ranges, uint32_t block_bytes,
+                                       size_t bytes_max) {
+  const size_t blocks_max = std::clamp<size_t>(bytes_max / block_bytes, 1, kBatchItemsMax);
   size_t blocks = 0;
   for (size_t i = 0; i < ranges.size(); ++i) {
     const bool starts_block = i == 0 || ranges[i].index != ranges[i - 1].index;
     if (starts_block && ++blocks > blocks_max) return ranges.first(i);
   }
   return ranges;
+}
+
+// The leading ranges whose blocks are worth staging, if any. The last block is left for the last
+// share.
+std::span<const BlockRange> StagedShare(const Context& ctx, std::span<const BlockRange> ranges) {
+  const auto last_block = std::ranges::find_if(
+      ranges, [&](const BlockRange& range) { return range.index == ranges.back().index; });
+  if (last_block == ranges.begin()) return {};
+  const client::StagingLimits limits = ctx.kv.slots().staging;
+  if (limits.bytes_max == 0) return {};
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  const std::span<const BlockRange> before_last(ranges.begin(), last_block);
+  const auto share = FirstShare(before_last, block_bytes, limits.bytes_max);
+  // Only written bytes count. They are limited for the whole mount, which limits its memory.
+  size_t written = 0;
+  for (const BlockRange& range : share) written += range.data.size();
+  return written < limits.bytes_min ? share.first(0) : FirstShare(share, block_bytes, 2 * written);
 }
 
 // Small content is block 0 alone: the size is below one block.
@@ -152,7 +174,8 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
     if (start >= share.final_size) break;  // the file does not reach it: nothing is stored
     const int64_t inside = std::min(share.final_size - start, block_bytes);
     block.data.resize(std::min(block.data.size(), static_cast<size_t>(inside)));
-    batch.Put(keys::Block(inode.ino, inode.generation, block.index), std::move(block.data));
+    batch.Put(keys::Block(inode.ino, inode.generation, block.index), std::move(block.data),
+              share.is_staged);
     puts.push_back(block.index);
     size = std::max(size, start + inside);
   }
@@ -215,10 +238,13 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored& stored, cons
   return stored.node();
 }
 
+enum class ShareKind : uint8_t { kStaged, kPlain, kLast };
+
 // `previous` is the file as the share before has stored it, and is set for the next one.
 Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackRequest& request,
-                                          std::span<const BlockRange> ranges, bool last,
+                                          std::span<const BlockRange> ranges, ShareKind kind,
                                           std::optional<Stored>& previous) {
+  const bool last = kind == ShareKind::kLast;
   Stored stored;
   std::optional<Bytes> record_value;
   if (previous && ReadsOnlyRecord(ctx, previous->inode, ranges)) {
@@ -243,10 +269,33 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
       last,
       request.basis,
       request.is_granted,
-      std::move(record_value)};
+      std::move(record_value),
+      kind == ShareKind::kStaged};
   auto outcome = CommitShare(ctx, stored, share, batch, freed);
   if (outcome && *outcome && !last) previous = std::move(stored);
   return outcome;
+}
+
+// Stores the leading ranges in staged shares, and returns the rest. It gives up at the first lost
+// race, since a small share wins one more easily, and can use what is left of a quota.
+Result<std::span<const BlockRange>> WriteStaged(const Context& ctx, const WriteBackRequest& request,
+                                                std::optional<Stored>& previous) {
+  std::span<const BlockRange> rest = request.ranges;
+  if (request.replace) return rest;  // must be one transaction
+  for (;;) {
+    const auto ranges = StagedShare(ctx, rest);
+    if (ranges.empty()) return rest;
+    const auto outcome = TryWriteShare(ctx, request, ranges, ShareKind::kStaged, previous);
+    if (!outcome) {
+      const ErrorCode code = outcome.error().code;
+      // kUnsupported: the node has not heard of the cluster's upgrade yet.
+      const bool tries_smaller = code == ErrorCode::kNoSpace || code == ErrorCode::kConflict ||
+                                 code == ErrorCode::kUnsupported;
+      if (!tries_smaller) return Fail(outcome.error());
+    }
+    if (!outcome || !*outcome) return rest;
+    rest = rest.subspan(ranges.size());
+  }
 }
 
 // Asks the node for the outcome of the unconfirmed attempt. The attempt stays unconfirmed only if
@@ -348,13 +397,14 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
 
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
   RETURN_IF_ERROR(CheckRequest(ctx, request));
-  std::span<const BlockRange> rest = request.ranges;
   std::optional<Stored> previous;
+  ASSIGN_OR_RETURN(std::span<const BlockRange> rest, WriteStaged(ctx, request, previous));
   for (;;) {
-    const auto ranges = FirstShare(rest, ctx.volume.options.block_bytes);
+    const auto ranges = FirstShare(rest, ctx.volume.options.block_bytes, kBatchBytesMax);
     rest = rest.subspan(ranges.size());
     Result<Node> node = Change<Node>(ctx, "write", [&](const Context& now) {
-      return TryWriteShare(now, request, ranges, rest.empty(), previous);
+      return TryWriteShare(now, request, ranges,
+                           rest.empty() ? ShareKind::kLast : ShareKind::kPlain, previous);
     });
     if (!node || rest.empty()) return node;
   }

@@ -34,7 +34,11 @@ class BufferedKv final : public client::Kv {
   Result<uint64_t> Put(ByteView key, ByteView value) override;
   Result<bool> Delete(ByteView key) override;
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override;
-  client::KeySlots slots() override { return buffer_.slots(); }
+  client::KeySlots slots() override {
+    client::KeySlots known = buffer_.slots();
+    known.staging = {};  // such a transaction would not fit into a batch
+    return known;
+  }
 
  private:
   Buffer& buffer_;

@@ -35,6 +35,12 @@ using state::ScanRequest;
 using state::Transaction;
 using state::TransactReply;
 
+// For the values of one transaction that have Op::may_stage. They do not count towards its limit.
+struct StagingLimits {
+  size_t bytes_min = 0;  // below this, ordinary transactions are faster
+  size_t bytes_max = 0;  // 0: this Kv cannot stage values
+};
+
 // In which slots the keys of a keyspace lie. What a transaction changes in one slot is one command
 // of one leader, and carries one version.
 struct KeySlots {
@@ -42,6 +48,7 @@ struct KeySlots {
   placement::KeyspaceInfo keyspace = {};
   // Each slot is on half of the nodes or more: to use many slots gains little.
   bool few_nodes = true;
+  StagingLimits staging = {};
 
   // Not while `count` is 0.
   SlotId Of(ByteView key) const { return placement::SlotOf(keyspace, key, count); }

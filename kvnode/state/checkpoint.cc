@@ -209,7 +209,8 @@ Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteVie
   ASSIGN_OR_RETURN(const uint64_t mark, MarkForWrites(txn, scope));
   ASSIGN_OR_RETURN(const bool chunks, MayHaveChunks(txn, scope));
   if (mark == 0 && !chunks) return {};
-  ASSIGN_OR_RETURN(const auto raw, txn.Get(data_key));
+  // A record that has chunks is small.
+  ASSIGN_OR_RETURN(const auto raw, mark == 0 ? txn.GetSmall(data_key) : txn.Get(data_key));
   if (!raw) return {};
   if (mark != 0 && IsSeenAt(mark, data_key, *raw)) {
     txn.PutCopy(KeptKey(scope, mark, user_key), *raw, data_key);

@@ -75,6 +75,10 @@ struct Op {
   int64_t delta = 0;           // kAdd: the summand; kMax: the candidate
   // kPut: the key expires this much later; 0: never. kAdd and kMax keep the key's deadline.
   int64_t ttl_ms = 0;
+  uint64_t staged = 0;  // kPut: the id of a value (staging.h) that replaces `value`; 0: none
+  // kPut without a TTL, in the slot of the transaction's first key: the client may stage `value`.
+  // See KeySlots::staging.
+  bool may_stage = false;
 };
 
 // Names one write of one client, so that a retry returns the first outcome.

@@ -10,6 +10,7 @@
 //   compare  = kind(u8) key version(varint) value end          (key, value, end: length-prefixed)
 //   op       = kind(u8) key, then for a put: codec(u8) value; for add and max: delta(u64 LE)
 //              with terms, a put ends in ttl_ms(varint)
+//            | 129 key staged(u64 LE), a put of a staged value; cluster version 3
 //   kind 2   = stage: upload(u64 LE) index(varint) data
 //   kind 3   = publish: key codec(u8) upload(u64 LE) chunks(varint) bytes(varint) [request id]
 //   kind 4   = prepare: id home(varint), then as kind 1
@@ -28,6 +29,8 @@
 //   kind 15  = publish with terms: terms ttl_ms(varint), then as kind 3
 //   kind 20  = edit change list: action(u8) number(varint); cluster version 2
 //              a start may end in seed(u32 LE); cluster version 3
+//   kind 21  = stage values: first(u64 LE) count(varint) (codec(u8) value)*
+//              count(varint) dropped(u64 LE)*; cluster version 3
 //   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
 //   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
@@ -37,6 +40,7 @@
 // trailing bytes are all errors. A replica that ignored any of them could diverge from a newer one.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <limits>
 
 #include "kvnode/state/machine.h"
@@ -62,7 +66,9 @@ enum class CommandKind : uint8_t {
   kRestore = 14,
   kPublishWithTerms = 15,
   kEditChangeList = 20,
+  kStageValues = 21,
 };
+constexpr uint8_t kStagedPut = 129;
 constexpr uint8_t kHasRequestId = 1;
 constexpr uint8_t kFreesSpace = 2;
 constexpr uint8_t kHasTerms = 4;
@@ -99,8 +105,9 @@ void AppendChunkedHead(Bytes& raw, const ChunkedHead& head) {
 }
 
 void AppendOp(Bytes& raw, const Op& op, bool has_terms) {
-  AppendU8(raw, static_cast<uint8_t>(op.kind));
+  AppendU8(raw, op.staged != 0 ? kStagedPut : static_cast<uint8_t>(op.kind));
   AppendLengthPrefixed(raw, op.key);
+  if (op.staged != 0) return AppendLittleU64(raw, op.staged);
   switch (op.kind) {
     case Op::Kind::kPut:
       AppendU8(raw, static_cast<uint8_t>(op.codec));
@@ -197,8 +204,14 @@ Compare TakeCompare(Reader& reader) {
 
 Op TakeOp(Reader& reader, bool has_terms) {
   Op op;
-  op.kind = static_cast<Op::Kind>(reader.U8());
+  const uint8_t kind = reader.U8();
   op.key = Bytes(reader.LengthPrefixed());
+  if (kind == kStagedPut) {
+    op.staged = reader.LittleU64();
+    Expect(reader, op.staged != 0);
+    return op;
+  }
+  op.kind = static_cast<Op::Kind>(kind);
   if (op.kind == Op::Kind::kPut) {
     op.codec = TakeCodec(reader);
     op.value = Bytes(reader.LengthPrefixed());
@@ -351,6 +364,19 @@ EditChangeList TakeEditChangeList(Reader& reader) {
   return edit;
 }
 
+StageValues TakeStageValues(Reader& reader) {
+  StageValues stage{.first = reader.LittleU64()};
+  for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
+    Encoded& each = stage.values.emplace_back();
+    each.codec = TakeCodec(reader);
+    each.value = reader.LengthPrefixed();
+  }
+  for (uint64_t n = reader.Varint(); reader.ok() && n > 0; --n) {
+    stage.dropped.push_back(reader.LittleU64());
+  }
+  return stage;
+}
+
 Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
   switch (kind) {
     case CommandKind::kTransaction:
@@ -384,6 +410,8 @@ Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
       return TakeRestore(reader);
     case CommandKind::kEditChangeList:
       return TakeEditChangeList(reader);
+    case CommandKind::kStageValues:
+      return TakeStageValues(reader);
     default:
       return Fail(ErrorCode::kCorrupt,
                   fmt::format("unknown command kind {}", static_cast<int>(kind)));
@@ -404,7 +432,9 @@ bool IsSound(const Transaction& transaction) {
   return KindsAreKnown(transaction);
 }
 bool IsSound(const Prepare& prepare) {
-  return KindsAreKnown(prepare.part);
+  // A staged value could expire before the Settle, which must not fail.
+  return KindsAreKnown(prepare.part) &&
+         std::ranges::none_of(prepare.part.then_ops, [](const Op& op) { return op.staged != 0; });
 }
 bool IsSound(const Decide& decide) {
   return KindsAreKnown(decide.part) && decide.places.size() == decide.part.compares.size() &&
@@ -544,6 +574,21 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& e
   AppendU8(raw, static_cast<uint8_t>(edit.action));
   AppendVarint(raw, edit.number);
   if (edit.seed) AppendLittleU32(raw, *edit.seed);
+  return raw;
+}
+
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const StageValues& stage) {
+  size_t bytes = 16 + 8 * stage.dropped.size();
+  for (const Encoded& each : stage.values) bytes += each.value.size() + 4;
+  Bytes raw = Begin(CommandKind::kStageValues, scope, log_time_nanos, bytes);
+  AppendLittleU64(raw, stage.first);
+  AppendVarint(raw, stage.values.size());
+  for (const Encoded& each : stage.values) {
+    AppendU8(raw, static_cast<uint8_t>(each.codec));
+    AppendLengthPrefixed(raw, each.value);
+  }
+  AppendVarint(raw, stage.dropped.size());
+  for (const uint64_t id : stage.dropped) AppendLittleU64(raw, id);
   return raw;
 }
 

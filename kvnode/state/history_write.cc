@@ -114,7 +114,7 @@ Status Machine::DropOldVersion(store::Txn& txn, Scope scope, ByteView key, uint6
   ASSIGN_OR_RETURN(const bool chunks, MayHaveChunks(txn, scope));
   std::optional<ByteView> raw;
   if (chunks) {
-    ASSIGN_OR_RETURN(raw, txn.Get(row));
+    ASSIGN_OR_RETURN(raw, txn.GetSmall(row));
   }
   if (raw) {
     // A checkpoint that has the same record still needs its chunks, and drops them when it ends.

@@ -8,6 +8,7 @@
 //                  a stored record
 //   kind 'u'     : rest = upload(u64 BE); the value is the log time (i64 LE) of a staged upload's
 //                  begin
+//   kind 'a'     : staged values (staging.h)
 //   kind 'r'     : rest = client(u64 BE); the value is the client's outcomes (outcomes.h)
 //   kind 'e'     : no rest; the value is the log time (i64 LE) of the scope (log_time.h)
 //   kinds 'f', 'l', 'm', 'o', 'p', 't': transactions over several slots (txn.h)
@@ -53,6 +54,7 @@ enum class KeyKind : char {
   kData = 'd',
   kChunk = 'c',
   kUpload = 'u',
+  kStaged = 'a',
   kOutcomes = 'r',
   kLogTime = 'e',
   kTxnFloor = 'f',

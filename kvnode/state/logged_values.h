@@ -22,6 +22,8 @@ std::vector<ByteView> ValuesOf(const Body& body) {
     values = ValuesOf(body.part);
   } else if constexpr (std::is_same_v<Body, StageChunk>) {
     values.emplace_back(body.data);
+  } else if constexpr (std::is_same_v<Body, StageValues>) {
+    for (const Encoded& each : body.values) values.emplace_back(each.value);
   } else if constexpr (std::is_same_v<Body, Restore>) {
     for (const KeyVersion& each : body.versions) values.emplace_back(each.value);
   }

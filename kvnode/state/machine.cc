@@ -193,6 +193,9 @@ Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t index,
                          const Transaction& transaction, int64_t now_ms) {
   const std::vector<Op>& ops = transaction.then_ops;
   const WriteTerms& terms = transaction.terms;
+  for (const Op& op : ops) {
+    if (op.staged != 0) RETURN_IF_ERROR(ReadStaged(txn, scope, op.staged));
+  }
   RETURN_IF_ERROR(Adopt(txn, scope, terms.history));
   // A single Write fails before it writes anything.
   RETURN_IF_ERROR(ops.size() == 1 ? CheckNumbers(txn, scope, ops, now_ms)
@@ -201,7 +204,10 @@ Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t index,
   for (const Op& op : ops) {
     const Bytes key = StoreKey(scope, KeyKind::kData, op.key);
     Bytes stored;
-    if (op.kind == Op::Kind::kPut) {
+    if (op.staged != 0) {
+      ASSIGN_OR_RETURN(const StagedValue value, ReadStaged(txn, scope, op.staged));
+      stored = EncodeStoredHead(key, version, value.codec, value.head);
+    } else if (op.kind == Op::Kind::kPut) {
       stored = EncodeStored(key, version, op.codec, op.value, DeadlineAfter(terms, op.ttl_ms));
     } else if (op.kind != Op::Kind::kDelete) {
       ASSIGN_OR_RETURN(const StoredNumber old, StoredI64(txn, key, MissingValue(op.kind), 0));
@@ -210,6 +216,7 @@ Status Machine::ApplyOps(store::Txn& txn, Scope scope, uint64_t index,
     }
     const ChangeKind kind = op.kind == Op::Kind::kDelete ? ChangeKind::kDelete : ChangeKind::kPut;
     RETURN_IF_ERROR(Write(txn, scope, {kind, op.key, index, version, stored}, terms.now_ms));
+    if (op.staged != 0) txn.Delete(StagedKey(scope, op.staged));
   }
   return {};
 }

@@ -19,6 +19,7 @@
 #include "kvnode/state/history_rows.h"
 #include "kvnode/state/layout.h"
 #include "kvnode/state/lease_session.h"
+#include "kvnode/state/staging.h"
 #include "kvnode/state/txn.h"
 #include "kvnode/store/store.h"
 
@@ -75,7 +76,8 @@ struct Command {
   Scope scope;
   int64_t log_time_nanos = 0;  // in the log: the step of log_time.h; when it is applied: the sum
   std::variant<Transaction, StageChunk, Publish, Prepare, Decide, Settle, Resolve, Forget,
-               BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore, EditChangeList>
+               BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore, EditChangeList,
+               StageValues>
       body;
 };
 
@@ -95,6 +97,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Expire& expire);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Trim& trim);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& edit);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const StageValues& stage);
 Result<Command> DecodeCommand(ByteView raw);  // kCorrupt
 
 // One caller. Holds nothing but what it may forget at any time.
@@ -105,7 +108,7 @@ class Machine {
   // Errors: kUnknownOutcome for a request id that was pruned; kCorrupt when a record that the
   // command must read is damaged; kInvalidArgument for an add or max on what is not 8 bytes, or a
   // publish of chunks that are not all there; IsPastDeadline (read.h) for a compare, add or max of
-  // a key that must expire first.
+  // a key that must expire first; kConflict for a staged value that is gone.
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Transaction& transaction);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
@@ -136,6 +139,8 @@ class Machine {
                         const Trim& trim);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
                         const Restore& restore);
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
+                        const StageValues& stage);
   // Only this form writes change lists.
   Result<Applied> Apply(store::Txn& txn, uint64_t version, const Command& command);
   ChangeRecorder& changes() { return changes_; }

@@ -11,6 +11,7 @@
 #include "kvnode/state/codec.h"
 #include "kvnode/state/contradiction.h"
 #include "kvnode/state/key_history.h"
+#include "kvnode/state/staging.h"
 
 namespace metaring::state {
 namespace {
@@ -374,6 +375,7 @@ Status Validate(const Transaction& transaction) {
         fmt::format("compares {} and {} (from 0), of key \"{}\", cannot both hold", both->first,
                     both->second, Escaped(transaction.compares[both->first].key)));
   }
+  RETURN_IF_ERROR(ValidateStagedOps(transaction.then_ops));
   return ValidateRequestId(transaction.request_id);
 }
 

@@ -143,6 +143,13 @@ class LmdbStoreTxn : public Txn {
   Result<bool> Contains(ByteView key) const override { return snapshot_.Contains(key); }
   std::unique_ptr<Cursor> NewCursor() const override { return snapshot_.NewCursor(); }
   LoadedValues* loaded_values() const override { return snapshot_.loaded_values(); }
+  Result<std::optional<ByteView>> GetSmall(ByteView key) const override {
+    ASSIGN_OR_RETURN(const std::optional<ByteView> stored, snapshot_.GetStored(key));
+    const auto reference = stored ? ParseReference(*stored) : std::nullopt;
+    if (!reference) return stored;
+    if (reference->head.size() + reference->length >= kLargeValueBytes) return std::nullopt;
+    return Get(key);
+  }
   void Put(ByteView key, ByteView value) override {
     CHECK(open_ && !key.empty() && key.size() <= kKeyBytesMax && value.size() <= kValueBytesMax);
     const Bytes escaped = ParseReference(value) ? EncodeReference({.head = value}) : Bytes();

@@ -101,6 +101,8 @@ class ReadScope {
 // fail. After Commit it must only be destroyed.
 class Txn : public View {
  public:
+  // As Get, but it may return nothing for a large value instead of reading a value file.
+  virtual Result<std::optional<ByteView>> GetSmall(ByteView key) const { return Get(key); }
   virtual void Put(ByteView key, ByteView value) = 0;
   // Put of `value`, which is what `source` has now. Both keys can then share a value file.
   virtual void PutCopy(ByteView key, ByteView value, ByteView /*source*/) { Put(key, value); }

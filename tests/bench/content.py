@@ -3,15 +3,19 @@
 """What a large file costs on three nodes: time, disk writes, CPU time, memory and space.
 
 It writes a file of random bytes through a mount and syncs it, reads it through a new mount, and
-deletes it. Disk writes and CPU time include the flushes that follow the last write.
+deletes it. Disk writes and CPU time include the flushes that follow the last write. A second
+file shows how much a write delays the changes of another mount.
 """
 
 import argparse
 import json
 import os
 import pathlib
+import statistics
 import subprocess
 import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import sides
 
@@ -71,6 +75,26 @@ def measure_write(side: sides.Side, pids: list[int], mebibytes: int) -> None:
     print(f"peak memory of the mount: {proc_number(side.pid, 'status', 'VmHWM') >> 10} MiB")
 
 
+def p99_of_changes(directory: pathlib.Path, background: Callable[[], object]) -> float:
+    """In milliseconds, of one chmod after the other while `background` runs."""
+    latencies: list[float] = []
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(background)
+        while not running.done() or len(latencies) < 100:
+            began = time.monotonic()
+            directory.chmod(0o700 + len(latencies) % 2)
+            latencies.append(time.monotonic() - began)
+        running.result()
+    return 1000 * statistics.quantiles(latencies, n=100)[-1]
+
+
+def measure_interference(path: pathlib.Path, directory: pathlib.Path, mebibytes: int) -> None:
+    directory.mkdir()
+    idle = p99_of_changes(directory, lambda: time.sleep(2))
+    busy = p99_of_changes(directory, lambda: write_file(path, mebibytes))
+    print(f"p99 of another mount's chmod: {idle:.1f} ms, during a write {busy:.1f} ms")
+
+
 def measure_delete(path: pathlib.Path, cluster: pathlib.Path, stored_bytes: int) -> None:
     before = allocated_bytes(cluster)
     path.unlink()
@@ -98,6 +122,9 @@ def main() -> None:
         size = args.mebibytes * MEBIBYTE
         with side.mount_again() as other:
             print(f"read: {size / read_file(other.directory / 'large') / 1e6:.0f} MB/s")
+            measure_interference(side.directory / "second", other.directory / "other",
+                                 min(args.mebibytes, 256))
+        time.sleep(FLUSHED_AFTER_SECONDS)
         measure_delete(side.directory / "large", cluster, size * len(nodes))
 
 

@@ -121,6 +121,20 @@ class Forwarding(ForwardingTest):
         self.assertEqual(len(versions), 1)
         self.assertEqual(self.admin.multi_get('ks', keys), [metaring.encode_i64(1)] * 10)
 
+    def test_values_staged_through_each_node_exceed_the_transaction_limit(self):
+        ops = []
+        for number, node in enumerate(self.nodes):
+            value = bytes([number]) * (1 << 20)
+            request = ttypes.StageRequest(KS, b'staged', [ttypes.StagedValue(value)])
+            ops.append(ttypes.Op(ttypes.OpKind.PUT_STAGED, b'staged',
+                                 staged=self.stock(node).stage(request).first))
+        self.assertIsNone(self.admin.get('ks', 'staged'))
+        stock = self.stock(self.nodes[0])
+        self.assertTrue(settled(stock.transact, ttypes.TransactRequest(KS, [], ops)).succeeded)
+        again = self.refusal(stock.transact, ttypes.TransactRequest(KS, [], ops[:1]))
+        self.assertEqual(again.code, Code.CONFLICT)
+        self.assertTrue(self.admin.get('ks', 'staged') == value)
+
     def test_a_failed_compare_returns_its_reads(self):
         keys = keys_of(b'compare', 5)
         self.admin.put_many('ks', zip(keys, keys))

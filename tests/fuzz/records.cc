@@ -237,6 +237,10 @@ std::vector<Bytes> Seeds() {
               For(2, state::EncodeCommand(scope, 5, state::Expire{terms, {"k", ""}})),
               For(2, state::EncodeCommand(scope, 5, state::Trim{terms})),
               For(2, state::EncodeCommand(scope, 5, restore)),
+              For(2, state::EncodeCommand(scope, 5, state::StageValues{9, {{"v"}}, {8}})),
+              For(2, state::EncodeCommand(
+                         scope, 5,
+                         state::Transaction{{}, {{.key = "k", .value = "", .staged = 9}}, {}, {}})),
               For(2, state::EncodeCommand(scope, 5, state::EditChangeList{.number = 9, .seed = 7})),
               For(2, state::EncodeCommand(
                          scope, 5,

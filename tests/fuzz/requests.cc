@@ -253,12 +253,15 @@ std::vector<Bytes> DataSeeds() {
   imported.__set_versions({wire::KeyVersion()});
   imported.versions[0].__set_kind(wire::VersionKind::PUT);
   imported.versions[0].__set_version(9);
+  wire::StageRequest stage = client::ToWire(state::StageRequest{"k", {{"v"}}, {8}});
+  stage.__set_target(TargetOf());
   const Bytes put = RequestOf<Rpc::kPut>(PutOf("k"));
   return {put + RequestOf<Rpc::kGet>(get),
           put + RequestOf<Rpc::kMultiGet>(many),
           put + RequestOf<Rpc::kPut>(PutOf("l")) + RequestOf<Rpc::kScan>(scan),
           put + RequestOf<Rpc::kDeleteKey>(erase),
           put + RequestOf<Rpc::kTransact>(TransactOf()),
+          RequestOf<Rpc::kStage>(stage),
           RequestOf<Rpc::kPutExpiring>(expiring) + RequestOf<Rpc::kHistory>(history),
           RequestOf<Rpc::kHistoryExport>(exported) + RequestOf<Rpc::kHistoryImport>(imported),
           RequestOf<Rpc::kGet>(get, 0xff)};

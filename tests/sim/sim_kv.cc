@@ -131,6 +131,12 @@ Result<state::TransactReply> SimKv::Transact(state::Transaction transaction) {
   return std::move(reply.value);
 }
 
+Result<uint64_t> SimKv::Stage(const state::StageRequest& request) {
+  return Call<uint64_t>(
+      keyspace_.GroupOf(request.key), client::Repeatable::kAlways,
+      [request](const server::ReplicatedKv& kv) { return kv.StageValues(request); });
+}
+
 Result<SimKv::Granted<SimKv::MaybeRecord>> SimKv::Get(const Bytes& key, const lease::Claim& claim) {
   return Call<Granted<MaybeRecord>>(
       keyspace_.GroupOf(key), client::Repeatable::kAlways,

@@ -33,6 +33,7 @@ class SimKv {
   Result<state::HistoryPage> History(const state::HistoryRequest& request);
   // It has compares or ops. It keeps a request id of its own.
   Result<state::TransactReply> Transact(state::Transaction transaction);
+  Result<uint64_t> Stage(const state::StageRequest& request);
 
   // The same for a lease session.
   template <typename T>

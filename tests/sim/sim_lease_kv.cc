@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/client/staging.h"
 
 namespace metaring::sim {
 namespace {
@@ -130,6 +131,19 @@ Result<client::ScanPage> SimLeaseKv::Scan(const client::ScanRequest& request,
 
 Result<client::TransactReply> SimLeaseKv::Transact(const client::Transaction& transaction,
                                                    client::LeaseUse& use) {
+  if (!client::WantsStaging(transaction)) return Commit(transaction, use);
+  const auto stage = [this](const state::StageRequest& request, const client::StageDone& done) {
+    AwaitResume();
+    done(is_killed_ ? Result<uint64_t>(ProcessIsKilled()) : kv_.Stage(request));
+    return nullptr;
+  };
+  return client::TransactStaged(
+      transaction, keyspace_.info().options, stage,
+      [&](const client::Transaction& staged) { return Commit(staged, use); });
+}
+
+Result<client::TransactReply> SimLeaseKv::Commit(const client::Transaction& transaction,
+                                                 client::LeaseUse& use) {
   const bool has_ended = std::ranges::any_of(use.fences, [](const lease::LeasePtr& fence) {
     return fence != nullptr && fence->state() >= lease::Lease::State::kReleased;
   });
@@ -198,7 +212,10 @@ Result<bool> SimLeaseKv::Delete(ByteView key) {
 }
 
 client::KeySlots SimLeaseKv::slots() {
-  return {.count = keyspace_.map().Get()->ring().ring_size(), .keyspace = keyspace_.info()};
+  // Simulated files are small, so every flush of two blocks stages one.
+  return {.count = keyspace_.map().Get()->ring().ring_size(),
+          .keyspace = keyspace_.info(),
+          .staging = {.bytes_min = 1, .bytes_max = 1 << 20}};
 }
 
 lease::LeasePtr SimLeaseKv::Find(ByteView key, lease::Mode mode) {

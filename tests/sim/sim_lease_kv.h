@@ -63,6 +63,8 @@ class SimLeaseKv final : public client::LeaseKv {
 
  private:
   void AwaitResume() const;
+  Result<client::TransactReply> Commit(const client::Transaction& transaction,
+                                       client::LeaseUse& use);
   // `first_key`: nothing if the request goes to several leaders.
   lease::Holder::Ticket Begin(std::optional<ByteView> first_key, const client::LeaseUse& use,
                               lease::Holder::Request request);

@@ -6,6 +6,7 @@
 #include <Leases.tcc>
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <iterator>
 #include <lease_types.tcc>
 #include <random>
@@ -19,12 +20,15 @@
 #include "kvnode/client/remote/lease_link.h"
 #include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/client/remote/typed_call.h"
+#include "kvnode/client/scan_pages.h"
+#include "kvnode/client/staging.h"
 #include "kvnode/placement/cluster_version.h"
 
 namespace metaring::client {
 namespace {
 
 constexpr uint32_t kEvictionsAtATime = 64;
+constexpr StagingLimits kSessionStaging{.bytes_min = 2 << 20, .bytes_max = 16 << 20};
 
 class LeaseSession final : public LeaseKv {
  public:
@@ -63,7 +67,14 @@ class LeaseSession final : public LeaseKv {
   Result<bool> Delete(ByteView key) override {
     return WriteOne<bool>(key, [&](Kv& kv) { return kv.Delete(key); });
   }
-  KeySlots slots() override { return plain_.slots(); }
+  KeySlots slots() override {
+    KeySlots known = plain_.slots();
+    const auto routes = cluster_.router().routes();
+    if (routes != nullptr && routes->map.version >= placement::kClusterVersion3) {
+      known.staging = kSessionStaging;
+    }
+    return known;
+  }
 
   Result<std::optional<Record>> Get(ByteView key, LeaseUse& use) override {
     return Run<std::optional<Record>>(key, use, [&](Kv& kv) { return kv.Get(key); });
@@ -97,6 +108,8 @@ class LeaseSession final : public LeaseKv {
   Result<T> Run(std::optional<ByteView> first_key, LeaseUse& use, const Request& request);
   template <typename T, typename Request>
   Result<T> WriteOne(ByteView key, const Request& request);
+  RemoteKv::Handle Stage(state::StageRequest request, const StageDone& done);
+  Result<TransactReply> Commit(const Transaction& transaction, LeaseUse& use);
 
   RemoteCluster& cluster_;
   const KeyspaceInfo keyspace_;
@@ -166,7 +179,27 @@ Result<std::vector<std::optional<Record>>> LeaseSession::MultiGet(std::span<cons
                                                  [&](Kv& kv) { return kv.MultiGet(keys); });
 }
 
+RemoteKv::Handle LeaseSession::Stage(state::StageRequest request, const StageDone& done) {
+  Router& router = cluster_.router();
+  const Route route{.router = &router, .place = router.PlaceOf(keyspace_, request.key)};
+  wire::StageRequest asked = ToWire(std::move(request));
+  asked.__set_target(ToWire(RequestTarget{keyspace_.name, keyspace_.id}));
+  const auto first_of = [](const wire::StageReply& reply) -> Result<uint64_t> {
+    if (reply.first <= 0) return Nonsense("the id of the staged values is missing");
+    return static_cast<uint64_t>(reply.first);
+  };
+  return BeginCall(cluster_.nodes(), kStage, std::move(asked), Repeatable::kAlways,
+                   cluster_.DefaultDeadline(), first_of, done, route);
+}
+
 Result<TransactReply> LeaseSession::Transact(const Transaction& transaction, LeaseUse& use) {
+  if (!WantsStaging(transaction)) return Commit(transaction, use);
+  use.lease = nullptr;
+  return TransactStaged(transaction, keyspace_.options, std::bind_front(&LeaseSession::Stage, this),
+                        [&](const Transaction& staged) { return Commit(staged, use); });
+}
+
+Result<TransactReply> LeaseSession::Commit(const Transaction& transaction, LeaseUse& use) {
   // The leader may not have heard of a release yet.
   const bool has_ended = std::ranges::any_of(use.fences, [](const lease::LeasePtr& fence) {
     return fence != nullptr && fence->state() >= lease::Lease::State::kReleased;

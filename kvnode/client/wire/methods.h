@@ -25,6 +25,7 @@ inline constexpr Method<wire::Kv_scan_args, wire::Kv_scan_result> kScan{"scan"};
 inline constexpr Method<wire::Kv_put_args, wire::Kv_put_result> kPut{"put"};
 inline constexpr Method<wire::Kv_delete_key_args, wire::Kv_delete_key_result> kDelete{"delete_key"};
 inline constexpr Method<wire::Kv_transact_args, wire::Kv_transact_result> kTransact{"transact"};
+inline constexpr Method<wire::Kv_stage_args, wire::Kv_stage_result> kStage{"stage"};
 inline constexpr Method<wire::Kv_checkpoint_create_args, wire::Kv_checkpoint_create_result>
     kCheckpointCreate{"checkpoint_create"};
 inline constexpr Method<wire::Kv_checkpoint_renew_args, wire::Kv_checkpoint_renew_result>

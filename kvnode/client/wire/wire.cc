@@ -357,13 +357,23 @@ wire::Op ToWire(state::Op op) {
   if (op.delta != 0) to.__set_delta(op.delta);
   if (op.ttl_ms != 0) to.__set_ttl_ms(op.ttl_ms);
   if (op.ttl_ms != 0 && op.kind == state::Op::Kind::kPut) to.kind = wire::OpKind::PUT_EXPIRING;
+  if (op.staged != 0) {
+    to.kind = wire::OpKind::PUT_STAGED;
+    to.__set_staged(static_cast<int64_t>(op.staged));
+  }
   return to;
 }
 
 Result<state::Op> FromWire(wire::Op&& from) {
   state::Op to;
   if (!from.__isset.kind) return Wrong("kind", "missing");
-  if (NumberOf(from.kind) == wire::OpKind::PUT_EXPIRING) {
+  if (NumberOf(from.kind) == wire::OpKind::PUT_STAGED) {
+    if (from.staged <= 0) return Wrong("staged", "missing or not positive");
+    to.staged = static_cast<uint64_t>(from.staged);
+    to.ttl_ms = from.ttl_ms;
+  } else if (from.__isset.staged) {
+    return Wrong("staged", "only for kind PUT_STAGED");
+  } else if (NumberOf(from.kind) == wire::OpKind::PUT_EXPIRING) {
     if (from.ttl_ms <= 0) return Wrong("ttl_ms", "missing or not positive");
     to.ttl_ms = from.ttl_ms;
   } else {
@@ -415,6 +425,32 @@ Result<std::optional<state::RequestId>> RequestIdOf(const wire::PutRequest& requ
 }
 Result<std::optional<state::RequestId>> RequestIdOf(const wire::DeleteRequest& request) {
   return RequestIdIn(request);
+}
+
+wire::StageRequest ToWire(state::StageRequest request) {
+  wire::StageRequest to;
+  METARING_SET_BYTES(to, key, request.key);
+  to.values.reserve(request.values.size());
+  for (state::Encoded& each : request.values) {
+    wire::StagedValue& staged = to.values.emplace_back();
+    METARING_SET_BYTES(staged, value, each.value);
+    SetCodec(staged, each.codec);
+  }
+  to.__isset.values = !to.values.empty();
+  to.dropped.assign(request.dropped.begin(), request.dropped.end());
+  to.__isset.dropped = !to.dropped.empty();
+  if (request.frees_space) to.__set_frees_space(true);
+  return to;
+}
+
+Result<state::StageRequest> FromWire(wire::StageRequest&& from) {
+  state::StageRequest to{.key = std::move(from.key), .frees_space = from.frees_space};
+  for (wire::StagedValue& each : from.values) {
+    ASSIGN_OR_RETURN(const state::Codec codec, CodecOf(each.__isset.codec, each.codec));
+    to.values.push_back({std::move(each.value), codec});
+  }
+  to.dropped.assign(from.dropped.begin(), from.dropped.end());
+  return to;
 }
 
 wire::TransactRequest ToWire(state::Transaction transaction) {

@@ -23,6 +23,7 @@
 #include "kvnode/state/checkpoint.h"
 #include "kvnode/state/codec.h"
 #include "kvnode/state/command.h"
+#include "kvnode/state/staging.h"
 
 namespace metaring::client {
 
@@ -96,6 +97,9 @@ Result<state::Encoded> TakeValue(wire::PutRequest& request);
 // Of a put or a delete: nothing when it names none.
 Result<std::optional<state::RequestId>> RequestIdOf(const wire::PutRequest& request);
 Result<std::optional<state::RequestId>> RequestIdOf(const wire::DeleteRequest& request);
+
+wire::StageRequest ToWire(state::StageRequest request);  // without `target`
+Result<state::StageRequest> FromWire(wire::StageRequest&& from);
 
 wire::TransactRequest ToWire(state::Transaction transaction);  // but `target`
 Result<state::Transaction> FromWire(wire::TransactRequest&& from);

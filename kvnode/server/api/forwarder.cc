@@ -106,8 +106,8 @@ class ForwardableRequest final : public Forwardable {
   static constexpr bool kHasTarget = requires(Request request) { request.target; };
   static constexpr bool kHasId = requires(Request request) { request.request_id; };
   static constexpr bool kReadsKey = kRpc == Rpc::kGet || kRpc == Rpc::kHistory;
-  static constexpr bool kIsRepeatable =
-      kReadsKey || kRpc == Rpc::kHistoryExport || kRpc == Rpc::kHistoryImport;
+  static constexpr bool kIsRepeatable = kReadsKey || kRpc == Rpc::kHistoryExport ||
+                                        kRpc == Rpc::kHistoryImport || kRpc == Rpc::kStage;
   static constexpr bool kIsSplit = kRpc == Rpc::kMultiGet || kRpc == Rpc::kScan;
 
   bool IsLedElsewhere([[maybe_unused]] const Exchange& exchange) const {

@@ -39,6 +39,7 @@ struct Exchange;
   X(kPut)                             \
   X(kDeleteKey)                       \
   X(kTransact)                        \
+  X(kStage)                           \
   X(kPutExpiring)                     \
   X(kHistory)                         \
   X(kHistoryExport)                   \

@@ -91,6 +91,14 @@ Result<wire::TransactReply> Transact(const Exchange& exchange, wire::TransactReq
   return WithLeaseGrant(ToWire(std::move(outcome)), claim);
 }
 
+Result<wire::StageReply> Stage(const Exchange& exchange, wire::StageRequest& request) {
+  ASSIGN_OR_RETURN(state::StageRequest stage, FromWire(std::move(request)));
+  ASSIGN_OR_RETURN(const uint64_t first, KvOf(exchange).StageValues(std::move(stage)));
+  wire::StageReply reply;
+  reply.__set_first(static_cast<int64_t>(first));
+  return reply;
+}
+
 // --- checkpoints ---------------------------------------------------------------------------------
 
 constexpr std::chrono::seconds kIdleDefault{600};
@@ -148,6 +156,7 @@ void AddKvMethods(Front& front, rpc::Dispatcher& dispatcher) {
   front.Add<Rpc::kPut>(dispatcher, Runs::kOnFiber, Put);
   front.Add<Rpc::kDeleteKey>(dispatcher, Runs::kOnFiber, Delete);
   front.Add<Rpc::kTransact>(dispatcher, Runs::kOnFiber, Transact);
+  front.Add<Rpc::kStage>(dispatcher, Runs::kOnFiber, Stage);
   front.Add<Rpc::kCheckpointCreate>(dispatcher, Runs::kOnFiber, CreateCheckpoint);
   front.Add<Rpc::kCheckpointRenew>(dispatcher, Runs::kOnFiber, RenewCheckpoint);
   front.Add<Rpc::kCheckpointDrop>(dispatcher, Runs::kOnFiber, DropCheckpoint);

@@ -50,6 +50,7 @@ namespace metaring::server {
   X(Kv, kPut, put)                            \
   X(Kv, kDeleteKey, delete_key)               \
   X(Kv, kTransact, transact)                  \
+  X(Kv, kStage, stage)                        \
   X(Kv, kCheckpointCreate, checkpoint_create) \
   X(Kv, kCheckpointRenew, checkpoint_renew)   \
   X(Kv, kCheckpointDrop, checkpoint_drop)     \

@@ -12,8 +12,28 @@ namespace metaring::server {
 namespace {
 
 constexpr size_t kLeftoversAtATime = 64;
+// A client on a slow link needs longer for its values than a coordinator for a transaction.
+constexpr int64_t kStagedAgeFactor = 3;
 
 }  // namespace
+
+void LeftoverSweep::DropOldStaged(const store::View& view, const TransactionGround& ground,
+                                  SlotId slot, int64_t age_min_nanos) {
+  auto known = unused_.extract({ground, slot});
+  const auto ids = state::ListStaged(view, ground.In(slot));
+  if (!ids || ids->empty()) return;
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  Unused unused = known.empty() ? Unused() : std::move(known.mapped());
+  std::erase_if(unused.ids, [&](uint64_t id) { return !std::ranges::binary_search(*ids, id); });
+  if (unused.ids.empty()) unused = {now_ns, *ids};
+  if (now_ns - unused.since_ns >= age_min_nanos) {
+    // After a failure, the next visit finds them again.
+    parts_.steps.Propose(std::make_shared<const cluster::SlotStep>(
+                             CommandOf(ground, slot, 0, state::StageValues{.dropped = unused.ids})),
+                         [](const Result<state::Applied>& /*outcome*/) {});
+  }
+  unused_[{ground, slot}] = std::move(unused);
+}
 
 std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
   std::vector<Found> found;
@@ -33,11 +53,13 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
     const GroupId group = parts_.loop.reads().splits().Owner(ground.GroupOf(slot), keyspace.id);
     const auto known = seen_.extract({ground, slot});
     const bool leads = parts_.loop.reads().Leader(group) == parts_.self;
+    if (!leads) unused_.erase({ground, slot});
     if (!leads && !is_full) continue;
     for (const auto id : parts_.checkpoints.FindLeft(**view, keyspace, slot, ring_size)) {
       found.push_back({ground, slot, {}, id});
     }
     if (!leads) continue;
+    DropOldStaged(**view, ground, slot, kStagedAgeFactor * age_min_nanos);
     auto leftovers = state::ReadLeftovers(**view, ground.In(slot), kLeftoversAtATime);
     if (!leftovers) {
       LogWarn("transactions", "cannot read the prepared transactions of slot {}: {}", slot.value(),

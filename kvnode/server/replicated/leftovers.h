@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// LeftoverSweep: finds what transactions over several slots have left behind where this node leads,
-// because who coordinated them is gone, and has it settled. Others meet it and settle it sooner;
-// this is for what nobody asks for. So are checkpoints that nobody uses any more, which it ends. It
-// goes round, a few slots at a time.
+// LeftoverSweep cleans up after clients and coordinators that are gone, in the slots that this node
+// leads. It settles cross-slot transactions that no request has met, ends unused checkpoints and
+// drops unused staged values. It visits a few slots at a time.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_LEFTOVERS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_LEFTOVERS_H_
 
@@ -33,6 +32,7 @@ class LeftoverSweep {
     const cluster::CurrentMap& map;
     const Clock& clock;
     fiber::Pool& fibers;
+    const SlotSteps& steps;
     Transactions& transactions;
     const Checkpoints& checkpoints;
   };
@@ -51,11 +51,20 @@ class LeftoverSweep {
   };
   std::vector<Found> Find(int64_t age_min_nanos);
 
+  void DropOldStaged(const store::View& view, const TransactionGround& ground, SlotId slot,
+                     int64_t age_min_nanos);
+
+  // Staged values that have stayed unused since a time.
+  struct Unused {
+    int64_t since_ns = 0;
+    std::vector<uint64_t> ids = {};
+  };
   using SeenAt = std::map<state::TxnId, int64_t>;
 
   const Parts parts_;
   uint64_t next_ = 0;  // of all slots of all keyspaces
   std::map<std::pair<TransactionGround, SlotId>, SeenAt> seen_;
+  std::map<std::pair<TransactionGround, SlotId>, Unused> unused_;
   std::atomic<bool> settling_{false};
 };
 

@@ -9,6 +9,7 @@
 
 #include "kvnode/cluster/groups.h"
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::server {
@@ -100,6 +101,10 @@ Result<std::vector<TransactionPart>> ReplicatedKv::Split(const Transaction& tran
   }
   for (const Op& op : transaction.then_ops) {
     ASSIGN_OR_RETURN(TransactionPart* const part, part_of(op.key));
+    if (op.staged != 0 && part != &parts.front()) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  "a staged put must be in the slot of the transaction's first key");
+    }
     part->part.then_ops.push_back(op);
   }
   if (parts.empty()) RETURN_IF_ERROR(part_of(transaction.else_reads.front()));
@@ -236,7 +241,11 @@ Bytes ReplicatedKv::Encode(SlotId slot, const Body& body) const {
 template <typename Body>
 Result<TransactReply> ReplicatedKv::Write(SlotId slot, const Body& body, log::SpaceUse use,
                                           const LeaseProof& proof) const {
-  const auto propose = [&] { return Propose(slot, {Encode(slot, body)}, use, proof); };
+  const auto propose = [&] {
+    std::vector<Bytes> commands;  // an initializer list would copy the command
+    commands.push_back(Encode(slot, body));
+    return Propose(slot, std::move(commands), use, proof);
+  };
   Result<state::Applied> first = propose();
   if (!first || first->held_by.empty()) return first;
   return parts_.transactions.Clear(ground(), slot, std::move(first), propose);
@@ -312,6 +321,34 @@ Result<TransactReply> ReplicatedKv::Stage(SlotId slot, const EncodeChunks& encod
   return staged;
 }
 
+Status ReplicatedKv::RequireStaging() const {
+  const auto view = parts_.map.Get();
+  if (view == nullptr) return Fail(ErrorCode::kUnavailable, "this node has no cluster map yet");
+  return placement::RequireClusterVersion(view->map(), placement::kClusterVersion3,
+                                          "staging values");
+}
+
+Result<uint64_t> ReplicatedKv::StageValues(state::StageRequest request) const {
+  RETURN_IF_ERROR(RequireStaging());
+  RETURN_IF_ERROR(state::Validate(request));
+  ASSIGN_OR_RETURN(const SlotId slot, SlotOf(request.key));
+  RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
+  const bool uses_reserve = request.frees_space || request.values.empty();
+  // Consecutive ids keep the chunks of a file in few pages of the store. All fit a positive i64.
+  const uint64_t first = 1 + parts_.seed / 4 + parts_.uploads.fetch_add(request.values.size());
+  std::vector<Bytes> commands;
+  commands.push_back(Encode(
+      slot, state::StageValues{first, std::move(request.values), std::move(request.dropped)}));
+  auto staged = Propose(slot, std::move(commands),
+                        uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal);
+  if (staged) return first;
+  // Nobody can use the values without their ids, so the outcome does not matter.
+  if (staged.error().code == ErrorCode::kUnknownOutcome) {
+    return Fail(ErrorCode::kUnavailable, staged.error().message);
+  }
+  return Fail(std::move(staged).error());
+}
+
 Result<bool> ReplicatedKv::DeleteOnce(ByteView key, const std::optional<RequestId>& request_id,
                                       lease::Claim* claim) const {
   RETURN_IF_ERROR(state::ValidateKey(key));
@@ -335,6 +372,9 @@ Result<bool> ReplicatedKv::DeleteOnce(ByteView key, const std::optional<RequestI
 Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
                                                  lease::Claim* claim) const {
   RETURN_IF_ERROR(state::Validate(transaction));
+  if (std::ranges::any_of(transaction.then_ops, [](const Op& op) { return op.staged != 0; })) {
+    RETURN_IF_ERROR(RequireStaging());
+  }
   ASSIGN_OR_RETURN(const std::optional<SlotId> slot, OnlySlotOf(transaction));
   std::vector<TransactionPart> parts;
   if (!slot) {

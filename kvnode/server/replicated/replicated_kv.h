@@ -61,6 +61,8 @@ class ReplicatedKv {
                       lease::Claim* claim = nullptr) const;
   Result<state::TransactReply> Transact(state::Transaction transaction,
                                         lease::Claim* claim = nullptr) const;
+  // Returns the id of the first value.
+  Result<uint64_t> StageValues(state::StageRequest request) const;
 
   // In replicated_kv_history.cc. The arguments are validated there.
   Result<state::HistoryPage> History(const state::HistoryRequest& request,
@@ -139,6 +141,7 @@ class ReplicatedKv {
       SlotId slot, const state::Transaction& transaction) const;
   Result<bool> DeleteOnce(ByteView key, const std::optional<state::RequestId>& request_id,
                           lease::Claim* claim) const;
+  Status RequireStaging() const;
   // Stages the chunks of a large value.
   Result<state::ChunkedHead> Upload(SlotId slot, ByteView key, ByteView value) const;
   // Waits a while for room, since nothing of a value is there before its end. `encode` makes the

@@ -25,7 +25,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed, world.has_grant}),
       change_lists({world.loop, world.store, world.map, reads, steps, world.fibers, world.clock,
                     world.change_lists, world.seed}),
-      leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers,
+      leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers, steps,
                  transactions, checkpoints}),
       expirer({world.loop, world.store, world.map, reads, steps, transactions, world.fibers,
                world.clock}),

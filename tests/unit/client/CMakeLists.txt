@@ -2,7 +2,7 @@
 metaring_test(client_test
   SOURCES embedded_crash_test.cc keyspaces_test.cc
           embedded/commit_queue_test.cc embedded/embedded_test.cc
-          wire/wire_admin_test.cc wire/wire_status_test.cc wire/wire_test.cc
+          wire/wire_admin_test.cc wire/wire_status_test.cc wire/wire_test.cc staging_test.cc
   DEPS metaring_client metaring_sim)
 
 metaring_library(metaring_test_node

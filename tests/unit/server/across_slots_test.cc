@@ -221,6 +221,27 @@ TEST_F(AcrossSlotsTest, WhatIsLeftBehindIsSettled) {
   EXPECT_EQ(Number(Account(0)), kBalance + 1);
 }
 
+TEST_F(AcrossSlotsTest, StagedValuesArePutAtHomeOrSweptAway) {
+  ASSERT_NE(kv_.SlotOf("a").value(), kv_.SlotOf("b").value());
+  const uint64_t first = kv_.StageValues({"a", {{state::EncodeI64(1)}, {"unused"}}}).value();
+  Transaction puts;
+  puts.then_ops = {NumberOp(Op::Kind::kPut, "b", 2), {.key = "a", .value = "", .staged = first}};
+  EXPECT_EQ(kv_.Transact(puts).error().code, ErrorCode::kInvalidArgument);
+  std::swap(puts.then_ops[0], puts.then_ops[1]);
+  ASSERT_TRUE(kv_.Transact(puts));
+
+  const state::Scope scope{kv_.SlotOf("a").value(), kv_.info().id};
+  while (!state::ListStaged(**replicas_.parts().store.NewView(), scope)->empty()) {
+    replicas_.parts().leftovers.Look(0);
+    std::this_thread::yield();
+  }
+  puts.then_ops = {{.key = "a", .value = "", .staged = first + 1},
+                   NumberOp(Op::Kind::kPut, "b", 3)};
+  EXPECT_EQ(kv_.Transact(puts).error().code, ErrorCode::kConflict);
+  EXPECT_EQ(Number("a"), 1);
+  EXPECT_EQ(Number("b"), 2);
+}
+
 // Transfers with a compare of both balances, and a reader to whom the sum never changes.
 TEST_F(AcrossSlotsTest, TheSumOfABankIsAlwaysTheSame) {
   Open();

@@ -4,6 +4,7 @@
 // another client changes the file between two of them.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -25,7 +26,11 @@ class ShareRecorder final : public client::PassingKv {
  public:
   using PassingKv::PassingKv;
 
-  client::KeySlots slots() override { return SlotsOfVolume(1024); }
+  client::KeySlots slots() override {
+    client::KeySlots known = SlotsOfVolume(1024);
+    known.staging = staging;
+    return known;
+  }
   Result<std::optional<client::Record>> Get(ByteView key) override {
     if (!first_keys.empty()) ++later_gets;
     return PassingKv::Get(key);
@@ -33,9 +38,14 @@ class ShareRecorder final : public client::PassingKv {
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
     if (first_keys.size() == 1 && before_second) before_second();
     first_keys.push_back(transaction.compares.front().key);
+    staged_blocks.push_back(std::ranges::count(transaction.then_ops, true, &client::Op::may_stage));
+    if (staged_blocks.back() > 0 && staging_error) return Fail(*staging_error, "refused");
     return PassingKv::Transact(transaction);
   }
 
+  client::StagingLimits staging;
+  std::optional<ErrorCode> staging_error;
+  std::vector<int64_t> staged_blocks;  // of each transaction
   std::vector<Bytes> first_keys;
   int later_gets = 0;  // after the first transaction
   std::function<void()> before_second;
@@ -68,6 +78,28 @@ TEST_F(LargeWrites, AllButTheLastShareHaveTheirHomeAtTheBlocks) {
   EXPECT_EQ(at_blocks, (std::vector<bool>{true, true, true, false}));
   EXPECT_EQ(kv_.later_gets, 0);
   EXPECT_EQ(inode.bytes_allocated, std::ssize(data));
+  EXPECT_TRUE(fs_.Read(Current()) == data);
+}
+
+TEST_F(LargeWrites, AllButTheLastBlockAreStaged) {
+  const size_t block = fs_.volume().options.block_bytes;
+  kv_.staging = {2 * block, 4 * block};
+  const Bytes data(8 * block, 'a');
+  ASSERT_OK(Write(data));
+  EXPECT_EQ(kv_.staged_blocks, (std::vector<int64_t>{4, 3, 0}));
+  EXPECT_EQ(Current().inode.bytes_allocated, std::ssize(data));
+  EXPECT_TRUE(fs_.Read(Current()) == data);
+}
+
+TEST_F(LargeWrites, PlainSharesFollowARefusedStagedOneButNotAnUncertainOne) {
+  const size_t block = fs_.volume().options.block_bytes;
+  kv_.staging = {2 * block, 4 * block};
+  const Bytes data(8 * block, 'a');
+  kv_.staging_error = ErrorCode::kUnknownOutcome;
+  EXPECT_CODE(Write(data), ErrorCode::kUnknownOutcome);
+  kv_.staging_error = ErrorCode::kConflict;
+  ASSERT_OK(Write(data));
+  EXPECT_EQ(kv_.staged_blocks, (std::vector<int64_t>{4, 4, 0}));
   EXPECT_TRUE(fs_.Read(Current()) == data);
 }
 

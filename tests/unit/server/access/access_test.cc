@@ -17,7 +17,7 @@ TEST(AccessTable, ClientsNeedTheGrantOfTheRow) {
     EXPECT_FALSE(IsAllowed(RowOf(rpc), Role::kClient, std::nullopt));
     EXPECT_TRUE(IsAllowed(RowOf(rpc), Role::kClient, Access::kRead));
   }
-  for (const Rpc rpc : {Rpc::kPut, Rpc::kDeleteKey, Rpc::kTransact}) {
+  for (const Rpc rpc : {Rpc::kPut, Rpc::kDeleteKey, Rpc::kTransact, Rpc::kStage}) {
     EXPECT_FALSE(IsAllowed(RowOf(rpc), Role::kClient, Access::kRead));
     EXPECT_TRUE(IsAllowed(RowOf(rpc), Role::kClient, Access::kWrite));
   }
