@@ -106,7 +106,8 @@ bool DurableLog::Fits(uint64_t record_bytes) const {
 
 bool DurableLog::Admits(uint64_t record_bytes, SpaceUse use) const {
   const bool fits = Fits(record_bytes);
-  if (!fits && spares_.empty()) return false;
+  // CheckSpace may ask for many records at once, and so for more than one segment.
+  if (!fits && spares_.size() * capacity_ < record_bytes) return false;
   if (use == SpaceUse::kReserve) return true;
   const uint64_t room = (fits ? TailRoom() : 0) + spares_.size() * capacity_;
   return room - record_bytes >= reserve_bytes_;

@@ -64,8 +64,8 @@ void Replication::Receive(NodeId from, GroupMessage&& message) {
     const uint64_t through = reply->rejected ? raft::kLogIndexMax : reply->match.value();
     shared_.peer_pace.Answered(from, {group->id(), through}, shared_.Now());
   }
-  // What would be written comes again; what waits for the disk already must not grow without end.
-  if (!message.entries.empty() && shared_.stage.Full()) return;
+  // The leader sends them again.
+  if (!message.entries.empty() && !AdmitEntries(message.entries)) return;
   if (!AgreesWith(shared_, *group, message)) return;
   if (RejoinIfLed(shared_, *group, message.message)) StageFacts(*group);
   const raft::Stepped stepped = group->core.Step(message.message);
@@ -78,6 +78,19 @@ void Replication::Receive(NodeId from, GroupMessage&& message) {
   }
   if (stepped.accepted_to > stepped.accepted_after) Accept(*group, stepped, message);
   shared_.Touch(*group);
+}
+
+// A trim writes to the log before it frees a segment. If entries took the last space of a full
+// disk, the log would stay stuck until an operator freed some.
+bool Replication::AdmitEntries(const std::vector<Entry>& entries) {
+  constexpr uint64_t kTrimBytes = 512 << 10;
+  constexpr uint64_t kEntryFramingBytes = 96;
+  if (shared_.stage.Full()) return false;
+  uint64_t bytes = admitted_bytes_;
+  for (const Entry& entry : entries) bytes += entry.payload->size() + kEntryFramingBytes;
+  if (!shared_.world.log.CheckSpace(bytes + kTrimBytes, log::SpaceUse::kReserve)) return false;
+  admitted_bytes_ = bytes;
+  return true;
 }
 
 void Replication::Accept(Group& group, const raft::Stepped& stepped, const GroupMessage& message) {
@@ -133,6 +146,7 @@ void Replication::StageEntries(Group& group, LogIndex from) {
 }
 
 void Replication::Write() {
+  admitted_bytes_ = 0;
   const auto placed = shared_.stage.Drain();
   if (!placed) return shared_.Fatal(placed.error());
   for (const LogStage::Placed& at : *placed) {

@@ -55,6 +55,8 @@ class Replication {
   enum class GoesOn : uint8_t { kAsked, kNextRound, kSoon };
 
   void SendDeferred(NodeId peer, const std::vector<GroupId>& groups);
+  // Whether the log can take these entries now. If so, it counts them until the next Write.
+  bool AdmitEntries(const std::vector<Entry>& entries);
   void Accept(Group& group, const raft::Stepped& stepped, const GroupMessage& message);
   // Takes a prefix of the order's entries, none when that is not possible now. Gives their bytes.
   uint64_t Fill(Group& group, const raft::AppendOrder& order, std::vector<Entry>& filled);
@@ -65,6 +67,7 @@ class Replication {
   Shared& shared_;
   std::map<NodeId, std::vector<Held>> held_;  // at most one for each group and peer
   std::map<NodeId, std::vector<GroupId>> deferred_;
+  uint64_t admitted_bytes_ = 0;
   GoesOn goes_on_ = GoesOn::kAsked;  // with what it wanted from the log in this round
 };
 

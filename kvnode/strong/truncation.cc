@@ -28,6 +28,18 @@ LogIndex LastBefore(const Entries& entries, log::Lsn target) {
   return low;
 }
 
+// Copies that do not fit would block the log, and with it the pass that is to free its segments.
+// The pass then waits until the entries are applied.
+bool CanRewrite(const Shared& shared, const Entries& entries) {
+  constexpr uint64_t kFactsBytes = 256 << 10;  // of all groups
+  if (!shared.world.log.stats().cannot_grow) return true;
+  uint64_t bytes = shared.stage.bytes() + kFactsBytes;
+  for (LogIndex i = raft::Next(entries.base()); i <= entries.last(); i = raft::Next(i)) {
+    bytes += entries.Find(i)->bytes;
+  }
+  return shared.world.log.CheckSpace(bytes, log::SpaceUse::kReserve).has_value();
+}
+
 }  // namespace
 
 bool Truncator::Due() const {
@@ -50,6 +62,7 @@ bool Truncator::ReleaseEntries(Group& group) {
   if (group.flushed.index < group.applied) return AwaitFlush();
   // What is left is not applied, and may wait long for its majority.
   const LogIndex first = raft::Next(group.entries.base());
+  if (!CanRewrite(shared_, group.entries)) return false;
   shared_.counters.records_rewritten += group.entries.size();
   replication_.StageEntries(group, first);
   return true;

@@ -75,6 +75,21 @@ TEST(FullLog, ReusesItsSegmentsWhenTheDiskHasNoRoomForMore) {
   EXPECT_TRUE(cluster.Put(1, "key", "last"));
 }
 
+TEST_F(DiskWatchTest, AFollowerKeepsTheSpaceThatItNeedsToTrimItsLog) {
+  Found();
+  sim::SimNode& full = cluster_.node(2);
+  constexpr uint64_t kValueBytes = 200'000;
+  const uint64_t capacity = full.disk().used_bytes();
+  full.disk().SetCapacity(capacity);
+  full.flushes_held = true;  // delays the trim
+  for (uint64_t written = 0; written < 2 * capacity; written += kValueBytes) {
+    ASSERT_TRUE(cluster_.Put(1, "key", Bytes(kValueBytes, 'v')));
+  }
+  full.flushes_held = false;
+  ASSERT_TRUE(cluster_.Put(1, "key", "last"));
+  EXPECT_TRUE(cluster_.RunUntil([&] { return cluster_.Stored(2, "key") == "last"; }));
+}
+
 TEST(IdleLog, IsNotTakenForAHungDiskAfterATruncationThatWroteNothing) {
   EngineOptions options;
   options.log_keep_bytes = 4'000;  // less than a segment, so a truncation is always due
