@@ -276,25 +276,19 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   return outcome;
 }
 
-// Stores the leading ranges in staged shares, and returns the rest. It gives up at the first lost
-// race, since a small share wins one more easily, and can use what is left of a quota.
-Result<std::span<const BlockRange>> WriteStaged(const Context& ctx, const WriteBackRequest& request,
-                                                std::optional<Stored>& previous) {
-  std::span<const BlockRange> rest = request.ranges;
-  if (request.replace) return rest;  // must be one transaction
-  for (;;) {
-    const auto ranges = StagedShare(ctx, rest);
-    if (ranges.empty()) return rest;
-    const auto outcome = TryWriteShare(ctx, request, ranges, ShareKind::kStaged, previous);
-    if (!outcome) {
-      const ErrorCode code = outcome.error().code;
-      // kUnsupported: the node has not heard of the cluster's upgrade yet.
-      const bool tries_smaller = code == ErrorCode::kNoSpace || code == ErrorCode::kConflict ||
-                                 code == ErrorCode::kUnsupported;
-      if (!tries_smaller) return Fail(outcome.error());
-    }
-    if (!outcome || !*outcome) return rest;
-    rest = rest.subspan(ranges.size());
+// False: it was not stored, and plain shares should follow. They win a race more easily, and can
+// use the last free space.
+Result<bool> TryStagedShare(const Context& ctx, const WriteBackRequest& request,
+                            std::span<const BlockRange> ranges, std::optional<Stored>& previous) {
+  const auto outcome = TryWriteShare(ctx, request, ranges, ShareKind::kStaged, previous);
+  if (outcome) return outcome->has_value();
+  switch (outcome.error().code) {
+    case ErrorCode::kNoSpace:
+    case ErrorCode::kConflict:
+    case ErrorCode::kUnsupported:  // the node has not heard of the cluster's upgrade yet
+      return false;
+    default:
+      return Fail(outcome.error());
   }
 }
 
@@ -398,8 +392,14 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
   RETURN_IF_ERROR(CheckRequest(ctx, request));
   std::optional<Stored> previous;
-  ASSIGN_OR_RETURN(std::span<const BlockRange> rest, WriteStaged(ctx, request, previous));
+  std::span<const BlockRange> rest = request.ranges;
+  bool may_stage = !request.replace;  // which must be one transaction
   for (;;) {
+    if (const auto staged = may_stage ? StagedShare(ctx, rest) : rest.first(0); !staged.empty()) {
+      ASSIGN_OR_RETURN(may_stage, TryStagedShare(ctx, request, staged, previous));
+      if (may_stage) rest = rest.subspan(staged.size());
+      continue;
+    }
     const auto ranges = FirstShare(rest, ctx.volume.options.block_bytes, kBatchBytesMax);
     rest = rest.subspan(ranges.size());
     Result<Node> node = Change<Node>(ctx, "write", [&](const Context& now) {

@@ -104,6 +104,29 @@ class Stager {
 
 }  // namespace
 
+void StagingPace::Note(const Transaction& transaction, const Result<TransactReply>& reply,
+                       TimePoint began, TimePoint now) {
+  constexpr std::chrono::seconds kPause{30};
+  size_t bytes = 0;
+  for (const Op& op : transaction.then_ops) bytes += op.value.size();
+  if (bytes < kPieceBytesMax) return;
+  const auto millis = static_cast<size_t>((now - began) / std::chrono::milliseconds(1)) + 1;
+  const MutexLock lock(mutex_);
+  bytes_per_second_ = reply ? 1000 * bytes / millis : 0;
+  measured_at_ = now;
+  if (!reply && WantsStaging(transaction)) paused_until_ = now + kPause;
+}
+
+StagingLimits StagingPace::LimitsAt(TimePoint now) const {
+  constexpr std::chrono::seconds kRateAgeMax{10};
+  constexpr size_t kWindowBytes = kPiecesInFlightMax * kPieceBytesMax;
+  constexpr size_t kStagedBytesMax = 16 << 20;
+  const MutexLock lock(mutex_);
+  const bool is_fast = now - measured_at_ < kRateAgeMax && bytes_per_second_ >= 2 * kWindowBytes;
+  if (!is_fast || now < paused_until_) return {};
+  return {.bytes_min = kWindowBytes, .bytes_max = std::min(bytes_per_second_, kStagedBytesMax)};
+}
+
 bool WantsStaging(const Transaction& transaction) {
   return std::ranges::any_of(transaction.then_ops, IsToBeStaged);
 }

@@ -5,9 +5,11 @@
 #ifndef METARING_KVNODE_CLIENT_STAGING_H_
 #define METARING_KVNODE_CLIENT_STAGING_H_
 
+#include <chrono>
 #include <functional>
 #include <memory>
 
+#include "kvnode/base/mutex.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
 #include "kvnode/fiber/fiber.h"
@@ -21,6 +23,24 @@ using StageDone = std::function<void(Result<uint64_t>)>;
 using StageCall =
     std::function<std::shared_ptr<fiber::Cancellable>(state::StageRequest, const StageDone&)>;
 using CommitCall = std::function<Result<TransactReply>(const Transaction&)>;
+
+// Allows as many staged bytes as the last large transaction moved in a second. On a slow link,
+// staging would delay lease renewals, and the values would expire before their commit. Thread-safe.
+class StagingPace {
+ public:
+  using TimePoint = std::chrono::steady_clock::time_point;
+
+  // For every transaction, staged or not.
+  void Note(const Transaction& transaction, const Result<TransactReply>& reply, TimePoint began,
+            TimePoint now);
+  StagingLimits LimitsAt(TimePoint now) const;
+
+ private:
+  mutable Mutex mutex_;
+  size_t bytes_per_second_ GUARDED_BY(mutex_) = 0;
+  TimePoint measured_at_ GUARDED_BY(mutex_);
+  TimePoint paused_until_ GUARDED_BY(mutex_);  // after a staged transaction has failed
+};
 
 // Whether an op has Op::may_stage.
 bool WantsStaging(const Transaction& transaction);

@@ -6,6 +6,7 @@
 #include <Leases.tcc>
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <iterator>
 #include <lease_types.tcc>
@@ -28,7 +29,6 @@ namespace metaring::client {
 namespace {
 
 constexpr uint32_t kEvictionsAtATime = 64;
-constexpr StagingLimits kSessionStaging{.bytes_min = 2 << 20, .bytes_max = 16 << 20};
 
 class LeaseSession final : public LeaseKv {
  public:
@@ -71,7 +71,7 @@ class LeaseSession final : public LeaseKv {
     KeySlots known = plain_.slots();
     const auto routes = cluster_.router().routes();
     if (routes != nullptr && routes->map.version >= placement::kClusterVersion3) {
-      known.staging = kSessionStaging;
+      known.staging = pace_.LimitsAt(std::chrono::steady_clock::now());
     }
     return known;
   }
@@ -115,6 +115,7 @@ class LeaseSession final : public LeaseKv {
   const KeyspaceInfo keyspace_;
   const uint32_t ring_size_;
   RemoteKv plain_;
+  StagingPace pace_;
   const std::shared_ptr<LeaseLink> link_;
 };
 
@@ -193,10 +194,15 @@ RemoteKv::Handle LeaseSession::Stage(state::StageRequest request, const StageDon
 }
 
 Result<TransactReply> LeaseSession::Transact(const Transaction& transaction, LeaseUse& use) {
-  if (!WantsStaging(transaction)) return Commit(transaction, use);
   use.lease = nullptr;
-  return TransactStaged(transaction, keyspace_.options, std::bind_front(&LeaseSession::Stage, this),
-                        [&](const Transaction& staged) { return Commit(staged, use); });
+  const auto stage = std::bind_front(&LeaseSession::Stage, this);
+  const auto commit = [&](const Transaction& ready) { return Commit(ready, use); };
+  const auto began = std::chrono::steady_clock::now();
+  Result<TransactReply> reply = WantsStaging(transaction)
+                                    ? TransactStaged(transaction, keyspace_.options, stage, commit)
+                                    : commit(transaction);
+  pace_.Note(transaction, reply, began, std::chrono::steady_clock::now());
+  return reply;
 }
 
 Result<TransactReply> LeaseSession::Commit(const Transaction& transaction, LeaseUse& use) {

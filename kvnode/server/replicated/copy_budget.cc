@@ -83,6 +83,12 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
   return copies;
 }
 
+bool CopyBudget::HasRoomFor(uint64_t bytes) const {
+  store::Usage usage = store_.usage();
+  usage.bytes_used += bytes;
+  return !usage.Full() && (!free_disk_bytes_ || free_disk_bytes_() >= bytes);
+}
+
 void CopyBudget::MakeRoom(strong::Engine& engine, GroupId group, const Copies& copies) {
   if (copies.bytes == 0) return;
   const auto status = engine.Look(group);

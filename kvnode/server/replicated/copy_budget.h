@@ -44,6 +44,8 @@ class CopyBudget {
   Copies Estimate(state::Scope scope, ByteView command, log::SpaceUse use) const;
   // Call it just before proposing that command.
   void MakeRoom(strong::Engine& engine, GroupId group, const Copies& copies);
+  // Whether this node's quota and disk could both take so many more bytes. Thread-safe.
+  bool HasRoomFor(uint64_t bytes) const;
 
  private:
   const store::Store& store_;

@@ -334,6 +334,13 @@ Result<uint64_t> ReplicatedKv::StageValues(state::StageRequest request) const {
   ASSIGN_OR_RETURN(const SlotId slot, SlotOf(request.key));
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(slot)));
   const bool uses_reserve = request.frees_space || request.values.empty();
+  // Staged values take space beside those that they replace, and dropping them frees it only at the
+  // next flush. They must leave enough for ordinary writes.
+  constexpr uint64_t kFreeBytesMin = 64 << 20;
+  if (!uses_reserve && !parts_.copies.HasRoomFor(kFreeBytesMin)) {
+    return Fail(ErrorCode::kNoSpace,
+                "the node is too full to stage values; send them in ordinary transactions");
+  }
   // Consecutive ids keep the chunks of a file in few pages of the store. All fit a positive i64.
   const uint64_t first = 1 + parts_.seed / 4 + parts_.uploads.fetch_add(request.values.size());
   std::vector<Bytes> commands;

@@ -13,7 +13,8 @@ namespace {
 
 constexpr std::array kDigestedKinds{state::KeyKind::kData,       state::KeyKind::kChunk,
                                     state::KeyKind::kRetention,  state::KeyKind::kHistory,
-                                    state::KeyKind::kOldVersion, state::KeyKind::kTimer};
+                                    state::KeyKind::kOldVersion, state::KeyKind::kTimer,
+                                    state::KeyKind::kStaged};
 
 }  // namespace
 

@@ -75,5 +75,22 @@ TEST_F(ClientStaging, ARefusedValueDropsTheOthersAndCommitsNothing) {
   EXPECT_TRUE(staged_.empty());
 }
 
+TEST_F(ClientStaging, OnlyARecentFastWriteAllowsIt) {
+  const auto at = [](int millis) {
+    return StagingPace::TimePoint(std::chrono::milliseconds(millis));
+  };
+  StagingPace pace;
+  EXPECT_EQ(pace.LimitsAt(at(0)).bytes_max, 0U);
+  pace.Note(transaction_, TransactReply(), at(0), at(4000));
+  EXPECT_EQ(pace.LimitsAt(at(4000)).bytes_max, 0U);
+  pace.Note(transaction_, TransactReply(), at(4000), at(4499));
+  EXPECT_EQ(pace.LimitsAt(at(5000)).bytes_max >> 20, 8U);
+  EXPECT_EQ(pace.LimitsAt(at(20'000)).bytes_max, 0U);
+  pace.Note(transaction_, Fail(ErrorCode::kNoSpace, "full"), at(20'000), at(20'000));
+  pace.Note(transaction_, TransactReply(), at(45'000), at(45'000));
+  EXPECT_EQ(pace.LimitsAt(at(45'000)).bytes_max, 0U);
+  EXPECT_EQ(pace.LimitsAt(at(50'000)).bytes_max >> 20, 16U);
+}
+
 }  // namespace
 }  // namespace metaring::client
