@@ -122,10 +122,9 @@ def main() -> None:
         size = args.mebibytes * MEBIBYTE
         with side.mount_again() as other:
             print(f"read: {size / read_file(other.directory / 'large') / 1e6:.0f} MB/s")
+            measure_delete(side.directory / "large", cluster, size * len(nodes))
             measure_interference(side.directory / "second", other.directory / "other",
                                  min(args.mebibytes, 256))
-        time.sleep(FLUSHED_AFTER_SECONDS)
-        measure_delete(side.directory / "large", cluster, size * len(nodes))
 
 
 if __name__ == "__main__":
