@@ -10,9 +10,7 @@
 // request id and deadline. A client that calls `hello` routes requests itself, and is told which
 // node to ask instead (KvError.ask). Before cluster version 2 every client is.
 //
-// The rule of evolution (README.md beside this file): one request and one reply struct for each
-// method; every field optional, so "absent" always has a stated meaning; ids are never used again;
-// a reader skips fields that it does not know. `hello` tells which versions a node speaks.
+// Every field is optional, and README.md has the rules for changes.
 //
 // Limits, unless a field says otherwise: keys 0 B to 1 MiB, values 0 B to 16 MiB as stored (in the
 // codec) and as decoded, names of keyspaces 1 to 64 of a-z A-Z 0-9 . _ - and not a dot first. What
@@ -368,12 +366,7 @@ struct TransactReply {
   120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
 
-// Stores values ahead of a transaction, which then puts them with PUT_STAGED. They do not count
-// towards its 2 MiB, and many of these requests can be in flight. Needs cluster version 3.
-//
-// A staged value is invisible and can be put once. `key`, the key of that put and the transaction's
-// first key must be in one slot. An unused value is dropped after 30 seconds or more, and its
-// transaction then fails with CONFLICT. A request can always be repeated, and gets new ids.
+// Stores values ahead of a transaction; see "Large transactions" in docs/clients.md.
 struct StagedValue {
   1: optional binary value  // not empty
   2: optional Codec codec   // absent: NONE
@@ -391,12 +384,9 @@ struct StageReply {
 
 // --- checkpoints ---------------------------------------------------------------------------------
 
-// A checkpoint is the whole keyspace at one instant, for who reads it slowly while writes go on.
-// All that was answered before the request is in it, and nothing of it by half: neither a
-// transaction nor the second of two writes of which one waited for the other. New writes of the
-// keyspace wait for a moment while it is made. It takes the room of what is replaced and deleted
-// meanwhile, and a full store ends it if that is much. TOO_BIG: a limit of kvctl-checkpoint(1) is
-// reached. BUSY: writes in progress did not finish. checkpoint_list is in history.thrift.
+// A checkpoint is the keyspace at one instant, with all acknowledged writes. Writes pause while it
+// is created. It holds the space of replaced values, and a full store can end it. TOO_BIG: see
+// kvctl-checkpoint(1). BUSY: writes did not finish. checkpoint_list is in history.thrift.
 struct CheckpointCreateRequest {
   1: optional Target target
   2: optional i32 idle_seconds    // when not renewed for so long it ends; 10 to 86,400; absent: 600
@@ -408,14 +398,12 @@ struct CheckpointCreateReply {
 struct CheckpointRenewRequest {
   1: optional Target target
 }
-struct CheckpointRenewReply {
-}
+struct CheckpointRenewReply {}
 // The same; nothing is left of it then.
 struct CheckpointDropRequest {
   1: optional Target target
 }
-struct CheckpointDropReply {
-}
+struct CheckpointDropReply {}
 
 // --- the node and the cluster --------------------------------------------------------------------
 
@@ -557,8 +545,7 @@ struct EventualPlacement {
   300: optional binary pinned  // slots that could not move yet; kvnode/placement/slot_lists.h
   301: optional binary strays  // former replicas that may still have a copy; absent: any node may
 }
-struct ClusterMapRequest {
-}
+struct ClusterMapRequest {}
 struct ClusterMapReply {
   1: optional string cluster_id
   2: optional i64 epoch           // grows with every change of the map
@@ -587,8 +574,7 @@ struct KeyspaceCreateRequest {
 struct KeyspaceCreateReply {
   1: optional Keyspace keyspace          // with all defaults and the id
 }
-struct KeyspaceListRequest {
-}
+struct KeyspaceListRequest {}
 struct KeyspaceListReply {
   1: optional list<Keyspace> keyspaces   // by name; clients see those that they have a grant for
 }
@@ -597,8 +583,7 @@ struct KeyspaceDropRequest {
   2: optional i32 deadline_ms
   140: optional Caller caller
 }
-struct KeyspaceDropReply {
-}
+struct KeyspaceDropReply {}
 // It has all that it was to be filled with: `filled_from` is absent from now on. Of one that is
 // whole: nothing.
 struct KeyspaceFinishRequest {
@@ -606,8 +591,7 @@ struct KeyspaceFinishRequest {
   2: optional i32 deadline_ms
   140: optional Caller caller
 }
-struct KeyspaceFinishReply {
-}
+struct KeyspaceFinishReply {}
 // Changes the settings that are present. The reply comes when the cluster map has the new values;
 // replicas are added or removed, and history is trimmed, in the background. Cluster version 2.
 struct KeyspaceAlterRequest {
@@ -618,8 +602,7 @@ struct KeyspaceAlterRequest {
   200: optional i32 keep_versions // 0 turns history off and deletes it
   201: optional i64 keep_for_ms   // 0: no age limit
 }
-struct KeyspaceAlterReply {
-}
+struct KeyspaceAlterReply {}
 
 // What a client may do in a keyspace; each level has those before it. Admins need no grant.
 enum Access {
@@ -636,8 +619,7 @@ struct GrantSetRequest {
   1: optional Grant grant
   140: optional Caller caller
 }
-struct GrantSetReply {
-}
+struct GrantSetReply {}
 struct GrantListRequest {
   1: optional string client    // absent: all
 }
@@ -645,8 +627,7 @@ struct GrantListReply {
   1: optional list<Grant> grants  // by client, then keyspace
 }
 
-struct StatsRequest {
-}
+struct StatsRequest {}
 struct StatsReply {
   1: optional map<string, i64> counters  // by name, as metaring(7) lists them
 }
@@ -699,8 +680,7 @@ struct NodeRemoveRequest {
   4: optional i32 deadline_ms
   140: optional Caller caller
 }
-struct NodeRemoveReply {
-}
+struct NodeRemoveReply {}
 // Changes the fields that are present.
 struct NodeUpdateRequest {
   1: optional i64 node
@@ -710,8 +690,7 @@ struct NodeUpdateRequest {
   5: optional i32 deadline_ms
   140: optional Caller caller
 }
-struct NodeUpdateReply {
-}
+struct NodeUpdateReply {}
 // Changes the settings that are present (ClusterPolicy).
 struct ClusterConfigureRequest {
   1: optional i64 heal_after_ms    // 0, or 5 s to a year
@@ -914,8 +893,7 @@ struct TransferLeaderRequest {
   2: optional binary key           // whose slot; absent: the empty key
   3: optional i64 node             // that is to lead: a voter of the slot
 }
-struct TransferLeaderReply {
-}
+struct TransferLeaderReply {}
 
 // --- recovery from the loss of a majority --------------------------------------------------------
 // A group id is the class id times 65536 plus the slot. Group 0 holds the cluster map.
@@ -987,8 +965,7 @@ service Kv {
 
   CheckpointCreateReply checkpoint_create(1: CheckpointCreateRequest request)
       throws (1: KvError error)
-  CheckpointRenewReply checkpoint_renew(1: CheckpointRenewRequest request)
-      throws (1: KvError error)
+  CheckpointRenewReply checkpoint_renew(1: CheckpointRenewRequest request) throws (1: KvError error)
   CheckpointDropReply checkpoint_drop(1: CheckpointDropRequest request) throws (1: KvError error)
 
   HealthCheckReply health_check(1: HealthCheckRequest request) throws (1: KvError error)
@@ -1019,6 +996,5 @@ service Kv {
   SlotStatusReply slot_status(1: SlotStatusRequest request) throws (1: KvError error)
   ReplicaListReply replica_list(1: ReplicaListRequest request) throws (1: KvError error)
   ClusterRecoverReply cluster_recover(1: ClusterRecoverRequest request) throws (1: KvError error)
-  TransferLeaderReply transfer_leader(1: TransferLeaderRequest request)
-      throws (1: KvError error)
+  TransferLeaderReply transfer_leader(1: TransferLeaderRequest request) throws (1: KvError error)
 }
