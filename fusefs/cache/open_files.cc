@@ -49,6 +49,14 @@ std::shared_ptr<OpenFile> OpenFiles::Find(Ino ino) const {
   return it == s.entries.end() ? nullptr : it->second.file;
 }
 
+bool OpenFiles::IsMappable(Ino ino) const {
+  if (!AnyKnown()) return false;
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  return it != s.entries.end() && it->second.file->mappable_handles() > 0;
+}
+
 bool OpenFiles::Overlay(Inode& inode) const {
   const auto file = Find(inode.ino);
   return !file || file->Overlay(inode);

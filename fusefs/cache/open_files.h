@@ -29,6 +29,8 @@ class OpenFiles {
   uint32_t writers(Ino ino) const;
   // Null when the file is neither open for writing nor has pending changes.
   std::shared_ptr<OpenFile> Find(Ino ino) const;
+  // Whether it has a handle that allows a writable mapping. The caller may hold a mutex.
+  bool IsMappable(Ino ino) const;
   // False: Find would find none, whatever the number.
   bool AnyKnown() const { return known_.load(std::memory_order_acquire) > 0; }
 

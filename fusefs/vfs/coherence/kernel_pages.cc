@@ -53,8 +53,7 @@ Observation KernelPages::Observe(const Request& request, const Inode& inode) con
 }
 
 bool KernelPages::IsMappable(Ino ino) const {
-  const auto file = parts_.files.Find(ino);
-  return file && file->mappable_handles() > 0;
+  return parts_.files.IsMappable(ino);
 }
 
 std::vector<Ino> KernelPages::MappableFiles() const {
