@@ -141,13 +141,28 @@ void Buffer::Advance() {
 
 void Buffer::RunFlusher() {
   while (const PendingBatch* const batch = AwaitDueBatch()) {
-    const Result<bool> committed = committer_.Commit(*batch);
-    if (committed && *committed) {
-      NoteCommitted();
-    } else {
-      ReplayAll(committed ? Status{} : Fail(committed.error()));
+    const Result<size_t> committed = CommitFrom(*batch);
+    if (committed.value_or(0) == 0) ReplayAll(committed ? Status{} : Fail(committed.error()));
+    for (size_t i = 0; i < committed.value_or(0); ++i) NoteCommitted();
+  }
+}
+
+// Returns how many batches it has committed. 0: the oldest one must be replayed.
+Result<size_t> Buffer::CommitFrom(const PendingBatch& oldest) {
+  std::vector<const PendingBatch*> sealed;
+  {
+    const MutexLock lock(mutex_);
+    for (const PendingBatch& batch : queue_.batches()) {
+      if (batch.is_sealed) sealed.push_back(&batch);
     }
   }
+  if (auto run = PlanStagedRun(sealed, slots())) {
+    const size_t batches = run->batches;
+    ASSIGN_OR_RETURN(const bool is_committed, committer_.TryCommit(*std::move(run)));
+    if (is_committed) return batches;
+  }
+  ASSIGN_OR_RETURN(const bool is_committed, committer_.Commit(oldest));
+  return is_committed ? 1 : 0;
 }
 
 const PendingBatch* Buffer::AwaitDueBatch() {

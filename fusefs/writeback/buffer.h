@@ -157,6 +157,7 @@ class Buffer {
   Status AwaitBatch(uint64_t number) REQUIRES(mutex_);
   void Advance() REQUIRES(mutex_);
   const PendingBatch* AwaitDueBatch();
+  Result<size_t> CommitFrom(const PendingBatch& oldest) EXCLUDES(mutex_);
   void NoteCommitted();
   void ReplayAll(Status status);
   std::optional<Ownership::Retirement> AwaitRetirement();

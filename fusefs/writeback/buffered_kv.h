@@ -36,7 +36,7 @@ class BufferedKv final : public client::Kv {
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override;
   client::KeySlots slots() override {
     client::KeySlots known = buffer_.slots();
-    known.staging = {};  // such a transaction would not fit into a batch
+    known.staging = {};  // the flusher stages whole batches instead (staged_run.h)
     return known;
   }
 

@@ -35,13 +35,16 @@ Result<bool> Committer::AskForOutcome(const client::Transaction& sent) {
   }
 }
 
+void Committer::SetRequestId(client::Transaction& transaction) {
+  if (!store_.has_leases()) return;
+  ++last_request_;
+  transaction.request_id = client::RequestId{options_.client_id, last_request_, last_request_};
+}
+
 // All attempts have one request id, so at most one is applied.
 Result<bool> Committer::SendOnce(client::Transaction& transaction,
                                  const std::vector<lease::LeasePtr>& fences) {
-  if (store_.has_leases()) {
-    ++last_request_;
-    transaction.request_id = client::RequestId{options_.client_id, last_request_, last_request_};
-  }
+  SetRequestId(transaction);
   bool is_in_doubt = false;
   for (int attempt = 0;; ++attempt) {
     const Result<client::TransactReply> reply = store_.Commit(transaction, fences);
@@ -76,6 +79,14 @@ Result<bool> Committer::Send(client::Transaction transaction,
 
 Result<bool> Committer::Commit(const PendingBatch& batch) {
   return Send(batch.ToTransaction(), batch.fences);
+}
+
+Result<bool> Committer::TryCommit(StagedRun run) {
+  SetRequestId(run.transaction);
+  const Result<client::TransactReply> reply = store_.Commit(run.transaction, run.fences);
+  if (reply) return reply->succeeded;
+  if (reply.error().code != ErrorCode::kUnknownOutcome) return false;
+  return AskForOutcome(run.transaction);
 }
 
 // Nothing: another client has changed a record since it was read.

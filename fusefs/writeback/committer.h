@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fusefs/writeback/batch_queue.h"
+#include "fusefs/writeback/staged_run.h"
 #include "fusefs/writeback/store.h"
 #include "kvnode/base/clock.h"
 
@@ -37,6 +38,8 @@ class Committer {
 
   // False: a lease has ended or a guard has failed, and nothing was applied.
   Result<bool> Commit(const PendingBatch& batch);
+  // Makes one attempt. False: nothing was applied, and the batches must be committed one by one.
+  Result<bool> TryCommit(StagedRun run);
   // Returns the indexes of the steps that conflict with other clients' changes.
   Result<std::vector<size_t>> Replay(const PendingBatch& batch, const ReplayGate& gate);
 
@@ -44,6 +47,7 @@ class Committer {
   Result<bool> Send(client::Transaction transaction, const std::vector<lease::LeasePtr>& fences);
   Result<bool> SendOnce(client::Transaction& transaction,
                         const std::vector<lease::LeasePtr>& fences);
+  void SetRequestId(client::Transaction& transaction);
   Result<bool> AskForOutcome(const client::Transaction& sent);
   Result<std::optional<std::vector<size_t>>> TryReplay(const PendingBatch& batch,
                                                        const ReplayGate& gate);

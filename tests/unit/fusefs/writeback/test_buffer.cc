@@ -10,6 +10,15 @@
 #include "tests/unit/fusefs/ops/spread_kv.h"
 
 namespace metaring::fusefs::writeback {
+namespace {
+
+client::KeySlots SlotsOfStore(const TestBufferOptions& options) {
+  client::KeySlots slots = SlotsOfVolume(options.slots);
+  slots.staging = options.staging;
+  return slots;
+}
+
+}  // namespace
 
 // --- HistoryKv -----------------------------------------------------------------------------------
 
@@ -108,7 +117,7 @@ class TestBuffer::TestLease final : private lease::Routes {
 TestBuffer::TestBuffer(TestVolume& volume, const TestBufferOptions& options)
     : volume_(volume),
       has_leases_(options.has_leases),
-      below_(volume.kv(), volume.kv(), SlotsOfVolume(options.slots)),
+      below_(volume.kv(), volume.kv(), SlotsOfStore(options)),
       buffer_(*this, volume.clock(), options.buffer),
       kv_(buffer_, Role::kRequest),
       above_(kv_, volume.kv(), SlotsOfVolume(options.slots)),
@@ -234,7 +243,10 @@ Result<client::TransactReply> TestBuffer::Commit(const client::Transaction& batc
   std::set<SlotId> slots;
   const client::KeySlots ring = below_.slots();
   for (const client::Compare& compare : batch.compares) slots.insert(ring.Of(compare.key));
-  for (const client::Op& op : batch.then_ops) slots.insert(ring.Of(op.key));
+  for (const client::Op& op : batch.then_ops) {
+    slots.insert(ring.Of(op.key));
+    CHECK(!op.may_stage || ring.AreTogether(op.key, batch.compares.front().key));
+  }
   CHECK(slots.size() <= state::kTransactionSlotsMax);
   Fault fault;
   {

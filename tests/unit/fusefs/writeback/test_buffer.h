@@ -52,6 +52,7 @@ struct TestBufferOptions {
                           .wait_max = std::chrono::years(1)};
   bool has_leases = true;
   uint32_t slots = 1;
+  client::StagingLimits staging = {};
 };
 
 // Thread-safe. Makes `volume` use the buffer while it lives.
