@@ -16,6 +16,7 @@ SIDE_TITLES = {
 STEP_TITLES = {
     "stat-cold": "cold stat", "create-shared": "create in one directory", "tar-x": "tar x, files",
     "rm-rf": "rm -rf, files", "write-large": "large file, MB", "fill": "create all files",
+    "read-large": "reading it, MB",
 }
 RATIOS = (("writeback", "moosefs"), ("fusefs-three", "moosefs"), ("fusefs-three", "previous"),
           ("writeback", "previous-writeback"), ("fusefs-three", "moosefs-three"))

@@ -81,6 +81,18 @@ def write_rate(side: sides.Side, content: bytes) -> float:
     return len(content) / 1e6 / durable_seconds(side.directory, write)
 
 
+def read_rate(side: sides.Side) -> float:
+    """Megabytes per second from the file of write_rate, through a new mount if there can be one."""
+    with (side.mount_again() if side.mount_again else contextlib.nullcontext(side) as reader,
+          open(reader.directory / "large", "rb", buffering=0) as file):
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        piece = bytearray(PIECE_BYTES)
+        begin = time.monotonic()
+        while file.readinto(piece):
+            pass
+        return file.tell() / 1e6 / (time.monotonic() - begin)
+
+
 def plain_copies_rate(setup: sides.Setup, content: bytes) -> float:
     """The same for one plain file per replica, written concurrently to the scratch disk."""
     with (tempfile.TemporaryDirectory(prefix="metaring-bench-", dir=setup.scratch) as name,

@@ -15,7 +15,7 @@ import network
 import sides
 import workloads
 
-OVERVIEW_PHASES = "mkdir,create,stat-cold,rename,unlink"
+OVERVIEW_PHASES = "mkdir,create,stat-cold,rename,unlink,rmdir"
 GROWTH_PHASES = "create,stat-cold,rename,unlink"
 FILL_FILES_MAX = 100_000  # of one run of kvctl
 
@@ -26,11 +26,13 @@ def _machine() -> str:
 
 def _run_steps(setup: sides.Setup, side: sides.Side, args: argparse.Namespace, tar: pathlib.Path,
                content: bytes) -> dict[str, float]:
-    rates = fs_steps.phase_rates(setup, side, args.threads, args.files, OVERVIEW_PHASES)
-    rates["create-shared"] = fs_steps.phase_rates(
-        setup, side, args.threads, max(1, args.files // 2), "create", "--shared")["create"]
-    rates |= fs_steps.tree_rates(side, tar, args.threads * args.files)
-    rates["write-large"] = fs_steps.write_rate(side, content)
+    with sides.second_writer(side):
+        rates = fs_steps.phase_rates(setup, side, args.threads, args.files, OVERVIEW_PHASES)
+        rates["create-shared"] = fs_steps.phase_rates(
+            setup, side, args.threads, max(1, args.files // 2), "create", "--shared")["create"]
+        rates |= fs_steps.tree_rates(side, tar, args.threads * args.files)
+        rates["write-large"] = fs_steps.write_rate(side, content)
+    rates["read-large"] = fs_steps.read_rate(side)
     return rates
 
 
@@ -55,7 +57,7 @@ def overview(setup: sides.Setup, args: argparse.Namespace) -> str:
             copies.append(fs_steps.plain_copies_rate(setup, content))
             for name in args.sides:
                 print(f"round {number + 1} of {args.rounds}: {name}", file=sys.stderr)
-                with sides.open_side(name, setup) as side, sides.second_writer(side):
+                with sides.open_side(name, setup) as side:
                     for step, rate in _run_steps(setup, side, args, tar, content).items():
                         rates.setdefault(step, {}).setdefault(name, []).append(rate)
     rounds = "One round" if args.rounds == 1 else f"Medians of {args.rounds} rounds"

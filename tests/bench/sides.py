@@ -230,7 +230,7 @@ def dev_cluster(setup: Setup, nodes: int):
 def _network_mount(name: str, scratch: pathlib.Path, command: peer_filesystems.MountCommand,
                    output: int | None = None, place: str = "mount") -> Iterator[Side]:
     own = scratch / f"{place}-files"
-    own.mkdir()
+    own.mkdir(exist_ok=True)
     with mounted(command(own), scratch / place, output) as process:
         again = functools.partial(_network_mount, name, scratch, command, output, "second")
         yield Side(name, scratch / place, process.pid, again)
