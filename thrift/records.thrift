@@ -37,6 +37,9 @@ struct InodeRecord {
   19: optional map<string, binary> xattrs  // the small ones, by full name
   20: optional bool has_large_xattrs       // default false
   230: optional bool content_absent        // default false; only in a catalog volume
+  // With `in_blocks`: all bytes from this offset on are zeros. Default: `size`, which is always
+  // true, so an older writer may drop it.
+  231: optional i64 data_end
 }
 
 // A name in a directory: with the inode in it, or with a reference to a directory or to an inode

@@ -163,7 +163,7 @@ class ContentJudge {
       inode.size = static_cast<int64_t>(last * block_bytes + tail);
       inode.preallocated_blocks_end = 0;
     }
-    facts.size = inode.size;
+    facts.size = inode.data_end = inode.size;
     ASSIGN_OR_RETURN(inode.bytes_allocated, BytesOfBlocks(inode.ino, inode.generation, facts));
     return {};
   }

@@ -187,6 +187,7 @@ records::InodeRecord ToRecord(const Inode& inode) {
   if (!inode.xattrs.empty()) record.__set_xattrs(inode.xattrs);
   if (inode.has_large_xattrs) record.__set_has_large_xattrs(true);
   if (inode.content_absent) record.__set_content_absent(true);
+  if (!inode.small_content && inode.data_end < inode.size) record.__set_data_end(inode.data_end);
   return record;
 }
 
@@ -216,7 +217,7 @@ bool IsSane(const records::InodeRecord& record) {
          (!record.__isset.nlink || (record.nlink >= 0 && record.nlink <= int32_t{kLinksMax})) &&
          record.size >= 0 && record.size <= kFileBytesMax && record.bytes_allocated >= 0 &&
          record.bytes_allocated <= 2 * kFileBytesMax && AreXattrs(record.xattrs) &&
-         record.preallocated_blocks_end >= 0 &&
+         record.data_end >= 0 && record.preallocated_blocks_end >= 0 &&
          record.preallocated_blocks_end <= kFileBytesMax / kBlockBytesMin &&
          IsTarget(static_cast<uint32_t>(record.mode), record.symlink_target);
 }
@@ -240,6 +241,7 @@ Result<Inode> FromRecord(records::InodeRecord& record) {
   inode.xattrs = std::move(record.xattrs);
   inode.has_large_xattrs = record.has_large_xattrs;
   inode.content_absent = record.content_absent;
+  if (record.__isset.data_end) inode.data_end = record.data_end;
   return inode;
 }
 

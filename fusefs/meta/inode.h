@@ -7,6 +7,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <map>
@@ -92,7 +93,10 @@ struct Inode {
   // A catalogued file: it has a size but no content, which can only be replaced as a whole. Nothing
   // is allocated, and `small_content` is true whatever the size.
   bool content_absent = false;
+  // Content in blocks: all bytes from this offset on are zeros. It may be higher than necessary.
+  int64_t data_end = kFileBytesMax;
 
+  int64_t DataEnd() const { return std::min(size, small_content ? bytes_allocated : data_end); }
   bool IsDirectory() const { return S_ISDIR(mode); }
   bool IsRegular() const { return S_ISREG(mode); }
   bool IsSymlink() const { return S_ISLNK(mode); }

@@ -138,6 +138,7 @@ void TruncateToNothing(const Context& ctx, Batch& batch, Stored& stored) {
 Result<std::optional<Bytes>> ConvertToBlocks(const Context& ctx, Batch& batch, Stored& stored,
                                              bool want) {
   Inode& inode = stored.inode;
+  inode.data_end = inode.DataEnd();
   std::optional<Bytes> content;
   if (inode.bytes_allocated > 0) {
     if (want) {
@@ -162,6 +163,7 @@ Status GrowTo(const Context& ctx, Batch& batch, Stored& stored, int64_t size) {
     if (content) batch.Put(keys::Block(inode.ino, inode.generation, 0), std::move(*content));
   }
   ASSIGN_OR_RETURN(inode.bytes_allocated, AllocationAfter(ctx, inode, {}, {}, size));
+  inode.data_end = inode.DataEnd();
   inode.size = size;
   if (inode.preallocated_blocks_end <= BlocksOf(size, options.block_bytes)) {
     inode.preallocated_blocks_end = 0;

@@ -184,6 +184,11 @@ class Allocator {
     const int64_t size =
         request_.keep_size ? inode.size : std::max(inode.size, std::min(end_, reached));
     ASSIGN_OR_RETURN(inode.bytes_allocated, AllocationAfter(ctx_, inode, puts, deletes, size));
+    inode.data_end = inode.bytes_allocated == 0 ? 0 : inode.DataEnd();
+    if ((request_.punch_hole || request_.zero_range) && std::min(end_, reached) >= inode.data_end) {
+      const int64_t zeroed = std::max(request_.offset, static_cast<int64_t>(next_ * block_bytes_));
+      inode.data_end = std::min(inode.data_end, zeroed);
+    }
     inode.size = size;
     const uint64_t in_file = BlocksOf(size, block_bytes_);
     if (!puts.empty() && puts.back() >= in_file) {

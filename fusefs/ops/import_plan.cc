@@ -264,6 +264,7 @@ void ImportPlan::ReplaceContent(const ImportEntry& entry, Stored& file) {
     inode.bytes_allocated = entry.size;
   } else {
     inode.small_content = false;
+    inode.data_end = static_cast<int64_t>(entry.data.find_last_not_of('\0') + 1);
     for (BlockRange& block : RangesOf(0, entry.data, ctx_.volume.options.block_bytes)) {
       if (block.data.find_first_not_of('\0') == Bytes::npos) continue;  // stays a hole
       inode.bytes_allocated += std::ssize(block.data);

@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // ReadBlocks. A file's record and its blocks are read at different times. A gap, which is a missing
-// or short block, reads as zeros. But a truncation or rename in between leaves a gap too, so each
-// gap is checked against a later reading of the record.
+// or short block, reads as zeros. But a truncation or rename in between leaves a gap too, and so
+// does a lagging replica. A gap counts as a hole only with one of these proofs:
+//
+//   - Linearizable reads found the same version of the record before and after the blocks.
+//   - A record says that the file has only zeros there (Inode::DataEnd).
+//   - One snapshot of the blocks has data after the gap, so the file was not shorter at that time.
+//
+// The last two also hold for a file that is written all the time, and for stale reads.
 #include <algorithm>
 #include <map>
+#include <numeric>
+#include <utility>
 
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
@@ -28,17 +36,19 @@ class BlockReader {
       : ctx_(ctx), node_(node), first_(first), end_(end) {}
 
   Result<Records> Read() const {
+    uint64_t version = node_.version;
     for (int attempt = 1;; ++attempt) {
       ASSIGN_OR_RETURN(Records found, Load());
-      if (!HasGaps(found)) return found;
+      if (FirstGap(found) >= end_offset()) return found;
       ASSIGN_OR_RETURN(const Stored now, LoadByRef(ctx_, node_.ref()));
       if (!StillCovers(now)) return Changed();
-      if (now.version != node_.version) {
-        RETURN_IF_ERROR(CheckGapsLast(found, now.inode));
-        return found;
+      const bool is_unchanged = std::exchange(version, now.version) == now.version;
+      if (!LacksContent(found, now.inode)) {
+        ASSIGN_OR_RETURN(auto proven, ProveHoles(std::move(found), now.inode, is_unchanged));
+        if (proven) return *std::move(proven);
       }
-      if (!LacksContent(found, now.inode)) return found;
       if (attempt == kLagAttemptsMax) {
+        if (!is_unchanged) return Changed();
         return Fail(ErrorCode::kCorrupt,
                     "a part of the file's content is lost, unless a stale read has reached a "
                     "lagging replica; run `fusefs check`");
@@ -72,13 +82,18 @@ class BlockReader {
     return found;
   }
 
-  Result<Records> LoadByKeys() const {
+  // In one snapshot, with the block `later` if it is given.
+  Result<Records> LoadByKeys(std::optional<uint64_t> later = std::nullopt) const {
+    BlockIndexes indexes(end_ - first_);
+    std::iota(indexes.begin(), indexes.end(), first_);
+    if (later) indexes.push_back(*later);
     std::vector<Bytes> wanted;
-    for (uint64_t index = first_; index < end_; ++index) wanted.push_back(KeyOf(index));
+    wanted.reserve(indexes.size());
+    for (const uint64_t index : indexes) wanted.push_back(KeyOf(index));
     ASSIGN_OR_RETURN(auto records, ctx_.kv.MultiGet(wanted));
     Records found;
     for (size_t i = 0; i < records.size(); ++i) {
-      if (auto& record = records[i]) found.emplace(first_ + i, *std::move(record));
+      if (auto& record = records[i]) found.emplace(indexes[i], *std::move(record));
     }
     return found;
   }
@@ -101,15 +116,17 @@ class BlockReader {
     return found;
   }
 
-  bool IsShort(uint64_t index, const client::Record& block) const {
-    const int64_t rest = node_.inode.size - static_cast<int64_t>(index * block_bytes());
-    return std::ssize(block.value) < std::min<int64_t>(rest, block_bytes());
-  }
+  int64_t OffsetOf(uint64_t index) const { return static_cast<int64_t>(index * block_bytes()); }
+  int64_t end_offset() const { return std::min(node_.inode.size, OffsetOf(end_)); }
 
-  bool HasGaps(const Records& found) const {
-    return found.size() < end_ - first_ || std::ranges::any_of(found, [this](const auto& each) {
-             return IsShort(each.first, each.second);
-           });
+  // The offset at which the found bytes first break off.
+  int64_t FirstGap(const Records& found) const {
+    int64_t offset = OffsetOf(first_);
+    for (const auto& [index, block] : found) {
+      if (OffsetOf(index) > offset) break;
+      offset = OffsetOf(index) + std::ssize(block.value);
+    }
+    return offset;
   }
 
   // Whether the content is still under the same keys, and reaches as far.
@@ -117,7 +134,7 @@ class BlockReader {
     const Inode& before = node_.inode;
     return now.place == node_.place && now.inode.generation == before.generation &&
            now.inode.small_content == before.small_content && !now.inode.content_absent &&
-           now.inode.size >= std::min(before.size, static_cast<int64_t>(end_ * block_bytes()));
+           now.inode.size >= end_offset();
   }
 
   // Whether the record alone rules out one of the gaps.
@@ -128,16 +145,58 @@ class BlockReader {
     return found.size() < end_ - first_ && MustHaveBlock(ctx_, inode, first_);
   }
 
-  // For a file that is being written, whose record may never stay the same during a read. Gaps that
-  // are the same before and after `now` was read belong to that state of the file.
-  Status CheckGapsLast(const Records& found, const Inode& now) const {
-    if (LacksContent(found, now)) return Changed();
-    ASSIGN_OR_RETURN(const Records again, Load());
-    const bool are_same = std::ranges::equal(found, again, [this](const auto& a, const auto& b) {
-      return a.first == b.first &&
-             (a.second.version == b.second.version || !IsShort(a.first, a.second));
+  // `now` was read after `found`. The result may be from a new reading of the blocks. Nothing:
+  // there is no proof, because the record has changed.
+  Result<std::optional<Records>> ProveHoles(Records found, const Inode& now,
+                                            bool is_unchanged) const {
+    if (FirstGap(found) >= now.DataEnd()) return found;
+    client::Kv* const leaders = ctx_.kv.slots().leaders;
+    if (leaders == nullptr && is_unchanged) return found;
+    ASSIGN_OR_RETURN(auto enclosed, LoadEnclosed(now.DataEnd()));
+    if (enclosed || leaders == nullptr) return enclosed;
+    const Context current = ctx_.Over(*leaders);
+    Result<Records> read = BlockReader(current, node_, first_, end_).Read();
+    if (read) return *std::move(read);
+    if (!IsTransient(read.error().code)) return Fail(std::move(read).error());
+    return Fail(ErrorCode::kIo,
+                "the replica may lack the end of the file, and its leader does not answer: " +
+                    read.error().message);
+  }
+
+  // The blocks, if data follows each of their gaps before `data_end`.
+  Result<std::optional<Records>> LoadEnclosed(int64_t data_end) const {
+    if (node_.inode.small_content || end_ - first_ >= state::kMultiGetKeysMax) return std::nullopt;
+    ASSIGN_OR_RETURN(const auto later, FindLaterData(BlocksOf(data_end, block_bytes())));
+    ASSIGN_OR_RETURN(Records found, LoadByKeys(later));
+    const bool is_enclosed = std::ranges::any_of(found, [&](const auto& each) {
+      const int64_t bytes = std::ssize(each.second.value);
+      return bytes > 0 && OffsetOf(each.first) + bytes >= std::min(data_end, end_offset());
     });
-    return are_same ? Status{} : Changed();
+    if (!is_enclosed) return std::nullopt;
+    // Older releases erase the blocks of a deleted file from its start.
+    ASSIGN_OR_RETURN(const Stored after, LoadByRef(ctx_, node_.ref()));
+    if (!StillCovers(after)) return Changed();
+    if (later) found.erase(*later);
+    return found;
+  }
+
+  // The first block in [end_, limit) that is not empty, as those of fallocate are.
+  Result<std::optional<uint64_t>> FindLaterData(uint64_t limit) const {
+    if (limit <= end_) return std::nullopt;
+    client::ScanRequest scan;
+    scan.one_place = true;
+    scan.begin = KeyOf(end_);
+    scan.end = KeyOf(limit);
+    scan.limit = 1;
+    do {
+      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
+      for (const client::ScanItem& item : page.items) {
+        if (!item.record.value.empty()) return keys::ParseBlock(item.key);
+      }
+      scan.cursor = std::move(page.cursor);
+      scan.limit = std::min(4 * scan.limit, state::kScanLimitMax);
+    } while (!scan.cursor.empty());
+    return std::nullopt;
   }
 
   const Context& ctx_;

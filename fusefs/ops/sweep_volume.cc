@@ -2,6 +2,9 @@
 //
 // Finishes what was left: orphans after a crash, and content that waits to be erased. Content in
 // the queue is of a dead generation, which nobody writes, so its blocks need no compare.
+#include <functional>
+#include <vector>
+
 #include "fusefs/meta/batch.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/leftovers.h"
@@ -32,23 +35,29 @@ class Eraser {
  public:
   explicit Eraser(const Context& ctx) : ctx_(ctx) {}
 
+  // From the last block to the first, because a stale read takes a missing block for a hole if a
+  // later one exists.
   Status Erase(keys::Content content) {
     if (contents_ == kBatchPlacesMax - 1) RETURN_IF_ERROR(Commit());
     ++contents_;
-    client::ScanRequest scan;
-    scan.one_place = true;
-    scan.begin = keys::BlockPrefix(content.ino, content.generation);
-    scan.limit = kBatchItemsMax;
-    scan.keys_only = true;
-    scan.keep_damaged = true;
-    do {
-      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
-      for (client::ScanItem& item : page.items) {
+    // A file can have millions of blocks, so only the first key of each page is kept.
+    std::vector<Bytes> starts;
+    std::vector<Bytes> last;
+    const Bytes prefix = keys::BlockPrefix(content.ino, content.generation);
+    RETURN_IF_ERROR(List(prefix, {}, [&](Bytes key) {
+      if (last.size() == kBatchItemsMax) last.clear();
+      if (last.empty()) starts.push_back(key);
+      last.push_back(std::move(key));
+    }));
+    for (size_t page = starts.size(); page-- > 0;) {
+      for (; !last.empty(); last.pop_back()) {
         if (batch_.items() >= kBatchItemsMax) RETURN_IF_ERROR(Commit());
-        batch_.Delete(std::move(item.key));
+        batch_.Delete(std::move(last.back()));
       }
-      scan.cursor = std::move(page.cursor);
-    } while (!scan.cursor.empty());
+      if (page == 0) break;
+      RETURN_IF_ERROR(
+          List(starts[page - 1], starts[page], [&](Bytes key) { last.push_back(std::move(key)); }));
+    }
     batch_.Delete(keys::Reclaim(content));
     return {};
   }
@@ -63,6 +72,22 @@ class Eraser {
   }
 
  private:
+  Status List(const Bytes& begin, const Bytes& end, const std::function<void(Bytes)>& take) const {
+    client::ScanRequest scan;
+    scan.one_place = true;
+    scan.begin = begin;
+    scan.end = end;
+    scan.limit = kBatchItemsMax;
+    scan.keys_only = true;
+    scan.keep_damaged = true;
+    do {
+      ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
+      for (client::ScanItem& item : page.items) take(std::move(item.key));
+      scan.cursor = std::move(page.cursor);
+    } while (!scan.cursor.empty());
+    return {};
+  }
+
   const Context& ctx_;
   Batch batch_;
   size_t contents_ = 0;  // that have blocks or marks in the batch

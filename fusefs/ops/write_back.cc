@@ -169,11 +169,13 @@ Status PutBlocks(const Context& ctx, Batch& batch, Stored& stored, std::vector<B
   }
   BlockIndexes puts;
   int64_t size = inode.size;
+  inode.data_end = inode.DataEnd();
   for (Block& block : blocks) {
     const int64_t start = static_cast<int64_t>(block.index) * block_bytes;
     if (start >= share.final_size) break;  // the file does not reach it: nothing is stored
     const int64_t inside = std::min(share.final_size - start, block_bytes);
     block.data.resize(std::min(block.data.size(), static_cast<size_t>(inside)));
+    inode.data_end = std::max(inode.data_end, start + std::ssize(block.data));
     batch.Put(keys::Block(inode.ino, inode.generation, block.index), std::move(block.data),
               share.is_staged);
     puts.push_back(block.index);
@@ -232,9 +234,12 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored& stored, cons
     RETURN_IF_ERROR(TakeSpace(ctx, batch, stored.place, change));
   }
   if (share.basis != nullptr) share.basis->sent = ContentStamp::Of(stored.inode);
-  ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx, batch, stored.inode.ino));
-  if (!reply.succeeded) return kLost;
-  if (share.basis != nullptr) share.basis->stored = ContentStamp::Of(stored.inode);
+  const auto reply = CommitFile(ctx, batch, stored.inode.ino);
+  if (!reply && reply.error().code == ErrorCode::kUnknownOutcome && share.basis != nullptr)
+    share.basis->NoteInDoubt(ContentStamp::Of(stored.inode));
+  RETURN_IF_ERROR(reply);
+  if (!reply->succeeded) return kLost;
+  if (share.basis != nullptr) share.basis->NoteStored(ContentStamp::Of(stored.inode));
   return stored.node();
 }
 

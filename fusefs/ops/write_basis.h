@@ -5,10 +5,12 @@
 #ifndef METARING_FUSEFS_OPS_WRITE_BASIS_H_
 #define METARING_FUSEFS_OPS_WRITE_BASIS_H_
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <optional>
 #include <tuple>
+#include <vector>
 
 #include "fusefs/meta/inode.h"
 
@@ -42,11 +44,27 @@ struct WriteBasis {
   bool is_acknowledged = true;  // false: the writer still waits, and gets any error itself
   // Set if the stored state that the changes build on is lost. May be null.
   const std::atomic<bool>* is_void = nullptr;
+  // Of transactions with unknown outcomes. One can still commit after a later one was sent.
+  std::vector<ContentStamp> in_doubt = {};
+
+  void NoteInDoubt(const ContentStamp& stamp) {
+    constexpr size_t kInDoubtMax = 64;
+    if (in_doubt.size() == kInDoubtMax) in_doubt.erase(in_doubt.begin());
+    in_doubt.push_back(stamp);
+  }
+
+  void NoteStored(const ContentStamp& stamp) {
+    stored = stamp;
+    in_doubt.clear();
+  }
 
   // Whether a transaction may change the file, which it has loaded as `inode`.
   bool Admits(const Inode& inode) {
     const ContentStamp found = ContentStamp::Of(inode);
-    if ((sent && Matches(found, *sent)) || (!is_leased && !is_required)) stored = found;
+    const auto is_found = [&](const ContentStamp& stamp) { return Matches(found, stamp); };
+    const bool is_own =
+        (sent && is_found(*sent)) || (!is_append && std::ranges::any_of(in_doubt, is_found));
+    if (is_own || (!is_leased && !is_required)) stored = found;
     was_rejected = (is_required && !Matches(found, stored)) || (is_void != nullptr && *is_void);
     return !was_rejected;
   }

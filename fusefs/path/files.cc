@@ -16,7 +16,7 @@
 namespace metaring::fusefs {
 namespace {
 
-constexpr size_t kBlocksAtOnce = 64;
+constexpr size_t kReadPieceBytes = 4 << 20;
 constexpr int64_t kUsageAgeMaxNanos = 1'000'000'000;
 // After so many attempts a read returns data that may mix two versions of the file.
 constexpr int kExactReadsMax = 4;
@@ -204,8 +204,7 @@ Status Files::Read(std::string_view path, const std::function<Status(ByteView pi
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
   for (int64_t offset = 0; offset < node.inode.size;) {
-    ASSIGN_OR_RETURN(const Bytes piece,
-                     ReadRange(node, offset, kBlocksAtOnce * volume_.options.block_bytes));
+    ASSIGN_OR_RETURN(const Bytes piece, ReadRange(node, offset, kReadPieceBytes));
     RETURN_IF_ERROR(take(piece));
     offset += static_cast<int64_t>(piece.size());
   }

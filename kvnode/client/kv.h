@@ -35,6 +35,8 @@ using state::ScanRequest;
 using state::Transaction;
 using state::TransactReply;
 
+class Kv;
+
 // For the values of one transaction that have Op::may_stage. They do not count towards its limit.
 struct StagingLimits {
   size_t bytes_min = 0;  // below this, ordinary transactions are faster
@@ -49,6 +51,9 @@ struct KeySlots {
   // Each slot is on half of the nodes or more: to use many slots gains little.
   bool few_nodes = true;
   StagingLimits staging = {};
+  // Null unless this Kv's reads are stale. It reads the same keyspace linearizably, gives up after
+  // a few seconds, and lives as long as this Kv.
+  Kv* leaders = nullptr;
 
   // Not while `count` is 0.
   SlotId Of(ByteView key) const { return placement::SlotOf(keyspace, key, count); }

@@ -64,6 +64,28 @@ class StaleMount(AdminTest):
         self.assert_readable(restarted)
         restarted.end()
 
+    def test_a_hole_that_the_replica_cannot_prove_needs_its_leader(self):
+        self.start()
+        writer = self.mounted()
+        content = b'data'.ljust(2 << 20, b'\0')
+        for name, last_write in (('grown', 0), ('cut', 3 << 20)):
+            with open(writer.path / name, 'wb', buffering=0) as file:
+                file.write(b'data')
+                os.pwrite(file.fileno(), b'd', last_write)
+                os.fsync(file.fileno())
+                file.truncate(len(content))
+        writer.end()
+        self.cluster.await_whole()
+        wait_until(lambda: self.records_at(self.nodes[0]) == self.records_at(self.nodes[1])
+                   == self.records_at(self.nodes[2]), 'every replica has applied everything')
+        self.assertTrue((self.stale('healthy').path / 'cut').read_bytes() == content)
+
+        self.nodes[0].kill()
+        self.nodes[1].kill()
+        alone = self.stale('alone')
+        self.assertTrue((alone.path / 'grown').read_bytes() == content)
+        self.assert_errno(errno.EIO, (alone.path / 'cut').read_bytes)
+
 
 if __name__ == '__main__':
     main()

@@ -8,6 +8,7 @@
 #include <history_types.tcc>
 #include <utility>
 
+#include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/eventual_kv.h"
 #include "kvnode/client/remote/slot_multi_get.h"
@@ -42,12 +43,52 @@ const Bytes* FirstKey(const Transaction& transaction) {
 
 }  // namespace
 
+// Its reads give up soon, because a client with stale reads must not hang without a majority.
+class RemoteKv::LeadersKv final : public RemoteKv {
+ public:
+  LeadersKv(RemoteCluster& cluster, const KeyspaceInfo& keyspace)
+      : RemoteKv(cluster, keyspace, std::nullopt, ReadMode::kReadIndex) {}
+
+  using RemoteKv::Get;
+  using RemoteKv::MultiGet;
+  using RemoteKv::Scan;
+
+  // A multi_get bypasses the read cache.
+  Result<MaybeRecord> Get(ByteView key) override {
+    ASSIGN_OR_RETURN(auto records, MultiGet(std::vector{Bytes(key)}));
+    return std::move(records.front());
+  }
+  Result<std::vector<MaybeRecord>> MultiGet(std::span<const Bytes> keys) override {
+    return Await<std::vector<MaybeRecord>>(cluster_.nodes(), [&](auto done) {
+      return MultiGet(std::vector<Bytes>(keys.begin(), keys.end()), Deadline(), std::move(done));
+    });
+  }
+  Result<ScanPage> Scan(const ScanRequest& request) override {
+    return Await<ScanPage>(cluster_.nodes(),
+                           [&](auto done) { return Scan(request, Deadline(), std::move(done)); });
+  }
+
+ private:
+  TimePoint Deadline() const {
+    constexpr std::chrono::seconds kWaitMax{3};  // longer than a failover
+    return std::min(cluster_.DefaultDeadline(), std::chrono::steady_clock::now() + kWaitMax);
+  }
+};
+
 RemoteKv::RemoteKv(RemoteCluster& cluster, KeyspaceInfo keyspace, std::optional<CheckpointId> at)
+    : RemoteKv(cluster, std::move(keyspace), at, cluster.options().read_mode) {
+  if (cluster.options().read_mode != ReadMode::kStale || at || eventual_) return;
+  leaders_ = std::make_unique<DecodingKv>(std::make_unique<LeadersKv>(cluster, keyspace_),
+                                          keyspace_.options);
+}
+
+RemoteKv::RemoteKv(RemoteCluster& cluster, KeyspaceInfo keyspace, std::optional<CheckpointId> at,
+                   std::optional<ReadMode> read_mode)
     : cluster_(cluster),
       keyspace_(std::move(keyspace)),
       at_(at),
-      target_of_reads_(ToWire(RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault,
-                                            cluster_.options().read_mode, at_})),
+      target_of_reads_(ToWire(
+          RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault, read_mode, at_})),
       cache_(std::make_shared<ReadCache>(cluster.options().read_cache, clock_)),
       eventual_(keyspace_.options.IsEventual() ? std::make_shared<EventualKv>(cluster, keyspace_)
                                                : nullptr) {}
@@ -58,7 +99,8 @@ wire::Target RemoteKv::Target() const {
 
 Route RemoteKv::RouteOf(ByteView key, bool reads) const {
   Router& router = cluster_.router();
-  const bool stale = reads && cluster_.options().SpreadsReads();
+  const bool stale = reads && cluster_.options().SpreadsReads() &&
+                     target_of_reads_.read_mode == wire::ReadMode::STALE;
   return {.router = &router, .place = router.PlaceOf(keyspace_, key), .any_replica = stale};
 }
 
@@ -437,17 +479,18 @@ Result<TransactReply> RemoteKv::Transact(const Transaction& transaction) {
 }
 
 KeySlots RemoteKv::slots() {
-  if (keyspace_.options.placement == Placement::kWhole) return {};
+  if (keyspace_.options.placement == Placement::kWhole) return {.leaders = leaders_.get()};
   if (!cluster_.router().epoch()) {
     (void)Await<bool>(cluster_.nodes(), [this](const auto& done) {
       cluster_.maps().WhenKnown([done] { done(true); });
     });
   }
   const auto routes = cluster_.router().routes();
-  if (routes == nullptr) return {.count = 0};
+  if (routes == nullptr) return {.count = 0, .leaders = leaders_.get()};
   return {.count = routes->ring.ring_size(),
           .keyspace = keyspace_,
-          .few_nodes = routes->ring.node_count() <= 2 * keyspace_.options.replicas};
+          .few_nodes = routes->ring.node_count() <= 2 * keyspace_.options.replicas,
+          .leaders = leaders_.get()};
 }
 
 }  // namespace metaring::client

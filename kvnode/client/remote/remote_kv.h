@@ -87,6 +87,11 @@ class RemoteKv : public EncodedKv {
   const std::shared_ptr<EventualKv>& eventual() const { return eventual_; }
 
  private:
+  class LeadersKv;
+
+  RemoteKv(RemoteCluster& cluster, KeyspaceInfo keyspace, std::optional<CheckpointId> at,
+           std::optional<ReadMode> read_mode);
+
   wire::Target Target() const;
   wire::Target AtLevel(wire::Target target, std::optional<Consistency> level,
                        Consistency fallback) const;
@@ -107,6 +112,7 @@ class RemoteKv : public EncodedKv {
   // Shared with the calls in flight.
   const std::shared_ptr<ReadCache> cache_;
   const std::shared_ptr<EventualKv> eventual_;
+  std::unique_ptr<Kv> leaders_;  // KeySlots::leaders; set by the constructor
 };
 
 }  // namespace metaring::client

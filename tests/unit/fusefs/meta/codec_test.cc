@@ -106,6 +106,18 @@ Volume FullVolume() {
 }
 
 // The formats. A difference here is a change of what is on users' disks: see thrift/README.md.
+TEST(CodecGolden, OnlyAFileThatEndsWithAHoleStoresTheEndOfItsData) {
+  Inode inode = FullInode();
+  const Bytes released = EncodeInode(inode);
+  EXPECT_EQ(DecodeInode(released)->DataEnd(), inode.size);
+  inode.data_end = inode.size;
+  EXPECT_EQ(EncodeInode(inode), released);
+  inode.data_end = 5;
+  const Bytes with_hole = released.substr(0, released.size() - 1) + FromHex("06ce030a00");
+  EXPECT_EQ(EncodeInode(inode), with_hole);
+  EXPECT_EQ(DecodeInode(with_hole)->DataEnd(), 5);
+}
+
 TEST(CodecGolden, EntryOfAnEmptyFile) {
   EXPECT_EQ(Hex(EncodeEntry(EmptyFile())),
             "1c16e0c50815c8860415d00f15d00f5680c49fd50c15aab4de750000");

@@ -27,6 +27,10 @@ class BeforeEachRead final : public client::PassingKv {
     before_();
     return PassingKv::MultiGet(keys);
   }
+  Result<client::ScanPage> Scan(const client::ScanRequest& request) override {
+    before_();
+    return PassingKv::Scan(request);
+  }
 
  private:
   const std::function<void()> before_;
@@ -42,8 +46,9 @@ class ReadRaces : public testing::Test {
   }
 
   // `change` and `undo` alternate, before every subset of the reader's first requests.
-  void ExpectNoZeros(const std::function<void()>& change, const std::function<void()>& undo) {
-    for (unsigned schedule = 0; schedule < 32; ++schedule) {
+  void ExpectNoZeros(const std::function<void()>& change, const std::function<void()>& undo,
+                     size_t from = 0) {
+    for (unsigned schedule = 0; schedule < 128; ++schedule) {
       bool is_changed = false;
       const Result<Bytes> read = Read([&, rest = schedule]() mutable {
         if (rest % 2 == 1) (std::exchange(is_changed, !is_changed) ? undo : change)();
@@ -51,7 +56,7 @@ class ReadRaces : public testing::Test {
       });
       if (is_changed) undo();
       if (read || schedule == 0) {
-        EXPECT_EQ(read.value().find('\0'), Bytes::npos) << "schedule " << schedule;
+        EXPECT_EQ(read.value().find('\0', from), Bytes::npos) << "schedule " << schedule;
       } else {
         EXPECT_CODE(read, ErrorCode::kStale);
       }
@@ -79,6 +84,22 @@ TEST_F(ReadRaces, ATruncationGivesNoZeros) {
     fill();
     ExpectNoZeros([&] { Truncate(each.second); }, fill);
   }
+}
+
+TEST_F(ReadRaces, RepeatedTruncationsOfASparseFileGiveNoZeros) {
+  fs_.MakeFile("f");
+  const auto fill = [&] { fs_.Write(File(), block_, Bytes(static_cast<size_t>(2 * block_), 'w')); };
+  fill();
+  for (const int64_t size : {block_, block_ + 10, 2 * block_}) {
+    ExpectNoZeros([&] { Truncate(size); }, fill, static_cast<size_t>(block_));
+  }
+}
+
+TEST_F(ReadRaces, AHoleAtTheEndCanBeReadWhileTheFileIsWritten) {
+  fs_.Write(fs_.MakeFile("f"), block_, "x");
+  Truncate(20 * block_);
+  const Bytes content = fs_.Read(File());
+  EXPECT_TRUE(Read([&] { fs_.Write(File(), block_, "x"); }).value() == content);
 }
 
 TEST_F(ReadRaces, ARenameThereAndBackGivesNoZeros) {

@@ -191,6 +191,23 @@ TEST_P(SharedWrites, AnAppendWhoseOutcomeWasForgottenIsFoundByItsBytes) {
   EXPECT_EQ(Content(), start_ + "mine");
 }
 
+TEST_P(SharedWrites, AFlushThatCommitsDuringItsRetryIsNotAnotherClientsChange) {
+  WriteBasis basis{.stored = ContentStamp::Of(file_.inode), .is_required = true};
+  WriteBackRequest request;
+  request.ref = file_.ref();
+  request.basis = &basis;
+  request.ranges.push_back({0, "m", 0});
+  kv_.next = [this](const client::Transaction& transaction) -> Status {
+    sent_ = transaction;
+    return Fail(ErrorCode::kUnknownOutcome, "no reply");
+  };
+  fs_.Tick();
+  EXPECT_CODE(WriteBack(mine_, request), ErrorCode::kUnknownOutcome);
+  fs_.Tick();
+  Before([this] { EXPECT_TRUE(Deliver()); });
+  EXPECT_OK(WriteBack(mine_, request));
+}
+
 TEST_P(SharedWrites, AForgottenFlushIsRecognisedOnlyWhileTheFileIsAsItLeftIt) {
   AppendIds ids(1);
   mine_.append_ids = &ids;
