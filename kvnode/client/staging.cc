@@ -13,7 +13,7 @@ namespace metaring::client {
 namespace {
 
 // Other clients' writes queue behind what is in flight, because a node has one log.
-constexpr size_t kPieceBytesMax = 512 << 10;
+constexpr size_t kPieceBytesMax = 256 << 10;
 constexpr size_t kPiecesInFlightMax = 4;
 
 bool IsToBeStaged(const Op& op) {
@@ -107,9 +107,10 @@ class Stager {
 void StagingPace::Note(const Transaction& transaction, const Result<TransactReply>& reply,
                        TimePoint began, TimePoint now) {
   constexpr std::chrono::seconds kPause{30};
+  constexpr size_t kMeasuredBytesMin = 512 << 10;
   size_t bytes = 0;
   for (const Op& op : transaction.then_ops) bytes += op.value.size();
-  if (bytes < kPieceBytesMax) return;
+  if (bytes < kMeasuredBytesMin) return;
   const auto millis = static_cast<size_t>((now - began) / std::chrono::milliseconds(1)) + 1;
   const MutexLock lock(mutex_);
   bytes_per_second_ = reply ? 1000 * bytes / millis : 0;
@@ -119,12 +120,12 @@ void StagingPace::Note(const Transaction& transaction, const Result<TransactRepl
 
 StagingLimits StagingPace::LimitsAt(TimePoint now) const {
   constexpr std::chrono::seconds kRateAgeMax{10};
-  constexpr size_t kWindowBytes = kPiecesInFlightMax * kPieceBytesMax;
+  constexpr size_t kStagedBytesMin = 2 << 20;
   constexpr size_t kStagedBytesMax = 16 << 20;
   const MutexLock lock(mutex_);
-  const bool is_fast = now - measured_at_ < kRateAgeMax && bytes_per_second_ >= 2 * kWindowBytes;
+  const bool is_fast = now - measured_at_ < kRateAgeMax && bytes_per_second_ >= 2 * kStagedBytesMin;
   if (!is_fast || now < paused_until_) return {};
-  return {.bytes_min = kWindowBytes, .bytes_max = std::min(bytes_per_second_, kStagedBytesMax)};
+  return {.bytes_min = kStagedBytesMin, .bytes_max = std::min(bytes_per_second_, kStagedBytesMax)};
 }
 
 bool WantsStaging(const Transaction& transaction) {
