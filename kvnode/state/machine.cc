@@ -117,8 +117,10 @@ Result<std::vector<LockHolder>> Machine::InTheWay(const store::View& view, Scope
                                                   const Transaction& transaction,
                                                   std::optional<TxnId> own) {
   Known& known = KnownOf(scope);
-  // HasLocks steps over all that were dropped lately: not for each transaction of several slots.
-  if (!known.locks && !own) {
+  // HasLocks steps over all recently dropped locks. For a small part of a cross-slot transaction,
+  // looking up each key is cheaper.
+  constexpr size_t kLookedUpOpsMax = 64;
+  if (!known.locks && (!own || transaction.then_ops.size() > kLookedUpOpsMax)) {
     ASSIGN_OR_RETURN(known.locks, HasLocks(view, scope));
   }
   if (known.locks == false) return std::vector<LockHolder>();
