@@ -213,14 +213,15 @@ def _fusefs_tls(setup: Setup):
 
 
 @contextlib.contextmanager
-def dev_cluster(setup: Setup, nodes: int):
+def dev_cluster(setup: Setup, nodes: int, *options: str):
     """A new cluster of `kvctl dev up`. Yields the file by which an admin reaches it."""
     with _scratch(setup) as scratch:
         dev = [setup.binary("kvctl"), "dev"]
         where = ["--dir", scratch / "cluster"]
         quietly = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         try:
-            subprocess.run([*dev, "up", "--nodes", str(nodes), *where], check=True, **quietly)
+            subprocess.run([*dev, "up", "--nodes", str(nodes), *options, *where], check=True,
+                           **quietly)
             yield scratch / "cluster" / "kvctl.toml"
         finally:
             subprocess.run([*dev, "down", *where], check=False, **quietly)
