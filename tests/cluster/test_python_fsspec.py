@@ -272,6 +272,30 @@ class Fsspec(FilesTest):
         self.assertEqual(self.files(), {'d1/f': 'd1/f', 'd[1]/f': 'd[1]/f', 'file': 'd[1]/f',
                                         'to/d[1]/f': 'd[1]/f'})
 
+    def test_recursive_get_and_put_skip_no_source(self) -> None:
+        self.create('d/below/f')
+        local = self.directory / 'd'
+        self.fs.get(*self.at('d'), local, recursive=True)
+        with self.assertRaises(FileNotFoundError):
+            self.fs.get(self.at('d', 'missing'), f'{self.directory}/to/', recursive=True)
+        with self.assertRaises(FileNotFoundError):
+            self.fs.put([str(local), f'{local}/missing'], *self.at('to/'), recursive=True)
+        with self.assertRaises(FileNotFoundError):
+            self.fs.copy(self.at('d', 'missing'), *self.at('to/'), recursive=True, on_error='raise')
+
+        def scandir(path, unpatched=os.scandir):  # root can read any directory
+            if path.endswith('below'):
+                raise PermissionError(path)
+            return unpatched(path)
+        with mock.patch('os.scandir', scandir), self.assertRaises(PermissionError):
+            self.fs.put(str(local), *self.at('to'), recursive=True)
+
+    def test_put_takes_a_final_slash_for_a_directory(self) -> None:
+        (self.directory / 'f').write_text('text')
+        self.fs.put(f'{self.directory}/f', *self.at('new/'))
+        self.fs.put([f'{self.directory}/f'], *self.at('listed/'), recursive=True)
+        self.assertEqual(self.files(), {'new/f': 'text', 'listed/f': 'text'})
+
     def test_a_refused_value_leaves_the_old_one(self) -> None:
         self.kvctl('volume', 'create', f'{self.name}-small', '--max-bytes', '64K')
         mapper = self.fs.get_mapper(f'{self.name}-small')

@@ -8,11 +8,13 @@ its caches then serve as whole.
 """
 
 import contextlib
+import errno
 import os
 import posixpath
 import shutil
+import stat
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from glob import has_magic
 from typing import IO, Any
 
@@ -69,6 +71,24 @@ def named_paths(fs: Any, sources: Any) -> set[str]:
     paths = _stripped(fs, sources)
     patterns = (path for path in paths if has_magic(path) and not fs.exists(path))
     return paths | {match for pattern in patterns for match in fs.glob(pattern)}
+
+
+def require_sources(fs: Any, sources: Any) -> None:
+    """A recursive copy of fsspec skips a missing source if another one exists."""
+    for path in sorted(_stripped(fs, sources)):
+        if path and not has_magic(path) and not fs.lexists(path):
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
+
+
+def require_readable(tops: Iterable[str], maxdepth: int | None) -> None:
+    """fsspec takes a local directory that it cannot read for an empty one."""
+    directories = [(top, 1) for top in tops if os.path.isdir(top)]
+    while directories:
+        directory, depth = directories.pop()
+        with os.scandir(directory) as entries:
+            for entry in entries:
+                if stat.S_ISDIR(entry.stat(follow_symlinks=False).st_mode) and depth != maxdepth:
+                    directories.append((entry.path, depth + 1))
 
 
 def exact_pairs(source_fs: Any, sources: Any, target_fs: Any, targets: Any, recursive: bool,

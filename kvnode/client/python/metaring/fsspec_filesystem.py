@@ -25,7 +25,8 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
 from .client import Client
 from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
                      NotFound, Stale, TooManyLinks, Unsupported)
-from .fsspec_copy import Targets, copy_pairs, download_to, exact_pairs, link_locally, named_paths
+from .fsspec_copy import (Targets, copy_pairs, download_to, exact_pairs, link_locally, named_paths,
+                          require_readable, require_sources)
 from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
@@ -242,6 +243,8 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         options.update(followed=named_paths(self, path1),
                        targets=Targets(self, path2, recursive, self._is_link),
                        missing_ok=recursive if on_error is None else on_error != 'raise')
+        if recursive and not options['missing_ok']:
+            require_sources(self, path1)
         pairs = exact_pairs(self, path1, self, path2, recursive, options.get('maxdepth'))
         if pairs is None:
             super().copy(path1, path2, recursive, on_error='raise', **options)
@@ -253,6 +256,10 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         options.update(zip(('callback', 'maxdepth'), arguments),
                        targets=Targets(_LOCAL, lpath, recursive, os.path.islink),
                        followed=named_paths(self, rpath) if recursive else None)
+        if recursive:
+            require_sources(self, rpath)
+        if isinstance(lpath, os.PathLike):
+            lpath = os.fspath(lpath)
         pairs = exact_pairs(self, rpath, _LOCAL, lpath, recursive, options.get('maxdepth'))
         if pairs is None:
             super().get(rpath, lpath, recursive, **options)
@@ -264,7 +271,15 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
         options.update(zip(('callback', 'maxdepth'), arguments),
                        targets=Targets(self, rpath, recursive, self._is_link),
                        followed=named_paths(_LOCAL, lpath) if recursive else None)
+        if recursive:
+            require_sources(_LOCAL, lpath)
+            require_readable(options['followed'], options.get('maxdepth'))
         pairs = exact_pairs(_LOCAL, lpath, self, rpath, recursive, options.get('maxdepth'))
+        if pairs is None and isinstance(rpath, str) and rpath.endswith('/'):
+            # Older versions of fsspec would give a single file the directory's name.
+            first, *others = _LOCAL.expand_path(list(named_paths(_LOCAL, lpath)))
+            if not others and os.path.isfile(first):
+                pairs = {(first, rpath + os.path.basename(first)): True}
         if pairs is None:
             super().put(lpath, rpath, recursive, **options)
         else:
