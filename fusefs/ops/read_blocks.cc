@@ -26,6 +26,8 @@ namespace {
 
 // Up to so many blocks are read by their keys; more by a scan, which skips holes of any length.
 constexpr uint64_t kPointReadsMax = 8;
+// Attempts to read between two changes of the record, for a hole that has no other proof.
+constexpr int kRacesMax = 512;
 
 // The blocks [first, end) of a file. The range is not empty, and begins within the file.
 class BlockReader {
@@ -37,24 +39,29 @@ class BlockReader {
 
   Result<Records> Read() const {
     uint64_t version = node_.version;
-    for (int attempt = 1;; ++attempt) {
+    for (int lags = 0, races = 0; races < kRacesMax;) {
       ASSIGN_OR_RETURN(Records found, Load());
       if (FirstGap(found) >= end_offset()) return found;
       ASSIGN_OR_RETURN(const Stored now, LoadByRef(ctx_, node_.ref()));
       if (!StillCovers(now)) return Changed();
       const bool is_unchanged = std::exchange(version, now.version) == now.version;
       if (!LacksContent(found, now.inode)) {
+        // Most attempts skip the other proofs, whose requests would make the next race longer.
+        constexpr int kRacesPerProof = 16;
+        if (races++ % kRacesPerProof != 0 && !is_unchanged) continue;
         ASSIGN_OR_RETURN(auto proven, ProveHoles(std::move(found), now.inode, is_unchanged));
         if (proven) return *std::move(proven);
+        continue;
       }
-      if (attempt == kLagAttemptsMax) {
+      if (++lags == kLagAttemptsMax) {
         if (!is_unchanged) return Changed();
         return Fail(ErrorCode::kCorrupt,
                     "a part of the file's content is lost, unless a stale read has reached a "
                     "lagging replica; run `fusefs check`");
       }
-      BackOff(attempt);
+      BackOff(lags);
     }
+    return Changed();
   }
 
  private:

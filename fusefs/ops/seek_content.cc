@@ -48,6 +48,39 @@ Result<uint64_t> FindBlock(const Context& ctx, const Inode& inode, uint64_t firs
   return what == Seek::kData ? end : next;
 }
 
+// For stale reads, whose replica may lack blocks: where the hole at `offset` ends at the earliest.
+// Only later data or the record proves a hole (read_blocks.cc).
+Result<int64_t> EndOfProvenHole(const Context& ctx, const Inode& inode, int64_t offset) {
+  if (offset >= inode.DataEnd()) return inode.size;
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  client::ScanRequest scan;
+  scan.one_place = true;
+  scan.begin =
+      keys::Block(inode.ino, inode.generation, static_cast<uint64_t>(offset) / block_bytes);
+  scan.end = keys::Block(inode.ino, inode.generation, BlocksOf(inode.size, block_bytes));
+  scan.limit = 1;
+  scan.keep_damaged = true;
+  ASSIGN_OR_RETURN(const client::ScanPage page, ctx.kv.Scan(scan));
+  if (page.items.empty() || page.items.front().record.value.empty()) return offset;
+  const uint64_t index = keys::ParseBlock(page.items.front().key).value_or(0);
+  return std::max(offset, static_cast<int64_t>(index * block_bytes));
+}
+
+// Whatever is not a proven hole counts as data.
+Result<int64_t> SeekStale(const Context& ctx, const Inode& inode, int64_t offset, Seek what) {
+  if (what == Seek::kData) {
+    ASSIGN_OR_RETURN(const int64_t data, EndOfProvenHole(ctx, inode, offset));
+    if (data >= inode.DataEnd()) return Nowhere();
+    return data;
+  }
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  ASSIGN_OR_RETURN(const uint64_t index,
+                   FindBlock(ctx, inode, static_cast<uint64_t>(offset) / block_bytes, what));
+  const int64_t gap = std::max(offset, static_cast<int64_t>(index * block_bytes));
+  ASSIGN_OR_RETURN(const int64_t end, EndOfProvenHole(ctx, inode, gap));
+  return std::max(offset, std::min(end > gap ? gap : inode.size, inode.DataEnd()));
+}
+
 }  // namespace
 
 Result<int64_t> SeekContent(const Context& ctx, const Node& node, int64_t offset, Seek what) {
@@ -60,6 +93,7 @@ Result<int64_t> SeekContent(const Context& ctx, const Node& node, int64_t offset
   }
   if (inode.small_content) return SeekSmall(inode, offset, what);
   if (IsDense(inode, block_bytes)) return what == Seek::kData ? offset : inode.size;
+  if (ctx.kv.slots().leaders != nullptr) return SeekStale(ctx, inode, offset, what);
   ASSIGN_OR_RETURN(const uint64_t index,
                    FindBlock(ctx, inode, static_cast<uint64_t>(offset) / block_bytes, what));
   if (what == Seek::kData && index >= BlocksOf(inode.size, block_bytes)) return Nowhere();

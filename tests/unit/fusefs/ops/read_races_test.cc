@@ -102,6 +102,16 @@ TEST_F(ReadRaces, AHoleAtTheEndCanBeReadWhileTheFileIsWritten) {
   EXPECT_TRUE(Read([&] { fs_.Write(File(), block_, "x"); }).value() == content);
 }
 
+TEST_F(ReadRaces, AHoleWithoutOtherProofIsReadInAPauseOfTheWriter) {
+  fs_.Write(fs_.Write(fs_.MakeFile("f"), 0, "x"), 5 * block_, "cut off");
+  Truncate(3 * block_);
+  const Bytes content = fs_.Read(File());
+  const auto write = [&, requests = 0]() mutable {
+    if (++requests % 200 < 196) fs_.Write(File(), 0, "x");
+  };
+  EXPECT_TRUE(Read(write).value() == content);
+}
+
 TEST_F(ReadRaces, ARenameThereAndBackGivesNoZeros) {
   fs_.Write(fs_.MakeFile("f"), 0, "small");
   const Place here{kRootIno, "f"};

@@ -150,6 +150,23 @@ TEST_F(StaleReads, HolesBetweenAndAfterDataNeedNoLeader) {
   EXPECT_TRUE(read == now.content);
 }
 
+TEST_F(StaleReads, SeeksTakeWhatTheReplicaLacksForData) {
+  fs_.Write(created_, 2 * kBlock, "first");
+  const State before = Save();
+  fs_.Write(File(), 5 * kBlock, "last");
+  Truncate(9 * kBlock);
+  const State after = Save();
+  LaggingKv kv(unreachable_, after.records, before.records);
+  const auto seek = [&](int64_t offset, Seek what) {
+    return SeekContent(fs_.ctx().Over(kv), after.file, offset, what).value_or(-1);
+  };
+  EXPECT_EQ(seek(0, Seek::kHole), 0);
+  EXPECT_EQ(seek(0, Seek::kData), 2 * kBlock);
+  EXPECT_EQ(seek(2 * kBlock, Seek::kHole), 5 * kBlock + 4);
+  EXPECT_EQ(seek(3 * kBlock, Seek::kData), 3 * kBlock);
+  EXPECT_EQ(seek(5 * kBlock + 4, Seek::kData), -1);
+}
+
 TEST_F(StaleReads, EveryByteWasInTheFileAtSomeTime) {
   std::mt19937 random(1);
   std::vector<State> states;
