@@ -36,7 +36,7 @@ class LaggingKv final : public client::PassingKv {
       : PassingKv(leaders), leaders_(leaders), records_(records), blocks_(blocks) {}
 
   Result<std::optional<client::Record>> Get(ByteView key) override {
-    const SavedRecords& saved = keys::ParseBlock(key) ? blocks_ : records_;
+    const SavedRecords& saved = keys::ParseUnder(key)->rest.starts_with('b') ? blocks_ : records_;
     const auto found = saved.find(key);
     return found == saved.end() ? std::nullopt : std::optional(found->second);
   }
