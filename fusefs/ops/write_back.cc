@@ -398,7 +398,8 @@ Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
   RETURN_IF_ERROR(CheckRequest(ctx, request));
   std::optional<Stored> previous;
   std::span<const BlockRange> rest = request.ranges;
-  bool may_stage = !request.replace;  // which must be one transaction
+  // A replacement must be one transaction, and a full store has no space for staged blocks.
+  bool may_stage = !request.replace && !request.is_granted;
   for (;;) {
     if (const auto staged = may_stage ? StagedShare(ctx, rest) : rest.first(0); !staged.empty()) {
       ASSIGN_OR_RETURN(may_stage, TryStagedShare(ctx, request, staged, previous));

@@ -34,11 +34,7 @@ class BufferedKv final : public client::Kv {
   Result<uint64_t> Put(ByteView key, ByteView value) override;
   Result<bool> Delete(ByteView key) override;
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override;
-  client::KeySlots slots() override {
-    client::KeySlots known = buffer_.slots();
-    known.staging = {};  // the flusher stages whole batches instead (staged_run.h)
-    return known;
-  }
+  client::KeySlots slots() override { return buffer_.slots(); }
 
  private:
   Buffer& buffer_;
