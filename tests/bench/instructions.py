@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Counts the instructions that a mount and its node execute per operation, with callgrind.
 
-Unlike rates, the counts hardly depend on the machine's load, so they show small differences
-between builds. They leave out the kernel and replication. Needs the package valgrind.
+The counts depend on the machine's load much less than rates do: only periodic work grows with the
+elapsed time. They leave out the kernel and replication. Needs the package valgrind.
 """
 
 import argparse
