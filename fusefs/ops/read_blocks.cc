@@ -7,11 +7,12 @@
 //   - Linearizable reads found the same version of the record before and after the blocks.
 //   - A record says that the file has only zeros there (Inode::DataEnd).
 //   - One snapshot of the blocks has data after the gap, so the file was not shorter at that time.
+//     Older releases erase a deleted file from its start. So the snapshot must also have a block
+//     before the gap, or a linearizable read must find the record afterwards.
 //
 // The last two also hold for a file that is written all the time, and for stale reads.
 #include <algorithm>
 #include <map>
-#include <numeric>
 #include <utility>
 
 #include "fusefs/meta/keys.h"
@@ -89,11 +90,9 @@ class BlockReader {
     return found;
   }
 
-  // In one snapshot, with the block `later` if it is given.
-  Result<Records> LoadByKeys(std::optional<uint64_t> later = std::nullopt) const {
-    BlockIndexes indexes(end_ - first_);
-    std::iota(indexes.begin(), indexes.end(), first_);
-    if (later) indexes.push_back(*later);
+  // In one snapshot with the blocks in `indexes`, which are outside the range.
+  Result<Records> LoadByKeys(BlockIndexes indexes = {}) const {
+    for (uint64_t index = first_; index < end_; ++index) indexes.push_back(index);
     std::vector<Bytes> wanted;
     wanted.reserve(indexes.size());
     for (const uint64_t index : indexes) wanted.push_back(KeyOf(index));
@@ -166,25 +165,47 @@ class BlockReader {
     if (read) return *std::move(read);
     if (!IsTransient(read.error().code)) return Fail(std::move(read).error());
     return Fail(ErrorCode::kIo,
-                "the replica may lack the end of the file, and its leader does not answer: " +
+                "the replica may lack a part of the file, and its leader does not answer: " +
                     read.error().message);
   }
 
   // The blocks, if data follows each of their gaps before `data_end`.
   Result<std::optional<Records>> LoadEnclosed(int64_t data_end) const {
-    if (node_.inode.small_content || end_ - first_ >= state::kMultiGetKeysMax) return std::nullopt;
+    if (node_.inode.small_content || end_ - first_ + 2 > state::kMultiGetKeysMax) {
+      return std::nullopt;
+    }
+    const bool is_stale = ctx_.kv.slots().leaders != nullptr;
+    BlockIndexes outside;
+    if (is_stale) {
+      ASSIGN_OR_RETURN(const auto earlier, FindEarlierBlock());
+      if (earlier) outside.push_back(*earlier);
+    }
     ASSIGN_OR_RETURN(const auto later, FindLaterData(BlocksOf(data_end, block_bytes())));
-    ASSIGN_OR_RETURN(Records found, LoadByKeys(later));
+    if (later) outside.push_back(*later);
+    ASSIGN_OR_RETURN(Records found, LoadByKeys(outside));
     const bool is_enclosed = std::ranges::any_of(found, [&](const auto& each) {
       const int64_t bytes = std::ssize(each.second.value);
       return bytes > 0 && OffsetOf(each.first) + bytes >= std::min(data_end, end_offset());
     });
-    if (!is_enclosed) return std::nullopt;
-    // Older releases erase the blocks of a deleted file from its start.
+    if (!is_enclosed || (is_stale && found.begin()->first > first_)) return std::nullopt;
     ASSIGN_OR_RETURN(const Stored after, LoadByRef(ctx_, node_.ref()));
     if (!StillCovers(after)) return Changed();
-    if (later) found.erase(*later);
+    for (const uint64_t index : outside) found.erase(index);
     return found;
+  }
+
+  // The first block in [0, first_).
+  Result<std::optional<uint64_t>> FindEarlierBlock() const {
+    if (first_ == 0) return std::nullopt;
+    client::ScanRequest scan;
+    scan.one_place = true;
+    scan.begin = KeyOf(0);
+    scan.end = KeyOf(first_);
+    scan.limit = 1;
+    scan.keys_only = true;
+    ASSIGN_OR_RETURN(const client::ScanPage page, ctx_.kv.Scan(scan));
+    if (page.items.empty()) return std::nullopt;
+    return keys::ParseBlock(page.items.front().key);
   }
 
   // The first block in [end_, limit) that is not empty, as those of fallocate are.

@@ -7,6 +7,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -48,28 +49,40 @@ Result<uint64_t> FindBlock(const Context& ctx, const Inode& inode, uint64_t firs
   return what == Seek::kData ? end : next;
 }
 
+// Whether the leader confirms that the file's content has not been deleted.
+bool IsContentLive(const Context& ctx, const Node& node) {
+  const Result<Stored> now = LoadByRef(ctx.Over(*ctx.kv.slots().leaders), node.ref());
+  return now && now->inode.generation == node.inode.generation;
+}
+
 // For stale reads, whose replica may lack blocks: where the hole at `offset` ends at the earliest.
-// Only later data or the record proves a hole (read_blocks.cc).
-Result<int64_t> EndOfProvenHole(const Context& ctx, const Inode& inode, int64_t offset) {
+// read_blocks.cc lists what proves a hole.
+Result<int64_t> EndOfProvenHole(const Context& ctx, const Node& node, int64_t offset) {
+  const Inode& inode = node.inode;
   if (offset >= inode.DataEnd()) return inode.size;
   const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  const uint64_t first = static_cast<uint64_t>(offset) / block_bytes;
   client::ScanRequest scan;
   scan.one_place = true;
-  scan.begin =
-      keys::Block(inode.ino, inode.generation, static_cast<uint64_t>(offset) / block_bytes);
+  scan.begin = keys::Block(inode.ino, inode.generation, first == 0 ? 0 : first - 1);
   scan.end = keys::Block(inode.ino, inode.generation, BlocksOf(inode.size, block_bytes));
-  scan.limit = 1;
+  scan.limit = 2;
   scan.keep_damaged = true;
   ASSIGN_OR_RETURN(const client::ScanPage page, ctx.kv.Scan(scan));
-  if (page.items.empty() || page.items.front().record.value.empty()) return offset;
-  const uint64_t index = keys::ParseBlock(page.items.front().key).value_or(0);
-  return std::max(offset, static_cast<int64_t>(index * block_bytes));
+  const auto next = std::ranges::find_if(
+      page.items, [&](const auto& item) { return keys::ParseBlock(item.key) >= first; });
+  if (next == page.items.end() || next->record.value.empty()) return offset;
+  const uint64_t index = keys::ParseBlock(next->key).value_or(first);
+  const bool follows_block = next != page.items.begin();
+  if (index == first || (!follows_block && !IsContentLive(ctx, node))) return offset;
+  return static_cast<int64_t>(index * block_bytes);
 }
 
 // Whatever is not a proven hole counts as data.
-Result<int64_t> SeekStale(const Context& ctx, const Inode& inode, int64_t offset, Seek what) {
+Result<int64_t> SeekStale(const Context& ctx, const Node& node, int64_t offset, Seek what) {
+  const Inode& inode = node.inode;
   if (what == Seek::kData) {
-    ASSIGN_OR_RETURN(const int64_t data, EndOfProvenHole(ctx, inode, offset));
+    ASSIGN_OR_RETURN(const int64_t data, EndOfProvenHole(ctx, node, offset));
     if (data >= inode.DataEnd()) return Nowhere();
     return data;
   }
@@ -77,7 +90,7 @@ Result<int64_t> SeekStale(const Context& ctx, const Inode& inode, int64_t offset
   ASSIGN_OR_RETURN(const uint64_t index,
                    FindBlock(ctx, inode, static_cast<uint64_t>(offset) / block_bytes, what));
   const int64_t gap = std::max(offset, static_cast<int64_t>(index * block_bytes));
-  ASSIGN_OR_RETURN(const int64_t end, EndOfProvenHole(ctx, inode, gap));
+  ASSIGN_OR_RETURN(const int64_t end, EndOfProvenHole(ctx, node, gap));
   return std::max(offset, std::min(end > gap ? gap : inode.size, inode.DataEnd()));
 }
 
@@ -93,7 +106,7 @@ Result<int64_t> SeekContent(const Context& ctx, const Node& node, int64_t offset
   }
   if (inode.small_content) return SeekSmall(inode, offset, what);
   if (IsDense(inode, block_bytes)) return what == Seek::kData ? offset : inode.size;
-  if (ctx.kv.slots().leaders != nullptr) return SeekStale(ctx, inode, offset, what);
+  if (ctx.kv.slots().leaders != nullptr) return SeekStale(ctx, node, offset, what);
   ASSIGN_OR_RETURN(const uint64_t index,
                    FindBlock(ctx, inode, static_cast<uint64_t>(offset) / block_bytes, what));
   if (what == Seek::kData && index >= BlocksOf(inode.size, block_bytes)) return Nowhere();

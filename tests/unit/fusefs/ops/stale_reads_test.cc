@@ -64,6 +64,9 @@ class LaggingKv final : public client::PassingKv {
 class UnreachableLeaders final : public client::PassingKv {
  public:
   using PassingKv::PassingKv;
+  Result<std::optional<client::Record>> Get(ByteView) override {
+    return Fail(ErrorCode::kUnavailable, "no majority");
+  }
   Result<std::vector<std::optional<client::Record>>> MultiGet(std::span<const Bytes>) override {
     return Fail(ErrorCode::kUnavailable, "no majority");
   }
@@ -148,6 +151,9 @@ TEST_F(StaleReads, HolesBetweenAndAfterDataNeedNoLeader) {
   Bytes read;
   for (int64_t i = 0; i < 6; ++i) read += ReadBlock(now, now.records, i, unreachable_).value();
   EXPECT_TRUE(read == now.content);
+  LaggingKv kv(unreachable_, now.records, now.records);
+  EXPECT_EQ(SeekContent(fs_.ctx().Over(kv), now.file, 0, Seek::kHole).value(), kBlock);
+  EXPECT_EQ(SeekContent(fs_.ctx().Over(kv), now.file, kBlock, Seek::kData).value(), 3 * kBlock);
 }
 
 TEST_F(StaleReads, SeeksTakeWhatTheReplicaLacksForData) {
@@ -156,7 +162,7 @@ TEST_F(StaleReads, SeeksTakeWhatTheReplicaLacksForData) {
   fs_.Write(File(), 5 * kBlock, "last");
   Truncate(9 * kBlock);
   const State after = Save();
-  LaggingKv kv(unreachable_, after.records, before.records);
+  LaggingKv kv(fs_.kv(), after.records, before.records);
   const auto seek = [&](int64_t offset, Seek what) {
     return SeekContent(fs_.ctx().Over(kv), after.file, offset, what).value_or(-1);
   };
@@ -210,6 +216,25 @@ TEST_F(StaleReads, HalfErasedContentHasNoFalseHoles) {
   EXPECT_TRUE(ReadBlock(before, SaveRecords(fs_.kv()), 1, unreachable_).value() == block);
   ASSERT_OK(SweepVolume(fs_.ctx(), false));
   EXPECT_EQ(fs_.CountKeys(keys::BlockPrefix(created_.inode.ino, 0)), 0U);
+}
+
+TEST_F(StaleReads, ContentThatAnOlderReleaseErasesFromItsStartHasNoFalseHoles) {
+  fs_.Write(created_, kBlock, Bytes(4 * kBlock, 'w'));
+  const State before = Save();
+  Truncate(0);
+  SavedRecords blocks = before.records;
+  for (const uint64_t index : {1U, 2U}) {
+    ASSERT_EQ(blocks.erase(keys::Block(created_.inode.ino, 0, index)), 1U);
+    ASSERT_OK(fs_.kv().Delete(keys::Block(created_.inode.ino, 0, index)));
+  }
+  EXPECT_CODE(ReadBlock(before, blocks, 2, fs_.kv()), ErrorCode::kStale);
+  EXPECT_CODE(ReadBlock(before, blocks, 2, unreachable_), ErrorCode::kIo);
+  for (client::Kv* leaders : std::initializer_list<client::Kv*>{&fs_.kv(), &unreachable_}) {
+    LaggingKv kv(*leaders, before.records, blocks);
+    const Context stale = fs_.ctx().Over(kv);
+    EXPECT_EQ(SeekContent(stale, before.file, kBlock, Seek::kData).value(), kBlock);
+    EXPECT_EQ(SeekContent(stale, before.file, kBlock, Seek::kHole).value(), 5 * kBlock);
+  }
 }
 
 }  // namespace
