@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/copy_bytes.h"
 
 namespace metaring::log {
 namespace {
@@ -71,7 +72,7 @@ void AppendUnsealed(Bytes& out, RecordKind kind, Lsn begin, GroupId group, uint8
   AppendU8(out, type);
   AppendU8(out, static_cast<uint8_t>(kind));
   out.append(2, '\0');
-  out.append(payload);
+  AppendBehindHeader(out, payload);
   out.append(at + RecordBytes(payload.size()) - out.size(), '\0');
 }
 

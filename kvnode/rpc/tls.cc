@@ -121,6 +121,10 @@ void Restrict(SSL_CTX* context, const TlsOptions& options) {
   // thread that has small batches.
   SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
   SSL_CTX_set_read_ahead(context, 1);
+  // OpenSSL copies each record behind a header. With records of whole pages, every copy of a large
+  // frame would take the slow path that base/copy_bytes.h describes.
+  constexpr long kRecordBytesMax = SSL3_RT_MAX_PLAIN_LENGTH - 64;
+  CHECK(SSL_CTX_set_max_send_fragment(context, kRecordBytesMax) == 1);
 }
 
 Result<std::shared_ptr<const TlsContext>> Load(const TlsOptions& options, const SSL_METHOD* method,

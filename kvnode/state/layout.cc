@@ -31,9 +31,7 @@ Bytes Encode(ByteView store_key, uint8_t flags, uint64_t version, ByteView paylo
   AppendVarint(raw, version);
   if (expires_at_ms != 0) AppendVarint(raw, static_cast<uint64_t>(expires_at_ms));
   AppendLittleU64(raw, Checksum(store_key, flags, version, payload, expires_at_ms));
-  const size_t header_bytes = raw.size();
-  raw.resize(header_bytes + payload.size());
-  CopyBehindHeader(payload, raw.data() + header_bytes);
+  AppendBehindHeader(raw, payload);
   return raw;
 }
 

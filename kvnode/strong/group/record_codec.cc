@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "kvnode/base/copy_bytes.h"
+
 namespace metaring::strong {
 namespace {
 
@@ -72,7 +74,7 @@ Bytes EncodeEntry(const EntryRecord& entry) {
   AppendVarint(raw, entry.term.value());
   AppendVarint(raw, entry.commit.value());
   AppendU8(raw, static_cast<uint8_t>(entry.kind));
-  raw.append(entry.payload);
+  AppendBehindHeader(raw, entry.payload);
   return raw;
 }
 
