@@ -97,12 +97,14 @@ def write_files(root, phase):
     folder = root / f'phase-{phase}'
     (folder / 'nested').mkdir(parents=True)
     contents = {'empty': b'', 'small': UNFLUSHED.encode() if phase == 2 else b'small',
-                'nested/blocks': bytes(range(251)) * 600, 'ünïcödé': b'name'}
+                'nested/blocks': bytes(range(251)) * 600, 'ünïcödé': b'name',
+                'staged': bytes(range(phase, 251)) * 20_000}
     for name, content in contents.items():
         (folder / name).write_bytes(content)
     with open(folder / 'sparse', 'wb') as file:
         file.seek(300_000)
         file.write(b'after a hole')
+        file.truncate(500_000)
     os.link(folder / 'small', folder / 'nested/hard link')
     os.symlink('nested/blocks', folder / 'symlink')
     os.mkfifo(folder / 'fifo', 0o640)

@@ -74,5 +74,13 @@ class Version2(RecordsAndFiles, ClusterTest):
     version = 2
 
 
+class Version3(RecordsAndFiles, ClusterTest):
+    version = 3
+
+    def assert_unflushed(self, data):
+        super().assert_unflushed(data)
+        self.assertTrue(any((data / 'values').iterdir()))
+
+
 if __name__ == '__main__':
     main()

@@ -23,7 +23,9 @@ from upgrade_harness import Nodes, kvctl_json, records_of
 
 # The map keeps these addresses. Other tests do not use them, so the fixture's tests can hold them.
 HOSTS = [types.SimpleNamespace(address=f'127.77.0.{number}', within=[]) for number in (1, 2, 3)]
-NODE_OPTIONS = {'store': {'overlay_age_ms': 600_000, 'overlay_bytes_max': '64M'},
+# The stores must not flush by themselves. An overlay may always take an eighth of the reserve.
+NODE_OPTIONS = {'store': {'overlay_age_ms': 600_000, 'overlay_bytes_max': '64M',
+                          'reserve_bytes': '512M'},
                 'commit_log': {'segment_bytes': '4M'}}
 LWW_HISTORY = 'lww-history'
 
@@ -41,6 +43,14 @@ def describe(target):
 def check_unflushed(data):
     if UNFLUSHED.encode() in (data / 'data.mdb').read_bytes():
         raise AssertionError(f'{data} was flushed before the kill; run this again')
+
+
+def check_staged(nodes):
+    for node in nodes.all:
+        with node.connect() as connection:
+            if connection.stats().get('metaring_requests_total{method="stage",outcome="done"}'):
+                return
+    raise AssertionError('the mount was too slow to stage blocks; run this again')
 
 
 def deadline_of(expected):
@@ -79,6 +89,7 @@ def write_cluster_phase(nodes, work, stack, phase):
     content.write_files(mount.start().path, phase)
     tree = tree_of(mount.path)
     mount.end()
+    check_staged(nodes)
     content.write_expiring(nodes.target, phase)
     nodes.await_settled()
     return tree
