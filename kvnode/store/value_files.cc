@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -28,17 +29,31 @@ bool MeansDamage(int error) {
   return error == ENOENT || error == EIO || error == EUCLEAN || error == EBADMSG;
 }
 
+bool IsFileAt(const Descriptor& descriptor, const std::string& path) {
+  struct stat opened {};
+  struct stat named {};
+  return ::fstat(descriptor.get(), &opened) == 0 && ::stat(path.c_str(), &named) == 0 &&
+         opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
 }  // namespace
 
 ValueFiles::ValueFiles(const std::string& store_directory)
     : directory_(store_directory + "/" + kValueDirectory), opened_max_(OpenValueFilesMax()) {}
 
 Result<std::shared_ptr<const Descriptor>> ValueFiles::Open(uint64_t file) const {
+  std::shared_ptr<const Descriptor> cached;
   {
     const MutexLock lock(mutex_);
-    if (const Opened* const opened = opened_.Use(file)) return opened->descriptor;
+    if (const Opened* const opened = opened_.Use(file)) cached = opened->descriptor;
   }
   const std::string path = PathOf(file);
+  if (cached != nullptr) {
+    // A deleted or replaced file would stay readable, and hide its loss until the next start.
+    if (IsFileAt(*cached, path)) return cached;
+    const MutexLock lock(mutex_);
+    opened_.Erase(file);
+  }
   for (;;) {
     Descriptor descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     const int error = errno;

@@ -97,6 +97,19 @@ class OnThreeNodes(ValueFileTest):
         self.nodes[0].kill()
         self.assert_values(range(30))
 
+    def test_files_that_are_deleted_under_a_running_node_are_repaired(self):
+        self.start_cluster()
+        node = self.nodes[1]
+        self.await_in_files(node, self.put(range(10)))
+        self.await_verified()  # the node has opened them all
+        for path in value_files(node):
+            path.unlink()
+        self.await_verified()
+        self.assertIn('rebuilding it from another replica', node.said())
+        self.restart()
+        self.nodes[0].kill()
+        self.assert_values(range(10))
+
     def test_a_replica_that_came_by_snapshot_frees_its_space_too(self):
         self.start_cluster()
         node = self.nodes[2]
