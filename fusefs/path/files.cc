@@ -199,12 +199,26 @@ Result<Bytes> Files::ReadRange(const Node& node, int64_t offset, size_t length) 
 }
 
 Status Files::Read(std::string_view path, const std::function<Status(ByteView piece)>& take) {
-  ASSIGN_OR_RETURN(const Node node, Stat(path, Follow::kAll));
+  ASSIGN_OR_RETURN(Node node, Stat(path, Follow::kAll));
   if (!node.inode.IsRegular()) {
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
-  for (int64_t offset = 0; offset < node.inode.size;) {
-    ASSIGN_OR_RETURN(const Bytes piece, ReadRange(node, offset, kReadPieceBytes));
+  int64_t offset = 0;
+  // It follows a truncation, but never joins the pieces of two different contents.
+  const auto read_piece = [&]() -> Result<std::optional<Bytes>> {
+    Result<Bytes> piece = ReadRange(node, offset, kReadPieceBytes);
+    if (piece) return *std::move(piece);
+    if (piece.error().code != ErrorCode::kStale) return Fail(piece.error());
+    Result<Node> now = Stat(path, Follow::kAll);
+    if (!now || !now->inode.IsRegular()) return Fail(piece.error());
+    const bool is_same =
+        now->inode.ino == node.inode.ino && now->inode.generation == node.inode.generation;
+    if (!is_same && offset > 0) return Fail(piece.error());
+    node = *std::move(now);
+    return kLost;
+  };
+  while (offset < node.inode.size) {
+    ASSIGN_OR_RETURN(const Bytes piece, Retry<Bytes>("read", read_piece));
     RETURN_IF_ERROR(take(piece));
     offset += static_cast<int64_t>(piece.size());
   }

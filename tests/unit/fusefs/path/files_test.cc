@@ -73,6 +73,24 @@ class FilesTest : public ::testing::Test {
   const std::unique_ptr<Files> other_ = Open(volume_.kv());
 };
 
+TEST_F(FilesTest, AWholeReadFollowsATruncationButNotAReplacement) {
+  constexpr int64_t kMebibyte = 1 << 20;
+  const auto read_while_cut_to = [&](int64_t size) -> Result<int64_t> {
+    EXPECT_OK(other_->Write("f", WriteMode::kAtOffset, 6 * kMebibyte, "end"));
+    int64_t read = 0;
+    RETURN_IF_ERROR(files_->Read("f", [&](ByteView piece) -> Status {
+      read += std::ssize(piece);
+      SetAttrRequest cut;
+      cut.size = size;
+      EXPECT_OK(other_->SetAttr("f", cut, Follow::kAll));
+      return {};
+    }));
+    return read;
+  };
+  EXPECT_EQ(read_while_cut_to(5 * kMebibyte).value_or(-1), 5 * kMebibyte);
+  EXPECT_CODE(read_while_cut_to(0), ErrorCode::kStale);
+}
+
 TEST_F(FilesTest, AKnownDeepPathTakesOneRead) {
   std::string path;
   for (int level = 0; level < 7; ++level) ASSERT_OK(other_->Make(path += "/d", S_IFDIR | 0755, {}));
