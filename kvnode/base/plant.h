@@ -58,6 +58,7 @@ enum class Plant : uint8_t {
   kHoleCutsValue,          // a hole takes the last page of a value
   kHoleInLog,              // holes are punched into a segment that the log still uses
   kSharedSegmentRecycled,  // the log overwrites a segment that is a value file
+  kLiveFileRemoved,        // a value file is removed although it still holds one value
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there

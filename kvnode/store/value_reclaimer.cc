@@ -114,7 +114,8 @@ Result<ValueReclaimer::Outcome> ValueReclaimer::Reclaim(const ReadTxn& txn, uint
             fmt::format("data.mdb has lost the list of the values in {}", files_.PathOf(file))});
     return Outcome::kDone;
   }
-  if (!extents->empty()) return PunchHoles(file, *extents);
+  if (extents->size() > (IsPlanted(Plant::kLiveFileRemoved) ? 1 : 0))
+    return PunchHoles(file, *extents);
   writer_.Seal(file);
   RETURN_IF_ERROR(files_.Remove(file));
   return Outcome::kRemoved;

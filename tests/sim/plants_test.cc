@@ -54,6 +54,7 @@ INSTANTIATE_TEST_SUITE_P(All, PlantTest,
                                          Bug{"LeaseCheckedTooEarly", Plant::kLeaseCheckedTooEarly},
                                          Bug{"LeaseOfLaterEpoch", Plant::kLeaseOfLaterEpoch},
                                          Bug{"OverlayDropped", Plant::kOverlayDropped},
+                                         Bug{"LiveFileRemoved", Plant::kLiveFileRemoved},
                                          Bug{"ReturnBelieved", Plant::kReturnBelieved}),
                          [](const auto& bug) { return std::string(bug.param.name); });
 

@@ -30,9 +30,12 @@ class SimTxn : public store::Txn {
   Result<std::optional<ByteView>> Get(ByteView key) const override { return txn_->Get(key); }
   std::unique_ptr<store::Cursor> NewCursor() const override { return txn_->NewCursor(); }
   void Put(ByteView key, ByteView value) override {
-    Forget(key);
-    if (SlotOfKey(key) != kEngineSlot) changes_[SlotOfKey(key)] += DigestOfPair(key, value);
+    Replace(key, value);
     txn_->Put(key, value);
+  }
+  void PutCopy(ByteView key, ByteView value, ByteView source) override {
+    Replace(key, value);
+    txn_->PutCopy(key, value, source);
   }
   void Delete(ByteView key) override {
     Forget(key);
@@ -44,6 +47,10 @@ class SimTxn : public store::Txn {
   }
 
  private:
+  void Replace(ByteView key, ByteView value) {
+    Forget(key);
+    if (SlotOfKey(key) != kEngineSlot) changes_[SlotOfKey(key)] += DigestOfPair(key, value);
+  }
   void Forget(ByteView key) {
     if (SlotOfKey(key) == kEngineSlot) return;
     const auto old = txn_->Get(key);

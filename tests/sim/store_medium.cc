@@ -6,11 +6,13 @@
 #include <fstream>
 #include <iterator>
 #include <limits>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/store/value_format.h"
 
 namespace metaring::sim {
 namespace {
@@ -62,6 +64,12 @@ std::string MakeDirectory() {
   return name;
 }
 
+// Empty if the file is missing.
+Bytes ContentOf(const std::filesystem::path& path) {
+  std::ifstream file(path, std::ios::binary);
+  return {std::istreambuf_iterator<char>(file), {}};
+}
+
 class LmdbMedium : public StoreMedium {
  public:
   LmdbMedium() : directory_(MakeDirectory()) { Open(); }
@@ -79,29 +87,42 @@ class LmdbMedium : public StoreMedium {
   void BeginFlush() override {}
   void EndFlush() override {
     CHECK(store_->Flush());
-    std::ifstream file(DataFile(), std::ios::binary);
-    image_.assign(std::istreambuf_iterator<char>(file), {});
+    image_ = ContentOf(DataFile());
   }
   void Crash() override {
+    // Before the store is closed, because that flushes and reclaims once more.
+    const auto values = std::filesystem::path(directory_) / store::kValueDirectory;
+    std::map<std::filesystem::path, Bytes> value_files;
+    std::error_code missing;
+    for (const auto& entry : std::filesystem::directory_iterator(values, missing)) {
+      value_files.emplace(entry, ContentOf(entry));
+    }
     store_.reset();
     for (const auto& entry : std::filesystem::directory_iterator(directory_)) {
       std::filesystem::remove_all(entry);
     }
     if (!image_.empty()) std::ofstream(DataFile(), std::ios::binary) << image_;
+    std::filesystem::create_directory(values);
+    for (const auto& [path, content] : value_files)
+      std::ofstream(path, std::ios::binary) << content;
     Open();
   }
 
  private:
   std::string DataFile() const { return directory_ + "/data.mdb"; }
-  // Nothing in it happens by itself, as real time would decide when.
+  // It flushes only on request. Reclaiming follows in real time, which no read may notice.
   void Open() {
     store::StoreOptions options;
     options.overlay_age_max_nanos = std::numeric_limits<int64_t>::max() / 4;
     options.map_bytes = 64 << 20;
     options.reserve_bytes = 0;
+    // Simulated values are small.
+    options.value_files.value_bytes_min = 16;
+    options.value_files.file_bytes_min = 0;
     auto store = store::OpenLmdbStore(directory_, options);
     CHECK(store);
     store_ = std::move(*store);
+    store_->EnableValueFiles();
   }
 
   const std::string directory_;

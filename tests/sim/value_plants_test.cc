@@ -27,7 +27,8 @@ TEST_P(ValuePlantTest, IsFound) {
 
 INSTANTIATE_TEST_SUITE_P(All, ValuePlantTest,
                          testing::Values(Plant::kReclaimedUnderReader, Plant::kHoleCutsValue,
-                                         Plant::kHoleInLog, Plant::kSharedSegmentRecycled));
+                                         Plant::kHoleInLog, Plant::kSharedSegmentRecycled,
+                                         Plant::kLiveFileRemoved));
 
 }  // namespace
 }  // namespace metaring
