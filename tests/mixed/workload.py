@@ -18,6 +18,7 @@ from eventual_clients import LWW, SIBLINGS, eventual_clients
 from faults import BALLAST
 from file_access import Access, ApiAccess
 from history_client import KEEP_VERSIONS, VERSIONS, HistoryClient
+from large_file_client import LargeFileClient
 from log_client import LogClient
 from mount_access import MountAccess
 from rig import VOLUME, Rig
@@ -82,12 +83,13 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
         volume = client.volume(VOLUME)
         shared.create(volume)
         for access in accesses:
-            for top in 'private', 'logs', 'attributes':
+            for top in 'private', 'logs', 'attributes', 'large':
                 volume.makedirs(f'/{top}/{access.name}')
-    # Only one mount of each mode has logs and sets attributes, which keeps the load low.
+    # Only one mount of each mode has logs, attributes or large files, which keeps the load low.
     return [*(TreeClient(setting, access, accesses) for access in accesses),
             *(SharedClient(setting, access, shared) for access in accesses),
             *(AttributeClient(setting, access, accesses) for access in [accesses[0], *mounts[::2]]),
+            *(LargeFileClient(setting, mount, mounts) for mount in mounts[1::2]),
             *(LogClient(setting, mount, number, number == 0, accesses)
               for mount in mounts[::2] for number in range(4))]
 
