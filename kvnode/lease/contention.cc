@@ -7,14 +7,15 @@
 namespace metaring::lease {
 namespace {
 
-constexpr int64_t kHoldOffMinNs = 250 * kNanosPerMs;
-constexpr int kHoldOffDoublingsMax = 4;
+constexpr int64_t kHoldOffMaxNs = 4'000 * kNanosPerMs;
+constexpr int kRecallsMax = 6;
 constexpr int64_t kRecallsKeptNs = 10'000 * kNanosPerMs;
 constexpr int64_t kReservedNs = 2'000 * kNanosPerMs;  // twice the clients' longest backoff
 
 // A single recall is normal use, such as one file added to a directory that others have listed.
+// The first hold-off is short, because it makes every path through a directory wait for the leader.
 int64_t HoldOffNs(int recalls) {
-  return recalls < 2 ? 0 : kHoldOffMinNs << (recalls - 2);
+  return recalls < 2 ? 0 : kHoldOffMaxNs >> 2 * (kRecallsMax - recalls);
 }
 
 }  // namespace
@@ -31,7 +32,7 @@ void Contention::NoteRecall(const Bytes& prefix, int64_t now_ns) {
   Recalls& recalls = recalls_[prefix];
   if (now_ns - recalls.last_ns > kRecallsKeptNs) recalls = {};
   if (std::exchange(recalls.granted_since, false)) {
-    recalls.count = std::min(recalls.count + 1, 2 + kHoldOffDoublingsMax);
+    recalls.count = std::min(recalls.count + 1, kRecallsMax);
   }
   recalls.last_ns = now_ns;
 }

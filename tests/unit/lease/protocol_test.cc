@@ -105,6 +105,20 @@ TEST_F(LeaseProtocol, AContendedPrefixIsHeldOffForAWhile) {
   EXPECT_NE(Reading(first_, "d/"), nullptr);
 }
 
+TEST(LeaseContention, TheHoldOffStartsShortAndGrowsToFourSeconds) {
+  Contention contention;
+  const Want want{"d/", Mode::kRead};
+  int64_t now_ns = 0;
+  contention.NoteRecall(want.prefix, now_ns);
+  for (const int64_t held_ms : {16, 63, 250, 1'000, 4'000, 4'000}) {
+    contention.NoteGrant(want.prefix);
+    contention.NoteRecall(want.prefix, now_ns);
+    now_ns += held_ms * kNanosPerMs;
+    EXPECT_FALSE(contention.Allows({}, want, now_ns - kNanosPerMs)) << held_ms;
+    EXPECT_TRUE(contention.Allows({}, want, now_ns)) << held_ms;
+  }
+}
+
 TEST_F(LeaseProtocol, AFlushNeverWaitsForAnotherWriteLease) {
   const LeasePtr ours = Writing(first_, "d/a");
   ASSERT_NE(Writing(second_, "d/b"), nullptr);
