@@ -2,7 +2,7 @@
 //
 // Contention: the prefixes of one slot on which no lease is granted for now.
 //
-// A prefix that is recalled again soon after a grant is held off, for a time that doubles. A
+// A prefix that is recalled again soon after a grant is held off, for a time that grows. A
 // request that stopped waiting for a recall reserves its keys until its retry, so that no holder
 // can starve it. Both only affect speed and fairness, never safety.
 #ifndef METARING_KVNODE_LEASE_CONTENTION_H_
