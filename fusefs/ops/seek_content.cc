@@ -2,6 +2,8 @@
 //
 // Holes are missing blocks, so they are found by scanning keys; blocks that fallocate made count as
 // data, which lseek(2) allows.
+#include "fusefs/ops/seek_content.h"
+
 #include <algorithm>
 
 #include "fusefs/meta/keys.h"
@@ -95,6 +97,22 @@ Result<int64_t> SeekStale(const Context& ctx, const Node& node, int64_t offset, 
 }
 
 }  // namespace
+
+bool MayHideHoles(const Context& ctx, const Inode& inode) {
+  constexpr int64_t kScannedBlocksMax = 1000;
+  const uint32_t block_bytes = ctx.volume.options.block_bytes;
+  if (ctx.kv.slots().leaders == nullptr || !inode.IsRegular() || inode.small_content) return false;
+  if (inode.bytes_allocated >= inode.size || inode.DataEnd() < inode.size) return false;
+  if (inode.bytes_allocated == 0) return false;
+  Node node;
+  node.inode = inode;
+  node.inode.size = std::min(inode.size, kScannedBlocksMax * block_bytes);
+  const uint64_t gap = FindBlock(ctx, node.inode, 0, Seek::kHole).value_or(0);
+  if (gap == 0) return true;
+  node.inode.size = inode.size;
+  const auto offset = static_cast<int64_t>(gap * block_bytes);
+  return EndOfProvenHole(ctx, node, offset).value_or(offset) <= offset;
+}
 
 Result<int64_t> SeekContent(const Context& ctx, const Node& node, int64_t offset, Seek what) {
   const Inode& inode = node.inode;

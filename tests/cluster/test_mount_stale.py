@@ -5,6 +5,8 @@
 import errno
 import os
 import random
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 from admin_harness import AdminTest
 from harness import FUSEFS, main, run, wait_until
@@ -85,6 +87,44 @@ class StaleMount(AdminTest):
         alone = self.stale('alone')
         self.assertTrue((alone.path / 'grown').read_bytes() == content)
         self.assert_errno(errno.EIO, (alone.path / 'cut').read_bytes)
+
+    def test_tar_sparse_archives_a_file_whole_or_fails(self):
+        self.start()
+        writer = self.mounted()
+        size = 4 << 20
+        layouts = {'leading': [size - 1], 'cut': [0, 2 * size], 'emptied': [2 * size],
+                   'enclosed': [0, size - 1], 'island': [size // 2], 'grown': [0]}
+        for name, offsets in layouts.items():
+            with open(writer.path / name, 'wb', buffering=0) as file:
+                for offset in offsets:
+                    os.pwrite(file.fileno(), b'x', offset)
+                os.fsync(file.fileno())
+                file.truncate(size)
+        contents = {name: (writer.path / name).read_bytes() for name in layouts}
+        writer.end()
+        self.cluster.await_whole()
+        wait_until(lambda: self.records_at(self.nodes[0]) == self.records_at(self.nodes[1])
+                   == self.records_at(self.nodes[2]), 'every replica has applied everything')
+        self.nodes[0].kill()
+        self.nodes[1].kill()
+        alone = self.stale('alone')
+
+        def archive(name):
+            return subprocess.run(['tar', '-cSf', '-', '-C', alone.path, name],
+                                  capture_output=True, check=False, timeout=300)
+
+        with ThreadPoolExecutor(len(layouts)) as pool:
+            runs = dict(zip(layouts, pool.map(archive, layouts)))
+        for name, done in runs.items():
+            with self.subTest(name):
+                if name in ('enclosed', 'grown'):
+                    self.assertEqual(done.returncode, 0)
+                    self.assertLess(len(done.stdout), size // 8)
+                if done.returncode == 0:
+                    unpacked = subprocess.check_output(['tar', '-xOf', '-'], input=done.stdout)
+                    self.assertTrue(unpacked == contents[name])
+                else:
+                    self.assertIn(b'Input/output error', done.stderr)
 
 
 if __name__ == '__main__':

@@ -27,9 +27,12 @@ double GrantSeconds(int64_t nanos) {
 // --- attributes ----------------------------------------------------------------------------------
 
 // tar --sparse takes a file without blocks for one hole, and does not read it. The mount cannot see
-// the dirty pages of a mapping, and a catalogued file must fail when it is read.
+// the dirty pages of a mapping, and a catalogued file must fail when it is read. If a file has
+// fewer blocks than its size but lseek finds no hole, tar looks for zeros and ignores read errors.
 Inode Coherence::WithBlocksShown(Inode inode) const {
-  if (inode.content_absent) inode.bytes_allocated = inode.size;
+  if (inode.content_absent || parts_.attributes.MayHideHoles(inode)) {
+    inode.bytes_allocated = inode.size;
+  }
   if (inode.bytes_allocated == 0 && inode.size > 0 && parts_.pages.IsMappable(inode.ino)) {
     inode.bytes_allocated = 1;
   }

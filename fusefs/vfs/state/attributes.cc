@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "fusefs/ops/seek_content.h"
+
 namespace metaring::fusefs::vfs {
 
 std::optional<Inode> Attributes::OfRemoved(Ino ino, const Error& error) const {
@@ -72,6 +74,10 @@ std::optional<Attributes::Recent> Attributes::OfRecentDirectory(Ino ino) const {
   Overlay(known->inode);
   const double age_seconds = static_cast<double>(known->age_nanos) / kNanosPerSecond;
   return Recent{std::move(known->inode), std::max(age_max_seconds - age_seconds, 0.0)};
+}
+
+bool Attributes::MayHideHoles(const Inode& inode) const {
+  return fusefs::MayHideHoles(parts_.context, inode);
 }
 
 bool Attributes::IsAccessDue(const Inode& inode) const {

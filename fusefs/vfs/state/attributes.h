@@ -51,6 +51,8 @@ class Attributes {
   // True if there is now an access time to store.
   bool NoteAccess(const Inode& inode);
 
+  bool MayHideHoles(const Inode& inode) const;  // see ops/seek_content.h
+
   Time Now() const { return TimeFromNanos(parts_.context.clock.WallNanos()); }
 
  private:
