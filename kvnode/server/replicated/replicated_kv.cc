@@ -346,8 +346,13 @@ Result<uint64_t> ReplicatedKv::StageValues(state::StageRequest request) const {
   std::vector<Bytes> commands;
   commands.push_back(Encode(
       slot, state::StageValues{first, std::move(request.values), std::move(request.dropped)}));
+  parts_.staging.Enter();
+  parts_.loop.Post([&gate = parts_.staging](strong::Engine& engine) {
+    gate.NoteApplied(engine.counters().entries_applied);
+  });
   auto staged = Propose(slot, std::move(commands),
                         uses_reserve ? log::SpaceUse::kReserve : log::SpaceUse::kNormal);
+  parts_.staging.Leave();
   if (staged) return first;
   // Nobody can use the values without their ids, so the outcome does not matter.
   if (staged.error().code == ErrorCode::kUnknownOutcome) {

@@ -15,6 +15,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       seed(world.seed),
       reads({world.self, world.loop, world.store, world.map}),
       gate(world.clock),
+      staging(world.clock),
       checkpoint_uses(world.clock),
       copies(world.store, world.clock, checkpoint_uses, world.free_disk_bytes),
       lease_tables({world.loop, world.store, world.map, reads, world.clock}),

@@ -15,6 +15,7 @@
 #include "kvnode/server/replicated/copy_budget.h"
 #include "kvnode/server/replicated/expirer.h"
 #include "kvnode/server/replicated/leftovers.h"
+#include "kvnode/server/replicated/staging_gate.h"
 
 namespace metaring::server {
 
@@ -49,6 +50,7 @@ class ReplicatedParts {
   std::atomic<uint64_t> uploads{0};
   const GroupReads reads;
   WriteGate gate;  // through which clients' writes come
+  StagingGate staging;
   CheckpointUses checkpoint_uses;
   CopyBudget copies;
   LeaseTables lease_tables;
