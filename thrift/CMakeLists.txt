@@ -31,9 +31,10 @@ metaring_thrift(metaring_wire_files files SERVICE Files DEPS metaring_wire)
 metaring_thrift(metaring_wire_history history SERVICE Versions DEPS metaring_wire)
 metaring_thrift(metaring_wire_lease lease SERVICE Leases DEPS metaring_wire)
 metaring_thrift(metaring_wire_node node SERVICE Node DEPS metaring_wire)
+metaring_thrift(metaring_wire_snapshot snapshot SERVICE Snapshots DEPS metaring_wire)
 metaring_thrift(metaring_wire_watch watch SERVICE Watches DEPS metaring_wire)
 
 # For programs in other languages.
 install(FILES files.thrift history.thrift
-              kv.thrift lease.thrift node.thrift records.thrift watch.thrift
+              kv.thrift lease.thrift node.thrift records.thrift snapshot.thrift watch.thrift
   COMPONENT idl DESTINATION ${CMAKE_INSTALL_DATADIR}/metaring/thrift)

@@ -294,6 +294,9 @@ struct CheckpointStep {
   // more. Absent: the leader of the group is asked whether it is there, else NOT_FOUND, and
   // whether the slot stood still since (reply.succeeded).
   2: optional i32 hold_ms
+  // Without hold_ms: another question for the leader, numbered as CheckpointStep::Ask in
+  // kvnode/cluster/slot_step.h. Cluster version 3.
+  3: optional i32 ask
 }
 // To the leader of a group; exactly one of the fields from 6 on is there.
 struct SlotStepRequest {

@@ -31,6 +31,7 @@
 #include "kvnode/base/standard_streams.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/remote/frozen_kv.h"
+#include "kvnode/client/remote/remote_snapshots.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -98,6 +99,18 @@ Status ChooseSubdirectory(const Source& source, MountOptions& options) {
   return {};
 }
 
+// mount(8) adds "rw" by itself, so that is no contradiction.
+Status AdaptToSnapshot(const Source& source, MountOptions& options) {
+  if (options.snapshot.empty()) return {};
+  if (source.embedded()) return client::EmbeddedHasNoSnapshots();
+  options.read_only = true;
+  options.delegation = false;
+  options.local_locks = options.local_locks || options.cluster_locks;
+  options.cluster_locks = false;
+  if (options.fsname.empty()) options.fsname = source.ToString() + '@' + options.snapshot;
+  return {};
+}
+
 // Everything that can be found wrong without touching the store.
 Result<MountPlan> Prepare(const Wish& wish) {
   MountPlan line;
@@ -107,6 +120,7 @@ Result<MountPlan> Prepare(const Wish& wish) {
   ASSIGN_OR_RETURN(line.source, ParseSource(wish.source));
   RETURN_IF_ERROR(CheckOptions(line.source, line.options));
   RETURN_IF_ERROR(ChooseSubdirectory(line.source, line.options));
+  RETURN_IF_ERROR(AdaptToSnapshot(line.source, line.options));
   if (!line.source.embedded() && !HaveIdentity(line.options)) {
     ASSIGN_OR_RETURN(line.options.config_file, IdentityWithoutOptions(wish));
   }

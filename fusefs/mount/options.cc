@@ -176,6 +176,8 @@ std::vector<Option> SourceOptions() {
         "cluster: lease (the leader answers alone), read_index (a majority confirms each read) or, "
         "with ro, stale (any one replica answers)"},
        SetReadMode},
+      {{"snapshot", K::kText, "", "cluster: mount this snapshot of the volume, read-only"},
+       SetText<&M::snapshot>},
       {{"op_timeout", K::kSeconds, "30",
         "cluster: time limit for an operation, 0.1 to 3600 seconds"},
        SetOpTimeout},

@@ -20,6 +20,7 @@ namespace metaring::fusefs::mount {
 struct MountOptions {
   std::string volume;        // of an embedded store; empty: "default"
   std::string subdirectory;  // of the volume, that is mounted; empty: its root
+  std::string snapshot;      // empty: the volume itself
   // Of the volume. Fixed at its creation, but for the two limits; unset: what it has, or the
   // default.
   std::optional<uint64_t> block_bytes;

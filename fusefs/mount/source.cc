@@ -17,6 +17,7 @@
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/config/client_config.h"
 #include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/client/remote/remote_snapshots.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -56,6 +57,11 @@ Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::Embedded& store, const 
 Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::RemoteCluster& cluster,
                                                  const std::string& volume,
                                                  const MountOptions& options) {
+  if (!options.snapshot.empty()) {
+    ASSIGN_OR_RETURN(const auto snapshots, client::RemoteSnapshots::Of(cluster, volume));
+    ASSIGN_OR_RETURN(const client::SnapshotInfo found, snapshots.Find(options.snapshot));
+    return snapshots.Open(found.id);
+  }
   auto kv = client::OpenRemoteKv(cluster, volume);
   if (kv || kv.error().code != ErrorCode::kNotFound) return kv;
   RETURN_IF_ERROR(MayMake(volume, options));
@@ -264,6 +270,7 @@ Result<OpenedVolume> OpenVolume(const Source& source, const MountOptions& option
                                 const Clock& clock) {
   ASSIGN_OR_RETURN(OpenedVolume opened, OpenSource(source, options, clock));
   ASSIGN_OR_RETURN(opened.volume, LoadOrFormat(opened, options, clock));
+  if (!options.snapshot.empty()) opened.volume.read_only = true;  // so it gets no session
   if (opened.cluster) opened.kv = std::make_unique<vfs::ClusterRefusals>(std::move(opened.kv));
   return opened;
 }

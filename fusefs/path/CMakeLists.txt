@@ -3,7 +3,8 @@ metaring_library(metaring_fs_path
   SOURCES files.cc files_update.cc path_resolver.cc remote_volume.cc update_kv.cc
           files_import.cc import_sender.cc local_tree.cc tree_import.cc
           exclude_rules.cc hard_links.cc import_pruner.cc last_name.cc tree_removal.cc
-          import_overlap.cc link_forecast.cc
+          import_overlap.cc link_forecast.cc file_compare.cc tree_copy.cc tree_diff.cc
+          tree_restore.cc
   DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base
        metaring_fs_events metaring_fs_search)
 if(METARING_ANALYSIS_ONLY)
@@ -37,7 +38,7 @@ set_target_properties(metaring PROPERTIES
 set(parts metaring_api metaring_fs_path metaring_fs_session metaring_fs_ops metaring_fs_meta
   metaring_records metaring_client metaring_placement metaring_rpc metaring_wire metaring_fiber
   metaring_fs_events metaring_watch metaring_wire_watch
-  metaring_wire_history
+  metaring_wire_history metaring_wire_snapshot
   metaring_lease metaring_wire_lease metaring_state metaring_store metaring_log metaring_base)
 list(APPEND parts metaring_fs_search metaring_wire_files)
 set(script "CREATE ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a\n")

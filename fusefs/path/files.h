@@ -127,6 +127,10 @@ class Files {
   // Writes to the staging file of an import. kStale if it was removed.
   Status WriteStaged(const InodeRef& staged, int64_t offset, ByteView data);
   const Volume& volume() const { return volume_; }
+  // For walks that call fusefs/ops themselves.
+  Context context() { return {kv_, volume_, inos_, usage_, clock_, nullptr, /*shared=*/true}; }
+  // kReadOnly for a volume with features that this version must not write.
+  Status CheckWritable() const;
 
   // Deletes the content that updates have released, and updates the usage counters. A failure is
   // logged, and a later call or a mount finishes the work.
@@ -144,7 +148,6 @@ class Files {
         inos_(kv_),
         clock_(clock),
         usage_settled_at_(clock.MonotonicNanos()) {}
-  Context context() { return {kv_, volume_, inos_, usage_, clock_, nullptr, /*shared=*/true}; }
   Result<Bytes> ReadRange(const Node& node, int64_t offset, size_t length);
   // Runs a read of the object at `path`, again if the object moves in between.
   template <typename Reply, typename Body>
@@ -155,8 +158,6 @@ class Files {
                             bool frees, const ObjectStep& step);
   Result<Node> MakeAt(std::string_view path, MakeRequest request, const UpdateOptions& options);
   void SettleUsage();
-  // kReadOnly for a volume with features that this version must not write.
-  Status CheckWritable() const;
 
   const Volume volume_;
   const Cleanup cleanup_;

@@ -13,6 +13,7 @@
 #include "kvnode/client/metaring/cores.h"
 #include "kvnode/client/metaring/volume.h"
 #include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/client/remote/remote_snapshots.h"
 #include "kvnode/client/remote/remote_watch.h"
 
 namespace metaring {
@@ -20,10 +21,18 @@ namespace metaring {
 class VolumeCore {
  public:
   static Result<std::shared_ptr<VolumeCore>> Open(std::shared_ptr<ClientCore> owner,
-                                                  const std::string& name) {
+                                                  const std::string& name,
+                                                  const std::optional<std::string>& snapshot) {
     RETURN_IF_ERROR(owner->CheckProcess());
     auto core = OwnedByThisProcess(std::make_unique<VolumeCore>());
-    ASSIGN_OR_RETURN(core->kv_, client::OpenRemoteKv(owner->cluster(), name));
+    if (snapshot) {
+      ASSIGN_OR_RETURN(const auto snapshots, client::RemoteSnapshots::Of(owner->cluster(), name));
+      ASSIGN_OR_RETURN(const client::SnapshotInfo found, snapshots.Find(*snapshot));
+      core->snapshot_ = found.id;
+      core->kv_ = snapshots.Open(found.id);
+    } else {
+      ASSIGN_OR_RETURN(core->kv_, client::OpenRemoteKv(owner->cluster(), name));
+    }
     core->name_ = name;
     core->owner_ = std::move(owner);
     ASSIGN_OR_RETURN(core->files_, fusefs::Files::Open(*core->kv_, core->clock_));
@@ -31,13 +40,17 @@ class VolumeCore {
   }
   Status CheckProcess() const { return owner_->CheckProcess(); }
   fusefs::Files& files() { return *files_; }
-  fusefs::search::Searcher searcher() { return {*kv_, &owner_->cluster(), name_, clock_}; }
+  fusefs::search::Searcher searcher() {
+    return {*kv_, &owner_->cluster(), name_, clock_, snapshot_};
+  }
+  bool is_snapshot() const { return snapshot_.has_value(); }
   fusefs::FileWatcher::Parts WatcherParts() {
     return {*kv_, client::WatchersOf(owner_->cluster(), kv_->slots().keyspace), hints_, clock_};
   }
 
  private:
   std::string name_;
+  std::optional<state::CheckpointId> snapshot_;
   // Each outlives those below it.
   std::shared_ptr<ClientCore> owner_;
   std::unique_ptr<client::Kv> kv_;
@@ -134,7 +147,13 @@ Result<fusefs::search::Criteria> CriteriaOf(const fusefs::search::Searcher& sear
 }  // namespace
 
 Result<Volume> Volume::Open(Client& client, const std::string& name) {
-  ASSIGN_OR_RETURN(auto core, VolumeCore::Open(client.core(), name));
+  ASSIGN_OR_RETURN(auto core, VolumeCore::Open(client.core(), name, std::nullopt));
+  return Volume(std::move(core));
+}
+
+Result<Volume> Volume::OpenSnapshot(Client& client, const std::string& name,
+                                    const std::string& snapshot) {
+  ASSIGN_OR_RETURN(auto core, VolumeCore::Open(client.core(), name, snapshot));
   return Volume(std::move(core));
 }
 
@@ -220,6 +239,7 @@ Result<ImportSummary> Volume::Import(const std::string& local_directory, const s
 
 Result<Volume::Watcher> Volume::Watch(std::string_view path, std::string_view cursor) {
   RETURN_IF_ERROR(core_->CheckProcess());
+  if (core_->is_snapshot()) return Fail(ErrorCode::kUnsupported, "a snapshot cannot be watched");
   auto core = OwnedByThisProcess(std::make_unique<Watcher::Core>());
   core->volume = core_;
   ASSIGN_OR_RETURN(core->watcher, fusefs::FileWatcher::Open(core_->WatcherParts(), path, cursor));

@@ -21,11 +21,10 @@ constexpr Method<wire::Files_file_du_args, wire::Files_file_du_result> kFileDu{"
 constexpr Method<wire::Files_file_scan_args, wire::Files_file_scan_result> kFileScan{"file_scan"};
 
 template <typename MethodOf, typename Convert>
-Result<Page> CallAnyNode(client::RemoteCluster& cluster, const std::string& volume,
+Result<Page> CallAnyNode(client::RemoteCluster& cluster, const wire::Target& target,
                          const MethodOf& method, typename MethodOf::Request request,
                          Convert convert) {
-  request.__set_target(client::ToWire(client::RequestTarget{
-      volume, std::nullopt, client::kRequestDeadlineDefault, cluster.options().read_mode}));
+  request.__set_target(target);
   client::Route route;
   route.router = &cluster.router();
   return client::Await<Page>(cluster.nodes(), [&](auto done) {
@@ -52,13 +51,16 @@ bool NodesCanSearch(client::RemoteCluster& cluster, const Criteria& criteria) {
 }
 
 Result<Page> RequestPage(client::RemoteCluster& cluster, const std::string& volume,
-                         const Request& request) {
+                         const Request& request, std::optional<state::CheckpointId> snapshot) {
+  const wire::Target target =
+      client::ToWire(client::RequestTarget{volume, std::nullopt, client::kRequestDeadlineDefault,
+                                           cluster.options().read_mode, snapshot});
   if (request.output == Output::kSizes) {
-    return CallAnyNode(cluster, volume, kFileDu, DuRequestOf(request),
+    return CallAnyNode(cluster, target, kFileDu, DuRequestOf(request),
                        [](wire::FileDuReply&& reply) { return FromWire(std::move(reply)); });
   }
   return CallAnyNode(
-      cluster, volume, kFileFind, FindRequestOf(request),
+      cluster, target, kFileFind, FindRequestOf(request),
       [&request](wire::FileFindReply&& reply) { return FromWire(std::move(reply), request); });
 }
 
@@ -79,7 +81,7 @@ size_t RemoteSteps::NodeOf(Ino directory) {
 // not lead, and they come first in a later step.
 Result<std::vector<StepResult>> RemoteSteps::RunAll(const std::vector<Step>& steps) {
   const wire::Target target = client::ToWire(client::RequestTarget{
-      keyspace_.name, keyspace_.id, client::kRequestDeadlineDefault, read_mode_});
+      keyspace_.name, keyspace_.id, client::kRequestDeadlineDefault, read_mode_, snapshot_});
   std::vector<Result<StepResult>> outcomes(steps.size());
   std::atomic<size_t> running{steps.size()};
   fiber::Baton ended;

@@ -13,6 +13,7 @@
 #include "fusefs/search/search.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/state/checkpoint.h"
 
 namespace metaring::fusefs::search {
 
@@ -23,14 +24,18 @@ uint32_t VersionNeeded(const Criteria& criteria);
 
 // SearchPage, on a node.
 Result<Page> RequestPage(client::RemoteCluster& cluster, const std::string& volume,
-                         const Request& request);
+                         const Request& request, std::optional<state::CheckpointId> snapshot);
 
 // One caller. Waits as a fiber or a thread does. `cluster` outlives it.
 class RemoteSteps final : public StepRunner {
  public:
   RemoteSteps(client::RemoteCluster& cluster, client::KeyspaceInfo keyspace,
-              std::optional<client::ReadMode> read_mode)
-      : cluster_(cluster), keyspace_(std::move(keyspace)), read_mode_(read_mode) {}
+              std::optional<client::ReadMode> read_mode,
+              std::optional<state::CheckpointId> snapshot)
+      : cluster_(cluster),
+        keyspace_(std::move(keyspace)),
+        read_mode_(read_mode),
+        snapshot_(snapshot) {}
 
   size_t NodeOf(Ino directory) override;
   Result<std::vector<StepResult>> RunAll(const std::vector<Step>& steps) override;
@@ -41,6 +46,7 @@ class RemoteSteps final : public StepRunner {
   client::RemoteCluster& cluster_;
   const client::KeyspaceInfo keyspace_;
   const std::optional<client::ReadMode> read_mode_;
+  const std::optional<state::CheckpointId> snapshot_;
 };
 
 }  // namespace metaring::fusefs::search

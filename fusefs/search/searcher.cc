@@ -44,7 +44,7 @@ Status Searcher::ForEachPage(Request request, const std::function<bool(Page& pag
   LocalSteps steps(ctx.get());
   const bool on_nodes = cluster_ != nullptr && NodesCanSearch(*cluster_, request.criteria);
   do {
-    ASSIGN_OR_RETURN(Page page, on_nodes ? RequestPage(*cluster_, volume_, request)
+    ASSIGN_OR_RETURN(Page page, on_nodes ? RequestPage(*cluster_, volume_, request, snapshot_)
                                          : SearchPage(ctx.get(), steps, request));
     if (!take(page)) break;
     request.cursor = std::move(page.cursor);

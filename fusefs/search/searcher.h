@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "fusefs/search/search.h"
+#include "kvnode/state/checkpoint.h"
 
 namespace metaring::client {
 class RemoteCluster;
@@ -25,8 +26,14 @@ namespace metaring::fusefs::search {
 class Searcher {
  public:
   // `kv` is the keyspace `volume` of `cluster`, which is null if it is embedded. All outlive it.
-  Searcher(client::Kv& kv, client::RemoteCluster* cluster, std::string volume, const Clock& clock)
-      : kv_(kv), cluster_(cluster), volume_(std::move(volume)), clock_(clock) {}
+  // `snapshot` is the one that `kv` reads.
+  Searcher(client::Kv& kv, client::RemoteCluster* cluster, std::string volume, const Clock& clock,
+           std::optional<state::CheckpointId> snapshot = std::nullopt)
+      : kv_(kv),
+        cluster_(cluster),
+        volume_(std::move(volume)),
+        clock_(clock),
+        snapshot_(snapshot) {}
 
   Status Find(std::string path, Criteria criteria, bool attributes,
               const std::function<bool(std::vector<Match>& matches)>& take) const;
@@ -43,6 +50,7 @@ class Searcher {
   client::RemoteCluster* const cluster_;
   const std::string volume_;
   const Clock& clock_;
+  const std::optional<state::CheckpointId> snapshot_;
 };
 
 }  // namespace metaring::fusefs::search

@@ -21,9 +21,9 @@ std::shared_ptr<OpenVolumes::Opened> OpenVolumes::Find(const Key& key) {
   return nullptr;
 }
 
-Result<std::shared_ptr<Files>> OpenVolumes::Get(KeyspaceId keyspace, Use use,
-                                                const OpenKv& open_kv) {
-  const Key key{keyspace, use};
+Result<std::shared_ptr<Files>> OpenVolumes::Get(KeyspaceId keyspace, Use use, const OpenKv& open_kv,
+                                                uint64_t snapshot) {
+  const Key key{keyspace, use, snapshot};
   const auto files_of = [](const std::shared_ptr<Opened>& opened) {
     return std::shared_ptr<Files>(opened, opened->files.get());
   };
@@ -53,7 +53,7 @@ void OpenVolumes::Maintain() {
     const int64_t now = clock_.MonotonicNanos();
     for (auto at = entries_.begin(); at != entries_.end();) {
       const Entry& entry = at->second;
-      const bool updates = at->first.second == Use::kUpdates;
+      const bool updates = std::get<Use>(at->first) == Use::kUpdates;
       if (std::chrono::nanoseconds(now - entry.opened_at_ns) >= kAgeMax ||
           (updates && std::chrono::nanoseconds(now - entry.used_at_ns) >= kUpdatesIdleMax)) {
         closing_.push_back(entry.opened);

@@ -13,7 +13,7 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <utility>
+#include <tuple>
 #include <vector>
 
 #include "fusefs/path/files.h"
@@ -36,8 +36,9 @@ class OpenVolumes {
 
   explicit OpenVolumes(const Clock& clock) : clock_(clock) {}
 
-  // Errors of `open_kv` and Files::Open.
-  Result<std::shared_ptr<Files>> Get(KeyspaceId keyspace, Use use, const OpenKv& open_kv);
+  // Errors of `open_kv` and Files::Open. `snapshot`: the id of the one that `open_kv` opens.
+  Result<std::shared_ptr<Files>> Get(KeyspaceId keyspace, Use use, const OpenKv& open_kv,
+                                     uint64_t snapshot = 0);
 
   // Closes the volumes that are due and cleans up after updates. One caller, as for the next two.
   void Maintain();
@@ -56,7 +57,7 @@ class OpenVolumes {
     int64_t opened_at_ns = 0;
     int64_t used_at_ns = 0;
   };
-  using Key = std::pair<KeyspaceId, Use>;
+  using Key = std::tuple<KeyspaceId, Use, uint64_t>;
 
   std::shared_ptr<Opened> Find(const Key& key) REQUIRES(mutex_);
 

@@ -59,6 +59,9 @@ enum class Plant : uint8_t {
   kHoleInLog,              // holes are punched into a segment that the log still uses
   kSharedSegmentRecycled,  // the log overwrites a segment that is a value file
   kLiveFileRemoved,        // a value file is removed although it still holds one value
+  // Snapshots.
+  kSnapshotNotStill,   // slots are cut one after the other, while writes go on
+  kKeptNotHandedDown,  // deleting a snapshot erases records that an older one needs
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles
   kTrimmedGapHidden,  // a cursor before the oldest commit goes on from there

@@ -16,9 +16,10 @@ metaring_library(metaring_client
           wire/wire_eventual.cc wire/wire_recovery.cc
           wire/wire_history.cc embedded/embedded_history.cc
           remote/remote_watch.cc wire/wire_watch.cc embedded/salvage.cc staging.cc
+          remote/remote_snapshots.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
        metaring_placement metaring_wire toml11::toml11 metaring_lease metaring_wire_lease
-       metaring_wire_history
+       metaring_wire_history metaring_wire_snapshot
        metaring_watch metaring_wire_watch)
 
 add_subdirectory(metaring)

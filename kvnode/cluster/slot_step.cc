@@ -46,6 +46,7 @@ struct CheckBody {
   }
   Status operator()(const state::BeginCheckpoint& /*begin*/) const { return {}; }
   Status operator()(const state::EndCheckpoint& /*end*/) const { return {}; }
+  Status operator()(const state::EditSnapshots& /*edit*/) const { return {}; }
   Status operator()(const state::Trim& /*trim*/) const { return {}; }
   Status operator()(const state::Expire& expire) const {
     for (const Bytes& key : expire.keys) RETURN_IF_ERROR(state::ValidateKey(key));
@@ -60,6 +61,9 @@ struct CheckBody {
 };
 
 bool UsesReserve(const state::Command& command) {
+  if (const auto* const edit = std::get_if<state::EditSnapshots>(&command.body)) {
+    return edit->action != state::EditSnapshots::Action::kGrowList;
+  }
   const auto* const prepare = std::get_if<state::Prepare>(&command.body);
   return prepare == nullptr || state::MayUseReserve(prepare->part);
 }
@@ -84,12 +88,16 @@ Status TakeCommand(SlotStep& step, Bytes&& raw, const std::optional<lease::Claim
 wire::CheckpointStep ToWire(const CheckpointStep& step) {
   wire::CheckpointStep to;
   to.__set_id(static_cast<int64_t>(step.id.value()));
+  if (step.ask != CheckpointStep::Ask::kStill) to.__set_ask(static_cast<int32_t>(step.ask));
   if (step.hold) to.__set_hold_ms(static_cast<int32_t>(step.hold->count()));
   return to;
 }
 
 CheckpointStep FromWire(const wire::CheckpointStep& from, Checks& checks) {
   CheckpointStep to{state::CheckpointId(static_cast<uint64_t>(from.id)), std::nullopt};
+  using Ask = CheckpointStep::Ask;
+  to.ask =
+      static_cast<Ask>(checks.Number("checkpoint.ask", from.ask, static_cast<int>(Ask::kHeld)));
   if (from.__isset.hold_ms) {
     to.hold = std::chrono::milliseconds(
         checks.Number("checkpoint.hold_ms", from.hold_ms, kHoldMax.count()));

@@ -23,10 +23,18 @@ namespace metaring::cluster {
 
 // About a checkpoint of the keyspace.
 struct CheckpointStep {
+  // Questions for the leader of the group. All but the first need cluster version 3.
+  enum class Ask : uint8_t {
+    kStill = 0,    // Applied::succeeded is state::IsStill
+    kRecall = 1,   // recalls all write leases, and grants none for a while; kBusy: some are left
+    kFlushed = 2,  // as kStill, but kBusy if a write lease exists; they are granted again
+    kList = 3,     // Applied::reads has the encoded list of snapshots
+    kHeld = 4,     // Applied::reads has (id(u64 LE) kept_bytes(varint))* of the pinned checkpoints
+  };
   state::CheckpointId id;
-  // To any node: somebody uses it, and for so long new writes of clients wait. Nothing: the leader
-  // of the group is asked whether the slot stood still since (Applied::succeeded); kNotFound.
+  // To any node, instead of a question: the checkpoint is in use, and new writes wait this long.
   std::optional<std::chrono::milliseconds> hold;
+  Ask ask = Ask::kStill;
 };
 inline constexpr std::chrono::milliseconds kHoldMax{4'000};
 

@@ -54,6 +54,10 @@ class ClusterInstant : public Instant {
   Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) override {
     return kv_.ScanSlot(slots_.at(part), request);
   }
+  Result<std::vector<std::optional<client::Record>>> MultiGet(
+      std::span<const Bytes> keys) override {
+    return kv_.MultiGet(keys);
+  }
   Result<state::ExportPage> Export(size_t part, state::VersionCursor start) override {
     return kv_.ExportVersions({slots_.at(part).value(), std::move(start), false});
   }
@@ -73,9 +77,11 @@ class ClusterInstant : public Instant {
   }
   std::optional<CheckpointId> id() const override { return id_; }
   Status Renew() override {
+    if (state::IsSnapshot(id_)) return {};
     return client::RemoteAdmin(cluster_).RenewCheckpoint(info(), id_, cluster_.DefaultDeadline());
   }
   Status End() override {
+    if (state::IsSnapshot(id_)) return {};
     return client::RemoteAdmin(cluster_).DropCheckpoint(info(), id_, cluster_.DefaultDeadline());
   }
 

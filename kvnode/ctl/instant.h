@@ -9,7 +9,9 @@
 #include <chrono>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "kvnode/client/embedded/embedded.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -27,6 +29,11 @@ class Instant {
   // One page of a part, values as they are stored. Behind key K it goes on with the cursor K '\0'.
   // Siblings may be withheld (withheld.h); Export has them. kNotFound: the instant is over.
   virtual Result<client::ScanPage> Scan(size_t part, const client::ScanRequest& request) = 0;
+  // The keys are in one part. Only a strong keyspace of a cluster has this.
+  virtual Result<std::vector<std::optional<client::Record>>> MultiGet(
+      std::span<const Bytes> /*keys*/) {
+    return Fail(ErrorCode::kUnsupported, "this keyspace can only be scanned");
+  }
   // One page of the versions in a part, with their times and deadlines.
   virtual Result<state::ExportPage> Export(size_t part, state::VersionCursor start) = 0;
   // Whether Scan would lose something that Export has: history or a TTL.

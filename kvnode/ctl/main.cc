@@ -16,6 +16,7 @@
 #include "kvnode/base/standard_streams.h"
 #include "kvnode/ctl/backup/backup.h"
 #include "kvnode/ctl/backup/checkpoint.h"
+#include "kvnode/ctl/backup/snapshot.h"
 #include "kvnode/ctl/bench/bench.h"
 #include "kvnode/ctl/bench/bench_kv.h"
 #include "kvnode/ctl/cluster/cluster.h"
@@ -50,12 +51,12 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   using namespace metaring::ctl;  // NOLINT(google-build-using-namespace)
   std::vector<Command> all;
   for (const auto& add :
-       {AddKvCommands,     AddTxnCommand,       AddWatchCommand,   AddKeyspaceCommands,
-        AddVolumeCommands, AddFsCommands,       AddBackupCommands, AddCheckpointCommands,
-        AddStatusCommand,  AddTopCommand,       AddDoctorCommand,  AddDebugCommands,
-        AddRingCommands,   AddRepairCommand,    AddSalvageCommand, AddClusterCommands,
-        AddGrantCommands,  AddCertCommands,     AddDevCommands,    AddBenchCommands,
-        AddBenchKvCommand, AddCompletionCommand}) {
+       {AddKvCommands,         AddTxnCommand,     AddWatchCommand,     AddKeyspaceCommands,
+        AddVolumeCommands,     AddFsCommands,     AddSnapshotCommands, AddBackupCommands,
+        AddCheckpointCommands, AddStatusCommand,  AddTopCommand,       AddDoctorCommand,
+        AddDebugCommands,      AddRingCommands,   AddRepairCommand,    AddSalvageCommand,
+        AddClusterCommands,    AddGrantCommands,  AddCertCommands,     AddDevCommands,
+        AddBenchCommands,      AddBenchKvCommand, AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

@@ -7,6 +7,7 @@
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/client/remote/remote_kv.h"
+#include "kvnode/client/remote/remote_snapshots.h"
 #include "kvnode/placement/cluster_version.h"
 
 namespace metaring::ctl {
@@ -46,6 +47,9 @@ class EmbeddedStore : public Store {
     return embedded_->Alter(keyspace, change);
   }
   Status Drop(const std::string& keyspace) override { return embedded_->Drop(keyspace); }
+  Status UseSnapshot(const std::string& /*name*/) override {
+    return client::EmbeddedHasNoSnapshots();
+  }
 
  private:
   const std::unique_ptr<client::Embedded> embedded_;
@@ -61,6 +65,14 @@ class RemoteStore : public Store {
     return std::make_unique<client::DecodingKv>(std::move(opened.kv), opened.info.options);
   }
   Result<client::OpenedKeyspace> OpenEncoded(const std::string& keyspace) override {
+    if (snapshot_name_) {
+      ASSIGN_OR_RETURN(const KeyspaceInfo info, Find(keyspace));
+      ASSIGN_OR_RETURN(const auto found,
+                       client::RemoteSnapshots(*cluster_, info).Find(*snapshot_name_));
+      snapshot_ = found.id;
+      return client::OpenedKeyspace{info,
+                                    std::make_unique<client::RemoteKv>(*cluster_, info, found.id)};
+    }
     auto opened = client::OpenRemote(*cluster_, keyspace, cluster_->DefaultDeadline());
     if (opened) return client::OpenedKeyspace{std::move(opened->info), std::move(opened->kv)};
     return Fail(std::move(opened).error());
@@ -101,10 +113,17 @@ class RemoteStore : public Store {
     return admin_.DropKeyspace(keyspace, cluster_->DefaultDeadline());
   }
   client::RemoteCluster* cluster() override { return cluster_.get(); }
+  Status UseSnapshot(const std::string& name) override {
+    snapshot_name_ = name;
+    return {};
+  }
+  std::optional<client::CheckpointId> snapshot() const override { return snapshot_; }
 
  private:
   const std::unique_ptr<client::RemoteCluster> cluster_;
   client::RemoteAdmin admin_;
+  std::optional<std::string> snapshot_name_;
+  std::optional<client::CheckpointId> snapshot_;
 };
 
 }  // namespace

@@ -38,6 +38,10 @@ class Store {
   virtual Status Drop(const std::string& keyspace) = 0;
   // Null for a directory, which has no eventual keyspaces.
   virtual client::RemoteCluster* cluster() { return nullptr; }
+  // Open and OpenEncoded read this snapshot of their keyspace from now on.
+  virtual Status UseSnapshot(const std::string& name) = 0;
+  // The snapshot that was opened last.
+  virtual std::optional<client::CheckpointId> snapshot() const { return std::nullopt; }
 };
 
 // kBusy: another process has it open.

@@ -103,6 +103,13 @@ void DeclareReadMode(CLI::App& command, StoreOptions& options) {
       ->check(OneOf({"lease", "read_index", "stale"}));
 }
 
+CLI::Option* DeclareSnapshot(CLI::App& command, StoreOptions& options) {
+  CLI::Option* const option =
+      AddOption(command, "--snapshot", "Read this snapshot")->type_name("NAME");
+  options.snapshot = option;
+  return option;
+}
+
 void DeclareConsistency(CLI::App& command, StoreOptions& options, const std::string& fallback) {
   AddOption(command, "--consistency", options.consistency,
             "Eventual keyspaces: how many replicas must answer [" + fallback + "]")
@@ -174,6 +181,9 @@ int RunOnStore(const StoreOptions& options, store::IfMissing if_missing,
     RETURN_IF_ERROR(StartLogging());
     const SystemClock clock;
     ASSIGN_OR_RETURN(const auto store, OpenStore(options, if_missing, clock));
+    if (options.snapshot != nullptr && options.snapshot->count() > 0) {
+      RETURN_IF_ERROR(store->UseSnapshot(options.snapshot->results().back()));
+    }
     return body(*store);
   };
   return ExitStatusOf(run());

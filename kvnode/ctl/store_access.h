@@ -29,6 +29,7 @@ struct StoreOptions {
   std::string consistency;              // empty: the keyspace's default
   const CLI::Option* config = nullptr;  // kvctl's own; owned by the parser's root
   std::string output = "table";
+  const CLI::Option* snapshot = nullptr;  // null: the command does not have --snapshot
   bool json() const { return output == "json"; }
 };
 
@@ -39,6 +40,8 @@ void DeclareStoreOptions(CLI::App& command, StoreOptions& options);
 // The same without embedded:DIR and --read-mode, for what only a cluster has.
 void DeclareClusterOptions(CLI::App& command, StoreOptions& options);
 void DeclareReadMode(CLI::App& command, StoreOptions& options);
+// For commands that only read.
+CLI::Option* DeclareSnapshot(CLI::App& command, StoreOptions& options);
 // `fallback` is the default that the help shows.
 void DeclareConsistency(CLI::App& command, StoreOptions& options,
                         const std::string& fallback = "the keyspace's default");

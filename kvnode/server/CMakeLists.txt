@@ -10,6 +10,7 @@ metaring_library(metaring_replicated
           replicated/expirer.cc replicated/replicated_kv_history.cc
           replicated/change_lists.cc replicated/watch_poll.cc replicated/watched_keyspaces.cc
           replicated/copy_budget.cc replicated/staging_gate.cc
+          replicated/snapshots.cc replicated/snapshot_jobs.cc
   DEPS metaring_watch metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.
@@ -44,7 +45,7 @@ metaring_library(metaring_server
           member/saved_replica.cc
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
-          status/keyspace_list.cc status/status_page.cc
+          status/keyspace_list.cc status/status_page.cc api/snapshot_service.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_eventual
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire

@@ -105,8 +105,9 @@ class Node {
   DataCheck data_check_{cluster_client_, membership_, clock_};
   ClusterClient stale_client_{config_, membership_, ClusterClient::Reads::kStale};
   WatchService watches_{config_, membership_, grants_};
-  NodeFiles files_{clock_, [this](const client::KeyspaceInfo& keyspace, bool stale) {
-                     return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace);
+  NodeFiles files_{clock_, [this](const client::KeyspaceInfo& keyspace, bool stale,
+                                  std::optional<state::CheckpointId> at) {
+                     return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace, at);
                    }};
   NodeSearch search_{clock_, cluster_client_, stale_client_};
   std::unique_ptr<Front> front_;

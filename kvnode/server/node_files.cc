@@ -41,6 +41,12 @@ void AdaptForClient(Error& error) {
   if (error.code == ErrorCode::kUnavailable) error.ask.clear();
 }
 
+Status CheckIsNowOrSnapshot(std::optional<state::CheckpointId> at) {
+  if (!at || state::IsSnapshot(*at)) return {};
+  return Fail(ErrorCode::kUnsupported,
+              "target.checkpoint is not supported for files, unless it is a snapshot");
+}
+
 // A function on a fiber, with a deadline for its requests.
 class VolumesTask final : public fiber::Task {
  public:
@@ -109,27 +115,27 @@ class NodeFiles::Core {
 
  private:
   Result<std::shared_ptr<fusefs::Files>> Open(const Exchange& exchange) {
-    if (exchange.checkpoint) {
-      return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
-    }
+    RETURN_IF_ERROR(CheckIsNowOrSnapshot(exchange.checkpoint));
     const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
     using Use = OpenVolumes::Use;
     Use use = exchange.read_mode == ReadMode::kStale ? Use::kStaleReads : Use::kReads;
     if (RowOf(exchange.rpc).grant == Access::kWrite) use = Use::kUpdates;
-    return volumes_.Get(keyspace.id, use, [&] {
-      auto kv = open_kv_(keyspace, use == Use::kStaleReads);
+    const auto open = [&] {
+      auto kv = open_kv_(keyspace, use == Use::kStaleReads, exchange.checkpoint);
       if (!kv) kv.error().message.insert(0, "the file service is not available: ");
       return kv;
-    });
+    };
+    return volumes_.Get(keyspace.id, use, open,
+                        exchange.checkpoint ? exchange.checkpoint->value() : 0);
   }
 
   Result<wire::FileWatchReply> Watch(WatchService& watches, const Exchange& exchange,
                                      const wire::FileWatchRequest& request) {
     if (exchange.checkpoint) {
-      return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
+      return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for watches");
     }
     const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
-    ASSIGN_OR_RETURN(const auto kv, open_kv_(keyspace, /*stale=*/false));
+    ASSIGN_OR_RETURN(const auto kv, open_kv_(keyspace, /*stale=*/false, std::nullopt));
     ASSIGN_OR_RETURN(watch::OpenWatcher open_watcher,
                      watches.WatchersOf(keyspace, kFileWatchBatchBytes));
     return fusefs::service::Watch({*kv, std::move(open_watcher), hints_, clock_}, request,

@@ -7,12 +7,14 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "kvnode/base/clock.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/rpc/handler.h"
+#include "kvnode/state/checkpoint.h"
 
 namespace metaring::server {
 
@@ -21,13 +23,15 @@ class WatchService;
 
 // Turns the error of a request that this node made for a file method into the client's answer.
 void AdaptForClient(Error& error);
+// kUnsupported for a checkpoint that is no snapshot: its expiry would look like a missing file.
+Status CheckIsNowOrSnapshot(std::optional<state::CheckpointId> at);
 
 // One caller. Requests run on `fibers()`, of which Front bounds the number.
 class NodeFiles {
  public:
   // A keyspace with all its slots. It checks no grants. `stale`: any replica serves its reads.
-  using OpenKv =
-      std::function<Result<std::unique_ptr<client::Kv>>(const client::KeyspaceInfo&, bool stale)>;
+  using OpenKv = std::function<Result<std::unique_ptr<client::Kv>>(
+      const client::KeyspaceInfo&, bool stale, std::optional<state::CheckpointId> at)>;
 
   // `clock` outlives it.
   NodeFiles(const Clock& clock, OpenKv open_kv);

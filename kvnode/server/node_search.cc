@@ -21,11 +21,6 @@ namespace search = fusefs::search;
 // The other file fibers stay free for other requests.
 constexpr size_t kPagesInProgressMax = 32;
 
-Status RefuseCheckpoint(const Exchange& exchange) {
-  if (!exchange.checkpoint) return {};
-  return Fail(ErrorCode::kUnsupported, "target.checkpoint is not supported for files");
-}
-
 client::ReadMode ClientModeOf(ReadMode mode) {
   if (mode == ReadMode::kStale) return client::ReadMode::kStale;
   return mode == ReadMode::kLease ? client::ReadMode::kLease : client::ReadMode::kReadIndex;
@@ -33,24 +28,26 @@ client::ReadMode ClientModeOf(ReadMode mode) {
 
 Result<search::Page> WalkPage(const Exchange& exchange, const search::Request& request,
                               ClusterClient& cluster, const Clock& clock) {
-  RETURN_IF_ERROR(RefuseCheckpoint(exchange));
+  RETURN_IF_ERROR(CheckIsNowOrSnapshot(exchange.checkpoint));
   ASSIGN_OR_RETURN(client::RemoteCluster* const remote, cluster.Remote());
   RETURN_IF_ERROR(placement::RequireClusterVersion(
       remote->router().routes()->map, search::VersionNeeded(request.criteria),
       request.criteria.NeedsVersion3() ? "this test of a search" : "searching on the nodes"));
   const client::KeyspaceInfo& keyspace = exchange.keyspace->info();
-  ASSIGN_OR_RETURN(const auto kv, cluster.OpenKv(keyspace));
+  ASSIGN_OR_RETURN(const auto kv, cluster.OpenKv(keyspace, exchange.checkpoint));
   ASSIGN_OR_RETURN(fusefs::Volume volume, fusefs::LoadVolume(*kv));
   const search::ReadContext ctx(*kv, std::move(volume), clock);
-  search::RemoteSteps steps(*remote, keyspace, ClientModeOf(exchange.read_mode));
+  search::RemoteSteps steps(*remote, keyspace, ClientModeOf(exchange.read_mode),
+                            exchange.checkpoint);
   return search::SearchPage(ctx.get(), steps, request);
 }
 
 Result<wire::FileScanReply> ServeStep(const Exchange& exchange,
                                       const wire::FileScanRequest& request, const Clock& clock) {
-  RETURN_IF_ERROR(RefuseCheckpoint(exchange));
+  RETURN_IF_ERROR(CheckIsNowOrSnapshot(exchange.checkpoint));
   ASSIGN_OR_RETURN(const search::Step step, search::FromWire(request));
-  client::DecodingKv kv(std::make_unique<LeaderReads>(*exchange.keyspace, exchange.read_mode),
+  client::DecodingKv kv(std::make_unique<LeaderReads>(
+                            *exchange.keyspace, ReadWay(exchange.read_mode, exchange.checkpoint)),
                         exchange.keyspace->info().options);
   const search::ReadContext ctx(kv, fusefs::Volume(), clock);
   ASSIGN_OR_RETURN(search::StepResult result, search::RunStep(ctx.get(), step));

@@ -13,13 +13,19 @@
 //   20      a@12   b@15          at 20: a@12, b@15
 //   10      a@5                  at 10: a@5; of "b" the first is b@15, so there was none
 //
-// Who ends one hands down what the one before it sees, and erases the rest, some with each command.
+// Ending a checkpoint hands down what the one before it sees and erases the rest, in bounded steps.
 // A large value's chunks stay where they are, and go with the last head that names them.
 //
+// A snapshot begins as a checkpoint that cannot be read, and is then pinned. Only EditSnapshots
+// ends a pinned one. Snapshots and all later checkpoints find kept records by kept_index.h.
+//
 //   kind 's' : rest = id(u64 BE); the value is mark(u64 LE) idle_seconds(u32 LE)
-//              flags(u8: 1 still, 2 ending) [owner]
-//   owner    = pool(u8: 1 readers, 2 writers) client(length-prefixed); cluster version 3
+//              flags(u8: 1 still, 2 ending, 4 indexed) [kept_bytes(varint), if indexed] [owner]
+//   kind 'z' : the same for a pinned one
+//   owner    = pool(u8: 1 readers, 2 writers) client(length-prefixed)
 //   kind 'k' : rest = mark(u64 BE), then the user's key; the value is the stored record of the data
+//
+// Flag 4, kind 'z' and the owner need cluster version 3.
 #ifndef METARING_KVNODE_STATE_CHECKPOINT_H_
 #define METARING_KVNODE_STATE_CHECKPOINT_H_
 
@@ -37,6 +43,15 @@ namespace metaring::state {
 
 // Random. A checkpoint of a keyspace is one of the same id in each of its slots.
 using CheckpointId = StrongId<struct CheckpointIdTag>;
+
+// The id tells a deleted snapshot from an expired checkpoint. Nodes give the latter odd ids.
+inline constexpr uint64_t kSnapshotIdTag = 0x5a;
+inline CheckpointId SnapshotIdFrom(uint64_t random) {
+  return CheckpointId((random << 8 | kSnapshotIdTag) & INT64_MAX);
+}
+inline bool IsSnapshot(CheckpointId id) {
+  return (id.value() & 0xff) == kSnapshotIdTag && id.value() > UINT16_MAX;
+}
 
 // Of one scope at a time, including those that are ending.
 inline constexpr size_t kCheckpointsMax = 4;        // in each pool
@@ -60,6 +75,9 @@ struct Checkpoint {
   bool still = true;          // nothing was written since
   bool ending = false;        // nobody reads it any more
   CheckpointOwner owner = {};
+  bool indexed = false;
+  bool pinned = false;
+  uint64_t kept_bytes = 0;  // of the records under its mark; counted only if it is indexed
 };
 
 // --- commands ------------------------------------------------------------------------------------
@@ -70,9 +88,21 @@ struct BeginCheckpoint {
   uint32_t idle_seconds = 0;
   CheckpointOwner owner = {};
 };
-// To be said until it has succeeded: then nothing of it is left.
+// Repeat it until it succeeds: then nothing is left. It does not affect a pinned checkpoint.
 struct EndCheckpoint {
   CheckpointId id;
+};
+// Cluster version 3. Repeating it is harmless.
+struct EditSnapshots {
+  enum class Action : uint8_t {
+    kPin = 1,       // Applied::succeeded is false if the checkpoint has ended
+    kErase = 2,     // as EndCheckpoint, whether it is pinned or not
+    kPutList = 3,   // succeeds if the stored list has the revision before that of `list`
+    kGrowList = 4,  // the same, but a full store refuses it
+  };
+  Action action = Action::kPin;
+  CheckpointId id = {};
+  Bytes list = {};  // snapshot_list.h
 };
 
 // The owner ends a command or a record, and takes no bytes for kAdmins. False: it is malformed.
@@ -81,24 +111,34 @@ bool TakeCheckpointOwner(Reader& reader, CheckpointOwner& owner);
 
 // --- looks ---------------------------------------------------------------------------------------
 
-// By their marks.
-Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope scope);
+// By their marks. There are few without the pinned ones.
+enum class Pinned : uint8_t { kWith, kWithout };
+Result<std::vector<Checkpoint>> ReadCheckpoints(const store::View& view, Scope scope,
+                                                Pinned pinned = Pinned::kWith);
+Result<std::optional<Checkpoint>> FindCheckpoint(const store::View& view, Scope scope,
+                                                 CheckpointId id);
+void PutCheckpoint(store::Txn& txn, Scope scope, const Checkpoint& checkpoint);
+void DeleteCheckpoint(store::Txn& txn, Scope scope, const Checkpoint& checkpoint);
+
+// The space that a kept record takes, with its chunks.
+uint64_t KeptBytes(ByteView data_key, ByteView raw);
 
 // Whether the records that are kept for the checkpoint take more than `bytes`.
 Result<bool> KeepsMoreThan(const store::View& view, Scope scope, const Checkpoint& checkpoint,
                            uint64_t bytes);
 
-// Whether it is there, and the scope stood still since: nothing was written, and nothing is
-// prepared that may be committed already. kNotFound.
+// Whether nothing was written since it began, and no transaction is prepared. Errors as PointOf.
 Result<bool> IsStill(const store::View& view, Scope scope, CheckpointId id);
 
 // Where a read looks before it looks in the data: under its mark, then under later ones. Empty: it
 // wants what is current.
 struct ReadPoint {
   std::vector<uint64_t> marks;
+  bool indexed = false;  // then `marks` has only its own
   bool IsNow() const { return marks.empty(); }
 };
-// kNotFound: there is no such checkpoint, or not any more.
+// kNotFound: there is no such checkpoint, or not any more. For a snapshot that is kTrimmed,
+// because the filesystem would take kNotFound for a missing file.
 Result<ReadPoint> PointOf(const store::View& view, Scope scope, std::optional<CheckpointId> at);
 
 // Whether a checkpoint sees a stored record of the data. One that is damaged counts as seen: it is

@@ -31,6 +31,7 @@
 //              a start may end in seed(u32 LE); cluster version 3
 //   kind 21  = stage values: first(u64 LE) count(varint) (codec(u8) value)*
 //              count(varint) dropped(u64 LE)*; cluster version 3
+//   kind 22  = edit snapshots: action(u8) checkpoint(u64 LE) list; cluster version 3
 //   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
 //   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
@@ -67,6 +68,7 @@ enum class CommandKind : uint8_t {
   kPublishWithTerms = 15,
   kEditChangeList = 20,
   kStageValues = 21,
+  kEditSnapshots = 22,
 };
 constexpr uint8_t kStagedPut = 129;
 constexpr uint8_t kHasRequestId = 1;
@@ -320,6 +322,15 @@ BeginCheckpoint TakeBeginCheckpoint(Reader& reader) {
   return begin;
 }
 
+EditSnapshots TakeEditSnapshots(Reader& reader) {
+  using Action = EditSnapshots::Action;
+  EditSnapshots edit{.action = static_cast<Action>(reader.U8())};
+  edit.id = CheckpointId(reader.LittleU64());
+  edit.list = reader.LengthPrefixed();
+  Expect(reader, edit.action >= Action::kPin && edit.action <= Action::kGrowList);
+  return edit;
+}
+
 LeaseSession TakeLeaseSession(Reader& reader) {
   LeaseSession session;
   session.id = reader.LittleU64();
@@ -412,6 +423,8 @@ Result<decltype(Command::body)> TakeBody(CommandKind kind, Reader& reader) {
       return TakeEditChangeList(reader);
     case CommandKind::kStageValues:
       return TakeStageValues(reader);
+    case CommandKind::kEditSnapshots:
+      return TakeEditSnapshots(reader);
     default:
       return Fail(ErrorCode::kCorrupt,
                   fmt::format("unknown command kind {}", static_cast<int>(kind)));
@@ -528,6 +541,14 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const BeginCheckpoint& 
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EndCheckpoint& end) {
   Bytes raw = Begin(CommandKind::kEndCheckpoint, scope, log_time_nanos, 8);
   AppendLittleU64(raw, end.id.value());
+  return raw;
+}
+
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditSnapshots& edit) {
+  Bytes raw = Begin(CommandKind::kEditSnapshots, scope, log_time_nanos, 16 + edit.list.size());
+  AppendU8(raw, static_cast<uint8_t>(edit.action));
+  AppendLittleU64(raw, edit.id.value());
+  AppendLengthPrefixed(raw, edit.list);
   return raw;
 }
 

@@ -89,6 +89,7 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
   // A key may have a data record, one that a checkpoint has kept, or only a history.
   std::vector<Bytes> prefixes{StoreKey(scope, KeyKind::kData, ""),
                               StoreKey(scope, KeyKind::kHistory, "")};
+  if (point.indexed) prefixes.push_back(StoreKey(scope, KeyKind::kKeptIndex, ""));
   for (const uint64_t mark : point.marks) prefixes.push_back(KeptKey(scope, mark, ""));
   std::vector<std::unique_ptr<store::Cursor>> cursors;
   for (const Bytes& prefix : prefixes) {

@@ -149,12 +149,13 @@ Status Verify(ByteView store_key, ByteView raw) {
   const auto kind = static_cast<KeyKind>(store_key[kScopePrefixBytes - 1]);
   if (kind == KeyKind::kData || kind == KeyKind::kChunk) {
     RETURN_IF_ERROR(DecodeStored(store_key, raw));
-  } else if (kind == KeyKind::kOldVersion) {  // its checksum is that of the data record
+  } else if (kind == KeyKind::kOldVersion || kind == KeyKind::kKept) {
+    // Its checksum is that of the data record.
     Bytes data_key(store_key);
     data_key.replace(kScopePrefixBytes - 1, 1 + sizeof(uint64_t), 1,
                      static_cast<char>(KeyKind::kData));
     if (!DecodeStored(data_key, raw)) return Damaged(store_key, "has a wrong checksum");
-  } else if (kind != KeyKind::kKept) {  // whose checksum is of another key, and looked at by reads
+  } else {
     RETURN_IF_ERROR(Unseal(store_key, raw));
   }
   return {};

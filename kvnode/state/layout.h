@@ -12,7 +12,8 @@
 //   kind 'r'     : rest = client(u64 BE); the value is the client's outcomes (outcomes.h)
 //   kind 'e'     : no rest; the value is the log time (i64 LE) of the scope (log_time.h)
 //   kinds 'f', 'l', 'm', 'o', 'p', 't': transactions over several slots (txn.h)
-//   kinds 'k', 's': checkpoints (checkpoint.h)
+//   kinds 'i', 'k', 's', 'z': checkpoints (checkpoint.h, kept_index.h)
+//   kind 'q'     : the list of snapshots (snapshot_list.h)
 //   kind 'n'     : lease sessions (lease_session.h)
 //   kinds 'w', 'y': the change list that watches read (change_list.h)
 //   kinds 'g', 'h', 'v', 'x': history and deadlines (history_rows.h)
@@ -64,7 +65,10 @@ enum class KeyKind : char {
   kOwed = 'o',
   kTxnMark = 't',
   kKept = 'k',
+  kKeptIndex = 'i',
   kCheckpoint = 's',
+  kPinned = 'z',
+  kSnapshotList = 'q',
   kLeaseSession = 'n',
   kChangeList = 'w',
   kListedCommit = 'y',

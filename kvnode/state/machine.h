@@ -77,7 +77,7 @@ struct Command {
   int64_t log_time_nanos = 0;  // in the log: the step of log_time.h; when it is applied: the sum
   std::variant<Transaction, StageChunk, Publish, Prepare, Decide, Settle, Resolve, Forget,
                BeginCheckpoint, EndCheckpoint, LeaseSession, Expire, Trim, Restore, EditChangeList,
-               StageValues>
+               StageValues, EditSnapshots>
       body;
 };
 
@@ -98,6 +98,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Trim& trim);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const Restore& restore);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditChangeList& edit);
 Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const StageValues& stage);
+Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditSnapshots& edit);
 Result<Command> DecodeCommand(ByteView raw);  // kCorrupt
 
 // One caller. Holds nothing but what it may forget at any time.
@@ -131,6 +132,8 @@ class Machine {
                         const BeginCheckpoint& begin);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
                         const EndCheckpoint& end);
+  Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t version,
+                        const EditSnapshots& edit);
   static Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos,
                                uint64_t version, const LeaseSession& session);
   Result<Applied> Apply(store::Txn& txn, Scope scope, int64_t log_time_nanos, uint64_t index,
@@ -156,8 +159,8 @@ class Machine {
     Scope scope;
     std::optional<bool> chunks;  // some value may be chunked
     std::optional<bool> locks;   // some may be there
-    // Of the newest checkpoint; 0: there is none. None of them is still.
-    std::optional<uint64_t> newest_mark;
+    // The newest checkpoint as it is stored; its mark is 0 if there is none. None is still.
+    std::optional<Checkpoint> newest;
     std::optional<Retention> retention = std::nullopt;
   };
   Known& KnownOf(Scope scope);
@@ -176,13 +179,21 @@ class Machine {
   Status CheckOps(const store::View& view, Scope scope, const std::vector<Op>& ops, int64_t now_ms);
   Status ApplyOps(store::Txn& txn, Scope scope, uint64_t index, const Transaction& transaction,
                   int64_t now_ms);
-  // Something is about to be written: no checkpoint is still any more. Known::newest_mark.
-  Result<uint64_t> MarkForWrites(store::Txn& txn, Scope scope);
-  // The record of a key is about to be replaced or deleted. It is kept for a checkpoint that sees
-  // it, else its chunks go, unless it stays in the history.
-  Status LetGoOf(store::Txn& txn, Scope scope, ByteView user_key, ByteView data_key,
-                 bool stays_in_history);
   void DropChunksOf(store::Txn& txn, Scope scope, ByteView data_key, ByteView raw);
+
+  // In checkpoint_write.cc.
+  // Before a write: no checkpoint is still any more. Known::newest, until another scope is used.
+  Result<Checkpoint*> NewestForWrites(store::Txn& txn, Scope scope);
+  // Before the record of a key is replaced or deleted. It is kept for a checkpoint that sees it.
+  // Otherwise its chunks are deleted, unless it stays in the history.
+  Status LetGoOf(store::Txn& txn, Scope scope, ByteView data_key, bool stays_in_history);
+  // `source` is the store key that has `raw` now.
+  Status Keep(store::Txn& txn, Scope scope, Checkpoint& under, ByteView data_key, ByteView raw,
+              ByteView source);
+  // Updates the kept index. False: it said so already.
+  Result<bool> ListKept(store::Txn& txn, Scope scope, ByteView key, uint64_t mark, bool is_kept);
+  // True: nothing of it is left.
+  Result<bool> EndSome(store::Txn& txn, Scope scope, Checkpoint ended);
 
   // In write.cc. A pointer is valid until another scope is used.
   Result<Retention*> RetentionOf(const store::View& view, Scope scope);

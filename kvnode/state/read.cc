@@ -10,6 +10,7 @@
 
 #include "kvnode/state/codec.h"
 #include "kvnode/state/contradiction.h"
+#include "kvnode/state/kept_index.h"
 #include "kvnode/state/key_history.h"
 #include "kvnode/state/staging.h"
 
@@ -87,19 +88,45 @@ Result<bool> Holds(const store::View& view, Scope scope, const Compare& compare,
   return Fail(ErrorCode::kInvalidArgument, "compare.kind is unknown");
 }
 
+tl::unexpected<Error> KeptIsMissing(ByteView kept_key) {
+  return Damaged(kept_key, "is missing; a snapshot or checkpoint needs it");
+}
+
+// The first record of the key that was replaced after the point.
+Result<std::optional<ByteView>> FindKept(const store::View& view, Scope scope, ByteView key,
+                                         const ReadPoint& point) {
+  if (!point.indexed) {
+    for (const uint64_t mark : point.marks) {
+      ASSIGN_OR_RETURN(const auto raw, view.Get(KeptKey(scope, mark, key)));
+      if (raw) return raw;
+    }
+    return std::nullopt;
+  }
+  const Bytes row = StoreKey(scope, KeyKind::kKeptIndex, key);
+  ASSIGN_OR_RETURN(const auto marks, view.Get(row));
+  if (!marks) return std::nullopt;
+  ASSIGN_OR_RETURN(const auto mark, FirstKeptMark(row, *marks, point.marks.front()));
+  if (!mark) return std::nullopt;
+  const Bytes kept_key = KeptKey(scope, *mark, key);
+  ASSIGN_OR_RETURN(const auto raw, view.Get(kept_key));
+  if (!raw) return KeptIsMissing(kept_key);
+  return raw;
+}
+
 // What a scan looks at in one slot: the data, and before it what was kept of it for a checkpoint.
 class SlotScan {
  public:
   SlotScan(const store::View& view, Scope scope, const ScanRequest& request, const ReadPoint& point)
-      : scope_(scope), mark_(point.IsNow() ? UINT64_MAX : point.marks.front()) {
-    const ByteView from = request.cursor.empty() ? request.begin : ByteView(request.cursor);
-    for (const uint64_t mark : point.marks) {
-      const auto key_of = [&](ByteView key) { return KeptKey(scope, mark, key); };
-      Bytes end = request.end.empty() ? PrefixEnd(key_of(request.begin)) : key_of(request.end);
-      AddLayer(view, key_of(from), std::move(end), kKeptPrefixBytes);
+      : view_(&view),
+        scope_(scope),
+        mark_(point.IsNow() ? UINT64_MAX : point.marks.front()),
+        indexed_(point.indexed) {
+    if (indexed_) {
+      AddLayer(StoreKey(scope, KeyKind::kKeptIndex, ""), request);
+    } else {
+      for (const uint64_t mark : point.marks) AddLayer(KeptKey(scope, mark, ""), request);
     }
-    AddLayer(view, StoreKey(scope, KeyKind::kData, from),
-             RangeEnd(scope, request.begin, request.end), kScopePrefixBytes);
+    AddLayer(StoreKey(scope, KeyKind::kData, ""), request);
     FindFirst();
   }
 
@@ -114,17 +141,22 @@ class SlotScan {
   }
   Status status() const {
     for (const Layer& layer : layers_) RETURN_IF_ERROR(layer.cursor->status());
-    return {};
+    return followed_;
   }
   Scope scope() const { return scope_; }
   ByteView key() const { return layers_[first_].key(); }
-  ByteView value() const { return layers_[first_].cursor->value(); }
+  ByteView value() const {
+    return IsAtIndex() ? ByteView(*kept_) : layers_[first_].cursor->value();
+  }
   // By which the record is to be verified: that of the data, wherever it lies now.
   ByteView store_key() const {
     return first_ + 1 == layers_.size() ? layers_[first_].cursor->key() : ByteView(data_key_);
   }
   // False: the key had no record at the checkpoint.
-  bool Sees() const { return mark_ == UINT64_MAX || IsSeenAt(mark_, store_key(), value()); }
+  bool Sees() const {
+    if (IsAtIndex() && !kept_) return false;
+    return mark_ == UINT64_MAX || IsSeenAt(mark_, store_key(), value());
+  }
 
  private:
   struct Layer {
@@ -134,9 +166,29 @@ class SlotScan {
     ByteView key() const { return cursor->key().substr(prefix_bytes); }
   };
 
-  void AddLayer(const store::View& view, const Bytes& from, Bytes end, size_t prefix_bytes) {
-    layers_.push_back({view.NewCursor(), prefix_bytes});
-    layers_.back().cursor->Seek(from, std::move(end));
+  void AddLayer(const Bytes& prefix, const ScanRequest& request) {
+    const Bytes& from = request.cursor.empty() ? request.begin : request.cursor;
+    layers_.push_back({view_->NewCursor(), prefix.size()});
+    layers_.back().cursor->Seek(prefix + from, request.end.empty()
+                                                   ? PrefixEnd(prefix + request.begin)
+                                                   : prefix + request.end);
+  }
+  bool IsAtIndex() const { return indexed_ && first_ == 0; }
+  // Loads the kept record. If the key has not changed since the checkpoint, it turns to the data.
+  Status FollowIndex() {
+    kept_.reset();
+    const store::Cursor& row = *layers_.front().cursor;
+    ASSIGN_OR_RETURN(const auto mark, FirstKeptMark(row.key(), row.value(), mark_));
+    if (!mark) {
+      if (layers_.back().Valid() && layers_.back().key() == key()) first_ = 1;
+      return {};
+    }
+    const store::ReadScope reading(*view_);
+    const Bytes kept_key = KeptKey(scope_, *mark, key());
+    ASSIGN_OR_RETURN(const auto raw, view_->Get(kept_key));
+    if (!raw) return KeptIsMissing(kept_key);
+    kept_.emplace(*raw);
+    return {};
   }
   // The lowest key; of a key that is in several, the first counts.
   void FindFirst() {
@@ -145,11 +197,16 @@ class SlotScan {
       if (!layers_[i].Valid()) continue;
       if (!layers_[first_].Valid() || layers_[i].key() <= layers_[first_].key()) first_ = i;
     }
+    if (IsAtIndex()) followed_ = FollowIndex();
     if (first_ + 1 < layers_.size()) data_key_ = StoreKey(scope_, KeyKind::kData, key());
   }
 
+  const store::View* view_;
   Scope scope_;
   uint64_t mark_;              // of the checkpoint
+  bool indexed_;               // the first layer is the kept index
+  std::optional<Bytes> kept_;  // that its row leads to
+  Status followed_;
   std::vector<Layer> layers_;  // in the order in which a read looks in them; the last is the data
   size_t first_ = 0;           // the one that it is at
   Bytes data_key_;             // when that is not the data
@@ -200,11 +257,7 @@ Result<std::optional<Record>> ReadFrom(const store::View& view, Scope scope, Byt
                                        const ReadPoint& point) {
   const store::ReadScope reading(view);
   const Bytes data_key = StoreKey(scope, KeyKind::kData, key);
-  std::optional<ByteView> raw;
-  for (const uint64_t mark : point.marks) {
-    ASSIGN_OR_RETURN(raw, view.Get(KeptKey(scope, mark, key)));
-    if (raw) break;
-  }
+  ASSIGN_OR_RETURN(std::optional<ByteView> raw, FindKept(view, scope, key, point));
   if (!raw) {
     ASSIGN_OR_RETURN(raw, view.Get(data_key));
   }

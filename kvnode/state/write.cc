@@ -50,7 +50,7 @@ Status Machine::Write(store::Txn& txn, Scope scope, const Change& change, int64_
   if (retention->uses_ttl || MayExpire(change.stored)) {
     RETURN_IF_ERROR(MoveDeadline(txn, scope, change));
   }
-  RETURN_IF_ERROR(LetGoOf(txn, scope, change.key, data_key, stays_in_history));
+  RETURN_IF_ERROR(LetGoOf(txn, scope, data_key, stays_in_history));
   RETURN_IF_ERROR(changes_.Note(txn, data_key, change));
   if (is_put) {
     txn.Put(data_key, change.stored);

@@ -83,7 +83,7 @@ class Installed(ClusterTest):
         idl = self.prefix / 'share/metaring/thrift'
         self.assertEqual(sorted(path.name for path in idl.iterdir()),
                          ['files.thrift', 'history.thrift', 'kv.thrift', 'lease.thrift',
-                          'node.thrift', 'records.thrift', 'watch.thrift'])
+                          'node.thrift', 'records.thrift', 'snapshot.thrift', 'watch.thrift'])
         for file in idl.iterdir():
             run('thrift', '--gen', 'py', '-out', self.directory, file)
 

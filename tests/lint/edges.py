@@ -95,7 +95,7 @@ for _user in ('kvnode/client', 'kvnode/server', 'kvnode/ctl', 'fusefs/path', 'fu
     ALLOWED[_user].append('kvnode/watch')
 # search -> client, thrift: it sends the pages and steps of a walk to the nodes.
 ALLOWED['fusefs/search'] = ['fusefs/ops', 'fusefs/meta', 'kvnode/client', 'thrift',
-                            'kvnode/placement/cluster_version.h']
+                            'kvnode/placement/cluster_version.h', 'kvnode/state/checkpoint.h']
 for _user in ('fusefs/path', 'fusefs/service', 'kvnode/ctl'):
     ALLOWED[_user].append('fusefs/search')
 # events -> watch: file events are derived from the changes of the volume's keyspace.

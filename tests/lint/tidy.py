@@ -83,7 +83,8 @@ def prepare():
     """Configures the clang preset and generates the Thrift headers. Returns the build directory."""
     generated = ['metaring_records', 'metaring_wire', 'metaring_wire_node', 'metaring_echo',
                  'metaring_wire_history',
-                 'metaring_wire_files', 'metaring_wire_lease', 'metaring_wire_watch']
+                 'metaring_wire_files', 'metaring_wire_lease', 'metaring_wire_watch',
+                 'metaring_wire_snapshot']
     for command in (['cmake', '--preset', 'clang', '-Wno-dev'],
                     ['cmake', '--build', '--preset', 'clang', '--target', *generated]):
         done = subprocess.run(command, cwd=ROOT, text=True, capture_output=True, check=False)

@@ -82,6 +82,14 @@ struct KeyspaceProperties {
   uint32_t compress_bytes_min = 512;
 };
 
+struct Snapshot {
+  std::string name;
+  int64_t created_ms = 0;  // since 1970
+  bool scheduled = false;  // a schedule has created it and may delete it
+  int64_t bytes_held = 0;  // per replica, by what changed between it and the next snapshot
+  int slots_lost = 0;      // slots that lack it after a forced recovery
+};
+
 class ClientCore;
 
 // Thread-safe. A handle: copies are the same client. It is kept by the keyspaces and volumes that
@@ -114,6 +122,17 @@ class Client {
   Status SetHistory(const std::string& name, const HistorySettings& settings);
   Status DropKeyspace(const std::string& name);
   Result<std::vector<std::string>> ListKeyspaces();
+
+  // Snapshots of a volume or strong keyspace. Changing them needs an admin grant. kExists,
+  // kNotFound, kTooBig, kNoSpace, kUnknownOutcome; kUnsupported below cluster version 3.
+  Result<Snapshot> CreateSnapshot(const std::string& keyspace, const std::string& name);
+  Status DeleteSnapshot(const std::string& keyspace, const std::string& name);
+  Result<std::vector<Snapshot>> ListSnapshots(const std::string& keyspace);  // oldest first
+  // An interval of 0 ends the schedule.
+  Status ScheduleSnapshots(const std::string& keyspace, std::chrono::milliseconds every,
+                           unsigned keep);
+  // Writes are kReadOnly. Reads are kTrimmed after the snapshot was deleted.
+  Result<Keyspace> OpenSnapshot(const std::string& keyspace, const std::string& name);
 
   // Loads the certificates anew, for connections to come. On error nothing changes. The client
   // also does this by itself when it connects and finds that the files were replaced.

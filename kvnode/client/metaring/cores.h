@@ -54,10 +54,11 @@ class Session::Core : public client::ReadSession {};
 // Constant once a handle has it. Copies share the connection and the cache.
 class KeyspaceCore {
  public:
-  KeyspaceCore(std::shared_ptr<ClientCore> owner, const client::KeyspaceInfo& info)
+  KeyspaceCore(std::shared_ptr<ClientCore> owner, const client::KeyspaceInfo& info,
+               std::optional<state::CheckpointId> snapshot = std::nullopt)
       : owner_(std::move(owner)),
         info_(info),
-        kv_(std::make_shared<client::RemoteKv>(owner_->cluster(), info)) {}
+        kv_(std::make_shared<client::RemoteKv>(owner_->cluster(), info, snapshot)) {}
 
   Status CheckProcess() const { return usable ? owner_->CheckProcess() : usable; }
   // The same, and that the keyspace is eventual, as `what` requires.

@@ -165,6 +165,9 @@ class Volume {
  public:
   // kNotFound: no such keyspace, or it is no volume; kFormatMismatch: a newer one.
   static Result<Volume> Open(Client& client, const std::string& name);
+  // The volume as it was. Changes are kReadOnly. Reads are kTrimmed after the snapshot was deleted.
+  static Result<Volume> OpenSnapshot(Client& client, const std::string& name,
+                                     const std::string& snapshot);
 
   Result<FileStat> Stat(std::string_view path, LastLink last = LastLink::kFollow);
   // All entries of a directory, unsorted, without "." and "..".

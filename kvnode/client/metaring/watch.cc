@@ -75,6 +75,8 @@ void Watcher::Cancel() {
 
 Result<Watcher> Keyspace::Watch(const WatchOptions& options) {
   RETURN_IF_ERROR(CheckMayWait(*core_));
+  if (core_->kv().checkpoint())
+    return Fail(ErrorCode::kUnsupported, "a snapshot cannot be watched");
   watch::Filter filter;
   filter.prefixes = {options.prefix};
   if (options.keys_only) filter.value_bytes_max = -1;

@@ -208,7 +208,8 @@ RemoteKv::Handle RemoteKv::Write(const MethodOf& method, typename MethodOf::Requ
                                  TimePoint deadline, Convert convert, std::vector<Bytes> changed,
                                  Callback<T> done) {
   if (at_) {
-    done(Fail(ErrorCode::kReadOnly, "a checkpoint is read-only"));
+    done(Fail(ErrorCode::kReadOnly,
+              state::IsSnapshot(*at_) ? "a snapshot is read-only" : "a checkpoint is read-only"));
     return nullptr;
   }
   RequestIds& ids = cluster_.request_ids();

@@ -82,6 +82,7 @@ class RemoteKv : public EncodedKv {
   Result<ScanPage> ScanSlot(SlotId slot, const ScanRequest& request,
                             std::optional<Consistency> level = std::nullopt);
 
+  std::optional<CheckpointId> checkpoint() const { return at_; }
   RemoteCluster& cluster() { return cluster_; }
   // What serves the calls above if the keyspace is eventual; else null.
   const std::shared_ptr<EventualKv>& eventual() const { return eventual_; }

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -15,6 +16,8 @@
 #include "fusefs/ops/ops.h"
 #include "kvnode/ctl/backup/backup_file.h"
 #include "kvnode/ctl/backup/backup_source.h"
+#include "kvnode/ctl/backup/increment.h"
+#include "kvnode/ctl/backup/snapshot.h"
 #include "kvnode/ctl/copy/eventual_sink.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
@@ -33,6 +36,8 @@ struct BackupArguments {
   std::string keyspace;
   std::string volume;
   std::string file;
+  std::vector<std::string> increments;  // to restore after `file`
+  const CLI::Option* since = nullptr;
   bool resumes = false;
   uint32_t resumable_seconds = 600;
 
@@ -82,8 +87,43 @@ Status CheckIsVolume(Store& store, const std::string& name) {
   return {};
 }
 
-Result<BackupHead> HeadOf(const BackupArguments& args, Instant& instant) {
+// The snapshots that the options name; 0: none.
+struct SnapshotRange {
+  uint64_t since = 0;
+  uint64_t until = 0;
+};
+
+Result<SnapshotRange> RangeOf(Store& store, const BackupArguments& args) {
+  if (args.store.snapshot->count() == 0) return SnapshotRange();
+  ASSIGN_OR_RETURN(const auto snapshots, SnapshotsIn(store, args.name()));
+  ASSIGN_OR_RETURN(const auto listing, snapshots.List(/*with_usage=*/false));
+  ASSIGN_OR_RETURN(const auto until, listing.Find(args.store.snapshot->results().back()));
+  if (args.since->count() == 0) return SnapshotRange{0, until.id.value()};
+  ASSIGN_OR_RETURN(const auto since, listing.Find(args.since->results().back()));
+  const auto place_of = [&](const client::SnapshotInfo& snapshot) {
+    return std::ranges::find(listing.snapshots, snapshot.id, &client::SnapshotInfo::id);
+  };
+  if (place_of(since) < place_of(until)) return SnapshotRange{since.id.value(), until.id.value()};
+  return Fail(ErrorCode::kInvalidArgument, "--since must name an older snapshot than --snapshot");
+}
+
+// `range.until` may also be the checkpoint of an interrupted backup.
+Result<std::unique_ptr<Instant>> OpenRange(Store& store, const std::string& name,
+                                           SnapshotRange range) {
+  ASSIGN_OR_RETURN(auto until, store.OpenInstant(name, {client::CheckpointId(range.until), {}}));
+  if (range.since == 0) return until;
+  ASSIGN_OR_RETURN(auto since, store.OpenInstant(name, {client::CheckpointId(range.since), {}}));
+  return IncrementBetween(std::move(since), std::move(until));
+}
+
+bool IsOfSnapshot(const BackupHead& head) {
+  return !head.keyspace.options.IsEventual() &&
+         state::IsSnapshot(client::CheckpointId(head.checkpoint));
+}
+
+Result<BackupHead> HeadOf(const BackupArguments& args, Instant& instant, uint64_t since) {
   BackupHead head;
+  head.since = since;
   ASSIGN_OR_RETURN(head.has_versions, instant.NeedsExport());
   head.keyspace = instant.info();
   head.is_volume = !args.volume.empty();
@@ -142,10 +182,11 @@ Result<int> Finish(Store& store, const BackupArguments& args, Instant& instant,
                     args.file == "-" ? "" : ", remove " + args.file));
   }
   const bool is_done = saved && saved->exit_status == kExitOk;
-  const bool resumable = args.file != "-" && instant.id();
+  const bool is_deleted = !saved && saved.error().code == ErrorCode::kTrimmed;
+  const bool resumable = args.file != "-" && instant.id() && !is_deleted;
   if (is_done || !resumable) {
     (void)instant.End();  // else it ends by itself
-  } else if (instant.info().options.IsEventual()) {
+  } else if (instant.info().options.IsEventual() || args.store.snapshot->count() > 0) {
     PrintNote(fmt::format("to complete {}, repeat the command with --resume", args.file));
   } else {
     PrintNote(fmt::format("to complete {}, repeat the command with --resume within {} s", args.file,
@@ -169,8 +210,11 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
         fmt::format("keyspace \"{}\" is incomplete: a restore or copy into it has not finished",
                     info.name));
   }
-  ASSIGN_OR_RETURN(const auto instant, store.OpenInstant(args.name(), {std::nullopt, args.idle()}));
-  const Result<BackupHead> head = HeadOf(args, *instant);
+  ASSIGN_OR_RETURN(const SnapshotRange range, RangeOf(store, args));
+  ASSIGN_OR_RETURN(const auto instant,
+                   range.until != 0 ? OpenRange(store, args.name(), range)
+                                    : store.OpenInstant(args.name(), {std::nullopt, args.idle()}));
+  const Result<BackupHead> head = HeadOf(args, *instant, range.since);
   auto writer =
       head ? BackupWriter::Create(args.file, *head) : Result<BackupWriter>(Fail(head.error()));
   if (!writer) {
@@ -196,11 +240,16 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("{} is a backup of \"{}\"", args.file, Escaped(head.keyspace.name)));
   }
+  ASSIGN_OR_RETURN(const SnapshotRange range, RangeOf(store, args));
+  if (range.since != head.since || range.until != (IsOfSnapshot(head) ? head.checkpoint : 0)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                args.file + " was started with another --snapshot or --since");
+  }
   if (progress.ended) {
     PrintNote(args.file + " is already complete");
     return kExitOk;
   }
-  auto instant = store.OpenInstant(args.name(), {client::CheckpointId(head.checkpoint), {}});
+  auto instant = OpenRange(store, args.name(), {head.since, head.checkpoint});
   if (!instant) {
     const ErrorCode code = instant.error().code;
     if (code != ErrorCode::kNotFound && code != ErrorCode::kUnsupported) {
@@ -265,11 +314,16 @@ Result<int> Verify(const BackupArguments& args) {
   if (exit_status != kExitOk) return exit_status;
   const BackupHead& head = source.head();
   const std::string created = TimeText({head.created_seconds, 0});
+  const auto id_of = [](uint64_t id) {
+    return id == 0 ? nlohmann::json() : nlohmann::json(fmt::format("{:016x}", id));
+  };
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"name", head.keyspace.name},
                                {"volume", head.is_volume},
                                {"one_instant", !head.keyspace.options.IsEventual()},
                                {"created", created},
+                               {"snapshot", id_of(IsOfSnapshot(head) ? head.checkpoint : 0)},
+                               {"since", id_of(head.since)},
                                {"records", source.records()},
                                {"bytes", source.bytes()}}));
   } else {
@@ -277,11 +331,43 @@ Result<int> Verify(const BackupArguments& args) {
                       head.is_volume ? "volume" : "keyspace", Shown(head.keyspace.name), created,
                       source.records(), source.bytes()));
     if (head.keyspace.options.IsEventual()) Print("eventual keyspace: not one instant\n");
+    if (IsOfSnapshot(head)) Print(fmt::format("of snapshot {:016x}\n", head.checkpoint));
+    if (head.since != 0) Print(fmt::format("increment since snapshot {:016x}\n", head.since));
   }
   return kExitOk;
 }
 
 // --- restore -------------------------------------------------------------------------------------
+
+// Reads the increments of a chain, one after the other.
+Result<int> ReadIncrements(const std::vector<BackupLink>& chain, const TakeItems& take) {
+  for (const BackupLink& link : std::span(chain).subspan(1)) {
+    ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(link.file));
+    if (MarkOf(reader.head()) != MarkOf(link.head))
+      return Fail(ErrorCode::kStale, link.file + " was replaced during the restore");
+    BackupSource source(std::move(reader));
+    Result<int> read = ReadBackup(source, take);
+    if (!read) read.error().message.insert(0, link.file + ": ");
+    if (!read || *read != kExitOk) return read;
+  }
+  return kExitOk;
+}
+
+Result<std::vector<BackupLink>> ChainOf(const BackupArguments& args, const BackupHead& first) {
+  std::vector<BackupLink> chain{{args.file, first}};
+  for (const std::string& file : args.increments) {
+    std::error_code ignored;
+    if (file == "-" || std::filesystem::is_other(file, ignored)) {
+      return Fail(
+          ErrorCode::kInvalidArgument,
+          "an increment must be a regular file, because it is verified before it is restored");
+    }
+    ASSIGN_OR_RETURN(const BackupReader reader, BackupReader::Open(file));
+    chain.push_back({file, reader.head()});
+  }
+  RETURN_IF_ERROR(CheckChain(chain));
+  return chain;
+}
 
 Result<int> FillEventual(BackupSource& source, Store& store, const client::KeyspaceInfo& target,
                          const BackupArguments& args) {
@@ -294,33 +380,47 @@ Result<int> FillEventual(BackupSource& source, Store& store, const client::Keysp
   return kExitOk;
 }
 
+// The end of a restore. A resumed one applies all increments again, in order, so it does not matter
+// which records of the full backup it has written a second time.
+Result<int> ApplyIncrements(const std::vector<BackupLink>& chain, RecordSink& sink, Copied before,
+                            Store& store, const BackupArguments& args) {
+  const auto take = [&](BackupContent content) { return sink.Change(std::move(content.versions)); };
+  ASSIGN_OR_RETURN(const int exit_status, ReadIncrements(chain, take));
+  if (exit_status != kExitOk) return exit_status;
+  RETURN_IF_ERROR(sink.End());
+  RETURN_IF_ERROR(store.Finish(args.name()));
+  RETURN_IF_ERROR(PrintSummary(args, "restored", before.records + sink.copied().records,
+                               before.bytes + sink.copied().bytes));
+  return kExitOk;
+}
+
 Result<int> FillVersions(BackupSource& source, Store& store, const client::OpenedKeyspace& target,
-                         uint32_t ring_size, const BackupArguments& args) {
+                         uint32_t ring_size, const std::vector<BackupLink>& chain,
+                         const BackupArguments& args) {
   VersionSink sink(target, ring_size);
   const auto take = [&](BackupContent content) { return sink.Add(std::move(content.versions)); };
   ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
   if (exit_status != kExitOk) return exit_status;
   RETURN_IF_ERROR(sink.End());
-  RETURN_IF_ERROR(store.Finish(args.name()));
-  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
-  return kExitOk;
+  // There are increments only if history was turned off after the full backup.
+  RecordSink changes(target, ring_size, Sink::kEmpty);
+  return ApplyIncrements(chain, changes, sink.copied(), store, args);
 }
 
-// Into a keyspace that is there and not whole.
-Result<int> FillFrom(BackupSource& source, Store& store, const BackupArguments& args) {
+// Into a keyspace that exists and is incomplete.
+Result<int> FillFrom(BackupSource& source, const std::vector<BackupLink>& chain, Store& store,
+                     const BackupArguments& args) {
   ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
   ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
-  if (source.head().has_versions) return FillVersions(source, store, target, ring_size, args);
+  if (source.head().has_versions)
+    return FillVersions(source, store, target, ring_size, chain, args);
   if (target.info.options.IsEventual()) return FillEventual(source, store, target.info, args);
   RecordSink sink(target, ring_size, args.resumes ? Sink::kResumed : Sink::kEmpty);
   ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, [&](BackupContent content) {
                      return sink.Add(std::move(content.items));
                    }));
   if (exit_status != kExitOk) return exit_status;
-  RETURN_IF_ERROR(sink.End());
-  RETURN_IF_ERROR(store.Finish(args.name()));
-  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
-  return kExitOk;
+  return ApplyIncrements(chain, sink, {}, store, args);
 }
 
 // A cluster refuses an eventual keyspace with more replicas than nodes, unless it has the default
@@ -342,9 +442,11 @@ Result<client::KeyspaceInfo> CreateTarget(Store& store, const std::string& name,
 }
 
 // Makes the keyspace that is to be filled, or sees that it is the one that was.
-Status PrepareTarget(Store& store, const BackupArguments& args, const BackupHead& head) {
-  const uint64_t mark = MarkOf(head);
-  client::KeyspaceOptions options = head.keyspace.options;
+Status PrepareTarget(Store& store, const BackupArguments& args,
+                     const std::vector<BackupLink>& chain) {
+  const uint64_t mark = MarkOfChain(chain);
+  client::KeyspaceOptions options = chain.front().head.keyspace.options;
+  options.replicas = chain.back().head.keyspace.options.replicas;
   options.filled_from = mark;
   if (!args.resumes) {
     const auto made = CreateTarget(store, args.name(), options);
@@ -373,9 +475,13 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
                 args.file + " is not a backup of a volume; restore it with --keyspace");
   }
   RETURN_IF_ERROR(CheckConsistency(args.store, reader.head().keyspace));
-  RETURN_IF_ERROR(PrepareTarget(store, args, reader.head()));
+  ASSIGN_OR_RETURN(const std::vector<BackupLink> chain, ChainOf(args, reader.head()));
+  ASSIGN_OR_RETURN(const int verified,
+                   ReadIncrements(chain, [](const auto& /*content*/) { return Status(); }));
+  if (verified != kExitOk) return verified;
+  RETURN_IF_ERROR(PrepareTarget(store, args, chain));
   BackupSource source(std::move(reader));
-  Result<int> filled = FillFrom(source, store, args);
+  Result<int> filled = FillFrom(source, chain, store, args);
   if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
   // Of a damaged backup nothing stays; whatever else has happened, the rest may follow.
   if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
@@ -408,6 +514,10 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
   DeclareConsistency(save, backup->store, "all");
   NameWhat(save, *backup, "Keyspace to back up", "Volume to back up");
   AddOption(save, "OUT", backup->file, "Backup file to create, or - for stdout");
+  CLI::Option* const snapshot = DeclareSnapshot(save, backup->store);
+  backup->since = AddOption(save, "--since", "Save only what has changed since this snapshot")
+                      ->type_name("NAME")
+                      ->needs(snapshot);
   AddFlag(save, "--resume", backup->resumes, "Complete a backup that was interrupted");
   AddOption(save, "--resumable-for", backup->resumable_seconds,
             "Seconds for which an interrupted backup can be resumed")
@@ -430,6 +540,7 @@ std::vector<Command> AddBackupCommands(CLI::App& root) {
   DeclareStoreOptions(restore, restored->store);
   DeclareConsistency(restore, restored->store, "quorum");
   AddOption(restore, "FILE", restored->file, "Backup file, or - for stdin")->required();
+  AddOption(restore, "INCREMENT", restored->increments, "Increments that follow it, oldest first");
   NameWhat(restore, *restored, "Name of the keyspace to create", "Name of the volume to create")
       .require_option(1);
   AddFlag(restore, "--resume", restored->resumes, "Complete a restore that was interrupted");

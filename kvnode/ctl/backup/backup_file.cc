@@ -20,11 +20,13 @@ namespace {
 constexpr ByteView kMagic = "METARING BACKUP 1\n";
 constexpr ByteView kMagicOfEventual = "METARING BACKUP 2\n";
 constexpr ByteView kMagicOfVersions = "METARING BACKUP 3\n";
+constexpr ByteView kMagicOfIncrement = "METARING BACKUP 4\n";
 constexpr size_t kFrameBytes = 13;  // of a block, before its payload
 constexpr int kPackLevel = 1;
 constexpr uint8_t kVolumeFlag = 1;
 constexpr uint8_t kEventualFlag = 2;
 constexpr uint8_t kVersionsFlag = 4;
+constexpr uint8_t kIncrementFlag = 8;
 constexpr uint8_t kSiblingFlag = 128;
 constexpr uint8_t kEndsPartFlag = 1;
 constexpr size_t kUnpackedBytesMax = 64 << 20;
@@ -47,6 +49,7 @@ Error BadBackup(const char* what) {
 }
 
 ByteView MagicOf(const BackupHead& head) {
+  if (head.since != 0) return kMagicOfIncrement;
   if (head.has_versions) return kMagicOfVersions;
   return head.keyspace.options.IsEventual() ? kMagicOfEventual : kMagic;
 }
@@ -104,7 +107,8 @@ Bytes EncodeHead(const BackupHead& head) {
   Bytes raw;
   const client::KeyspaceOptions& options = head.keyspace.options;
   AppendU8(raw, (head.is_volume ? kVolumeFlag : 0) | (options.IsEventual() ? kEventualFlag : 0) |
-                    (head.has_versions ? kVersionsFlag : 0));
+                    (head.has_versions ? kVersionsFlag : 0) |
+                    (head.since != 0 ? kIncrementFlag : 0));
   AppendVarint(raw, static_cast<uint64_t>(head.created_seconds));
   AppendLittleU64(raw, head.checkpoint);
   AppendVarint(raw, head.parts);
@@ -115,6 +119,7 @@ Bytes EncodeHead(const BackupHead& head) {
     AppendU8(raw, static_cast<uint8_t>(options.conflict));
     AppendU8(raw, static_cast<uint8_t>(options.consistency));
   }
+  if (head.since != 0) AppendLittleU64(raw, head.since);
   return raw;
 }
 
@@ -134,6 +139,10 @@ Result<BackupHead> DecodeHead(ByteView payload) {
   const std::string name(reader.LengthPrefixed());
   const ByteView keyspace = reader.LengthPrefixed();
   const ByteView eventual = reader.Take((flags & kEventualFlag) != 0 ? 3 : 0);
+  if ((flags & kIncrementFlag) != 0) {
+    head.since = reader.LittleU64();
+    if (head.since == 0 || !head.has_versions) return Fail(BadBackup("its header is invalid"));
+  }
   if (!reader.Done() || parts == 0 || parts > UINT16_MAX + 1)
     return Fail(BadBackup("its header is invalid"));
   head.parts = static_cast<uint32_t>(parts);
@@ -252,7 +261,8 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
   if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() ||
-      (magic != kMagic && magic != kMagicOfEventual && magic != kMagicOfVersions)) {
+      (magic != kMagic && magic != kMagicOfEventual && magic != kMagicOfVersions &&
+       magic != kMagicOfIncrement)) {
     return Fail(ErrorCode::kFormatMismatch,
                 path + ": not a backup, or a backup format that this kvctl cannot read");
   }

@@ -37,6 +37,10 @@
 //
 // A record is one version, with a kind as in history.thrift. Those of a key are adjacent and newest
 // first. After a resumed backup, some may appear twice.
+//
+// Format 4 is an increment: what differs between two snapshots. It begins with
+// "METARING BACKUP 4\n". Its head has flags 4 and 8, and ends in since(u64 LE), the checkpoint of
+// the backup that it follows. Its records are those of format 3: one put or delete for each key.
 #ifndef METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 #define METARING_KVNODE_CTL_BACKUP_BACKUP_FILE_H_
 
@@ -61,7 +65,8 @@ struct BackupHead {
   int64_t created_seconds = 0;
   uint64_t checkpoint = 0;
   uint32_t parts = 1;
-  bool has_versions = false;  // format 3
+  bool has_versions = false;  // formats 3 and 4
+  uint64_t since = 0;         // format 4
 };
 
 struct BackupRecords {

@@ -63,13 +63,36 @@ Status RecordSink::Add(std::vector<client::ScanItem> items) {
   return WriteAll(placed);
 }
 
+Status RecordSink::Change(std::vector<client::KeyVersion> changes) {
+  std::vector<client::ScanItem> puts;
+  std::vector<PlacedItem> deletes;
+  for (client::KeyVersion& change : changes) {
+    if (change.key == fusefs::keys::Volume() || IsClientKey(change.key)) {
+      const MutexLock lock(mutex_);
+      if (change.key == fusefs::keys::Volume()) volume_.reset();
+      std::erase_if(clients_, [&](const PlacedItem& each) { return each.item.key == change.key; });
+    }
+    client::ScanItem item{std::move(change.key), {std::move(change.value), change.codec}};
+    if (change.kind == client::ChangeKind::kPut) {
+      puts.push_back(std::move(item));
+      continue;
+    }
+    const SlotId slot = placement::SlotOf(target_.info, item.key, ring_size_);
+    deletes.push_back({slot, std::move(item), /*deletes=*/true});
+  }
+  std::ranges::sort(deletes, {}, &PlacedItem::slot);
+  RETURN_IF_ERROR(WriteAll(deletes));
+  std::vector<PlacedItem> placed = Place(std::move(puts));
+  return WriteAll(placed);
+}
+
 Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
   client::Transaction batch;
   size_t batch_bytes = 0;
   SlotId slot;
-  for (auto& [its_slot, item] : placed) {
+  for (auto& [its_slot, item, deletes] : placed) {
     const size_t bytes = item.key.size() + item.record.value.size();
-    if (bytes > kSinkBytesMax) {
+    if (bytes > kSinkBytesMax && !deletes) {
       RETURN_IF_ERROR(Write(batch));
       batch_bytes = 0;
       state::Encoded value{std::move(item.record.value), item.record.codec};
@@ -85,6 +108,7 @@ Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
     }
     batch_bytes += bytes;
     client::Op& op = batch.then_ops.emplace_back();
+    if (deletes) op.kind = client::Op::Kind::kDelete;
     op.key = std::move(item.key);
     op.value = std::move(item.record.value);
     op.codec = item.record.codec;

@@ -44,6 +44,8 @@ class RecordSink {
 
   // They are stored when it returns, except for a volume's own record and client keys.
   Status Add(std::vector<client::ScanItem> items);
+  // The puts and deletes of an increment, after all that was before it.
+  Status Change(std::vector<client::KeyVersion> changes);
   // After all others. Whether it is a volume now.
   Result<bool> End();
   Copied copied() const { return {records_, bytes_}; }
@@ -52,6 +54,7 @@ class RecordSink {
   struct PlacedItem {
     SlotId slot;
     client::ScanItem item;
+    bool deletes = false;
   };
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
   // Moves the items out.

@@ -223,6 +223,7 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   AddOption(*get.app, "--at-version", get.args->at_version,
             "Print the value that the key had at this version")
       ->check(InRange(1U, INT64_MAX));
+  DeclareSnapshot(*get.app, get.args->store)->excludes("--at-version");
   get.app->footer(
       "A key with siblings prints one value on each line and fails. With -o json, it\n"
       "succeeds and prints the values and their context.\n"
@@ -254,6 +255,7 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
   begin->needs(end);
   AddOption(*scan.app, "--limit", scan.args->limit, "Maximum number of records");
   AddFlag(*scan.app, "--keys-only", scan.args->keys_only, "Omit the values");
+  DeclareSnapshot(*scan.app, scan.args->store);
   scan.app->footer(
       "Each line has the key, a tab and the value. Unprintable bytes appear as \\xHH.\n"
       "Siblings follow, each after another tab. With -o json, each line is a JSON object.");

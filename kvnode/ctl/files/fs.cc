@@ -400,6 +400,12 @@ Declared Declare(CLI::App& group, const char* name, const char* what) {
   return declared;
 }
 
+Declared DeclareReading(CLI::App& group, const char* name, const char* what) {
+  Declared declared = Declare(group, name, what);
+  DeclareSnapshot(*declared.app, declared.args->store);
+  return declared;
+}
+
 void DeclareFollow(const Declared& declared) {
   AddFlag(*declared.app, "-L,--follow", declared.args->follow, "Follow a final symbolic link");
 }
@@ -420,7 +426,7 @@ CLI::Option* DeclareCondition(const Declared& declared) {
 }
 
 std::vector<Command> AddContentCommands(CLI::App& fs) {
-  const Declared cat = Declare(fs, "cat", "Print the content of a file");
+  const Declared cat = DeclareReading(fs, "cat", "Print the content of a file");
   DeclareSize(cat, "--offset", cat.args->offset, "Start at this byte");
   DeclareSize(cat, "--length", cat.args->length, "Print at most this many bytes");
   const Declared write = Declare(fs, "write", "Write standard input to a file, creating it");
@@ -454,15 +460,15 @@ std::vector<Command> AddLinkCommands(CLI::App& fs) {
   DeclareCondition(link);
   const Declared symlink = Declare(fs, "symlink", "Create a symbolic link at PATH");
   AddOption(*symlink.app, "TARGET", symlink.args->target, "What the link points to")->required();
-  const Declared readlink = Declare(fs, "readlink", "Print the target of a symbolic link");
+  const Declared readlink = DeclareReading(fs, "readlink", "Print the target of a symbolic link");
   return {link.Runs(Link), symlink.Runs(Symlink), readlink.Runs(ReadLink)};
 }
 
 std::vector<Command> AddXattrCommands(CLI::App& fs) {
   CLI::App& group = *AddCommand(fs, "xattr", "Read and change extended attributes");
   group.require_subcommand(1);
-  const Declared list = Declare(group, "list", "List attribute names");
-  const Declared get = Declare(group, "get", "Print the raw value of an attribute");
+  const Declared list = DeclareReading(group, "list", "List attribute names");
+  const Declared get = DeclareReading(group, "get", "Print the raw value of an attribute");
   const Declared set = Declare(group, "set", "Set an attribute");
   const Declared remove = Declare(group, "remove", "Remove an attribute");
   for (const Declared& each : {list, get, set, remove}) DeclareFollow(each);
@@ -489,10 +495,10 @@ std::vector<Command> AddFsCommands(CLI::App& root) {
       *AddCommand(root, "fs", "Read and change files of a volume without mounting it");
   group.require_subcommand(1);
   group.footer("File permissions are not checked. Paths start at the root of the volume.");
-  const Declared stat = Declare(group, "stat", "Attributes");
+  const Declared stat = DeclareReading(group, "stat", "Attributes");
   AddOption(*stat.app, "MORE", stat.args->more_paths, "Further paths, up to 999");
   DeclareFollow(stat);
-  const Declared list = Declare(group, "ls", "List a directory with attributes, unsorted");
+  const Declared list = DeclareReading(group, "ls", "List a directory with attributes, unsorted");
   const Declared mkdir = Declare(group, "mkdir", "Create a directory");
   const Declared create = Declare(group, "create", "Create an empty file");
   for (const Declared& each : {mkdir, create}) {

@@ -189,7 +189,8 @@ Result<int> RunSearch(Store& store, const SearchArguments& args, SearchBody body
   client::DecodingKv kv(std::move(opened.kv), opened.info.options);
   const SystemClock clock;
   PageOutput output(args.null);
-  Status searched = body(search::Searcher(kv, store.cluster(), args.volume, clock), args, output);
+  Status searched = body(
+      search::Searcher(kv, store.cluster(), args.volume, clock, store.snapshot()), args, output);
   if (!searched) searched.error().message.insert(0, QuotedPath(args.path) + ": ");
   RETURN_IF_ERROR(searched);
   return output.ExitStatus();
@@ -198,6 +199,7 @@ Result<int> RunSearch(Store& store, const SearchArguments& args, SearchBody body
 Command DeclareSearch(CLI::App& command, const std::shared_ptr<SearchArguments>& args,
                       SearchBody body) {
   DeclareStoreOptions(command, args->store);
+  DeclareSnapshot(command, args->store);
   AddOption(command, "VOLUME", args->volume, "Volume name")->required();
   AddOption(command, "PATH", args->path, "Where to start, from the root of the volume");
   return {&command, [args, body] {

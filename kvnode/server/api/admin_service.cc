@@ -18,6 +18,7 @@
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/placement/node_changes.h"
 #include "kvnode/server/api/cluster_upgrade.h"
+#include "kvnode/server/api/snapshot_service.h"
 
 namespace metaring::server {
 namespace {
@@ -74,6 +75,9 @@ Result<wire::KeyspaceDropReply> Drop(const Exchange& exchange, Membership& membe
                                      const wire::KeyspaceDropRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   const MapKeeper::Edit drop = [&](ClusterState& state) -> Result<bool> {
+    if (const auto kv = member->keyspaces().Find(request.name, std::nullopt)) {
+      RETURN_IF_ERROR(CheckHasNoSnapshots(**kv));
+    }
     RETURN_IF_ERROR(cluster::DropKeyspace(state, request.name));
     return true;
   };

@@ -21,12 +21,13 @@ namespace {
 class LocalFirstKv final : public client::RemoteKv {
  public:
   LocalFirstKv(client::RemoteCluster& remote, std::shared_ptr<const ReplicatedKv> local,
-               const std::atomic<ReadMode>& read_mode)
-      : RemoteKv(remote, local->info()), local_(std::move(local)), read_mode_(read_mode) {}
+               const std::atomic<ReadMode>& read_mode, std::optional<state::CheckpointId> at)
+      : RemoteKv(remote, local->info(), at), local_(std::move(local)), read_mode_(read_mode) {}
 
   using RemoteKv::Get;
   Result<MaybeRecord> Get(ByteView key) override {
-    if (auto record = local_->TryGet(key, read_mode_.load())) return *std::move(record);
+    if (auto record = local_->TryGet(key, {read_mode_.load(), checkpoint()}))
+      return *std::move(record);
     return RemoteKv::Get(key);
   }
 
@@ -75,10 +76,10 @@ class LocalFirstKv final : public client::RemoteKv {
 
   // The keys are in one slot. Nothing: its leader must be asked.
   std::optional<std::vector<MaybeRecord>> TryLocal(const std::vector<Bytes>& keys) const {
-    auto last = local_->TryGet(keys.back(), read_mode_.load());
+    auto last = local_->TryGet(keys.back(), {read_mode_.load(), checkpoint()});
     if (!last || !*last) return std::nullopt;
     if (keys.size() == 1) return std::vector<MaybeRecord>{**std::move(last)};
-    auto read = local_->MultiGet(keys, read_mode_.load());
+    auto read = local_->MultiGet(keys, {read_mode_.load(), checkpoint()});
     if (!read) return std::nullopt;
     return *std::move(read);
   }
@@ -115,11 +116,12 @@ ClusterClient::ClusterClient(const Config& config, const Membership& membership,
 
 ClusterClient::~ClusterClient() = default;
 
-Result<std::unique_ptr<client::Kv>> ClusterClient::OpenKv(const client::KeyspaceInfo& keyspace) {
+Result<std::unique_ptr<client::Kv>> ClusterClient::OpenKv(const client::KeyspaceInfo& keyspace,
+                                                          std::optional<state::CheckpointId> at) {
   ASSIGN_OR_RETURN(client::RemoteCluster* const remote, Remote());
   ASSIGN_OR_RETURN(auto local, membership_.Get()->keyspaces().Find(keyspace.name, keyspace.id));
   return std::unique_ptr<client::Kv>(std::make_unique<client::DecodingKv>(
-      std::make_unique<LocalFirstKv>(*remote, std::move(local), read_mode_), keyspace.options));
+      std::make_unique<LocalFirstKv>(*remote, std::move(local), read_mode_, at), keyspace.options));
 }
 
 Result<client::RemoteCluster*> ClusterClient::Remote() {

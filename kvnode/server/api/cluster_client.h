@@ -13,11 +13,13 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
 #include "kvnode/client/keyspace_info.h"
 #include "kvnode/client/kv.h"
+#include "kvnode/state/checkpoint.h"
 #include "kvnode/strong/group/read_table.h"
 
 namespace metaring::client {
@@ -47,7 +49,8 @@ class ClusterClient {
   // calling task and at most 30 s. A fiber resumes on one of this client's IO threads. Writes are
   // retried under a request id, so they are applied at most once.
   // kUnavailable while the node is in no cluster.
-  Result<std::unique_ptr<client::Kv>> OpenKv(const client::KeyspaceInfo& keyspace);
+  Result<std::unique_ptr<client::Kv>> OpenKv(const client::KeyspaceInfo& keyspace,
+                                             std::optional<state::CheckpointId> at = std::nullopt);
 
   // The routing client itself, with the node's current map. Errors as for OpenKv.
   Result<client::RemoteCluster*> Remote();

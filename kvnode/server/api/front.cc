@@ -157,6 +157,10 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   if (claims->checkpoint && row.grant != Access::kRead) {
     return Fail(ErrorCode::kReadOnly, "target.checkpoint: a checkpoint is read-only");
   }
+  if (claims->checkpoint && state::IsSnapshot(*claims->checkpoint) &&
+      row.method.starts_with("watch")) {
+    return Fail(ErrorCode::kUnsupported, "a snapshot never changes and cannot be watched");
+  }
   if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
   if (claims->needs_keyspace || exchange.rpc == Rpc::kKeyspaceRepair) {
     auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
@@ -185,6 +189,7 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
     if (exchange.rpc == Rpc::kTransact) return Fail(client::NeedsStrong(name, "transactions"));
     if (exchange.rpc == Rpc::kPutExpiring) return Fail(client::NeedsStrong(name, "TTLs"));
     if (method.starts_with("file_")) return Fail(client::NeedsStrong(name, "volumes"));
+    if (method.starts_with("snapshot")) return Fail(client::NeedsStrong(name, "snapshots"));
     if (method.starts_with("watch")) return Fail(client::NeedsStrong(name, "watches"));
     return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
   }

@@ -10,6 +10,7 @@
 #include <Kv.h>
 #include <Leases.h>
 #include <Node.h>
+#include <Snapshots.h>
 #include <Versions.h>
 #include <Watches.h>
 
@@ -85,6 +86,11 @@ namespace metaring::server {
   X(Versions, kHistoryExport, history_export) \
   X(Versions, kHistoryImport, history_import) \
   X(Versions, kCheckpointList, checkpoint_list)
+#define METARING_SNAPSHOT_METHODS(X)             \
+  X(Snapshots, kSnapshotCreate, snapshot_create) \
+  X(Snapshots, kSnapshotDelete, snapshot_delete) \
+  X(Snapshots, kSnapshotList, snapshot_list)     \
+  X(Snapshots, kSnapshotSchedule, snapshot_schedule)
 #define METARING_LEASE_METHODS(X)     \
   X(Leases, kLeaseRenew, lease_renew) \
   X(Leases, kLeaseWait, lease_wait)   \
@@ -116,6 +122,7 @@ struct MethodOf;
 METARING_FILE_METHODS(METARING_METHOD_OF)
 METARING_KV_METHODS(METARING_METHOD_OF)
 METARING_HISTORY_METHODS(METARING_METHOD_OF)
+METARING_SNAPSHOT_METHODS(METARING_METHOD_OF)
 METARING_LEASE_METHODS(METARING_METHOD_OF)
 METARING_WATCH_METHODS(METARING_METHOD_OF)
 METARING_NODE_METHODS(METARING_METHOD_OF)
@@ -132,6 +139,10 @@ struct EveryHistoryMethod : wire::VersionsIf {
   METARING_HISTORY_METHODS(METARING_OVERRIDES)
 };
 static_assert(!std::is_abstract_v<EveryHistoryMethod>, "a method of history.thrift has no Rpc");
+struct EverySnapshotMethod : wire::SnapshotsIf {
+  METARING_SNAPSHOT_METHODS(METARING_OVERRIDES)
+};
+static_assert(!std::is_abstract_v<EverySnapshotMethod>, "a method of snapshot.thrift has no Rpc");
 struct EveryLeaseMethod : wire::LeasesIf {
   METARING_LEASE_METHODS(METARING_OVERRIDES)
 };
@@ -150,6 +161,7 @@ static_assert(!std::is_abstract_v<EveryKvMethod> && !std::is_abstract_v<EveryLea
 #undef METARING_FILE_METHODS
 #undef METARING_KV_METHODS
 #undef METARING_HISTORY_METHODS
+#undef METARING_SNAPSHOT_METHODS
 #undef METARING_LEASE_METHODS
 #undef METARING_WATCH_METHODS
 #undef METARING_NODE_METHODS

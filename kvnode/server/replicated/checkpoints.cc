@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/base/plant.h"
 #include "kvnode/base/random.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/state/machine.h"
@@ -28,10 +29,18 @@ SlotStep AboutCheckpoint(KeyspaceId keyspace, CheckpointId id,
 // What may come out better the next time.
 bool IsPassing(ErrorCode code) {
   return code == ErrorCode::kBusy || code == ErrorCode::kUnavailable ||
-         code == ErrorCode::kNotFound;
+         code == ErrorCode::kNotFound || code == ErrorCode::kTrimmed;
 }
 
 }  // namespace
+
+SlotStep QuestionOf(const TransactionGround& ground, SlotId slot, cluster::CheckpointStep::Ask ask,
+                    CheckpointId id) {
+  SlotStep step = AboutCheckpoint(ground.keyspace, id, std::nullopt);
+  step.group = ground.GroupOf(slot);
+  step.checkpoint->ask = ask;
+  return step;
+}
 
 // --- uses ----------------------------------------------------------------------------------------
 
@@ -65,35 +74,86 @@ Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
                                         state::CheckpointOwner owner) {
   const auto map = parts_.map.Get();
   if (map == nullptr || map->map().version < placement::kClusterVersion3) owner = {};
-  Status begun;
-  std::chrono::milliseconds hold = kFirstHold;
-  for (int attempt = 0; attempt < kAttemptsMax && !fiber::Cancelled(); ++attempt) {
-    const CheckpointId id(Random(parts_.seed + ++ids_).Next() | 1);
-    // One slot alone needs nobody to stand still.
-    if (slots.size() > 1) TellAll(ground.keyspace, id, hold);
-    begun = TryBegin(ground, slots, {id, static_cast<uint32_t>(idle.count()), owner});
-    TellAll(ground.keyspace, id, std::chrono::milliseconds(0));
+  for (int attempt = 0;; ++attempt) {
+    const CheckpointId id(NextRandom() | 1);
+    const Status begun = Attempt(ground, slots, {id, static_cast<uint32_t>(idle.count()), owner},
+                                 attempt, Ask::kStill);
     if (begun) return id;
-    End(ground, slots, id);
-    if (!IsPassing(begun.error().code)) break;
-    hold = std::min(2 * hold, cluster::kHoldMax);
+    if (!IsPassing(begun.error().code) || attempt + 1 == kAttemptsMax || fiber::Cancelled()) {
+      return Fail(begun.error());
+    }
   }
-  return Fail(std::move(begun).error());
+}
+
+Result<CheckpointId> Checkpoints::BeginSnapshot(const TransactionGround& ground,
+                                                const std::vector<SlotId>& slots, bool has_leases,
+                                                int64_t until_ns) {
+  constexpr uint32_t kUnpinnedSecondsMax = 20;
+  for (int attempt = 0;; ++attempt) {
+    if (has_leases) RETURN_IF_ERROR(RecallWriteLeases(ground, slots, until_ns));
+    CheckpointId id;
+    while (!state::IsSnapshot(id)) id = state::SnapshotIdFrom(NextRandom());
+    const Status begun = Attempt(ground, slots, {id, kUnpinnedSecondsMax}, attempt,
+                                 has_leases ? Ask::kFlushed : Ask::kStill);
+    if (begun) return id;
+    if (!IsPassing(begun.error().code)) return Fail(begun.error());
+    if (attempt + 1 == kAttemptsMax || parts_.clock.MonotonicNanos() >= until_ns) {
+      const bool is_down = begun.error().code == ErrorCode::kUnavailable;
+      return Fail(is_down ? ErrorCode::kUnavailable : ErrorCode::kBusy, begun.error().message);
+    }
+  }
+}
+
+// The other slots grant write leases again while it waits for a dead mount, so it ends with a round
+// over all of them.
+Status Checkpoints::RecallWriteLeases(const TransactionGround& ground,
+                                      const std::vector<SlotId>& slots, int64_t until_ns) const {
+  constexpr std::chrono::milliseconds kRoundPause{20};
+  for (std::vector<SlotId> asked = slots;;) {
+    const auto answers =
+        InAll(asked, [&](SlotId slot) { return QuestionOf(ground, slot, Ask::kRecall); });
+    std::vector<SlotId> busy;
+    for (size_t i = 0; i < asked.size(); ++i) {
+      if (answers[i]) continue;
+      if (answers[i].error().code != ErrorCode::kBusy) return Fail(answers[i].error());
+      busy.push_back(asked[i]);
+    }
+    if (busy.empty() && asked.size() == slots.size()) return {};
+    if (parts_.clock.MonotonicNanos() >= until_ns || fiber::Cancelled()) {
+      return Fail(ErrorCode::kBusy,
+                  "a mount has not flushed its changes yet; `kvctl volume show` lists the mounts");
+    }
+    if (!busy.empty()) fiber::SleepFor(kRoundPause);
+    asked = busy.empty() ? slots : busy;
+  }
+}
+
+uint64_t Checkpoints::NextRandom() {
+  return Random(parts_.seed + ++ids_).Next();
+}
+
+Status Checkpoints::Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                            const state::BeginCheckpoint& begin, int attempt, Ask check) const {
+  // The log of a single slot orders the checkpoint among all its writes.
+  if ((slots.size() > 1 || check != Ask::kStill) && !IsPlanted(Plant::kSnapshotNotStill)) {
+    TellAll(ground.keyspace, begin.id, std::min(kFirstHold * (1 << attempt), cluster::kHoldMax));
+  }
+  Status begun = TryBegin(ground, slots, begin, check);
+  TellAll(ground.keyspace, begin.id, std::chrono::milliseconds(0));
+  if (!begun) End(ground, slots, begin.id);
+  return begun;
 }
 
 Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                             const state::BeginCheckpoint& begin) const {
+                             const state::BeginCheckpoint& begin, Ask check) const {
   for (const auto& begun : InAll(slots, [&](SlotId slot) {
          return CommandOf(ground, slot, parts_.steps.WallNanos(), begin);
        })) {
     if (!begun) return Fail(begun.error());
   }
-  if (slots.size() == 1) return {};
-  for (const auto& still : InAll(slots, [&](SlotId slot) {
-         SlotStep step = AboutCheckpoint(ground.keyspace, begin.id, std::nullopt);
-         step.group = ground.GroupOf(slot);
-         return step;
-       })) {
+  if ((slots.size() == 1 && check == Ask::kStill) || IsPlanted(Plant::kSnapshotNotStill)) return {};
+  for (const auto& still :
+       InAll(slots, [&](SlotId slot) { return QuestionOf(ground, slot, check, begin.id); })) {
     if (!still) return Fail(still.error());
     if (still->succeeded) continue;
     return Fail(ErrorCode::kBusy,
@@ -103,9 +163,7 @@ Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<
 }
 
 Status Checkpoints::Renew(const TransactionGround& ground, SlotId slot, CheckpointId id) const {
-  SlotStep look = AboutCheckpoint(ground.keyspace, id, std::nullopt);
-  look.group = ground.GroupOf(slot);
-  RETURN_IF_ERROR(parts_.steps.DoOne(std::move(look)));
+  RETURN_IF_ERROR(parts_.steps.DoOne(QuestionOf(ground, slot, Ask::kStill, id)));
   TellAll(ground.keyspace, id, std::chrono::milliseconds(0));
   return {};
 }
@@ -129,7 +187,8 @@ Result<std::vector<CheckpointSummary>> Checkpoints::List(KeyspaceId keyspace,
   ASSIGN_OR_RETURN(const auto view, parts_.store.NewView());
   std::map<CheckpointId, state::Checkpoint> by_id;
   for (const SlotId slot : slots) {
-    ASSIGN_OR_RETURN(const auto all, state::ReadCheckpoints(*view, {slot, keyspace}));
+    ASSIGN_OR_RETURN(const auto all,
+                     state::ReadCheckpoints(*view, {slot, keyspace}, state::Pinned::kWithout));
     for (const state::Checkpoint& each : all) by_id.emplace(each.id, each);
   }
   std::vector<CheckpointSummary> list;
@@ -143,7 +202,7 @@ std::vector<CheckpointId> Checkpoints::FindLeft(const store::View& view,
                                                 SlotId slot, uint64_t ring_size) const {
   const state::Scope scope{slot, keyspace.id};
   std::vector<CheckpointId> left;
-  const auto all = state::ReadCheckpoints(view, scope);
+  const auto all = state::ReadCheckpoints(view, scope, state::Pinned::kWithout);
   if (!all) {
     LogWarn("checkpoints", "cannot read the checkpoints of slot {}: {}", scope.slot.value(),
             all.error().message);

@@ -14,6 +14,9 @@
 // not heard of) all is dropped, the writes go on, and it is tried anew, with more time. Only 3
 // decides; 1 is what makes it come out well.
 //
+// For a snapshot, the slots first recall their write leases, and step 3 also requires that there is
+// none. So no mount had buffered changes at that instant.
+//
 // A client renews its checkpoint, and the nodes note that in memory. The leader of a slot ends a
 // checkpoint there that has been idle for its limit, or whose client has lost its grant. A node
 // whose store is full ends one that keeps overwritten or deleted records, to free their space.
@@ -65,6 +68,9 @@ struct CheckpointSummary {
   std::chrono::nanoseconds idle{0};
 };
 
+cluster::SlotStep QuestionOf(const TransactionGround& ground, SlotId slot,
+                             cluster::CheckpointStep::Ask ask, state::CheckpointId id = {});
+
 // Whether a client may read a keyspace. Thread-safe.
 using HasGrant = std::function<bool(std::string_view client, std::string_view keyspace)>;
 
@@ -79,6 +85,7 @@ class Checkpoints {
     CheckpointUses& uses;
     uint64_t seed;       // random, of this life of the node
     HasGrant has_grant;  // empty: every client has
+    const Clock& clock;
   };
   explicit Checkpoints(Parts parts) : parts_(std::move(parts)) {}
 
@@ -87,6 +94,11 @@ class Checkpoints {
   Result<state::CheckpointId> Begin(const TransactionGround& ground,
                                     const std::vector<SlotId>& slots, std::chrono::seconds idle,
                                     state::CheckpointOwner owner);
+  // The checkpoint of a snapshot, which expires unless it is pinned (snapshots.h). kBusy also if a
+  // mount has not flushed by the monotonic time `until_ns`.
+  Result<state::CheckpointId> BeginSnapshot(const TransactionGround& ground,
+                                            const std::vector<SlotId>& slots, bool has_leases,
+                                            int64_t until_ns);
   // Somebody uses it. `slot`: any of the keyspace. kNotFound: it is over.
   Status Renew(const TransactionGround& ground, SlotId slot, state::CheckpointId id) const;
   // Slots whose leaders are not to be had end it by themselves, later.
@@ -101,6 +113,11 @@ class Checkpoints {
                                             const placement::KeyspaceInfo& keyspace, SlotId slot,
                                             uint64_t ring_size) const;
 
+  // Asks the leaders of all the slots, many at a time.
+  using StepOf = std::function<cluster::SlotStep(SlotId slot)>;
+  std::vector<Result<state::Applied>> InAll(const std::vector<SlotId>& slots,
+                                            const StepOf& step_of) const;
+
  private:
   static constexpr int kAttemptsMax = 6;
   static constexpr int kEndRoundsMax = 1000;
@@ -109,12 +126,15 @@ class Checkpoints {
   // The idle limit without a grant. A node may learn of a new grant after its first checkpoint.
   static constexpr std::chrono::seconds kIdleWithoutGrant{3};
 
+  using Ask = cluster::CheckpointStep::Ask;
+  uint64_t NextRandom();
+  // Steps 1 to 4. On error the checkpoint is ended.
+  Status Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                 const state::BeginCheckpoint& begin, int attempt, Ask check) const;
   Status TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                  const state::BeginCheckpoint& begin) const;
-  // Asks all of them, many at a time.
-  using StepOf = std::function<cluster::SlotStep(SlotId slot)>;
-  std::vector<Result<state::Applied>> InAll(const std::vector<SlotId>& slots,
-                                            const StepOf& step_of) const;
+                  const state::BeginCheckpoint& begin, Ask check) const;
+  Status RecallWriteLeases(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                           int64_t until_ns) const;
   // Tells all nodes that it is used, and for how long writes are to wait. Waits for the answers of
   // those that can be reached, if it is any time.
   void TellAll(KeyspaceId keyspace, state::CheckpointId id, std::chrono::milliseconds hold) const;

@@ -17,18 +17,18 @@ namespace metaring::server {
 // Thread-safe. `keyspace` outlives it.
 class LeaderReads final : public client::EncodedKv {
  public:
-  LeaderReads(const ReplicatedKv& keyspace, ReadMode mode) : keyspace_(keyspace), mode_(mode) {}
+  LeaderReads(const ReplicatedKv& keyspace, const ReadWay& way) : keyspace_(keyspace), way_(way) {}
 
-  Result<ReplicatedKv::MaybeRecord> Get(ByteView key) override { return keyspace_.Get(key, mode_); }
+  Result<ReplicatedKv::MaybeRecord> Get(ByteView key) override { return keyspace_.Get(key, way_); }
   Result<std::vector<ReplicatedKv::MaybeRecord>> MultiGet(std::span<const Bytes> keys) override {
-    return keyspace_.MultiGet(keys, mode_);
+    return keyspace_.MultiGet(keys, way_);
   }
   Result<state::ScanPage> Scan(const state::ScanRequest& request) override {
     if (!request.one_place || keyspace_.info().options.placement == placement::Placement::kKey) {
-      return keyspace_.Scan(request, std::nullopt, mode_);
+      return keyspace_.Scan(request, std::nullopt, way_);
     }
     ASSIGN_OR_RETURN(const SlotId slot, keyspace_.SlotOf(request.begin));
-    return keyspace_.Scan(request, std::vector{slot}, mode_);
+    return keyspace_.Scan(request, std::vector{slot}, way_);
   }
 
   Result<uint64_t> Put(ByteView /*key*/, state::Encoded /*value*/,
@@ -49,7 +49,7 @@ class LeaderReads final : public client::EncodedKv {
   }
 
   const ReplicatedKv& keyspace_;
-  const ReadMode mode_;
+  const ReadWay way_;
 };
 
 }  // namespace metaring::server

@@ -20,9 +20,12 @@ tl::unexpected<Error> FenceHasEnded() {
               "the write was not applied because its lease has expired or was evicted");
 }
 
+bool IsWriteAsk(const lease::Terms& ask) {
+  return ask.want.mode == lease::Mode::kWrite;
+}
+
 bool AsksForWriteLease(const lease::Claim& claim) {
-  return std::ranges::any_of(
-      claim.asks, [](const lease::Terms& ask) { return ask.want.mode == lease::Mode::kWrite; });
+  return std::ranges::any_of(claim.asks, IsWriteAsk);
 }
 
 std::chrono::nanoseconds PatienceOfCaller(std::chrono::milliseconds patience) {
@@ -78,6 +81,7 @@ LeaseVerdict LeaseGate::Try(const SharedLeaseSlot& slot, lease::Access& access,
   {
     const MutexLock lock(slot->mutex);
     const int64_t now_ns = tables_.parts().clock.MonotonicNanos();
+    if (now_ns < slot->write_leases_from_ns) std::erase_if(access.claim.asks, IsWriteAsk);
     verdict = slot->table.Check(access, now_ns);
     if (verdict == LeaseVerdict::kGo && !access.claim.asks.empty()) {
       access.claim.granted = slot->table.Grant(
@@ -182,6 +186,22 @@ Result<SharedLeaseSlot> LeaseGate::AwaitRead(GroupId group, KeyspaceId keyspace,
     claim->granted = AsksForWriteLease(*claim) ? LoggedGrant(pass) : pass.granted();
   }
   return pass.proof().slot;
+}
+
+Result<SharedLeaseSlot> LeaseGate::RecallWriteLeases(GroupId group, KeyspaceId keyspace,
+                                                     std::chrono::milliseconds patience,
+                                                     std::chrono::nanoseconds pause) {
+  ASSIGN_OR_RETURN(const SharedLeaseSlot slot, tables_.Await(group, keyspace));
+  const auto pause_for = [&](std::chrono::nanoseconds time) {
+    const MutexLock lock(slot->mutex);
+    slot->write_leases_from_ns = tables_.parts().clock.MonotonicNanos() + time.count();
+  };
+  pause_for(pause + kPatience);
+  const Result<LeasePass> pass =
+      Enter(group, keyspace, {.reads = {lease::Span::Range({}, {})}}, patience);
+  pause_for(pause);
+  if (!pass) return Fail(pass.error());
+  return pass->proof().slot;
 }
 
 SharedLeaseSlot LeaseGate::TryRead(GroupId group, KeyspaceId keyspace, ByteView key,

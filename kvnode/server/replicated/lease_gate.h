@@ -71,6 +71,11 @@ class LeaseGate {
   // `granted` is set.
   Result<SharedLeaseSlot> AwaitRead(GroupId group, KeyspaceId keyspace,
                                     std::vector<lease::Span> spans, lease::Claim* claim);
+  // For a snapshot: waits until the slot has no write lease, and grants none for `pause`. Errors as
+  // Enter.
+  Result<SharedLeaseSlot> RecallWriteLeases(GroupId group, KeyspaceId keyspace,
+                                            std::chrono::milliseconds patience,
+                                            std::chrono::nanoseconds pause);
   // Null: it would have to wait.
   SharedLeaseSlot TryRead(GroupId group, KeyspaceId keyspace, ByteView key, lease::Claim* claim);
   // After a read. kUnavailable: another leader may have granted a write lease in between.

@@ -51,6 +51,7 @@ struct LeaseSlot {
   Mutex mutex;
   fiber::CondVar changed;
   lease::Table table GUARDED_BY(mutex);
+  int64_t write_leases_from_ns GUARDED_BY(mutex) = INT64_MIN;  // a snapshot is being taken before
 };
 using SharedLeaseSlot = std::shared_ptr<LeaseSlot>;
 

@@ -496,11 +496,12 @@ Result<state::Applied> ReplicatedKv::Propose(SlotId slot, std::vector<Bytes> com
   // Only chunks come several at a time, and they replace nothing.
   const auto copies = parts_.copies.Estimate(ScopeOf(slot), commands.back(), use);
   const bool posted = parts_.loop.Post([&](strong::Engine& engine) {
-    if (const Status holds = proof.Check(engine, group); !holds) {
-      failed = holds.error();
+    Status admitted = proof.Check(engine, group);
+    if (admitted) admitted = parts_.copies.MakeRoom(engine, group, copies);
+    if (!admitted) {
+      failed = admitted.error();
       return ended.Post();
     }
-    parts_.copies.MakeRoom(engine, group, copies);
     for (Bytes& command : commands) {
       engine.Propose(group, std::move(command), use, [&](Result<state::Applied> reply) {
         if (!reply && !failed) failed = reply.error();
@@ -536,7 +537,15 @@ Status ReplicatedKv::RenewCheckpoint(state::CheckpointId id) const {
   return parts_.checkpoints.Renew(ground(), slot, id);
 }
 
+Result<Snapshots> ReplicatedKv::snapshots() const {
+  return Snapshots::Of({parts_.steps, parts_.reads, parts_.checkpoints, parts_.clock()},
+                       *parts_.map.Get(), info_);
+}
+
 Status ReplicatedKv::EndCheckpoint(state::CheckpointId id) const {
+  if (state::IsSnapshot(id)) {
+    return Fail(ErrorCode::kInvalidArgument, "this checkpoint is a snapshot; use snapshot_delete");
+  }
   ASSIGN_OR_RETURN(std::vector<SlotId> slots, AllSlots());
   parts_.checkpoints.End(ground(), std::move(slots), id);
   return {};

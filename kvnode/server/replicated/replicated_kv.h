@@ -82,6 +82,7 @@ class ReplicatedKv {
   Result<std::vector<CheckpointSummary>> ListCheckpoints() const;
   Status RenewCheckpoint(state::CheckpointId id) const;
   Status EndCheckpoint(state::CheckpointId id) const;
+  Result<Snapshots> snapshots() const;
 
  private:
   ReplicatedKv(ReplicatedParts& parts, client::KeyspaceInfo info, std::optional<SlotId> only_slot);

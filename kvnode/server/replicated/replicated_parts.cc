@@ -23,13 +23,16 @@ ReplicatedParts::ReplicatedParts(const World& world)
       steps({world.self, world.loop, world.map, reads, world.fibers, world.clock, world.send, gate,
              checkpoint_uses, leases, copies}),
       transactions({steps, world.fibers, world.clock, world.seed}),
-      checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed, world.has_grant}),
+      checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed, world.has_grant,
+                   world.clock}),
       change_lists({world.loop, world.store, world.map, reads, steps, world.fibers, world.clock,
                     world.change_lists, world.seed}),
       leftovers({world.self, world.loop, world.store, world.map, world.clock, world.fibers, steps,
                  transactions, checkpoints}),
       expirer({world.loop, world.store, world.map, reads, steps, transactions, world.fibers,
                world.clock}),
+      snapshot_jobs(
+          {{steps, reads, checkpoints, world.clock}, world.map, world.store, world.fibers}),
       clock_(world.clock) {}
 
 void ReplicatedParts::CloseTransactions() {
@@ -47,6 +50,7 @@ void ReplicatedParts::Tend() {
   transactions.FlushForgotten();
   leftovers.Look();
   change_lists.Sweep();
+  snapshot_jobs.Tend();
 }
 
 }  // namespace metaring::server

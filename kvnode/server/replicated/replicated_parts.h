@@ -15,6 +15,7 @@
 #include "kvnode/server/replicated/copy_budget.h"
 #include "kvnode/server/replicated/expirer.h"
 #include "kvnode/server/replicated/leftovers.h"
+#include "kvnode/server/replicated/snapshot_jobs.h"
 #include "kvnode/server/replicated/staging_gate.h"
 
 namespace metaring::server {
@@ -42,6 +43,7 @@ class ReplicatedParts {
   void Tend() EXCLUDES(tend_mutex_);
   // Transactions over several slots begin no more steps; others settle what is left of them.
   void CloseTransactions() EXCLUDES(tend_mutex_);
+  const Clock& clock() const { return clock_; }
 
   EngineQueue& loop;
   const store::Store& store;
@@ -61,6 +63,7 @@ class ReplicatedParts {
   ChangeLists change_lists;
   LeftoverSweep leftovers;
   Expirer expirer;
+  SnapshotJobs snapshot_jobs;
 
  private:
   const Clock& clock_;

@@ -41,7 +41,9 @@ template <typename T, typename Body>
 Result<SeenValue<T>> SettledReads::ReadCheckpoint(std::span<const GroupId> groups,
                                                   const Body& body) const {
   auto here = reads_.Read<SeenValue<T>>(groups, ReadMode::kStale, body);
-  if (here || here.error().code != ErrorCode::kNotFound) return here;
+  if (here) return here;
+  const ErrorCode code = here.error().code;
+  if (code != ErrorCode::kNotFound && code != ErrorCode::kTrimmed) return here;
   return reads_.Read<SeenValue<T>>(groups, ReadMode::kReadIndex, body);
 }
 
@@ -107,9 +109,15 @@ Result<bool> SettledReads::SettleDecided(KeyspaceId keyspace,
 std::optional<Result<MaybeRecord>> SettledReads::TryGet(
     strong::ClassId replica_class, state::Scope scope, ByteView key, const ReadWay& way,
     const std::optional<strong::ReadTicket>& ticket) const {
-  if (way.at) return std::nullopt;
   const ReadMode mode = way.mode;
   const GroupId group = reads_.Owner(strong::GroupOf(replica_class, scope.slot), scope.keyspace);
+  if (way.at) {
+    auto record = reads_.Try<MaybeRecord>(group, ReadMode::kStale, [&](const store::View& view) {
+      return state::Read(view, scope, key, way.at);
+    });
+    if (record && (!*record || reads_.Owner(group, scope.keyspace) != group)) record.reset();
+    return record;
+  }
   if (ticket && ticket->group != group) return std::nullopt;  // split since the ticket was issued
   const strong::Standing standing = reads_.StandingOf(group);
   const bool quiet =

@@ -11,6 +11,7 @@
 #include "kvnode/server/replicated/copy_budget.h"
 #include "kvnode/server/replicated/settled_reads.h"
 #include "kvnode/state/read.h"
+#include "kvnode/state/snapshot_list.h"
 
 namespace metaring::server {
 
@@ -42,6 +43,29 @@ Error OfStep(Error error) {
   // Who leads this group is of no use to whoever has asked for something else.
   error.ask.clear();
   return error;
+}
+
+Result<Applied> AnswerFrom(const store::View& view, state::Scope scope,
+                           const cluster::CheckpointStep& step) {
+  using Ask = cluster::CheckpointStep::Ask;
+  Applied answer;
+  if (step.ask != Ask::kList && step.ask != Ask::kHeld) {
+    ASSIGN_OR_RETURN(answer.succeeded, IsStill(view, scope, step.id));
+    return answer;
+  }
+  Bytes& value = answer.reads.emplace_back(state::Record())->value;
+  if (step.ask == Ask::kList) {
+    ASSIGN_OR_RETURN(const state::SnapshotList list, ReadSnapshotList(view, scope));
+    value = EncodeSnapshotList(list);
+    return answer;
+  }
+  ASSIGN_OR_RETURN(const auto all, ReadCheckpoints(view, scope));
+  for (const state::Checkpoint& each : all) {
+    if (!each.pinned) continue;
+    AppendLittleU64(value, each.id.value());
+    AppendVarint(value, each.kept_bytes);
+  }
+  return answer;
 }
 
 }  // namespace
@@ -217,7 +241,9 @@ void SlotSteps::Propose(const SharedStep& step, Done done, LeaseProof proof) con
     if (const Status holds = proof.Check(engine, group); !holds) {
       return (*shared)(Fail(holds.error()));
     }
-    parts_.copies.MakeRoom(engine, group, copies);
+    if (const Status fits = parts_.copies.MakeRoom(engine, group, copies); !fits) {
+      return (*shared)(Fail(fits.error()));
+    }
     engine.Propose(group, Bytes(step->command), use, [this, step, shared](Result<Applied> answer) {
       if (!answer && answer.error().code == ErrorCode::kUnavailable) {
         return (*shared)(Fail(parts_.reads.Elsewhere(OwnerOf(*step))));
@@ -284,12 +310,23 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
   }
   const state::Scope scope{strong::SlotOf(step.group), step.keyspace};
   const GroupId group = OwnerOf(step);
-  const Result<bool> still =
-      parts_.reads.Read<bool>(std::span(&group, 1), ReadMode::kReadIndex,
-                              [&](const store::View& view) { return IsStill(view, scope, id); });
+  using Ask = cluster::CheckpointStep::Ask;
+  if (step.checkpoint->ask == Ask::kRecall) {
+    RETURN_IF_ERROR(parts_.leases.RecallWriteLeases(group, step.keyspace, kStepLeasePatience,
+                                                    cluster::kHoldMax));
+    return answer;
+  }
+  // The leases come first: a holder that has returned its lease since has made the slot change.
+  SharedLeaseSlot leases;
+  if (step.checkpoint->ask == Ask::kFlushed) {
+    ASSIGN_OR_RETURN(leases, parts_.leases.RecallWriteLeases(group, step.keyspace, {}, {}));
+  }
+  Result<Applied> read = parts_.reads.Read<Applied>(
+      std::span(&group, 1), ReadMode::kReadIndex,
+      [&](const store::View& view) { return AnswerFrom(view, scope, *step.checkpoint); });
   RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), step.keyspace));
-  ASSIGN_OR_RETURN(answer.succeeded, still);
-  return answer;
+  if (leases != nullptr) RETURN_IF_ERROR(parts_.leases.Confirm(*leases));
+  return read;
 }
 
 void SlotSteps::Tell(NodeId node, const SharedStep& step, Done done) const {

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/api/snapshot_service.h"
+
+#include <fmt/format.h>
+
+#include <Snapshots.tcc>
+#include <algorithm>
+#include <kv_types.tcc>
+#include <snapshot_types.tcc>
+
+#include "kvnode/base/logging.h"
+
+namespace metaring::server {
+namespace {
+
+wire::Snapshot SnapshotToWire(const state::ListedSnapshot& from) {
+  wire::Snapshot to;
+  to.__set_name(from.name);
+  to.__set_checkpoint(static_cast<int64_t>(from.id.value()));
+  to.__set_created_ms(from.created_ms);
+  to.__set_scheduled(from.scheduled);
+  return to;
+}
+
+Result<wire::SnapshotCreateReply> CreateSnapshot(const Exchange& exchange,
+                                                 wire::SnapshotCreateRequest& request) {
+  ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
+  state::ListedSnapshot wanted;
+  wanted.name = request.name;
+  wanted.token = static_cast<uint64_t>(request.token);
+  // The client repeats the request after BUSY, and a node that shuts down waits for it.
+  const auto patience = std::min<std::chrono::nanoseconds>(
+      (exchange.call.deadline() - std::chrono::steady_clock::now()) / 2, std::chrono::seconds(10));
+  ASSIGN_OR_RETURN(const state::ListedSnapshot created, snapshots.Create(wanted, patience));
+  wire::SnapshotCreateReply reply;
+  reply.__set_snapshot(SnapshotToWire(created));
+  return reply;
+}
+
+Result<wire::SnapshotDeleteReply> DeleteSnapshot(const Exchange& exchange,
+                                                 wire::SnapshotDeleteRequest& request) {
+  const state::CheckpointId id(static_cast<uint64_t>(request.checkpoint));
+  if (!state::IsSnapshot(id)) {
+    return Fail(ErrorCode::kInvalidArgument, "checkpoint: must be one that snapshot_list returns");
+  }
+  ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
+  ASSIGN_OR_RETURN(const state::SnapshotList list, snapshots.List());
+  const state::ListedSnapshot* const listed = list.Find(id);
+  if (listed == nullptr) return wire::SnapshotDeleteReply();
+  LogInfo("snapshots", "\"{}\" deletes snapshot \"{}\" of \"{}\"", exchange.call.peer().name,
+          listed->name, exchange.keyspace->info().name);
+  RETURN_IF_ERROR(snapshots.Delete(id));
+  return wire::SnapshotDeleteReply();
+}
+
+Result<wire::SnapshotListReply> ListSnapshots(const Exchange& exchange,
+                                              wire::SnapshotListRequest& request) {
+  using enum state::ListedSnapshot::Phase;
+  ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
+  SnapshotSurvey survey;
+  if (request.with_usage) {
+    ASSIGN_OR_RETURN(survey, snapshots.Survey());
+  } else {
+    ASSIGN_OR_RETURN(survey.list, snapshots.List(exchange.read_mode));
+  }
+  wire::SnapshotListReply reply;
+  reply.__isset.snapshots = true;
+  reply.__set_deleting(static_cast<int32_t>(survey.list.Count(kErasing)));
+  for (const state::ListedSnapshot& each : survey.list.snapshots) {
+    if (each.phase != kReady) continue;
+    wire::Snapshot& snapshot = reply.snapshots.emplace_back(SnapshotToWire(each));
+    if (!request.with_usage) continue;
+    snapshot.__set_bytes_held(static_cast<int64_t>(survey.usage[each.id].bytes_held));
+    snapshot.__set_slots_lost(static_cast<int32_t>(survey.usage[each.id].slots_lost));
+  }
+  const state::SnapshotSchedule& schedule = survey.list.schedule;
+  if (schedule.every_ms == 0) return reply;
+  reply.__isset.schedule = true;
+  reply.schedule.__set_every_ms(schedule.every_ms);
+  reply.schedule.__set_keep(static_cast<int32_t>(schedule.keep));
+  const std::string failure = schedule.ProblemAt(snapshots.NowMs());
+  if (!failure.empty()) reply.schedule.__set_failure(failure);
+  return reply;
+}
+
+Result<wire::SnapshotScheduleReply> ScheduleSnapshots(const Exchange& exchange,
+                                                      wire::SnapshotScheduleRequest& request) {
+  if (!request.__isset.every_ms) return Fail(ErrorCode::kInvalidArgument, "every_ms: missing");
+  ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
+  RETURN_IF_ERROR(snapshots.SetSchedule(request.every_ms, request.keep));
+  return wire::SnapshotScheduleReply();
+}
+
+}  // namespace
+
+void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher) {
+  front.Add<Rpc::kSnapshotCreate>(dispatcher, Runs::kOnFiber, CreateSnapshot);
+  front.Add<Rpc::kSnapshotDelete>(dispatcher, Runs::kOnFiber, DeleteSnapshot);
+  front.Add<Rpc::kSnapshotList>(dispatcher, Runs::kOnFiber, ListSnapshots);
+  front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ScheduleSnapshots);
+}
+
+Status CheckHasNoSnapshots(const ReplicatedKv& keyspace) {
+  constexpr std::chrono::seconds kFailoverMax{3};
+  if (keyspace.info().options.IsEventual()) return {};
+  const Result<Snapshots> snapshots = keyspace.snapshots();
+  if (!snapshots) return {};
+  const auto end = std::chrono::steady_clock::now() + kFailoverMax;
+  Result<state::SnapshotList> list = snapshots->List();
+  while (!list && std::chrono::steady_clock::now() < end) {
+    fiber::SleepFor(kUnavailableRetryAfter);
+    list = snapshots->List();
+  }
+  if (!list || list->Count(state::ListedSnapshot::Phase::kReady) == 0) return {};
+  return Fail(
+      ErrorCode::kConflict,
+      fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot delete {0} "
+                  "--all`",
+                  keyspace.info().name));
+}
+
+}  // namespace metaring::server

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The methods of thrift/snapshot.thrift.
+#ifndef METARING_KVNODE_SERVER_API_SNAPSHOT_SERVICE_H_
+#define METARING_KVNODE_SERVER_API_SNAPSHOT_SERVICE_H_
+
+#include "kvnode/server/api/front.h"
+
+namespace metaring::server {
+
+void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher);
+
+// kConflict if dropping the keyspace would delete snapshots. One whose list of snapshots has had no
+// leader for some seconds passes, because an operator must be able to drop a broken keyspace.
+Status CheckHasNoSnapshots(const ReplicatedKv& keyspace);
+
+}  // namespace metaring::server
+
+#endif  // METARING_KVNODE_SERVER_API_SNAPSHOT_SERVICE_H_
