@@ -28,11 +28,12 @@ add_custom_command(
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/history.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/files.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/records.thrift
+  COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/snapshot.thrift
   COMMAND ${THRIFT_COMPILER} --gen py -out ${gen} ${thrift}/watch.thrift
   COMMAND ${CMAKE_COMMAND} -E copy_directory ${gen}/metaring/wire ${package}/wire
   COMMAND ${CMAKE_COMMAND} -E touch ${stamp}
   DEPENDS ${thrift}/kv.thrift ${thrift}/files.thrift ${thrift}/records.thrift
-          ${thrift}/history.thrift ${thrift}/watch.thrift
+          ${thrift}/history.thrift ${thrift}/snapshot.thrift ${thrift}/watch.thrift
   VERBATIM)
 set(copies)
 foreach(source ${sources})

@@ -14,7 +14,8 @@ from setuptools.command.build_py import build_py
 from setuptools.command.sdist import sdist
 
 HERE = pathlib.Path(__file__).resolve().parent
-IDL_FILES = ('kv.thrift', 'history.thrift', 'files.thrift', 'records.thrift', 'watch.thrift')
+IDL_FILES = ('kv.thrift', 'history.thrift', 'files.thrift', 'records.thrift', 'snapshot.thrift',
+             'watch.thrift')
 
 
 def put_wire(package: pathlib.Path) -> None:

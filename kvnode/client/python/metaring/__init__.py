@@ -21,6 +21,7 @@ from .keyspace import Item
 from .node_list import Endpoint
 from .session import Session
 from .siblings import Siblings, SiblingsConflict
+from .snapshots import SnapshotInfo, SnapshotSchedule
 from .transaction import Record, Transaction, TransactReply, decode_i64, encode_i64
 from .volume import DirectoryEntry, Volume
 from .volume_search import Match, Usage
@@ -41,6 +42,7 @@ __all__ = [
     'Event', 'Watcher',
     'Consistency', 'Resolution', 'Session', 'Siblings', 'SiblingsConflict',
     'Match', 'Usage',
+    'SnapshotInfo', 'SnapshotSchedule',
     'Trimmed',
     'Version',
     'decode_i64', 'encode_i64', 'load_config',

@@ -35,6 +35,8 @@ from .scan_pages import Scan
 from .session import Session
 from .siblings import Merge
 from .slot_reads import SlotReads, bound_target, multi_get, scan_page, scan_request
+from .snapshot_keyspace import SnapshotKeyspace
+from .snapshots import ClientSnapshots
 from .transaction import Duration, Text, Transaction, TransactReply, to_millis
 from .volume import Volume
 from .volume_format import format_transaction
@@ -47,7 +49,7 @@ VERSION = '0.2.0'
 _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
 
 
-class Client:
+class Client(ClientSnapshots):
     """Thread-safe: each call in flight has a connection of its own, of a pool. A forked child may
     go on using it, and gets connections of its own. Connects when something is asked.
 
@@ -142,9 +144,16 @@ class Client:
     # --- one keyspace ---
 
     def keyspace(self, name: str, *, consistency: Level = None, session: Session | None = None,
-                 merge: Merge | None = None) -> Keyspace:
-        """The operations on it, without naming it each time. The options apply only to an eventual
-        keyspace: the default level, a session, and a function that merges siblings."""
+                 merge: Merge | None = None, snapshot: str | None = None) -> Keyspace:
+        """The operations on it, without naming it each time. Three options apply only to an
+        eventual keyspace: the default level, a session, and a function that merges siblings.
+
+        With `snapshot`, it is the keyspace as it was; NotFound if there is no such snapshot. Writes
+        are then ReadOnly, and reads are Trimmed after the snapshot was deleted."""
+        if snapshot is not None:
+            if (consistency, session, merge) != (None, None, None):
+                raise InvalidArgument('consistency, session and merge do not apply to a snapshot')
+            return SnapshotKeyspace(self, name, self.snapshot_get(name, snapshot))
         if consistency is None and session is None and merge is None:
             return Keyspace(self, name, options=self._eventual_options)
         return Keyspace(self, name, eventual_only=True,
@@ -201,9 +210,11 @@ class Client:
         """If every compare holds all is done, else nothing is and the reads are."""
         return self.keyspace(keyspace).transact(transaction, timeout=timeout)
 
-    def volume(self, name: str) -> Volume:
-        """The files of a volume, by path."""
-        return Volume(self.keyspace(name))
+    def volume(self, name: str, *, snapshot: str | None = None) -> Volume:
+        """The files of a volume, by path. `snapshot` is as in `keyspace`."""
+        if snapshot is None:  # a subclass may override `keyspace` without that option
+            return Volume(self.keyspace(name))
+        return Volume(self.keyspace(name, snapshot=snapshot))
 
     def create_volume(self, name: str, *, block_size: int = 64 << 10, small_limit: int = 4 << 10,
                       max_bytes: int = 0, max_inodes: int = 0, catalog: bool = False,

@@ -30,6 +30,7 @@ from .retry import AttemptFailed
 from .wire.files import Files
 from .wire.history import Versions
 from .wire.kv import Kv, constants, ttypes
+from .wire.snapshot import Snapshots
 from .wire.watch import Watches
 
 CONNECT_SECONDS_MAX = 5.0  # with handshake and greeting
@@ -307,6 +308,8 @@ def _service_of(method: str) -> Any:
         return Versions
     if method == 'watch':
         return Watches
+    if method.startswith('snapshot_'):
+        return Snapshots
     return Files if method.startswith('file_') else Kv
 
 

@@ -237,7 +237,7 @@ class Internal(Error):
 
 
 class Trimmed(Error):
-    """The version or cursor that was asked for is no longer retained."""
+    """The version, cursor or snapshot that was asked for is no longer retained."""
 
     code = ErrorCode.TRIMMED
 

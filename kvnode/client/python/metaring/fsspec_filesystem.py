@@ -30,6 +30,7 @@ from .fsspec_copy import (Targets, copy_pairs, download_to, exact_pairs, link_lo
 from .fsspec_mapper import register_mapper
 from .fsspec_move import COPY_BYTES, Mover, temporary_beside
 from .fsspec_move_plan import MovePlanner, Name
+from .fsspec_snapshot import FreshSnapshots, SnapshotVolumes
 from .volume import Volume
 from .volume_calls import encoded
 from .volume_errors import about_path
@@ -43,19 +44,22 @@ _NO_DIRECTORY = (NotFound, NotDirectory, TooManyLinks)
 _LOCAL = LocalFileSystem()
 
 
-class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
+class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type: ignore[misc]
     """Paths are VOLUME/path. Nothing is cached between calls, except in open files."""
 
     protocol = 'metaring'
     root_marker = ''
+    snapshot_volumes: SnapshotVolumes | None = None  # None: it reads the live volumes
 
-    def __init__(self, auto_mkdir: bool = False, client: Client | None = None,
-                 **options: Any) -> None:
+    def __init__(self, auto_mkdir: bool = False, client: Client | None = None, *,
+                 snapshot: str | None = None, **options: Any) -> None:
         """`auto_mkdir` creates missing parents for new files. Without `client`, one is created from
-        the other options."""
+        the other options. With `snapshot`, it reads each volume at the snapshot of that name."""
         super().__init__(**options)
         for name in ('use_listings_cache', 'listings_expiry_time', 'max_paths'):
             options.pop(name, None)
+        if snapshot is not None:
+            self.snapshot_volumes = SnapshotVolumes(snapshot)
         self.auto_mkdir = auto_mkdir
         self.client = client or Client(**options)
         self._was_given_client = client is not None
@@ -63,16 +67,21 @@ class MetaringFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def __reduce__(self) -> Any:
         """A given client is pickled as its options, so that fsspec's instance cache finds the
         filesystem again in the receiving process."""
+        state = self.snapshot_volumes and {'snapshot_volumes': self.snapshot_volumes}
         if not self._was_given_client:
-            return super().__reduce__()
-        options = {'auto_mkdir': self.auto_mkdir, **self.client.connection_options()}
-        return make_instance, (type(self), (), options)
+            return *super().__reduce__(), state
+        options = self.client.connection_options() | {'auto_mkdir': self.auto_mkdir}
+        if self.snapshot_volumes is not None:
+            options['snapshot'] = self.snapshot_volumes.snapshot
+        return make_instance, (type(self), (), options), state
 
     def locate(self, path: str) -> tuple[Volume, str]:
         """The volume that a path names, and the path inside it."""
         name, _, rest = self._strip_protocol(path).lstrip('/').partition('/')
         if not name:
             raise InvalidArgument(f'{path!r} names no volume; use metaring://VOLUME/path')
+        if self.snapshot_volumes is not None:
+            return self.snapshot_volumes.volume(self.client, name), '/' + rest
         return self.client.volume(name), '/' + rest
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:

@@ -136,8 +136,7 @@ class Keyspace:
               previous_values: bool = False) -> Watcher:
         """The changes of the keys that start with `prefix`: those after `cursor`, or else those
         after this call, so a scan that follows leaves no gap. Strong keyspaces only."""
-        if self._checkpoint is not None:
-            raise InvalidArgument('a checkpoint never changes; watch its keyspace')
+        self.check_watchable()
         wanted = WatchFilter(prefixes=[to_bytes(prefix, 'prefix')],
                              value_bytes_max=-1 if keys_only else None,
                              previous_values=previous_values)
@@ -229,6 +228,16 @@ class Keyspace:
         request = ttypes.CheckpointRenewRequest(target=self._target(True))
         self._read('checkpoint_renew', request, timeout, b'')
 
+    def check_writable(self) -> None:
+        """Internal: ReadOnly unless this is the live keyspace."""
+        if self._checkpoint is not None:
+            raise ReadOnly('a checkpoint is read-only')
+
+    def check_watchable(self) -> None:
+        """Internal: raises unless this is the live keyspace."""
+        if self._checkpoint is not None:
+            raise InvalidArgument('a checkpoint never changes; watch its keyspace')
+
     def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
         """Internal: a request of Volume. This adds its target, and the request id of an update."""
         reads = repeatable is Repeatable.ALWAYS
@@ -238,6 +247,7 @@ class Keyspace:
             return self._caller.call_long_poll(method, request)
         if reads:
             return self._caller.call_file_service(method, request, repeatable)
+        self.check_writable()
         with self._caller.request_ids.one() as request.request_id:
             return self._caller.call_file_service(method, request, repeatable)
 
@@ -267,6 +277,7 @@ class Keyspace:
         return self._caller.call_by_key(method, request, Repeatable.ALWAYS, timeout, key)
 
     def _write(self, method: str, request: Any, timeout: float | None, key: bytes) -> Any:
+        self.check_writable()
         with self._caller.request_ids.one() as request.request_id:
             try:
                 return self._caller.call_by_key(method, request, Repeatable.UNDER_ONE_ID, timeout,
@@ -278,8 +289,7 @@ class Keyspace:
     def _write_many(self, method: str, writes: Iterable[Write], timeout: float | None
                     ) -> Iterator[list[Write]]:
         """Yields each batch when it is done."""
-        if self._checkpoint is not None:
-            raise ReadOnly('a checkpoint is read-only')
+        self.check_writable()
         if not isinstance(self.name, str):
             raise InvalidArgument(f'keyspace must be a str, not {type(self.name).__name__}')
         writer = self._caller.bulk_writer(self._target(), method, timeout)

@@ -51,6 +51,7 @@ class Volume(VolumeSearch):
 
     def __init__(self, keyspace: Keyspace, writer: object = None) -> None:
         """Use Client.volume. `writer` is deprecated and ignored."""
+        self._keyspace = keyspace
         self._calls = VolumeCalls(keyspace)
 
     @property
@@ -171,6 +172,7 @@ class Volume(VolumeSearch):
     def rmtree(self, path: Path, missing_ok: bool = False) -> None:
         """Removes a directory with everything in it, and follows no symbolic link. As with
         shutil.rmtree, the path must not be a file or a link."""
+        self._keyspace.check_writable()
         top = encoded(path).rstrip(b'/') or encoded(path)
         if top and posixpath.basename(top) in (b'', b'.', b'..'):
             raise about_path(InvalidArgument('the path does not end in a name'), top)
@@ -297,6 +299,8 @@ class Volume(VolumeSearch):
             raise InvalidArgument(f'invalid mode {mode!r}')
         if buffering == 0 and 'b' not in mode:
             raise InvalidArgument('a text file cannot be unbuffered')
+        if access != 'r':
+            self._keyspace.check_writable()
         file: Any = VolumeFile(self._calls, encoded(path), access)
         if buffering != 0:
             kind: Any = io.BufferedReader if access == 'r' else io.BufferedWriter
@@ -320,6 +324,7 @@ class Volume(VolumeSearch):
 
         An entry that cannot be imported is counted in `errors` and passed to `on_error` with its
         local path, or else logged. An exception of a callback stops the import."""
+        self._keyspace.check_writable()
         source = os.fsencode(local_dir)
         os.scandir(source).close()
         patterns = [exclude] if isinstance(exclude, (str, bytes)) else exclude
@@ -332,6 +337,7 @@ class Volume(VolumeSearch):
 
     def watch(self, path: Path = '/', cursor: str | None = None) -> DirectoryWatcher:
         """The changes below a directory: those after `cursor`, or after this call."""
+        self._keyspace.check_watchable()
         return DirectoryWatcher(self._calls, encoded(path), cursor)
 
     # --- xattrs ---

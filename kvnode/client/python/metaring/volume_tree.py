@@ -7,7 +7,7 @@ import posixpath
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from .errors import Error, Internal, NotFound, Stale, error_of
+from .errors import Error, Internal, NotFound, Stale, Trimmed, error_of
 from .parallel import run_parts
 from .volume_calls import VolumeCalls
 from .volume_errors import about_path
@@ -151,4 +151,6 @@ def _stat_or_error(result: Any, path: bytes) -> Stat | Error:
         return stat_of(result.stat or ttypes.FileStat())
     error = error_of(result.error.code, result.error.message)
     error.errno = result.error.error_number
+    if isinstance(error, Trimmed):  # it concerns the snapshot, not this path
+        raise error
     return about_path(error, path)
