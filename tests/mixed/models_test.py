@@ -11,6 +11,7 @@ from outcome import MEMORY_SECONDS, Outcome, Span, Violation, Write
 from register_model import RegisterModel
 from replay_model import Event, ReplayModel
 from sibling_model import SiblingModel
+from snapshot_model import SnapshotModel
 from tree_model import Change, TreeModel, applied
 from version_model import Entry, VersionModel
 
@@ -27,6 +28,32 @@ def write(value: bytes | None, call: float, outcome: Outcome = DONE) -> Write:
 class ModelTest(unittest.TestCase):
     def assert_finds(self, text: str, violation: Violation | None) -> None:
         self.assertIn(text, violation.summary if violation else 'no violation')
+
+
+class Snapshot(ModelTest):
+    def setUp(self) -> None:
+        self.model = SnapshotModel({'a': None, 'b': None})
+        self.model.begin('a', write(b'1', 0))
+        self.model.begin('b', write(b'2', 2))
+        self.model.begin('a', write(None, 4))
+
+    def test_any_instant_of_the_creation_is_right(self) -> None:
+        for seen in {}, {'a': b'1'}, {'a': b'1', 'b': b'2'}, {'b': b'2'}:
+            self.assertIsNone(self.model.check(seen, Span(0, 5)))
+
+    def test_two_instants_are_wrong(self) -> None:
+        self.assert_finds('one instant', self.model.check({'b': b'2'}, Span(0, 3)))
+
+    def test_lost_later_and_stray_values_are_wrong(self) -> None:
+        for seen in {}, {'a': b'1', 'b': b'2'}, {'a': b'1', 'c': b'1'}:
+            self.assert_finds('not current', self.model.check(seen, Span(1.2, 1.8)))
+
+    def test_an_unknown_write_may_appear_late_but_a_refused_one_never(self) -> None:
+        for each in write(b'3', 6, UNKNOWN), write(b'4', 8), write(b'5', 10, REFUSED):
+            self.model.begin('b', each)
+        self.assertIsNone(self.model.check({'b': b'3'}, LATER))
+        self.assertIsNone(self.model.check({'b': b'4'}, LATER))
+        self.assert_finds('not current', self.model.check({'b': b'5'}, LATER))
 
 
 class Register(ModelTest):

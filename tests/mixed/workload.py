@@ -18,11 +18,14 @@ from eventual_clients import LWW, SIBLINGS, eventual_clients
 from faults import BALLAST
 from file_access import Access, ApiAccess
 from history_client import KEEP_VERSIONS, VERSIONS, HistoryClient
+from increment_client import IncrementClient
 from large_file_client import LargeFileClient
 from log_client import LogClient
 from mount_access import MountAccess
 from rig import VOLUME, Rig
 from shared_client import SharedClient, SharedFiles
+from snapshot_client import SnapshotClient
+from snapshot_writers import SNAPSHOTTED, Files, FileWriter, Keys, KeyWriter
 from strong_clients import STRONG, strong_clients
 from tree_client import TreeClient
 from watch_clients import KvctlWatchClient, PythonWatchClient
@@ -37,7 +40,7 @@ def run(directory: pathlib.Path, cleanup: contextlib.ExitStack, board: Board, se
     rig = Rig(directory, cleanup)
     _create_keyspaces(rig)
     setting = Setting(board, rig.addresses, seed)
-    groups = [_file_clients(rig, setting), _key_clients(setting)]
+    groups = [_file_clients(rig, setting), _key_clients(setting), _snapshot_clients(rig, setting)]
     clients = [client for group in groups for client in group]
     processes = []
     for group in groups:
@@ -67,6 +70,7 @@ def _create_keyspaces(rig: Rig) -> None:
         client.keyspace_create(STRONG)
         client.keyspace_create(VERSIONS, keep_versions=KEEP_VERSIONS)
         client.keyspace_create(BALLAST)
+        client.keyspace_create(SNAPSHOTTED)
         client.keyspace_create(LWW, mode='eventual', keep_versions=KEEP_VERSIONS)
         client.keyspace_create(SIBLINGS, mode='eventual', conflict='siblings')
     rig.kvctl('cluster', 'wait')
@@ -82,6 +86,7 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
     with rig.addresses.client() as client:
         volume = client.volume(VOLUME)
         shared.create(volume)
+        snapshotted = Files(volume, mounts[1::2])
         for access in accesses:
             for top in 'private', 'logs', 'attributes', 'large':
                 volume.makedirs(f'/{top}/{access.name}')
@@ -90,6 +95,8 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
             *(SharedClient(setting, access, shared) for access in accesses),
             *(AttributeClient(setting, access, accesses) for access in [accesses[0], *mounts[::2]]),
             *(LargeFileClient(setting, mount, mounts) for mount in mounts[1::2]),
+            *(FileWriter(setting, mount, snapshotted) for mount in mounts[1::2]),
+            SnapshotClient(setting, snapshotted, every_seconds=5),
             *(LogClient(setting, mount, number, number == 0, accesses)
               for mount in mounts[::2] for number in range(4))]
 
@@ -98,6 +105,14 @@ def _key_clients(setting: Setting) -> list[Client]:
     return [*strong_clients(setting), *eventual_clients(setting), HistoryClient(setting),
             PythonWatchClient(setting, STRONG), PythonWatchClient(setting, VERSIONS),
             KvctlWatchClient(setting, STRONG)]
+
+
+def _snapshot_clients(rig: Rig, setting: Setting) -> list[Client]:
+    """Those that use no mount."""
+    keys = Keys()
+    return [KeyWriter(setting, keys), SnapshotClient(setting, keys, every_seconds=2),
+            IncrementClient(setting, STRONG, rig.directory, every_seconds=5),
+            IncrementClient(setting, VOLUME, rig.directory, every_seconds=15)]
 
 
 def _summary(clients: list[Client], conductor: Conductor, kinds: Sequence[str]) -> str:
