@@ -42,6 +42,7 @@ metaring_library(metaring_ctl_doctor
           observe/doctor.cc observe/local_mounts.cc observe/rates.cc observe/redactor.cc
           observe/ring_finding.cc
           observe/tar_file.cc observe/terminal.cc observe/top.cc observe/top_screen.cc
+          observe/ask_snapshots.cc
   DEPS metaring_ctl_store metaring_rpc CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)
 metaring_library(metaring_ctl_cert
   SOURCES security/cert.cc

@@ -13,6 +13,7 @@
 #include "kvnode/base/clock.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/observe/ask_snapshots.h"
 #include "kvnode/ctl/observe/ring_finding.h"
 #include "kvnode/findings/cluster_findings.h"
 #include "kvnode/findings/eventual_health_findings.h"
@@ -206,7 +207,9 @@ Result<Checkup> Examine(const client::RemoteOptions& options) {
     if (newer) checkup.map = seed.map;
   }
   if (!checkup.map && checkup.seeds.size() > kAskedAtOnceMax) checkup.map = MapFromAny(options);
-  if (checkup.map) checkup.nodes = FactsOf(options, *checkup.map);
+  if (!checkup.map) return checkup;
+  checkup.nodes = FactsOf(options, *checkup.map);
+  checkup.snapshots = AskSnapshots(options, *checkup.map, checkup.nodes);
   return checkup;
 }
 
@@ -224,6 +227,9 @@ std::vector<Finding> FindingsOf(const Checkup& checkup) {
     AddReplicas(checkup, findings);
     if (auto ring = RingFinding(checkup.map->ring_size, checkup.nodes.size())) {
       findings.push_back(*std::move(ring));
+    }
+    for (Finding& each : findings::SnapshotFindings(checkup.snapshots, checkup.nodes, findings)) {
+      findings.push_back(std::move(each));
     }
     for (Finding& each : findings::HistoryFindings(checkup.map->keyspaces, findings)) {
       findings.push_back(std::move(each));

@@ -15,6 +15,7 @@
 #include "kvnode/ctl/observe/local_mounts.h"
 #include "kvnode/findings/finding.h"
 #include "kvnode/findings/node_facts.h"
+#include "kvnode/findings/snapshot_findings.h"
 #include "kvnode/rpc/tls.h"
 
 namespace metaring::ctl {
@@ -41,6 +42,7 @@ struct Checkup {
   std::optional<rpc::TlsExpiry> expiry;   // of the own files; nothing: plain text
   rpc::TlsOptions files;                  // those
   std::vector<LocalMount> mounts;
+  std::vector<findings::SnapshotFacts> snapshots;
   std::string software;     // "kvctl 0.1.0"
   int64_t now_seconds = 0;  // since 1970
 
