@@ -14,7 +14,8 @@ metaring_library(metaring_replicated
   DEPS metaring_watch metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.
-set(PAGE_FILES index.html status.css status.js format.js load.js nodes.js ring.js icon.svg)
+set(PAGE_FILES index.html status.css status.js format.js load.js nodes.js ring.js volumes.js
+               icon.svg)
 list(TRANSFORM PAGE_FILES PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/status/page/)
 set(PAGE_CODE ${CMAKE_CURRENT_BINARY_DIR}/page_files.cc)
 add_custom_command(OUTPUT ${PAGE_CODE}
@@ -46,13 +47,15 @@ metaring_library(metaring_server
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
           status/keyspace_list.cc status/status_page.cc api/snapshot_service.cc
+          status/volume_cache.cc node_volumes.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_eventual
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
        metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD
        metaring_wire_files metaring_fs_service metaring_fs_search)
 # Only these sources see fusefs, which has a Node too.
-set_source_files_properties(node_files.cc node_search.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(node_files.cc node_search.cc node_volumes.cc
+  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_compile_definitions(metaring_server PUBLIC METARING_VERSION="${PROJECT_VERSION}")
 metaring_binary(kvnode INSTALL SOURCES main.cc DEPS metaring_server CLI11::CLI11)
 metaring_use_tcmalloc(kvnode)

@@ -16,7 +16,9 @@
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/member/damaged_store.h"
+#include "kvnode/server/node_volumes.h"
 #include "kvnode/server/open_files.h"
+#include "kvnode/server/status/volume_cache.h"
 
 namespace metaring::server {
 namespace {
@@ -98,6 +100,7 @@ Status Node::Start() {
   watches_.Start();
   files_.Start();
   search_.threads().Start(static_cast<unsigned>(config_.read_threads), "search");
+  StartVolumeCache();
   started_ = true;
   AddMethods();
   Status begun = Listen();
@@ -134,6 +137,17 @@ Status Node::CheckCertificate() const {
       fmt::format("{} is the certificate of {} \"{}\", but this is node \"{}\"; check "
                   "tls.certificate and node.name",
                   config_.certificate_file, rpc::RoleName(own.role), own.name, facts_.name));
+}
+
+void Node::StartVolumeCache() {
+  const auto read_usage =
+      [this](const client::KeyspaceInfo& keyspace) -> Result<VolumeFigures::Usage> {
+    // Stale reads recall no leases.
+    ASSIGN_OR_RETURN(const auto kv, stale_client_.OpenKv(keyspace));
+    return ReadVolumeUsage(*kv, clock_);
+  };
+  volumes_ = std::make_unique<VolumeCache>(clock_, read_usage);
+  volumes_->Start();
 }
 
 void Node::AddMethods() {
@@ -197,7 +211,7 @@ Status Node::Listen() {
   nodes_ = std::make_unique<rpc::Server>(std::move(for_nodes), node_methods_);
   operators_ = std::make_unique<Operators>(
       Operators::Parts{config_, facts_, membership_, counters_, front_->limits(), fibers_,
-                       node_fibers_, reads_, admins_, *clients_, *nodes_, watches_});
+                       node_fibers_, reads_, admins_, *clients_, *nodes_, watches_, *volumes_});
   operators_->Start();
   // Other nodes are told the port of the clients' listener.
   RETURN_IF_ERROR(clients_->Start());
@@ -226,6 +240,7 @@ void Node::Stop(std::chrono::milliseconds drain) {
   admins_.Stop();
   fibers_.Stop();
   if (Member* const member = membership_.Get()) member->CloseTransactions();
+  if (volumes_) volumes_->Stop();
   if (nodes_) nodes_->Stop(Millis(0));
   node_fibers_.Stop();
   if (operators_) operators_->Stop();

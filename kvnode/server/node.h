@@ -78,6 +78,7 @@ class Node {
  private:
   Status TakeName();
   Status CheckCertificate() const;
+  void StartVolumeCache();
   void AddMethods();
   Status Listen();
   std::string ClientAddress() const;
@@ -110,6 +111,7 @@ class Node {
                      return (stale ? stale_client_ : cluster_client_).OpenKv(keyspace, at);
                    }};
   NodeSearch search_{clock_, cluster_client_, stale_client_};
+  std::unique_ptr<VolumeCache> volumes_;
   std::unique_ptr<Front> front_;
   rpc::Dispatcher client_methods_{EncodeRefusal};
   rpc::Dispatcher node_methods_{EncodeRefusal};

@@ -85,10 +85,14 @@ class StatusPage(ClusterTest):
         first = self.cluster.nodes[0]
         admin = ['-e', self.cluster.endpoints, '--ca', first.pki / 'ca.crt',
                  '--cert', first.pki / 'root.crt', '--key', first.pki / 'root.key']
-        run(KVCTL, 'volume', 'create', 'home', *admin)
+        run(KVCTL, 'volume', 'create', 'home', '--max-bytes', '1G', *admin)
         run(KVCTL, 'keyspace', 'create', 'paths', '--placement', 'parent', *admin)
         wait_until(lambda: re.search(r'home\s+volume.*ks\s+keyspace.*paths\s+keyspace',
                                      self.browser.text('#keyspaces'), re.S), 'all are listed')
+        run(KVCTL, 'snapshot', 'create', 'home', 'first', *admin)
+        self.browser.await_text('#volumes', 'newest')
+        self.assertRegex(self.browser.text('#volumes'),
+                         r'home\s+0 bytes of 1 GiB\s+1 inode\s+0\s+1, holding 0 bytes')
         self.browser.await_text('#movement', 'rebuilt after 10 minutes')
         run(KVCTL, 'cluster', 'maintenance', 'on', *admin)
         self.cluster.nodes[1].kill()  # without it the next removal cannot finish

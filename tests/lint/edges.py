@@ -106,6 +106,7 @@ EVERYBODY = ['kvnode/base']
 # Composition roots, and what they may include besides.
 ROOTS = {'kvnode/server/node_files.cc': ['fusefs/service']}
 ROOTS['kvnode/server/node_search.cc'] = ['fusefs/search']
+ROOTS['kvnode/server/node_volumes.cc'] = ['fusefs/ops']
 
 # Headers of libraries that only some may see: prefix -> folders (with all below them).
 LIBRARIES = {

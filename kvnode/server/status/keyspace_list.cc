@@ -1,66 +1,109 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/status/keyspace_list.h"
 
-#include <algorithm>
+#include <array>
 #include <nlohmann/json.hpp>
-#include <utility>
-#include <vector>
-
-#include "kvnode/client/volume_key.h"
 
 namespace metaring::server {
+namespace {
 
-nlohmann::json KeyspaceList::ToJson(Member& member, int64_t now_ns) {
-  constexpr size_t kListedMax = 100;
-  constexpr int64_t kAskEveryNs = 10'000'000'000;
-  std::vector<placement::KeyspaceInfo> keyspaces = member.keyspaces().List();
-  keyspaces.resize(std::min(keyspaces.size(), kListedMax));
-  nlohmann::json list = nlohmann::json::array();
-  std::vector<const placement::KeyspaceInfo*> due;
-  {
-    const MutexLock lock(mutex_);
-    std::map<KeyspaceId, Probe> probes;
-    for (const placement::KeyspaceInfo& keyspace : keyspaces) {
-      Probe& probe = probes[keyspace.id] = probes_[keyspace.id];
-      if (keyspace.options.placement != placement::Placement::kParent ||
-          keyspace.options.IsEventual()) {
-        probe.is_volume = false;
-      } else if (probe.is_volume != true && now_ns >= probe.again_at_ns) {
-        probe.again_at_ns = now_ns + kAskEveryNs;
-        due.push_back(&keyspace);
-      }
-      const bool all = keyspace.options.write_ack == placement::WriteAck::kAllInSync;
-      list.push_back(
-          {{"name", keyspace.name},
-           {"replicas", keyspace.options.replicas},
-           {"write_ack", all ? "all_in_sync" : "majority"},
-           {"volume", probe.is_volume ? nlohmann::json(*probe.is_volume) : nlohmann::json()}});
-      if (keyspace.options.IsEventual()) {
-        list.back().update({{"mode", "eventual"},
-                            {"conflict", ConflictName(keyspace.options.conflict)},
-                            {"consistency", ConsistencyName(keyspace.options.consistency)}});
-      }
-    }
-    probes_ = std::move(probes);
+struct VolumeGauge {
+  const char* field;  // of VolumeJson
+  const char* name;
+  const char* help;
+  double divisor = 1;
+};
+
+constexpr std::array kVolumeGauges{
+    VolumeGauge{"bytes_used", "metaring_volume_used_bytes", "Size of the file content, by volume."},
+    VolumeGauge{"inodes_used", "metaring_volume_inodes", "Files and directories, by volume."},
+    VolumeGauge{"max_bytes", "metaring_volume_quota_bytes",
+                "The max_bytes of each volume that has this quota."},
+    VolumeGauge{"max_inodes", "metaring_volume_quota_inodes",
+                "The max_inodes of each volume that has this quota."},
+    VolumeGauge{"mounts", "metaring_volume_mounts", "Registered mounts, by volume."},
+    VolumeGauge{"snapshots", "metaring_volume_snapshots", "Snapshots, by volume."},
+    VolumeGauge{"newest_snapshot_ms", "metaring_volume_newest_snapshot_timestamp_seconds",
+                "Time of each volume's newest snapshot, in seconds since 1970.", 1000},
+    VolumeGauge{"snapshot_bytes_held", "metaring_volume_snapshot_held_bytes",
+                "Bytes that snapshots hold in one replica, by volume."},
+    VolumeGauge{"schedule_failing", "metaring_volume_snapshot_schedule_failing",
+                "1 if the volume's snapshot schedule is failing, 0 if it works."},
+};
+
+nlohmann::json VolumeJson(const VolumeFigures& volume) {
+  nlohmann::json to = {{"name", volume.name}};
+  if (const auto& usage = volume.usage) {
+    to["bytes_used"] = usage->bytes;
+    to["inodes_used"] = usage->inodes;
+    to["mounts"] = usage->mounts;
+    if (usage->bytes_max != 0) to["max_bytes"] = usage->bytes_max;
+    if (usage->inodes_max != 0) to["max_inodes"] = usage->inodes_max;
   }
-  for (const placement::KeyspaceInfo* keyspace : due) Ask(member, *keyspace);
+  if (const auto& snapshots = volume.snapshots) {
+    to["snapshots"] = snapshots->count;
+    if (snapshots->newest_ms != 0) to["newest_snapshot_ms"] = snapshots->newest_ms;
+    if (snapshots->bytes_held) to["snapshot_bytes_held"] = *snapshots->bytes_held;
+    if (const auto& failure = snapshots->schedule_failure) {
+      to["schedule_failing"] = failure->empty() ? 0 : 1;
+      if (!failure->empty()) to["schedule_failure"] = *failure;
+    }
+  }
+  return to;
+}
+
+nlohmann::json IsVolumeJson(const placement::KeyspaceInfo& keyspace,
+                            const VolumeCache::Listing& volumes) {
+  if (!MayBeVolume(keyspace)) return false;
+  for (const VolumeFigures& each : volumes.candidates) {
+    if (each.name == keyspace.name && each.is_volume) return *each.is_volume;
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+nlohmann::json KeyspacesJson(const std::vector<placement::KeyspaceInfo>& keyspaces,
+                             const VolumeCache::Listing& volumes) {
+  nlohmann::json list = nlohmann::json::array();
+  for (const placement::KeyspaceInfo& keyspace : keyspaces) {
+    if (list.size() == VolumeCache::kListedMax) break;
+    const bool all = keyspace.options.write_ack == placement::WriteAck::kAllInSync;
+    list.push_back({{"name", keyspace.name},
+                    {"replicas", keyspace.options.replicas},
+                    {"write_ack", all ? "all_in_sync" : "majority"},
+                    {"volume", IsVolumeJson(keyspace, volumes)}});
+    if (keyspace.options.IsEventual()) {
+      list.back().update({{"mode", "eventual"},
+                          {"conflict", ConflictName(keyspace.options.conflict)},
+                          {"consistency", ConsistencyName(keyspace.options.consistency)}});
+    }
+  }
   return list;
 }
 
-void KeyspaceList::Ask(Member& member, const placement::KeyspaceInfo& keyspace) {
-  const auto kv = member.keyspaces().Find(keyspace.name, keyspace.id);
-  const Result<SlotId> slot = kv ? (*kv)->SlotOf(client::kVolumeRecordKey) : Fail(kv.error());
-  if (!slot) return;
-  cluster::SlotStep step;
-  step.group = (*kv)->GroupOf(*slot);
-  step.keyspace = keyspace.id;
-  step.keys = {client::kVolumeRecordKey};
-  member.steps().Do(std::move(step), [self = shared_from_this(),
-                                      id = keyspace.id](const Result<state::Applied>& answer) {
-    if (!answer || answer->reads.size() != 1) return;
-    const MutexLock lock(self->mutex_);
-    self->probes_[id].is_volume = answer->reads.front().has_value();
-  });
+nlohmann::json VolumesJson(const VolumeCache::Listing& volumes) {
+  nlohmann::json list = nlohmann::json::array();
+  for (const VolumeFigures& each : volumes.candidates) {
+    if (each.is_volume == true) list.push_back(VolumeJson(each));
+  }
+  return list;
+}
+
+void AddVolumes(metrics::Families& families, const VolumeCache::Listing& volumes) {
+  const nlohmann::json list = VolumesJson(volumes);
+  for (const VolumeGauge& gauge : kVolumeGauges) {
+    families.Gauge(gauge.name, gauge.help);
+    for (const nlohmann::json& volume : list) {
+      if (!volume.contains(gauge.field)) continue;
+      families.Add(volume.at(gauge.field).get<double>() / gauge.divisor,
+                   {{"volume", volume.at("name").get<std::string>()}});
+    }
+  }
+  families
+      .Gauge("metaring_volumes_omitted",
+             "Possible volumes that this node leaves out because it reports at most 100.")
+      .Add(static_cast<double>(volumes.omitted));
 }
 
 }  // namespace metaring::server

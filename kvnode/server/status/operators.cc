@@ -7,6 +7,7 @@
 #include "kvnode/metrics/process.h"
 #include "kvnode/server/api/watch_service.h"
 #include "kvnode/server/config/tls_options.h"
+#include "kvnode/server/status/keyspace_list.h"
 #include "kvnode/server/status/node_metrics.h"
 #include "kvnode/server/status/status_page.h"
 
@@ -40,7 +41,11 @@ Operators::Operators(const Parts& parts)
 
 void Operators::AddPages() {
   pages_.Add("/metrics", [this](const http::Request&) {
-    return http::Response{200, Gather().Text(), metrics::Families::kTextType};
+    metrics::Families families = Gather();
+    if (Member* const member = parts_.membership.Get()) {
+      AddVolumes(families, parts_.volumes.Get(*member, VolumeCache::Which::kLedHere));
+    }
+    return http::Response{200, families.Text(), metrics::Families::kTextType};
   });
   pages_.Add("/healthz", [this](const http::Request&) {
     if (IsAlive()) return Verdict({});

@@ -25,6 +25,7 @@
 
 namespace metaring::server {
 
+class VolumeCache;
 class WatchService;
 
 // Start, Stop, Reload and Apply: one caller. The rest is thread-safe.
@@ -44,6 +45,7 @@ class Operators {
     const rpc::Server& clients;
     const rpc::Server& nodes;
     const WatchService& watches;
+    VolumeCache& volumes;
   };
   explicit Operators(const Parts& parts);
   Operators(const Operators&) = delete;
@@ -57,6 +59,7 @@ class Operators {
   Status Reload() { return pages_.Reload(); }
   void Apply(const Config& config);
 
+  // Without the volumes, which only the pages show.
   metrics::Families Gather() const;
   // Why no client should be sent here, a sentence each; none: it serves.
   std::vector<std::string> WhyNotReady() const;

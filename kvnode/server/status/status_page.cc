@@ -3,7 +3,6 @@
 
 #include <fmt/format.h>
 
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <utility>
@@ -110,8 +109,8 @@ json OwnJson(const Operators::Parts& parts, const client::HealthReport& health,
 }
 
 // `known_epoch`: the ring of that epoch is known to who asks.
-json StatusJson(const Operators::Parts& parts, const Numbers& numbers, std::string_view known_epoch,
-                KeyspaceList& keyspaces) {
+json StatusJson(const Operators::Parts& parts, const Numbers& numbers,
+                std::string_view known_epoch) {
   const client::HealthReport health = HealthOf(parts.facts);
   json status = OwnJson(parts, health, numbers);
   const auto judge = [&](const std::string& sentence, const std::vector<Finding>& findings) {
@@ -137,7 +136,10 @@ json StatusJson(const Operators::Parts& parts, const Numbers& numbers, std::stri
   status["movement"] = sight.MovementJson();
   if (report.eventual) status["eventual"] = findings::EventualJson(*report.eventual);
   status["keyspace_count"] = sight.keyspaces().size();
-  status["keyspaces"] = keyspaces.ToJson(*member, SystemClock().MonotonicNanos());
+  const VolumeCache::Listing volumes = parts.volumes.Get(*member, VolumeCache::Which::kAll);
+  status["keyspaces"] = KeyspacesJson(member->keyspaces().List(), volumes);
+  status["volumes"] = VolumesJson(volumes);
+  status["volumes_omitted"] = volumes.omitted;
   if (known_epoch != std::to_string(sight.epoch())) status["ring"] = sight.RingJson();
   status["store"] = Group(numbers, "metaring_store_", kStoreNumbers);
   return status;
@@ -153,19 +155,17 @@ void AddStatusPage(http::Listener& pages, const Operators::Parts& parts,
           200, file.content, file.type, {{"Content-Security-Policy", kPagePolicy}}};
     });
   }
-  pages.Add(
-      "/status.json", [parts, numbers = std::move(numbers),
-                       keyspaces = std::make_shared<KeyspaceList>()](const http::Request& request) {
-        constexpr std::string_view kEpoch = "epoch=";
-        const std::string_view query = request.query;
-        const std::string_view known = query.starts_with(kEpoch) ? query.substr(kEpoch.size()) : "";
-        // Names come from outside, and need not be UTF-8.
-        return http::Response{200,
-                              StatusJson(parts, numbers(), known, *keyspaces)
-                                      .dump(-1, ' ', false, json::error_handler_t::replace) +
-                                  "\n",
-                              "application/json"};
-      });
+  pages.Add("/status.json", [parts, numbers = std::move(numbers)](const http::Request& request) {
+    constexpr std::string_view kEpoch = "epoch=";
+    const std::string_view query = request.query;
+    const std::string_view known = query.starts_with(kEpoch) ? query.substr(kEpoch.size()) : "";
+    // Names come from outside, and need not be UTF-8.
+    return http::Response{
+        200,
+        StatusJson(parts, numbers(), known).dump(-1, ' ', false, json::error_handler_t::replace) +
+            "\n",
+        "application/json"};
+  });
 }
 
 }  // namespace metaring::server

@@ -6,6 +6,7 @@ import {bytes, count, duration, element, plural, say, shape} from './format.js';
 import {showLoad} from './load.js';
 import {focusNode, onFilter, showNodes} from './nodes.js';
 import {showRing} from './ring.js';
+import {showVolumes} from './volumes.js';
 
 const EVERY_MS = 2000;
 const PATIENCE_MS = 8000;
@@ -159,6 +160,7 @@ function show() {
   say($('viewpoint'), `${cluster}as seen by ${status.self.name}`);
   showLoad(status);
   showOwn();
+  showVolumes(status);
   showKeyspaces(status);
   showCluster();
   $('load').hidden = $('own').hidden = false;
