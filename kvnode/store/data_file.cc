@@ -135,7 +135,27 @@ Status DataFile::Compact(const std::function<bool()>& is_cancelled) {
   return {};
 }
 
+Result<bool> DataFile::RecreateIfDeleted() {
+  if (!env_->IsDeleted()) return false;
+  const std::string path = directory_ + "/data.mdb";
+  if (!std::exchange(is_deleted_, true)) {
+    LogError("store",
+             "{} was deleted or replaced while in use; do not stop this process until it "
+             "has written the file again, which needs {} free bytes",
+             path, use_.bytes + options_.reserve_bytes);
+  }
+  if (::rename(path.c_str(), (path + ".other").c_str()) == 0) {
+    LogWarn("store", "moved the file that had replaced it to {}.other", path);
+  }
+  const Status copied = Compact([] { return false; });
+  if (copied) LogInfo("store", "wrote {} again", path);
+  if (!copied && copied.error().code != ErrorCode::kNoSpace) return Fail(copied.error());
+  use_.disk_full = use_.disk_full || is_deleted_;
+  return copied.has_value();
+}
+
 Status DataFile::SwitchToCopy() {
+  is_deleted_ = false;
   RETURN_IF_ERROR(SyncFileAt(directory_));
   // Two environments cannot share a reader table. The old one keeps its own, without a name.
   if (::unlink((directory_ + "/lock.mdb").c_str()) != 0 && errno != ENOENT) {
@@ -316,7 +336,7 @@ Status DataFile::JudgeRoom() {
     usable_bytes_ = pages * kPageBytes;
   }
   const bool has_room = usable_bytes_.value_or(use_.free_bytes) >= reserve_->bytes() / kFreeDivisor;
-  use_.disk_full = use_.tight && (is_stuck_ || !has_room);
+  use_.disk_full = is_deleted_ || (use_.tight && (is_stuck_ || !has_room));
   return {};
 }
 

@@ -72,6 +72,9 @@ class DataFile {
   // Replaces the file by a copy without free pages; env() and commit() are then the copy's. On
   // error the old file stays: kNoSpace, kCancelled, kCorrupt, kIo.
   Status Compact(const std::function<bool()>& is_cancelled);
+  // Writes the file again if somebody has deleted or replaced it. True: it has, with the effects of
+  // Compact. While there is no space for that, the store counts as full.
+  Result<bool> RecreateIfDeleted();
 
   // Whether the last Write took more page buffers than are kept for good: as long as such writes
   // go on, giving buffers back would only mean to take them again.
@@ -81,7 +84,7 @@ class DataFile {
   // Write of much for a while.
   Status Care(bool quiet);
   bool NeedsCare() const {
-    return use_.tight || retained_pages_ > kRetainedPagesMax || !replaced_.empty();
+    return use_.tight || is_deleted_ || retained_pages_ > kRetainedPagesMax || !replaced_.empty();
   }
 
  private:
@@ -121,6 +124,7 @@ class DataFile {
   // been tight.
   uint64_t run_pages_ = 1;
   std::optional<uint64_t> usable_bytes_;  // free in such runs; nothing: not counted since the Write
+  bool is_deleted_ = false;               // and not written again yet
   bool is_stuck_ = false;                 // the last Write found no space
   uint64_t written_pages_ = 0;            // buffers that the last Write took, at most
   uint64_t retained_pages_ = 0;  // page buffers that LMDB keeps, at most; 0 again after a reopen

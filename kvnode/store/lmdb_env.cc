@@ -465,6 +465,13 @@ Status LmdbEnv::CheckHeaders() {
   return {};
 }
 
+bool LmdbEnv::IsDeleted() {
+  int fd = -1;
+  mdb_env_get_fd(env_, &fd);
+  struct stat file {};
+  return ::fstat(fd, &file) == 0 && file.st_nlink == 0;
+}
+
 Error LmdbEnv::ReportDamage(Error error) const {
   if (on_damage_) on_damage_(error);
   return error;
@@ -472,7 +479,7 @@ Error LmdbEnv::ReportDamage(Error error) const {
 
 Result<bool> LmdbEnv::GiveMemoryBack() {
   LockAllShards();
-  const bool alone = DropIdleReaders();
+  const bool alone = DropIdleReaders() && !IsDeleted();
   Status opened;
   if (alone) {
     Close();

@@ -161,6 +161,8 @@ class LmdbEnv {
   Status CheckHeaders();
   // Tells the damage handler, and returns `error`.
   Error ReportDamage(Error error) const;
+  // Whether the open file has lost its last name.
+  bool IsDeleted();
   // False when there are readers, so that it could not be done now.
   Result<bool> GiveMemoryBack();
 

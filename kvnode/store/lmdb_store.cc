@@ -85,6 +85,7 @@ class LmdbStore : public Store {
   bool FlushIsDue(SteadyClock::time_point now) const REQUIRES(mutex_);
   void FlushFrozen() REQUIRES(mutex_);
   void TakeCare(bool quiet) REQUIRES(mutex_);
+  void RecreateIfDeleted() REQUIRES(mutex_);
   void Compact() REQUIRES(mutex_);
   void ExtendIndex() REQUIRES(mutex_);
   void ReclaimValues() REQUIRES(mutex_);
@@ -364,6 +365,7 @@ void LmdbStore::RunFlusher() {
     FreezeIfWanted();
     if (FlushIsDue(now)) {
       FlushFrozen();
+      RecreateIfDeleted();
       ReclaimValues();
       last_care = SteadyClock::now();
       if (!compaction_.running) continue;
@@ -378,12 +380,14 @@ void LmdbStore::RunFlusher() {
       continue;
     }
     if (now - last_care >= kCareInterval) {
+      RecreateIfDeleted();
       TakeCare(frozen_ == nullptr && now - last_large_flush_ >= kQuietAfter);
       last_care = SteadyClock::now();
       continue;  // the lock was away: there may be work that nobody will tell of again
     }
     work_.WaitFor(mutex_, UntilNextWork(now));
   }
+  RecreateIfDeleted();
   mutex_.Unlock();
 }
 
@@ -466,6 +470,23 @@ void LmdbStore::Compact() {
   TakeCare(false);
   compaction_ = {false, compaction_.finished + 1, std::nullopt};
   if (!compacted) compaction_.error = compacted.error();
+}
+
+void LmdbStore::RecreateIfDeleted() {
+  mutex_.Unlock();
+  const Result<bool> is_recreated = file_->RecreateIfDeleted();
+  mutex_.Lock();
+  if (!is_recreated) {
+    const std::string text =
+        "cannot write the deleted data.mdb again: " + is_recreated.error().message;
+    if (!stop_) FatalExit("store", text);
+    return LogError("store", "{}", text);
+  }
+  use_ = file_->use();
+  if (!*is_recreated) return;
+  env_ = file_->env();
+  base_commit_ = file_->commit();
+  PostLayers();
 }
 
 // Takes at most a quarter of the flusher's time.

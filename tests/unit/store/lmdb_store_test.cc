@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include <atomic>
+#include <filesystem>
 #include <fstream>
 #include <thread>
 
@@ -52,6 +53,27 @@ uint64_t ExpectOneGeneration(const View& view, uint64_t keys) {
     EXPECT_EQ(GetOr(view, NumberedKey(key), "-"), expected);
   }
   return generation;
+}
+
+TEST(LmdbStore, AFileThatIsDeletedOrReplacedWhileOpenIsWrittenAgain) {
+  TemporaryDirectory directory;
+  const std::string path = directory.path() + "/data.mdb";
+  {
+    const auto store = OpenAt(directory.path(), Options(16 << 10));
+    WriteGenerations(*store, 13, 3);
+    ASSERT_TRUE(store->Flush());
+    ASSERT_TRUE(std::filesystem::remove(path));
+    WriteGenerations(*store, 13, 5);
+    ASSERT_TRUE(store->Flush());
+    WriteGenerations(*store, 13, 6);
+    ASSERT_TRUE(store->Flush());
+    std::ofstream(path + ".copy") << "another file";
+    ASSERT_TRUE(std::filesystem::exists(path));
+    std::filesystem::rename(path + ".copy", path);
+  }
+  EXPECT_EQ(std::filesystem::file_size(path + ".other"), 12U);
+  const auto store = OpenAt(directory.path(), Options(16 << 10));
+  EXPECT_EQ(ExpectOneGeneration(**store->NewView(), 13), 6U);
 }
 
 TEST(LmdbStore, ViewsAreSnapshotsWhileCommitsAndFlushesGoOn) {
