@@ -60,7 +60,7 @@ enum class Plant : uint8_t {
   kSharedSegmentRecycled,  // the log overwrites a segment that is a value file
   kLiveFileRemoved,        // a value file is removed although it still holds one value
   // Snapshots.
-  kSnapshotNotStill,   // slots are cut one after the other, while writes go on
+  kSnapshotNotStill,   // a cut counts although slots were written to meanwhile
   kKeptNotHandedDown,  // deleting a snapshot erases records that an older one needs
   // Watches.
   kSettleNotListed,   // the change list omits what a cross-slot transaction settles

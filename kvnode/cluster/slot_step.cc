@@ -97,7 +97,7 @@ CheckpointStep FromWire(const wire::CheckpointStep& from, Checks& checks) {
   CheckpointStep to{state::CheckpointId(static_cast<uint64_t>(from.id)), std::nullopt};
   using Ask = CheckpointStep::Ask;
   to.ask =
-      static_cast<Ask>(checks.Number("checkpoint.ask", from.ask, static_cast<int>(Ask::kHeld)));
+      static_cast<Ask>(checks.Number("checkpoint.ask", from.ask, static_cast<int>(Ask::kMark)));
   if (from.__isset.hold_ms) {
     to.hold = std::chrono::milliseconds(
         checks.Number("checkpoint.hold_ms", from.hold_ms, kHoldMax.count()));

@@ -30,6 +30,7 @@ struct CheckpointStep {
     kFlushed = 2,  // as kStill, but kBusy if a write lease exists; they are granted again
     kList = 3,     // Applied::reads has the encoded list of snapshots
     kHeld = 4,     // Applied::reads has (id(u64 LE) kept_bytes(varint))* of the pinned checkpoints
+    kMark = 5,     // Applied::version is the mark of the checkpoint; 0: it is gone
   };
   state::CheckpointId id;
   // To any node, instead of a question: the checkpoint is in use, and new writes wait this long.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "kvnode/base/plant.h"
 #include "kvnode/state/locks.h"
 
 namespace metaring::state {
@@ -167,6 +168,7 @@ Result<ReadPoint> PointOf(const store::View& view, Scope scope, std::optional<Ch
 Result<bool> IsStill(const store::View& view, Scope scope, CheckpointId id) {
   ASSIGN_OR_RETURN(const auto found, FindCheckpoint(view, scope, id));
   if (!found || found->ending) return CheckpointHasEnded(scope, id);
+  if (IsPlanted(Plant::kSnapshotNotStill)) return true;
   if (!found->still) return false;
   ASSIGN_OR_RETURN(const bool locked, HasLocks(view, scope));
   return !locked;

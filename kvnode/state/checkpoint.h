@@ -102,6 +102,8 @@ struct EditSnapshots {
   };
   Action action = Action::kPin;
   CheckpointId id = {};
+  // For kPin. A late copy of a BeginCheckpoint can bring back the id, but not the mark.
+  uint64_t mark = 0;
   Bytes list = {};  // snapshot_list.h
 };
 

@@ -48,12 +48,11 @@ Result<SomeKept> TakeSome(const store::View& view, Scope scope, uint64_t mark) {
   return some;
 }
 
-Status CheckCheckpointLimits(const std::vector<Checkpoint>& all, const BeginCheckpoint& begin) {
-  const CheckpointOwner& owner = begin.owner;
+Status CheckCheckpointLimits(const std::vector<Checkpoint>& all, const CheckpointOwner& owner) {
   size_t in_pool = 0;
   size_t of_client = 0;
   for (const Checkpoint& each : all) {
-    if (each.owner.pool == owner.pool && IsSnapshot(each.id) == IsSnapshot(begin.id)) ++in_pool;
+    if (each.owner.pool == owner.pool && !IsSnapshot(each.id)) ++in_pool;
     if (!owner.client.empty() && each.owner.client == owner.client) ++of_client;
   }
   if (of_client >= kClientCheckpointsMax) {
@@ -64,9 +63,6 @@ Status CheckCheckpointLimits(const std::vector<Checkpoint>& all, const BeginChec
                     Escaped(owner.client), of_client));
   }
   if (in_pool < kCheckpointsMax) return {};
-  if (IsSnapshot(begin.id)) {
-    return Fail(ErrorCode::kBusy, "other snapshots of the keyspace are being created; try again");
-  }
   return Fail(ErrorCode::kTooBig,
               fmt::format("the keyspace already has {} checkpoints of callers with these rights, "
                           "which is the limit; see `kvctl checkpoint list`, and drop one or wait "
@@ -153,7 +149,14 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
   ASSIGN_OR_RETURN(const auto found, FindCheckpoint(txn, scope, begin.id));
   if (found) return TransactReply{!found->ending, found->mark, 0, {}};
   ASSIGN_OR_RETURN(const auto others, ReadCheckpoints(txn, scope, Pinned::kWithout));
-  RETURN_IF_ERROR(CheckCheckpointLimits(others, begin));
+  // Attempts that failed during an outage must not keep out the next snapshot until they expire.
+  constexpr ptrdiff_t kUnpinnedMax = 16;
+  const auto is_cut = [](const Checkpoint& each) { return IsSnapshot(each.id) && !each.ending; };
+  if (!IsSnapshot(begin.id)) {
+    RETURN_IF_ERROR(CheckCheckpointLimits(others, begin.owner));
+  } else if (std::ranges::count_if(others, is_cut) >= kUnpinnedMax) {
+    RETURN_IF_ERROR(EndSome(txn, scope, *std::ranges::find_if(others, is_cut)));
+  }
   Checkpoint begun{begin.id, version, begin.idle_seconds, true, false, begin.owner};
   begun.indexed = IsSnapshot(begin.id) || std::ranges::any_of(others, &Checkpoint::indexed);
   if (!begun.indexed) {
@@ -214,7 +217,7 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
     ASSIGN_OR_RETURN(reply.succeeded, EndSome(txn, scope, *found));
     return reply;
   }
-  reply.succeeded = found && !found->ending && IsSnapshot(edit.id);
+  reply.succeeded = found && !found->ending && found->mark == edit.mark && IsSnapshot(edit.id);
   if (!reply.succeeded || found->pinned) return reply;
   DeleteCheckpoint(txn, scope, *found);
   found->pinned = true;

@@ -31,7 +31,7 @@
 //              a start may end in seed(u32 LE); cluster version 3
 //   kind 21  = stage values: first(u64 LE) count(varint) (codec(u8) value)*
 //              count(varint) dropped(u64 LE)*; cluster version 3
-//   kind 22  = edit snapshots: action(u8) checkpoint(u64 LE) list; cluster version 3
+//   kind 22  = edit snapshots: action(u8) checkpoint(u64 LE) mark(varint) list; cluster version 3
 //   version  = key kind(u8) version(varint) time_ms(varint) expires_at_ms(varint) codec(u8) value
 //   terms    = now_ms(varint) policy (history_rows.h); cluster version 2
 //   id       = born(u64 BE) unique(u64 BE), of a transaction over several slots
@@ -326,6 +326,7 @@ EditSnapshots TakeEditSnapshots(Reader& reader) {
   using Action = EditSnapshots::Action;
   EditSnapshots edit{.action = static_cast<Action>(reader.U8())};
   edit.id = CheckpointId(reader.LittleU64());
+  edit.mark = reader.Varint();
   edit.list = reader.LengthPrefixed();
   Expect(reader, edit.action >= Action::kPin && edit.action <= Action::kGrowList);
   return edit;
@@ -548,6 +549,7 @@ Bytes EncodeCommand(Scope scope, int64_t log_time_nanos, const EditSnapshots& ed
   Bytes raw = Begin(CommandKind::kEditSnapshots, scope, log_time_nanos, 16 + edit.list.size());
   AppendU8(raw, static_cast<uint8_t>(edit.action));
   AppendLittleU64(raw, edit.id.value());
+  AppendVarint(raw, edit.mark);
   AppendLengthPrefixed(raw, edit.list);
   return raw;
 }

@@ -141,7 +141,8 @@ class SlotScan {
   }
   Status status() const {
     for (const Layer& layer : layers_) RETURN_IF_ERROR(layer.cursor->status());
-    return followed_;
+    if (error_) return Fail(*error_);
+    return {};
   }
   Scope scope() const { return scope_; }
   ByteView key() const { return layers_[first_].key(); }
@@ -197,19 +198,21 @@ class SlotScan {
       if (!layers_[i].Valid()) continue;
       if (!layers_[first_].Valid() || layers_[i].key() <= layers_[first_].key()) first_ = i;
     }
-    if (IsAtIndex()) followed_ = FollowIndex();
+    if (IsAtIndex()) {
+      if (const Status followed = FollowIndex(); !followed) error_ = followed.error();
+    }
     if (first_ + 1 < layers_.size()) data_key_ = StoreKey(scope_, KeyKind::kData, key());
   }
 
   const store::View* view_;
   Scope scope_;
-  uint64_t mark_;              // of the checkpoint
-  bool indexed_;               // the first layer is the kept index
-  std::optional<Bytes> kept_;  // that its row leads to
-  Status followed_;
-  std::vector<Layer> layers_;  // in the order in which a read looks in them; the last is the data
-  size_t first_ = 0;           // the one that it is at
-  Bytes data_key_;             // when that is not the data
+  uint64_t mark_;               // of the checkpoint
+  bool indexed_;                // the first layer is the kept index
+  std::optional<Bytes> kept_;   // that its row leads to
+  std::optional<Error> error_;  // of FollowIndex
+  std::vector<Layer> layers_;   // in the order in which a read looks in them; the last is the data
+  size_t first_ = 0;            // the one that it is at
+  Bytes data_key_;              // when that is not the data
 };
 
 class PageBuilder {

@@ -126,6 +126,7 @@ Bytes EncodeSnapshotList(const SnapshotList& list) {
     AppendU8(raw, static_cast<uint8_t>(each.phase));
     AppendU8(raw, each.scheduled ? 1 : 0);
     AppendVarint(raw, static_cast<uint64_t>(each.created_ms));
+    AppendVarint(raw, each.mark_sum);
     AppendLengthPrefixed(raw, each.name);
   }
   return raw;
@@ -152,6 +153,7 @@ Result<SnapshotList> DecodeSnapshotList(ByteView raw) {
     each.phase = static_cast<SnapshotPhase>(reader.U8());
     each.scheduled = take(1) != 0;
     each.created_ms = take(kTimeMsMax);
+    each.mark_sum = reader.Varint();
     each.name = reader.LengthPrefixed();
     is_valid = is_valid && each.phase >= SnapshotPhase::kPinning &&
                each.phase <= SnapshotPhase::kErasing && ValidateSnapshotName(each.name);

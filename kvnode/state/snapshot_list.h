@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The names and the schedule of a keyspace's snapshots. The list is one row in the slot of the
-// empty key, so it has the keyspace's replicas and goes with it. It is replaced by compare-and-swap
-// (EditSnapshots). Cluster version 3.
+// The names and the schedule of a keyspace's snapshots. The list is one row in the slot that
+// placement `whole` would give the keyspace, so it has the keyspace's replicas and goes with it. It
+// is replaced by compare-and-swap (EditSnapshots). Cluster version 3.
 //
 //   kind 'q' : no rest; the sealed value is a list
 //   list     = revision every_ms keep due_ms failure entry*
-//   entry    = id(u64 LE) token(u64 LE) phase(u8) scheduled(u8) created_ms name
+//   entry    = id(u64 LE) token(u64 LE) phase(u8) scheduled(u8) created_ms mark_sum name
 //
 // Other numbers are varints, and texts are length-prefixed. Example: the first list, with a
 // schedule of 1000 ms that keeps 3 and is due at 5 ms, is 01 e8 07 03 05 00.
@@ -34,6 +34,7 @@ struct ListedSnapshot {
   bool scheduled = false;
   uint64_t token = 0;  // of the request that created it; 0: none
   Phase phase = Phase::kPinning;
+  uint64_t mark_sum = 0;  // over all slots; it identifies the cut
   friend bool operator==(const ListedSnapshot&, const ListedSnapshot&) = default;
 };
 

@@ -7,6 +7,7 @@ metaring_binary(library_driver
   DEPS metaring_api nlohmann_json::nlohmann_json)
 metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client)
 metaring_binary(volume_driver SOURCES volume_driver.cc DEPS metaring_fs_path)
+metaring_binary(snapshot_driver SOURCES snapshot_driver.cc DEPS metaring_fs_path)
 metaring_binary(mirror_driver SOURCES mirror_driver.cc DEPS metaring_fs_path)
 if(METARING_ANALYSIS_ONLY)
   add_library(held_notifications OBJECT held_notifications.cc)

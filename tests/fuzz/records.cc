@@ -10,9 +10,11 @@
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/check.h"
 #include "kvnode/state/codec.h"
+#include "kvnode/state/kept_index.h"
 #include "kvnode/state/layout.h"
 #include "kvnode/state/machine.h"
 #include "kvnode/state/outcomes.h"
+#include "kvnode/state/snapshot_list.h"
 #include "tests/fuzz/fuzz_target.h"
 
 namespace metaring::fuzz {
@@ -144,6 +146,12 @@ void TryHistoryRows(ByteView raw) {
   state::PutSealed(**txn, state::StoreKey(scope, state::KeyKind::kRetention, ""), Bytes(raw));
   Ended(state::ReadVersionList(**txn, scope, "k"));
   Ended(state::ReadRetention(**txn, scope));
+  state::PutSealed(**txn, state::StoreKey(scope, state::KeyKind::kKeptIndex, "k"), Bytes(raw));
+  state::PutSealed(**txn, state::StoreKey(scope, state::KeyKind::kPinned, "12345678"), Bytes(raw));
+  Ended(state::ReadKeptMarks(**txn, scope, "k"));
+  Ended(state::ReadCheckpoints(**txn, scope));
+  const auto list = state::DecodeSnapshotList(raw);
+  if (list) CHECK(state::DecodeSnapshotList(state::EncodeSnapshotList(*list)) == *list);
 }
 
 constexpr std::array kDecoders = {TryStored,   TryPayload, TryCommand,   TryOutcomes,   TryZstd,
@@ -248,6 +256,10 @@ std::vector<Bytes> Seeds() {
                                                 60,
                                                 {state::CheckpointOwner::Pool::kReaders, "a"}})),
               For(13, Bytes("\0\2\7\x78\1\5\x64", 7)), For(13, Bytes("\0\1\2\0\3k", 6))});
+  const Bytes list = state::EncodeSnapshotList({1, {1000, 3, 5}, {{state::CheckpointId(1), "a"}}});
+  all.insert(
+      all.end(),
+      {For(13, list), For(2, state::EncodeCommand(scope, 5, state::EditSnapshots{.list = list}))});
   const std::vector<Bytes> more = FilesystemSeeds();
   all.insert(all.end(), more.begin(), more.end());
   return all;

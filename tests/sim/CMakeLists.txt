@@ -28,7 +28,7 @@ metaring_library(metaring_simulation
           lease_client.cc lease_load.cc lease_outage.cc sim_lease_kv.cc sim_lease_link.cc
           writeback_jobs.cc writeback_judge.cc writeback_load.cc writeback_mount.cc
           mount_ledger.cc mount_load.cc mount_process.cc mount_program.cc sim_kernel.cc
-          released_mount.cc forced_recovery.cc old_copies.cc
+          released_mount.cc forced_recovery.cc old_copies.cc snapshot_load.cc
   DEPS metaring_sim_cluster metaring_linearizable metaring_replicated metaring_fs_check
        metaring_fs_session metaring_fs_writeback metaring_fs_vfs metaring_fs_model_tree
        metaring_ctl_store)
@@ -57,6 +57,8 @@ if(NOT METARING_ANALYSIS_ONLY)
   set(seeds_churn-transactions 20)
   set(seeds_watches 20)
   set(seeds_churn-watches 4)
+  set(seeds_snapshots 20)
+  set(seeds_incident-snapshots 4)
   set(seeds_leases 40)
   set(seeds_churn-leases 4)
   set(seeds_writeback 12)
@@ -65,7 +67,7 @@ if(NOT METARING_ANALYSIS_ONLY)
   set(seeds_incident-watches 4)
   foreach(load history churn-history watches churn-watches writeback mounts
                keys transactions files churn-keys churn-transactions leases churn-leases
-               incident-transactions incident-watches)
+               incident-transactions incident-watches snapshots incident-snapshots)
     if(METARING_SANITIZE)
       set(seeds_${load} 20)
     endif()

@@ -57,6 +57,8 @@ std::unique_ptr<Load> NewTxnLoad(LoadParts parts, Random& random);
 std::unique_ptr<Load> NewHistoryLoad(LoadParts parts, Random& random);
 // Watchers (watch_replayer.h), each of which must rebuild the keyspace exactly.
 std::unique_ptr<Load> NewWatchLoad(LoadParts parts, Random& random);
+// Writers and snapshots, each of which must equal the model at one instant of its request.
+std::unique_ptr<Load> NewSnapshotLoad(LoadParts parts, Random& random);
 // Mounts of one volume (sim_mount.h), whose operations are to be those of one tree.
 std::unique_ptr<Load> NewTreeLoad(LoadParts parts, Random& random);
 // Lease sessions (lease_client.h), whose counters must never go back or lose an increment.

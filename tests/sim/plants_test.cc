@@ -74,6 +74,12 @@ INSTANTIATE_TEST_SUITE_P(
                     Bug{"TrimmedGapHidden", Plant::kTrimmedGapHidden, sim::LoadKind::kWatches}),
     [](const auto& bug) { return std::string(bug.param.name); });
 
+INSTANTIATE_TEST_SUITE_P(
+    Snapshots, PlantTest,
+    testing::Values(Bug{"SnapshotNotStill", Plant::kSnapshotNotStill, sim::LoadKind::kSnapshots},
+                    Bug{"KeptNotHandedDown", Plant::kKeptNotHandedDown, sim::LoadKind::kSnapshots}),
+    [](const auto& bug) { return std::string(bug.param.name); });
+
 Bug InController(const char* name, Plant plant) {
   return {name, plant, sim::LoadKind::kKeys, sim::Nodes::kChanging};
 }

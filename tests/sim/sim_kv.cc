@@ -131,6 +131,10 @@ Result<state::TransactReply> SimKv::Transact(state::Transaction transaction) {
   return std::move(reply.value);
 }
 
+Result<SnapshotReply> SimKv::Repeat(GroupId group, const Request<SnapshotReply>& request) {
+  return Call<SnapshotReply>(group, client::Repeatable::kAlways, request);
+}
+
 Result<uint64_t> SimKv::Stage(const state::StageRequest& request) {
   return Call<uint64_t>(
       keyspace_.GroupOf(request.key), client::Repeatable::kAlways,

@@ -18,6 +18,11 @@
 
 namespace metaring::sim {
 
+struct SnapshotReply {
+  state::ListedSnapshot created = {};
+  std::vector<state::ScanItem> items = {};
+};
+
 // One thread; callers are on fibers that go by the cluster's time.
 class SimKv {
  public:
@@ -34,6 +39,10 @@ class SimKv {
   // It has compares or ops. It keeps a request id of its own.
   Result<state::TransactReply> Transact(state::Transaction transaction);
   Result<uint64_t> Stage(const state::StageRequest& request);
+  // A request about snapshots, which may be repeated.
+  Result<SnapshotReply> Repeat(
+      GroupId group,
+      const std::function<Result<SnapshotReply>(const server::ReplicatedKv&)>& request);
 
   // The same for a lease session.
   template <typename T>

@@ -41,6 +41,7 @@ bool Parse(const char* text, uint64_t& number) {
 
 std::optional<metaring::sim::LoadKind> LoadOf(std::string_view name) {
   if (name == "keys") return metaring::sim::LoadKind::kKeys;
+  if (name == "snapshots") return metaring::sim::LoadKind::kSnapshots;
   if (name == "watches") return metaring::sim::LoadKind::kWatches;
   if (name == "transactions") return metaring::sim::LoadKind::kTransactions;
   if (name == "history") return metaring::sim::LoadKind::kHistory;
@@ -90,7 +91,8 @@ int main(int argc, char** argv) {
       (argc > 4 && !Parse(argv[4], seconds))) {
     fmt::print(stderr,
                "usage: simulate [churn-|incident-]LOAD [FIRST [COUNT [SECONDS]]]\n"
-               "LOAD: keys, transactions, history, watches, files, leases, writeback or mounts\n"
+               "LOAD: keys, transactions, history, watches, snapshots, files, leases, writeback or "
+               "mounts\n"
                "There is no incident-keys.\n");
     return 2;
   }

@@ -80,7 +80,9 @@ class Simulation {
 placement::KeyspaceOptions KeyspaceOf(raft::WriteAck write_ack, LoadKind load, uint64_t seed) {
   placement::KeyspaceOptions options;
   if (load == LoadKind::kHistory) options.history.keep_versions = seed % 3 == 0 ? 4 : 1000;
-  if (load == LoadKind::kHistory && seed % 4 < 2) options.placement = placement::Placement::kParent;
+  if ((load == LoadKind::kHistory || load == LoadKind::kSnapshots) && seed % 4 < 2) {
+    options.placement = placement::Placement::kParent;
+  }
   if (load == LoadKind::kFiles || load == LoadKind::kLeases || load == LoadKind::kWriteback ||
       load == LoadKind::kMounts) {
     options.placement = placement::Placement::kParent;
@@ -158,6 +160,9 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       break;
     case LoadKind::kHistory:
       load_ = NewHistoryLoad(std::move(parts), random_);
+      break;
+    case LoadKind::kSnapshots:
+      load_ = NewSnapshotLoad(std::move(parts), random_);
       break;
     case LoadKind::kWatches:
       load_ = NewWatchLoad(std::move(parts), random_);

@@ -20,7 +20,8 @@ enum class LoadKind : uint8_t {
   kFiles,
   kLeases,
   kWriteback,
-  kMounts
+  kMounts,
+  kSnapshots,
 };
 
 enum class Nodes : uint8_t {

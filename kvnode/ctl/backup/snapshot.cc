@@ -128,8 +128,7 @@ Result<int> ScheduleSnapshots(Store& store, const SnapshotArguments& args) {
   if (args.off) RETURN_IF_ERROR(snapshots.Schedule(0, 0));
   if (args.keep != 0) {
     ASSIGN_OR_RETURN(const int64_t every_ms, ParseDurationMs("--every", args.every));
-    // The node would take 0 for --off.
-    RETURN_IF_ERROR(snapshots.Schedule(std::max<int64_t>(every_ms, 1), args.keep));
+    RETURN_IF_ERROR(snapshots.Schedule(every_ms, args.keep));
   }
   ASSIGN_OR_RETURN(const SnapshotListing listing, snapshots.List(/*with_usage=*/false));
   const auto schedule = listing.schedule.value_or(SnapshotListing::Schedule());

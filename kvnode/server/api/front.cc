@@ -157,8 +157,8 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   if (claims->checkpoint && row.grant != Access::kRead) {
     return Fail(ErrorCode::kReadOnly, "target.checkpoint: a checkpoint is read-only");
   }
-  if (claims->checkpoint && state::IsSnapshot(*claims->checkpoint) &&
-      row.method.starts_with("watch")) {
+  const bool is_snapshot = claims->checkpoint && state::IsSnapshot(*claims->checkpoint);
+  if (is_snapshot && row.method.starts_with("watch")) {
     return Fail(ErrorCode::kUnsupported, "a snapshot never changes and cannot be watched");
   }
   if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
@@ -166,6 +166,11 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
     auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
     exchange.keyspace_id = claims->keyspace_id;
     exchange.misses_keyspace = !found && parts_.readiness.MayExist(claims->keyspace_id);
+    // kNotFound would look like a missing file.
+    if (is_snapshot && (found ? (*found)->info().options.IsEventual()
+                              : found.error().code != ErrorCode::kUnavailable)) {
+      return Fail(ErrorCode::kTrimmed, "the snapshot no longer exists: its keyspace was dropped");
+    }
     ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
     exchange.consistency = claims->consistency;
     if (claims->needs_keyspace && exchange.keyspace->info().options.IsEventual()) {

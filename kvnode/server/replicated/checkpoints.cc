@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
-#include "kvnode/base/plant.h"
 #include "kvnode/base/random.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/state/machine.h"
@@ -76,8 +75,8 @@ Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
   if (map == nullptr || map->map().version < placement::kClusterVersion3) owner = {};
   for (int attempt = 0;; ++attempt) {
     const CheckpointId id(NextRandom() | 1);
-    const Status begun = Attempt(ground, slots, {id, static_cast<uint32_t>(idle.count()), owner},
-                                 attempt, Ask::kStill);
+    const Result<Cut> begun = Attempt(
+        ground, slots, {id, static_cast<uint32_t>(idle.count()), owner}, attempt, Ask::kStill);
     if (begun) return id;
     if (!IsPassing(begun.error().code) || attempt + 1 == kAttemptsMax || fiber::Cancelled()) {
       return Fail(begun.error());
@@ -85,17 +84,17 @@ Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
   }
 }
 
-Result<CheckpointId> Checkpoints::BeginSnapshot(const TransactionGround& ground,
-                                                const std::vector<SlotId>& slots, bool has_leases,
-                                                int64_t until_ns) {
+Result<Checkpoints::Cut> Checkpoints::BeginSnapshot(const TransactionGround& ground,
+                                                    const std::vector<SlotId>& slots,
+                                                    bool has_leases, int64_t until_ns) {
   constexpr uint32_t kUnpinnedSecondsMax = 20;
   for (int attempt = 0;; ++attempt) {
     if (has_leases) RETURN_IF_ERROR(RecallWriteLeases(ground, slots, until_ns));
     CheckpointId id;
     while (!state::IsSnapshot(id)) id = state::SnapshotIdFrom(NextRandom());
-    const Status begun = Attempt(ground, slots, {id, kUnpinnedSecondsMax}, attempt,
-                                 has_leases ? Ask::kFlushed : Ask::kStill);
-    if (begun) return id;
+    const Result<Cut> begun = Attempt(ground, slots, {id, kUnpinnedSecondsMax}, attempt,
+                                      has_leases ? Ask::kFlushed : Ask::kStill);
+    if (begun) return *begun;
     if (!IsPassing(begun.error().code)) return Fail(begun.error());
     if (attempt + 1 == kAttemptsMax || parts_.clock.MonotonicNanos() >= until_ns) {
       const bool is_down = begun.error().code == ErrorCode::kUnavailable;
@@ -132,26 +131,32 @@ uint64_t Checkpoints::NextRandom() {
   return Random(parts_.seed + ++ids_).Next();
 }
 
-Status Checkpoints::Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                            const state::BeginCheckpoint& begin, int attempt, Ask check) const {
+Result<Checkpoints::Cut> Checkpoints::Attempt(const TransactionGround& ground,
+                                              const std::vector<SlotId>& slots,
+                                              const state::BeginCheckpoint& begin, int attempt,
+                                              Ask check) const {
   // The log of a single slot orders the checkpoint among all its writes.
-  if ((slots.size() > 1 || check != Ask::kStill) && !IsPlanted(Plant::kSnapshotNotStill)) {
+  if (slots.size() > 1 || check != Ask::kStill) {
     TellAll(ground.keyspace, begin.id, std::min(kFirstHold * (1 << attempt), cluster::kHoldMax));
   }
-  Status begun = TryBegin(ground, slots, begin, check);
+  Result<Cut> begun = TryBegin(ground, slots, begin, check);
   TellAll(ground.keyspace, begin.id, std::chrono::milliseconds(0));
   if (!begun) End(ground, slots, begin.id);
   return begun;
 }
 
-Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                             const state::BeginCheckpoint& begin, Ask check) const {
+Result<Checkpoints::Cut> Checkpoints::TryBegin(const TransactionGround& ground,
+                                               const std::vector<SlotId>& slots,
+                                               const state::BeginCheckpoint& begin,
+                                               Ask check) const {
+  Cut cut{begin.id};
   for (const auto& begun : InAll(slots, [&](SlotId slot) {
          return CommandOf(ground, slot, parts_.steps.WallNanos(), begin);
        })) {
     if (!begun) return Fail(begun.error());
+    cut.mark_sum += begun->version;
   }
-  if ((slots.size() == 1 && check == Ask::kStill) || IsPlanted(Plant::kSnapshotNotStill)) return {};
+  if (slots.size() == 1 && check == Ask::kStill) return cut;
   for (const auto& still :
        InAll(slots, [&](SlotId slot) { return QuestionOf(ground, slot, check, begin.id); })) {
     if (!still) return Fail(still.error());
@@ -159,7 +164,7 @@ Status Checkpoints::TryBegin(const TransactionGround& ground, const std::vector<
     return Fail(ErrorCode::kBusy,
                 "cannot create a checkpoint: writes in progress did not finish in time; try again");
   }
-  return {};
+  return cut;
 }
 
 Status Checkpoints::Renew(const TransactionGround& ground, SlotId slot, CheckpointId id) const {

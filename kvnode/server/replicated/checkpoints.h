@@ -94,11 +94,14 @@ class Checkpoints {
   Result<state::CheckpointId> Begin(const TransactionGround& ground,
                                     const std::vector<SlotId>& slots, std::chrono::seconds idle,
                                     state::CheckpointOwner owner);
+  struct Cut {
+    state::CheckpointId id;
+    uint64_t mark_sum = 0;
+  };
   // The checkpoint of a snapshot, which expires unless it is pinned (snapshots.h). kBusy also if a
   // mount has not flushed by the monotonic time `until_ns`.
-  Result<state::CheckpointId> BeginSnapshot(const TransactionGround& ground,
-                                            const std::vector<SlotId>& slots, bool has_leases,
-                                            int64_t until_ns);
+  Result<Cut> BeginSnapshot(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                            bool has_leases, int64_t until_ns);
   // Somebody uses it. `slot`: any of the keyspace. kNotFound: it is over.
   Status Renew(const TransactionGround& ground, SlotId slot, state::CheckpointId id) const;
   // Slots whose leaders are not to be had end it by themselves, later.
@@ -129,10 +132,10 @@ class Checkpoints {
   using Ask = cluster::CheckpointStep::Ask;
   uint64_t NextRandom();
   // Steps 1 to 4. On error the checkpoint is ended.
-  Status Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                 const state::BeginCheckpoint& begin, int attempt, Ask check) const;
-  Status TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                  const state::BeginCheckpoint& begin, Ask check) const;
+  Result<Cut> Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                      const state::BeginCheckpoint& begin, int attempt, Ask check) const;
+  Result<Cut> TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
+                       const state::BeginCheckpoint& begin, Ask check) const;
   Status RecallWriteLeases(const TransactionGround& ground, const std::vector<SlotId>& slots,
                            int64_t until_ns) const;
   // Tells all nodes that it is used, and for how long writes are to wait. Waits for the answers of

@@ -49,6 +49,10 @@ Result<Applied> AnswerFrom(const store::View& view, state::Scope scope,
                            const cluster::CheckpointStep& step) {
   using Ask = cluster::CheckpointStep::Ask;
   Applied answer;
+  if (step.ask == Ask::kMark) {
+    ASSIGN_OR_RETURN(const auto found, FindCheckpoint(view, scope, step.id));
+    return state::TransactReply{true, found ? found->mark : 0, 0, {}};
+  }
   if (step.ask != Ask::kList && step.ask != Ask::kHeld) {
     ASSIGN_OR_RETURN(answer.succeeded, IsStill(view, scope, step.id));
     return answer;

@@ -21,7 +21,7 @@ Status CreateDue(const Snapshots& snapshots) {
   constexpr std::chrono::seconds kPatience{30};
   ASSIGN_OR_RETURN(state::SnapshotList list, snapshots.List());
   for (const state::ListedSnapshot& each : list.snapshots) {
-    if (each.phase == state::ListedSnapshot::Phase::kPinning) (void)snapshots.Pin(each.id);
+    if (each.phase == state::ListedSnapshot::Phase::kPinning) (void)snapshots.Pin(each);
   }
   ASSIGN_OR_RETURN(list, snapshots.List());
   const int64_t now_ms = snapshots.NowMs();

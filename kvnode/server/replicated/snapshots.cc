@@ -23,6 +23,11 @@ Result<ByteView> ValueOfAnswer(const Result<state::Applied>& answer) {
   return Fail(ErrorCode::kIo, "a peer's reply about snapshots is empty");
 }
 
+SlotId HomeSlotOf(placement::KeyspaceInfo keyspace, uint32_t ring_size) {
+  keyspace.options.placement = placement::Placement::kWhole;
+  return placement::SlotOf(keyspace, ByteView(), ring_size);
+}
+
 // The snapshot that another attempt of the same request has listed.
 const ListedSnapshot* FindRepeated(const SnapshotList& list, const ListedSnapshot& wanted) {
   const ListedSnapshot* const found = list.Find(wanted.name);
@@ -44,7 +49,7 @@ Snapshots::Snapshots(const Parts& parts, const cluster::MapView& map,
       options_(keyspace.options),
       ground_{cluster::ClassIdOf(map.map(), keyspace), keyspace.id},
       ring_size_(map.ring().ring_size()),
-      home_(placement::SlotOf(keyspace, ByteView(), ring_size_)) {}
+      home_(HomeSlotOf(keyspace, ring_size_)) {}
 
 std::vector<SlotId> Snapshots::AllSlots() const {
   if (options_.placement == placement::Placement::kWhole) return {home_};
@@ -61,13 +66,6 @@ GroupId Snapshots::HomeGroup() const {
 
 bool Snapshots::LeadsHome() const {
   return parts_.reads.Leads(HomeGroup());
-}
-
-std::vector<Result<state::Applied>> Snapshots::Send(const std::vector<SlotId>& slots, Action action,
-                                                    CheckpointId id) const {
-  return parts_.checkpoints.InAll(slots, [&](SlotId slot) {
-    return CommandOf(ground_, slot, 0, state::EditSnapshots{action, id});
-  });
 }
 
 // --- the list ------------------------------------------------------------------------------------
@@ -94,7 +92,7 @@ Result<SnapshotList> Snapshots::Edit(const Change& change, Action action) const 
     if (list == before) return list;
     ++list.revision;
     cluster::SlotStep step =
-        CommandOf(ground_, home_, 0, state::EditSnapshots{action, {}, EncodeSnapshotList(list)});
+        CommandOf(ground_, home_, 0, state::EditSnapshots{action, {}, 0, EncodeSnapshotList(list)});
     step.uses_reserve = action != Action::kGrowList;
     ASSIGN_OR_RETURN(const state::Applied put, parts_.steps.DoOne(std::move(step)));
     if (put.succeeded) return list;
@@ -172,7 +170,7 @@ Result<ListedSnapshot> Snapshots::Create(ListedSnapshot wanted,
                 "the keyspace is incomplete: a restore or copy into it has not finished");
   }
   ASSIGN_OR_RETURN(ListedSnapshot listed, Begin(std::move(wanted), patience));
-  if (listed.phase == ListedSnapshot::Phase::kPinning) RETURN_IF_ERROR(Pin(listed.id));
+  if (listed.phase == ListedSnapshot::Phase::kPinning) RETURN_IF_ERROR(Pin(listed));
   listed.phase = ListedSnapshot::Phase::kReady;
   return listed;
 }
@@ -183,8 +181,11 @@ Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted,
   ASSIGN_OR_RETURN(const SnapshotList before, List());
   if (const ListedSnapshot* const repeated = FindRepeated(before, wanted)) return *repeated;
   RETURN_IF_ERROR(before.CheckCanAdd(wanted.name));
-  ASSIGN_OR_RETURN(wanted.id, parts_.checkpoints.BeginSnapshot(ground_, AllSlots(),
-                                                               CanHaveLeases(options_), until_ns));
+  ASSIGN_OR_RETURN(
+      const Checkpoints::Cut cut,
+      parts_.checkpoints.BeginSnapshot(ground_, AllSlots(), CanHaveLeases(options_), until_ns));
+  wanted.id = cut.id;
+  wanted.mark_sum = cut.mark_sum;
   wanted.created_ms = std::max<int64_t>(NowMs(), 1);
   const Change add = [&](SnapshotList& list) -> Status {
     if (FindRepeated(list, wanted) != nullptr) return {};
@@ -201,14 +202,32 @@ Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted,
   return *FindRepeated(*after, wanted);
 }
 
-Status Snapshots::Pin(CheckpointId id) const {
-  bool is_pinned = true;
-  Status answered;
-  for (const auto& pinned : Send(AllSlots(), Action::kPin, id)) {
-    if (!pinned) answered = Fail(pinned.error());
-    if (pinned && !pinned->succeeded) is_pinned = false;
+Result<bool> Snapshots::PinInSlots(const ListedSnapshot& snapshot) const {
+  const std::vector<SlotId> slots = AllSlots();
+  std::map<SlotId, uint64_t> marks;
+  uint64_t mark_sum = 0;
+  for (const auto& answer : parts_.checkpoints.InAll(slots, [&](SlotId slot) {
+         return QuestionOf(ground_, slot, cluster::CheckpointStep::Ask::kMark, snapshot.id);
+       })) {
+    RETURN_IF_ERROR(answer);
+    if (answer->version == 0) return false;
+    marks.emplace(slots[marks.size()], answer->version);
+    mark_sum += answer->version;
   }
-  if (is_pinned) RETURN_IF_ERROR(answered);
+  if (mark_sum != snapshot.mark_sum) return false;
+  for (const auto& pinned : parts_.checkpoints.InAll(slots, [&](SlotId slot) {
+         return CommandOf(ground_, slot, 0,
+                          state::EditSnapshots{Action::kPin, snapshot.id, marks.at(slot)});
+       })) {
+    RETURN_IF_ERROR(pinned);
+    if (!pinned->succeeded) return false;
+  }
+  return true;
+}
+
+Status Snapshots::Pin(const ListedSnapshot& snapshot) const {
+  const CheckpointId id = snapshot.id;
+  ASSIGN_OR_RETURN(const bool is_pinned, PinInSlots(snapshot));
   const Change end_pinning = [&](SnapshotList& list) -> Status {
     list.EndPinning(id, is_pinned);
     return {};
@@ -239,7 +258,9 @@ Status Snapshots::Erase(CheckpointId id) const {
     const size_t count = std::min(left.size(), kSlotsAtATime);
     const std::vector<SlotId> slots(left.end() - static_cast<ptrdiff_t>(count), left.end());
     left.resize(left.size() - count);
-    const auto erased = Send(slots, Action::kErase, id);
+    const auto erased = parts_.checkpoints.InAll(slots, [&](SlotId slot) {
+      return CommandOf(ground_, slot, 0, state::EditSnapshots{Action::kErase, id});
+    });
     for (size_t i = 0; i < count; ++i) {
       if (!erased[i]) outcome = Fail(erased[i].error());
       if (erased[i] && !erased[i]->succeeded) left.push_back(slots[i]);

@@ -61,7 +61,7 @@ class Snapshots {
 
   // The rest is for SnapshotJobs.
   // Steps 3 and 4. kBusy: the snapshot was deleted, or its cut has expired.
-  Status Pin(state::CheckpointId id) const;
+  Status Pin(const state::ListedSnapshot& snapshot) const;
   // Frees the space of a deleted snapshot in the slots that have a leader. Once all have, it leaves
   // the list.
   Status Erase(state::CheckpointId id) const;
@@ -83,8 +83,8 @@ class Snapshots {
   GroupId HomeGroup() const;
   // Returns the list as `change` has left it. `change` may run several times.
   Result<state::SnapshotList> Edit(const Change& change, Action action = Action::kPutList) const;
-  std::vector<Result<state::Applied>> Send(const std::vector<SlotId>& slots, Action action,
-                                           state::CheckpointId id) const;
+  // False: a slot has lost its part of the cut.
+  Result<bool> PinInSlots(const state::ListedSnapshot& snapshot) const;
   Result<state::ListedSnapshot> Begin(state::ListedSnapshot wanted,
                                       std::chrono::nanoseconds patience) const;
   Result<std::map<state::CheckpointId, SnapshotSurvey::Usage>> AskSlots() const;

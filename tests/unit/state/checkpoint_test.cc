@@ -21,13 +21,28 @@ class CheckpointTest : public MachineFixture {
     EXPECT_TRUE(begun && begun->succeeded);
     return begun ? begun->version : 0;
   }
+  bool Pin(CheckpointId id, uint64_t mark) {
+    return Apply(EditSnapshots{EditSnapshots::Action::kPin, id, mark}).value().succeeded;
+  }
+  CheckpointId Snapshot() {
+    const CheckpointId id = SnapshotIdFrom(++snapshots_);
+    EXPECT_TRUE(Pin(id, Begin(id)));
+    return id;
+  }
+  Result<Applied> EndSome(CheckpointId id) {
+    return IsSnapshot(id) ? Apply(EditSnapshots{EditSnapshots::Action::kErase, id})
+                          : Apply(EndCheckpoint{id});
+  }
+  uint64_t HeldBy(CheckpointId id) {
+    return FindCheckpoint(**store_->NewView(), kScope, id).value().value().kept_bytes;
+  }
   void Do(std::vector<Op> ops, std::vector<Compare> compares = {}) {
     EXPECT_TRUE(MachineFixture::Do(std::move(ops), std::move(compares)));
   }
   // How many commands it took.
   int End(CheckpointId id) {
     for (int commands = 1;; ++commands) {
-      const auto ended = Apply(EndCheckpoint{id});
+      const auto ended = EndSome(id);
       EXPECT_TRUE(ended);
       if (!ended || ended->succeeded) return commands;
     }
@@ -76,6 +91,7 @@ class CheckpointTest : public MachineFixture {
   }
 
   uint64_t upload_ = 0;
+  uint64_t snapshots_ = 1000;
 };
 
 TEST_F(CheckpointTest, SeesWhatWasThereAndNothingLater) {
@@ -211,6 +227,58 @@ TEST_F(CheckpointTest, ManyLaterRecordsEndAPageThatHasNone) {
   EXPECT_EQ(ScanAt(kOlder), Content());
 }
 
+TEST_F(CheckpointTest, OnlyErasingEndsASnapshot) {
+  Do({MakePut("a", "1")});
+  const CheckpointId id = Snapshot();
+  Do({MakePut("a", "2")});
+  ASSERT_TRUE(Apply(EndCheckpoint{id}));
+  EXPECT_EQ(GetAt("a", id), "1");
+}
+
+TEST_F(CheckpointTest, LateCommandsDoNotBringBackASnapshot) {
+  const CheckpointId id = SnapshotIdFrom(999);
+  const uint64_t mark = Begin(id);
+  EXPECT_TRUE(Pin(id, mark));
+  End(id);
+  Begin(id);
+  EXPECT_FALSE(Pin(id, mark));
+  EXPECT_EQ(Read(**store_->NewView(), kScope, "a", id).error().code, ErrorCode::kTrimmed);
+}
+
+TEST_F(CheckpointTest, HeldBytesMoveToTheOlderSnapshotInSteps) {
+  constexpr size_t kKeys = 2 * kEndedItemsMax + 1;
+  for (size_t i = 0; i < kKeys; ++i) Do({MakePut(std::to_string(i), "old")});
+  const Content content = ScanAt(std::nullopt, 1000);
+  const CheckpointId older = Snapshot();
+  const CheckpointId newer = Snapshot();
+  for (size_t i = 0; i < kKeys; ++i) Do({MakeOp(Op::Kind::kDelete, std::to_string(i))});
+  const uint64_t held = HeldBy(newer);
+  EXPECT_GT(held, 3 * kKeys);
+  EXPECT_EQ(HeldBy(older), 0U);
+  ASSERT_FALSE(EndSome(newer)->succeeded);
+  EXPECT_EQ(HeldBy(older) + HeldBy(newer), held);
+  EXPECT_EQ(ScanAt(older, 1000), content);
+  End(newer);
+  EXPECT_EQ(HeldBy(older), held);
+}
+
+TEST_F(CheckpointTest, HundredsOfSnapshotsEachKeepTheirValue) {
+  std::vector<CheckpointId> ids;
+  for (int i = 0; i < 300; ++i) {
+    Do({MakePut("a", std::to_string(i))});
+    ids.push_back(Snapshot());
+  }
+  for (size_t i = 0; i < ids.size(); ++i) EXPECT_EQ(GetAt("a", ids[i]), std::to_string(i));
+}
+
+TEST(KeptRecord, IsVerifiedByTheChecksumOfItsData) {
+  const Scope scope{SlotId(1), KeyspaceId(2)};
+  Bytes raw = EncodeStored(StoreKey(scope, KeyKind::kData, "a"), 5, Codec::kNone, "value");
+  EXPECT_TRUE(Verify(KeptKey(scope, 7, "a"), raw));
+  raw.back() = 'x';
+  EXPECT_FALSE(Verify(KeptKey(scope, 7, "a"), raw));
+}
+
 // Random writes of every kind with checkpoints that come and go, against maps that were copied.
 class CheckpointModel : public CheckpointTest, public testing::WithParamInterface<uint64_t> {
  protected:
@@ -247,8 +315,10 @@ class CheckpointModel : public CheckpointTest, public testing::WithParamInterfac
     }
   }
   void BeginOrEnd() {
-    if (had_.size() < kCheckpointsMax && random_.OneIn(2)) {
-      const CheckpointId id(random_.Next());
+    if (GetParam() >= 20 && random_.OneIn(3)) {
+      had_[Snapshot()] = now_has_;
+    } else if (had_.size() < kCheckpointsMax && random_.OneIn(2)) {
+      const CheckpointId id(random_.Next() | 1);
       Begin(id);
       had_[id] = now_has_;
     } else if (!had_.empty()) {
@@ -291,12 +361,14 @@ TEST_P(CheckpointModel, ReadsAreThoseOfTheRememberedMaps) {
     Compare();
   }
   EXPECT_EQ(KeysOf(KeyKind::kKept) + KeysOf(KeyKind::kCheckpoint), 0U);
+  EXPECT_EQ(KeysOf(KeyKind::kKeptIndex) + KeysOf(KeyKind::kPinned), 0U);
   size_t chunks = 0;
   for (const auto& [key, value] : now_has_)
     chunks += value.size() > 250 ? (value.size() + 99) / 100 : 0;
   EXPECT_EQ(KeysOf(KeyKind::kChunk), chunks);
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, CheckpointModel, testing::Range<uint64_t>(0, 20));
+INSTANTIATE_TEST_SUITE_P(WithSnapshots, CheckpointModel, testing::Range<uint64_t>(20, 60));
 
 }  // namespace
 }  // namespace metaring::state

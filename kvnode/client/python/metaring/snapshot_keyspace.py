@@ -5,16 +5,13 @@ Every request carries the snapshot's random id, which no later snapshot or keysp
 has. Eventual requests cannot carry it, so this class never sends one.
 """
 
-import contextlib
-from collections.abc import Callable, Iterator
-from typing import Any, NoReturn
+from collections.abc import Callable
+from typing import NoReturn
 
 from .any_keyspace import Keyspace, Level, Value
-from .errors import InvalidArgument, NotFound, ReadOnly, Stale, Trimmed, Unsupported
+from .errors import InvalidArgument, ReadOnly, Unsupported
 from .eventual import EventualCall, EventualCaller
-from .retry import Repeatable
 from .snapshots import SnapshotInfo
-from .wire.kv import ttypes
 
 
 class SnapshotKeyspace(Keyspace):
@@ -33,10 +30,6 @@ class SnapshotKeyspace(Keyspace):
     def checkpoint(self, *, idle_seconds: int = 600, timeout: float | None = None) -> NoReturn:
         raise Unsupported(f'{self._title} never changes; read it without a checkpoint')
 
-    def call_file_service(self, method: str, request: Any, repeatable: Repeatable) -> Any:
-        with self._noticing_drop(None):
-            return super().call_file_service(method, request, repeatable)
-
     def _history_asker(self, consistency: Level, timeout: float | None) -> NoReturn:
         raise Unsupported(f'{self._title} has no history; read versions from the live keyspace')
 
@@ -45,20 +38,4 @@ class SnapshotKeyspace(Keyspace):
         if strong is None or consistency is not None or self._eventual_only:
             raise InvalidArgument(f'{self._title} has no consistency levels, contexts or siblings; '
                                   'leave them out')
-        with self._noticing_drop(timeout):
-            return strong()
-
-    @contextlib.contextmanager
-    def _noticing_drop(self, timeout: float | None) -> Iterator[None]:
-        """Nodes report a dropped keyspace with the same code and errno as a missing file."""
-        try:
-            yield
-        except (NotFound, Stale, Unsupported):
-            self._check_exists(timeout)
-            raise
-
-    def _check_exists(self, timeout: float | None) -> None:
-        try:
-            self._read('get', ttypes.GetRequest(target=self._target(True), key=b''), timeout, b'')
-        except (NotFound, Stale, Unsupported) as error:  # or an eventual keyspace has its name
-            raise Trimmed(f'{self._title} no longer exists: its keyspace was dropped') from error
+        return strong()
