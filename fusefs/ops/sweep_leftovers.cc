@@ -219,13 +219,19 @@ Result<Swept> SweepNotes(const Context& ctx, const std::vector<keys::Note>& note
     EpochNumbers epochs;
     for (const keys::Note& note : of_home) epochs.insert(note.epoch);
     HomeSweep sweep(ctx, home, std::move(epochs), expired, claims, counting);
-    ASSIGN_OR_RETURN(const bool done, sweep.Run());
+    // A full store refuses to erase what a snapshot holds, but other directories may free space.
+    const Result<bool> done = sweep.Run();
+    if (!done && done.error().code != ErrorCode::kNoSpace) return Fail(done.error());
     swept.orphans += sweep.orphans();
-    std::vector<keys::Note>& to = done ? over : swept.later;
+    std::vector<keys::Note>& to = done.value_or(false) ? over : swept.later;
     to.insert(to.end(), of_home.begin(), of_home.end());
   }
   const bool settles_later = is_one_removal && ctx.usage.HasCounted(notes.front().home);
   const Status settled = settles_later ? Status() : SettleHomes(ctx, notes);
+  if (!settled && settled.error().code == ErrorCode::kNoSpace) {
+    swept.later = notes;
+    return swept;
+  }
   // A corrupt counter is for fusefs check to repair, and must not stop the sweeps.
   if (!settled && settled.error().code != ErrorCode::kCorrupt) return Fail(settled.error());
   RETURN_IF_ERROR(DeleteNotes(ctx, over));

@@ -93,9 +93,20 @@ class Eraser {
   size_t contents_ = 0;  // that have blocks or marks in the batch
 };
 
+Status EraseQueued(const Context& ctx, std::span<const client::ScanItem> marks) {
+  Eraser eraser(ctx);
+  for (const client::ScanItem& mark : marks) {
+    const auto content = keys::ParseReclaim(mark.key);
+    if (!content)
+      return Fail(ErrorCode::kCorrupt, "an entry of the deletion queue has an invalid key");
+    RETURN_IF_ERROR(eraser.Erase(*content));
+  }
+  return eraser.Commit();
+}
+
 Result<uint64_t> SweepContents(const Context& ctx) {
   uint64_t finished = 0;
-  Eraser eraser(ctx);
+  Status refused;
   client::ScanRequest scan;
   scan.one_place = true;
   scan.begin = keys::ReclaimPrefix();
@@ -103,16 +114,19 @@ Result<uint64_t> SweepContents(const Context& ctx) {
   scan.keep_damaged = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, ctx.kv.Scan(scan));
-    for (const client::ScanItem& item : page.items) {
-      const auto content = keys::ParseReclaim(item.key);
-      if (!content)
-        return Fail(ErrorCode::kCorrupt, "an entry of the deletion queue has an invalid key");
-      RETURN_IF_ERROR(eraser.Erase(*content));
-      ++finished;
-    }
-    RETURN_IF_ERROR(eraser.Commit());
     scan.cursor = std::move(page.cursor);
+    finished += page.items.size();
+    const Status erased = EraseQueued(ctx, page.items);
+    if (erased) continue;
+    if (erased.error().code != ErrorCode::kNoSpace) return Fail(erased.error());
+    // A full store refuses to erase what a snapshot holds, but other files may free space.
+    for (const client::ScanItem& item : page.items) {
+      const Status alone = EraseQueued(ctx, {&item, 1});
+      if (!alone && alone.error().code != ErrorCode::kNoSpace) return Fail(alone.error());
+      if (!alone) refused = alone;
+    }
   } while (!scan.cursor.empty());
+  RETURN_IF_ERROR(refused);
   return finished;
 }
 

@@ -56,12 +56,10 @@ Status TreeCopy::Flush() {
   return {};
 }
 
-Result<InodeRef> TreeCopy::CopyLarge(const Node& source, Ino directory, ImportEntry entry) {
+Status TreeCopy::CopyBlocks(const Node& source, const InodeRef& staged) {
   constexpr uint32_t kPieceBytes = 4 << 20;
   const uint32_t block_bytes = from_.volume.options.block_bytes;
-  entry.content = ImportContent::kStage;
-  ASSIGN_OR_RETURN(const InodeRef staged, ImportOne(directory, entry));
-  for (int64_t offset = 0; offset < entry.size;) {
+  for (int64_t offset = 0; offset < source.inode.size;) {
     RETURN_IF_ERROR(check_());
     const Result<int64_t> data = SeekContent(from_, source, offset, Seek::kData);
     if (!data && data.error().code == ErrorCode::kNoData) break;
@@ -71,22 +69,47 @@ Result<InodeRef> TreeCopy::CopyLarge(const Node& source, Ino directory, ImportEn
     ASSIGN_OR_RETURN(auto blocks, ReadBlocks(from_, source, first, kPieceBytes / block_bytes));
     WriteBackRequest request;
     request.ref = staged;
-    request.size = std::min(offset, entry.size);
+    request.size = std::min(offset, source.inode.size);
     for (Block& block : blocks) {
       bytes_ += block.data.size();
       if (!block.data.empty()) request.ranges.push_back({block.index, std::move(block.data)});
     }
     if (!request.ranges.empty()) RETURN_IF_ERROR(WriteBack(to_, request));
   }
-  entry.content = ImportContent::kPublish;
-  entry.staged = staged.ino;
-  return ImportOne(directory, entry);
+  return {};
 }
 
-Status TreeCopy::Add(const Node& source, const Place& place) {
+Result<InodeRef> TreeCopy::CopyLarge(const Node& source, Ino directory, ImportEntry entry) {
+  entry.content = ImportContent::kStage;
+  ASSIGN_OR_RETURN(const InodeRef staged, ImportOne(directory, entry));
+  const Status copied = CopyBlocks(source, staged);
+  if (!copied && copied.error().code != ErrorCode::kCorrupt) return Fail(copied.error());
+  entry.content = copied ? ImportContent::kPublish : ImportContent::kDiscard;
+  entry.staged = staged.ino;
+  ASSIGN_OR_RETURN(InodeRef copy, ImportOne(directory, entry));
+  RETURN_IF_ERROR(copied);
+  return copy;
+}
+
+Result<bool> TreeCopy::Add(const Node& source, const Place& place, const std::string& path) {
   RETURN_IF_ERROR(check_());
+  const bool is_full = batch_.size() == kImportEntriesMax || batch_bytes_ >= kImportBytesMax / 2;
+  if (is_full || place.parent != batch_directory_) RETURN_IF_ERROR(Flush());
+  batch_directory_ = place.parent;
+  const Status added = AddOne(source, place, path);
+  if (added) {
+    ++objects_;
+    return true;
+  }
+  if (added.error().code != ErrorCode::kCorrupt || source.inode.IsDirectory()) {
+    return Fail(added.error().code, Escaped(path, kPathBytesMax) + ": " + added.error().message);
+  }
+  damaged_.push_back(path);
+  return false;
+}
+
+Status TreeCopy::AddOne(const Node& source, const Place& place, const std::string& path) {
   const Inode& inode = source.inode;
-  ++objects_;
   if (const auto first = linked_.find(inode.ino); first != linked_.end()) {
     ASSIGN_OR_RETURN(const Node linked, Link(to_, {first->second, place.parent, place.name}));
     first->second = linked.ref();
@@ -103,13 +126,10 @@ Status TreeCopy::Add(const Node& source, const Place& place) {
   if (is_large || inode.IsDirectory() || IsHardLinked(inode)) {
     ASSIGN_OR_RETURN(const InodeRef copy, is_large ? CopyLarge(source, place.parent, entry)
                                                    : ImportOne(place.parent, entry));
-    if (inode.IsDirectory()) directories_.emplace_back(source, copy.ino);
+    if (inode.IsDirectory()) directories_.push_back({source, copy.ino, path});
     if (IsHardLinked(inode)) LinkTo(inode.ino, copy);
     return {};
   }
-  const bool is_full = batch_.size() == kImportEntriesMax || batch_bytes_ >= kImportBytesMax / 2;
-  if (is_full || place.parent != batch_directory_) RETURN_IF_ERROR(Flush());
-  batch_directory_ = place.parent;
   batch_bytes_ += entry.Size();
   batch_.push_back(std::move(entry));
   return {};
@@ -117,17 +137,14 @@ Status TreeCopy::Add(const Node& source, const Place& place) {
 
 Status TreeCopy::Finish() {
   while (!directories_.empty()) {
-    const auto [source, copy] = std::move(directories_.back());
+    const auto [source, copy, path] = std::move(directories_.back());
     directories_.pop_back();
     bool has_links = false;
     for (EntryReader entries(from_, source.inode.ino);;) {
       ASSIGN_OR_RETURN(const DirectoryEntry* const entry, entries.Next());
       if (entry == nullptr) break;
       has_links = has_links || IsHardLinked(entry->node->inode);
-      if (Status added = Add(*entry->node, {copy, entry->name}); !added) {
-        added.error().message.insert(0, "\"" + Escaped(entry->name) + "\": ");
-        return added;
-      }
+      RETURN_IF_ERROR(Add(*entry->node, {copy, entry->name}, path + '/' + entry->name));
     }
     // Unlike an import, a link changes the directory's mtime.
     if (has_links) RETURN_IF_ERROR(CopyAttributes(source, copy));

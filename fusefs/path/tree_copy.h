@@ -25,16 +25,26 @@ class TreeCopy {
 
   // Further names of `source` become links to `existing` instead of copies.
   void LinkTo(Ino source, const InodeRef& existing) { linked_[source] = existing; }
-  // Copies `source` and everything below it. The copy is complete after Finish.
-  Status Add(const Node& source, const Place& place);
+  // Copies `source` and everything below it. The copy is complete after Finish. False: it is a
+  // damaged file, and `path` is now in damaged().
+  Result<bool> Add(const Node& source, const Place& place, const std::string& path);
   Status Finish();
   // Gives an existing directory the attributes of `source`, and only its xattrs.
   Status CopyAttributes(const Node& source, Ino directory);
 
   uint64_t objects() const { return objects_; }
   uint64_t bytes() const { return bytes_; }
+  const std::vector<std::string>& damaged() const { return damaged_; }
 
  private:
+  struct Directory {
+    Node source;
+    Ino copy;
+    std::string path;
+  };
+
+  Status AddOne(const Node& source, const Place& place, const std::string& path);
+  Status CopyBlocks(const Node& source, const InodeRef& staged);
   Result<ImportEntry> EntryOf(const Node& source, const std::string& name) const;
   Result<InodeRef> ImportOne(Ino directory, const ImportEntry& entry) const;
   Result<InodeRef> CopyLarge(const Node& source, Ino directory, ImportEntry entry);
@@ -43,11 +53,12 @@ class TreeCopy {
   const Context& from_;
   const Context& to_;
   const std::function<Status()> check_;
-  std::unordered_map<Ino, InodeRef> linked_;       // by the inode in the snapshot
-  std::vector<std::pair<Node, Ino>> directories_;  // created, but still empty
+  std::unordered_map<Ino, InodeRef> linked_;  // by the inode in the snapshot
+  std::vector<Directory> directories_;        // created, but still empty
   Ino batch_directory_;
   std::vector<ImportEntry> batch_;
   size_t batch_bytes_ = 0;
+  std::vector<std::string> damaged_;
   uint64_t objects_ = 0;
   uint64_t bytes_ = 0;
 };

@@ -3,8 +3,10 @@
 
 #include <fmt/format.h>
 
+#include <map>
 #include <optional>
 #include <random>
+#include <set>
 #include <utility>
 
 #include "fusefs/path/file_compare.h"
@@ -28,10 +30,10 @@ class TreeRestore {
   Result<Restored> Run(const Node& source) {
     ASSIGN_OR_RETURN(const Ino home, PlanTop(source));
     for (size_t i = 0; i < merged_.size(); ++i) RETURN_IF_ERROR(PlanBelow(Merged(merged_[i])));
+    if (!restored_.kept.empty() && !request_.keeps_existing) return std::move(restored_);
     if (!parts_.empty()) RETURN_IF_ERROR(RestoreThrough(home));
-    for (const Merged& each : merged_) {
-      if (request_.overwrites) RETURN_IF_ERROR(copy_.CopyAttributes(each.source, each.directory));
-    }
+    RETURN_IF_ERROR(ResetDirectories());
+    restored_.damaged = copy_.damaged();
     restored_.objects = copy_.objects();
     restored_.bytes = copy_.bytes();
     return std::move(restored_);
@@ -50,7 +52,33 @@ class TreeRestore {
     Place place;
     std::string path;
     bool replaces = false;
+    bool is_copied = false;
   };
+
+  Status ResetDirectories() {
+    if (!request_.overwrites) return {};
+    for (const Merged& each : merged_)
+      RETURN_IF_ERROR(copy_.CopyAttributes(each.source, each.directory));
+    return {};
+  }
+
+  Status Merge(const Node& source, const Node& there, const std::string& path) {
+    merged_.push_back({source, there.inode.ino, path});
+    if (request_.overwrites) return {};
+    ASSIGN_OR_RETURN(const bool differs, HasChanged(from_, source, to_, there));
+    if (differs) restored_.kept.push_back(path + '/');
+    return {};
+  }
+
+  // For equal files: whether `there` shares its inode with the same names as `source` does.
+  bool IsLinkedAlike(const Inode& source, const Inode& there) {
+    if (!IsHardLinked(source) && !IsHardLinked(there)) return true;
+    if (const auto known = existing_.find(source.ino); known != existing_.end())
+      return known->second == there.ino;
+    if (!claimed_.insert(there.ino).second) return false;
+    existing_.emplace(source.ino, there.ino);
+    return true;
+  }
 
   // Returns the directory that gets the private one.
   Result<Ino> PlanTop(const Node& source) {
@@ -69,7 +97,7 @@ class TreeRestore {
       RETURN_IF_ERROR(Plan(source, {last->parent, last->name}, path));
     } else {
       ASSIGN_OR_RETURN(const Node directory, volume_.Stat(target, Follow::kAll));
-      merged_.push_back({source, directory.inode.ino, path});
+      RETURN_IF_ERROR(Merge(source, directory, path));
     }
     return merged_.empty() ? last->parent : merged_.front().directory;
   }
@@ -91,15 +119,14 @@ class TreeRestore {
       return {};
     }
     if (there->inode.IsDirectory() && source.inode.IsDirectory()) {
-      merged_.push_back({source, there->inode.ino, path});
-      return {};
+      return Merge(source, *there, path);
     }
     const Result<bool> differs = HasChanged(from_, source, to_, *there);
     // A file that is damaged, or changes meanwhile, differs too.
     const auto is = [&](ErrorCode code) { return differs.error().code == code; };
     if (!differs && !is(ErrorCode::kStale) && !is(ErrorCode::kCorrupt))
       return Fail(differs.error());
-    if (!differs.value_or(true)) {
+    if (!differs.value_or(true) && IsLinkedAlike(source.inode, there->inode)) {
       ++restored_.unchanged;
       if (IsHardLinked(source.inode)) copy_.LinkTo(source.inode.ino, there->ref());
     } else if (request_.overwrites && !there->inode.IsDirectory()) {
@@ -138,12 +165,14 @@ class TreeRestore {
                          Make(to_, {staging, std::to_string(i), S_IFDIR | 0700, 0, {}, {}}));
         shelves.push_back(shelf.inode.ino);
       }
-      RETURN_IF_ERROR(copy_.Add(parts_[i].source, place_of(i)));
+      ASSIGN_OR_RETURN(parts_[i].is_copied,
+                       copy_.Add(parts_[i].source, place_of(i), parts_[i].path));
     }
     RETURN_IF_ERROR(copy_.Finish());
+    RETURN_IF_ERROR(ResetDirectories());  // before private files appear in them
     for (size_t i = 0; i < parts_.size(); ++i) {
       RETURN_IF_ERROR(request_.check());
-      RETURN_IF_ERROR(Move(place_of(i), parts_[i]));
+      if (parts_[i].is_copied) RETURN_IF_ERROR(Move(place_of(i), parts_[i]));
     }
     return {};
   }
@@ -176,6 +205,8 @@ class TreeRestore {
   TreeCopy copy_{from_, to_, request_.check};
   std::vector<Merged> merged_;
   std::vector<Part> parts_;
+  std::map<Ino, Ino> existing_;  // equal hard-linked files, by the inode in the snapshot
+  std::set<Ino> claimed_;        // its values
   Restored restored_;
 };
 

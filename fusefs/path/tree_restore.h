@@ -24,6 +24,9 @@ struct RestoreRequest {
   // Replace files that differ, and reset the attributes of existing directories. A directory is
   // never replaced, and what the snapshot lacks is never removed.
   bool overwrites = false;
+  // Restore the rest even if something that differs must be kept. An old journal beside a newer
+  // database can destroy it, so by default nothing is restored then.
+  bool keeps_existing = false;
   // Called between steps. Its error ends the restore.
   std::function<Status()> check = [] { return Status(); };
 };
@@ -32,7 +35,8 @@ struct Restored {
   uint64_t objects = 0;
   uint64_t bytes = 0;
   uint64_t unchanged = 0;
-  std::vector<std::string> kept = {};  // paths at which the volume has something else
+  std::vector<std::string> kept = {};     // paths at which the volume has something else
+  std::vector<std::string> damaged = {};  // files that could not be read, and were skipped
 };
 
 Result<Restored> RestoreTree(Files& snapshot, Files& volume, const RestoreRequest& request);

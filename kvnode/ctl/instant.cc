@@ -187,7 +187,9 @@ Result<std::unique_ptr<Instant>> InstantOfCluster(client::RemoteCluster& cluster
   CheckpointId id;
   if (options.id) {
     id = *options.id;
-    RETURN_IF_ERROR(admin.RenewCheckpoint(keyspace, id, cluster.DefaultDeadline()));
+    if (!state::IsSnapshot(id)) {
+      RETURN_IF_ERROR(admin.RenewCheckpoint(keyspace, id, cluster.DefaultDeadline()));
+    }
   } else {
     ASSIGN_OR_RETURN(id, admin.CreateCheckpoint(keyspace, options.idle, cluster.DefaultDeadline()));
   }

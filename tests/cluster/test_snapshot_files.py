@@ -6,8 +6,11 @@ import os
 import pathlib
 import shlex
 import shutil
+import signal
+import subprocess
 
 from harness import commands, main
+from node_harness import KVCTL
 from snapshot_harness import SnapshotTest, make_tree, picture
 
 
@@ -77,16 +80,47 @@ class SnapshotFiles(SnapshotTest):
         (top / 'sub/empty').rmdir()
         (top / 'sub/empty').symlink_to('/')
         os.setxattr(top / 'sub', 'user.later', b'')
+        changed = picture(top)
         self.assertEqual(sorted(self.restore('/top', status=1)['kept']),
-                         ['/top/sub/70000', '/top/sub/empty'])
+                         ['/top/sub/', '/top/sub/70000', '/top/sub/empty'])
+        self.assertEqual(picture(top), changed)
+        self.restore('/top', '--keep-existing')
         self.assertTrue((top / 'sub/70000').read_bytes().startswith(b'changed'))
         self.assertTrue((top / 'link').samefile(top / 'sub/100'))
+        (top / 'link').unlink()
+        shutil.copy2(top / 'sub/100', top / 'link')
         self.restore('/top', '--overwrite')
         self.assertEqual(picture(top), self.before)
         (top / 'fifo').unlink()
         (top / 'fifo/precious').mkdir(parents=True)
         self.assertEqual(self.restore('/', '--overwrite', status=1)['kept'], ['/top/fifo'])
         self.assertTrue((top / 'fifo/precious').is_dir())
+
+    def test_an_interrupted_restore_leaves_nothing(self):
+        for number in range(500):
+            (self.top / str(number)).mkdir()
+        self.snap('two')
+        command = [KVCTL, 'snapshot', 'restore', 'vol', 'two', '/top', '--to', '/copy']
+        with subprocess.Popen(command, env=os.environ | self.environment) as restore:
+            while os.listdir(self.root) == ['top'] and restore.poll() is None:
+                pass
+            restore.terminate()
+        self.assertIn((restore.returncode, sorted(os.listdir(self.root))),
+                      [(128 + signal.SIGTERM, ['top']), (0, ['copy', 'top'])])
+
+    def test_an_increment_keeps_ttls(self):
+        keyspace = self.create('ks', keys=2)
+        self.snap('one', 'ks')
+        keyspace.put('key-0', 'small', ttl=3600)
+        keyspace.put('large', bytes(1 << 20), ttl=3600)
+        self.snap('two', 'ks')
+        full, rest = self.directory / 'full', self.directory / 'rest'
+        self.kvctl('backup', '--keyspace', 'ks', '--snapshot', 'one', full)
+        self.kvctl('backup', '--keyspace', 'ks', '--snapshot', 'two', '--since', 'one', rest)
+        self.kvctl('restore', full, rest, '--keyspace', 'copy')
+        self.assertTrue(self.kvctl('scan', 'copy') == self.kvctl('scan', 'ks'))
+        self.assertEqual([self.kvctl('ttl', 'copy', key) == b'none\n'
+                          for key in ('key-0', 'key-1', 'large')], [False, True, False])
 
     def test_the_runbook(self):
         self.kvctl('volume', 'create', 'home')

@@ -227,6 +227,11 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
                     "and is not one instant",
                     info.name));
   }
+  if (range.until != 0 && info.options.history.IsOn()) {
+    PrintNote(
+        "a snapshot holds no history: the backup has its values, and only those older "
+        "versions that the keyspace still retains");
+  }
   return Finish(store, args, *instant, *writer,
                 SaveParts(args, *head, *instant, FromTheBeginning(*instant), 0, *writer));
 }
@@ -402,7 +407,6 @@ Result<int> FillVersions(BackupSource& source, Store& store, const client::Opene
   ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
   if (exit_status != kExitOk) return exit_status;
   RETURN_IF_ERROR(sink.End());
-  // There are increments only if history was turned off after the full backup.
   RecordSink changes(target, ring_size, Sink::kEmpty);
   return ApplyIncrements(chain, changes, sink.copied(), store, args);
 }

@@ -119,6 +119,7 @@ class Increment final : public Instant {
       }
       if (!record) continue;
       changes[i].value = std::move(record->value);
+      changes[i].expires_at_ms = record->expires_at_ms;
       changes[i].codec = record->codec;
     }
     return {};
@@ -149,10 +150,9 @@ std::string WhyUnlinked(const std::vector<BackupLink>& chain, size_t index) {
 
 Result<std::unique_ptr<Instant>> IncrementBetween(std::unique_ptr<Instant> since,
                                                   std::unique_ptr<Instant> until) {
-  ASSIGN_OR_RETURN(const bool has_versions, until->NeedsExport());
-  if (has_versions) {
+  if (until->info().options.history.IsOn()) {
     return Fail(ErrorCode::kUnsupported,
-                "an increment cannot hold history or TTLs; omit --since to make a full backup");
+                "an increment cannot hold history; omit --since to make a full backup");
   }
   return std::make_unique<Increment>(std::move(since), std::move(until));
 }

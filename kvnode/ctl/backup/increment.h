@@ -15,7 +15,7 @@
 namespace metaring::ctl {
 
 // Its Export gives the puts and deletes that turn `since` into `until`, two snapshots of one
-// keyspace. kUnsupported if the keyspace has history or TTLs.
+// keyspace. kUnsupported if the keyspace has history.
 Result<std::unique_ptr<Instant>> IncrementBetween(std::unique_ptr<Instant> since,
                                                   std::unique_ptr<Instant> until);
 

@@ -69,29 +69,36 @@ Result<int> DiffSnapshots(Store& store, const SnapshotFileArguments& args) {
 }
 
 Result<int> PrintRestored(const fusefs::Restored& restored, const SnapshotFileArguments& args) {
-  nlohmann::json kept = nlohmann::json::array();
-  for (const std::string& path : restored.kept) {
-    kept.push_back(EscapedUtf8(path));
-    if (!args.store.json())
-      PrintNote("kept " + QuotedPath(path) + ", which differs from the snapshot");
-  }
+  const auto listed = [&](const std::vector<std::string>& paths, const char* what) {
+    nlohmann::json all = nlohmann::json::array();
+    for (const std::string& path : paths) {
+      all.push_back(EscapedUtf8(path));
+      if (!args.store.json()) PrintNote(QuotedPath(path) + what);
+    }
+    return all;
+  };
+  const nlohmann::json kept = listed(restored.kept, " differs from the snapshot and was kept");
+  const nlohmann::json damaged = listed(restored.damaged, " is damaged and was skipped");
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson({{"restored", restored.objects},
                                {"bytes", restored.bytes},
                                {"unchanged", restored.unchanged},
-                               {"kept", kept}}));
+                               {"kept", kept},
+                               {"damaged", damaged}}));
   } else {
     Print(fmt::format("{} restored with {} bytes, {} unchanged, {} kept\n", restored.objects,
                       restored.bytes, restored.unchanged, kept.size()));
   }
-  if (kept.empty()) return kExitOk;
+  if (!damaged.empty()) return Fail(ErrorCode::kCorrupt, "restore the damaged files from a backup");
+  if (kept.empty() || args.restore.keeps_existing) return kExitOk;
   return Fail(ErrorCode::kExists,
               args.restore.overwrites
-                  ? "directories are never replaced; move them away, or use --to"
-                  : "existing files were not replaced; use --overwrite or --to");
+                  ? "directories are in the way; move them, or use --to or --keep-existing"
+                  : "existing files differ; use --to, --overwrite or --keep-existing");
 }
 
-Result<int> RestoreFromSnapshot(Store& store, const SnapshotFileArguments& args) {
+Result<int> RestoreFromSnapshot(Store& store, const SnapshotFileArguments& args,
+                                SignalWatch& signals) {
   const SystemClock clock;
   ASSIGN_OR_RETURN(const auto snapshots, SnapshotsIn(store, args.volume));
   if (store.cluster()->options().read_mode == client::ReadMode::kStale) {
@@ -101,7 +108,6 @@ Result<int> RestoreFromSnapshot(Store& store, const SnapshotFileArguments& args)
   ASSIGN_OR_RETURN(const SnapshotFiles from, OpenSnapshotFiles(snapshots, args.snapshot, clock));
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.volume));
   ASSIGN_OR_RETURN(const auto files, fusefs::Files::Open(*kv, clock));
-  SignalWatch signals;
   fusefs::RestoreRequest request = args.restore;
   if (args.to->count() == 0) request.target = request.path;
   request.check = [&]() -> Status {
@@ -119,16 +125,10 @@ Result<int> RestoreFromSnapshot(Store& store, const SnapshotFileArguments& args)
   return kExitSignalled + *signal;
 }
 
-template <typename Body>
-Command DeclareOnVolume(CLI::App& command, const std::shared_ptr<SnapshotFileArguments>& args,
-                        Body body) {
-  DeclareClusterOptions(command, args->store);
-  DeclareReadMode(command, args->store);
-  AddOption(command, "VOLUME", args->volume, "Volume name")->required();
-  return {&command, [args, body] {
-            return RunOnStore(args->store, store::IfMissing::kFail,
-                              [&](Store& store) { return body(store, *args); });
-          }};
+void DeclareOnVolume(CLI::App& command, SnapshotFileArguments& args) {
+  DeclareClusterOptions(command, args.store);
+  DeclareReadMode(command, args.store);
+  AddOption(command, "VOLUME", args.volume, "Volume name")->required();
 }
 
 }  // namespace
@@ -136,22 +136,32 @@ Command DeclareOnVolume(CLI::App& command, const std::shared_ptr<SnapshotFileArg
 Command AddSnapshotDiff(CLI::App& group) {
   const auto args = std::make_shared<SnapshotFileArguments>();
   CLI::App& diff = *AddCommand(group, "diff", "List the paths that differ between two snapshots");
-  Command command = DeclareOnVolume(diff, args, DiffSnapshots);
+  DeclareOnVolume(diff, *args);
   AddOption(diff, "OLD", args->snapshot, "Name of the earlier snapshot")->required();
   AddOption(diff, "NEW", args->newer, "Name of the later snapshot")->required();
-  return command;
+  return {&diff, [args] {
+            return RunOnStore(args->store, store::IfMissing::kFail,
+                              [&](Store& store) { return DiffSnapshots(store, *args); });
+          }};
 }
 
 Command AddSnapshotRestore(CLI::App& group) {
   const auto args = std::make_shared<SnapshotFileArguments>();
   CLI::App& restore = *AddCommand(group, "restore", "Copy a file or tree back from a snapshot");
-  Command command = DeclareOnVolume(restore, args, RestoreFromSnapshot);
+  DeclareOnVolume(restore, *args);
   AddOption(restore, "NAME", args->snapshot, "Name of the snapshot")->required();
   AddOption(restore, "PATH", args->restore.path, "Path in the snapshot")->required();
   args->to = AddOption(restore, "--to", args->restore.target, "Path of the copy [the same]")
                  ->type_name("PATH");
   AddFlag(restore, "--overwrite", args->restore.overwrites, "Replace existing files that differ");
-  return command;
+  AddFlag(restore, "--keep-existing", args->restore.keeps_existing,
+          "Restore what is missing, although existing files differ");
+  return {&restore, [args] {
+            SignalWatch signals;  // before any thread starts
+            return RunOnStore(args->store, store::IfMissing::kFail, [&](Store& store) {
+              return RestoreFromSnapshot(store, *args, signals);
+            });
+          }};
 }
 
 }  // namespace metaring::ctl

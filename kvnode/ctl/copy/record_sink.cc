@@ -73,12 +73,15 @@ Status RecordSink::Change(std::vector<client::KeyVersion> changes) {
       std::erase_if(clients_, [&](const PlacedItem& each) { return each.item.key == change.key; });
     }
     client::ScanItem item{std::move(change.key), {std::move(change.value), change.codec}};
-    if (change.kind == client::ChangeKind::kPut) {
+    const bool expires = change.expires_at_ms != 0;
+    const int64_t now_ms = SystemClock().WallNanos() / 1'000'000;
+    if (change.kind == client::ChangeKind::kPut && (!expires || change.expires_at_ms > now_ms)) {
+      if (expires) item.record.ttl_ms = change.expires_at_ms - now_ms;
       puts.push_back(std::move(item));
       continue;
     }
     const SlotId slot = placement::SlotOf(target_.info, item.key, ring_size_);
-    deletes.push_back({slot, std::move(item), /*deletes=*/true});
+    deletes.push_back({slot, {std::move(item.key), {}}, /*deletes=*/true});
   }
   std::ranges::sort(deletes, {}, &PlacedItem::slot);
   RETURN_IF_ERROR(WriteAll(deletes));
@@ -96,7 +99,9 @@ Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
       RETURN_IF_ERROR(Write(batch));
       batch_bytes = 0;
       state::Encoded value{std::move(item.record.value), item.record.codec};
-      RETURN_IF_ERROR(target_.kv->Put(item.key, std::move(value), std::nullopt));
+      const int64_t ttl_ms = item.record.ttl_ms;
+      RETURN_IF_ERROR(ttl_ms == 0 ? target_.kv->Put(item.key, std::move(value), std::nullopt)
+                                  : target_.kv->PutExpiring(item.key, std::move(value), ttl_ms));
       continue;
     }
     const bool is_full =

@@ -9,6 +9,7 @@
 #include <snapshot_types.tcc>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/server/node_files.h"
 
 namespace metaring::server {
 namespace {
@@ -91,13 +92,23 @@ Result<wire::SnapshotScheduleReply> ScheduleSnapshots(const Exchange& exchange,
   return wire::SnapshotScheduleReply();
 }
 
+// That this node is stopping or was removed must send the client to another one.
+template <typename Reply, typename Request>
+auto ForClient(Result<Reply> (*serve)(const Exchange&, Request&)) {
+  return [serve](const Exchange& exchange, Request& request) {
+    Result<Reply> reply = serve(exchange, request);
+    if (!reply && reply.error().code != ErrorCode::kUnavailable) AdaptForClient(reply.error());
+    return reply;
+  };
+}
+
 }  // namespace
 
 void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher) {
-  front.Add<Rpc::kSnapshotCreate>(dispatcher, Runs::kOnFiber, CreateSnapshot);
-  front.Add<Rpc::kSnapshotDelete>(dispatcher, Runs::kOnFiber, DeleteSnapshot);
-  front.Add<Rpc::kSnapshotList>(dispatcher, Runs::kOnFiber, ListSnapshots);
-  front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ScheduleSnapshots);
+  front.Add<Rpc::kSnapshotCreate>(dispatcher, Runs::kOnFiber, ForClient(CreateSnapshot));
+  front.Add<Rpc::kSnapshotDelete>(dispatcher, Runs::kOnFiber, ForClient(DeleteSnapshot));
+  front.Add<Rpc::kSnapshotList>(dispatcher, Runs::kOnFiber, ForClient(ListSnapshots));
+  front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ForClient(ScheduleSnapshots));
 }
 
 Status CheckHasNoSnapshots(const ReplicatedKv& keyspace) {

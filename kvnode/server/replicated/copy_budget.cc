@@ -84,6 +84,7 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
   if (mark == 0 && pinned_mark == 0) return {};
   const auto decoded = state::DecodeCommand(command);
   if (!decoded) return {};
+  uint64_t freed_bytes = 0;
   for (const ByteView key : std::visit(ReplacedKeys(), decoded->body)) {
     const store::ReadScope reading(**view);
     const size_t loaded = CountLoadedValues(**view);
@@ -99,8 +100,11 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
     } else if (mark != 0 && state::IsSeenAt(mark, data_key, **raw)) {
       copies.bytes += data_key.size() + (*raw)->size();
       copies.inline_bytes += inline_bytes;
+    } else {
+      freed_bytes += (*raw)->size();
     }
   }
+  copies.frees_more = freed_bytes > copies.pinned_bytes + command.size();
   if (copies.bytes + copies.pinned_bytes > 0) copies.free_disk_bytes = free_disk_bytes_();
   return copies;
 }
@@ -128,7 +132,7 @@ Status CopyBudget::MakeRoom(strong::Engine& engine, GroupId group, const Copies&
   const bool is_full = 2 * full >= std::ssize(status->members) || store_.usage().Full();
   if (is_full) short_until_ns_ = now_ns + kCopyPeriodNanos;
   if (full == 0 && !is_full) pinned_while_full_ = 0;
-  if (copies.pinned_bytes > 0) RETURN_IF_ERROR(AdmitPinned(copies, is_full));
+  if (copies.pinned_bytes > 0) RETURN_IF_ERROR(AdmitPinned(copies, is_full && !copies.frees_more));
   if (copies.bytes > 0) EndCheckpointsIfNeeded(engine, group, copies, full > 0);
   return {};
 }

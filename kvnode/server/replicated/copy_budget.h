@@ -38,6 +38,7 @@ class CopyBudget {
     uint64_t bytes = 0;
     uint64_t inline_bytes = 0;  // the part that this node does not have in value files
     uint64_t pinned_bytes = 0;  // in data.mdb, for snapshots; counted only while space is short
+    bool frees_more = false;    // than that, by records that nothing keeps
     uint64_t free_disk_bytes = 0;
   };
 

@@ -121,11 +121,13 @@ Result<std::map<CheckpointId, SnapshotSurvey::Usage>> Snapshots::AskSlots() cons
          return QuestionOf(ground_, slot, cluster::CheckpointStep::Ask::kHeld);
        })) {
     ASSIGN_OR_RETURN(const ByteView raw, ValueOfAnswer(answer));
+    size_t older = 0;
     for (Reader reader(raw); !reader.Done();) {
       const CheckpointId id(reader.LittleU64());
       auto& usage = found.try_emplace(id, SnapshotSurvey::Usage{0, slots.size()}).first->second;
       usage.bytes_held += reader.Varint();
       --usage.slots_lost;
+      usage.older = std::max(usage.older, older++);
       if (!reader.ok()) return Fail(ErrorCode::kIo, "a peer's reply about snapshots is invalid");
     }
   }
@@ -143,6 +145,10 @@ Result<SnapshotSurvey> Snapshots::Survey() const {
       (void)list.Add(
           {.id = id, .name = fmt::format("recovered-{:016x}", id.value()), .phase = kReady});
     }
+    if (list == before) return {};
+    std::ranges::stable_sort(list.snapshots, {}, [&](const ListedSnapshot& each) {
+      return found.contains(each.id) ? found.at(each.id).older : 0;
+    });
     return {};
   };
   SnapshotSurvey survey;

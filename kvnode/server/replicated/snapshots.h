@@ -28,6 +28,7 @@ struct SnapshotSurvey {
   struct Usage {
     uint64_t bytes_held = 0;
     size_t slots_lost = 0;
+    size_t older = 0;  // the most snapshots that a slot has before it
   };
   state::SnapshotList list;
   std::map<state::CheckpointId, Usage> usage = {};  // of those that are ready
