@@ -10,7 +10,7 @@ endfunction()
 metaring_pages(kvnode kvnode.8 kvnode.toml.5)
 metaring_pages(fusefs fusefs.8 mount.metaring.8 umount.fuse.metaring.8)
 metaring_pages(kvctl kvctl.1 kvctl-backup.1 kvctl-bench.1 kvctl-cert.1
-  kvctl-checkpoint.1 kvctl-snapshot.1 kvctl-cluster.1
+  kvctl-checkpoint.1 kvctl-snapshot.1 kvctl-quota.1 kvctl-cluster.1
   kvctl-debug.1 kvctl-dev.1 kvctl-doctor.1 kvctl-fs.1 kvctl-grant.1 kvctl-keyspace.1 kvctl-kv.1
   kvctl-status.1 kvctl-top.1 kvctl-volume.1 kvctl.toml.5 metaring.7)
 metaring_pages(python metaring-zookeeper.8)

@@ -40,6 +40,10 @@ struct InodeRecord {
   // With `in_blocks`: all bytes from this offset on are zeros. Default: `size`, which is always
   // true, so an older writer may drop it.
   231: optional i64 data_end
+  // The directories whose quotas count the inode, by ascending ino. Default: none. An older writer
+  // drops it, and `fusefs check --repair` restores it.
+  232: optional list<i64> quotas
+  233: optional bool uncharged  // an orphan that its quotas no longer count; default false
 }
 
 // A name in a directory: with the inode in it, or with a reference to a directory or to an inode
@@ -69,6 +73,14 @@ struct DirectoryRecord {
   13: optional i64 atime_set_at   // nanoseconds since 1970; default: before any access
   14: optional map<string, binary> xattrs  // the small ones, by full name
   15: optional bool has_large_xattrs       // default false
+  232: optional list<i64> quotas           // as in InodeRecord; includes its own, if it has one
+}
+
+// The quota of a directory.
+struct QuotaRecord {
+  1: optional i64 bytes_max    // default 0: no limit
+  2: optional i64 inodes_max   // default 0: no limit
+  3: optional bool incomplete  // it is being set or removed; default false
 }
 
 // What was fixed when the keyspace was formatted, and its limits.
@@ -110,6 +122,7 @@ struct SessionRecord {
   160: optional i64 lease_session  // its session on the nodes (unsigned); default 0: none
   162: optional i64 expired_ns     // when it expired, by the wall clock; default 0: it has not
   163: optional i64 daemon         // random (unsigned); default 0: the record goes when it expires
+  164: optional bool knows_quotas  // it applies directory quotas; default false
 }
 
 // One of those who may change a volume now.

@@ -130,6 +130,8 @@ class OpenFile {
   std::atomic<bool>& wants_lease() { return wants_lease_; }
   // It has buffered writes under a grant of space.
   std::atomic<bool>& has_grant() { return has_grant_; }
+  // Its directory quotas had ample room for all of its buffered writes.
+  std::atomic<bool>& has_quota_grant() { return has_quota_grant_; }
 
  private:
   // Blocks and attributes that are being stored now.
@@ -180,6 +182,7 @@ class OpenFile {
   std::atomic<uint32_t> direct_appends_{0};
   std::atomic<uint32_t> mappable_handles_{0};
   std::atomic<bool> wants_lease_{false};
+  std::atomic<bool> has_quota_grant_{false};
   std::atomic<bool> has_grant_{false};
   std::atomic<bool> is_doomed_{false};  // changes under mutex_
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fusefs/cache/open_file.h"
+#include "kvnode/base/errno_table.h"
 #include "kvnode/fiber/now.h"
 #include "kvnode/fiber/preemption.h"
 
@@ -93,7 +94,8 @@ void OpenFile::EndFlush(Flush& flush, Result<Node>& stored) {
     pending_ = restored;
     NotePending();
   }
-  if (!stored && stored.error().code == ErrorCode::kNoSpace) context_.no_space = true;
+  // A directory quota says nothing about other files.
+  if (!stored && ToErrno(stored.error()) == ENOSPC) context_.no_space = true;
   leaving_attributes_ = {};
   AccountDirty();
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/check/check.h"
 
+#include "fusefs/check/quota_problems.h"
 #include "fusefs/check/survey.h"
 #include "fusefs/locks/lock_admin.h"
 
@@ -20,6 +21,9 @@ Result<bool> Mend(const Context& ctx, const std::vector<Problem>& problems) {
       RETURN_IF_ERROR(batch.Commit(ctx.kv));
       tried = true;
     }
+    if (!problem.repair) continue;
+    RETURN_IF_ERROR(problem.repair(ctx));
+    tried = true;
   }
   return tried;
 }
@@ -49,7 +53,10 @@ Result<CheckReport> Look(const Context& ctx, const CheckOptions& options,
     report.directories += directory.has_header ? 1 : 0;
   }
   for (const Ino directory : survey.counting) ctx.usage.Note(directory, {});
+  std::map<Ino, QuotaFacts> quotas = std::exchange(survey.quotas, {});
+  for (auto& [ino, facts] : quotas) facts.paths = PathsOf(survey, ino);
   problems = FindProblems(view, std::move(survey), options.repair);
+  RETURN_IF_ERROR(FindQuotaProblems(view, quotas, options, problems));
   return report;
 }
 

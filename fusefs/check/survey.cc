@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "fusefs/meta/codec.h"
+#include "fusefs/meta/directory_quota.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
 #include "kvnode/base/mutex.h"
@@ -109,7 +110,25 @@ class Surveyor {
     survey_.problems.push_back(std::move(problem));
   }
 
+  void TakeQuotaKey(const client::ScanItem& item) {
+    if (const auto counter = keys::ParseUsedInQuota(item.key)) {
+      const auto number = DecodeQuotaCounter(item.record);
+      if (!number) return Report(item, "a quota counter is not a number: {}", Escaped(item.key));
+      AmountOf(survey_.quotas[counter->directory].counted, counter->what) += *number;
+    } else if (const auto directory = keys::ParseQuota(item.key)) {
+      const auto record = DecodeQuota(item.record.value);
+      if (!record)
+        return Report(item, "the quota of directory {} cannot be decoded", directory->value());
+      survey_.quotas[*directory].record = *record;
+    }
+  }
+
+  void TakeTags(const QuotaTags& tags, int64_t bytes) {
+    for (const Ino tag : tags) survey_.quotas[tag].found += {1, bytes};
+  }
+
   void TakeVolumeKey(const client::ScanItem& item) {
+    TakeQuotaKey(item);
     const bool counts_inodes = item.key == keys::UsedInVolume(keys::Used::kInodes);
     if (counts_inodes || item.key == keys::UsedInVolume(keys::Used::kBytes)) {
       const auto number = state::DecodeI64(item.record.value);
@@ -167,6 +186,7 @@ class Surveyor {
                       group_.value());
       }
       directory.has_header = true;
+      TakeTags(header->quotas, 0);
       directory.parent = header->parent;
       directory.header_name = NameHash(header->parent, header->name);
       if (header->has_large_xattrs) beside_[group_].claimed_xattrs = true;
@@ -220,6 +240,7 @@ class Surveyor {
   bool TakeInode(const Inode& inode) {
     NoteIno(inode.ino);
     if (lists_inodes_) survey_.inodes.push_back(inode.ino);
+    if (!inode.is_uncharged) TakeTags(inode.quotas, inode.bytes_allocated);
     ++survey_.files;
     survey_.bytes += static_cast<uint64_t>(inode.bytes_allocated);
     if (inode.small_content) {
@@ -307,7 +328,17 @@ std::vector<Part> AllParts() {
   return parts;
 }
 
+void MergeQuotas(const Survey& part, Survey& all) {
+  for (const auto& [ino, facts] : part.quotas) {
+    QuotaFacts& quota = all.quotas[ino];
+    if (facts.record) quota.record = facts.record;
+    quota.found += facts.found;
+    quota.counted += facts.counted;
+  }
+}
+
 void Merge(Survey part, Survey& all) {
+  MergeQuotas(part, all);
   std::move(part.problems.begin(), part.problems.end(), std::back_inserter(all.problems));
   for (const auto& [ino, facts] : part.directories) {
     DirectoryFacts& directory = all.directories[ino];

@@ -25,6 +25,14 @@ struct Problem {
   std::vector<Batch> mend;
   Ino about = {};          // the file or directory, if the record tells it
   std::string paths = {};  // of `about`; set by FindProblems
+  std::function<Status(const Context&)> repair = {};  // for what takes more than fixed transactions
+};
+
+struct QuotaFacts {
+  std::optional<QuotaRecord> record;
+  Usage found;    // of the inodes that have its tag
+  Usage counted;  // by its counters
+  std::string paths;
 };
 
 struct DirectoryFacts {
@@ -80,6 +88,7 @@ struct Survey {
   std::set<std::pair<Ino, uint64_t>> reclaims;
   Usage counted;           // as the volume's counters say, and those beside directories
   std::set<Ino> counting;  // those directories
+  std::map<Ino, QuotaFacts> quotas;
   uint64_t records = 0;
   uint64_t files = 0;
   uint64_t bytes = 0;

@@ -11,6 +11,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/sessions.h"
+#include "fusefs/ops/stored.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -52,20 +53,6 @@ class SessionLookup {
   client::Kv& kv_;
   std::map<SessionId, std::optional<SessionRecord>> known_;
 };
-
-// Empty if the place has no name, or one of its directories is gone.
-Result<std::string> PathOfPlace(client::Kv& kv, Place place) {
-  std::string path;
-  while (!place.own() && !place.nameless() && path.size() <= kPathBytesMax) {
-    path.insert(0, '/' + place.name);
-    if (place.parent == kRootIno) return path;
-    ASSIGN_OR_RETURN(const auto raw, kv.Get(keys::Header(place.parent)));
-    if (!raw) break;
-    ASSIGN_OR_RETURN(DirectoryHeader header, DecodeDirectory(raw->value));
-    place = {header.parent, std::move(header.name)};
-  }
-  return std::string();
-}
 
 Result<std::vector<FileLock>> OfLiveSessions(const std::vector<FileLock>& locks,
                                              SessionLookup& sessions) {

@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -70,6 +71,13 @@ class Batch {
   void Count(Counting counting, const Place& place, Usage change);
   // The same of what was counted elsewhere, which the batch deletes there.
   void TakeCounts(Counting counting, const Place& place, Usage counts);
+  // The same for the inode's directory quotas. They are checked when an operation commits.
+  void Charge(const Inode& inode, Usage change) {
+    if (inode.is_uncharged) return;
+    for (const Ino quota : inode.quotas) charges_[quota] += change;
+  }
+  // Directory quotas count the batch, but do not refuse it.
+  void PassQuotas() { passes_quotas_ = true; }
   // It makes a directory (1), or removes one (-1).
   void CountDirectory(Ino directory, int64_t change) {
     directories_.emplace_back(directory, change);
@@ -91,6 +99,8 @@ class Batch {
   const std::vector<std::pair<Ino, Usage>>& left() const { return left_; }
   const std::shared_ptr<Epoch>& epoch() const { return epoch_; }
   const client::Transaction& transaction() const { return transaction_; }
+  const std::map<Ino, Usage>& charges() const { return charges_; }
+  bool passes_quotas() const { return passes_quotas_; }
   size_t bytes() const { return bytes_; }
   size_t items() const { return transaction_.compares.size() + transaction_.then_ops.size(); }
 
@@ -117,6 +127,8 @@ class Batch {
   size_t bytes_ = 0;
   std::vector<std::pair<Ino, Usage>> counted_;
   std::vector<std::pair<Ino, int64_t>> directories_;
+  std::map<Ino, Usage> charges_;
+  bool passes_quotas_ = false;
   std::shared_ptr<Epoch> epoch_;
   std::vector<std::pair<Ino, Usage>> left_;
 };

@@ -167,6 +167,23 @@ bool IsMode(int32_t mode) {
   return (bits & ~uint32_t{S_IFMT | 07777}) == 0 && IsFileType(bits & S_IFMT);
 }
 
+template <typename Record>
+void SetQuotaTags(Record& record, const QuotaTags& tags) {
+  record.__isset.quotas = !tags.empty();
+  for (const Ino tag : tags) record.quotas.push_back(static_cast<int64_t>(tag.value()));
+}
+
+Status GetQuotaTags(const std::vector<int64_t>& stored, QuotaTags& tags) {
+  int64_t last = 0;
+  for (const int64_t tag : stored) {
+    if (tag <= std::exchange(last, tag) || tags.size() == kQuotaTagsMax) {
+      return Corrupt("invalid list of quotas");
+    }
+    tags.emplace_back(static_cast<uint64_t>(tag));
+  }
+  return {};
+}
+
 records::InodeRecord ToRecord(const Inode& inode) {
   records::InodeRecord record;
   record.__set_ino(static_cast<int64_t>(inode.ino.value()));
@@ -188,6 +205,8 @@ records::InodeRecord ToRecord(const Inode& inode) {
   if (inode.has_large_xattrs) record.__set_has_large_xattrs(true);
   if (inode.content_absent) record.__set_content_absent(true);
   if (!inode.small_content && inode.data_end < inode.size) record.__set_data_end(inode.data_end);
+  SetQuotaTags(record, inode.quotas);
+  if (inode.is_uncharged) record.__set_uncharged(true);
   return record;
 }
 
@@ -242,6 +261,8 @@ Result<Inode> FromRecord(records::InodeRecord& record) {
   inode.has_large_xattrs = record.has_large_xattrs;
   inode.content_absent = record.content_absent;
   if (record.__isset.data_end) inode.data_end = record.data_end;
+  RETURN_IF_ERROR(GetQuotaTags(record.quotas, inode.quotas));
+  inode.is_uncharged = record.uncharged;
   return inode;
 }
 
@@ -308,6 +329,7 @@ Bytes EncodeDirectory(const DirectoryHeader& header) {
   if (header.atime_set_at != kNever) record.__set_atime_set_at(header.atime_set_at);
   if (!header.xattrs.empty()) record.__set_xattrs(header.xattrs);
   if (header.has_large_xattrs) record.__set_has_large_xattrs(true);
+  SetQuotaTags(record, header.quotas);
   return Write(record);
 }
 
@@ -330,6 +352,7 @@ Result<DirectoryHeader> DecodeDirectory(ByteView raw) {
   if (record.__isset.atime_set_at) header.atime_set_at = record.atime_set_at;
   header.xattrs = std::move(record.xattrs);
   header.has_large_xattrs = record.has_large_xattrs;
+  RETURN_IF_ERROR(GetQuotaTags(record.quotas, header.quotas));
   return header;
 }
 
@@ -371,6 +394,21 @@ Result<Volume> DecodeVolume(ByteView raw) {
     return Corrupt("a volume field is out of range");
   }
   return volume;
+}
+
+Bytes EncodeQuota(const QuotaRecord& quota) {
+  records::QuotaRecord record;
+  if (quota.bytes_max != 0) record.__set_bytes_max(quota.bytes_max);
+  if (quota.inodes_max != 0) record.__set_inodes_max(quota.inodes_max);
+  if (quota.is_incomplete) record.__set_incomplete(true);
+  return Write(record);
+}
+
+Result<QuotaRecord> DecodeQuota(ByteView raw) {
+  records::QuotaRecord record;
+  RETURN_IF_ERROR(Read(raw, record));
+  if (record.bytes_max < 0 || record.inodes_max < 0) return Corrupt("a quota is negative");
+  return QuotaRecord{record.inodes_max, record.bytes_max, record.incomplete};
 }
 
 Bytes EncodeLeftover(const LeftoverRecord& leftover) {
@@ -419,6 +457,7 @@ Bytes EncodeSession(const SessionRecord& session) {
   }
   if (session.daemon != 0) record.__set_daemon(static_cast<int64_t>(session.daemon));
   if (session.expired_ns != 0) record.__set_expired_ns(session.expired_ns);
+  if (session.knows_quotas) record.__set_knows_quotas(true);
   return Write(record);
 }
 
@@ -434,6 +473,7 @@ Result<SessionRecord> DecodeSession(ByteView raw) {
   session.lease_session = static_cast<uint64_t>(record.lease_session);
   session.daemon = static_cast<uint64_t>(record.daemon);
   session.expired_ns = record.expired_ns;
+  session.knows_quotas = record.knows_quotas;
   if (!Valid(session.since) || session.lease_ms <= 0 || session.lease_ms > kLeaseMsMax) {
     return Corrupt("a session field is out of range");
   }

@@ -33,6 +33,9 @@ Bytes EncodeVolume(const Volume& volume);
 // may only read.
 Result<Volume> DecodeVolume(ByteView raw);
 
+Bytes EncodeQuota(const QuotaRecord& quota);
+Result<QuotaRecord> DecodeQuota(ByteView raw);
+
 Bytes EncodeLeftover(const LeftoverRecord& leftover);
 Result<LeftoverRecord> DecodeLeftover(ByteView raw);
 

@@ -23,6 +23,7 @@ Inode DirectoryInode(Ino ino, const DirectoryHeader& header, const DirectoryCoun
     inode.ctime = std::max(inode.ctime, TimeFromNanos(counters.changed));
   inode.xattrs = header.xattrs;
   inode.has_large_xattrs = header.has_large_xattrs;
+  inode.quotas = header.quotas;
   return inode;
 }
 

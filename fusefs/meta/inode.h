@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/ids.h"
@@ -67,6 +68,10 @@ struct InodeRef {
   bool closed = false;
 };
 
+// The directories whose quotas count an inode, in ascending order (directory_quota.h).
+using QuotaTags = std::vector<Ino>;
+inline constexpr size_t kQuotaTagsMax = 64;
+
 struct Inode {
   Ino ino;
   uint32_t mode = 0;  // type and permission bits, as st_mode
@@ -95,6 +100,8 @@ struct Inode {
   bool content_absent = false;
   // Content in blocks: all bytes from this offset on are zeros. It may be higher than necessary.
   int64_t data_end = kFileBytesMax;
+  QuotaTags quotas = {};
+  bool is_uncharged = false;  // an orphan that its quotas do not count, since nobody has it open
 
   int64_t DataEnd() const { return std::min(size, small_content ? bytes_allocated : data_end); }
   bool IsDirectory() const { return S_ISDIR(mode); }

@@ -269,6 +269,41 @@ std::optional<SlotId> ParseDirectoriesIn(ByteView key) {
   return SlotId{static_cast<uint16_t>((*numbers)[0])};
 }
 
+Bytes QuotaOf(Ino directory) {
+  Bytes key = QuotaPrefix();
+  AppendBase32Fixed(key, directory.value());
+  return key;
+}
+Bytes QuotaPrefix() {
+  return OfVolume('q');
+}
+std::optional<Ino> ParseQuota(ByteView key) {
+  const auto numbers = FixedAfter<1>(QuotaPrefix(), key);
+  return numbers ? std::optional(Ino{(*numbers)[0]}) : std::nullopt;
+}
+
+Bytes UsedInQuota(QuotaCounter counter, uint64_t shard) {
+  Bytes key = shard == 0 ? OfVolume('u') : QuotaShardPrefix();
+  if (shard != 0) {
+    AppendBase32Short(key, shard);
+    key += "/u";
+  }
+  AppendBase32Fixed(key, counter.directory.value());
+  key.push_back(static_cast<char>(counter.what));
+  return key;
+}
+Bytes QuotaShardPrefix() {
+  return "/~/u";
+}
+std::optional<QuotaCounter> ParseUsedInQuota(ByteView key) {
+  if (!key.starts_with(kVolumePlace) && !key.starts_with(QuotaShardPrefix())) return std::nullopt;
+  const auto what = static_cast<Used>(key.back());
+  if (what != Used::kInodes && what != Used::kBytes) return std::nullopt;
+  key.remove_suffix(1);
+  const auto numbers = FixedAfter<1>("u", key.substr(key.rfind('/') + 1));
+  return numbers ? std::optional(QuotaCounter{Ino{(*numbers)[0]}, what}) : std::nullopt;
+}
+
 Bytes Session(SessionId session) {
   Bytes key = OfVolume('m');
   AppendBase32Fixed(key, session.value());

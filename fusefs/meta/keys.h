@@ -33,6 +33,9 @@
 //   /~/0/o<session13><epoch13><P13>  something was left beside P in that epoch of the session;
 //   empty
 //   /~/0/r<ino13><gen13>   content to erase in the background; empty
+//   /~/0/q<ino13>          the quota of a directory, QuotaRecord
+//   /~/0/u<ino13>n  s      inodes and bytes that it counts (kAdd; directory_quota.h)
+//   /~/u<N>/u<ino13>n  s   more of them, in shard N, which is in another slot (kAdd)
 //   /~/k<ino13>/l          the flock and fcntl locks of a file, LocksRecord; in a place of its own
 //   /~/k<ino13>/s<session13>  the session holds one of them; empty
 //
@@ -187,6 +190,20 @@ struct Content {
 Bytes Reclaim(Content content);
 Bytes ReclaimPrefix();
 std::optional<Content> ParseReclaim(ByteView key);
+
+Bytes QuotaOf(Ino directory);
+Bytes QuotaPrefix();
+std::optional<Ino> ParseQuota(ByteView key);
+
+struct QuotaCounter {
+  Ino directory;
+  Used what = Used::kInodes;
+};
+// Shard 0 is the main counter.
+Bytes UsedInQuota(QuotaCounter counter, uint64_t shard = 0);
+// Of all other shards. These keys are in many slots.
+Bytes QuotaShardPrefix();
+std::optional<QuotaCounter> ParseUsedInQuota(ByteView key);
 
 Bytes Locks(Ino file);
 Bytes LockFence(Ino file, SessionId session);

@@ -47,6 +47,14 @@ struct DirectoryHeader {
   int64_t atime_set_at = kNever;
   std::map<std::string, Bytes> xattrs;  // the small ones
   bool has_large_xattrs = false;
+  QuotaTags quotas = {};
+};
+
+struct QuotaRecord {
+  int64_t inodes_max = 0;  // 0: no limit
+  int64_t bytes_max = 0;
+  bool is_incomplete = false;  // it is being set or removed
+  bool operator==(const QuotaRecord&) const = default;
 };
 
 // The commutative keys beside a header, as they were read. A missing key is the default.
@@ -71,6 +79,7 @@ struct SessionRecord {
   uint64_t lease_session = 0;  // the mount's lease session on the nodes; 0: none
   uint64_t daemon = 0;         // random id of the process; 0: the record goes when it expires
   int64_t expired_ns = 0;      // by the wall clock of the mount that noticed; 0: it has not expired
+  bool knows_quotas = false;   // it applies directory quotas
 };
 
 // Who may change a volume now, and whether it is only one who knows that. How

@@ -7,5 +7,5 @@ metaring_library(metaring_fs_ops
     make.cc posix_acl.cc read_blocks.cc read_dir.cc reclaim_orphans.cc removal.cc remove_xattr.cc
     rename.cc retry.cc rmdir.cc seek_content.cc set_attr.cc set_xattr.cc space.cc
     store_atimes.cc stored.cc sweep_leftovers.cc sweep_volume.cc unlink.cc walk.cc
-    write_back.cc write_fence.cc xattr_set.cc file_version.cc
+    write_back.cc write_fence.cc xattr_set.cc file_version.cc quota_rules.cc
   DEPS metaring_fs_meta metaring_fiber metaring_base)

@@ -54,6 +54,7 @@ Result<std::optional<bool>> TryShrinkStep(const Context& ctx, const InodeRef& re
   Batch batch;
   batch.FreesSpace();
   batch.Count(ctx.usage.counting(), stored.place, {.bytes = allocated - inode.bytes_allocated});
+  batch.Charge(inode, {.bytes = allocated - inode.bytes_allocated});
   for (const uint64_t index : behind) {
     batch.Delete(keys::Block(inode.ino, inode.generation, index));
   }

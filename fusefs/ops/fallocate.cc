@@ -12,6 +12,7 @@
 #include "fusefs/ops/block_allocation.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
@@ -81,6 +82,7 @@ class Allocator {
     }
     RETURN_IF_ERROR(
         TakeSpace(ctx_, batch, stored.place, {.bytes = inode.bytes_allocated - allocated}));
+    ChargeContent(batch, inode, inode.bytes_allocated - allocated);
     const Time now = TimeFromNanos(ctx_.clock.WallNanos());
     inode.mtime = now;
     SetChangeTime(stored, now);

@@ -110,9 +110,9 @@ std::vector<ImportStep> StepsOf(const Context& ctx, ImportNames& names,
       step.source = &names.Want(entry.link_to);
     } else if (UsesStagingFile(entry)) {
       step.source = &names.Want(StagingPath(ctx.volume, entry.path));
-    } else if (S_ISDIR(entry.mode) && step.name.parent != nullptr) {
-      step.name.parent->wants_object = true;  // for its link count
     }
+    // For its link count and its quotas.
+    if (step.name.parent != nullptr) step.name.parent->wants_object = true;
     steps.push_back(step);
   }
   return steps;

@@ -32,6 +32,12 @@ struct ImportName {
   bool is_new = false;   // the transaction creates that directory
   bool changed = false;  // the transaction writes the name or its object
 
+  // What the entries of this directory inherit.
+  const QuotaTags& quotas() const {
+    const ImportName* stored = this;
+    while (stored->is_new) stored = stored->parent;
+    return stored->object->inode.quotas;
+  }
   Place place() const { return {parent->directory, std::string(name)}; }
 };
 

@@ -16,6 +16,7 @@
 #include "fusefs/ops/link.h"
 #include "fusefs/ops/make.h"
 #include "fusefs/ops/posix_acl.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/removal.h"
 #include "fusefs/ops/space.h"
 
@@ -205,7 +206,9 @@ Status ImportPlan::CheckSubdirectories(const ImportName& parent) const {
 
 ImportPlan::EntryCounts& ImportPlan::CountsOf(const ImportName& directory) {
   const auto [counts, is_first] = counts_.try_emplace(directory.directory);
-  if (is_first && !directory.is_new) batch_.RequireExists(keys::Header(directory.directory));
+  if (is_first && !directory.is_new) {
+    batch_.RequireVersion(keys::Header(directory.directory), directory.object->version);
+  }
   return counts->second;
 }
 
@@ -251,9 +254,14 @@ void ImportPlan::DeleteEntry(ImportName& name) {
 
 // --- objects -------------------------------------------------------------------------------------
 
+void ImportPlan::Count(const Inode& inode, Usage change) {
+  usage_ += change;
+  batch_.Charge(inode, change);
+}
+
 void ImportPlan::ReplaceContent(const ImportEntry& entry, Stored& file) {
   Inode& inode = file.inode;
-  usage_.bytes -= inode.bytes_allocated;
+  Count(inode, {.bytes = -inode.bytes_allocated});
   TruncateToNothing(ctx_, batch_, file);
   inode.size = entry.size;
   if (entry.size == 0) return;
@@ -271,7 +279,7 @@ void ImportPlan::ReplaceContent(const ImportEntry& entry, Stored& file) {
       batch_.Put(keys::Block(inode.ino, inode.generation, block.index), std::move(block.data));
     }
   }
-  usage_.bytes += inode.bytes_allocated;
+  Count(inode, {.bytes = inode.bytes_allocated});
 }
 
 // Gives a new or staged object its attributes and puts it in place of whatever has the name.
@@ -305,6 +313,7 @@ Result<ImportResult> ImportPlan::Create(const ImportEntry& entry, ImportName& na
   object.place = name.place();
   Inode& inode = object.inode;
   inode.mode = entry.mode;
+  inode.quotas = name.parent->quotas();
   if (inode.IsDirectory()) {
     if (Status room = CheckSubdirectories(*name.parent); !room) return Refused(room.error());
   }
@@ -316,7 +325,7 @@ Result<ImportResult> ImportPlan::Create(const ImportEntry& entry, ImportName& na
     inode.size = std::ssize(entry.symlink_target);
   }
   if (inode.IsRegular()) ReplaceContent(entry, object);
-  ++usage_.inodes;
+  Count(inode, {.inodes = 1});
   return Insert(entry, name, std::move(object), {});
 }
 
@@ -380,6 +389,7 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   if (allowed) allowed = CheckReplaceable(name);
   if (allowed) allowed = CheckKeepsContent(name.object, entry);
   if (allowed) allowed = CheckIsLinkTarget(file.inode, entry);
+  if (allowed) allowed = TagForLink(batch_, file, name.parent->directory, name.parent->quotas());
   if (!allowed) return Refused(allowed.error());
   ImportResult result =
       Outcome(name.object ? ImportOutcome::kUpdated : ImportOutcome::kCreated, file);
@@ -427,7 +437,7 @@ Result<ImportResult> ImportPlan::Publish(const ImportStep& step) {
   ASSIGN_OR_RETURN(XattrSet xattrs, XattrSet::Load(ctx_, file));
   DeleteEntry(*step.source);
   if (file.inode.size < entry.size) RETURN_IF_ERROR(GrowTo(ctx_, batch_, file, entry.size));
-  usage_.bytes += file.inode.bytes_allocated - staged->inode.bytes_allocated;
+  Count(file.inode, {.bytes = file.inode.bytes_allocated - staged->inode.bytes_allocated});
   return Insert(entry, step.name, std::move(file), std::move(xattrs));
 }
 

@@ -61,6 +61,7 @@ class ImportPlan {
   Result<ImportResult> Update(const ImportEntry& entry, ImportName& name, bool with_content);
   Result<ImportResult> Insert(const ImportEntry& entry, ImportName& name, Stored object,
                               XattrSet xattrs);
+  void Count(const Inode& inode, Usage change);
   void ReplaceContent(const ImportEntry& entry, Stored& file);
 
   // These keep the directory's counts and compare the version of the entry.

@@ -5,6 +5,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 
 namespace metaring::fusefs {
@@ -46,7 +47,7 @@ Result<Node> MoveToOwnPlace(const Context& ctx, Batch& batch, const Stored& targ
 namespace {
 
 Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& request) {
-  ASSIGN_OR_RETURN(const Stored target, LoadByRef(ctx, request.target));
+  ASSIGN_OR_RETURN(Stored target, LoadByRef(ctx, request.target));
   RETURN_IF_ERROR(CheckLinkable(target));
   if (request.check) RETURN_IF_ERROR(request.check(target.inode.ino));
   if (target.inode.nlink == 0 && !(request.unnamed && target.place.nameless()))
@@ -55,16 +56,14 @@ Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& reque
   const int64_t now = ctx.clock.WallNanos();
   Batch batch;
   Bytes new_key = EntryKey(ctx, request.new_parent, request.new_name);
-  const size_t parent_compare = batch.RequireExists(keys::Header(request.new_parent));
+  ASSIGN_OR_RETURN(const QuotaTags tags, RequireTagsOf(ctx, batch, request.new_parent));
+  RETURN_IF_ERROR(TagForLink(batch, target, request.new_parent, tags));
   const size_t absent_compare = batch.RequireAbsent(new_key);
   ASSIGN_OR_RETURN(Node linked, MoveToOwnPlace(ctx, batch, target, TimeFromNanos(now)));
   batch.Put(std::move(new_key), EncodeReference(target.inode.ino, target.inode.mode & S_IFMT));
   NoteEntryChange(batch, request.new_parent, now, 1, 0);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (reply.succeeded) return linked;
-  if (reply.failed_compare == parent_compare) {
-    return Fail(ErrorCode::kNotFound, "the directory was removed");
-  }
   if (reply.failed_compare == absent_compare)
     return Fail(ErrorCode::kExists, "the name already exists");
   return kLost;

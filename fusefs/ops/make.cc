@@ -7,6 +7,7 @@
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/posix_acl.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/ops/xattr_set.h"
@@ -42,6 +43,7 @@ Status Inherit(const Context& ctx, const Stored& parent, const MakeRequest& requ
   inode.uid = request.caller.uid;
   inode.gid = request.caller.gid;
   inode.mode = request.mode;
+  inode.quotas = parent.inode.quotas;
   if ((parent.inode.mode & S_ISGID) != 0) {
     inode.gid = parent.inode.gid;
     if (inode.IsDirectory()) {
@@ -94,7 +96,7 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
 
   Batch batch;
   Bytes key = EntryKey(ctx, made.place);
-  // As it was read: the new object has its group and ACL of it.
+  // The new object inherits its group, ACL and quotas from this version.
   batch.RequireVersion(keys::Header(request.parent), parent.version);
   const size_t absent_compare = batch.RequireAbsent(key);
   xattrs.Store(batch, is_directory ? inode.ino : request.parent, inode);
@@ -108,6 +110,7 @@ Result<std::optional<Node>> TryMake(const Context& ctx, const MakeRequest& reque
   }
   NoteEntryChange(batch, request.parent, now, 1, is_directory ? 1 : 0);
   RETURN_IF_ERROR(TakeSpace(ctx, batch, made.place, {.inodes = 1}));
+  ChargeInode(batch, inode);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (reply.succeeded) return made;
   if (reply.failed_compare == absent_compare)
@@ -129,6 +132,7 @@ Result<std::optional<Unnamed>> TryMakeUnnamed(const Context& ctx, const MakeRequ
   batch.RequireVersion(keys::Header(request.parent), parent.version);
   xattrs.Store(batch, request.parent, inode);
   RETURN_IF_ERROR(TakeSpace(ctx, batch, file.place, {.inodes = 1}));
+  ChargeInode(batch, inode);
   const Stored orphan = LeaveOrphan(ctx, batch, std::move(file), /*is_open=*/true);
   ASSIGN_OR_RETURN(const auto reply, Commit(ctx, batch));
   if (!reply.succeeded) return kLost;
@@ -180,6 +184,7 @@ DirectoryHeader NewHeader(const Inode& inode, const Place& place) {
   header.atime = inode.atime;
   header.xattrs = inode.xattrs;
   header.has_large_xattrs = inode.has_large_xattrs;
+  header.quotas = inode.quotas;
   return header;
 }
 

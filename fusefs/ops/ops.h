@@ -37,6 +37,7 @@ inline constexpr int kAttemptsMax = 64;
 
 class AppendIds;
 class Quota;
+class QuotaLedger;
 class WriteFence;
 
 // Thread-safe by its parts; outlives every call.
@@ -57,11 +58,12 @@ struct Context {
   RecentRecords::Guess* guess = nullptr;
   WriteFence* fence = nullptr;  // of a mount whose locks hold across mounts
   Quota* quota = nullptr;       // of a mount; without it, the limits are those of `volume`
+  QuotaLedger* directory_quotas = nullptr;  // without it, every change reads its quotas
 
   // The same over another Kv, of which nothing is remembered.
   Context Over(client::Kv& other) const {
-    return {other,  volume, inos,       usage,   clock, nullptr,
-            shared, epochs, append_ids, nullptr, fence, quota};
+    return {other,  volume,     inos,    usage, clock, nullptr,         shared,
+            epochs, append_ids, nullptr, fence, quota, directory_quotas};
   }
   // The same for such an attempt.
   Context By(RecentRecords::Guess& attempt) const {
@@ -335,6 +337,7 @@ struct WriteBackRequest {
   // The changes were acknowledged under a grant of space. They pass the quota, and may use the
   // reserve of a full store.
   bool is_granted = false;
+  bool passes_directory_quotas = false;  // they had ample room when the changes were acknowledged
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
 

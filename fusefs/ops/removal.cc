@@ -5,6 +5,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/leftovers.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/xattr_set.h"
 
 namespace metaring::fusefs {
@@ -13,6 +14,7 @@ namespace {
 void UncountInode(const Context& ctx, Batch& batch, const Stored& stored) {
   batch.Count(ctx.usage.counting(), stored.place,
               {.inodes = -1, .bytes = -stored.inode.bytes_allocated});
+  RefundInode(batch, stored.inode);
 }
 
 // What is counted beside a directory that goes is counted beside its parent from now on.
@@ -64,6 +66,11 @@ Result<Removed> DropLink(const Context& ctx, Batch& batch, const Stored& file, I
   if (if_last == IfLast::kOrphan || (ctx.shared && file.inode.IsRegular())) {
     Stored orphan = file;
     orphan.inode = removed.inode;
+    // Its quotas do not wait for the sweep. Another mount that has it open charges it again.
+    if (if_last == IfLast::kErase && !orphan.inode.quotas.empty()) {
+      RefundInode(batch, orphan.inode);
+      orphan.inode.is_uncharged = true;
+    }
     removed.place = LeaveOrphan(ctx, batch, std::move(orphan), if_last == IfLast::kOrphan).place;
     removed.orphaned = true;
     return removed;
@@ -88,6 +95,7 @@ Result<ErasedDirectory> EraseDirectory(const Context& ctx, Batch& batch, const S
     batch.Delete(keys::DirectoryCounter(ino, counter));
   }
   batch.CountDirectory(ino, -1);
+  if (HasOwnQuota(directory.inode)) batch.Delete(keys::QuotaOf(ino));
   RETURN_IF_ERROR(MoveCounts(ctx, batch, directory));
   UncountInode(ctx, batch, directory);
   erased.removed.inode = directory.inode;
@@ -102,6 +110,7 @@ Status EraseOrphan(const Context& ctx, Batch& batch, const Stored& orphan) {
   Bytes key = RecordKey(ctx, orphan);
   batch.RequireVersion(key, orphan.version);
   batch.Delete(std::move(key));
+  RefundInode(batch, orphan.inode);
   return EraseBeside(ctx, batch, orphan);
 }
 

@@ -12,6 +12,7 @@
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/removal.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/space.h"
@@ -158,6 +159,10 @@ Result<bool> GuardDirectoryMove(const Context& ctx, Plan& plan, bool exchange) {
 Result<Node> MoveObject(const Context& ctx, Plan& plan, const Side& from, const Side& to) {
   Stored moved = *from.object;
   const Ino old_home = moved.home();
+  if (plan.CrossesDirectories()) {
+    ASSIGN_OR_RETURN(const QuotaTags tags, RequireTagsOf(ctx, plan.batch, to.place.parent));
+    RETURN_IF_ERROR(TagForMove(plan.batch, moved.inode, tags));
+  }
   SetChangeTime(moved, TimeFromNanos(plan.now));
   if (moved.header) {
     moved.header->parent = to.place.parent;
@@ -199,6 +204,8 @@ Status LeaveWhiteout(const Context& ctx, Plan& plan, const Caller& owner) {
   inode.uid = owner.uid;
   inode.gid = owner.gid;
   inode.atime = inode.mtime = inode.ctime = TimeFromNanos(plan.now);
+  ASSIGN_OR_RETURN(inode.quotas, RequireTagsOf(ctx, plan.batch, plan.source.place.parent));
+  ChargeInode(plan.batch, inode);
   plan.batch.Put(plan.source.key, EncodeEntry(inode));
   plan.batch.Add(keys::DirectoryCounter(plan.source.place.parent, keys::Counter::kEntries), 1);
   return TakeSpace(ctx, plan.batch, plan.source.place, {.inodes = 1});

@@ -3,6 +3,7 @@
 #include "fusefs/ops/attributes.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
@@ -36,6 +37,7 @@ Status ChangeSize(const Context& ctx, Batch& batch, Stored& stored, int64_t size
     RETURN_IF_ERROR(ShrinkTo(ctx, batch, stored, size));
   }
   if (inode.bytes_allocated <= allocated) batch.FreesSpace();
+  ChargeContent(batch, inode, inode.bytes_allocated - allocated);
   return TakeSpace(ctx, batch, stored.place, {.bytes = inode.bytes_allocated - allocated});
 }
 

@@ -5,6 +5,7 @@
 
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/retry.h"
 
@@ -73,6 +74,12 @@ void NoteDirectories(const Context& ctx, const Batch& batch) {
   for (const auto& [directory, change] : batch.directories()) {
     ctx.usage.directories().Note(slots.Of(keys::Header(directory)), change);
   }
+}
+
+Result<client::TransactReply> CommitUnderQuotas(const Context& ctx, Batch& batch) {
+  if (batch.charges().empty()) return batch.Commit(ctx.kv);
+  if (ctx.directory_quotas != nullptr) return ctx.directory_quotas->Commit(ctx.kv, batch);
+  return QuotaLedger(ctx.kv, ctx.clock, Counting::kInVolume).Commit(ctx.kv, batch);
 }
 
 tl::unexpected<Error> Gone() {
@@ -266,6 +273,19 @@ Result<Stored> LoadByRef(const Context& ctx, const InodeRef& ref) {
   return LoadByNumber(ctx, ref);
 }
 
+Result<std::string> PathOfPlace(client::Kv& kv, Place place) {
+  std::string path;
+  while (!place.own() && !place.nameless() && path.size() <= kPathBytesMax) {
+    path.insert(0, '/' + place.name);
+    if (place.parent == kRootIno) return path;
+    ASSIGN_OR_RETURN(const auto raw, kv.Get(keys::Header(place.parent)));
+    if (!raw) break;
+    ASSIGN_OR_RETURN(DirectoryHeader header, DecodeDirectory(raw->value));
+    place = {header.parent, std::move(header.name)};
+  }
+  return std::string();
+}
+
 void PutRecord(const Context& ctx, Batch& batch, const Stored& stored) {
   Bytes key = RecordKey(ctx, stored);
   batch.RequireVersion(key, stored.version);
@@ -276,14 +296,15 @@ void PutRecord(const Context& ctx, Batch& batch, const Stored& stored) {
     header.gid = stored.inode.gid;
     header.xattrs = stored.inode.xattrs;
     header.has_large_xattrs = stored.inode.has_large_xattrs;
+    header.quotas = stored.inode.quotas;
     batch.Put(std::move(key), EncodeDirectory(header));
   } else {
     batch.Put(std::move(key), EncodeRecord(stored));
   }
 }
 
-Result<client::TransactReply> Commit(const Context& ctx, const Batch& batch) {
-  Result<client::TransactReply> reply = batch.Commit(ctx.kv);
+Result<client::TransactReply> Commit(const Context& ctx, Batch& batch) {
+  Result<client::TransactReply> reply = CommitUnderQuotas(ctx, batch);
   if (reply && !reply->succeeded) return reply;
   for (const auto& [home, erasable] : batch.left()) {
     if (reply) {

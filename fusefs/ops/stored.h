@@ -74,12 +74,15 @@ Result<std::vector<std::optional<Stored>>> LoadOwns(const Context& ctx, std::spa
 Result<Stored> LoadByName(const Context& ctx, Ino directory, std::string_view name);
 Result<Stored> LoadByRef(const Context& ctx, const InodeRef& ref);
 
+// Empty if the place has no name, or one of its directories is gone.
+Result<std::string> PathOfPlace(client::Kv& kv, Place place);
+
 // Adds the changed record to a batch, with the compare that it is still the one that was read. A
 // directory's mode, owner and xattrs are taken from `inode`, its times and names from `header`.
 void PutRecord(const Context& ctx, Batch& batch, const Stored& stored);
 
-// Ends an operation. What it has counted is noted in the ledger.
-Result<client::TransactReply> Commit(const Context& ctx, const Batch& batch);
+// Ends an operation. Checks directory quotas, and notes its counts in the ledgers. Once per batch.
+Result<client::TransactReply> Commit(const Context& ctx, Batch& batch);
 
 // What every entry change does to the directory it is in: its times and counts.
 void NoteEntryChange(Batch& batch, Ino directory, int64_t now_nanos, int64_t entries,

@@ -21,6 +21,7 @@
 #include "fusefs/ops/block_merge.h"
 #include "fusefs/ops/content.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/ops/write_fence.h"
@@ -225,8 +226,9 @@ Result<std::optional<Node>> CommitShare(const Context& ctx, Stored& stored, cons
     }
   }
   RETURN_IF_ERROR(ApplyAttributes(ctx, batch, stored, share.attributes));
-  PutShareRecord(ctx, batch, stored, share);
   const Usage change{.bytes = stored.inode.bytes_allocated - allocated - freed};
+  ChargeContent(batch, stored.inode, change.bytes);
+  PutShareRecord(ctx, batch, stored, share);
   if (share.is_granted) {
     batch.FreesSpace();
     batch.Count(ctx.usage.counting(), stored.place, change);
@@ -264,6 +266,7 @@ Result<std::optional<Node>> TryWriteShare(const Context& ctx, const WriteBackReq
   }
   RETURN_IF_ERROR(CheckBasis(request, stored.inode));
   Batch batch;
+  if (request.passes_directory_quotas) batch.PassQuotas();
   const int64_t freed = request.replace ? stored.inode.bytes_allocated : 0;
   if (request.replace) TruncateToNothing(ctx, batch, stored);
   const Time now = TimeFromNanos(ctx.clock.WallNanos());
@@ -370,6 +373,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   change.drop_capability = true;
   const auto ranges = RangesOf(offset, data, ctx.volume.options.block_bytes);
   Batch batch;
+  if (changes.passes_directory_quotas) batch.PassQuotas();
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
   auto outcome = CommitShare(ctx, stored,
                              {ranges, end, change, true, changes.basis, changes.is_granted}, batch);

@@ -59,7 +59,8 @@ void Files::CleanUp() {
 }
 
 void Files::SettleUsage() {
-  const Status settled = usage_.Settle(kv_);
+  Status settled = usage_.Settle(kv_);
+  if (settled) settled = quotas_.Settle();
   if (!settled) LogDebug("files", "cannot update the usage counters: {}", settled.error().message);
 }
 

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/import.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/path/last_name.h"
@@ -128,7 +129,15 @@ class Files {
   Status WriteStaged(const InodeRef& staged, int64_t offset, ByteView data);
   const Volume& volume() const { return volume_; }
   // For walks that call fusefs/ops themselves.
-  Context context() { return {kv_, volume_, inos_, usage_, clock_, nullptr, /*shared=*/true}; }
+  Context context() {
+    return {.kv = kv_,
+            .volume = volume_,
+            .inos = inos_,
+            .usage = usage_,
+            .clock = clock_,
+            .shared = true,
+            .directory_quotas = &quotas_};
+  }
   // kReadOnly for a volume with features that this version must not write.
   Status CheckWritable() const;
 
@@ -167,6 +176,7 @@ class Files {
   UsageLedger usage_;
   PathResolver resolver_;
   const Clock& clock_;
+  QuotaLedger quotas_{kv_, clock_, Counting::kBesideDirectories};
   std::atomic<int64_t> usage_settled_at_;  // monotonic
   std::atomic<bool> needs_sweep_{false};
 };

@@ -11,7 +11,7 @@ namespace metaring::fusefs {
 namespace {
 
 // Every attempt has this many compares, so that the remembered index of a failed compare is valid
-// for any repeat. A rename has the most, fewer than 16.
+// for any repeat. A rename has the most, fewer than 16, and quotas add up to 8.
 constexpr size_t kAttemptCompares = 24;
 constexpr uint64_t kAttemptsOfRequestMax = uint64_t{4} * kAttemptsMax;
 

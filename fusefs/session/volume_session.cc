@@ -6,6 +6,7 @@
 
 #include "fusefs/meta/codec.h"
 #include "fusefs/ops/leftovers.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/sessions.h"
 #include "kvnode/base/check.h"
 #include "kvnode/base/logging.h"
@@ -21,6 +22,15 @@ Status PutFreeing(client::Kv& kv, Bytes key, Bytes value) {
   batch.Put(std::move(key), std::move(value));
   RETURN_IF_ERROR(batch.Commit(kv));
   return {};
+}
+
+// A failure must not stop the renewal. The file is then charged when it grows.
+void ChargeOpenOrphan(const Context& ctx, Stored orphan) {
+  Batch batch;
+  batch.PassQuotas();
+  Retag(batch, orphan.inode, orphan.inode.quotas);
+  PutRecord(ctx, batch, orphan);
+  static_cast<void>(Commit(ctx, batch));
 }
 
 }  // namespace
@@ -57,7 +67,8 @@ SessionRecord VolumeSession::RecordOf(uint64_t renewals) const {
           .lease_ms = options_.lease.count(),
           .renewals = renewals,
           .lease_session = options_.lease_session,
-          .daemon = options_.reader_seed ? 0 : options_.daemon};
+          .daemon = options_.reader_seed ? 0 : options_.daemon,
+          .knows_quotas = true};
 }
 
 Status VolumeSession::DeleteFormerSessions() {
@@ -268,6 +279,7 @@ Status VolumeSession::Claim(const InodeRef& ref, const Stored& orphan) {
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   if (reply.succeeded) {
     claims_[ref.ino] = orphan.home();
+    if (orphan.inode.is_uncharged && !options_.reader_seed) ChargeOpenOrphan(ctx_, orphan);
     return {};
   }
   // It was swept, or it is a temporary file that has just been linked.

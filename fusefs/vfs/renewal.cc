@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fusefs/meta/quota.h"
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/sessions.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/vfs/cluster_refusals.h"
@@ -173,10 +174,14 @@ void Renewal::Repeat(std::chrono::nanoseconds period, const char* what,
   });
 }
 
-Status Renewal::ReadQuota() const {
+Status Renewal::ReadQuota() {
+  constexpr uint64_t kReadsPerCollection = 200;
   ASSIGN_OR_RETURN(const Volume volume, LoadVolume(parts_.raw_kv));
   parts_.context.quota->SetLimits(LimitsOf(volume.options));
-  return {};
+  // Collects what crashed clients have left in the shards of directory quotas.
+  QuotaLedger& ledger = *parts_.context.directory_quotas;
+  if (!ledger.is_used() || quota_reads_++ % kReadsPerCollection != 0) return {};
+  return ledger.SettleAll();
 }
 
 // --- what is open --------------------------------------------------------------------------------

@@ -72,7 +72,7 @@ class Renewal final : private OpenInodes {
   bool AwaitTime(bool behind);
   // Runs `work` on a fiber of its own, again and again until Stop.
   void Repeat(std::chrono::nanoseconds period, const char* what, std::function<Status()> work);
-  Status ReadQuota() const;
+  Status ReadQuota();
   // False: the mount ends.
   bool Pause(std::chrono::nanoseconds time);
 
@@ -82,6 +82,7 @@ class Renewal final : private OpenInodes {
   bool has_begun_ = false;  // a session; then of the renewing fiber
   // The record of the current epoch's session has existed at or after this monotonic time.
   std::atomic<int64_t> confirmed_ns_{INT64_MIN};
+  uint64_t quota_reads_ = 0;  // since the first use of a directory quota; of the fiber that reads
 
   Mutex mutex_;
   fiber::CondVar changed_;

@@ -41,6 +41,7 @@ VolumeStack::VolumeStack(VolumeAccess access, const Options& options, GatedKv::G
       inos_(TopKv()),
       usage_(options.shared ? Counting::kBesideDirectories : Counting::kInVolume),
       quota_(LimitsOf(access.volume.options)),
+      directory_quotas_(TopKv(), access.clock, buffer_ ? Counting::kInVolume : usage_.counting()),
       append_ids_(random_.Next()),
       context_{.kv = TopKv(),
                .volume = access.volume,
@@ -51,7 +52,8 @@ VolumeStack::VolumeStack(VolumeAccess access, const Options& options, GatedKv::G
                .shared = options.shared,
                .epochs = options.shared ? &epochs_ : nullptr,
                .append_ids = options.shared ? &append_ids_ : nullptr,
-               .quota = &quota_} {
+               .quota = &quota_,
+               .directory_quotas = &directory_quotas_} {
   if (leased_store_ != nullptr) leased_store_->Attach(*buffer_);
 }
 

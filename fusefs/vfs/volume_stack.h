@@ -11,6 +11,7 @@
 #include <memory>
 
 #include "fusefs/meta/quota.h"
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/session/leased_kv.h"
@@ -72,6 +73,7 @@ class VolumeStack {
   InoAllocator inos_;
   UsageLedger usage_;
   Quota quota_;
+  QuotaLedger directory_quotas_;
   Epochs epochs_;
   AppendIds append_ids_;
   const Context context_;

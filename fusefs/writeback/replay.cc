@@ -14,8 +14,9 @@
 namespace metaring::fusefs::writeback {
 namespace {
 
-// The record of a file without its access time. Nothing for any other record.
-std::optional<Bytes> WithoutAccessTime(ByteView key, ByteView value) {
+// The record of a file without its access time and quotas, for which no change should be lost.
+// Nothing for any other record.
+std::optional<Bytes> WithoutIncidentals(ByteView key, ByteView value) {
   const Ino home = Classify(key).home;
   std::optional<Inode> inode;
   if (keys::ParseEntry(home, key)) {
@@ -25,14 +26,15 @@ std::optional<Bytes> WithoutAccessTime(ByteView key, ByteView value) {
   }
   if (!inode) return std::nullopt;
   inode->atime = {};
+  inode->quotas.clear();
   return EncodeInode(*inode);
 }
 
 bool IsSameRecord(ByteView key, const Value& a, const Value& b) {
   if (!a || !b) return !a && !b;
   if (*a == *b) return true;
-  const std::optional<Bytes> rest = WithoutAccessTime(key, *a);
-  return rest && rest == WithoutAccessTime(key, *b);
+  const std::optional<Bytes> rest = WithoutIncidentals(key, *a);
+  return rest && rest == WithoutIncidentals(key, *b);
 }
 
 // Every change of a directory's entries writes this key, so its version stands for a scan.

@@ -32,6 +32,7 @@
 #include "kvnode/ctl/dev/dev.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/files/fs.h"
+#include "kvnode/ctl/files/quota.h"
 #include "kvnode/ctl/files/volume.h"
 #include "kvnode/ctl/observe/debug.h"
 #include "kvnode/ctl/observe/doctor.h"
@@ -51,12 +52,12 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   using namespace metaring::ctl;  // NOLINT(google-build-using-namespace)
   std::vector<Command> all;
   for (const auto& add :
-       {AddKvCommands,         AddTxnCommand,     AddWatchCommand,     AddKeyspaceCommands,
-        AddVolumeCommands,     AddFsCommands,     AddSnapshotCommands, AddBackupCommands,
-        AddCheckpointCommands, AddStatusCommand,  AddTopCommand,       AddDoctorCommand,
-        AddDebugCommands,      AddRingCommands,   AddRepairCommand,    AddSalvageCommand,
-        AddClusterCommands,    AddGrantCommands,  AddCertCommands,     AddDevCommands,
-        AddBenchCommands,      AddBenchKvCommand, AddCompletionCommand}) {
+       {AddKvCommands,     AddTxnCommand,         AddWatchCommand,   AddKeyspaceCommands,
+        AddVolumeCommands, AddFsCommands,         AddQuotaCommands,  AddSnapshotCommands,
+        AddBackupCommands, AddCheckpointCommands, AddStatusCommand,  AddTopCommand,
+        AddDoctorCommand,  AddDebugCommands,      AddRingCommands,   AddRepairCommand,
+        AddSalvageCommand, AddClusterCommands,    AddGrantCommands,  AddCertCommands,
+        AddDevCommands,    AddBenchCommands,      AddBenchKvCommand, AddCompletionCommand}) {
     for (Command& command : add(app)) all.push_back(std::move(command));
   }
   return all;

@@ -127,6 +127,12 @@ void TryLeftover(ByteView raw) {
 }
 
 void TrySession(ByteView raw) {
+  const auto quota = fusefs::DecodeQuota(raw);
+  if (quota) CHECK(fusefs::DecodeQuota(fusefs::EncodeQuota(*quota)) == *quota);
+  if (const auto ino = fusefs::keys::ParseQuota(raw)) CHECK(fusefs::keys::QuotaOf(*ino) == raw);
+  if (const auto counter = fusefs::keys::ParseUsedInQuota(raw)) {
+    CHECK(fusefs::keys::UsedInQuota(*counter).ends_with(raw.substr(raw.rfind('/'))));
+  }
   const auto session = fusefs::DecodeSession(raw);
   if (session) CHECK(fusefs::DecodeSession(fusefs::EncodeSession(*session)));
 }
@@ -175,6 +181,7 @@ fusefs::Inode SomeInode() {
 std::vector<Bytes> FilesystemSeeds() {
   fusefs::Inode link = SomeInode();
   link.mode = S_IFLNK | 0777;
+  link.quotas = {fusefs::kRootIno, fusefs::Ino(7)};
   link.symlink_target = "../there";
   fusefs::DirectoryHeader header;
   header.parent = fusefs::kRootIno;
@@ -197,6 +204,8 @@ std::vector<Bytes> FilesystemSeeds() {
       For(10, fusefs::EncodeLeftover({fusefs::Ino(7), {}, {fusefs::kRootIno, "there"}, 6})),
       For(10, fusefs::EncodeLeftover({fusefs::Ino(7), SomeInode(), {}, 6})),
       For(11, fusefs::EncodeSession({"host", "/mnt", {5, 6}, 20'000, 9})),
+      For(11, fusefs::EncodeQuota({5, 6, true})),
+      For(11, fusefs::keys::UsedInQuota({fusefs::Ino(7)}, 3)),
       For(12, fusefs::EncodeLocks({KeyspaceId(1), {fusefs::kRootIno, "db"}, {held}, {waiting}}))};
 }
 

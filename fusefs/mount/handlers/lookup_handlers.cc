@@ -80,7 +80,7 @@ bool IsUmountOfRoot(const fuse_ctx& caller) {
   return program == "umount";
 }
 
-void HandleStatfs(fuse_req_t raw, fuse_ino_t /*ino*/) {
+void HandleStatfs(fuse_req_t raw, fuse_ino_t ino) {
   Call call(raw);
   // The mount may have no utab entry (utab_entry.h). After this error, umount(8) reads the mount
   // table, finds the subtype there, and runs the helper that waits for the flush.
@@ -88,7 +88,7 @@ void HandleStatfs(fuse_req_t raw, fuse_ino_t /*ino*/) {
     call.reply.Errno(EACCES);
     return;
   }
-  const Result<vfs::Space> space = call.filesystem.metadata().StatVolume();
+  const Result<vfs::Space> space = call.filesystem.metadata().StatVolume(call.InoOf(ino));
   if (!space) {
     call.reply.Fail(space.error());
     return;

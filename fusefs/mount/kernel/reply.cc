@@ -62,7 +62,7 @@ bool Reply::Fail(const Error& error) {
     default:
       LogDebug("mount", "{}: {}", ErrorCodeName(error.code), error.message);
   }
-  return Errno(ToErrno(error.code));
+  return Errno(ToErrno(error));
 }
 
 bool Reply::Entry(const fuse_entry_param& entry) {

@@ -243,7 +243,7 @@ Status Content::KeepPages(const Access& access, OpenFile& file, TailGuards::Part
 // Nobody would repeat the write of a mapped page, so it is kept even if its flush fails.
 Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data) {
   const bool is_durable = MustBeDurable(access);
-  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size());
+  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size(), offset);
   for (const TailGuards::Part& part : parts_.pages.FilterPages(access.ino, {offset, data})) {
     Status kept = KeepPages(access, file, part);
     if (kept) continue;
@@ -259,7 +259,7 @@ Status Content::WriteAt(const Request& request, const Access& access, OpenFile& 
                         int64_t offset, ByteView data) {
   const bool is_durable = MustBeDurable(access);
   const HandleId id = access.handle.id();
-  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size());
+  const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size(), offset);
   RETURN_IF_ERROR(may_buffer ? file.Write(offset, data, request.kill_suidgid, id)
                              : file.WriteThrough(offset, data, request.kill_suidgid, id));
   // Direct I/O stays in effect when fcntl(2) removes O_APPEND.

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/vfs/operations/permission_rules.h"
@@ -185,9 +186,25 @@ Result<std::vector<std::string>> Metadata::ListXattrs(const Request& request, In
   return names;
 }
 
-Result<Space> Metadata::StatVolume() {
+Result<Space> Metadata::StatVolume(Ino ino) {
   ASSIGN_OR_RETURN(const VolumeUsage used, fusefs::StatVolume(parts_.context));
-  return Space{used, LimitsOf(parts_.context)};
+  Space space{used, LimitsOf(parts_.context)};
+  const Result<Inode> inode = parts_.attributes.Of(ino);
+  if (!inode && inode.error().code == ErrorCode::kStale) return space;
+  RETURN_IF_ERROR(inode);
+  const auto narrow = [](uint64_t& shown, int64_t& shown_limit, int64_t counted, int64_t limit) {
+    counted = std::max<int64_t>(counted, 0);
+    if (limit == 0) return;
+    if (shown_limit != 0 && shown_limit - static_cast<int64_t>(shown) < limit - counted) return;
+    shown = static_cast<uint64_t>(counted);
+    shown_limit = limit;
+  };
+  for (const Ino tag : inode->quotas) {
+    ASSIGN_OR_RETURN(const DirectoryQuota quota, parts_.context.directory_quotas->Load(tag));
+    narrow(space.used.bytes_used, space.limits.bytes, quota.used.bytes, quota.limits().bytes);
+    narrow(space.used.inodes_used, space.limits.inodes, quota.used.inodes, quota.limits().inodes);
+  }
+  return space;
 }
 
 }  // namespace metaring::fusefs::vfs

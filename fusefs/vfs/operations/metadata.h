@@ -38,7 +38,8 @@ class Metadata {
   Result<std::vector<std::string>> ListXattrs(const Request& request, Ino ino);
   Status RemoveXattr(const Request& request, Ino ino, const std::string& name);
 
-  Result<Space> StatVolume();
+  // Of the volume, or of the inode's directory quota that has the least room.
+  Result<Space> StatVolume(Ino ino);
 
  private:
   Status AdmitGet(const Request& request, const Inode& inode, std::optional<Handle> reader);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fusefs/meta/quota.h"
+#include "fusefs/meta/quota_ledger.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::vfs {
@@ -19,6 +20,7 @@ constexpr int kTicksAfterWork = 25;
 
 void Background::Listen() {
   parts_.context.usage.NotifyBy([this] { Wake(); });
+  parts_.context.directory_quotas->NotifyBy([this] { Wake(); });
   parts_.context.quota->NotifyBy([this] { Ask(&Work::publish); });
 }
 
@@ -61,7 +63,8 @@ void Background::Wake() {
 bool Background::HasPending() const {
   return parts_.unflushed.files().AnyPending() || !parts_.unflushed.leases().empty() ||
          !parts_.atimes.empty() || !parts_.context.usage.empty() ||
-         parts_.context.quota->unpublished() != Usage{};
+         parts_.context.quota->unpublished() != Usage{} ||
+         !parts_.context.directory_quotas->is_settled();
 }
 
 Background::Work Background::AwaitWork() {
@@ -153,6 +156,7 @@ void Background::PublishUsage() {
   Quota& quota = *parts_.context.quota;
   const Usage taken = quota.unpublished();
   Status published = parts_.context.usage.Settle(parts_.context.kv);
+  if (published) published = parts_.context.directory_quotas->Settle();
   if (published && taken != Usage{} && parts_.buffer != nullptr && parts_.options.shared) {
     published = parts_.buffer->AwaitDurable();
   }

@@ -5,7 +5,9 @@
 #include <vector>
 
 #include "fusefs/meta/quota.h"
+#include "fusefs/meta/quota_ledger.h"
 #include "fusefs/ops/content.h"
+#include "kvnode/base/errno_table.h"
 #include "kvnode/base/plant.h"
 #include "kvnode/fiber/fiber.h"
 
@@ -30,8 +32,29 @@ Unflushed::Unflushed(const Parts& parts)
 
 // --- writing -------------------------------------------------------------------------------------
 
+// A directory quota refuses the write itself. Data that it refused later would stay in the mount's
+// memory, and fail the barriers of all other users.
+bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
+  const Inode inode = file.Attributes();
+  // In a hole, one byte can take a whole block.
+  const int64_t holes = std::max<int64_t>(std::max(inode.size, offset) - inode.bytes_allocated, 0);
+  const int64_t at_most = holes >= parts_.context.volume.options.block_bytes
+                              ? kFileBytesMax
+                              : holes + static_cast<int64_t>(files_.dirty_bytes() + bytes);
+  if (inode.quotas.empty() ||
+      parts_.context.directory_quotas->HasAmpleRoom(inode.quotas, at_most)) {
+    file.has_quota_grant() = true;
+    return true;
+  }
+  // Pages and appends are buffered all the same, and must not pass with earlier writes.
+  if (file.has_quota_grant() && !collects_pages() && file.WriteBack())
+    file.has_quota_grant() = false;
+  return false;
+}
+
 // In write-back mode close is no barrier, so a write may be buffered only if it will find space.
-bool Unflushed::MayBuffer(OpenFile& file, size_t bytes) {
+bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
+  if (bytes > 0 && !TakeQuotaGrant(file, bytes, offset)) return false;
   if (parts_.leases == nullptr) return !is_writeback();
   if (!leases_.MayBuffer(file)) return false;
   if (!is_writeback() || bytes == 0) return true;
@@ -54,9 +77,12 @@ Result<Node> Unflushed::WriteBack(WriteBackRequest& request, PendingAppend& appe
     return Append(parts_.context, request, append);
   };
   const auto flush = [&] {
+    const auto file = files_.Find(given.ino);
+    request.passes_directory_quotas =
+        request.basis->is_acknowledged && file && file->has_quota_grant();
     Result<Node> node = parts_.locator.WithRef(given.ino, store);
     if (node || node.error().code != ErrorCode::kNoSpace || !is_writeback()) return node;
-    const auto file = files_.Find(given.ino);
+    if (node.error().ask == kOverQuota) return node;
     if (!request.basis->is_acknowledged || !file || !file->has_grant().exchange(false)) return node;
     parts_.buffer->NoteFull();
     request.is_granted = true;

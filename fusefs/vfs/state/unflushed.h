@@ -55,7 +55,7 @@ class Unflushed final : private FileStore {
   // --- Writing ---
   // Call it before a change that adds `bytes`. False: the change must be flushed before it is
   // acknowledged.
-  bool MayBuffer(OpenFile& file, size_t bytes);
+  bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
   // Saves pages of a mapping that were refused. The kernel does not write them again, so the
@@ -104,6 +104,7 @@ class Unflushed final : private FileStore {
   uint64_t files_lost() const { return files_lost_; }
 
  private:
+  bool TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset);
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override {
     return fusefs::ReadBlocks(parts_.context, node, first, count);

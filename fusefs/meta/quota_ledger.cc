@@ -1,0 +1,277 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/meta/quota_ledger.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvnode/base/errno_table.h"
+
+namespace metaring::fusefs {
+namespace {
+
+// A few clients can start before the others have noticed them.
+int64_t SharersOf(const DirectoryQuota& quota) {
+  constexpr int64_t kSharersMin = 4;
+  return std::max(quota.writers, kSharersMin);
+}
+
+int64_t RoomOf(const DirectoryQuota& quota, const Resource& resource) {
+  return quota.limits().*resource.amount - std::max<int64_t>(quota.used.*resource.amount, 0);
+}
+
+Usage CeilingOf(const DirectoryQuota& quota, Usage finished, bool gives_credit) {
+  constexpr int64_t kLimitPerCredit = 100;
+  for (const Resource& resource : kResources) {
+    const int64_t limit = quota.limits().*resource.amount;
+    if (limit == 0) {
+      finished.*resource.amount = INT64_MAX;
+    } else if (gives_credit) {
+      finished.*resource.amount +=
+          std::min(limit / kLimitPerCredit / SharersOf(quota), RoomOf(quota, resource));
+    }
+  }
+  return finished;
+}
+
+bool TakeCredit(Usage& taken, Usage ceiling, Usage growth) {
+  const bool fits = std::ranges::all_of(kResources, [&](const Resource& each) {
+    return growth.*each.amount == 0 ||
+           taken.*each.amount + growth.*each.amount <= ceiling.*each.amount;
+  });
+  if (fits) taken += growth;
+  return fits;
+}
+
+// Far from the limit, concurrent changes cannot reach it together, and need not conflict.
+Status CheckAndGuard(Ino directory, const DirectoryQuota& quota, Usage growth, Batch& batch,
+                     size_t& guards) {
+  constexpr int64_t kConcurrentChangesPerClient = 64;
+  for (const Resource& resource : kResources) {
+    const int64_t limit = quota.limits().*resource.amount;
+    const int64_t wanted = growth.*resource.amount;
+    const int64_t room = RoomOf(quota, resource);
+    if (limit == 0 || wanted == 0) continue;
+    if (wanted > room) {
+      return Fail(
+          {ErrorCode::kNoSpace,
+           fmt::format("this would exceed a directory quota of {} {}", limit, resource.name),
+           kOverQuota});
+    }
+    if (wanted < room / SharersOf(quota) / kConcurrentChangesPerClient) continue;
+    // A request of the file service has room for only so many compares (path/update_kv.h).
+    if (++guards > kQuotaDepthMax) continue;
+    Bytes key = keys::UsedInQuota({directory, resource.counter});
+    if (const int64_t version = quota.versions.*resource.amount; version != 0) {
+      batch.RequireVersion(std::move(key), static_cast<uint64_t>(version));
+    } else {
+      batch.RequireAbsent(std::move(key));
+    }
+  }
+  return {};
+}
+
+// A failed compare comes first: mkdir of an existing name is EEXIST, also in a full directory.
+Result<client::TransactReply> FailedCompareOr(Error refusal, client::Kv& kv, const Batch& batch) {
+  if (refusal.ask != kOverQuota) return Fail(std::move(refusal));
+  client::Transaction probe;
+  probe.compares = batch.transaction().compares;
+  Result<client::TransactReply> reply = kv.Transact(probe);
+  if (reply && !reply->succeeded) return reply;
+  return Fail(std::move(refusal));
+}
+
+}  // namespace
+
+// --- admission -----------------------------------------------------------------------------------
+
+Result<client::TransactReply> QuotaLedger::Commit(client::Kv& kv, Batch& batch) {
+  Admission admission;
+  Status admitted = Admit(batch, admission);
+  // That was the outcome of a settlement. The batch has not been sent.
+  if (!admitted && admitted.error().code == ErrorCode::kUnknownOutcome) {
+    admitted.error().code = ErrorCode::kUnavailable;
+  }
+  auto reply = admitted ? batch.Commit(kv) : FailedCompareOr(admitted.error(), kv, batch);
+  Finish(std::move(admission));
+  return reply;
+}
+
+Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
+  const uint64_t near_shard = ShardFor(batch);
+  for (const auto& [quota, change] : batch.charges()) {
+    const Usage growth{std::max<int64_t>(change.inodes, 0), std::max<int64_t>(change.bytes, 0)};
+    bool may_wait = true;
+    // An overwrite keeps the account current for HasAmpleRoom.
+    if (growth != Usage{} || change == Usage{}) {
+      ASSIGN_OR_RETURN(may_wait, AdmitGrowth(quota, growth, batch, admission));
+    }
+    const uint64_t shard = may_wait ? near_shard : 0;
+    for (const Resource& resource : kResources) {
+      if (change.*resource.amount == 0) continue;
+      const keys::QuotaCounter counter{quota, resource.counter};
+      Bytes key = keys::UsedInQuota(counter, shard);
+      if (shard != 0) admission.shards.emplace_back(key, Shard{counter});
+      batch.Add(std::move(key), change.*resource.amount);
+    }
+  }
+  return {};
+}
+
+Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Admission& admission) {
+  const auto take = [&](Account& account) {
+    if (!TakeCredit(account.taken, account.ceiling, growth)) return false;
+    admission.credit.emplace_back(quota, growth);
+    return true;
+  };
+  Usage finished;
+  {
+    const MutexLock lock(mutex_);
+    Account& account = accounts_[quota];
+    if (IsCurrent(account) && take(account)) return true;
+    finished = account.finished;
+  }
+  const int64_t asked_ns = clock_.MonotonicNanos();
+  ASSIGN_OR_RETURN(const DirectoryQuota read, Load(quota));
+  const MutexLock lock(mutex_);
+  Account& account = accounts_[quota];
+  // Until its first change a client is not among the writers who share the credit.
+  const bool gives_credit = std::exchange(account.read_ns, asked_ns).has_value();
+  account.quota = read;
+  account.ceiling = CeilingOf(read, finished, gives_credit);
+  if (take(account)) return true;
+  if (!batch.passes_quotas()) {
+    RETURN_IF_ERROR(CheckAndGuard(quota, read, growth, batch, admission.guards));
+  }
+  account.quota.used += growth;
+  account.ceiling = CeilingOf(account.quota, finished, gives_credit);
+  return false;
+}
+
+bool QuotaLedger::IsCurrent(const Account& account) const {
+  return account.read_ns &&
+         std::chrono::nanoseconds(clock_.MonotonicNanos() - *account.read_ns) < kCreditTerm;
+}
+
+void QuotaLedger::Finish(Admission admission) {
+  bool is_first = false;
+  {
+    const MutexLock lock(mutex_);
+    is_first = unsettled_.empty() && !admission.shards.empty();
+    for (auto& [key, shard] : admission.shards)
+      unsettled_[std::move(key)] = {shard.counter, ++changes_};
+    for (const auto& [quota, growth] : admission.credit) accounts_[quota].finished += growth;
+  }
+  if (is_first) noted_();
+}
+
+// All clients together acknowledge at most 2 % of a limit that way, while a tenth of it is free.
+bool QuotaLedger::HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const {
+  constexpr int64_t kLimitPerBuffers = 50;
+  const MutexLock lock(mutex_);
+  const auto& accounts = accounts_;
+  return std::ranges::all_of(quotas, [&](Ino each) {
+    const auto account = accounts.find(each);
+    if (account == accounts.end() || !IsCurrent(account->second)) return false;
+    const DirectoryQuota& quota = account->second.quota;
+    const int64_t limit = quota.limits().bytes;
+    return limit == 0 || (quota.used.bytes < limit - limit / 10 &&
+                          bytes <= limit / kLimitPerBuffers / SharersOf(quota));
+  });
+}
+
+Result<DirectoryQuota> QuotaLedger::Load(Ino quota) {
+  RETURN_IF_ERROR(SettleShards(quota));
+  return LoadQuota(kv_, quota);
+}
+
+bool QuotaLedger::is_used() const {
+  const MutexLock lock(mutex_);
+  return !accounts_.empty();
+}
+
+// --- shards --------------------------------------------------------------------------------------
+
+// The lowest one in the slot of the batch's first compare, so that all clients use the same.
+uint64_t QuotaLedger::ShardFor(const Batch& batch) {
+  constexpr uint64_t kTriesPerSlot = 32;
+  const std::vector<client::Compare>& compares = batch.transaction().compares;
+  if (counting_ == Counting::kInVolume || compares.empty()) return 0;
+  const client::KeySlots slots = kv_.slots();
+  if (slots.count <= 1) return 0;
+  const SlotId slot = slots.Of(compares.front().key);
+  const MutexLock lock(mutex_);
+  for (; !shards_of_slots_.contains(slot); ++shards_tried_) {
+    if (shards_tried_ > kTriesPerSlot * slots.count) return 0;
+    shards_of_slots_.try_emplace(slots.Of(keys::UsedInQuota({}, shards_tried_)), shards_tried_);
+  }
+  return shards_of_slots_[slot];
+}
+
+bool QuotaLedger::is_settled() const {
+  const MutexLock lock(mutex_);
+  return unsettled_.empty();
+}
+
+Status QuotaLedger::SettleAll() {
+  ASSIGN_OR_RETURN(const auto shards, LoadQuotaShards(kv_));
+  Admission found;
+  for (const auto& [key, shard] : shards) found.shards.emplace_back(key, Shard{shard.counter});
+  Finish(std::move(found));
+  return Settle();
+}
+
+Status QuotaLedger::SettleShards(std::optional<Ino> quota) {
+  std::vector<NamedShard> all;
+  {
+    const MutexLock lock(mutex_);
+    for (const auto& [key, shard] : unsettled_) {
+      if (!quota || shard.counter.directory == *quota) all.emplace_back(key, shard);
+    }
+  }
+  for (std::span<const NamedShard> rest = all; !rest.empty();) {
+    const auto some = rest.first(std::min(rest.size(), kBatchPlacesMax - 1));
+    rest = rest.subspan(some.size());
+    ASSIGN_OR_RETURN(const bool deleted, MoveShards(some, /*deletes=*/true));
+    if (!deleted) {
+      // Two clients can both subtract a value. That keeps the sum, and the next round corrects it.
+      const Result<bool> moved = MoveShards(some, /*deletes=*/false);
+      Finish({.credit = {}, .shards = {some.begin(), some.end()}});
+      RETURN_IF_ERROR(moved);
+      continue;
+    }
+    const MutexLock lock(mutex_);
+    for (const auto& [key, shard] : some) {
+      const auto known = unsettled_.find(key);
+      if (known != unsettled_.end() && known->second.change == shard.change)
+        unsettled_.erase(known);
+    }
+  }
+  return {};
+}
+
+Result<bool> QuotaLedger::MoveShards(std::span<const NamedShard> shards, bool deletes) {
+  std::vector<Bytes> wanted;
+  for (const auto& [key, shard] : shards) wanted.push_back(key);
+  ASSIGN_OR_RETURN(const auto records, kv_.MultiGet(wanted));
+  Batch batch;
+  batch.FreesSpace();
+  for (size_t i = 0; i < shards.size(); ++i) {
+    const std::optional<client::Record>& record = records[i];
+    if (!record) continue;
+    ASSIGN_OR_RETURN(const int64_t value, DecodeQuotaCounter(record));
+    if (deletes) {
+      batch.RequireVersion(wanted[i], record->version);
+      batch.Delete(wanted[i]);
+    } else {
+      batch.Add(wanted[i], -value);
+    }
+    batch.Add(keys::UsedInQuota(shards[i].second.counter), value);
+  }
+  if (batch.items() == 0) return true;
+  ASSIGN_OR_RETURN(const auto reply, batch.Commit(kv_));
+  return reply.succeeded;
+}
+
+}  // namespace metaring::fusefs

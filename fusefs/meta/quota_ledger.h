@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// QuotaLedger: how one client enforces directory quotas without a read for each change.
+//
+// A read of a quota gives the client *credit* for a second: its part of 1 % of the limit, at most
+// what is left. A change within the credit is counted in a shard of the counter that is in the
+// change's own slot. The client moves its shards to the main counter before it reads again. A
+// larger change goes to the main counter, under a compare if the limit is near.
+#ifndef METARING_FUSEFS_META_QUOTA_LEDGER_H_
+#define METARING_FUSEFS_META_QUOTA_LEDGER_H_
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "fusefs/meta/batch.h"
+#include "fusefs/meta/directory_quota.h"
+#include "kvnode/base/clock.h"
+#include "kvnode/base/mutex.h"
+
+namespace metaring::fusefs {
+
+// Thread-safe. What it is given outlives it.
+class QuotaLedger {
+ public:
+  static constexpr std::chrono::seconds kCreditTerm{1};
+
+  // kInVolume uses no shards. It suits a client that commits many changes at once.
+  QuotaLedger(client::Kv& kv, const Clock& clock, Counting counting)
+      : kv_(kv), clock_(clock), counting_(counting) {}
+
+  // `noted` is called when there is something to settle. Set it once, before any change.
+  void NotifyBy(std::function<void()> noted) { noted_ = std::move(noted); }
+
+  // Checks and counts the batch's charges, and commits it to `kv`. It may add compares at the end.
+  // kNoSpace with kOverQuota.
+  Result<client::TransactReply> Commit(client::Kv& kv, Batch& batch);
+
+  // Whether `bytes` may be acknowledged before they are charged. Does not wait.
+  bool HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const;
+
+  // Includes this client's changes.
+  Result<DirectoryQuota> Load(Ino quota);
+
+  bool is_used() const;
+  bool is_settled() const;
+  // Moves the shards that this client has changed to the main counters.
+  Status Settle() { return SettleShards(std::nullopt); }
+  // The same for all shards, including those of clients that have crashed. It scans every slot.
+  Status SettleAll();
+
+ private:
+  struct Account {
+    DirectoryQuota quota;  // as last read, with the changes since that took no credit
+    std::optional<int64_t> read_ns;
+    // Sums of all growth on credit.
+    Usage taken;
+    Usage finished;  // its transactions have returned
+    Usage ceiling;   // for `taken`
+  };
+  struct Shard {
+    keys::QuotaCounter counter;
+    uint64_t change = 0;  // the number of the last one
+  };
+  using NamedShard = std::pair<Bytes, Shard>;
+  // What one batch has taken.
+  struct Admission {
+    std::vector<std::pair<Ino, Usage>> credit;
+    std::vector<NamedShard> shards;
+    size_t guards = 0;
+  };
+
+  Status Admit(Batch& batch, Admission& admission);
+  // False: the change has no credit, and belongs into the main counter.
+  Result<bool> AdmitGrowth(Ino quota, Usage growth, Batch& batch, Admission& admission);
+  bool IsCurrent(const Account& account) const;
+  void Finish(Admission admission);
+  uint64_t ShardFor(const Batch& batch);
+  Status SettleShards(std::optional<Ino> quota);
+  // False: a shard has changed since it was read, and nothing was moved.
+  Result<bool> MoveShards(std::span<const NamedShard> shards, bool deletes);
+
+  client::Kv& kv_;
+  const Clock& clock_;
+  const Counting counting_;
+  std::function<void()> noted_ = [] {};
+
+  mutable Mutex mutex_;
+  std::map<Ino, Account> accounts_ GUARDED_BY(mutex_);
+  std::map<Bytes, Shard> unsettled_ GUARDED_BY(mutex_);
+  uint64_t changes_ GUARDED_BY(mutex_) = 0;
+  std::map<SlotId, uint64_t> shards_of_slots_ GUARDED_BY(mutex_);
+  uint64_t shards_tried_ GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace metaring::fusefs
+
+#endif  // METARING_FUSEFS_META_QUOTA_LEDGER_H_

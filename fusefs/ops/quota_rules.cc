@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/ops/quota_rules.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
+#include "kvnode/base/errno_table.h"
+
+namespace metaring::fusefs {
+namespace {
+
+Error CrossingError(const std::string& action) {
+  return {ErrorCode::kNotPermitted,
+          "cannot " + action + " into or out of a directory quota; copy it", kCrossesQuotas};
+}
+
+}  // namespace
+
+bool HasOwnQuota(const Inode& directory) {
+  return std::ranges::binary_search(directory.quotas, directory.ino);
+}
+
+void ChargeInode(Batch& batch, const Inode& inode) {
+  batch.Charge(inode, {1, inode.bytes_allocated});
+}
+
+void RefundInode(Batch& batch, const Inode& inode) {
+  batch.Charge(inode, {-1, -inode.bytes_allocated});
+}
+
+void Retag(Batch& batch, Inode& inode, QuotaTags tags) {
+  if (inode.quotas == tags && !inode.is_uncharged) return;
+  RefundInode(batch, inode);
+  inode.quotas = std::move(tags);
+  inode.is_uncharged = false;
+  ChargeInode(batch, inode);
+}
+
+void ChargeContent(Batch& batch, Inode& inode, int64_t bytes) {
+  if (inode.is_uncharged && bytes > 0) return Retag(batch, inode, inode.quotas);
+  batch.Charge(inode, {.bytes = bytes});
+}
+
+Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory) {
+  Bytes key = keys::Header(directory);
+  ASSIGN_OR_RETURN(const auto record, ctx.kv.Get(key));
+  if (!record) return Fail(ErrorCode::kNotFound, "the destination directory was removed");
+  ASSIGN_OR_RETURN(DirectoryHeader header, DecodeDirectory(record->value));
+  batch.RequireVersion(std::move(key), record->version);
+  return std::move(header.quotas);
+}
+
+Status TagForMove(Batch& batch, Inode& inode, const QuotaTags& tags) {
+  if (!inode.IsDirectory() && inode.nlink <= 1) {
+    Retag(batch, inode, tags);
+    return {};
+  }
+  QuotaTags inherited = inode.quotas;
+  std::erase(inherited, inode.ino);
+  if (inherited == tags) return {};
+  return Fail(CrossingError(inode.IsDirectory() ? "move a directory" : "move a hard-linked file"));
+}
+
+Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& tags) {
+  // A temporary file has no other name. One in the same directory differs while a quota is set.
+  if (file.inode.nlink == 0 || file.place.parent == directory) Retag(batch, file.inode, tags);
+  if (file.inode.quotas == tags) return {};
+  return Fail(CrossingError("link a file"));
+}
+
+}  // namespace metaring::fusefs

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// How operations keep the tags and counts of directory quotas (meta/directory_quota.h).
+//
+// A function that changes the inode must run before its record is put into the batch.
+#ifndef METARING_FUSEFS_OPS_QUOTA_RULES_H_
+#define METARING_FUSEFS_OPS_QUOTA_RULES_H_
+
+#include "fusefs/ops/stored.h"
+
+namespace metaring::fusefs {
+
+bool HasOwnQuota(const Inode& directory);
+
+// Counts all of the inode, or stops doing so.
+void ChargeInode(Batch& batch, const Inode& inode);
+void RefundInode(Batch& batch, const Inode& inode);
+void Retag(Batch& batch, Inode& inode, QuotaTags tags);
+
+// Its `bytes_allocated` has changed by `bytes`. An uncharged orphan that grows counts again.
+void ChargeContent(Batch& batch, Inode& inode, int64_t bytes);
+
+// The tags that new entries of the directory get, under a compare of its header. kNotFound.
+Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory);
+
+// The inode moves into a directory with these tags. kCrossesQuotas for a directory or a hard-linked
+// file whose tags would change, because its entries or other names cannot follow in one
+// transaction.
+Status TagForMove(Batch& batch, Inode& inode, const QuotaTags& tags);
+// The file gets another name in `directory`, which has these tags. kCrossesQuotas.
+Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& tags);
+
+}  // namespace metaring::fusefs
+
+#endif  // METARING_FUSEFS_OPS_QUOTA_RULES_H_

@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""kvctl quota, with mounts in both modes and the file service."""
+
+import contextlib
+import errno
+import functools
+import os
+import pathlib
+import random
+import shutil
+
+from cluster_harness import metaring
+from harness import Worker, main, sync_directory, wait_until
+from snapshot_harness import SnapshotTest
+from test_mount_races import at_once
+
+MIB = 1 << 20
+
+
+def usage_of(top):
+    """Inodes and bytes of a tree without sparse files."""
+    sizes = {path.stat().st_ino: path.stat().st_size if path.is_file() else 0
+             for path in [top, *top.rglob('*')]}
+    return len(sizes), sum(sizes.values())
+
+
+@contextlib.contextmanager
+def allowing(*numbers):
+    try:
+        yield
+    except (OSError, metaring.Error) as error:
+        if error.errno not in numbers:
+            raise
+
+
+class DirectoryQuotas(SnapshotTest):
+    def setUp(self):
+        super().setUp()
+        self.start()
+        self.root = self.mounted().path
+        self.buffered = self.mount_with('buffered', 'writeback').path
+        self.top = self.root / 'top'
+        (self.top / 'sub').mkdir(parents=True)
+        client = self.cluster.client()
+        self.addCleanup(client.close)
+        self.volume = client.volume('vol')
+
+    def limit(self, path, *options):
+        return self.kvctl_json('quota', 'set', 'vol', path, *options)
+
+    def used(self, path='top'):
+        sync_directory(self.buffered)
+        quota = self.kvctl_json('quota', 'get', 'vol', path)
+        return quota['inodes_used'], quota['bytes_used']
+
+    def assert_exact(self, *paths):
+        for path in paths:
+            wait_until(lambda: self.used(path) == usage_of(self.root / path), f'{path} is counted')
+        self.mounts[0].check()
+
+    def test_limits_nest_and_apply_to_every_client(self):
+        (self.top / 'sub/old').write_bytes(b'x' * 1000)
+        self.assertEqual(self.limit('top', '--max-bytes', '1M'), {
+            'path': '/top', 'bytes_used': 1000, 'max_bytes': MIB, 'inodes_used': 3,
+            'max_inodes': 0, 'complete': True})
+        self.limit('top/sub', '--max-inodes', 2, '--max-bytes', '1G')
+        (self.top / 'rest').write_bytes(b'x' * (MIB - 1000))
+        for root in self.root, self.buffered:
+            self.assert_errno(errno.EDQUOT, (root / 'top/sub/new').mkdir)
+            with open(root / 'top/sub/old', 'r+b', 0) as file:
+                self.assert_errno(errno.EDQUOT, os.pwrite, file.fileno(), b'x', 1000)
+                self.assert_errno(errno.EDQUOT, os.posix_fallocate, file.fileno(), 0, MIB)
+                file.write(b'overwritten')
+            (root / 'outside').write_bytes(b'x' * 2 * MIB)
+            self.assert_errno(errno.EDQUOT, (root / 'outside').rename, root / 'top/in')
+        with self.assertRaises(metaring.NoSpace) as refused:
+            self.volume.touch('/top/sub/new')
+        self.assertEqual(refused.exception.errno, errno.EDQUOT)
+        self.assertRaises(FileExistsError, self.volume.mkdir, '/top/sub/old')
+        space = os.statvfs(self.mount_with('inside', volume='vol/top/sub').path)
+        self.assertEqual((space.f_blocks * space.f_frsize, space.f_bavail, space.f_files),
+                         (MIB, 0, 2))
+
+        (self.top / 'rest').unlink()
+        (self.top / 'again').write_bytes(b'x' * (MIB - 1000))
+        self.assertEqual(self.limit('top/sub', '--max-inodes', 3)['max_bytes'], 1 << 30)
+        (self.top / 'sub/new').mkdir()
+        self.assert_exact('top', 'top/sub')
+        self.kvctl('quota', 'remove', 'vol', 'top')
+        (self.root / 'outside').rename(self.top / 'in')
+        (self.top / 'sub').rename(self.root / 'moved')
+        self.assertEqual([each['path'] for each in self.kvctl_json('quota', 'list', 'vol')],
+                         ['/moved'])
+        shutil.rmtree(self.root / 'moved')
+        self.assertEqual(self.kvctl_json('quota', 'list', 'vol'), [])
+        self.assert_refused('no quota', 'quota', 'remove', 'vol', 'top')
+        self.assert_refused('not a directory', 'quota', 'set', 'vol', 'top/in')
+        self.assert_exact()
+
+    def test_links_and_open_files(self):
+        top = self.top
+        self.limit('top')
+        (top / 'a').write_bytes(b'x' * 5000)
+        os.link(top / 'a', top / 'sub/b')
+        self.assertEqual(self.used(), (3, 5000))
+        for action, source in (os.link, 'a'), (os.rename, 'a'), (os.rename, 'sub'):
+            self.assert_errno(errno.EXDEV, action, top / source, self.root / 'out')
+        (top / 'a').unlink()
+        with open(top / 'sub/b', 'ab', 0) as file:
+            shutil.rmtree(top / 'sub')
+            self.assertEqual(self.used(), (2, 5000))
+            file.write(b'x' * 100)
+            wait_until(lambda: self.used() == (2, 5100), 'the unlinked file has grown')
+        (top / 'c').write_bytes(b'x' * 70)
+        with open(top / 'c', 'rb'):
+            self.volume.remove('/top/c')
+            wait_until(lambda: self.used() == (2, 70), 'only the open file counts')
+            self.assert_exact()
+
+    def test_writers_together_stay_within_five_percent(self):
+        def fill(write, directory, writer, size):
+            with allowing(errno.EDQUOT):
+                for number in range(3000):
+                    write(f'{directory}/{writer}/{number}', b'x' * size)
+        writes = [lambda path, data: (self.root / path).write_bytes(data),
+                  lambda path, data: (self.buffered / path).write_bytes(data),
+                  self.volume.write_bytes] * 2
+        for size, most in (0, 1500), (9000, 8 * MIB), (300_000, 20 * MIB):
+            for writer in range(len(writes)):
+                (self.root / f'{size}/{writer}').mkdir(parents=True)
+            self.limit(size, '--max-bytes' if size else '--max-inodes', most)
+            at_once(*(functools.partial(fill, write, size, writer, size)
+                      for writer, write in enumerate(writes)))
+            self.assertAlmostEqual(usage_of(self.root / str(size))[size > 0] / most, 1, delta=0.05)
+            self.assert_exact(str(size))
+
+    def test_counts_are_exact_after_changes_during_set_and_a_crash(self):
+        directories = ['top', 'top/sub', 'top/other', 'out']
+        for directory in directories:
+            (self.root / directory).mkdir(exist_ok=True)
+
+        def change(root, chance, _):
+            a, b = (root / chance.choice(directories) / str(chance.randrange(8)) for _ in 'ab')
+            with allowing(errno.ENOENT, errno.EXDEV, errno.ESTALE):
+                chance.choice([lambda: a.write_bytes(b'x' * chance.randrange(9000)),
+                               lambda: a.rename(b), a.touch, a.unlink])()
+        workers = [Worker(self, root.name, functools.partial(change, root, random.Random(seed)))
+                   for seed, root in enumerate([self.root, self.buffered])]
+        for command, path in [('set', 'top/sub'), ('set', 'top'), ('remove', 'top/sub')] * 3:
+            self.kvctl('quota', command, 'vol', path)
+            self.assert_exact()
+        for worker in workers:
+            worker.join()
+        doomed = self.mount_with('doomed')
+        for number in range(20):
+            (doomed.path / f'top/last-{number}').write_text('stored')
+        doomed.destroy()
+        self.assert_exact('top')
+
+    def test_a_restored_quota_is_kept_and_repaired(self):
+        self.kvctl('restore', pathlib.Path(__file__).with_name('fixtures') / 'quotas.backup',
+                   '--volume', 'old')
+        expected = [{'path': '/a', 'bytes_used': 6, 'max_bytes': 100, 'inodes_used': 3,
+                     'max_inodes': 3, 'complete': True}]
+        self.assertEqual(self.kvctl_json('quota', 'list', 'old'), expected)
+        old = self.mount_with('old', volume='old')
+        self.assert_errno(errno.EDQUOT, (old.path / 'a/b/new').touch)
+        keys = self.keyspace('old')
+        for item in list(keys.scan('/~/0/u')):
+            keys.delete(item.key)
+        old.check(status=4)
+        old.check('--repair', status=1)
+        self.assertEqual(self.kvctl_json('quota', 'list', 'old'), expected)
+
+
+if __name__ == '__main__':
+    main()
