@@ -155,6 +155,7 @@ vfs::Options CoreOptionsOf(const MountPlan& plan, const OpenedVolume& opened, Le
   options.directory_atime = given.directory_atime;
   options.sync = given.sync;
   options.read_only = given.read_only;
+  options.is_snapshot = !given.snapshot.empty();
   options.reads_stale = ReadsStale(opened);
   options.local_locks = given.local_locks;
   options.cluster_locks = given.cluster_locks;

@@ -3,6 +3,7 @@
 
 #include "fusefs/ops/space.h"
 #include "fusefs/vfs/cluster_refusals.h"
+#include "fusefs/vfs/snapshot_coverage.h"
 
 namespace metaring::fusefs::vfs {
 namespace {
@@ -35,8 +36,12 @@ VolumeStack::VolumeStack(VolumeAccess access, const Options& options, GatedKv::G
       buffered_kv_(
           buffer_ ? std::make_unique<writeback::BufferedKv>(*buffer_, writeback::Role::kRequest)
                   : nullptr),
+      snapshot_coverage_(options.is_snapshot ? std::make_unique<SnapshotCoverage>(access.clock)
+                                             : nullptr),
       recent_(options.shared && !buffer_
-                  ? std::make_unique<RecentRecords>(BelowCaches(), access.clock, leases_)
+                  ? std::make_unique<RecentRecords>(
+                        BelowCaches(), access.clock,
+                        snapshot_coverage_ ? snapshot_coverage_.get() : leases_)
                   : nullptr),
       inos_(TopKv()),
       usage_(options.shared ? Counting::kBesideDirectories : Counting::kInVolume),

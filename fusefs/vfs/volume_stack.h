@@ -68,6 +68,7 @@ class VolumeStack {
   const std::unique_ptr<writeback::Store> buffer_store_;
   const std::unique_ptr<writeback::Buffer> buffer_;
   const std::unique_ptr<writeback::BufferedKv> buffered_kv_;
+  const std::unique_ptr<Coverage> snapshot_coverage_;
   // Null with a buffer, which has its own, and for an embedded store, whose reads are as cheap.
   const std::unique_ptr<RecentRecords> recent_;
   InoAllocator inos_;

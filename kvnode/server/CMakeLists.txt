@@ -46,7 +46,7 @@ metaring_library(metaring_server
           member/saved_replica.cc
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
-          status/keyspace_list.cc status/status_page.cc api/snapshot_service.cc
+          status/keyspace_list.cc status/status_page.cc api/snapshot_service.cc api/client_error.cc
           status/volume_cache.cc node_volumes.cc
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_eventual

@@ -9,6 +9,7 @@
 #include "fusefs/service/import_method.h"
 #include "fusefs/service/open_volumes.h"
 #include "fusefs/service/watch_method.h"
+#include "kvnode/server/api/client_error.h"
 #include "kvnode/server/api/front.h"
 #include "kvnode/server/api/watch_service.h"
 
@@ -21,25 +22,6 @@ constexpr std::chrono::seconds kCloseVolumesMax{1};
 constexpr size_t kFileWatchBatchBytes = 1 << 20;
 
 }  // namespace
-
-void AdaptForClient(Error& error) {
-  if (error.code == ErrorCode::kCancelled) {
-    error = Error{ErrorCode::kUnavailable, "the node is shutting down; use another node"};
-  }
-  // This is how a node of the first release refuses a request of another node.
-  if (error.code == ErrorCode::kPermissionDenied && error.message.starts_with("node \"") &&
-      error.message.find("\" may not call ") != std::string::npos) {
-    error = Error{ErrorCode::kUnsupported,
-                  "the file service needs a node that still runs release 0.1.0; upgrade all nodes"};
-  }
-  // The other nodes refuse this one, but not the client.
-  if (error.code == ErrorCode::kPermissionDenied &&
-      error.message.find(" was removed from the cluster") != std::string::npos) {
-    error.code = ErrorCode::kUnavailable;
-  }
-  // The leader of one key is no better place for the whole request.
-  if (error.code == ErrorCode::kUnavailable) error.ask.clear();
-}
 
 Status CheckIsNowOrSnapshot(std::optional<state::CheckpointId> at) {
   if (!at || state::IsSnapshot(*at)) return {};

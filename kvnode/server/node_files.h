@@ -21,8 +21,6 @@ namespace metaring::server {
 class Front;
 class WatchService;
 
-// Turns the error of a request that this node made for a file method into the client's answer.
-void AdaptForClient(Error& error);
 // kUnsupported for a checkpoint that is no snapshot: its expiry would look like a missing file.
 Status CheckIsNowOrSnapshot(std::optional<state::CheckpointId> at);
 

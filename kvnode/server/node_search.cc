@@ -9,6 +9,7 @@
 #include "fusefs/search/search_wire.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/placement/cluster_version.h"
+#include "kvnode/server/api/client_error.h"
 #include "kvnode/server/api/front.h"
 #include "kvnode/server/node_files.h"
 #include "kvnode/server/replicated/leader_reads.h"

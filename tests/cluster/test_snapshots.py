@@ -54,6 +54,7 @@ class Snapshots(Filling, SnapshotTest):
         self.kvctl('snapshot', 'delete', 'vol', 'one')
         self.snap('one')
         wait_until(self.is_erased, 'the snapshot is erased')
+        wait_until(lambda: not os.access(old.path, os.F_OK), 'the mount has noticed')
         self.assert_errno(errno.ESTALE, (old.path / 'unknown').stat)
         self.assert_errno(errno.ESTALE, os.listdir, old.path)
         old.end()

@@ -23,6 +23,7 @@ struct Options {
   bool directory_atime = true;  // listing a directory is an access
   bool sync = false;            // every write is stored before it is acknowledged
   bool read_only = false;
+  bool is_snapshot = false;
   bool reads_stale = false;  // it must start even if the cluster cannot commit
   bool shared = false;       // a cluster volume, which other clients may use at the same time
   // Of a shared volume: the kernel keeps locks, or they hold across mounts. With neither they fail.

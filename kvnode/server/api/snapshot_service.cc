@@ -9,7 +9,7 @@
 #include <snapshot_types.tcc>
 
 #include "kvnode/base/logging.h"
-#include "kvnode/server/node_files.h"
+#include "kvnode/server/api/client_error.h"
 
 namespace metaring::server {
 namespace {
