@@ -94,15 +94,17 @@ Result<client::TransactReply> QuotaLedger::Commit(client::Kv& kv, Batch& batch) 
     admitted.error().code = ErrorCode::kUnavailable;
   }
   auto reply = admitted ? batch.Commit(kv) : FailedCompareOr(admitted.error(), kv, batch);
-  Finish(std::move(admission));
+  Finish(admission);
   return reply;
 }
 
 Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
+  constexpr int64_t kLargeRefundBytes = 256 << 10;
   const uint64_t near_shard = ShardFor(batch);
   for (const auto& [quota, change] : batch.charges()) {
     const Usage growth{std::max<int64_t>(change.inodes, 0), std::max<int64_t>(change.bytes, 0)};
-    bool may_wait = true;
+    // Other clients should see the space of a large file at once.
+    bool may_wait = change.bytes > -kLargeRefundBytes;
     // An overwrite keeps the account current for HasAmpleRoom.
     if (growth != Usage{} || change == Usage{}) {
       ASSIGN_OR_RETURN(may_wait, AdmitGrowth(quota, growth, batch, admission));
@@ -133,7 +135,7 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
     finished = account.finished;
   }
   const int64_t asked_ns = clock_.MonotonicNanos();
-  ASSIGN_OR_RETURN(const DirectoryQuota read, Load(quota));
+  ASSIGN_OR_RETURN(const DirectoryQuota read, LoadFor(quota, growth));
   const MutexLock lock(mutex_);
   Account& account = accounts_[quota];
   // Until its first change a client is not among the writers who share the credit.
@@ -149,18 +151,34 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
   return false;
 }
 
+Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth) {
+  ASSIGN_OR_RETURN(DirectoryQuota read, Load(quota));
+  const auto refuses = [&](const Resource& each) {
+    return read.limits().*each.amount != 0 &&
+           growth.*each.amount > std::max<int64_t>(RoomOf(read, each), 0);
+  };
+  if (std::ranges::none_of(kResources, refuses)) return read;
+  {
+    const MutexLock lock(mutex_);
+    const int64_t now_ns = clock_.MonotonicNanos();
+    if (now_ns < next_collection_ns_) return read;
+    next_collection_ns_ = now_ns + std::chrono::nanoseconds(kCreditTerm).count();
+  }
+  if (!SettleAll()) return read;
+  return LoadQuota(kv_, quota);
+}
+
 bool QuotaLedger::IsCurrent(const Account& account) const {
   return account.read_ns &&
          std::chrono::nanoseconds(clock_.MonotonicNanos() - *account.read_ns) < kCreditTerm;
 }
 
-void QuotaLedger::Finish(Admission admission) {
+void QuotaLedger::Finish(const Admission& admission) {
   bool is_first = false;
   {
     const MutexLock lock(mutex_);
     is_first = unsettled_.empty() && !admission.shards.empty();
-    for (auto& [key, shard] : admission.shards)
-      unsettled_[std::move(key)] = {shard.counter, ++changes_};
+    for (const auto& [key, shard] : admission.shards) unsettled_[key] = {shard.counter, ++changes_};
     for (const auto& [quota, growth] : admission.credit) accounts_[quota].finished += growth;
   }
   if (is_first) noted_();
@@ -169,11 +187,10 @@ void QuotaLedger::Finish(Admission admission) {
 // All clients together acknowledge at most 2 % of a limit that way, while a tenth of it is free.
 bool QuotaLedger::HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const {
   constexpr int64_t kLimitPerBuffers = 50;
-  const MutexLock lock(mutex_);
-  const auto& accounts = accounts_;
   return std::ranges::all_of(quotas, [&](Ino each) {
-    const auto account = accounts.find(each);
-    if (account == accounts.end() || !IsCurrent(account->second)) return false;
+    const MutexLock lock(mutex_);
+    const auto account = accounts_.find(each);
+    if (account == accounts_.end() || !IsCurrent(account->second)) return false;
     const DirectoryQuota& quota = account->second.quota;
     const int64_t limit = quota.limits().bytes;
     return limit == 0 || (quota.used.bytes < limit - limit / 10 &&
@@ -218,7 +235,7 @@ Status QuotaLedger::SettleAll() {
   ASSIGN_OR_RETURN(const auto shards, LoadQuotaShards(kv_));
   Admission found;
   for (const auto& [key, shard] : shards) found.shards.emplace_back(key, Shard{shard.counter});
-  Finish(std::move(found));
+  Finish(found);
   return Settle();
 }
 

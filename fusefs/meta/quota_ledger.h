@@ -77,8 +77,10 @@ class QuotaLedger {
   Status Admit(Batch& batch, Admission& admission);
   // False: the change has no credit, and belongs into the main counter.
   Result<bool> AdmitGrowth(Ino quota, Usage growth, Batch& batch, Admission& admission);
+  // Before a refusal it collects all shards, where other clients may have freed space.
+  Result<DirectoryQuota> LoadFor(Ino quota, Usage growth);
   bool IsCurrent(const Account& account) const;
-  void Finish(Admission admission);
+  void Finish(const Admission& admission);
   uint64_t ShardFor(const Batch& batch);
   Status SettleShards(std::optional<Ino> quota);
   // False: a shard has changed since it was read, and nothing was moved.
@@ -92,6 +94,7 @@ class QuotaLedger {
   mutable Mutex mutex_;
   std::map<Ino, Account> accounts_ GUARDED_BY(mutex_);
   std::map<Bytes, Shard> unsettled_ GUARDED_BY(mutex_);
+  int64_t next_collection_ns_ GUARDED_BY(mutex_) = INT64_MIN;
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
   std::map<SlotId, uint64_t> shards_of_slots_ GUARDED_BY(mutex_);
   uint64_t shards_tried_ GUARDED_BY(mutex_) = 0;

@@ -43,6 +43,20 @@ void ChargeContent(Batch& batch, Inode& inode, int64_t bytes) {
   batch.Charge(inode, {.bytes = bytes});
 }
 
+void ChargeOrphanIfOpen(const Context& ctx, const InodeRef& ref, bool is_open) {
+  Result<Stored> orphan = LoadByRef(ctx, ref);
+  if (!orphan) return;
+  Inode& inode = orphan->inode;
+  if (inode.nlink != 0 || inode.quotas.empty() || inode.is_uncharged != is_open) return;
+  Batch batch;
+  batch.PassQuotas();
+  RefundInode(batch, inode);
+  inode.is_uncharged = !is_open;
+  ChargeInode(batch, inode);
+  PutRecord(ctx, batch, *orphan);
+  static_cast<void>(Commit(ctx, batch));
+}
+
 Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory) {
   Bytes key = keys::Header(directory);
   ASSIGN_OR_RETURN(const auto record, ctx.kv.Get(key));

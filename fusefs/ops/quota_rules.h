@@ -20,6 +20,10 @@ void Retag(Batch& batch, Inode& inode, QuotaTags tags);
 // Its `bytes_allocated` has changed by `bytes`. An uncharged orphan that grows counts again.
 void ChargeContent(Batch& batch, Inode& inode, int64_t bytes);
 
+// Makes its quotas count an orphan that is open, or not count one that is closed. Errors are
+// ignored: the orphan is also charged when it grows, and refunded when it is swept.
+void ChargeOrphanIfOpen(const Context& ctx, const InodeRef& ref, bool is_open);
+
 // The tags that new entries of the directory get, under a compare of its header. kNotFound.
 Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory);
 

@@ -161,7 +161,13 @@ Result<Node> MoveObject(const Context& ctx, Plan& plan, const Side& from, const 
   const Ino old_home = moved.home();
   if (plan.CrossesDirectories()) {
     ASSIGN_OR_RETURN(const QuotaTags tags, RequireTagsOf(ctx, plan.batch, to.place.parent));
-    RETURN_IF_ERROR(TagForMove(plan.batch, moved.inode, tags));
+    Status tagged = TagForMove(plan.batch, moved.inode, tags);
+    // A hard-linked file may also have the tags of its other names.
+    if (!tagged && !moved.header) {
+      ASSIGN_OR_RETURN(const QuotaTags old, RequireTagsOf(ctx, plan.batch, from.place.parent));
+      if (old == tags) tagged = {};
+    }
+    RETURN_IF_ERROR(tagged);
   }
   SetChangeTime(moved, TimeFromNanos(plan.now));
   if (moved.header) {

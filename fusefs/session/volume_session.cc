@@ -24,15 +24,6 @@ Status PutFreeing(client::Kv& kv, Bytes key, Bytes value) {
   return {};
 }
 
-// A failure must not stop the renewal. The file is then charged when it grows.
-void ChargeOpenOrphan(const Context& ctx, Stored orphan) {
-  Batch batch;
-  batch.PassQuotas();
-  Retag(batch, orphan.inode, orphan.inode.quotas);
-  PutRecord(ctx, batch, orphan);
-  static_cast<void>(Commit(ctx, batch));
-}
-
 }  // namespace
 
 VolumeSession::VolumeSession(const Context& ctx, OpenInodes& open, SessionOptions options)
@@ -279,7 +270,9 @@ Status VolumeSession::Claim(const InodeRef& ref, const Stored& orphan) {
   ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx_.kv));
   if (reply.succeeded) {
     claims_[ref.ino] = orphan.home();
-    if (orphan.inode.is_uncharged && !options_.reader_seed) ChargeOpenOrphan(ctx_, orphan);
+    if (orphan.inode.is_uncharged && !options_.reader_seed) {
+      ChargeOrphanIfOpen(ctx_, orphan.node().ref(), /*is_open=*/true);
+    }
     return {};
   }
   // It was swept, or it is a temporary file that has just been linked.

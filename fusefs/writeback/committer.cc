@@ -7,6 +7,7 @@
 #include "fusefs/ops/append_ids.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/writeback/replay.h"
+#include "fusefs/writeback/replay_quotas.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/plant.h"
 #include "kvnode/fiber/fiber.h"
@@ -96,6 +97,7 @@ Result<std::optional<std::vector<size_t>>> Committer::TryReplay(const PendingBat
   ASSIGN_OR_RETURN(writeback::Replay replay, PlanReplay(batch.steps, store_.direct()));
   client::Transaction& transaction = replay.transaction;
   if (transaction.then_ops.empty()) return std::move(replay.rejected);
+  RETURN_IF_ERROR(RetagReplay(transaction, store_.direct()));
   transaction.frees_space = batch.frees_space;
   // The query for an outcome needs a compare. The volume's record always exists.
   if (fence_key.empty() && transaction.compares.empty()) fence_key = keys::Volume();

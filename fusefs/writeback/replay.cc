@@ -9,26 +9,11 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/writeback/footprint.h"
+#include "fusefs/writeback/replay_quotas.h"
 #include "kvnode/base/plant.h"
 
 namespace metaring::fusefs::writeback {
 namespace {
-
-// The record of a file without its access time and quotas, for which no change should be lost.
-// Nothing for any other record.
-std::optional<Bytes> WithoutIncidentals(ByteView key, ByteView value) {
-  const Ino home = Classify(key).home;
-  std::optional<Inode> inode;
-  if (keys::ParseEntry(home, key)) {
-    inode = DecodeEntry(value).value_or(EntryRecord{}).inode;
-  } else if (key == keys::OwnInode(home)) {
-    if (auto own = DecodeInode(value)) inode = *std::move(own);
-  }
-  if (!inode) return std::nullopt;
-  inode->atime = {};
-  inode->quotas.clear();
-  return EncodeInode(*inode);
-}
 
 bool IsSameRecord(ByteView key, const Value& a, const Value& b) {
   if (!a || !b) return !a && !b;

@@ -5,10 +5,13 @@
 import contextlib
 import errno
 import functools
+import mmap
 import os
 import pathlib
 import random
 import shutil
+import signal
+import tempfile
 
 from cluster_harness import metaring
 from harness import Worker, main, sync_directory, wait_until
@@ -39,7 +42,8 @@ class DirectoryQuotas(SnapshotTest):
         super().setUp()
         self.start()
         self.root = self.mounted().path
-        self.buffered = self.mount_with('buffered', 'writeback').path
+        self.buffering = self.mount_with('buffered', 'writeback')
+        self.buffered = self.buffering.path
         self.top = self.root / 'top'
         (self.top / 'sub').mkdir(parents=True)
         client = self.cluster.client()
@@ -157,6 +161,48 @@ class DirectoryQuotas(SnapshotTest):
             (doomed.path / f'top/last-{number}').write_text('stored')
         doomed.destroy()
         self.assert_exact('top')
+
+    def test_freed_space_returns_at_once(self):
+        self.limit('top', '--max-bytes', '4M')
+        for root in [self.root, self.buffered] * 2:
+            with tempfile.TemporaryFile(dir=root / 'top') as file:
+                file.write(b'x' * 3 * MIB)
+            self.used()  # the kernel releases a file in the background
+        doomed = self.mount_with('doomed')
+        (self.top / 'large').write_bytes(b'x' * 3 * MIB)
+        (doomed.path / 'top/large').unlink()
+        doomed.destroy()
+        (self.top / 'sub/next').write_bytes(b'x' * 3 * MIB)
+        self.assert_exact('top')
+
+    def test_refused_pages_do_not_block_other_directories(self):
+        self.limit('top', '--max-bytes', '10K')
+        (self.buffered / 'other').mkdir()
+        with allowing(errno.EDQUOT, errno.EIO), open(self.buffered / 'top/mapped', 'w+b') as file:
+            file.truncate(100_000)
+            with mmap.mmap(file.fileno(), 0) as pages:
+                pages.write(b'x' * 100_000)
+                self.assertRaises(OSError, pages.flush)
+        with allowing(errno.EDQUOT):
+            sync_directory(self.buffered / 'other')
+        sync_directory(self.buffered / 'other')
+
+    def test_a_paused_mount_stores_its_changes_under_the_new_quota(self):
+        top = self.buffered / 'paused'
+        top.mkdir()
+        (top / 'old').write_text('short')
+        sync_directory(top)
+        (top / 'old').write_bytes(b'x' * 7000)
+        (top / 'a/b').mkdir(parents=True)
+        top.chmod(0o700)
+        self.buffering.process.send_signal(signal.SIGSTOP)
+        try:
+            self.limit('paused', '--max-inodes', 4)
+        finally:
+            self.buffering.process.send_signal(signal.SIGCONT)
+        self.assertEqual(self.used('paused'), (4, 7000))
+        self.assert_errno(errno.EDQUOT, (top / 'a/b/c').touch)
+        self.assert_exact('paused')
 
     def test_a_restored_quota_is_kept_and_repaired(self):
         self.kvctl('restore', pathlib.Path(__file__).with_name('fixtures') / 'quotas.backup',

@@ -90,6 +90,9 @@ def _file_clients(rig: Rig, setting: Setting) -> list[Client]:
         for access in accesses:
             for top in 'private', 'logs', 'attributes', 'large':
                 volume.makedirs(f'/{top}/{access.name}')
+    # The final check of the volume verifies their counts.
+    for path in 'private', f'private/{mounts[0].name}', SNAPSHOTTED:
+        rig.kvctl('quota', 'set', VOLUME, path, '--max-bytes', '10G', '--max-inodes', '1M')
     # Only one mount of each mode has logs, attributes or large files, which keeps the load low.
     return [*(TreeClient(setting, access, accesses) for access in accesses),
             *(SharedClient(setting, access, shared) for access in accesses),

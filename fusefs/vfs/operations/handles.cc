@@ -6,6 +6,8 @@
 
 #include <utility>
 
+#include "fusefs/meta/quota_ledger.h"
+#include "fusefs/ops/quota_rules.h"
 #include "fusefs/vfs/operations/permission_rules.h"
 
 namespace metaring::fusefs::vfs {
@@ -18,6 +20,15 @@ MakeRequest NewFileRequest(const Request& request, const Place& name, uint32_t m
   make.mode = S_IFREG | (mode & 07777);
   make.caller = CallerOf(request);
   return make;
+}
+
+// The quotas of a file without a name get its space back at its last close, long before the sweep.
+void RefundIfLast(const OperationParts& parts, Ino ino) {
+  if (!parts.options.shared || !parts.context.directory_quotas->is_used()) return;
+  if (parts.opens.handles(ino) != 1) return;
+  if (!parts.opens.IsUnnamed(ino) && !parts.inodes.FindErased(ino)) return;
+  if (const auto ref = parts.inodes.Find(ino))
+    ChargeOrphanIfOpen(parts.context, *ref, /*is_open=*/false);
 }
 
 }  // namespace
@@ -255,6 +266,7 @@ void Handles::Release(Ino ino, Handle handle) {
     unflushed.files().Release(ino);
     unflushed.leases().NoteClosed(ino);
   }
+  RefundIfLast(parts_, ino);
   parts_.orphans.Close(ino);
   if (!parts_.losses.has_fences()) return;
   const HandleId later = parts_.losses.NewHandle();
