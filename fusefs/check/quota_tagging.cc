@@ -8,7 +8,10 @@
 #include <unordered_set>
 #include <utility>
 
+#include "fusefs/meta/codec.h"
 #include "fusefs/meta/directory_quota.h"
+#include "fusefs/meta/scan_place.h"
+#include "fusefs/ops/leftovers.h"
 #include "fusefs/ops/quota_rules.h"
 #include "fusefs/ops/retry.h"
 
@@ -28,6 +31,10 @@ class TagWalk {
       const Ino directory = waiting_.back();
       waiting_.pop_back();
       if (seen.insert(directory).second) RETURN_IF_ERROR(Visit(directory));
+    }
+    ASSIGN_OR_RETURN(const std::vector<keys::Note> notes, LoadNotes(ctx_));
+    for (const keys::Note& note : notes) {
+      if (seen.erase(note.home) > 0) RETURN_IF_ERROR(VisitOrphans(note.home));
     }
     return wrong_;
   }
@@ -65,8 +72,49 @@ class TagWalk {
     }
   }
 
-  static Batch BatchIn(const Stored& parent) {
+  // An unlinked file belongs to the directory that it was in.
+  Status VisitOrphans(Ino directory) {
+    ASSIGN_OR_RETURN(const auto parent, LoadDirectory(ctx_, directory));
+    if (!parent) return {};
+    const auto visit = [&](const client::ScanItem& item) -> Status {
+      ASSIGN_OR_RETURN(const LeftoverRecord left, DecodeLeftover(item.record.value));
+      if (!left.inode || left.inode->quotas == parent->inode.quotas) return {};
+      ++wrong_;
+      if (!corrects_) return {};
+      const auto done = Retry<bool>("quota", [&] { return TryCorrectOrphan(directory, left.ino); });
+      return done || done.error().code == ErrorCode::kConflict ? Status{} : Fail(done.error());
+    };
+    return ScanPlace(ctx_.kv, keys::LeftoverPrefix(directory), ScanFor::kRecords, visit);
+  }
+
+  Result<std::optional<bool>> TryCorrectOrphan(Ino directory, Ino ino) {
+    ASSIGN_OR_RETURN(const auto parent, LoadDirectory(ctx_, directory));
+    ASSIGN_OR_RETURN(auto left, LoadLeftover(ctx_, directory, ino));
+    if (!parent || !left || !left->record.inode) return false;
+    Inode& inode = *left->record.inode;
+    Batch batch = BatchIn(*parent);
+    RefundInode(batch, inode);
+    if (inode.quotas.empty() && !left->record.was_open) {
+      inode.is_uncharged = true;
+      const auto note_claim = [&](const client::ScanItem& /*claim*/) {
+        inode.is_uncharged = false;
+        return Status{};
+      };
+      RETURN_IF_ERROR(
+          ScanPlace(ctx_.kv, keys::ClaimPrefix(directory, ino), ScanFor::kKeys, note_claim));
+    }
+    inode.quotas = parent->inode.quotas;
+    ChargeInode(batch, inode);
+    batch.RequireVersion(keys::Leftover(directory, ino), left->version);
+    batch.Put(keys::Leftover(directory, ino), EncodeLeftover(left->record));
+    ASSIGN_OR_RETURN(const auto reply, Commit(ctx_, batch));
+    if (!reply.succeeded) return kLost;
+    return true;
+  }
+
+  Batch BatchIn(const Stored& parent) const {
     Batch batch;
+    if (scope_.removed != Ino{}) batch.FreesSpace();
     batch.PassQuotas();
     batch.RequireVersion(keys::Header(parent.inode.ino), parent.version);
     return batch;
@@ -125,22 +173,6 @@ class TagWalk {
 };
 
 }  // namespace
-
-QuotaTags UnionOf(const QuotaTags& a, const QuotaTags& b) {
-  QuotaTags both;
-  std::ranges::set_union(a, b, std::back_inserter(both));
-  return both;
-}
-
-Status CheckTagCount(const Inode& inode, const QuotaTags& tags) {
-  if (inode.IsDirectory() && tags.size() > kQuotaDepthMax) {
-    return Fail(ErrorCode::kTooBig, fmt::format("at most {} quotas can be nested", kQuotaDepthMax));
-  }
-  if (tags.size() <= kQuotaTagsMax) return {};
-  return Fail(ErrorCode::kTooBig,
-              fmt::format("inode {} would have hard links in more than {} quotas",
-                          inode.ino.value(), kQuotaTagsMax));
-}
 
 Result<uint64_t> CountWrongTags(const Context& ctx, TagScope scope) {
   return TagWalk(ctx, scope, /*corrects=*/false).Run();

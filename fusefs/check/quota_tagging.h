@@ -27,10 +27,6 @@ Result<uint64_t> CountWrongTags(const Context& ctx, TagScope scope);
 // Operations keep them right from then on. kTooBig for too many tags; kConflict.
 Status TagTree(const Context& ctx, TagScope scope, const Freeze& freeze);
 
-// kTooBig if the inode cannot have these tags.
-Status CheckTagCount(const Inode& inode, const QuotaTags& tags);
-QuotaTags UnionOf(const QuotaTags& a, const QuotaTags& b);
-
 }  // namespace metaring::fusefs
 
 #endif  // METARING_FUSEFS_CHECK_QUOTA_TAGGING_H_

@@ -56,7 +56,8 @@ Status CheckAndGuard(Ino directory, const DirectoryQuota& quota, Usage growth, B
     if (wanted > room) {
       return Fail(
           {ErrorCode::kNoSpace,
-           fmt::format("this would exceed a directory quota of {} {}", limit, resource.name),
+           fmt::format("this would exceed a directory quota of {} {}; see `kvctl quota list`",
+                       limit, resource.name),
            kOverQuota});
     }
     if (wanted < room / SharersOf(quota) / kConcurrentChangesPerClient) continue;

@@ -389,7 +389,7 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   if (allowed) allowed = CheckReplaceable(name);
   if (allowed) allowed = CheckKeepsContent(name.object, entry);
   if (allowed) allowed = CheckIsLinkTarget(file.inode, entry);
-  if (allowed) allowed = TagForLink(batch_, file, name.parent->directory, name.parent->quotas());
+  if (allowed) allowed = TagForCopiedLink(batch_, file.inode, name.parent->quotas());
   if (!allowed) return Refused(allowed.error());
   ImportResult result =
       Outcome(name.object ? ImportOutcome::kUpdated : ImportOutcome::kCreated, file);

@@ -152,6 +152,7 @@ struct LinkRequest {
   std::string new_name;
   bool unnamed = false;  // the target is of MakeUnnamed, so this may be its first name
   NamingCheck check = {};
+  bool spans_quotas = false;  // allowed, because the link is a copy of one that exists
 };
 // A further name. The target's record moves to a place of its own with its second link.
 // kNotPermitted for directories, kExists, kTooManyLinks.

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/ops/quota_rules.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "fusefs/meta/codec.h"
+#include "fusefs/meta/directory_quota.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/errno_table.h"
 
@@ -20,6 +23,22 @@ Error CrossingError(const std::string& action) {
 
 bool HasOwnQuota(const Inode& directory) {
   return std::ranges::binary_search(directory.quotas, directory.ino);
+}
+
+QuotaTags UnionOf(const QuotaTags& a, const QuotaTags& b) {
+  QuotaTags both;
+  std::ranges::set_union(a, b, std::back_inserter(both));
+  return both;
+}
+
+Status CheckTagCount(const Inode& inode, const QuotaTags& tags) {
+  if (inode.IsDirectory() && tags.size() > kQuotaDepthMax) {
+    return Fail(ErrorCode::kTooBig, fmt::format("at most {} quotas can be nested", kQuotaDepthMax));
+  }
+  if (tags.size() <= kQuotaTagsMax) return {};
+  return Fail(ErrorCode::kTooBig,
+              fmt::format("inode {} would have hard links in more than {} quotas",
+                          inode.ino.value(), kQuotaTagsMax));
 }
 
 void ChargeInode(Batch& batch, const Inode& inode) {
@@ -82,6 +101,13 @@ Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& ta
   if (file.inode.nlink == 0 || file.place.parent == directory) Retag(batch, file.inode, tags);
   if (file.inode.quotas == tags) return {};
   return Fail(CrossingError("link a file"));
+}
+
+Status TagForCopiedLink(Batch& batch, Inode& file, const QuotaTags& tags) {
+  QuotaTags all = UnionOf(file.quotas, tags);
+  RETURN_IF_ERROR(CheckTagCount(file, all));
+  Retag(batch, file, std::move(all));
+  return {};
 }
 
 }  // namespace metaring::fusefs

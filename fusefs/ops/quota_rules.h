@@ -11,6 +11,9 @@
 namespace metaring::fusefs {
 
 bool HasOwnQuota(const Inode& directory);
+// kTooBig if the inode cannot have these tags.
+Status CheckTagCount(const Inode& inode, const QuotaTags& tags);
+QuotaTags UnionOf(const QuotaTags& a, const QuotaTags& b);
 
 // Counts all of the inode, or stops doing so.
 void ChargeInode(Batch& batch, const Inode& inode);
@@ -33,6 +36,8 @@ Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory)
 Status TagForMove(Batch& batch, Inode& inode, const QuotaTags& tags);
 // The file gets another name in `directory`, which has these tags. kCrossesQuotas.
 Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& tags);
+// The same for a copy of a link, which may span quotas. The file then counts in all of them.
+Status TagForCopiedLink(Batch& batch, Inode& file, const QuotaTags& tags);
 
 }  // namespace metaring::fusefs
 

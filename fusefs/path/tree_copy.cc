@@ -111,7 +111,9 @@ Result<bool> TreeCopy::Add(const Node& source, const Place& place, const std::st
 Status TreeCopy::AddOne(const Node& source, const Place& place, const std::string& path) {
   const Inode& inode = source.inode;
   if (const auto first = linked_.find(inode.ino); first != linked_.end()) {
-    ASSIGN_OR_RETURN(const Node linked, Link(to_, {first->second, place.parent, place.name}));
+    LinkRequest link{first->second, place.parent, place.name};
+    link.spans_quotas = true;
+    ASSIGN_OR_RETURN(const Node linked, Link(to_, link));
     first->second = linked.ref();
     return {};
   }

@@ -9,6 +9,7 @@
 #include <set>
 #include <utility>
 
+#include "fusefs/ops/stored.h"
 #include "fusefs/path/file_compare.h"
 #include "fusefs/path/tree_copy.h"
 #include "fusefs/path/tree_removal.h"
@@ -28,10 +29,10 @@ class TreeRestore {
       : volume_(volume), request_(request), from_(snapshot.context()), to_(volume.context()) {}
 
   Result<Restored> Run(const Node& source) {
-    ASSIGN_OR_RETURN(const Ino home, PlanTop(source));
+    RETURN_IF_ERROR(PlanTop(source));
     for (size_t i = 0; i < merged_.size(); ++i) RETURN_IF_ERROR(PlanBelow(Merged(merged_[i])));
     if (!restored_.kept.empty() && !request_.keeps_existing) return std::move(restored_);
-    if (!parts_.empty()) RETURN_IF_ERROR(RestoreThrough(home));
+    if (!parts_.empty()) RETURN_IF_ERROR(RemoveStaging(CopyAndMove()));
     RETURN_IF_ERROR(ResetDirectories());
     restored_.damaged = copy_.damaged();
     restored_.objects = copy_.objects();
@@ -52,7 +53,14 @@ class TreeRestore {
     Place place;
     std::string path;
     bool replaces = false;
-    bool is_copied = false;
+    std::optional<Place> copy = std::nullopt;
+  };
+  // A private directory. Each quota needs its own, because directories cannot move between quotas.
+  struct Staging {
+    Node top;
+    std::string beside;  // the path of a part
+    Ino shelf = {};      // the subdirectory that is being filled
+    size_t parts = 0;
   };
 
   Status ResetDirectories() {
@@ -80,8 +88,7 @@ class TreeRestore {
     return true;
   }
 
-  // Returns the directory that gets the private one.
-  Result<Ino> PlanTop(const Node& source) {
+  Status PlanTop(const Node& source) {
     const std::string& target = request_.target;
     const Result<LastName> last = PathResolver().ResolveParent(to_, target);
     if (!last && last.error().code == ErrorCode::kNotFound) {
@@ -99,7 +106,7 @@ class TreeRestore {
       ASSIGN_OR_RETURN(const Node directory, volume_.Stat(target, Follow::kAll));
       RETURN_IF_ERROR(Merge(source, directory, path));
     }
-    return merged_.empty() ? last->parent : merged_.front().directory;
+    return {};
   }
 
   Status PlanBelow(const Merged& merged) {
@@ -137,42 +144,56 @@ class TreeRestore {
     return {};
   }
 
-  Status RestoreThrough(Ino home) {
-    MakeRequest make;
-    make.parent = home;
-    make.name = fmt::format(".metaring-restore-{:08x}", std::random_device()());
-    make.mode = S_IFDIR | 0700;
-    ASSIGN_OR_RETURN(const Node staging, Make(to_, make));
-    Status outcome = CopyAndMove(staging.inode.ino);
-    const DirectoryEntry top{make.name, 0, staging.inode.ino, S_IFDIR, staging};
-    const Status removed = RemoveTrees(volume_, home, {&top, 1}, {});
-    if (removed) return outcome;
-    Error error = outcome ? removed.error() : outcome.error();
-    error.message += "; remove the directory " + make.name + " in or beside the target";
-    return Fail(std::move(error));
+  Status RemoveStaging(Status outcome) {
+    for (const auto& [tags, staging] : stagings_) {
+      const Place& place = staging.top.place;
+      const DirectoryEntry top{place.name, 0, staging.top.inode.ino, S_IFDIR, staging.top};
+      const Status removed = RemoveTrees(volume_, place.parent, {&top, 1}, {});
+      if (removed) continue;
+      if (outcome) outcome = removed;
+      outcome.error().message += fmt::format("; remove the directory {} beside {}", place.name,
+                                             Escaped(staging.beside, kPathBytesMax));
+    }
+    return outcome;
   }
 
-  Status CopyAndMove(Ino staging) {
+  Result<Node> MakePrivate(Ino parent, std::string name) {
+    return Make(to_, {parent, std::move(name), S_IFDIR | 0700, 0, {}, {}});
+  }
+
+  Result<Place> NextPlaceOfCopy(const Part& part, const QuotaTags& tags) {
     // A directory has a limited number of subdirectories.
-    constexpr size_t kPartsPerDirectory = 10'000;
-    std::vector<Ino> shelves;
-    const auto place_of = [&](size_t i) {
-      return Place{shelves[i / kPartsPerDirectory], std::to_string(i)};
-    };
-    for (size_t i = 0; i < parts_.size(); ++i) {
-      if (i % kPartsPerDirectory == 0) {
-        ASSIGN_OR_RETURN(const Node shelf,
-                         Make(to_, {staging, std::to_string(i), S_IFDIR | 0700, 0, {}, {}}));
-        shelves.push_back(shelf.inode.ino);
+    constexpr size_t kPartsPerShelf = 10'000;
+    if (!stagings_.contains(tags)) {
+      ASSIGN_OR_RETURN(
+          Node top, MakePrivate(part.place.parent,
+                                fmt::format(".metaring-restore-{:08x}", std::random_device()())));
+      stagings_.emplace(tags, Staging{std::move(top), part.path});
+    }
+    Staging& staging = stagings_.at(tags);
+    if (staging.parts % kPartsPerShelf == 0) {
+      ASSIGN_OR_RETURN(const Node shelf,
+                       MakePrivate(staging.top.inode.ino, std::to_string(staging.parts)));
+      staging.shelf = shelf.inode.ino;
+    }
+    return Place{staging.shelf, std::to_string(staging.parts++)};
+  }
+
+  Status CopyAndMove() {
+    Stored parent;
+    for (Part& part : parts_) {
+      if (parent.inode.ino != part.place.parent) {
+        ASSIGN_OR_RETURN(parent, LoadByRef(to_, {part.place.parent, {}, /*directory=*/true}));
       }
-      ASSIGN_OR_RETURN(parts_[i].is_copied,
-                       copy_.Add(parts_[i].source, place_of(i), parts_[i].path));
+      ASSIGN_OR_RETURN(const Place place, NextPlaceOfCopy(part, parent.inode.quotas));
+      ASSIGN_OR_RETURN(const bool is_copied, copy_.Add(part.source, place, part.path));
+      if (is_copied) part.copy = place;
     }
     RETURN_IF_ERROR(copy_.Finish());
     RETURN_IF_ERROR(ResetDirectories());  // before private files appear in them
-    for (size_t i = 0; i < parts_.size(); ++i) {
+    for (const Part& part : parts_) {
       RETURN_IF_ERROR(request_.check());
-      if (parts_[i].is_copied) RETURN_IF_ERROR(Move(place_of(i), parts_[i]));
+      if (part.copy) RETURN_IF_ERROR(Move(*part.copy, part));
     }
     return {};
   }
@@ -189,6 +210,7 @@ class TreeRestore {
     rename.new_name = part.place.name;
     rename.no_replace = !request_.overwrites || is_directory;
     const Result<Renamed> moved = Rename(to_, rename);
+    if (moved && part.replaces) ++restored_.replaced;
     if (moved) return {};
     const ErrorCode code = moved.error().code;
     if (code != ErrorCode::kExists && code != ErrorCode::kIsDirectory) {
@@ -205,6 +227,7 @@ class TreeRestore {
   TreeCopy copy_{from_, to_, request_.check};
   std::vector<Merged> merged_;
   std::vector<Part> parts_;
+  std::map<QuotaTags, Staging> stagings_;
   std::map<Ino, Ino> existing_;  // equal hard-linked files, by the inode in the snapshot
   std::set<Ino> claimed_;        // its values
   Restored restored_;

@@ -35,6 +35,7 @@ struct Restored {
   uint64_t objects = 0;
   uint64_t bytes = 0;
   uint64_t unchanged = 0;
+  uint64_t replaced = 0;
   std::vector<std::string> kept = {};     // paths at which the volume has something else
   std::vector<std::string> damaged = {};  // files that could not be read, and were skipped
 };

@@ -13,6 +13,17 @@
 #include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs::writeback {
+namespace {
+
+bool IsWithinLimits(const client::Transaction& transaction) {
+  size_t bytes = 16 << 10;  // for the fence
+  for (const client::Compare& compare : transaction.compares) bytes += compare.key.size();
+  for (const client::Op& op : transaction.then_ops) bytes += op.key.size() + op.value.size();
+  return bytes < state::kTransactionBytesMax &&
+         transaction.then_ops.size() + transaction.compares.size() < state::kTransactionItemsMax;
+}
+
+}  // namespace
 
 bool Committer::AwaitRetry(const Error& error, int attempt) {
   constexpr std::chrono::milliseconds kDelayMin{5};
@@ -92,12 +103,15 @@ Result<bool> Committer::TryCommit(StagedRun run) {
 
 // Nothing: another client has changed a record since it was read.
 Result<std::optional<std::vector<size_t>>> Committer::TryReplay(const PendingBatch& batch,
+                                                                std::span<const Step> steps,
                                                                 const ReplayGate& gate) {
   ASSIGN_OR_RETURN(Bytes fence_key, gate(batch.opened_ns));
-  ASSIGN_OR_RETURN(writeback::Replay replay, PlanReplay(batch.steps, store_.direct()));
+  ASSIGN_OR_RETURN(writeback::Replay replay, PlanReplay(steps, store_.direct()));
   client::Transaction& transaction = replay.transaction;
   if (transaction.then_ops.empty()) return std::move(replay.rejected);
   RETURN_IF_ERROR(RetagReplay(transaction, store_.direct()));
+  if (steps.size() > 1 && !IsWithinLimits(transaction))
+    return Fail(ErrorCode::kTooBig, "the replay is too large");
   transaction.frees_space = batch.frees_space;
   // The query for an outcome needs a compare. The volume's record always exists.
   if (fence_key.empty() && transaction.compares.empty()) fence_key = keys::Volume();
@@ -109,8 +123,28 @@ Result<std::optional<std::vector<size_t>>> Committer::TryReplay(const PendingBat
 
 Result<std::vector<size_t>> Committer::Replay(const PendingBatch& batch, const ReplayGate& gate) {
   if (IsPlanted(Plant::kLateBatchDiscarded)) return Fail(ErrorCode::kIo, "the lease has expired");
+  std::vector<size_t> all_rejected;
+  size_t count = batch.steps.size();
+  for (size_t done = 0; done < batch.steps.size();) {
+    count = std::min(count, batch.steps.size() - done);
+    const auto rejected = ReplaySteps(batch, std::span(batch.steps).subspan(done, count), gate);
+    // New quota tags can take a full batch past the limits of a transaction.
+    if (!rejected && rejected.error().code == ErrorCode::kTooBig && count > 1) {
+      count = (count + 1) / 2;
+      continue;
+    }
+    RETURN_IF_ERROR(rejected);
+    for (const size_t index : *rejected) all_rejected.push_back(done + index);
+    done += count;
+  }
+  return all_rejected;
+}
+
+Result<std::vector<size_t>> Committer::ReplaySteps(const PendingBatch& batch,
+                                                   std::span<const Step> steps,
+                                                   const ReplayGate& gate) {
   for (int attempt = 0;; ++attempt) {
-    auto rejected = TryReplay(batch, gate);
+    auto rejected = TryReplay(batch, steps, gate);
     if (rejected && *rejected) return std::move(**rejected);
     const Error error = rejected ? Error{ErrorCode::kConflict, "other clients keep changing them"}
                                  : rejected.error();

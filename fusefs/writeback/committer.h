@@ -49,7 +49,10 @@ class Committer {
                         const std::vector<lease::LeasePtr>& fences);
   void SetRequestId(client::Transaction& transaction);
   Result<bool> AskForOutcome(const client::Transaction& sent);
+  Result<std::vector<size_t>> ReplaySteps(const PendingBatch& batch, std::span<const Step> steps,
+                                          const ReplayGate& gate);
   Result<std::optional<std::vector<size_t>>> TryReplay(const PendingBatch& batch,
+                                                       std::span<const Step> steps,
                                                        const ReplayGate& gate);
   // False if the error is final, or it is time to give up.
   bool AwaitRetry(const Error& error, int attempt);

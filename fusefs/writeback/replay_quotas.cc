@@ -61,9 +61,10 @@ class ReplayTags {
       unique.insert(op.key);
       if (op.kind != client::Op::Kind::kPut) continue;
       const Ino home = Classify(op.key).home;
+      if (op.key.starts_with(keys::LeftoverPrefix(home))) unique.insert(keys::Header(home));
       if (!keys::ParseEntry(home, op.key)) continue;
       ASSIGN_OR_RETURN(const EntryRecord entry, DecodeEntry(op.value));
-      new_parents_[entry.ino] = home;
+      new_parents_.emplace(entry.ino, home);
       unique.insert(keys::Header(home));
     }
     constexpr size_t kKeysAtOnce = 512;
@@ -86,23 +87,40 @@ class ReplayTags {
     return found == stored_.end() ? nullptr : &found->second;
   }
 
-  // An inode that stays in its record keeps the stored tags. A new record gets those of the nearest
-  // directory that is stored.
+  // Those of the directories in which the replay names the inode. A hard-linked file also keeps
+  // what it has for its other names.
   QuotaTags TagsOf(const Bytes& key, const Inode& inode) const {
-    if (const Inode* const old = StoredAt(key); old != nullptr && old->ino == inode.ino) {
-      return old->quotas;
+    const Inode* old = StoredAt(key);
+    if (old != nullptr && old->ino != inode.ino) old = nullptr;
+    // The move of a directory to another parent is never buffered.
+    if (old != nullptr && inode.IsDirectory()) return old->quotas;
+    const auto [first, end] = new_parents_.equal_range(inode.ino);
+    if (first == end) {
+      return old != nullptr ? old->quotas
+                            : TagsOfDirectory(Classify(key).home).value_or(inode.quotas);
     }
-    auto above = new_parents_.find(inode.ino);
-    for (size_t depth = 0; above != new_parents_.end() && depth < new_parents_.size(); ++depth) {
-      if (const Inode* const parent = StoredAt(keys::Header(above->second))) return parent->quotas;
-      above = new_parents_.find(above->second);
+    QuotaTags tags;
+    if (old != nullptr && key == keys::OwnInode(inode.ino)) tags = old->quotas;
+    for (auto name = first; name != end; ++name) {
+      tags = UnionOf(tags, TagsOfDirectory(name->second).value_or(inode.quotas));
     }
-    return inode.quotas;
+    return tags;
   }
 
  private:
+  // A new directory has those of the nearest one above it that is stored.
+  std::optional<QuotaTags> TagsOfDirectory(Ino directory) const {
+    for (size_t depth = 0; depth <= new_parents_.size(); ++depth) {
+      if (const Inode* const stored = StoredAt(keys::Header(directory))) return stored->quotas;
+      const auto above = new_parents_.find(directory);
+      if (above == new_parents_.end()) break;
+      directory = above->second;
+    }
+    return std::nullopt;
+  }
+
   std::map<Bytes, Inode> stored_;
-  std::map<Ino, Ino> new_parents_;  // of the inodes whose entries are written
+  std::multimap<Ino, Ino> new_parents_;  // of the inodes whose entries are written
 };
 
 }  // namespace
@@ -116,26 +134,28 @@ std::optional<Bytes> WithoutIncidentals(ByteView key, ByteView value) {
   return found->encode(found->inode);
 }
 
-// A damaged record or the limits of a transaction leave it as it is: its changes matter more.
 Status RetagReplay(client::Transaction& replay, client::Kv& kv) {
   ReplayTags tags;
   if (Status loaded = tags.Load(replay, kv); !loaded) {
+    // The changes matter more. The repair of the damaged record also corrects the quotas.
     return loaded.error().code == ErrorCode::kCorrupt ? Status{} : loaded;
   }
   Batch counts;
-  std::vector<client::Op> ops;
-  size_t bytes = 0;
-  for (client::Op op : replay.then_ops) {
-    if (keys::ParseUsedInQuota(op.key)) continue;
-    if (const Inode* const old = tags.StoredAt(op.key)) RefundInode(counts, *old);
-    if (auto found =
-            op.kind == client::Op::Kind::kPut ? FindInode(op.key, op.value) : std::nullopt) {
-      const QuotaTags old = std::exchange(found->inode.quotas, tags.TagsOf(op.key, found->inode));
-      if (old != found->inode.quotas) op.value = found->encode(found->inode);
-      ChargeInode(counts, found->inode);
+  std::vector<client::Op>& ops = replay.then_ops;
+  std::erase_if(ops,
+                [](const client::Op& op) { return keys::ParseUsedInQuota(op.key).has_value(); });
+  for (client::Op& op : ops) {
+    const Inode* const old = tags.StoredAt(op.key);
+    if (old != nullptr) RefundInode(counts, *old);
+    auto found = op.kind == client::Op::Kind::kPut ? FindInode(op.key, op.value) : std::nullopt;
+    if (!found) continue;
+    Inode& inode = found->inode;
+    QuotaTags wanted = tags.TagsOf(op.key, inode);
+    if (wanted.size() <= kQuotaTagsMax && wanted != inode.quotas) {
+      inode.quotas = std::move(wanted);
+      op.value = found->encode(inode);
     }
-    bytes += op.key.size() + op.value.size();
-    ops.push_back(std::move(op));
+    ChargeInode(counts, inode);
   }
   for (const auto& [quota, change] : counts.charges()) {
     for (const Resource& each : kResources) {
@@ -143,12 +163,6 @@ Status RetagReplay(client::Transaction& replay, client::Kv& kv) {
     }
   }
   std::ranges::copy(counts.transaction().then_ops, std::back_inserter(ops));
-  for (const client::Compare& compare : replay.compares) bytes += compare.key.size();
-  constexpr size_t kSpareBytes = 16 << 10;
-  if (bytes + counts.bytes() + kSpareBytes < state::kTransactionBytesMax &&
-      ops.size() + replay.compares.size() < state::kTransactionItemsMax) {
-    replay.then_ops = std::move(ops);
-  }
   return {};
 }
 

@@ -15,7 +15,8 @@ import tempfile
 
 from cluster_harness import metaring
 from harness import Worker, main, sync_directory, wait_until
-from snapshot_harness import SnapshotTest
+from metaring.fsspec_filesystem import MetaringFileSystem
+from snapshot_harness import SnapshotTest, picture
 from test_mount_races import at_once
 
 MIB = 1 << 20
@@ -46,9 +47,9 @@ class DirectoryQuotas(SnapshotTest):
         self.buffered = self.buffering.path
         self.top = self.root / 'top'
         (self.top / 'sub').mkdir(parents=True)
-        client = self.cluster.client()
-        self.addCleanup(client.close)
-        self.volume = client.volume('vol')
+        self.client = self.cluster.client()
+        self.addCleanup(self.client.close)
+        self.volume = self.client.volume('vol')
 
     def limit(self, path, *options):
         return self.kvctl_json('quota', 'set', 'vol', path, *options)
@@ -183,9 +184,8 @@ class DirectoryQuotas(SnapshotTest):
             with mmap.mmap(file.fileno(), 0) as pages:
                 pages.write(b'x' * 100_000)
                 self.assertRaises(OSError, pages.flush)
-        with allowing(errno.EDQUOT):
-            sync_directory(self.buffered / 'other')
         sync_directory(self.buffered / 'other')
+        self.assertRaises(OSError, sync_directory, self.buffered / 'top')
 
     def test_a_paused_mount_stores_its_changes_under_the_new_quota(self):
         top = self.buffered / 'paused'
@@ -203,6 +203,43 @@ class DirectoryQuotas(SnapshotTest):
         self.assertEqual(self.used('paused'), (4, 7000))
         self.assert_errno(errno.EDQUOT, (top / 'a/b/c').touch)
         self.assert_exact('paused')
+
+    def test_files_that_were_unlinked_before_the_quota(self):
+        with (tempfile.TemporaryFile(buffering=0, dir=self.top) as one,
+              tempfile.TemporaryFile(buffering=0, dir=self.buffered / 'top/sub') as other):
+            (self.top / 'closed').write_bytes(b'x' * MIB)
+            (self.top / 'closed').unlink()
+            for file in one, other:
+                file.write(b'x' * 1000)
+            self.limit('top', '--max-bytes', '1M')
+            wait_until(lambda: self.used() == (4, 2000), 'the open files count')
+            for file in one, other:
+                self.assert_errno(errno.EDQUOT, lambda: [file.write(b'x' * 65536)
+                                                         for _ in range(17)])
+        self.assert_exact('top')
+
+    def test_copies_and_moves_across_quotas(self):
+        (self.top / 'sub/a').write_text('linked')
+        for name in 'top/sub/b', 'outside':
+            os.link(self.top / 'sub/a', self.root / name)
+        self.limit('top')
+        self.snap('one')
+        before = picture(self.root)
+        shutil.copytree(self.top, self.directory / 'local/top')
+        os.link(self.directory / 'local/top/sub/a', self.directory / 'local/imported')
+        shutil.rmtree(self.top / 'sub')
+        (self.root / 'outside').unlink()
+        self.kvctl('snapshot', 'restore', 'vol', 'one', '/', '--overwrite')
+        self.assertEqual(picture(self.root), before)
+        self.assert_exact('top')
+
+        (self.root / 'outside').unlink()
+        before = picture(self.top / 'sub')
+        MetaringFileSystem(client=self.client).mv('vol/top/sub', 'vol/moved', recursive=True)
+        self.assertEqual(picture(self.root / 'moved'), before)
+        self.kvctl('fs', 'import', 'vol', self.directory / 'local', '/')
+        self.assertTrue((self.root / 'imported').samefile(self.top / 'sub/a'))
+        self.assert_exact('top')
 
     def test_a_restored_quota_is_kept_and_repaired(self):
         self.kvctl('restore', pathlib.Path(__file__).with_name('fixtures') / 'quotas.backup',

@@ -81,6 +81,13 @@ class Version3(RecordsAndFiles, ClusterTest):
         super().assert_unflushed(data)
         self.assertTrue(any((data / 'values').iterdir()))
 
+    def test_snapshots(self):
+        target = self.start_nodes().target
+        for name in 'flushed', 'logged':
+            self.assertEqual(records_of([*target, '--snapshot', name], 'plain'),
+                             self.expected['cluster']['snapshots'][name])
+        self.assertEqual(kvctl_json('snapshot', 'schedule', 'packed', *target)['keep'], 900)
+
 
 if __name__ == '__main__':
     main()

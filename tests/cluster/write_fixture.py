@@ -147,17 +147,29 @@ def write_hints(nodes, work):
                          for name in content.EVENTUAL}}
 
 
+def take_snapshot(nodes, name):
+    """Returns its records, and then changes one."""
+    nodes.kvctl('put', 'plain', 'kept', f'before {name}')
+    records = records_of(nodes.target, 'plain')
+    nodes.kvctl('snapshot', 'create', 'plain', name)
+    nodes.kvctl('put', 'plain', 'kept', f'after {name}')
+    return records
+
+
 def write_cluster(work, out, stack):
     nodes = create_cluster(work, stack)
     cursors = clients.start_watches(nodes)
     write_cluster_phase(nodes, work, stack, 1)
     nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')  # a flushed split
+    snapshots = {'flushed': take_snapshot(nodes, 'flushed')}
+    nodes.kvctl('snapshot', 'schedule', 'packed', '--every', '366d', '--keep', 900)
     flush(nodes)
     # A split and scrub markers that stay in the logs.
     nodes.kvctl('keyspace', 'alter', 'packed', '--replicas', '4', '--wait')
     nodes.kvctl('cluster', 'verify')
+    snapshots['logged'] = take_snapshot(nodes, 'logged')
     expected = {'watches': clients.finish_watches(nodes, work / 'scratch', cursors),
-                'searches': clients.start_searches(nodes),
+                'searches': clients.start_searches(nodes), 'snapshots': snapshots,
                 'tree': write_cluster_phase(nodes, work, stack, 2),
                 'context': clients.read_context(nodes), **describe(nodes.target),
                 'cluster_version': nodes.status()['cluster_version'],

@@ -117,9 +117,10 @@ Status Unflushed::StoreFiles() {
   Status first_error;
   for (const auto& file : files_.WithAcceptedChanges()) {
     Status stored = parts_.opens.IsOrphan(file->ino()) ? Status{} : file->WriteBack();
-    // Mapped pages beyond a directory quota would fail the barriers of all users for ever.
-    if (!stored && stored.error().ask == kOverQuota)
-      static_cast<void>(file->Abandon(stored.error()));
+    // Mapped pages beyond a directory quota must fail only their own file and its directories.
+    if (!stored && stored.error().ask == kOverQuota && file->Abandon(stored.error()) &&
+        is_writeback())
+      continue;
     // kStale: another client has removed the file.
     if (first_error && !stored && stored.error().code != ErrorCode::kStale) first_error = stored;
   }

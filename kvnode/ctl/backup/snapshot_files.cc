@@ -89,6 +89,11 @@ Result<int> PrintRestored(const fusefs::Restored& restored, const SnapshotFileAr
     Print(fmt::format("{} restored with {} bytes, {} unchanged, {} kept\n", restored.objects,
                       restored.bytes, restored.unchanged, kept.size()));
   }
+  if (restored.replaced > 0) {
+    PrintNote(
+        "files that the snapshot lacks were kept; move a newer journal or WAL away before you open "
+        "a restored database");
+  }
   if (!damaged.empty()) return Fail(ErrorCode::kCorrupt, "restore the damaged files from a backup");
   if (kept.empty() || args.restore.keeps_existing) return kExitOk;
   return Fail(ErrorCode::kExists,

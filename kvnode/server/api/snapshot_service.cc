@@ -122,7 +122,9 @@ Status CheckHasNoSnapshots(const ReplicatedKv& keyspace) {
     fiber::SleepFor(kUnavailableRetryAfter);
     list = snapshots->List();
   }
-  if (!list || list->Count(state::ListedSnapshot::Phase::kReady) == 0) return {};
+  if (!list) list = snapshots->List(ReadMode::kStale);
+  if (list ? list->Count(state::ListedSnapshot::Phase::kReady) == 0 : !snapshots->IsAnyHeld())
+    return {};
   return Fail(
       ErrorCode::kConflict,
       fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot delete {0} "

@@ -10,8 +10,8 @@ namespace metaring::server {
 
 void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher);
 
-// kConflict if dropping the keyspace would delete snapshots. One whose list of snapshots has had no
-// leader for some seconds passes, because an operator must be able to drop a broken keyspace.
+// kConflict if dropping the keyspace would delete snapshots. It passes if no slot answers, because
+// an operator must be able to drop a lost keyspace.
 Status CheckHasNoSnapshots(const ReplicatedKv& keyspace);
 
 }  // namespace metaring::server

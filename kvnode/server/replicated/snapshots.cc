@@ -134,6 +134,15 @@ Result<std::map<CheckpointId, SnapshotSurvey::Usage>> Snapshots::AskSlots() cons
   return found;
 }
 
+bool Snapshots::IsAnyHeld() const {
+  const auto answers = parts_.checkpoints.InAll(AllSlots(), [&](SlotId slot) {
+    return QuestionOf(ground_, slot, cluster::CheckpointStep::Ask::kHeld);
+  });
+  return std::ranges::any_of(answers, [](const auto& answer) {
+    return !ValueOfAnswer(answer).value_or(ByteView()).empty();
+  });
+}
+
 Result<SnapshotSurvey> Snapshots::Survey() const {
   using enum ListedSnapshot::Phase;
   ASSIGN_OR_RETURN(const SnapshotList before, List());

@@ -53,6 +53,8 @@ class Snapshots {
   // Asks every slot. Snapshots that the list has lost in a forced recovery are added to it again.
   Result<SnapshotSurvey> Survey() const;
 
+  // Whether one of the slots that have a leader holds a snapshot.
+  bool IsAnyHeld() const;
   // `wanted` gives the name, the token and `scheduled`. `patience` bounds the wait for mounts.
   // kExists, kTooBig, kNoSpace, kInvalidArgument.
   Result<state::ListedSnapshot> Create(state::ListedSnapshot wanted,

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Moves a file or a tree: by rename within a volume, and file by file between volumes.
+"""Moves a file or a tree: by rename, or file by file between volumes and directory quotas.
 
 Symbolic links are never followed, and hard links among the moved names are kept. A source is
 removed only after its copy has its final name, and only if it has not changed since it was read.
 """
 
 import contextlib
+import errno
 import posixpath
 import secrets
 import shutil
@@ -59,13 +60,24 @@ class Mover:
     def _rename(self, old: str, new: str, merges: bool) -> bool:
         if self._source.name != self._destination.name:
             return False
+        if self._copies and self._source.lstat(old).ino in self._copies:
+            return False
         try:
             self._source.rename(old, new)
         except NotEmpty:
             if not merges:
                 raise
             return False
+        except Error as error:
+            if error.errno != errno.EXDEV:
+                raise
+            if not merges and self._source.lstat(old).is_dir() and self._has_entries(new):
+                raise NotEmpty(f'cannot replace {new!r}: the directory is not empty') from None
+            return False
         return True
+
+    def _has_entries(self, path: str) -> bool:
+        return self._destination.is_dir(path) and bool(self._destination.listdir(path))
 
     def _begin_directory(self, old: str, new: str, status: Stat) -> Callable[[], None]:
         """Returns the step that ends it. An existing directory keeps its attributes."""

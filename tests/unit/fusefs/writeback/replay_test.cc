@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "fusefs/check/quota_admin.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/base/random.h"
 #include "tests/unit/fusefs/writeback/buffer_fixture.h"
@@ -47,6 +48,7 @@ class WritebackReplay : public BufferFixture {
     return node ? ReadAll(test().stored(), *node).value() : "(missing)";
   }
   Inode StoredDirectory(Ino ino) { return GetAttr(test().stored(), {ino, {}, true})->inode; }
+  ListedQuota QuotaOf(Ino ino) { return ListQuotas(test().stored(), ino)->front(); }
 
   Node old_;
 };
@@ -67,6 +69,41 @@ TEST_F(WritebackReplay, WithoutAConflictAllBatchesAreStored) {
   EXPECT_EQ(StoredDirectory(a()).size, 2);
   EXPECT_EQ(StoredDirectory(a()).nlink, 3U);
   EXPECT_TRUE(test().StoredOnlyPrefixes());
+}
+
+TEST_F(WritebackReplay, ALinkAcrossNewQuotasCountsInBoth) {
+  ASSERT_OK(Link(fs().ctx(), {old_.ref(), b(), "link"}));
+  for (const Ino each : {a(), b()}) ASSERT_OK(SetQuota(Expire(), each, {}, {}));
+  EXPECT_EQ(Replay(), 0U);
+  for (const Ino each : {a(), b()}) {
+    EXPECT_EQ(QuotaOf(each).used, (Usage{2, 3}));
+    EXPECT_FALSE(QuotaOf(each).record.is_incomplete);
+  }
+}
+
+TEST_F(WritebackReplay, ADirectoryMoveIsStoredBeforeAQuotaCanComeBetween) {
+  const Ino moved = fs().MakeDirectory("moved", a()).inode.ino;
+  fs().Write(fs().MakeFile("f", moved), 0, "12345");
+  Restart();
+  ASSERT_OK(Rename(fs().ctx(), MoveOf({a(), "moved"}, {kRootIno, "out"})));
+  ASSERT_OK(SetQuota(Expire(), a(), {}, {}));
+  EXPECT_TRUE(IsStored(kRootIno, "out"));
+  EXPECT_EQ(QuotaOf(a()).used, (Usage{2, 3}));
+}
+
+TEST_F(WritebackReplay, AFullBatchIsCountedInManyNewQuotas) {
+  std::vector<Ino> directories(100);
+  for (size_t i = 0; i < directories.size(); ++i) {
+    directories[i] = fs().MakeDirectory(std::to_string(i), a()).inode.ino;
+  }
+  TestBufferOptions options;
+  options.buffer.batch_ops_max = SIZE_MAX;
+  Restart(options);
+  for (const Ino each : directories) fs().Write(fs().MakeFile("first", each), 0, "x");
+  for (const Ino each : directories) ASSERT_OK(SetQuota(Expire(), each, {}, {}));
+  for (size_t i = 0; i < state::kTransactionItemsMax; ++i) fs().MakeFile(std::to_string(i), b());
+  EXPECT_EQ(Replay(), 0U);
+  for (const Ino each : directories) EXPECT_EQ(QuotaOf(each).used, (Usage{2, 1}));
 }
 
 TEST_F(WritebackReplay, OtherNamesInTheDirectoryAreNoConflictAndAreCounted) {
