@@ -39,7 +39,7 @@ void InodeTable::Remember(const InodeRef& ref) {
   }
 }
 
-void InodeTable::Forget(Ino ino, uint64_t count) {
+void InodeTable::Forget(Ino ino, uint64_t count, bool is_open) {
   if (ino == kRootIno) return;
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);
@@ -49,7 +49,9 @@ void InodeTable::Forget(Ino ino, uint64_t count) {
     it->second.references -= count;
     return;
   }
+  if (is_open) return;
   s.entries.erase(it);
+  s.purged.erase(ino);
   s.erased.erase(ino);
   s.symlinks.erase(ino);
   s.pages.erase(ino);
@@ -161,6 +163,13 @@ void InodeTable::Replace(Ino ino) {
   s.pages.erase(ino);
 }
 
+void InodeTable::ReplaceForGood(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  s.entries[ino] = {.place = {}, .references = INT64_MAX, .is_distrusted = true};
+  aliases_.Add(ino);
+}
+
 std::optional<uint64_t> InodeTable::UsableNodeId(Ino ino) const {
   const Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
@@ -229,6 +238,62 @@ size_t InodeTable::size() const {
     total += s.entries.size();
   }
   return total;
+}
+
+bool InodeTable::IsPurged(Ino ino) const {
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  return s.purged.contains(ino);
+}
+
+void InodeTable::NotePurged(Ino ino) {
+  Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const auto it = s.entries.find(ino);
+  if (it == s.entries.end()) return;
+  s.purged.insert(ino);
+  it->second.had_other_digest = true;
+}
+
+SavedInodes InodeTable::Save() const {
+  SavedInodes saved;
+  saved.entries.reserve(size());
+  for (const Shard& s : shards_) {
+    const MutexLock lock(s.mutex);
+    for (const auto& each : s.entries) saved.entries.emplace_back(each);
+    for (const auto& each : s.seen) saved.seen.emplace_back(each);
+    for (const auto& each : s.names) saved.names.emplace_back(each);
+    for (const auto& [ino, inode] : s.erased) saved.erased.push_back(*inode);
+    for (const auto& [ino, inode] : s.symlinks) saved.symlinks.push_back(*inode);
+    for (const auto& [ino, pages] : s.pages) saved.pages.emplace_back(ino, pages.Save());
+  }
+  aliases_.Save(saved);
+  return saved;
+}
+
+void InodeTable::Restore(SavedInodes saved) {
+  for (auto& [ino, entry] : saved.entries) {
+    Shard& s = shard(ino);
+    const MutexLock lock(s.mutex);
+    if (s.entries.empty()) s.entries.reserve(saved.entries.size() / kShards * 9 / 8);
+    s.entries.insert_or_assign(ino, std::move(entry));
+  }
+  for (auto& each : saved.seen) {
+    Shard& s = shard(each.first);
+    const MutexLock lock(s.mutex);
+    s.seen.insert(std::move(each));
+  }
+  for (const auto& [ino, pages] : saved.pages) {
+    Shard& s = shard(ino);
+    const MutexLock lock(s.mutex);
+    s.pages.try_emplace(ino, pages);
+  }
+  for (const auto& [ino, names] : saved.names) {
+    for (const Place& name : names) NoteName(ino, name);
+  }
+  for (const Inode& inode : saved.erased) MarkErased(inode.ino, inode);
+  for (const Inode& inode : saved.symlinks) KeepSymlink(inode);
+  aliases_.Restore(saved);
 }
 
 }  // namespace metaring::fusefs

@@ -20,10 +20,12 @@
 #include <memory>
 #include <optional>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "fusefs/cache/node_aliases.h"
 #include "fusefs/cache/page_state.h"
+#include "fusefs/cache/saved_caches.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 
@@ -40,7 +42,8 @@ class InodeTable {
   void Remember(const InodeRef& ref);
   // The kernel dropped `count` of its references. Numbers that are not there, and more than was
   // given, are ignored: the peer may be wrong, this table must not be.
-  void Forget(Ino ino, uint64_t count);
+  // `is_open`: the kernel still has the inode, whatever the count says.
+  void Forget(Ino ino, uint64_t count, bool is_open = false);
 
   // Nothing for a number that was never given or is forgotten.
   std::optional<InodeRef> Find(Ino ino) const;
@@ -68,6 +71,8 @@ class InodeTable {
   void Unretire(Ino ino);
   // Gives a retired inode another node id, for which the kernel creates another inode.
   void Replace(Ino ino);
+  // The same for a file that a crashed daemon has given to the kernel. It is never forgotten.
+  void ReplaceForGood(Ino ino);
   // Nothing while the inode is retired.
   std::optional<uint64_t> UsableNodeId(Ino ino) const;
   const NodeAliases& aliases() const { return aliases_; }
@@ -95,20 +100,19 @@ class InodeTable {
     if (const auto found = s.pages.find(ino); found != s.pages.end()) use(found->second);
   }
 
+  // Whether this daemon has had the file's pages dropped. A crashed one may have left any.
+  bool IsPurged(Ino ino) const;
+  void NotePurged(Ino ino);
+
   size_t size() const;
+
+  SavedInodes Save() const;
+  void Restore(SavedInodes saved);
 
  private:
   static constexpr size_t kShards = 64;
   static constexpr size_t kNamesMax = 4;
-  struct Entry {
-    Place place;
-    uint64_t references = 0;
-    bool directory = false;
-    bool is_distrusted = false;
-    bool is_retired = false;
-    bool had_other_digest = false;
-    uint32_t digest = 0;
-  };
+  using Entry = KnownInode;
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<Ino, Entry> entries GUARDED_BY(mutex);
@@ -122,6 +126,7 @@ class InodeTable {
     std::unordered_map<Ino, std::vector<Place>> names GUARDED_BY(mutex);
     // Of files on a cluster volume that were opened; such a subset too.
     std::unordered_map<Ino, PageState> pages GUARDED_BY(mutex);
+    std::unordered_set<Ino> purged GUARDED_BY(mutex);  // such a subset too
   };
   static void AddName(Shard& s, Ino ino, const Place& name) REQUIRES(s.mutex);
   static void SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) REQUIRES(s.mutex);

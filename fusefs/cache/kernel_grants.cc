@@ -34,12 +34,25 @@ size_t ExtendGrant(std::unordered_map<Key, GrantPeriod>& grants, const Key& key,
 }  // namespace
 
 int64_t KernelGrants::Admit(Shard& shard, Ino home, const Wanted& wanted, int64_t now) {
-  if (wanted.timeout_ns <= 0) return 0;
+  if (wanted.timeout_ns <= 0 || is_suspended_) return 0;
   const auto covered = coverage_.Of(keys::PlaceOf(home));
   if (!covered || covered->since_ns > wanted.read_ns) return 0;
   if (shard.size >= shard.prune_size) Prune(shard, now);
   if (size_ >= kGrantsMax) return 0;
-  return std::clamp<int64_t>(covered->until_ns - kSlackNanos - now, 0, wanted.timeout_ns);
+  const int64_t timeout_ns =
+      std::clamp<int64_t>(covered->until_ns - kSlackNanos - now, 0, wanted.timeout_ns);
+  shard.until_ns = std::max(shard.until_ns, now + timeout_ns + kSlackNanos);
+  return timeout_ns;
+}
+
+int64_t KernelGrants::Suspend() {
+  is_suspended_ = true;
+  int64_t until_ns = 0;
+  for (const Shard& shard : shards_) {
+    const MutexLock lock(shard.mutex);
+    until_ns = std::max(until_ns, shard.until_ns);
+  }
+  return until_ns;
 }
 
 void KernelGrants::Count(Shard& shard, size_t added) {

@@ -66,6 +66,10 @@ class KernelGrants {
   void NoteRecall(Ino home);
   // May be true because of another home.
   bool WasRecalled(Ino home) const { return recalled_ns_[SlotOf(home)] != 0; }
+  // Nothing is granted until Resume. Returns when the existing grants will have expired.
+  int64_t Suspend();
+  void Resume() { is_suspended_ = false; }
+
   size_t size() const { return size_; }
 
  private:
@@ -77,7 +81,8 @@ class KernelGrants {
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<Ino, Group> groups GUARDED_BY(mutex);
-    size_t size GUARDED_BY(mutex) = 0;  // grants in `groups`, expired ones included
+    size_t size GUARDED_BY(mutex) = 0;       // grants in `groups`, expired ones included
+    int64_t until_ns GUARDED_BY(mutex) = 0;  // of the grant that lasts longest
     size_t prune_size GUARDED_BY(mutex) = kPruneSizeMin;
   };
 
@@ -92,6 +97,7 @@ class KernelGrants {
   const Coverage& coverage_;
   const Clock& clock_;
   std::atomic<size_t> size_{0};  // of all shards
+  std::atomic<bool> is_suspended_{false};
   std::atomic<int64_t> pruned_ns_{0};
   std::array<std::atomic<int64_t>, size_t{1} << kSlotBits> recalled_ns_{};
   std::array<Shard, kShards> shards_;

@@ -34,4 +34,22 @@ Ino NodeAliases::InoOf(uint64_t node_id) const {
   return alias == files_.end() ? Ino{node_id} : alias->second;
 }
 
+void NodeAliases::Save(SavedInodes& to) const {
+  const MutexLock lock(mutex_);
+  to.aliases.assign(aliases_.begin(), aliases_.end());
+  to.aliases_used = next_ - kFirstAlias;
+}
+
+void NodeAliases::Restore(const SavedInodes& from) {
+  const MutexLock lock(mutex_);
+  for (const auto& [ino, aliases] : from.aliases) {
+    for (const uint64_t alias : aliases) {
+      aliases_[ino].push_back(alias);
+      files_.emplace(alias, ino);
+    }
+  }
+  next_ = kFirstAlias + from.aliases_used;
+  is_empty_ = aliases_.empty();
+}
+
 }  // namespace metaring::fusefs

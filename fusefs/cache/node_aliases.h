@@ -13,6 +13,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "fusefs/cache/saved_caches.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 
@@ -30,6 +31,9 @@ class NodeAliases {
   uint64_t NodeIdOf(Ino ino) const;
   // A forgotten alias yields a number that no inode has.
   Ino InoOf(uint64_t node_id) const;
+
+  void Save(SavedInodes& to) const;
+  void Restore(const SavedInodes& from);
 
  private:
   // Inode numbers are below it.

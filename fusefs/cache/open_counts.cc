@@ -135,4 +135,25 @@ size_t OpenCounts::open_inodes() const {
   return total;
 }
 
+ByInode<SavedOpen> OpenCounts::Save() const {
+  ByInode<SavedOpen> saved;
+  for (const Shard& s : shards_) {
+    const MutexLock lock(s.mutex);
+    for (const auto& [ino, entry] : s.entries) {
+      if (entry.handles > 0)
+        saved.emplace_back(ino, SavedOpen{entry.handles, entry.orphan, entry.unnamed});
+    }
+  }
+  return saved;
+}
+
+void OpenCounts::Restore(const ByInode<SavedOpen>& saved) {
+  for (const auto& [ino, open] : saved) {
+    Shard& s = shard(ino);
+    const MutexLock lock(s.mutex);
+    s.entries[ino] = {
+        .handles = open.handles, .orphan = open.is_orphan, .unnamed = open.is_unnamed};
+  }
+}
+
 }  // namespace metaring::fusefs

@@ -17,6 +17,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "fusefs/cache/saved_caches.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
@@ -58,6 +59,10 @@ class OpenCounts {
   std::vector<Ino> OpenInodes() const;
   // Orphans that are open now: what the end of the mount leaves for the next one to sweep.
   size_t open_inodes() const;
+
+  // No removal may be running.
+  ByInode<SavedOpen> Save() const;
+  void Restore(const ByInode<SavedOpen>& saved);
 
  private:
   static constexpr size_t kShards = 16;

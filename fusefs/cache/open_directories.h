@@ -10,6 +10,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "fusefs/cache/saved_caches.h"
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 
@@ -20,7 +21,7 @@ class OpenDirectories {
  public:
   void Open(Inode directory) {
     const MutexLock lock(mutex_);
-    Entry& entry = entries_[directory.ino];
+    OpenDirectory& entry = entries_[directory.ino];
     ++entry.handles;
     entry.inode = std::move(directory);
   }
@@ -40,14 +41,18 @@ class OpenDirectories {
     return inode;
   }
 
- private:
-  struct Entry {
-    Inode inode;
-    uint32_t handles = 0;
-  };
+  ByInode<OpenDirectory> Save() const {
+    const MutexLock lock(mutex_);
+    return {entries_.begin(), entries_.end()};
+  }
+  void Restore(const ByInode<OpenDirectory>& saved) {
+    const MutexLock lock(mutex_);
+    entries_.insert(saved.begin(), saved.end());
+  }
 
+ private:
   mutable Mutex mutex_;
-  std::unordered_map<Ino, Entry> entries_ GUARDED_BY(mutex_);
+  std::unordered_map<Ino, OpenDirectory> entries_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs

@@ -84,6 +84,11 @@ class OpenFile {
   // Truncates to nothing what never reached the store, with these changes: no write is needed.
   // False, and nothing is done, when the store has content of the file, or may have.
   bool ForgetUnsaved(const PendingAttributes& changes);
+  // The store may have content that the last known record does not show.
+  void DoubtStored() {
+    const MutexLock lock(mutex_);
+    half_stored_ = true;
+  }
 
   // Brings everything that is pending to the store; nothing pending: no write. kDeadlineExceeded,
   // kCancelled.

@@ -115,4 +115,24 @@ bool OpenFiles::AnyPending() const {
   return false;
 }
 
+std::vector<SavedWriters> OpenFiles::Save() const {
+  std::vector<SavedWriters> saved;
+  for (const Shard& s : shards_) {
+    const fiber::PreemptibleLock lock(s.mutex);
+    for (const auto& [ino, entry] : s.entries) {
+      if (entry.writers > 0)
+        saved.push_back({entry.file->Attributes(), entry.writers, entry.file->mappable_handles()});
+    }
+  }
+  return saved;
+}
+
+void OpenFiles::Restore(const SavedWriters& saved, const Place& place) {
+  for (uint32_t i = 0; i < saved.writers; ++i) {
+    const auto file = Acquire({saved.inode, place});
+    file->mappable_handles() = saved.mappable;
+    file->DoubtStored();
+  }
+}
+
 }  // namespace metaring::fusefs

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fusefs/cache/open_file.h"
+#include "fusefs/cache/saved_caches.h"
 
 namespace metaring::fusefs {
 
@@ -49,6 +50,10 @@ class OpenFiles {
   bool AnyPending() const;
 
   uint64_t dirty_bytes() const { return context_.dirty_bytes; }
+
+  // Nothing may be pending.
+  std::vector<SavedWriters> Save() const;
+  void Restore(const SavedWriters& saved, const Place& place);
 
  private:
   static constexpr size_t kShards = 16;

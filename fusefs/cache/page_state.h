@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/cache/saved_caches.h"
 #include "fusefs/cache/tail_guards.h"
 #include "fusefs/meta/coverage.h"
 #include "fusefs/meta/inode.h"
@@ -69,6 +70,24 @@ class PageState {
       : last_(first),
         kernel_size_(kernel_has_size ? first.size : 0),
         permissions_(first.permissions) {}
+  explicit PageState(const SavedPages& saved)
+      : last_{.mtime = saved.mtime, .ctime = saved.ctime, .size = saved.size, .read_ns = INT64_MIN},
+        kernel_size_(saved.kernel_size),
+        forced_size_(saved.forced_size),
+        peak_size_(saved.peak_size),
+        permissions_(saved.permissions),
+        reader_(0),
+        suspicions_(saved.is_suspect ? 1 : 0),
+        size_doubts_(saved.doubts_size ? 1 : 0),
+        is_read_(saved.is_read) {
+    tails_.Restore(saved.tails);
+  }
+  SavedPages Save() const {
+    return {last_.mtime,  last_.ctime,  last_.size,
+            kernel_size_, forced_size_, peak_size_,
+            permissions_, suspect(),    size_doubts().has_value(),
+            is_read_,     tails_.Save()};
+  }
 
   // Attributes that were read for any purpose. False if they differ from ones that were read later.
   bool Observe(const Observation& now) {

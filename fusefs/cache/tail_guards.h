@@ -36,6 +36,17 @@ class TailGuards {
   // What may be stored of these written pages.
   std::vector<Part> Filter(Part pages) const;
 
+  // Where each guard begins and ends. No raise may be running.
+  std::vector<std::pair<int64_t, int64_t>> Save() const {
+    std::vector<std::pair<int64_t, int64_t>> saved;
+    saved.reserve(guards_.size());
+    for (const Guard& guard : guards_) saved.emplace_back(guard.begin, guard.end);
+    return saved;
+  }
+  void Restore(const std::vector<std::pair<int64_t, int64_t>>& saved) {
+    for (const auto& [begin, end] : saved) guards_.push_back({begin, end, 0});
+  }
+
  private:
   // Each growth drops its page soon afterwards, so older guards have done their work.
   static constexpr size_t kGuardsMax = 16;

@@ -177,6 +177,7 @@ Result<bool> LockedFile::Publish(const View& view, bool downgrades) {
 }
 
 Status LockedFile::Settle() {
+  WithdrawUnclaimed();
   Turn turn(*this);
   RETURN_IF_ERROR(turn.Take());
   RETURN_IF_ERROR(Recover());
@@ -455,12 +456,22 @@ void LockedFile::Withdraw(uint64_t ticket) {
 bool LockedFile::settled() const {
   const MutexLock lock(mutex_);
   const bool must_recover = lost_ && (!abandoned_ || held_.empty());
-  return published_ == edits_ && doubt_until_ == 0 && !must_recover;
+  return published_ == edits_ && doubt_until_ == 0 && !must_recover && unclaimed_.empty();
 }
 
 bool LockedFile::held() const {
   const MutexLock lock(mutex_);
   return !held_.empty();
+}
+
+bool LockedFile::HoldsExclusive(uint64_t handle) const {
+  const MutexLock lock(mutex_);
+  for (const FileLock& own : held_) {
+    const auto use = uses_.find(own.owner);
+    if (own.mode == LockMode::kExclusive && use != uses_.end() && use->second.handle == handle)
+      return true;
+  }
+  return false;
 }
 
 bool LockedFile::unused() const {

@@ -19,6 +19,7 @@
 #include "fusefs/locks/lock_request.h"
 #include "fusefs/locks/lock_session.h"
 #include "fusefs/locks/lock_store.h"
+#include "fusefs/locks/saved_locks.h"
 
 namespace metaring::fusefs {
 
@@ -98,6 +99,15 @@ class LockedFile {
   // As WriteFence::FenceKey.
   Result<Bytes> FenceKey() const;
 
+  // Whether an owner that has last locked through this handle has an exclusive lock.
+  bool HoldsExclusive(uint64_t handle) const;
+  // In locked_file_handover.cc. No request may be running during Save and Restore.
+  SavedFileLocks Save() const;
+  void Restore(const SavedFileLocks& saved);
+  // The ticket of the restored waiter that this request continues.
+  std::optional<uint64_t> TakeRestoredTicket(FileLock wanted);
+  void WakeWaiters();
+
  private:
   // The record as this mount wants it.
   struct View {
@@ -126,6 +136,7 @@ class LockedFile {
   Status EndExclusive(const View& stored, bool has_ended_fence);
   void MarkLost() REQUIRES(mutex_);
   Status Recover();
+  void WithdrawUnclaimed();
   bool Release(const FileLock& range) REQUIRES(mutex_);
   void NoteChange() REQUIRES(mutex_);
 
@@ -138,6 +149,9 @@ class LockedFile {
   bool turn_taken_ GUARDED_BY(mutex_) = false;
   std::vector<FileLock> held_ GUARDED_BY(mutex_);  // without a session, as the next two
   std::vector<FileLock> waiting_ GUARDED_BY(mutex_);
+  // Restored waiters that no request has continued yet, and how long they stay.
+  std::vector<FileLock> unclaimed_ GUARDED_BY(mutex_);
+  int64_t unclaimed_until_ GUARDED_BY(mutex_) = 0;
   std::map<LockOwner, Use> uses_ GUARDED_BY(mutex_);  // of the owners in held_
   SessionId session_ GUARDED_BY(mutex_);              // of this mount's entries in the record
   bool fenced_ GUARDED_BY(mutex_) = false;            // the record has a held lock of session_

@@ -111,9 +111,11 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
                                      const std::function<bool()>& keep_waiting) {
   has_locked_ = true;
   const Pin file(*this, ino);
-  if (request.wait) request.lock.ticket = ++tickets_;
+  if (request.wait)
+    request.lock.ticket = file->TakeRestoredTicket(request.lock).value_or(++tickets_);
   const std::vector<FileLock> before = file->HeldWithin(request.lock);
   Result<LockOutcome> outcome = Acquire(*file, request, keep_waiting);
+  if (keeps_waiters_) return outcome;
   file->Withdraw(request.lock.ticket);
   if (!outcome) return outcome;
   if (*outcome == LockOutcome::kDone) {
@@ -247,6 +249,32 @@ void MountLocks::ReleaseAll() {
   Settle();
 }
 
+// --- handover ------------------------------------------------------------------------------------
+
+void MountLocks::WakeWaiters() {
+  const MutexLock lock(mutex_);
+  for (const auto& [ino, entry] : files_) entry.file->WakeWaiters();
+}
+
+SavedLocks MountLocks::Save() const {
+  SavedLocks saved{{}, tickets_, is_abandoning()};
+  const MutexLock lock(mutex_);
+  for (const auto& [ino, entry] : files_) saved.files.push_back(entry.file->Save());
+  return saved;
+}
+
+void MountLocks::Restore(const SavedLocks& saved) {
+  tickets_ = saved.tickets;
+  if (saved.is_abandoning) ++losses_;
+  for (const SavedFileLocks& each : saved.files) {
+    has_locked_ = true;
+    const Pin file(*this, each.ino);
+    file->Restore(each);
+    const MutexLock lock(mutex_);
+    if (each.is_lost) lost_files_.insert(each.ino);
+  }
+}
+
 // --- the session ---------------------------------------------------------------------------------
 
 void MountLocks::SetSession(SessionId session, int64_t valid_until) {
@@ -289,6 +317,11 @@ Status MountLocks::AwaitSession() {
 bool MountLocks::IsHeld(Ino ino) const {
   const auto file = Find(ino);
   return file && file->held();
+}
+
+bool MountLocks::HoldsExclusive(Ino ino, uint64_t handle) const {
+  const auto file = Find(ino);
+  return file && file->HoldsExclusive(handle);
 }
 
 bool MountLocks::IsLost(Ino ino) const {

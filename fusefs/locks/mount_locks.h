@@ -58,6 +58,14 @@ class MountLocks : public WriteFence {
   // Releases every lock.
   void ReleaseAll();
 
+  // Makes waiting requests call their `keep_waiting` now.
+  void WakeWaiters();
+  // Requests that end from now on stay in the queues, because a successor continues them.
+  void KeepWaiters() { keeps_waiters_ = true; }
+  SavedLocks Save() const;
+  // Before SetSession.
+  void Restore(const SavedLocks& saved);
+
   // False: no file is locked or waited for, and the rest of this class can be skipped.
   bool in_use() const { return files_count_.load(std::memory_order_acquire) > 0; }
   // An exclusive lock is lost, and Settle has yet to abandon all unflushed changes.
@@ -79,6 +87,7 @@ class MountLocks : public WriteFence {
   // Whether the mount holds or requests a lock on the file.
   bool IsUsed(Ino ino) const { return Find(ino) != nullptr; }
   bool IsHeld(Ino ino) const;
+  bool HoldsExclusive(Ino ino, uint64_t handle) const;
   bool IsLost(Ino ino) const;
   bool IsLostHandle(Ino ino, uint64_t handle) const;
   // The processes that have lost an exclusive lock and have not released it.
@@ -108,6 +117,7 @@ class MountLocks : public WriteFence {
   const LockContext ctx_;
   std::atomic<bool> has_locked_{false};
   std::atomic<bool> ending_{false};
+  std::atomic<bool> keeps_waiters_{false};
   std::atomic<uint64_t> signs_verified_{0};
   std::atomic<uint64_t> tickets_{0};
   std::atomic<size_t> waiters_{0};

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
-  SOURCES control_socket.cc daemon.cc mount_command.cc mount_metrics.cc mountpoint.cc options.cc
-          serve.cc session.cc source.cc utab_entry.cc watchdog.cc
+  SOURCES backend.cc control_socket.cc daemon.cc ending_signals.cc kernel_mount.cc local_socket.cc
+          mount_command.cc mount_metrics.cc mount_plan.cc mountpoint.cc options.cc source.cc
+          serve.cc service.cc session.cc utab_entry.cc watchdog.cc
+          admin/admin_socket.cc admin/tracer.cc
+          handover/channel.cc handover/connection.cc handover/crash_guard.cc handover/upgrade.cc
+          handover/supervisor.cc handover/crash_journal.cc handover/format.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
@@ -9,11 +13,11 @@ metaring_library(metaring_fs_mount
           kernel/caller_credentials.cc kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
           kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
-          kernel/own_files.cc
+          kernel/own_files.cc kernel/request_gate.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
-       PkgConfig::FUSE3 PkgConfig::MOUNT)
-metaring_binary(fusefs INSTALL SOURCES main.cc unmount_command.cc
+       PkgConfig::FUSE3 PkgConfig::MOUNT nlohmann_json::nlohmann_json)
+metaring_binary(fusefs INSTALL SOURCES main.cc unmount_command.cc admin/admin_command.cc
   DEPS metaring_fs_check metaring_fs_mount CLI11::CLI11)
 metaring_use_tcmalloc(fusefs)
 # What mount(8) and umount(8) call for a Metaring volume, when they are in /sbin.

@@ -12,48 +12,19 @@
 #include <cstddef>
 #include <thread>
 
+#include "fusefs/mount/local_socket.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {
 namespace {
 
 constexpr size_t kAnswerBytesMax = 4096;
-
-// Calls bind(2) or connect(2).
-template <typename Use>
-bool UseSocketName(const Descriptor& socket, uint64_t device, Use use) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  const size_t length = fmt::format("metaring-mount/{}", device)
-                            .copy(&address.sun_path[1], sizeof(address.sun_path) - 1);
-  const auto bytes = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + length);
-  return use(socket.get(), reinterpret_cast<const sockaddr*>(&address), bytes) == 0;
-}
-
-Descriptor NewControlSocket() {
-  return Descriptor(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-}
-
-bool PeerIsRootOr(const Descriptor& socket, uid_t user) {
-  ucred peer{};
-  socklen_t bytes = sizeof(peer);
-  return ::getsockopt(socket.get(), SOL_SOCKET, SO_PEERCRED, &peer, &bytes) == 0 &&
-         (peer.uid == 0 || peer.uid == user);
-}
+constexpr char kControlSocket[] = "metaring-mount";
 
 void SendAnswer(const Descriptor& client, const FlushAnswer& answer) {
   const std::string text =
       static_cast<char>(answer.outcome) + answer.message.substr(0, kAnswerBytesMax - 1);
   ::send(client.get(), text.data(), text.size(), MSG_NOSIGNAL);
-}
-
-bool AwaitReadable(const Descriptor& socket, std::chrono::milliseconds timeout) {
-  pollfd wanted{socket.get(), POLLIN, 0};
-  int ready = 0;
-  do {
-    ready = ::poll(&wanted, 1, static_cast<int>(timeout.count()));
-  } while (ready < 0 && errno == EINTR);
-  return ready > 0;
 }
 
 }  // namespace
@@ -65,26 +36,11 @@ ControlServer::ControlServer(Mount mount, vfs::Scheduler& scheduler)
       scheduler_(scheduler),
       thread_(scheduler),
       stop_(::eventfd(0, EFD_CLOEXEC)) {
-  Listen();
+  listener_ = ListenForMount(kControlSocket, mount_.device);
   if (listener_ && stop_) {
     thread_.StartThread("control", [this] { Run(); });
   } else {
     LogWarn("mount", "cannot open the control socket; run `sync MOUNTPOINT` before umount");
-  }
-}
-
-// The daemon that had this device number before may not have noticed its unmount yet.
-void ControlServer::Listen() {
-  constexpr int kAttempts = 100;
-  constexpr std::chrono::milliseconds kAgainAfter{10};
-  for (int attempt = 0; attempt < kAttempts; ++attempt) {
-    Descriptor socket = NewControlSocket();
-    if (UseSocketName(socket, mount_.device, ::bind) && ::listen(socket.get(), kClientsMax) == 0) {
-      listener_ = std::move(socket);
-      return;
-    }
-    if (errno != EADDRINUSE) return;
-    std::this_thread::sleep_for(kAgainAfter);
   }
 }
 
@@ -97,25 +53,9 @@ void ControlServer::AcceptAll() {
 }
 
 FlushAnswer ControlServer::Flush() {
-  Mutex mutex;
-  fiber::CondVar ended;
-  std::optional<FlushAnswer> flushed;
-  vfs::TaskGroup task(scheduler_);
-  task.SpawnCancellable([&] {
-    FlushAnswer answer = mount_.flush();
-    const MutexLock lock(mutex);
-    flushed = std::move(answer);
-    ended.NotifyAll();
-  });
-  {
-    const auto deadline = std::chrono::steady_clock::now() + mount_.flush_wait_max;
-    const MutexLock lock(mutex);
-    while (!flushed && ended.WaitFor(mutex, deadline - std::chrono::steady_clock::now())) {
-    }
-  }
-  task.Cancel();
-  task.Join();
-  return flushed.value_or(FlushAnswer{FlushAnswer::Outcome::kFailed, "the flush did not run"});
+  FlushAnswer answer{FlushAnswer::Outcome::kFailed, "the flush did not run"};
+  vfs::RunWithin(scheduler_, mount_.flush_wait_max, [&] { answer = mount_.flush(); });
+  return answer;
 }
 
 bool ControlServer::Serve(Descriptor& client) {
@@ -170,10 +110,7 @@ void ControlServer::AnswerAll(const FlushAnswer& answer) {
 // --- the command ---------------------------------------------------------------------------------
 
 std::optional<Descriptor> ConnectToMount(uint64_t device, uid_t owner) {
-  Descriptor socket = NewControlSocket();
-  if (!UseSocketName(socket, device, ::connect) || !PeerIsRootOr(socket, owner))
-    return std::nullopt;
-  return socket;
+  return ConnectForMount(kControlSocket, device, owner);
 }
 
 FlushAnswer AwaitFlush(const Descriptor& daemon, std::chrono::milliseconds timeout) {

@@ -58,7 +58,6 @@ class ControlServer {
  private:
   static constexpr size_t kClientsMax = 64;
 
-  void Listen();
   void Run();
   void AcceptAll();
   // False: the mount ends, and the answer has to wait for that.

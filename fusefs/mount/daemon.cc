@@ -83,7 +83,7 @@ Daemon::~Daemon() {
   if (ready_fd_ >= 0) ::close(ready_fd_);
 }
 
-void Daemon::Ready() {
+void Daemon::Detach() {
   ::setsid();
   const int null_fd = ::open("/dev/null", O_RDWR | O_CLOEXEC);
   const int log_fd = ConnectSystemLog();
@@ -94,7 +94,11 @@ void Daemon::Ready() {
     if (null_fd > STDERR_FILENO) ::close(null_fd);
   }
   if (log_fd >= 0) ::close(log_fd);
-  // Nobody may be there to read it: then there is nobody to tell.
+}
+
+void Daemon::Ready() {
+  Detach();
+  // The command may have been killed.
   (void)!::write(ready_fd_, &kReady, 1);
   ::close(std::exchange(ready_fd_, -1));
 }

@@ -34,6 +34,8 @@ class Daemon {
   // own, standard input and output are /dev/null, and what is written to stderr goes to the
   // system's log if there is one.
   void Ready();
+  // The same for a further process, which the command does not wait for.
+  static void Detach();
 
  private:
   explicit Daemon(int ready_fd) : ready_fd_(ready_fd) {}

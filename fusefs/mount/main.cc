@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "fusefs/check/check_main.h"
+#include "fusefs/mount/admin/admin_command.h"
 #include "fusefs/mount/daemon.h"
 #include "fusefs/mount/mount_command.h"
 #include "fusefs/mount/mountpoint.h"
@@ -25,134 +26,14 @@
 #include "fusefs/mount/serve.h"
 #include "fusefs/mount/source.h"
 #include "fusefs/mount/unmount_command.h"
-#include "fusefs/rescue/rescue_directory.h"
 #include "fusefs/rescue/rescue_main.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/standard_streams.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/remote/frozen_kv.h"
-#include "kvnode/client/remote/remote_snapshots.h"
 
 namespace metaring::fusefs::mount {
 namespace {
-
-// What the command line says, whichever it is.
-struct Wish {
-  bool foreground = false;
-  std::vector<std::string> options;
-  Unknown unknown = Unknown::kRefused;
-  std::string source;
-  std::string mountpoint;
-  std::string config_file;  // for a cluster's volume whose options do not say who this client is
-};
-
-bool LiesIn(const std::string& path, const std::string& directory) {
-  return path == directory || path.starts_with(directory == "/" ? "/" : directory + "/");
-}
-
-// Whether they say who this client is.
-bool HaveIdentity(const MountOptions& options) {
-  return !options.config_file.empty() || !options.ca_file.empty() ||
-         !options.certificate_file.empty() || !options.key_file.empty();
-}
-
-// The file that says who this client is when the options do not.
-Result<std::string> IdentityWithoutOptions(const Wish& wish) {
-  if (!wish.config_file.empty() && ::access(wish.config_file.c_str(), F_OK) == 0) {
-    return wish.config_file;
-  }
-  const std::string missing =
-      wish.config_file.empty() ? "" : fmt::format("{} does not exist and ", wish.config_file);
-  return Fail(ErrorCode::kInvalidArgument,
-              missing +
-                  "no client certificate is configured: use -o config=FILE (see kvctl.toml(5)), or "
-                  "the options ca, cert and key");
-}
-
-// Options that say nothing of this kind of SOURCE are refused, not ignored.
-Status CheckOptions(const Source& source, const MountOptions& options) {
-  if (!source.embedded() && !options.volume.empty()) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "option volume applies only to an embedded store; name a cluster volume in SOURCE");
-  }
-  if (source.embedded() && HaveIdentity(options)) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "options config, ca, cert and key apply only to a cluster volume");
-  }
-  if (options.writeback_bytes && !options.writeback) {
-    return Fail(ErrorCode::kInvalidArgument, "option writeback_size applies only with writeback");
-  }
-  if (source.embedded() && options.hard) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "options soft and hard apply only to a cluster volume");
-  }
-  return {};
-}
-
-Status ChooseSubdirectory(const Source& source, MountOptions& options) {
-  if (source.subdirectory.empty()) return {};
-  if (!options.subdirectory.empty()) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "both SOURCE and option subdir name a directory; use only one of them");
-  }
-  options.subdirectory = source.subdirectory;
-  return {};
-}
-
-// mount(8) adds "rw" by itself, so that is no contradiction.
-Status AdaptToSnapshot(const Source& source, MountOptions& options) {
-  if (options.snapshot.empty()) return {};
-  if (source.embedded()) return client::EmbeddedHasNoSnapshots();
-  options.read_only = true;
-  options.delegation = false;
-  options.local_locks = options.local_locks || options.cluster_locks;
-  options.cluster_locks = false;
-  if (options.fsname.empty()) options.fsname = source.ToString() + '@' + options.snapshot;
-  return {};
-}
-
-// Everything that can be found wrong without touching the store.
-Result<MountPlan> Prepare(const Wish& wish) {
-  MountPlan line;
-  for (const std::string& text : wish.options) {
-    RETURN_IF_ERROR(ParseMountOptions(text, line.options, wish.unknown));
-  }
-  ASSIGN_OR_RETURN(line.source, ParseSource(wish.source));
-  RETURN_IF_ERROR(CheckOptions(line.source, line.options));
-  RETURN_IF_ERROR(ChooseSubdirectory(line.source, line.options));
-  RETURN_IF_ERROR(AdaptToSnapshot(line.source, line.options));
-  if (!line.source.embedded() && !HaveIdentity(line.options)) {
-    ASSIGN_OR_RETURN(line.options.config_file, IdentityWithoutOptions(wish));
-  }
-  line.fsname = line.options.fsname.empty() ? line.source.ToString() : line.options.fsname;
-  RETURN_IF_ERROR(CheckFuseDevice());
-  ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(ResolvePath(wish.mountpoint), line.fsname));
-  if (line.source.embedded() && LiesIn(line.source.directory, line.mountpoint)) {
-    return Fail(
-        ErrorCode::kInvalidArgument,
-        fmt::format(
-            "the store {} would be hidden by a mount on {}; choose a mountpoint outside its path",
-            Escaped(line.source.directory), Escaped(line.mountpoint)));
-  }
-  // The daemon works in "/".
-  MountOptions& options = line.options;
-  const bool has_rescue_option = !options.rescue_directory.empty();
-  if (!has_rescue_option) options.rescue_directory = rescue::DefaultDirectory();
-  for (std::string* const file :
-       {&options.rescue_directory, &options.log_file, &options.config_file, &options.ca_file,
-        &options.certificate_file, &options.key_file}) {
-    if (!file->empty()) *file = std::filesystem::absolute(ResolvePath(*file)).string();
-  }
-  // The daemon would wait for itself.
-  if (LiesIn(options.rescue_directory, line.mountpoint)) {
-    if (has_rescue_option) {
-      return Fail(ErrorCode::kInvalidArgument,
-                  "option rescue_dir must name a directory outside the mountpoint");
-    }
-    options.rescue_directory = rescue::FallbackDirectory();
-  }
-  return line;
-}
 
 // Nothing is made, and nothing is changed unless it is repaired.
 Result<VolumeToCheck> OpenToCheck(const std::string& source_text,
@@ -207,10 +88,8 @@ int Fulfil(const Wish& wish) {
     if (!started) return Complain(started.error());
     daemon.emplace(*std::move(started));
   }
-  const Status status = MountAndServe(*line, [&daemon] {
-    if (daemon) daemon->Ready();
-  });
-  return status ? 0 : Complain(status.error());
+  const Result<int> status = MountAndServe(*line, daemon);
+  return status ? *status : Complain(status.error());
 }
 
 int MountForMount(int argc, char** argv) {
@@ -222,6 +101,7 @@ int MountForMount(int argc, char** argv) {
   wish.unknown = command->unknown;
   wish.source = command->source;
   wish.mountpoint = command->mountpoint;
+  wish.is_fake = command->fake;
   wish.config_file = kMountConfigFile;
   if (command->verbose) {
     fmt::print("fusefs: {} on {}\n", Escaped(wish.source), Escaped(wish.mountpoint));
@@ -247,6 +127,7 @@ int Main(int argc, char** argv) {
              "\n"
              "Unmount with `fusefs unmount MOUNTPOINT`, umount or SIGTERM.\n"
              "fusermount3 -u works too, but does not wait until all changes are stored.\n"
+             "For a running mount, see `fusefs status|trace|upgrade --help`.\n"
              "To check a volume, see `fusefs check --help`.\n"
              "To recover changes that could not be stored, see `fusefs rescue --help`.\n"
              "Exit status: 0 mounted (with -f: unmounted and all writes flushed), 1 failed, 70 "
@@ -265,13 +146,16 @@ int Main(int argc, char** argv) {
 int main(int argc, char** argv) {
   metaring::ReserveStandardDescriptors();
   ::prctl(PR_SET_DUMPABLE, 0);  // a core file would hold the key
+  const std::string_view command = argc > 1 ? argv[1] : "";
+  if (const auto status = metaring::fusefs::mount::InheritIfAsked(command)) return *status;
   if (metaring::fusefs::mount::IsMountCommand(argv[0])) {
     return metaring::fusefs::mount::MountForMount(argc, argv);
   }
   if (metaring::fusefs::mount::IsUnmountHelper(argv[0])) {
     return metaring::fusefs::mount::RunUnmount(argc, argv);
   }
-  const std::string_view command = argc > 1 ? argv[1] : "";
+  if (metaring::fusefs::mount::IsAdminCommand(command))
+    return metaring::fusefs::mount::RunAdminCommand(argc - 1, argv + 1);
   if (command == "unmount") return metaring::fusefs::mount::RunUnmount(argc - 1, argv + 1);
   if (command == "rescue") return metaring::fusefs::rescue::RunRescue(argc - 1, argv + 1);
   if (command == "check") {

@@ -76,7 +76,7 @@ std::string SourceOfFstab(const std::string& text) {
 
 Result<MountCommand> ParseMountCommand(int argc, char** argv) {
   MountCommand command;
-  command.options.emplace_back("subtype=metaring");
+  command.options.emplace_back("subtype=metaring,restart");
   // What root mounts for a machine is for all its users; the kernel checks their permissions.
   if (::geteuid() == 0) command.options.emplace_back("allow_other");
   const size_t own = command.options.size();

@@ -5,8 +5,11 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <spawn.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -21,6 +24,7 @@
 #include <vector>
 
 #include "fusefs/mount/kernel/device_number.h"
+#include "fusefs/mount/utab_entry.h"
 #include "kvnode/base/bytes.h"
 
 namespace metaring::fusefs::mount {
@@ -68,12 +72,21 @@ std::vector<MountLine> AllMounts() {
   return all;
 }
 
+bool IsVolume(const MountLine& mount, const std::string& fsname) {
+  return mount.type == "fuse.fusefs" || mount.type == "fuse.metaring" ||
+         (mount.type.starts_with("fuse") && mount.source == fsname);
+}
+
+// Attributes may still be cached, but statfs(2) always asks the daemon.
+bool IsDead(const char* mountpoint) {
+  struct statfs figures {};
+  return ::statfs(mountpoint, &figures) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
+}
+
 // Nothing when no volume is mounted there.
 std::optional<std::string> VolumeAt(const std::string& mountpoint, const std::string& fsname) {
   for (const MountLine& mount : AllMounts()) {
-    const bool ours = mount.type == "fuse.fusefs" || mount.type == "fuse.metaring" ||
-                      (mount.type.starts_with("fuse") && mount.source == fsname);
-    if (ours && mount.mountpoint == mountpoint) return mount.source;
+    if (IsVolume(mount, fsname) && mount.mountpoint == mountpoint) return mount.source;
   }
   return std::nullopt;
 }
@@ -126,9 +139,7 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
     return Fail(ErrnoError(errno, "mountpoint " + shown));
   }
   if (const auto volume = VolumeAt(resolved, fsname)) {
-    // Attributes may still be in the kernel; figures never are.
-    struct statfs figures {};
-    if (::statfs(resolved, &figures) != 0 && errno == ENOTCONN) return PlaceOfTheDead(shown);
+    if (IsDead(resolved)) return PlaceOfTheDead(shown);
     return Fail(
         ErrorCode::kBusy,
         fmt::format("{} is already mounted on {}: umount {} first, or choose another directory",
@@ -164,6 +175,59 @@ Status CheckFuseDevice() {
   if (errno == EACCES && ::geteuid() != 0 && ::access("/usr/bin/fusermount3", X_OK) == 0) return {};
   return Fail(ErrorCode::kPermissionDenied,
               fmt::format("cannot open /dev/fuse: {}", std::strerror(errno)));
+}
+
+std::optional<uid_t> OwnerOfDevice(uint64_t device) {
+  constexpr std::string_view kOption = ",user_id=";
+  const std::string wanted = fmt::format("{}:{}", major(device), minor(device));
+  std::ifstream mounts("/proc/self/mountinfo");
+  std::string id, parent, numbers, rest;
+  while (mounts >> id >> parent >> numbers && std::getline(mounts, rest)) {
+    const size_t at = rest.find(kOption, rest.rfind(' '));
+    if (numbers != wanted || at == std::string::npos) continue;
+    return static_cast<uid_t>(std::strtoul(&rest[at + kOption.size()], nullptr, 10));
+  }
+  return std::nullopt;
+}
+
+int RunProgram(std::vector<std::string> words) {
+  std::vector<char*> argv;
+  argv.reserve(words.size() + 1);
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  pid_t child = 0;
+  if (const int error =
+          ::posix_spawnp(&child, argv.front(), nullptr, nullptr, argv.data(), environ)) {
+    fmt::print(stderr, "fusefs: {}\n", ErrnoError(error, "run " + words.front()).message);
+    return kUnmountFailed;
+  }
+  int status = 0;
+  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  return WIFEXITED(status) ? WEXITSTATUS(status) : kUnmountFailed;
+}
+
+bool DetachAt(const std::string& mountpoint) {
+  if (::umount2(mountpoint.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0) return true;
+  return ::geteuid() != 0 && RunProgram({"fusermount3", "-uqz", "--", mountpoint}) == 0;
+}
+
+void RemoveDeadMounts(const std::string& path, const std::string& fsname) {
+  // A final slash would make realpath(3) look into the mount.
+  const std::string bare = path.substr(0, path.find_last_not_of('/') + 1);
+  char resolved[PATH_MAX];
+  if (::realpath(bare.c_str(), resolved) == nullptr) return;
+  const std::vector<MountLine> mounts = AllMounts();
+  for (auto mount = mounts.rbegin(); mount != mounts.rend(); ++mount) {
+    if (mount->mountpoint != resolved) continue;
+    if (!IsVolume(*mount, fsname) || !IsDead(resolved)) return;
+    UtabEntry entry;
+    entry.Adopt(resolved);
+    if (!DetachAt(resolved)) return;
+    fmt::print(stderr,
+               "fusefs: removed the dead mount on {}; changes that it had buffered may be lost\n",
+               Escaped(resolved, PATH_MAX));
+  }
 }
 
 }  // namespace metaring::fusefs::mount

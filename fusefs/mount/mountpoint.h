@@ -4,9 +4,12 @@
 #ifndef METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
 #define METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
 
+#include <sys/types.h>
+
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "kvnode/base/result.h"
 
@@ -33,6 +36,17 @@ bool SelinuxIsEnabled();
 
 // Whether /dev/fuse can be used: the module is there, and so is the right to open it.
 Status CheckFuseDevice();
+
+// The user who has mounted that FUSE filesystem.
+std::optional<uid_t> OwnerOfDevice(uint64_t device);
+
+inline constexpr int kUnmountFailed = 32;  // as umount(8) has it
+// Runs umount(8) or fusermount3, and returns its exit status.
+int RunProgram(std::vector<std::string> words);
+// A lazy unmount that waits for no daemon.
+bool DetachAt(const std::string& mountpoint);
+// Detaches the Metaring mounts at `path` whose daemons have died, and says so on stderr.
+void RemoveDeadMounts(const std::string& path, const std::string& fsname);
 
 }  // namespace metaring::fusefs::mount
 

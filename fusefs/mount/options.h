@@ -29,6 +29,8 @@ struct MountOptions {
   std::optional<uint64_t> inodes_max;
 
   bool read_only = false;
+  bool may_create = true;  // the store and the volume; no option sets it
+  bool restart = false;
   bool allow_other = false;
   bool suid = false;
   bool dev = false;

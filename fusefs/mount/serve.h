@@ -1,28 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The life of a mount's daemon: it opens the volume, puts the core together with the kernel's side,
-// serves requests, and stores what is left.
+// The life of each process of a mount: the first daemon, its successors, and their supervisor.
 #ifndef METARING_FUSEFS_MOUNT_SERVE_H_
 #define METARING_FUSEFS_MOUNT_SERVE_H_
 
-#include <functional>
-#include <string>
+#include <optional>
+#include <string_view>
 
-#include "fusefs/mount/options.h"
-#include "fusefs/mount/source.h"
+#include "fusefs/mount/daemon.h"
+#include "fusefs/mount/mount_plan.h"
 
 namespace metaring::fusefs::mount {
 
-// Checked, and with absolute paths.
-struct MountPlan {
-  MountOptions options;
-  std::string fsname;
-  Source source;
-  std::string mountpoint;
-};
-
-// Returns after the unmount. `ready` is called once the mount can be used.
-Status MountAndServe(const MountPlan& plan, const std::function<void()>& ready);
+// Returns the exit status, after the unmount. `background` is told when the mount can be used.
+Result<int> MountAndServe(const MountPlan& plan, std::optional<Daemon>& background);
+// The same for a process that another one of the mount has started, if `argument` says so.
+std::optional<int> InheritIfAsked(std::string_view argument);
 
 }  // namespace metaring::fusefs::mount
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Session: one libfuse session, from mount to unmount.
+// Session: one libfuse session, on a mount that exists already (kernel_mount.h).
 #ifndef METARING_FUSEFS_MOUNT_SESSION_H_
 #define METARING_FUSEFS_MOUNT_SESSION_H_
 
@@ -17,40 +17,36 @@
 
 namespace metaring::fusefs::mount {
 
-// Blocks the signals that end a mount, in this thread and those it starts. Call before threads
-// start.
-void BlockEndingSignals();
+using LibfuseSession = std::unique_ptr<fuse_session, decltype(&fuse_session_destroy)>;
+// libfuse's messages go to the log.
+Result<LibfuseSession> NewLibfuseSession(const std::string& options, Served* served);
 
 // One caller.
 class Session {
  public:
-  // Mounts the filesystem on the absolute path `mountpoint`. libfuse's own message goes to the log.
-  static Result<std::unique_ptr<Session>> Mount(Served& served, const MountOptions& options,
-                                                const std::string& fsname,
-                                                const std::string& mountpoint);
-  // Unmounts, if the mountpoint still leads to this mount.
-  ~Session();
-  Session(const Session&) = delete;
-  Session& operator=(const Session&) = delete;
+  // One thread calls both, while requests are served.
+  struct Events {
+    std::function<void(RequestLoop&)> signalled;  // an ending signal has arrived
+    std::function<void(RequestLoop&)> idle;       // several times a second; it may hand over
+  };
 
-  // Serves requests until the filesystem is unmounted or SIGTERM, SIGINT or SIGHUP arrives.
-  // `threads` 0: as many as the machine suggests. After a signal, another thread calls `signalled`
-  // while requests are still served.
-  Status Serve(ServeOptions options, const std::function<void(RequestLoop&)>& signalled);
+  static Result<std::unique_ptr<Session>> Attach(Served& served, const Descriptor& fuse);
 
-  uint64_t device() const { return device_.value_or(0); }
+  // Serves requests until an unmount, an ending signal or a handover. `unanswered` has those of the
+  // previous daemon, and afterwards those for the next. `threads` 0: as the machine suggests.
+  Status Serve(ServeOptions options, const Events& events, ByteView init,
+               UnansweredRequests& unanswered);
   // True once no further request can come, also if Serve has not noticed that yet. Thread-safe.
   bool IsUnmounted() const;
   // After Serve: fails the next request, if one arrives within a few milliseconds.
   void RefuseRequest();
 
  private:
-  Session(fuse_session* session, KernelIo& kernel_io) : session_(session), kernel_io_(kernel_io) {}
+  Session(LibfuseSession session, KernelIo& kernel_io)
+      : session_(std::move(session)), kernel_io_(kernel_io) {}
 
-  fuse_session* const session_;
+  const LibfuseSession session_;
   KernelIo& kernel_io_;
-  std::string mountpoint_;          // empty: not mounted
-  std::optional<uint64_t> device_;  // of this mount
 };
 
 }  // namespace metaring::fusefs::mount

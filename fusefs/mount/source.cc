@@ -33,6 +33,8 @@ constexpr std::chrono::seconds kBeginWithin{30};
 
 // Whether a keyspace that is not there is to be made.
 Status MayMake(const std::string& volume, const MountOptions& options) {
+  if (!options.may_create)
+    return Fail(ErrorCode::kNotFound, fmt::format("volume '{}' no longer exists", volume));
   if (!options.subdirectory.empty()) {
     return Fail(
         ErrorCode::kNotFound,
@@ -164,7 +166,8 @@ Result<Volume> LoadOrFormat(OpenedVolume& opened, const MountOptions& options, c
   client::Kv& kv = *opened.kv;
   Result<Volume> volume = LoadVolume(kv);
   if (volume) return AdjustVolume(kv, *std::move(volume), options);
-  if (volume.error().code != ErrorCode::kNotFound || options.read_only) return volume;
+  if (volume.error().code != ErrorCode::kNotFound || options.read_only || !options.may_create)
+    return volume;
   constexpr uint64_t kU32Max = UINT32_MAX;
   if (options.block_bytes.value_or(0) > kU32Max || options.small_bytes_max.value_or(0) > kU32Max) {
     return Fail(ErrorCode::kInvalidArgument, "option block_size or small_limit is too large");
@@ -245,6 +248,15 @@ Result<std::unique_ptr<client::Embedded>> OpenStore(const std::string& directory
     if (mounted || std::chrono::steady_clock::now() > deadline) return opened;
     std::this_thread::sleep_for(kBusyPoll);
   }
+}
+
+Status CheckStoreIsInUse(const std::string& directory) {
+  client::EmbeddedOptions options;
+  options.if_missing = store::IfMissing::kFail;
+  const SystemClock clock;
+  const auto opened = client::OpenEmbedded(directory, options, clock);
+  if (opened) return Fail(ErrorCode::kStale, directory + " is no longer the mounted store");
+  return opened.error().code == ErrorCode::kBusy ? Status{} : Fail(opened.error());
 }
 
 Result<OpenedVolume> OpenSource(const Source& source, const MountOptions& options,

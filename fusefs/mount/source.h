@@ -40,6 +40,9 @@ Result<std::unique_ptr<client::Embedded>> OpenStore(const std::string& directory
                                                     store::IfMissing if_missing,
                                                     const Clock& clock);
 
+// Before an upgrade closes a store: its path must still lead to it, or nobody could open it again.
+Status CheckStoreIsInUse(const std::string& directory);
+
 // One caller. Members end in the reverse order: the volume's Kv before what it is of.
 struct OpenedVolume {
   std::unique_ptr<client::Embedded> store;         // or

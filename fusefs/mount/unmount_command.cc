@@ -4,9 +4,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sched.h>
-#include <spawn.h>
 #include <sys/sysmacros.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -25,7 +23,6 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-constexpr int kUnmountFailed = 32;  // as umount(8) has it
 // Beyond any op_timeout that is of use. It only keeps a stopped daemon from blocking for ever.
 constexpr std::chrono::minutes kFlushWaitMax{30};
 
@@ -37,37 +34,6 @@ struct UnmountWish {
   bool skips_mtab = false;
   bool remounts_read_only = false;
 };
-
-// The user who has mounted that FUSE filesystem.
-std::optional<uid_t> OwnerOfDevice(uint64_t device) {
-  constexpr std::string_view kOption = ",user_id=";
-  const std::string wanted = fmt::format("{}:{}", major(device), minor(device));
-  std::ifstream mounts("/proc/self/mountinfo");
-  std::string id, parent, numbers, rest;
-  while (mounts >> id >> parent >> numbers && std::getline(mounts, rest)) {
-    const size_t at = rest.find(kOption, rest.rfind(' '));
-    if (numbers != wanted || at == std::string::npos) continue;
-    return static_cast<uid_t>(std::strtoul(&rest[at + kOption.size()], nullptr, 10));
-  }
-  return std::nullopt;
-}
-
-int RunProgram(std::vector<std::string> words) {
-  std::vector<char*> argv;
-  argv.reserve(words.size() + 1);
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  pid_t child = 0;
-  if (const int error =
-          ::posix_spawnp(&child, argv.front(), nullptr, nullptr, argv.data(), environ)) {
-    fmt::print(stderr, "fusefs: {}\n", ErrnoError(error, "run " + words.front()).message);
-    return kUnmountFailed;
-  }
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  return WIFEXITED(status) ? WEXITSTATUS(status) : kUnmountFailed;
-}
 
 int DetachMount(const UnmountWish& wish) {
   if (::geteuid() != 0)

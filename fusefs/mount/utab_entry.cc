@@ -44,6 +44,10 @@ void UtabEntry::Add(const std::string& fsname, const std::string& mountpoint, Tr
   mountpoint_ = mountpoint;
 }
 
+void UtabEntry::Adopt(const std::string& mountpoint) {
+  if (::geteuid() == 0) mountpoint_ = mountpoint;
+}
+
 UtabEntry::~UtabEntry() {
   if (mountpoint_.empty()) return;
   const auto device = DeviceAt(mountpoint_);

@@ -27,6 +27,8 @@ class UtabEntry {
 
   // A failure is only logged.
   void Add(const std::string& fsname, const std::string& mountpoint, Traits traits);
+  // For an entry that another process has added.
+  void Adopt(const std::string& mountpoint);
 
  private:
   std::string mountpoint_;

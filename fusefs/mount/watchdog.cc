@@ -85,7 +85,7 @@ Result<std::unique_ptr<Watchdog>> Watchdog::Start(uint64_t device) {
 }
 
 Watchdog::~Watchdog() {
-  ::kill(child_, SIGKILL);
+  if (lifeline_) ::kill(child_, SIGKILL);
   while (::waitpid(child_, nullptr, 0) < 0 && errno == EINTR) {
   }
 }

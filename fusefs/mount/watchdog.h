@@ -31,13 +31,16 @@ class Watchdog {
   Watchdog(const Watchdog&) = delete;
   Watchdog& operator=(const Watchdog&) = delete;
 
+  // Aborts the connection now.
+  void Fire() { lifeline_ = Descriptor(); }
+
  private:
   Watchdog(pid_t child, Descriptor lifeline) : child_(child), lifeline_(std::move(lifeline)) {}
 
   const pid_t child_;
   // The child acts when this pipe is closed. Threads that can block in a notification do not share
   // it (FuseKernel::PrepareToNotify).
-  const Descriptor lifeline_;
+  Descriptor lifeline_;
 };
 
 }  // namespace metaring::fusefs::mount

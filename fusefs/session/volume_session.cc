@@ -41,11 +41,42 @@ Status VolumeSession::Begin() {
   return others_.Look(id_);
 }
 
+SavedSession VolumeSession::Save() {
+  const auto epoch = ctx_.epochs->current();
+  const MutexLock lock(mutex_);
+  // If the next session could not be started, the locks are still those of the last one.
+  SavedSession saved{written_.id,
+                     former_,
+                     renewals_,
+                     since_,
+                     written_.sent_at,
+                     epoch ? epoch->number() : 0,
+                     {claims_.begin(), claims_.end()},
+                     follow_all_};
+  std::erase(saved.former, saved.id);
+  return saved;
+}
+
+Status VolumeSession::Resume(const SavedSession& saved) {
+  id_ = saved.id;
+  last_reader_id_ = id_.value();
+  former_ = saved.former;
+  renewals_ = saved.renewals;
+  since_ = saved.since;
+  last_inherited_epoch_ = saved.last_epoch;
+  claims_ = {saved.claims.begin(), saved.claims.end()};
+  follow_all_ = saved.follows_all;
+  NoteWritten({id_, saved.renewed_ns});
+  return BeginEpoch();
+}
+
 // Writable mounts take an inode number, which is below 2^62. A mount's ids only grow.
 Result<SessionId> VolumeSession::NextId() {
   if (options_.reader_seed) {
     constexpr uint64_t kFirst = uint64_t{1} << 62;
-    return SessionId{kFirst + *options_.reader_seed % (kFirst / 2) + sessions_begun_++};
+    last_reader_id_ =
+        last_reader_id_ != 0 ? last_reader_id_ + 1 : kFirst + *options_.reader_seed % (kFirst / 2);
+    return SessionId{last_reader_id_};
   }
   ASSIGN_OR_RETURN(const Ino number, ctx_.inos.Next());
   return SessionId{number.value()};
@@ -295,7 +326,8 @@ void VolumeSession::Inherit(const std::vector<keys::Note>& notes) {
   Waiting dead;
   dead.settled = true;
   for (const keys::Note& note : notes) {
-    if (note.session == id_ || others_.contains(note.session)) continue;
+    const bool is_own = note.session == id_ && note.epoch > last_inherited_epoch_;
+    if (is_own || others_.contains(note.session)) continue;
     dead.notes.push_back(note);
   }
   if (!dead.notes.empty()) waiting_.push_back(std::move(dead));

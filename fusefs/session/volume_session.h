@@ -55,6 +55,18 @@ struct SessionOptions {
   std::chrono::nanoseconds period() const { return std::chrono::nanoseconds(lease) / 4; }
 };
 
+// What a daemon's successor needs to continue its session.
+struct SavedSession {
+  SessionId id;  // zero: none has begun
+  std::vector<SessionId> former;
+  uint64_t renewals = 0;
+  Time since;
+  int64_t renewed_ns = 0;  // monotonic
+  uint64_t last_epoch = 0;
+  std::vector<std::pair<Ino, Ino>> claims;
+  bool follows_all = false;
+};
+
 // One caller, but for Context::epochs, which `ctx` must have. After an error nothing is lost: the
 // next Renew goes on.
 class VolumeSession {
@@ -63,6 +75,9 @@ class VolumeSession {
 
   // Before the first file is opened.
   Status Begin();
+  // Instead of End, and instead of Begin.
+  SavedSession Save();
+  Status Resume(const SavedSession& saved);
   // To be called each period(). Earlier, when alone(), gives back sooner what was removed. Gives
   // how many files were erased: content of theirs may wait for SweepVolume.
   Result<uint64_t> Renew();
@@ -124,7 +139,8 @@ class VolumeSession {
   const SessionOptions options_;
   SessionId id_;                   // zero: none has begun
   std::vector<SessionId> former_;  // earlier sessions, whose expired record may still exist
-  uint64_t sessions_begun_ = 0;
+  uint64_t last_reader_id_ = 0;
+  uint64_t last_inherited_epoch_ = 0;  // of the daemons that had this session before
   uint64_t renewals_ = 0;
   Time since_;
   Others others_;

@@ -9,6 +9,6 @@ metaring_library(metaring_fs_vfs
           operations/content.cc operations/handles.cc operations/lock_service.cc
           operations/metadata.cc operations/names.cc operations/permission_rules.cc
           operations/removals.cc
-          cluster_refusals.cc filesystem.cc renewal.cc volume_stack.cc
+          cluster_refusals.cc filesystem.cc renewal.cc succession.cc volume_stack.cc
   DEPS metaring_fs_locks metaring_fs_writeback metaring_fs_cache metaring_fs_session
        metaring_fs_ops metaring_fs_meta metaring_fiber metaring_base)

@@ -104,6 +104,7 @@ Filesystem::~Filesystem() {
 
 Renewal::Parts Filesystem::RenewalParts() {
   const auto renewed = [this](SessionId id, int64_t sent_at) {
+    options_.session.renewed(id, sent_at);
     evictions_.NoteSession(id);
     locks_.NoteRenewal(id, sent_at);
   };
@@ -161,6 +162,20 @@ Status Filesystem::Open() {
   return renewal_ ? renewal_->Start() : Status{};
 }
 
+Status Filesystem::Resume(SavedCore saved) {
+  const SavedSession session = saved.session;
+  keeps_session_ = session.id != SessionId{};
+  if (!options_.read_only) {
+    // After a crash nothing is known, and no orphan can still be used.
+    if (!options_.shared && saved.inodes.entries.empty())
+      RETURN_IF_ERROR(SweepVolume(context_, /*orphans_too=*/true));
+    background_.Sweep();
+  }
+  succession_.Restore(std::move(saved));
+  background_.Listen();
+  return renewal_ ? renewal_->Start(session) : Status{};
+}
+
 void Filesystem::StartBuffer() {
   writeback::Buffer& buffer = *stack_.buffer();
   writeback::BufferEvents events;
@@ -187,6 +202,8 @@ void Filesystem::Start() {
   background_.Start();
   doubts_.Start();
   locks_.Start([this] { renewal_->RenewNow(); });
+  succession_.CheckOpenFiles();
+  if (std::exchange(keeps_session_, false) && renewal_) renewal_->RenewNow();
 }
 
 // --- ending --------------------------------------------------------------------------------------
@@ -269,8 +286,10 @@ Status Filesystem::Store(std::chrono::nanoseconds patience) {
 
 void Filesystem::Leave() {
   if (std::exchange(has_left_, true)) return;
-  locks_.Finish();
-  has_left_session_behind_ = renewal_ && !renewal_->Finish();
+  if (!keeps_session_) {
+    locks_.Finish();
+    has_left_session_behind_ = renewal_ && !renewal_->Finish();
+  }
   recalls_.Stop();
   if (stack_.writer() == nullptr) return;
   if (const Status left = stack_.writer()->Leave(); !left) {
@@ -281,9 +300,20 @@ void Filesystem::Leave() {
   }
 }
 
+SavedCore Filesystem::HandOver(std::chrono::nanoseconds patience) {
+  keeps_session_ = true;
+  StopNotifying();
+  // It can fail only because of earlier losses, which the successor reports.
+  static_cast<void>(Store(patience));
+  Leave();
+  SavedCore saved = succession_.Save();
+  if (renewal_) saved.session = renewal_->Save();
+  return saved;
+}
+
 Statistics Filesystem::statistics() {
   Statistics current{unflushed_.files().dirty_bytes(), unflushed_.leases().late_flushes(),
-                     unflushed_.files_lost(), rescuer_.counts()};
+                     unflushed_.files_lost(), rescuer_.counts(), opens_.OpenInodes().size()};
   if (stack_.buffer() != nullptr) current.buffer = stack_.buffer()->stats();
   return current;
 }

@@ -23,6 +23,7 @@
 #include "fusefs/vfs/operations/names.h"
 #include "fusefs/vfs/operations/removals.h"
 #include "fusefs/vfs/renewal.h"
+#include "fusefs/vfs/succession.h"
 #include "fusefs/vfs/volume_stack.h"
 
 namespace metaring::fusefs::vfs {
@@ -39,6 +40,7 @@ struct Statistics {
   uint64_t late_flushes = 0;
   uint64_t files_lost = 0;
   Rescuer::Counts rescued = {};
+  size_t open_files = 0;
   std::optional<writeback::BufferStats> buffer = {};
 };
 
@@ -53,6 +55,9 @@ class Filesystem {
 
   // Completes what an earlier mount has left, finds the root, and begins the session.
   Status Open();
+  // Instead of Open, for a mount that another daemon has served. Until Start, it changes nothing
+  // that would keep a third one from using the same state.
+  Status Resume(SavedCore saved);
   // After the kernel has mounted it, and before the first request.
   void Start();
   // Makes the kernel send the dirty pages of all mappings. Call it while requests are still served,
@@ -70,6 +75,8 @@ class Filesystem {
   Status Store(std::chrono::nanoseconds patience);
   // Gives up the locks, the session and the leases.
   void Leave();
+  // Instead of those three, after Succession::TryFreeze. It keeps the locks and the session.
+  SavedCore HandOver(std::chrono::nanoseconds patience);
   // After Leave: the session could not be ended.
   bool has_left_session_behind() const { return has_left_session_behind_; }
 
@@ -79,6 +86,7 @@ class Filesystem {
   Handles& handles() { return handles_; }
   Content& content() { return content_; }
   LockService& locks() { return locks_; }
+  Succession& succession() { return succession_; }
   // Stores or rescues all acknowledged changes, those in shared mappings too. It waits `patience`
   // for the kernel to send their pages. Thread-safe.
   Status Sync(std::chrono::nanoseconds patience);
@@ -89,6 +97,7 @@ class Filesystem {
   const Options& options() const { return options_; }
   const VolumeStack& volume() const { return stack_; }
   Ino root() const { return locator_.root(); }
+  const InodeTable& inodes() const { return inodes_; }
   const NodeAliases& aliases() const { return inodes_.aliases(); }
   // Thread-safe.
   Statistics statistics();
@@ -141,6 +150,7 @@ class Filesystem {
   std::optional<Renewal> renewal_;  // of a shared volume
   TaskGroup buffer_threads_;
   std::atomic<bool> is_storing_{false};
+  bool keeps_session_ = false;  // for another daemon
   bool has_left_ = false;
   bool has_left_session_behind_ = false;
 
@@ -150,6 +160,7 @@ class Filesystem {
   Metadata metadata_{parts_};
   Handles handles_{parts_};
   Content content_{parts_};
+  Succession succession_{parts_, rescuer_, grants_.get(), stack_.buffer()};
 };
 
 }  // namespace metaring::fusefs::vfs

@@ -40,7 +40,7 @@ bool Renewal::NoteIfRefused(const Error& error) {
   return true;
 }
 
-Status Renewal::Start() {
+Status Renewal::Start(const SavedSession& saved) {
   Repeat(kReadQuotaEvery, "read the volume's quota", [this] { return ReadQuota(); });
   if (parts_.context.volume.read_only) {
     parts_.refused("the volume uses features of a newer version");
@@ -51,7 +51,10 @@ Status Renewal::Start() {
     left_ = true;
     changed_.NotifyAll();
   });
-  if (!parts_.options.reads_stale) {
+  if (saved.id != SessionId{}) {
+    RETURN_IF_ERROR(session_.Resume(saved));
+    has_begun_ = true;
+  } else if (!parts_.options.reads_stale) {
     const Status begun = session_.Begin();
     if (!begun && NoteIfRefused(begun.error())) return {};
     if (!parts_.options.read_only) RETURN_IF_ERROR(begun);

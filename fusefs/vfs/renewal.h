@@ -41,7 +41,9 @@ class Renewal final : private OpenInodes {
 
   // Before the first request. A mount that may not write gets no session, so files that other
   // clients remove are gone for it.
-  Status Start();
+  Status Start(const SavedSession& saved = {});
+  // After Stop, instead of Finish.
+  SavedSession Save() { return session_.Save(); }
   // The next renewal does not wait for its time.
   void RenewNow();
   // Returns when the mount is known to have had a session at or after that monotonic time. If it

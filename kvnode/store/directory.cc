@@ -32,6 +32,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/standard_streams.h"
+#include "kvnode/store/reservation.h"
 
 namespace metaring::store {
 namespace {
@@ -167,7 +168,10 @@ Result<bool> Judge(int dir, const std::string& path, IfMissing if_missing) {
 Result<Fd> TakeLock(int dir, const std::string& path) {
   Fd fd(::openat(dir, kLockName, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!fd.ok()) return Fail(ErrnoError(errno, "open " + path + "/LOCK"));
-  if (::flock(fd.get(), LOCK_EX | LOCK_NB) == 0) return fd;
+  if (::flock(fd.get(), LOCK_EX | LOCK_NB) == 0) {
+    if (!IsReservedForOthers(dir)) return fd;
+    return Fail(ErrorCode::kBusy, path + " is in use by a mount that is being upgraded");
+  }
   if (errno != EWOULDBLOCK) return Fail(ErrnoError(errno, "lock " + path + "/LOCK"));
   char text[32];
   const ssize_t n = ::pread(fd.get(), text, sizeof(text), 0);

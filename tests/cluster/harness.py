@@ -151,9 +151,7 @@ class Mount:
         """All that fusefs has written to stderr so far."""
         return self.log.read_text(errors='replace') if self.log.exists() else ''
 
-    def start(self, options=None):
-        """Mounts in the foreground and returns when the mount answers."""
-        self.path.mkdir(exist_ok=True)
+    def _spawn(self, options=None):
         chosen = self.options if options is None else options
         chosen = ','.join(filter(None, [MOUNT_OPTIONS, chosen]))
         words = [self.program, '-f', *(['-o', chosen] if chosen else []), self.source, self.path]
@@ -161,6 +159,17 @@ class Mount:
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             env=environment)
+
+    def start_over_dead(self):
+        before = self.said().count('is mounted on')
+        self._spawn()
+        wait_until(lambda: self.said().count('is mounted on') > before, f'{self.path} is mounted')
+        return self
+
+    def start(self, options=None):
+        """Mounts in the foreground and returns when the mount answers."""
+        self.path.mkdir(exist_ok=True)
+        self._spawn(options)
         wait_until(self._started, f'{self.path} is mounted')
         if self.process.poll() is not None:
             raise AssertionError(f'fusefs ended with {self.process.returncode}:\n{self.said()}')

@@ -73,6 +73,8 @@ class Locker:
         return self.do(f'result = {expression}')
 
     def kill(self):
+        if self.process.stdin.closed:
+            return
         self.process.kill()
         self.process.communicate(timeout=READY_SECONDS)
 

@@ -228,7 +228,7 @@ class Mounts(MistakeTest):
         self.assertFalse((self.directory / 'data').exists())
 
     def test_a_mountpoint_whose_process_is_gone(self):
-        mount = self.mount()
+        mount = self.mount('subtype=foreign,fsname=other')
         mount.process.kill()
         mount.process.wait()
         mount.process = None

@@ -84,7 +84,8 @@ ALLOWED = {
     # rescue -> rescue.h: it implements that interface of the core.
     'fusefs/rescue': ['fusefs/vfs/base/rescue.h', 'fusefs/meta'],
     # mount -> http, metrics: /metrics of a mount is as that of a node.
-    'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics'],
+    'fusefs/mount': ['fusefs/', 'kvnode/client', 'kvnode/fiber', 'kvnode/http', 'kvnode/metrics',
+                     'kvnode/store/reservation.h'],
 }
 for _user in ('kvnode/client', 'kvnode/cluster', 'kvnode/server'):
     ALLOWED[_user].append('kvnode/lease')

@@ -9,6 +9,7 @@
 
 #include <string>
 
+#include "fusefs/mount/handover/crash_journal.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/fuse_kernel.h"
 #include "fusefs/mount/kernel/reply.h"
@@ -20,7 +21,8 @@ namespace metaring::fusefs::mount {
 struct Served {
   vfs::Filesystem& filesystem;
   FuseKernel& kernel;
-  std::string store_directory;  // whose disk statfs reports; empty: unknown
+  std::string store_directory;      // whose disk statfs reports; empty: unknown
+  CrashJournal* journal = nullptr;  // only with -o restart
 };
 
 // Each sets the handlers of its theme.

@@ -24,6 +24,9 @@
 //  - No SPLICE: content is checksummed and merged in memory, so it is copied anyway.
 // FUSE_HANDLE_KILLPRIV_V2 and FUSE_SETXATTR_EXT, and PARALLEL_DIROPS, which libfuse loses, are
 // added by KernelIo.
+//
+// An upgraded mount keeps the flags of its first daemon. A release that changes them must go by
+// MountRecord::first_format.
 #include "fusefs/mount/handlers/handlers.h"
 #include "fusefs/mount/kernel/request_loop.h"
 #include "kvnode/base/logging.h"

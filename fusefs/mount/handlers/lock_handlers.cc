@@ -43,7 +43,8 @@ int ErrnoOfLock(LockOutcome outcome) {
   return ENOLCK;
 }
 
-void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const LockRequest& wanted, bool unlock) {
+void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const fuse_file_info& file,
+                const LockRequest& wanted, bool unlock) {
   Call call(request);
   const Ino ino = call.InoOf(node_id);
   vfs::LockService& locks = call.filesystem.locks();
@@ -55,6 +56,13 @@ void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const LockRequest& wante
   const auto keep_waiting = [&] { return !wanted.wait || ProlongCurrentRequest(); };
   const Result<LockOutcome> outcome =
       unlock ? locks.Unlock(ino, wanted.lock) : locks.Lock(ino, wanted, keep_waiting);
+  if (CrashJournal* const journal = call.served.journal) {
+    if (!locks.HoldsExclusive(ino, wanted.handle)) {
+      journal->NoteLocker(file.fh, std::nullopt);
+    } else if (outcome == LockOutcome::kDone && !unlock) {
+      journal->NoteLocker(file.fh, wanted.lock.pid);
+    }
+  }
   if (!outcome) {
     reply.Fail(outcome.error());
     return;
@@ -95,7 +103,7 @@ void HandleGetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struc
 void HandleSetlk(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, struct flock* range,
                  int sleep) {
   const LockRequest wanted{ToFileLock(*range, *file), HandleOf(*file).id().value(), sleep != 0};
-  ChangeLock(request, ino, wanted, range->l_type == F_UNLCK);
+  ChangeLock(request, ino, *file, wanted, range->l_type == F_UNLCK);
 }
 
 void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int operation) {
@@ -103,7 +111,7 @@ void HandleFlock(fuse_req_t request, fuse_ino_t ino, fuse_file_info* file, int o
   wanted.lock.owner = {.id = file->lock_owner, .family = LockFamily::kFlock};
   wanted.lock.mode = (operation & LOCK_EX) != 0 ? LockMode::kExclusive : LockMode::kShared;
   wanted.lock.pid = CurrentRequestExtras().lock_pid;
-  ChangeLock(request, ino, wanted, (operation & LOCK_UN) != 0);
+  ChangeLock(request, ino, *file, wanted, (operation & LOCK_UN) != 0);
 }
 
 }  // namespace

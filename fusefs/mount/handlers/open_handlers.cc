@@ -13,6 +13,20 @@ void FillFileInfo(const vfs::OpenReply& opened, fuse_file_info& file) {
   file.noflush = opened.needs_flush ? 0 : 1;
 }
 
+// Sends the reply that gives the kernel a handle. False: the kernel has not got it.
+template <typename Send>
+bool GiveHandle(Call& call, const CrashJournal::OpenHandle& open, const Send& send) {
+  CrashJournal* const journal = call.served.journal;
+  if (journal == nullptr) return send();
+  if (!journal->NoteOpen(open)) {
+    call.reply.Errno(ENFILE);
+    return false;
+  }
+  const bool is_sent = send();
+  if (!is_sent) journal->NoteRelease(open.handle);
+  return is_sent;
+}
+
 void HandleOpen(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
   vfs::Handles& handles = call.filesystem.handles();
@@ -22,7 +36,9 @@ void HandleOpen(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
     return;
   }
   FillFileInfo(*opened, *file);
-  if (!call.reply.Open(*file)) handles.Release(call.InoOf(ino), opened->handle);
+  if (GiveHandle(call, {file->fh, ino, call.InoOf(ino)}, [&] { return call.reply.Open(*file); }))
+    return;
+  handles.Release(call.InoOf(ino), opened->handle);
 }
 
 // KernelIo passes TMPFILE on as a CREATE, whose arguments and reply it has.
@@ -39,8 +55,9 @@ void HandleCreate(fuse_req_t raw, fuse_ino_t parent, const char* name, mode_t mo
     return;
   }
   FillFileInfo(created->file, *file);
-  if (call.reply.Create(call.ToEntry(created->entry), *file)) return;
   const Ino ino = created->entry.attributes.inode.ino;
+  const auto send = [&] { return call.reply.Create(call.ToEntry(created->entry), *file); };
+  if (GiveHandle(call, {file->fh, created->entry.node_id, ino}, send)) return;
   handles.Release(ino, created->file.handle);
   call.filesystem.names().Forget(ino, 1);
 }

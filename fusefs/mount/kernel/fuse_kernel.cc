@@ -83,18 +83,26 @@ void FuseKernel::PrepareToNotify() {
   if (device > STDERR_FILENO + 1) ::close_range(STDERR_FILENO + 1, device - 1, 0);
 }
 
-void FuseKernel::Notify(std::span<iovec> parts) const {
+bool FuseKernel::Notify(std::span<iovec> parts) const {
   io_.root.AmendNotification(parts.data(), static_cast<int>(parts.size()));
-  RequestLoop::Write(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size()));
+  return ::writev(fuse_session_fd(session_), parts.data(), static_cast<int>(parts.size())) >= 0 ||
+         errno != ENOENT;
+}
+
+// Built by hand, because libfuse refuses until it has seen INIT, which a successor only replays.
+bool FuseKernel::InvalidateNode(uint64_t node_id, int64_t offset, int64_t length) {
+  fuse_notify_inval_inode_out inode{node_id, offset, length};
+  fuse_out_header header{sizeof(header) + sizeof(inode), FUSE_NOTIFY_INVAL_INODE, 0};
+  std::array<iovec, 2> parts{{{&header, sizeof(header)}, {&inode, sizeof(inode)}}};
+  return Notify(parts);
 }
 
 bool FuseKernel::DropAttributes(Ino ino) {
-  return fuse_lowlevel_notify_inval_inode(session_, aliases_->NodeIdOf(ino), /*off=*/-1, 0) !=
-         -ENOENT;
+  return InvalidateNode(aliases_->NodeIdOf(ino), /*offset=*/-1, 0);
 }
 
 void FuseKernel::DropPages(Ino ino, int64_t offset, int64_t length) {
-  fuse_lowlevel_notify_inval_inode(session_, aliases_->NodeIdOf(ino), offset, length);
+  InvalidateNode(aliases_->NodeIdOf(ino), offset, length);
 }
 
 // Stores the last byte of the file, from a null address. The kernel raises the size first and then

@@ -39,6 +39,8 @@ class FuseKernel final : public vfs::Kernel {
   bool MayWorkUnderAny(const vfs::Request& request,
                        std::span<const LockHolder> locks) const override;
 
+  // Drops the attributes and pages of an inode that only the kernel still knows.
+  void DropNode(uint64_t node_id) { InvalidateNode(node_id, 0, 0); }
   void PrepareToNotify() override;
   bool DropAttributes(Ino ino) override;
   void DropPages(Ino ino, int64_t offset, int64_t length) override;
@@ -49,7 +51,9 @@ class FuseKernel final : public vfs::Kernel {
 
  private:
   void InvalidateEntry(const Place& name, uint32_t flags);
-  void Notify(std::span<iovec> parts) const;
+  // Both are false if the kernel does not have the inode.
+  bool InvalidateNode(uint64_t node_id, int64_t offset, int64_t length);
+  bool Notify(std::span<iovec> parts) const;
 
   KernelIo io_;
   fuse_session* session_ = nullptr;

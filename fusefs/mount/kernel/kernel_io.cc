@@ -89,14 +89,26 @@ constexpr OpcodeName kOpcodeNames[] = {
     {FUSE_COPY_FILE_RANGE, "COPY_FILE_RANGE"},
 };
 
-std::string_view NameOf(uint32_t opcode) {
+void InspectSecondObject(const char* buffer, size_t length, RequestExtras& extras) {
+  const uint32_t opcode = extras.opcode;
+  // Each of these begins with the number.
+  if (opcode == FUSE_RENAME || opcode == FUSE_RENAME2 || opcode == FUSE_LINK)
+    LoadArgument(buffer, length, extras.other_inode);
+  if (opcode == FUSE_RELEASE) LoadArgument(buffer, length, extras.released_handle);
+  if (fuse_copy_file_range_in in{};
+      opcode == FUSE_COPY_FILE_RANGE && LoadArgument(buffer, length, in)) {
+    extras.other_inode = in.nodeid_out;
+  }
+}
+
+}  // namespace
+
+std::string_view NameOfOpcode(uint32_t opcode) {
   for (const OpcodeName& known : kOpcodeNames) {
     if (known.opcode == opcode) return known.name;
   }
   return "OTHER";
 }
-
-}  // namespace
 
 // With FUSE_SETXATTR_EXT the argument has 8 bytes more than libfuse expects before the name.
 size_t KernelIo::InspectSetxattr(char* buffer, size_t length, RequestExtras& extras) {
@@ -123,6 +135,8 @@ size_t KernelIo::Inspect(char* buffer, size_t length, RequestExtras& extras) {
     header.opcode = FUSE_CREATE;
     std::memcpy(buffer + offsetof(fuse_in_header, opcode), &header.opcode, sizeof(header.opcode));
   }
+  extras.opcode = header.opcode;
+  InspectSecondObject(buffer, length, extras);
   extras.lookup = header.opcode == FUSE_LOOKUP;
   counts_[std::min<size_t>(header.opcode, kOpcodesMax - 1)].fetch_add(1, std::memory_order_relaxed);
   bool& kill = extras.kill_suidgid;
@@ -240,7 +254,7 @@ std::string KernelIo::DescribeCounts() const {
   std::string text;
   for (const auto& [n, opcode] : busy) {
     if (!text.empty()) text += ' ';
-    text += NameOf(opcode);
+    text += NameOfOpcode(opcode);
     text += ' ';
     text += std::to_string(n);
   }

@@ -46,8 +46,14 @@ struct RequestExtras {
   int32_t lock_pid = 0;        // SETLK, SETLKW: the process, where the header names a thread
   uint32_t thread = 0;         // of the caller; 0: it is in another PID namespace
   uint64_t inode = 0;          // that the request is for, or the directory of its name
+  uint64_t other_inode = 0;    // RENAME, LINK, COPY_FILE_RANGE: the second one
+  uint64_t released_handle = 0;  // RELEASE
+  uint32_t opcode = 0;
   std::chrono::steady_clock::time_point began = {};
 };
+
+// "LOOKUP"; "OTHER" for an opcode that the mount does not serve.
+std::string_view NameOfOpcode(uint32_t opcode);
 // Of the request that the calling code answers (request_loop.cc).
 const RequestExtras& CurrentRequestExtras();
 

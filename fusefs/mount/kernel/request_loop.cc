@@ -45,6 +45,14 @@ class Request : public fiber::Task {
     length_ = loop_.kernel_io_.Inspect(memory_.get(), static_cast<size_t>(length), extras_);
     return length;
   }
+  // Instead of Read.
+  void Load(int device, ByteView bytes) {
+    device_ = device;
+    answered_ = false;
+    length_ =
+        loop_.kernel_io_.Inspect(memory_.get(), bytes.copy(memory_.get(), kBufferBytes), extras_);
+  }
+
   // Which request the one that was read interrupts, if it does nothing else.
   std::optional<uint64_t> Interrupts() const {
     fuse_interrupt_in interrupt{};
@@ -59,8 +67,7 @@ class Request : public fiber::Task {
   void Begin() {
     const fuse_in_header header = Header();
     const Clock::time_point now = Clock::now();
-    opcode_ = header.opcode;
-    began_ = now;
+    loop_.gate_.NoteBegin();
     extras_.began = now;
     extras_.thread = header.pid;
     extras_.inode = header.nodeid;
@@ -87,7 +94,14 @@ class Request : public fiber::Task {
     fuse_buf buffer{};
     buffer.mem = memory_.get();
     buffer.size = length_;
-    fuse_session_process_buf(loop_.session_, &buffer);
+    if (loop_.options_.refuses(extras_)) {
+      fuse_out_header stale{sizeof(fuse_out_header), -ESTALE, Header().unique};
+      iovec part{&stale, sizeof(stale)};
+      Write(&part, 1);
+    } else {
+      fuse_session_process_buf(loop_.session_, &buffer);
+    }
+    loop_.gate_.NoteEnd();
     kernel_io.NoteEnd(extras_.inode);
     {
       const MutexLock lock(mutex_);
@@ -99,9 +113,24 @@ class Request : public fiber::Task {
   // The worker's side: whether the request may be used for the next one.
   bool EndedBeforeWaiting() { return answered_.exchange(true, std::memory_order_acq_rel); }
 
+  // See ProlongCurrentRequest.
+  bool Prolong() {
+    const RequestGate::State gate = loop_.gate_.Park();
+    StartDeadline(Clock::now());
+    const bool is_interrupted = Waits()->interrupted.has_value();
+    if (gate == RequestGate::State::kHandedOver && !std::exchange(is_handed_over_, true)) {
+      loop_.KeepUnanswered(device_, {Bytes(memory_.get(), length_), 0, is_interrupted});
+    }
+    return gate == RequestGate::State::kOpen && !is_interrupted;
+  }
+
   ssize_t Write(iovec* parts, int count) {
+    fuse_out_header reply{};
+    std::memcpy(&reply, parts[0].iov_base, std::min(parts[0].iov_len, sizeof(reply)));
+    if (is_handed_over_) return reply.len;
+    loop_.options_.replying(extras_, {memory_.get(), length_}, -reply.error);
     loop_.kernel_io_.Amend(parts, count, extras_);
-    loop_.kernel_io_.NoteReply(parts[0], opcode_, Clock::now() - began_);
+    loop_.kernel_io_.NoteReply(parts[0], extras_.opcode, Clock::now() - extras_.began);
     return ::writev(device_, parts, count);
   }
   const RequestExtras& extras() const { return extras_; }
@@ -143,8 +172,7 @@ class Request : public fiber::Task {
   size_t length_ = 0;
   int device_ = -1;
   RequestExtras extras_;
-  uint32_t opcode_ = 0;
-  Clock::time_point began_;
+  bool is_handed_over_ = false;
   Clock::time_point deadline_;
   std::atomic<bool> answered_{false};  // by one of the two sides
 
@@ -170,8 +198,7 @@ const RequestExtras& CurrentRequestExtras() {
 bool ProlongCurrentRequest() {
   Request* const request = CurrentRequest();
   CHECK(request != nullptr);
-  request->StartDeadline(std::chrono::steady_clock::now());
-  return !request->Waits()->interrupted;
+  return request->Prolong();
 }
 
 // --- Worker
@@ -202,7 +229,8 @@ class RequestLoop::Worker {
  private:
   void Run() {
     Request* request = loop_.TakeRequest();
-    while (request != nullptr && fuse_session_exited(loop_.session_) == 0) {
+    while (request != nullptr && loop_.gate_.AwaitTurn() &&
+           fuse_session_exited(loop_.session_) == 0) {
       const ssize_t length = request->Read(device_);
       if (length == 0) {
         fuse_session_exit(loop_.session_);
@@ -222,7 +250,7 @@ class RequestLoop::Worker {
       loop_.pool_.Run(*request);
       if (!request->EndedBeforeWaiting()) request = loop_.TakeRequest();
     }
-    loop_.NoteEnding();
+    if (loop_.gate_.state() != RequestGate::State::kHandedOver) loop_.NoteEnding();
     if (request != nullptr) loop_.GiveBack(request);
   }
 
@@ -345,8 +373,41 @@ void RequestLoop::CancelAll() {
 
 // --- serving -------------------------------------------------------------------------------------
 
-Status RequestLoop::Serve() {
+void RequestLoop::Replay(int device, ByteView bytes, bool is_interrupted) {
+  Request* const request = TakeRequest();
+  if (request == nullptr) return;
+  request->Load(device, bytes);
+  request->Begin();
+  if (const auto waiting = request->Waits(); waiting && is_interrupted)
+    request->Interrupt(waiting->unique);
+  pool_.Run(*request);
+  if (request->EndedBeforeWaiting()) GiveBack(request);
+}
+
+void RequestLoop::KeepUnanswered(int device, UnansweredRequests::Request request) {
+  const MutexLock lock(mutex_);
+  unanswered_[device].push_back(std::move(request));
+}
+
+UnansweredRequests RequestLoop::TakeUnanswered() {
+  UnansweredRequests taken;
+  const MutexLock lock(mutex_);
+  for (auto& [device, requests] : std::exchange(unanswered_, {})) {
+    for (UnansweredRequests::Request& each : requests) {
+      each.device = static_cast<uint32_t>(taken.devices.size());
+      taken.requests.push_back(std::move(each));
+    }
+    taken.devices.emplace_back(::fcntl(device, F_DUPFD_CLOEXEC, 0));
+  }
+  return taken;
+}
+
+Status RequestLoop::Serve(ByteView init, const UnansweredRequests& inherited) {
   pool_.Start("fibers");
+  Replay(fuse_session_fd(session_), init, /*is_interrupted=*/false);
+  for (const UnansweredRequests::Request& each : inherited.requests) {
+    Replay(inherited.devices.at(each.device).get(), each.bytes, each.is_interrupted);
+  }
   {
     MutexLock lock(mutex_);
     for (uint32_t i = 0; i < options_.threads; ++i)

@@ -21,6 +21,7 @@
 #include <chrono>
 #include <csignal>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -29,6 +30,7 @@
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/interrupts.h"
 #include "fusefs/mount/kernel/kernel_io.h"
+#include "fusefs/mount/kernel/request_gate.h"
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
@@ -55,13 +57,18 @@ struct ServeOptions {
   // Requests that still run this long after that are cancelled. One can wait for a notification,
   // and that for a request which nobody reads any more.
   std::chrono::nanoseconds drain_max = std::chrono::minutes(1);
+  // Asked before a request runs. True: it fails with ESTALE.
+  std::function<bool(const RequestExtras&)> refuses = [](const RequestExtras&) { return false; };
+  // Called before each reply, with the request's bytes and the errno.
+  std::function<void(const RequestExtras&, ByteView, int)> replying = [](const RequestExtras&,
+                                                                         ByteView, int) {};
 };
 
 // For a request that may wait without limit: its operation_max begins anew. False once its caller
-// has got a signal.
+// has got a signal, or the request is handed over.
 bool ProlongCurrentRequest();
 
-// One caller, except for Interrupt and CancelAll.
+// One caller, except for gate, IsQuiet, Interrupt and CancelAll.
 class RequestLoop : private InterruptWatch::Requests {
  public:
   // Both outlive it.
@@ -71,8 +78,13 @@ class RequestLoop : private InterruptWatch::Requests {
   RequestLoop& operator=(const RequestLoop&) = delete;
 
   // Serves until the filesystem is unmounted, or the session was told to exit and Interrupt called,
-  // and every request that was read is answered.
-  Status Serve();
+  // and every request that was read is answered or handed over. It first runs `init`, because
+  // libfuse cannot start without that request. The kernel ignores all replies to it but the first.
+  Status Serve(ByteView init, const UnansweredRequests& inherited);
+  RequestGate& gate() { return gate_; }
+  bool IsQuiet() const { return gate_.IsQuiet(options_.threads); }
+  // After Serve.
+  UnansweredRequests TakeUnanswered();
   // Makes workers that wait, for the kernel or for one of kRequestsMax requests to be answered,
   // look whether the session ends. Thread-safe; repeated until Serve has returned, since a worker
   // may be about to wait.
@@ -89,6 +101,8 @@ class RequestLoop : private InterruptWatch::Requests {
   class Worker;
 
   int OpenDevice() const;
+  void Replay(int device, ByteView bytes, bool is_interrupted);
+  void KeepUnanswered(int device, UnansweredRequests::Request request);
   void AwaitWorkers();
   void NoteEnding();
   // Null: the session ends, and kRequestsMax requests are still unanswered.
@@ -104,6 +118,7 @@ class RequestLoop : private InterruptWatch::Requests {
   KernelIo& kernel_io_;
   const ServeOptions options_;
   fiber::Pool pool_;
+  RequestGate gate_;
   std::atomic<int> error_number_{0};  // of the first worker that failed
   std::atomic<bool> cancels_all_{false};
 
@@ -112,6 +127,8 @@ class RequestLoop : private InterruptWatch::Requests {
   std::vector<std::unique_ptr<Worker>> workers_ GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Request>> requests_ GUARDED_BY(mutex_);
   std::vector<Request*> idle_ GUARDED_BY(mutex_);
+  std::map<int, std::vector<UnansweredRequests::Request>> unanswered_
+      GUARDED_BY(mutex_);  // by device
   size_t taken_ GUARDED_BY(mutex_) = 0;
   bool draining_ GUARDED_BY(mutex_) = false;  // from when the first worker has seen the end
   std::chrono::steady_clock::time_point draining_since_ GUARDED_BY(mutex_);

@@ -46,6 +46,17 @@ void Invalidator::Stop(const std::function<void()>& unblock) {
   threads_.Join();
 }
 
+bool Invalidator::is_idle() {
+  const MutexLock lock(mutex_);
+  return IsIdle();
+}
+
+bool Invalidator::CloseIfIdle() {
+  const MutexLock lock(mutex_);
+  if (IsIdle()) running_ = false;
+  return !running_;
+}
+
 Invalidator::Ticket Invalidator::Queue(Ino ino, Stale what) {
   std::shared_ptr<Job> job;
   {

@@ -43,6 +43,9 @@ class Invalidator {
   void Start();
   // Drops what is queued. Calls `unblock` repeatedly while a thread is still sending.
   void Stop(const std::function<void()>& unblock = nullptr);
+  bool is_idle();
+  // If nothing is queued or being sent, it takes no more. Stop must still be called.
+  bool CloseIfIdle();
 
   // Each returns true when the kernel has been told, and false after a timeout or when the calling
   // task is cancelled. They return at once when it is not running. Dropping attributes waits for no
@@ -74,6 +77,9 @@ class Invalidator {
 
   // True if a thread must be started.
   bool Push(const std::shared_ptr<Job>& job) REQUIRES(mutex_);
+  bool IsIdle() const REQUIRES(mutex_) {
+    return sending_ == 0 && attributes_.empty() && queue_.empty();
+  }
   void StartThread();
   std::shared_ptr<Job> Pop();
   void Run();

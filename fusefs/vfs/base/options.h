@@ -24,8 +24,9 @@ struct Options {
   bool sync = false;            // every write is stored before it is acknowledged
   bool read_only = false;
   bool is_snapshot = false;
-  bool reads_stale = false;  // it must start even if the cluster cannot commit
-  bool shared = false;       // a cluster volume, which other clients may use at the same time
+  bool follows_crash = false;  // the kernel has inodes and pages that a crashed daemon gave it
+  bool reads_stale = false;    // it must start even if the cluster cannot commit
+  bool shared = false;         // a cluster volume, which other clients may use at the same time
   // Of a shared volume: the kernel keeps locks, or they hold across mounts. With neither they fail.
   bool local_locks = false;
   bool cluster_locks = true;
@@ -33,7 +34,7 @@ struct Options {
   std::chrono::nanoseconds wait_max = std::chrono::seconds(30);
   std::string subdirectory = {};  // the mount's root; empty: the volume's
   std::optional<writeback::BufferOptions> writeback = std::nullopt;
-  SessionOptions session = {};  // without its callbacks
+  SessionOptions session = {};  // of its callbacks, only `renewed` is used
   int64_t page_bytes = 4096;    // of the kernel
   uint64_t seed = 0;            // random: the ids of the mount's requests are drawn from it
 };

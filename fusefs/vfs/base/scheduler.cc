@@ -68,4 +68,26 @@ void TaskGroup::Join() {
   while (running_ > 0) ended_.Wait(mutex_);
 }
 
+void RunWithin(Scheduler& scheduler, std::chrono::nanoseconds time,
+               const std::function<void()>& body) {
+  Mutex mutex;
+  fiber::CondVar ended;
+  bool has_ended = false;
+  TaskGroup task(scheduler);
+  const auto deadline = fiber::Now() + time;
+  task.SpawnCancellable([&] {
+    body();
+    const MutexLock lock(mutex);
+    has_ended = true;
+    ended.NotifyAll();
+  });
+  {
+    const MutexLock lock(mutex);
+    while (!has_ended && ended.WaitFor(mutex, deadline - fiber::Now())) {
+    }
+  }
+  task.Cancel();
+  task.Join();
+}
+
 }  // namespace metaring::fusefs::vfs

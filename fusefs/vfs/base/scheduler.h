@@ -65,6 +65,10 @@ class TaskGroup {
   std::list<Job> jobs_ GUARDED_BY(mutex_);
 };
 
+// Runs `body` on a fiber that is cancelled after `time`, and returns when it has ended.
+void RunWithin(Scheduler& scheduler, std::chrono::nanoseconds time,
+               const std::function<void()>& body);
+
 }  // namespace metaring::fusefs::vfs
 
 #endif  // METARING_FUSEFS_VFS_BASE_SCHEDULER_H_

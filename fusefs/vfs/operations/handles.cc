@@ -31,6 +31,18 @@ void RefundIfLast(const OperationParts& parts, Ino ino) {
     ChargeOrphanIfOpen(parts.context, *ref, /*is_open=*/false);
 }
 
+// The kernel may still have pages of the file that a crashed daemon lost, or knew to be stale.
+Status PurgeAfterCrash(const OperationParts& parts, Ino ino) {
+  if (!parts.options.follows_crash || parts.inodes.IsPurged(ino)) return {};
+  if (!parts.inodes.Find(ino)) return Fail(ErrorCode::kStale, "the daemon was restarted");
+  if (!parts.invalidator.Await(parts.invalidator.Queue(ino, Stale::kContent),
+                               parts.options.wait_max)) {
+    return Fail(ErrorCode::kDeadlineExceeded, "the kernel did not drop a file's cached pages");
+  }
+  parts.inodes.NotePurged(ino);
+  return {};
+}
+
 }  // namespace
 
 // Appends to a shared volume bypass the page cache, which would keep them at a guessed offset and
@@ -119,6 +131,7 @@ Result<Node> Handles::OpenExisting(const Request& request, Ino ino, int flags) {
 }
 
 Result<OpenReply> Handles::Open(const Request& request, Ino ino, int flags) {
+  RETURN_IF_ERROR(PurgeAfterCrash(parts_, ino));
   RETURN_IF_ERROR(parts_.locks.PrepareOpen(ino));
   const FlushMark mark = parts_.attributes.Mark();
   ASSIGN_OR_RETURN(Node node, OpenExisting(request, ino, flags));

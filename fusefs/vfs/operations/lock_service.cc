@@ -44,6 +44,25 @@ void LockService::Stop() {
   tasks_.Join();
 }
 
+LockService::Saved LockService::Save() {
+  Saved saved{locks_.Save(), {}};
+  const MutexLock lock(mappings_mutex_);
+  saved.suspect_mappings.assign(suspect_mappings_.begin(), suspect_mappings_.end());
+  return saved;
+}
+
+void LockService::Restore(const Saved& saved) {
+  locks_.Restore(saved.locks);
+  const MutexLock lock(mappings_mutex_);
+  suspect_mappings_.insert(saved.suspect_mappings.begin(), saved.suspect_mappings.end());
+}
+
+void LockService::SetCrashedWriters(std::vector<LockHolder> writers) {
+  const MutexLock lock(crashed_mutex_);
+  crashed_writers_ = std::move(writers);
+  has_crashed_writers_ = !crashed_writers_.empty();
+}
+
 // --- requests ------------------------------------------------------------------------------------
 
 // An eviction also ends the leases, and the mount may notice that first.
@@ -55,7 +74,12 @@ Status LockService::VerifySession() {
 }
 
 bool LockService::IsLostWriter(const Request& request) const {
-  const std::vector<LockHolder> writers = locks_.LostWriters();
+  if (!locks_.in_use() && !has_crashed_writers_) return false;
+  std::vector<LockHolder> writers = locks_.LostWriters();
+  if (has_crashed_writers_) {
+    const MutexLock lock(crashed_mutex_);
+    writers.insert(writers.end(), crashed_writers_.begin(), crashed_writers_.end());
+  }
   return !writers.empty() && parts_.kernel.MayWorkUnderAny(request, writers);
 }
 
@@ -84,7 +108,7 @@ Result<LockService::Admission> LockService::AdmitChange(const Request& request, 
   AwaitAbandoned();
   Result<Admission> admission = Enter(ino);
   // Another loss may have been handled during the wait.
-  if (locks_.in_use() && IsLostWriter(request)) return Fail(LostLockError());
+  if (IsLostWriter(request)) return Fail(LostLockError());
   return admission;
 }
 
@@ -103,7 +127,7 @@ Result<LockService::Admission> LockService::AdmitPages(Ino ino) {
 }
 
 void LockService::NoteMappableOpen(const Request& request, Ino ino) {
-  if (!locks_.in_use() || !IsLostWriter(request)) return;
+  if (!IsLostWriter(request)) return;
   const MutexLock lock(mappings_mutex_);
   suspect_mappings_[ino] = parts_.losses.NewHandle();
 }

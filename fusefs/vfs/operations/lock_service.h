@@ -65,6 +65,19 @@ class LockService final : public ReplyGate, private LockHost {
   // After the last flush: releases all locks.
   void Finish() { locks_.ReleaseAll(); }
 
+  struct Saved {
+    SavedLocks locks;
+    ByInode<HandleId> suspect_mappings;
+  };
+  // As in MountLocks.
+  void WakeWaiters() { locks_.WakeWaiters(); }
+  void KeepWaiters() { locks_.KeepWaiters(); }
+  bool HoldsExclusive(Ino ino, uint64_t handle) const { return locks_.HoldsExclusive(ino, handle); }
+  Saved Save();
+  void Restore(const Saved& saved);
+  // The processes that lost an exclusive lock when a daemon crashed. They can change nothing.
+  void SetCrashedWriters(std::vector<LockHolder> writers);
+
   // Call it before every change of `ino`, or of a name in it. It waits while the session may have
   // expired. Keep the result until the change is stored or buffered.
   Result<Admission> AdmitChange(const Request& request, Ino ino);
@@ -139,6 +152,10 @@ class LockService final : public ReplyGate, private LockHost {
   // pages would not do: kernels that copy them to temporary pages end their write-back before the
   // mount has seen the WRITE (fuse_writepages_send in fs/fuse/file.c).
   std::unordered_map<Ino, HandleId> suspect_mappings_ GUARDED_BY(mappings_mutex_);
+
+  std::atomic<bool> has_crashed_writers_{false};
+  mutable Mutex crashed_mutex_;  // innermost
+  std::vector<LockHolder> crashed_writers_ GUARDED_BY(crashed_mutex_);
 
   Mutex wake_mutex_;  // innermost
   fiber::CondVar woke_;

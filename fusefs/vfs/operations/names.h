@@ -34,7 +34,10 @@ class Names {
 
   // kNotFound, or an entry with inode number 0 if the kernel may cache that.
   Result<EntryReply> Lookup(const Request& request, Ino parent, const std::string& name);
-  void Forget(Ino ino, uint64_t count) { parts_.inodes.Forget(ino, count); }
+  void Forget(Ino ino, uint64_t count) {
+    // The count can include references from a crashed daemon.
+    parts_.inodes.Forget(ino, count, parts_.options.follows_crash && parts_.opens.handles(ino) > 0);
+  }
   // mknod, mkdir and symlink. The caller in `make` is ignored.
   Result<EntryReply> Make(const Request& request, MakeRequest make);
   Result<EntryReply> Link(const Request& request, Ino ino, const Place& name);

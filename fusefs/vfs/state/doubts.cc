@@ -15,6 +15,7 @@ void Doubts::Start() {
 
 void Doubts::Add(Doubt doubt) {
   const MutexLock lock(mutex_);
+  ++unsettled_;
   doubts_.push_back(std::move(doubt));
   changed_.NotifyAll();
 }
@@ -38,7 +39,7 @@ void Doubts::Run() {
       if (doubts_.empty()) return;
       taken = std::exchange(doubts_, {});
     }
-    std::erase_if(taken, [this](Doubt& doubt) { return Settle(doubt); });
+    unsettled_ -= std::erase_if(taken, [this](Doubt& doubt) { return Settle(doubt); });
     if (taken.empty()) continue;
     const MutexLock lock(mutex_);
     if (!stop_) changed_.WaitFor(mutex_, kLookAgain);

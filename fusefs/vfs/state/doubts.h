@@ -39,6 +39,7 @@ class Doubts {
 
   void Start();
   void Add(Doubt doubt);
+  bool empty() const { return unsettled_ == 0; }
   // The mount ends: each doubt is checked once more, and settled whatever the result.
   void EndSoon() { ending_ = true; }
   // Returns when all are settled.
@@ -60,6 +61,7 @@ class Doubts {
   Orphans& orphans_;
   TaskGroup thread_;
   std::atomic<bool> ending_{false};
+  std::atomic<size_t> unsettled_{0};
 
   Mutex mutex_;
   fiber::CondVar changed_;

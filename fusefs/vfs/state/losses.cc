@@ -54,4 +54,20 @@ Status Losses::Consume(Ino ino) {
   return Fail(last_loss_);
 }
 
+Losses::Saved Losses::Save() const {
+  const MutexLock lock(mutex_);
+  return {
+      next_handle_, {fences_.begin(), fences_.end()}, {marks_.begin(), marks_.end()}, last_loss_};
+}
+
+void Losses::Restore(const Saved& saved) {
+  const MutexLock lock(mutex_);
+  next_handle_ = saved.next_handle;
+  fences_.insert(saved.fences.begin(), saved.fences.end());
+  marks_.insert(saved.marks.begin(), saved.marks.end());
+  last_loss_ = saved.last_loss;
+  has_fences_ = !fences_.empty();
+  has_marks_ = !marks_.empty();
+}
+
 }  // namespace metaring::fusefs::vfs

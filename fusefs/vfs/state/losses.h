@@ -15,6 +15,7 @@
 #include <unordered_set>
 
 #include "fusefs/cache/file_store.h"
+#include "fusefs/cache/saved_caches.h"
 #include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs::vfs {
@@ -22,6 +23,17 @@ namespace metaring::fusefs::vfs {
 // Thread-safe. Its mutex is innermost.
 class Losses {
  public:
+  struct Fence {
+    HandleId first_valid = {};
+    Error why = {};
+  };
+  struct Saved {
+    uint64_t next_handle = 0;
+    ByInode<Fence> fences = {};
+    std::vector<Ino> marks = {};
+    Error last_loss = {};
+  };
+
   HandleId NewHandle() { return HandleId{next_handle_++}; }
 
   // All handles of the file that exist now fail with `why`.
@@ -39,12 +51,11 @@ class Losses {
   Status Peek(Ino ino) const;
   Status Consume(Ino ino);
 
+  Saved Save() const;
+  void Restore(const Saved& saved);
+
  private:
   static constexpr size_t kMarksMax = 1'000'000;
-  struct Fence {
-    HandleId first_valid = {};
-    Error why = {};
-  };
 
   std::atomic<uint64_t> next_handle_{0};
   std::atomic<bool> has_fences_{false};

@@ -38,6 +38,10 @@ class Rescuer {
   void Save(LostFiles& lost, const Error& why);
 
   Counts counts() const { return {saved_, unsaved_}; }
+  void Restore(Counts counts) {
+    saved_ = counts.saved;
+    unsaved_ = counts.unsaved;
+  }
 
  private:
   using Places = std::map<Ino, Place>;

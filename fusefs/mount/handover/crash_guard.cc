@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/handover/crash_guard.h"
+
+#include <fmt/format.h>
+#include <linux/fuse.h>
+#include <sys/sysmacros.h>
+
+#include <fstream>
+#include <map>
+#include <set>
+#include <sstream>
+
+#include "fusefs/locks/lock_admin.h"
+#include "kvnode/base/logging.h"
+#include "kvnode/client/remote/lease_session.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+// The holders of the exclusive locks that the kernel keeps itself. A line of /proc/locks is
+// "1: FLOCK ADVISORY WRITE 1234 00:2f:17 0 EOF"; that of a waiter has "->" after its number.
+std::map<Ino, int32_t> LocalLockersOn(uint64_t device) {
+  const std::string prefix = fmt::format("{:02x}:{:02x}:", major(device), minor(device));
+  std::map<Ino, int32_t> lockers;
+  std::ifstream locks("/proc/locks");
+  for (std::string line, skipped, mode, file; std::getline(locks, line);) {
+    int32_t pid = 0;
+    if (!(std::istringstream(line) >> skipped >> skipped >> skipped >> mode >> pid >> file))
+      continue;
+    if (mode == "WRITE" && file.starts_with(prefix))
+      lockers[Ino{std::strtoull(&file[prefix.size()], nullptr, 10)}] = pid;
+  }
+  return lockers;
+}
+
+bool ChangesVolume(uint32_t opcode) {
+  constexpr std::array<uint32_t, 15> kChanges{
+      FUSE_WRITE, FUSE_CREATE,   FUSE_SETATTR,     FUSE_SYMLINK,   FUSE_MKNOD,
+      FUSE_MKDIR, FUSE_UNLINK,   FUSE_RMDIR,       FUSE_RENAME,    FUSE_RENAME2,
+      FUSE_LINK,  FUSE_SETXATTR, FUSE_REMOVEXATTR, FUSE_FALLOCATE, FUSE_COPY_FILE_RANGE};
+  return std::ranges::find(kChanges, opcode) != kChanges.end();
+}
+
+}  // namespace
+
+Status EndCrashedSession(const CrashJournal& journal, const OpenedVolume& opened) {
+  if (!opened.cluster) return {};
+  if (journal.lease_session() != 0) {
+    const auto evicted = client::EvictLeaseSession(*opened.cluster, opened.kv->slots().keyspace,
+                                                   journal.lease_session());
+    // Without a write grant it has only read leases, which expire.
+    if (!evicted && evicted.error().code != ErrorCode::kPermissionDenied)
+      return Fail(evicted.error());
+  }
+  if (journal.session() != SessionId{})
+    RETURN_IF_ERROR(EvictSession(*opened.kv, journal.session()));
+  return {};
+}
+
+Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record) {
+  constexpr int kIdBitsPerDaemon = 40;
+  Handover state;
+  vfs::SavedCore& core = state.core;
+  core.root = record.root;
+  core.inodes.aliases_used = core.losses.next_handle = record.crashes << kIdBitsPerDaemon;
+  core.losses.marks = journal.changes();
+  if (core.losses.marks.empty()) return state;
+  LogError("mount", "{} files and directories may have lost buffered changes in the crash",
+           core.losses.marks.size());
+  core.losses.marks.push_back(record.root);
+  core.losses.last_loss = {ErrorCode::kIo,
+                           "buffered changes may have been lost when the daemon crashed"};
+  core.rescued.unsaved = 1;
+  return state;
+}
+
+CrashGuard::CrashGuard(CrashJournal& journal, vfs::Filesystem& filesystem,
+                       const std::vector<uint64_t>& dead_nodes)
+    : journal_(journal),
+      filesystem_(filesystem),
+      dead_nodes_(dead_nodes.begin(), dead_nodes.end()) {
+  if (!dead_nodes_.empty()) FenceLockers();
+}
+
+void CrashGuard::FenceOpenFiles(FuseKernel& kernel, uint64_t device) {
+  // A drop can wait for a request that is still queued in the kernel.
+  constexpr std::chrono::milliseconds kDropWaitMax{200};
+  const std::map<Ino, int32_t> lockers = LocalLockersOn(device);
+  std::set<Ino> files;
+  for (const CrashJournal::OpenHandle& open : journal_.handles()) {
+    dead_nodes_.insert(open.node_id);
+    if (files.insert(open.ino).second) filesystem_.succession().ReplaceInode(open.ino);
+    if (lockers.contains(open.ino)) journal_.NoteLocker(open.handle, lockers.at(open.ino));
+  }
+  FenceLockers();
+  if (files.empty()) return;
+  LogWarn("mount", "{} files were open at the crash; their descriptors fail with ESTALE",
+          files.size());
+  const auto drop = [this, &kernel] {
+    for (const uint64_t node_id : dead_nodes_) kernel.DropNode(node_id);
+  };
+  filesystem_.succession().Notify(drop, kDropWaitMax);
+}
+
+void CrashGuard::FenceLockers() {
+  const MutexLock lock(lockers_mutex_);
+  std::vector<LockHolder> writers;
+  for (const CrashJournal::OpenHandle& open : journal_.handles()) {
+    if (open.locker && dead_nodes_.contains(open.node_id))
+      writers.push_back({open.ino, *open.locker});
+  }
+  filesystem_.locks().SetCrashedWriters(std::move(writers));
+}
+
+bool CrashGuard::Refuses(const RequestExtras& request) {
+  const bool had_locker =
+      request.opcode == FUSE_RELEASE && journal_.NoteRelease(request.released_handle);
+  if (dead_nodes_.empty() ||
+      !(dead_nodes_.contains(request.inode) || dead_nodes_.contains(request.other_inode)))
+    return false;
+  if (had_locker) FenceLockers();
+  return true;
+}
+
+// In the default mode only open files have unflushed changes.
+void CrashGuard::NoteReply(const RequestExtras& request) {
+  if (!filesystem_.options().writeback) return;
+  if (request.opcode == FUSE_FSYNC || request.opcode == FUSE_FSYNCDIR) ForgetStoredChanges();
+  if (!ChangesVolume(request.opcode)) return;
+  const auto note = [this](uint64_t node_id) {
+    journal_.NoteChange(filesystem_.aliases().InoOf(node_id),
+                        [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
+  };
+  if (request.opcode != FUSE_COPY_FILE_RANGE) note(request.inode);
+  if (request.other_inode != 0) note(request.other_inode);
+}
+
+void CrashGuard::ForgetStoredChanges() {
+  journal_.ForgetChangesIf([this] { return filesystem_.succession().IsClean(); });
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/handover/crash_journal.h"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <atomic>
+
+namespace metaring::fusefs::mount {
+
+// The file is sparse and starts as zeros.
+struct CrashJournal::Layout {
+  static constexpr size_t kSlots = size_t{1} << 22;
+  static constexpr size_t kChanges = size_t{1} << 19;
+  static constexpr int64_t kNoLocker = INT64_MIN;
+
+  struct Slot {
+    std::atomic<uint64_t> node_id;  // 0: the slot is free
+    uint64_t handle;
+    uint64_t ino;
+    std::atomic<int64_t> locker;
+  };
+
+  std::atomic<uint64_t> session;
+  std::atomic<uint64_t> lease_session;
+  std::atomic<uint64_t> slots_used;
+  std::atomic<uint64_t> changes_noted;
+  uint64_t changes[kChanges];  // a ring
+  Slot slots[kSlots];
+};
+
+Result<Descriptor> CrashJournal::CreateFile() {
+  Descriptor file(::memfd_create("metaring-journal", MFD_CLOEXEC));
+  if (file && ::ftruncate(file.get(), sizeof(Layout)) == 0) return file;
+  return Fail(ErrnoError(errno, "option restart: create shared memory"));
+}
+
+Result<std::unique_ptr<CrashJournal>> CrashJournal::Map(const Descriptor& file) {
+  void* const memory =
+      ::mmap(nullptr, sizeof(Layout), PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
+  if (memory == MAP_FAILED) return Fail(ErrnoError(errno, "option restart: map shared memory"));
+  return std::unique_ptr<CrashJournal>(new CrashJournal(*static_cast<Layout*>(memory)));
+}
+
+CrashJournal::CrashJournal(Layout& memory) : memory_(memory) {
+  for (size_t i = 0; i < std::min<size_t>(memory.slots_used, Layout::kSlots); ++i) {
+    if (memory.slots[i].node_id == 0) {
+      free_slots_.push_back(i);
+    } else {
+      slots_[memory.slots[i].handle] = i;
+    }
+  }
+}
+
+CrashJournal::~CrashJournal() {
+  ::munmap(&memory_, sizeof(Layout));
+}
+
+void CrashJournal::NoteSession(SessionId session) {
+  memory_.session = session.value();
+}
+void CrashJournal::NoteLeaseSession(uint64_t session) {
+  memory_.lease_session = session;
+}
+SessionId CrashJournal::session() const {
+  return SessionId{memory_.session};
+}
+uint64_t CrashJournal::lease_session() const {
+  return memory_.lease_session;
+}
+
+bool CrashJournal::NoteOpen(const OpenHandle& open) {
+  const MutexLock lock(mutex_);
+  if (free_slots_.empty()) {
+    if (memory_.slots_used >= Layout::kSlots) return false;
+    free_slots_.push_back(memory_.slots_used++);
+  }
+  Layout::Slot& slot = memory_.slots[free_slots_.back()];
+  slots_[open.handle] = free_slots_.back();
+  free_slots_.pop_back();
+  slot.handle = open.handle;
+  slot.ino = open.ino.value();
+  slot.locker = Layout::kNoLocker;
+  slot.node_id = open.node_id;
+  return true;
+}
+
+void CrashJournal::NoteLocker(uint64_t handle, std::optional<int32_t> locker) {
+  const MutexLock lock(mutex_);
+  const auto found = slots_.find(handle);
+  if (found != slots_.end())
+    memory_.slots[found->second].locker = locker ? *locker : Layout::kNoLocker;
+}
+
+bool CrashJournal::NoteRelease(uint64_t handle) {
+  const MutexLock lock(mutex_);
+  const auto found = slots_.extract(handle);
+  if (found.empty()) return false;
+  Layout::Slot& slot = memory_.slots[found.mapped()];
+  slot.node_id = 0;
+  free_slots_.push_back(found.mapped());
+  return slot.locker != Layout::kNoLocker;
+}
+
+std::vector<CrashJournal::OpenHandle> CrashJournal::handles() const {
+  std::vector<OpenHandle> all;
+  const MutexLock lock(mutex_);
+  for (const auto& [handle, index] : slots_) {
+    const Layout::Slot& slot = memory_.slots[index];
+    all.push_back({handle, slot.node_id, Ino{slot.ino}});
+    if (slot.locker != Layout::kNoLocker) all.back().locker = static_cast<int32_t>(slot.locker);
+  }
+  return all;
+}
+
+void CrashJournal::NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of) {
+  const MutexLock lock(mutex_);
+  ++notes_;
+  if (recent_.size() >= Layout::kChanges / 2) recent_.clear();
+  for (; ino != Ino{} && recent_.insert(ino).second; ino = parent_of(ino)) {
+    memory_.changes[memory_.changes_noted % Layout::kChanges] = ino.value();
+    ++memory_.changes_noted;
+  }
+}
+
+void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean) {
+  uint64_t notes = 0;
+  {
+    const MutexLock lock(mutex_);
+    notes = notes_;
+  }
+  if (memory_.changes_noted == 0 || !is_clean()) return;
+  const MutexLock lock(mutex_);
+  if (notes != notes_) return;
+  memory_.changes_noted = 0;
+  recent_ = std::unordered_set<Ino>();
+}
+
+std::vector<Ino> CrashJournal::changes() const {
+  const MutexLock lock(mutex_);
+  std::vector<Ino> all(std::min<size_t>(memory_.changes_noted, Layout::kChanges));
+  for (size_t i = 0; i < all.size(); ++i) all[i] = Ino{memory_.changes[i]};
+  return all;
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// CrashJournal: what the next daemon must know after a crash, in memory that outlives the process.
+//
+// It lists the open handles and the inodes with unflushed changes. Each is noted before the kernel
+// gets the reply, and with stores in an order that is valid wherever the process dies.
+#ifndef METARING_FUSEFS_MOUNT_HANDOVER_CRASH_JOURNAL_H_
+#define METARING_FUSEFS_MOUNT_HANDOVER_CRASH_JOURNAL_H_
+
+#include <functional>
+#include <memory>
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+#include "fusefs/meta/records.h"
+#include "kvnode/base/descriptor.h"
+#include "kvnode/base/mutex.h"
+#include "kvnode/base/result.h"
+
+namespace metaring::fusefs::mount {
+
+// Thread-safe. Only one process at a time may use it.
+class CrashJournal {
+ public:
+  struct OpenHandle {
+    uint64_t handle = 0;
+    uint64_t node_id = 0;
+    Ino ino;
+    std::optional<int32_t> locker = std::nullopt;  // the process that holds an exclusive lock
+  };
+
+  static Result<Descriptor> CreateFile();
+  static Result<std::unique_ptr<CrashJournal>> Map(const Descriptor& file);
+  ~CrashJournal();
+  CrashJournal(const CrashJournal&) = delete;
+  CrashJournal& operator=(const CrashJournal&) = delete;
+
+  // 0: none.
+  void NoteSession(SessionId session);
+  void NoteLeaseSession(uint64_t session);
+  SessionId session() const;
+  uint64_t lease_session() const;
+
+  // False: it is full.
+  bool NoteOpen(const OpenHandle& open);
+  void NoteLocker(uint64_t handle, std::optional<int32_t> locker);
+  // Returns whether the handle had a locker.
+  bool NoteRelease(uint64_t handle);
+  std::vector<OpenHandle> handles() const;
+
+  // Notes the inode and its ancestors. `parent_of` gives zero above the root.
+  void NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of);
+  // Forgets the changes if `is_clean` is true and none is noted meanwhile.
+  void ForgetChangesIf(const std::function<bool()>& is_clean);
+  // At least the last 262,144, which is more than a mount buffers.
+  std::vector<Ino> changes() const;
+
+ private:
+  struct Layout;
+  explicit CrashJournal(Layout& memory);
+
+  Layout& memory_;
+  mutable Mutex mutex_;
+  std::unordered_map<uint64_t, size_t> slots_ GUARDED_BY(mutex_);  // by handle
+  std::vector<size_t> free_slots_ GUARDED_BY(mutex_);
+  std::unordered_set<Ino> recent_ GUARDED_BY(mutex_);  // in the newer half of the ring
+  uint64_t notes_ GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_HANDOVER_CRASH_JOURNAL_H_

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/kernel_mount.h"
+
+#include <fcntl.h>
+
+#include <array>
+
+#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/session.h"
+#include "kvnode/base/logging.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+std::string LibfuseOptions(const MountOptions& options, const std::string& fsname) {
+  std::string text = "default_permissions,fsname=" + EscapedOption(fsname) +
+                     ",subtype=" + EscapedOption(options.subtype);
+  text += options.read_only ? ",ro" : ",rw";
+  text += options.suid ? ",suid" : ",nosuid";
+  text += options.dev ? ",dev" : ",nodev";
+  if (!options.exec) text += ",noexec";
+  if (!options.atime) text += ",noatime";
+  if (options.sync) text += ",sync";
+  if (options.dirsync) text += ",dirsync";
+  for (const auto& [name, context] : options.selinux_contexts) {
+    // The quotes keep the commas of a category list inside the value.
+    if (SelinuxIsEnabled()) text += "," + name + "=" + EscapedOption('"' + context + '"');
+  }
+  if (options.allow_other) text += ",allow_other";
+  return text;
+}
+
+// Takes the connection away from libfuse. It then finds a descriptor that reports POLLERR, as
+// after an unmount, and frees its state without unmounting any path.
+bool Disconnect(fuse_session* session) {
+  std::array<int, 2> ends{};
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) return false;
+  ::close(ends[0]);
+  const bool replaced = ::dup3(ends[1], fuse_session_fd(session), O_CLOEXEC) >= 0;
+  ::close(ends[1]);
+  return replaced;
+}
+
+}  // namespace
+
+Status MountInKernel(const MountPlan& plan, Connection& connection) {
+  ASSIGN_OR_RETURN(const LibfuseSession session,
+                   NewLibfuseSession(LibfuseOptions(plan.options, plan.fsname), nullptr));
+  if (fuse_session_mount(session.get(), plan.mountpoint.c_str()) != 0) {
+    return Fail(ErrorCode::kIo, "mounting on " + Escaped(plan.mountpoint, 4096) +
+                                    " failed; see libfuse's message in the log");
+  }
+  connection.record.device = DeviceAt(plan.mountpoint).value_or(0);
+  connection.fuse = Descriptor(::fcntl(fuse_session_fd(session.get()), F_DUPFD_CLOEXEC, 0));
+  const Bytes::size_type room = 2 * size_t{kWriteBytesMax};
+  Bytes request(room, '\0');
+  const ssize_t length = ::read(connection.fuse.get(), request.data(), room);
+  Status taken;
+  if (length <= 0 || !Disconnect(session.get())) {
+    taken = Fail(ErrnoError(errno, "read the kernel's first request"));
+    connection.fuse = Descriptor();
+  } else {
+    connection.record.init = request.substr(0, static_cast<size_t>(length));
+  }
+  fuse_session_unmount(session.get());
+  return taken;
+}
+
+MountOwner::MountOwner(Connection& connection, const MountPlan* plan) : connection_(connection) {
+  if (plan != nullptr) {
+    utab_entry_.Add(plan->fsname, plan->mountpoint,
+                    {!plan->source.embedded(), plan->options.writeback});
+  } else {
+    utab_entry_.Adopt(connection.record.mountpoint);
+  }
+  auto watchdog = Watchdog::Start(connection.record.device);
+  // Its device number may then belong to another mount.
+  if (connection.HasEnded()) return;
+  if (watchdog) {
+    watchdog_ = *std::move(watchdog);
+  } else if (plan != nullptr) {
+    LogWarn("mount",
+            "cannot start the watchdog, so programs can hang until `umount -f` if this process is "
+            "killed: {}",
+            watchdog.error().message);
+  }
+}
+
+// After a lazy unmount, or under a later mount, the path leads to another filesystem.
+void MountOwner::Unmount() {
+  const MountRecord& record = connection_.record;
+  const bool is_mounted = !connection_.HasEnded() && DeviceAt(record.mountpoint) == record.device;
+  connection_.fuse = Descriptor();
+  if (is_mounted) DetachAt(record.mountpoint);
+}
+
+void MountOwner::Abort() {
+  connection_.fuse = Descriptor();
+  if (watchdog_) watchdog_->Fire();
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fusefs/mount/mount_plan.h"
+
+#include <fmt/format.h>
+#include <sys/auxv.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "fusefs/mount/handover/format.h"
+#include "fusefs/mount/mountpoint.h"
+#include "fusefs/rescue/rescue_directory.h"
+#include "kvnode/base/logging.h"
+#include "kvnode/base/standard_streams.h"
+#include "kvnode/base/user_input.h"
+#include "kvnode/client/remote/remote_snapshots.h"
+
+namespace metaring::fusefs::mount {
+namespace {
+
+bool LiesIn(const std::string& path, const std::string& directory) {
+  return path == directory || path.starts_with(directory == "/" ? "/" : directory + "/");
+}
+
+// Whether they say who this client is.
+bool HaveIdentity(const MountOptions& options) {
+  return !options.config_file.empty() || !options.ca_file.empty() ||
+         !options.certificate_file.empty() || !options.key_file.empty();
+}
+
+// The file that says who this client is when the options do not.
+Result<std::string> IdentityWithoutOptions(const Wish& wish) {
+  if (!wish.config_file.empty() && ::access(wish.config_file.c_str(), F_OK) == 0) {
+    return wish.config_file;
+  }
+  const std::string missing =
+      wish.config_file.empty() ? "" : fmt::format("{} does not exist and ", wish.config_file);
+  return Fail(ErrorCode::kInvalidArgument,
+              missing +
+                  "no client certificate is configured: use -o config=FILE (see kvctl.toml(5)), or "
+                  "the options ca, cert and key");
+}
+
+Status ChooseSubdirectory(const Source& source, MountOptions& options) {
+  if (source.subdirectory.empty()) return {};
+  if (!options.subdirectory.empty()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "both SOURCE and option subdir name a directory; use only one of them");
+  }
+  options.subdirectory = source.subdirectory;
+  return {};
+}
+
+// mount(8) adds "rw" by itself, so that is no contradiction.
+Status AdaptToSnapshot(const Source& source, MountOptions& options) {
+  if (options.snapshot.empty()) return {};
+  if (source.embedded()) return client::EmbeddedHasNoSnapshots();
+  options.read_only = true;
+  options.delegation = false;
+  options.local_locks = options.local_locks || options.cluster_locks;
+  options.cluster_locks = false;
+  if (options.fsname.empty()) options.fsname = source.ToString() + '@' + options.snapshot;
+  return {};
+}
+
+Result<MountPlan> ParsePlan(const std::string& source, const std::vector<std::string>& options,
+                            Unknown unknown) {
+  MountPlan plan;
+  plan.option_texts = options;
+  for (const std::string& text : options)
+    RETURN_IF_ERROR(ParseMountOptions(text, plan.options, unknown));
+  ASSIGN_OR_RETURN(plan.source, ParseSource(source));
+  RETURN_IF_ERROR(CheckOptions(plan.source, plan.options));
+  RETURN_IF_ERROR(ChooseSubdirectory(plan.source, plan.options));
+  RETURN_IF_ERROR(AdaptToSnapshot(plan.source, plan.options));
+  plan.fsname = plan.options.fsname.empty() ? plan.source.ToString() : plan.options.fsname;
+  return plan;
+}
+
+std::vector<std::pair<const char*, std::string*>> PathOptionsOf(MountOptions& options) {
+  return {{"rescue_dir", &options.rescue_directory}, {"log_file", &options.log_file},
+          {"config", &options.config_file},          {"ca", &options.ca_file},
+          {"cert", &options.certificate_file},       {"key", &options.key_file}};
+}
+
+}  // namespace
+
+Status CheckOptions(const Source& source, const MountOptions& options) {
+  if (!source.embedded() && !options.volume.empty()) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "option volume applies only to an embedded store; name a cluster volume in SOURCE");
+  }
+  if (source.embedded() && HaveIdentity(options)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "options config, ca, cert and key apply only to a cluster volume");
+  }
+  if (options.writeback_bytes && !options.writeback) {
+    return Fail(ErrorCode::kInvalidArgument, "option writeback_size applies only with writeback");
+  }
+  if (source.embedded() && options.hard) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "options soft and hard apply only to a cluster volume");
+  }
+  return {};
+}
+
+Result<MountPlan> Prepare(const Wish& wish) {
+  ASSIGN_OR_RETURN(MountPlan line, ParsePlan(wish.source, wish.options, wish.unknown));
+  if (!line.source.embedded() && !HaveIdentity(line.options)) {
+    ASSIGN_OR_RETURN(line.options.config_file, IdentityWithoutOptions(wish));
+  }
+  RETURN_IF_ERROR(CheckFuseDevice());
+  // Requests that were read from the supervisor's own descriptor would never end after a crash.
+  if (line.options.restart && ::access("/dev/fuse", R_OK | W_OK) != 0) {
+    fmt::print(stderr,
+               "fusefs: option restart has no effect, because this user cannot open /dev/fuse\n");
+    line.options.restart = false;
+    line.option_texts.emplace_back("norestart");
+  }
+  if (!wish.is_fake) RemoveDeadMounts(ResolvePath(wish.mountpoint), line.fsname);
+  ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(ResolvePath(wish.mountpoint), line.fsname));
+  if (line.source.embedded() && LiesIn(line.source.directory, line.mountpoint)) {
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "the store {} would be hidden by a mount on {}; choose a mountpoint outside its path",
+            Escaped(line.source.directory), Escaped(line.mountpoint)));
+  }
+  // The daemon works in "/".
+  // NOLINTNEXTLINE(performance-no-int-to-ptr)
+  line.program = std::filesystem::absolute(reinterpret_cast<const char*>(::getauxval(AT_EXECFN)));
+  MountOptions& options = line.options;
+  const bool has_rescue_option = !options.rescue_directory.empty();
+  if (!has_rescue_option) options.rescue_directory = rescue::DefaultDirectory();
+  for (const auto& [name, file] : PathOptionsOf(options)) {
+    if (!file->empty()) *file = std::filesystem::absolute(ResolvePath(*file)).string();
+  }
+  // The daemon would wait for itself.
+  if (LiesIn(options.rescue_directory, line.mountpoint)) {
+    if (has_rescue_option) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  "option rescue_dir must name a directory outside the mountpoint");
+    }
+    options.rescue_directory = rescue::FallbackDirectory();
+  }
+  for (const auto& [name, file] : PathOptionsOf(options)) {
+    if (!file->empty())
+      line.option_texts.push_back(fmt::format("{}={}", name, EscapedOption(*file)));
+  }
+  return line;
+}
+
+Result<MountPlan> PlanOf(const MountRecord& record) {
+  ASSIGN_OR_RETURN(MountPlan plan, ParsePlan(record.source, record.options, Unknown::kSkipped));
+  plan.mountpoint = record.mountpoint;
+  plan.options.may_create = false;
+  plan.options.bytes_max = plan.options.inodes_max = std::nullopt;
+  plan.options.delegation = record.has_leases;
+  return plan;
+}
+
+}  // namespace metaring::fusefs::mount

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// From a command line, or from the record of a running mount, to all that a daemon goes by.
+#ifndef METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_
+#define METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_
+
+#include <string>
+#include <vector>
+
+#include "fusefs/mount/options.h"
+#include "fusefs/mount/source.h"
+
+namespace metaring::fusefs::mount {
+
+struct MountRecord;
+
+// What the command line says, whichever it is.
+struct Wish {
+  bool foreground = false;
+  bool is_fake = false;  // only check
+  std::vector<std::string> options;
+  Unknown unknown = Unknown::kRefused;
+  std::string source;
+  std::string mountpoint;
+  std::string config_file;  // for a cluster's volume whose options do not say who this client is
+};
+
+// Checked, and with absolute paths.
+struct MountPlan {
+  MountOptions options;
+  std::vector<std::string> option_texts;  // which give the same options in any directory
+  std::string program;                    // as this one was called, with its symbolic links
+  std::string fsname;
+  Source source;
+  std::string mountpoint;
+};
+
+// Refuses options that do not apply to this kind of source.
+Status CheckOptions(const Source& source, const MountOptions& options);
+// Checks all that does not need the store, and removes a dead mount from the mountpoint.
+Result<MountPlan> Prepare(const Wish& wish);
+// For a successor. It neither creates a volume nor changes its limits.
+Result<MountPlan> PlanOf(const MountRecord& record);
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_

@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""-o restart, and mounting over a dead mount."""
+
+import errno
+import os
+import signal
+
+from handover_harness import HandoverTest, crash, status_of, upgrade
+from harness import READY_SECONDS, main, sync_directory, wait_until
+from lock_harness import Locker
+
+
+class MountRestart(HandoverTest):
+    def test_paths_work_again_and_old_descriptors_fail(self):
+        def body(mount, top):
+            for name in 'open', 'closed':
+                (top / name).write_text('stored')
+            user = Locker(self, top / 'open')
+            self.assertIsNone(user.do(
+                'os.chdir(os.path.dirname(path)); open("closed").read(); os.read(fd, 9)'))
+            sync_directory(top)
+            crash(mount)
+            self.assertEqual(user.ask('open("closed").read(), open("open").read(), os.getcwd()'),
+                             ['stored', 'stored', str(top)])
+            (top / 'open').write_text('newer')
+            sync_directory(top)
+            for replace in (lambda _: None), upgrade, crash:
+                replace(mount)
+                self.assertEqual((top / 'open').read_text(), 'newer')
+                for call in 'os.pread(fd, 3, 0)', 'os.write(fd, b"x")', 'os.fsync(fd)':
+                    self.assertIn(user.do(call), ('ESTALE', 'EIO'), call)
+            self.assertEqual(user.do('os.close(fd)'), 'ESTALE')
+            user.kill()
+        self.for_each_kind(body, 'restart', ['cluster', 'embedded,writeback'])
+
+    def test_lost_changes_are_reported_and_not_shown(self):
+        def body(mount, top):
+            (top / 'file').write_text('old')
+            (top / 'quiet').mkdir()
+            sync_directory(top)
+            pid = status_of(mount)['pid']
+            with open(top / 'file', 'r+') as file:
+                file.write('new')
+            (top / 'created').write_text('lost')
+
+            def content():
+                return {path.name: path.read_text() for path in top.iterdir() if path.is_file()}
+            written = content()
+            crash(mount, pid)
+            shown = content()
+            self.assertEqual((top / 'created').exists(), 'created' in shown)
+            sync_directory(top / 'quiet')
+            if shown['file'] != written['file']:  # unless this test was slower than the flush
+                self.assertRaises(OSError, (top / 'file').rename, top / 'published')
+                self.assertRaises(OSError, sync_directory, top)
+                self.assertRaises(OSError, sync_directory, mount.path)
+            mount.destroy()
+            mount.start()
+            self.assertEqual(content(), shown)
+        self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
+
+    def test_a_process_that_lost_its_lock_changes_nothing(self):
+        def body(mount, top):
+            holder, former = Locker(self, top / 'lock'), Locker(self, top / 'other')
+            self.assertIsNone(holder.do('flock(fd, LOCK_EX)'))
+            self.assertIsNone(former.do('flock(fd, LOCK_EX); flock(fd, LOCK_UN)'))
+            crash(mount)
+            change = 'put(path + ".data", "x")'
+            self.assertEqual(holder.do(change), 'EIO')
+            self.assertIsNone(former.do(change))
+            self.assertEqual(holder.do('os.close(fd)'), 'ESTALE')
+            wait_until(lambda: holder.do(change) is None, 'the process may write again')
+            holder.kill()
+            former.kill()
+        self.for_each_kind(body, 'restart', ['cluster', 'embedded'])
+
+    def test_other_mounts_do_not_wait_for_the_lease(self):
+        mount = self.mounted(options='restart,lease=600')
+        holder, waiter, remote = self.locker(mount), self.locker(mount), self.locker(self.one)
+        self.assertIsNone(holder.do('flock(fd, LOCK_EX); os.write(fd, b"x"); os.write(fd, b"y")'))
+        waiter.begin('flock(fd, LOCK_EX)')
+        self.await_waiting(1)
+        upgrade(mount)
+        self.assertIsNone(holder.do('os.write(fd, b"x"); os.write(fd, b"y")'))
+        crash(mount)
+        self.assertEqual(waiter.answer(), 'ECONNABORTED')
+        self.assertIsNone(remote.do('flock(fd, LOCK_EX | LOCK_NB); put(path, "mine")'))
+        mount.end(lambda _: mount.process.terminate())
+
+    def test_repeated_crashes_end_the_mount_and_the_next_removes_it(self):
+        mount = self.unstarted('embedded', 'restart').start()
+        (mount.path / 'file').write_text('kept')
+        for _ in range(4):
+            crash(mount)
+        os.kill(status_of(mount)['pid'], signal.SIGKILL)
+        self.assertEqual(mount.process.wait(READY_SECONDS), 1)
+        with self.assertRaises(OSError) as dead:
+            os.statvfs(mount.path)
+        self.assertEqual(dead.exception.errno, errno.ENOTCONN)
+        self.assertIn('removed the dead mount', mount.start_over_dead().said())
+        self.assertEqual((mount.path / 'file').read_text(), 'kept')
+        mount.end()
+
+
+if __name__ == '__main__':
+    main()
