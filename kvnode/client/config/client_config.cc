@@ -26,12 +26,12 @@ struct SettingOrigin {
 
 tl::unexpected<Error> Wrong(const SettingOrigin& at, const std::string& what) {
   return Fail(ErrorCode::kInvalidArgument,
-              fmt::format("{}:{}: {}", at.file, at.value.location().line(), what));
+              fmt::format("{}:{}: {}", at.file, LineOf(at.value.location()), what));
 }
 
 Result<std::string> StringAt(const SettingOrigin& at, const std::string& key) {
   if (!at.value.is_string()) return Wrong(at, key + " must be a string in quotes");
-  std::string text = at.value.as_string().str;
+  std::string text = toml::get<std::string>(at.value);
   if (text.empty()) return Wrong(at, key + " must not be empty");
   return text;
 }

@@ -108,7 +108,24 @@ std::string Reason(std::string_view what) {
   return Escaped(line, kReasonBytesMax);
 }
 
+size_t LineOfError(const toml::syntax_error& error) {
+#if TOML11_VERSION_MAJOR >= 4
+  if (error.errors().empty() || error.errors().front().locations().empty()) return 1;
+  return LineOf(error.errors().front().locations().front().first);
+#else
+  return LineOf(error.location());
+#endif
+}
+
 }  // namespace
+
+size_t LineOf(const toml::source_location& where) {
+#if TOML11_VERSION_MAJOR >= 4
+  return where.first_line_number();
+#else
+  return where.line();
+#endif
+}
 
 Result<toml::value> ReadTomlFile(const std::string& file) {
   ASSIGN_OR_RETURN(std::string content, ReadTextFile(file, kFileBytesMax));
@@ -121,9 +138,8 @@ Result<toml::value> ReadTomlFile(const std::string& file) {
     std::istringstream in(std::move(content));
     return toml::parse(in, file);
   } catch (const toml::syntax_error& error) {
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}:{}: invalid TOML: {}", file, error.location().line(),
-                            Reason(error.what())));
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("{}:{}: invalid TOML: {}", file,
+                                                         LineOfError(error), Reason(error.what())));
   } catch (const std::exception& error) {  // toml11 gives up on it
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("{}: invalid TOML: {}", file, Reason(error.what())));

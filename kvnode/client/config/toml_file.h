@@ -16,6 +16,9 @@ namespace metaring::client {
 // values), with "FILE:LINE: " first where a line is at fault.
 Result<toml::value> ReadTomlFile(const std::string& file);
 
+// The line on which `where` begins, counted from 1, with toml11 3 or 4.
+size_t LineOf(const toml::source_location& where);
+
 }  // namespace metaring::client
 
 #endif  // METARING_KVNODE_CLIENT_CONFIG_TOML_FILE_H_

@@ -46,7 +46,7 @@ std::string TextAt(const toml::value& root, const char* section, const char* key
   if (!root.contains(section) || !root.at(section).is_table()) return "";
   const toml::value& table = root.at(section);
   if (!table.contains(key) || !table.at(key).is_string()) return "";
-  return table.at(key).as_string().str;
+  return toml::get<std::string>(table.at(key));
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 
 #include <arpa/inet.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
@@ -27,7 +28,7 @@ constexpr size_t kClusterIdDigits = 32;
 constexpr size_t kTextBytesMax = 4096;
 
 struct Problem {
-  uint32_t line = 0;
+  size_t line = 0;
   std::string message;
 };
 
@@ -103,7 +104,7 @@ class Taking {
     }
     if (option_.kind == ConfigKind::kNodes) return TakeNodes(value);
     if (option_.kind == ConfigKind::kNames) return TakeNames(value);
-    return value.is_string() && TakeText(value.as_string().str);
+    return value.is_string() && TakeText(toml::get<std::string>(value));
   }
 
   // Of a value that was not taken, when there is more to say than what is wanted.
@@ -117,7 +118,7 @@ class Taking {
     const toml::array entries = value.is_array() ? value.as_array() : toml::array(1, value);
     for (const toml::value& entry : entries) {
       if (!entry.is_string()) return false;
-      const Status added = client::AddEntry(list, entry.as_string().str, base_.string());
+      const Status added = client::AddEntry(list, toml::get<std::string>(entry), base_.string());
       if (!added) why_ = added.error().message;
       if (!added) return false;
     }
@@ -129,8 +130,8 @@ class Taking {
     if (!value.is_array()) return false;
     std::string names;
     for (const toml::value& entry : value.as_array()) {
-      if (!entry.is_string() || !rpc::IsValidName(entry.as_string().str)) return false;
-      names += (names.empty() ? "" : ",") + entry.as_string().str;
+      if (!entry.is_string() || !rpc::IsValidName(toml::get<std::string>(entry))) return false;
+      names += (names.empty() ? "" : ",") + toml::get<std::string>(entry);
     }
     config_.*std::get<std::string Config::*>(option_.field) = std::move(names);
     return true;
@@ -146,7 +147,7 @@ class Taking {
     std::optional<int64_t> number;
     if (value.is_integer()) number = value.as_integer();
     if (value.is_string() && option_.kind == ConfigKind::kBytes) {
-      number = BytesOf(value.as_string().str);
+      number = BytesOf(toml::get<std::string>(value));
     }
     if (!number || *number < option_.min || *number > option_.max) return false;
     config_.*std::get<int64_t Config::*>(option_.field) = *number;
@@ -201,7 +202,7 @@ class FileReading {
 
  private:
   void Note(const toml::source_location& where, std::string message) {
-    problems_.push_back({where.line(), std::move(message)});
+    problems_.push_back({client::LineOf(where), std::move(message)});
   }
 
   void ReadSection(const std::string& section, const toml::value& content) {
@@ -224,7 +225,7 @@ class FileReading {
       }
       Taking taking(*option, loaded_.config, base_);
       if (taking.Take(value)) {
-        loaded_.places[name] = fmt::format("{}:{}", file_, value.location().line());
+        loaded_.places[name] = fmt::format("{}:{}", file_, client::LineOf(value.location()));
       } else if (taking.why().empty()) {
         Note(value.location(), fmt::format("{} must be {}", name, WantedText(*option)));
       } else {
