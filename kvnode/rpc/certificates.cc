@@ -3,6 +3,7 @@
 
 #include <arpa/inet.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/ec.h>
 #include <openssl/rand.h>
 #include <unistd.h>
@@ -78,10 +79,15 @@ Status Valid(const CertificateRequest& request) {
   return {};
 }
 
-void AddEntry(X509_NAME* subject, int nid, std::string_view value) {
-  CHECK(X509_NAME_add_entry_by_NID(subject, nid, MBSTRING_UTF8,
+// Since OpenSSL 4 a certificate's subject cannot be changed in place.
+void AddToSubject(X509* certificate, int nid, std::string_view value) {
+  const std::unique_ptr<X509_NAME, OpensslFree<X509_NAME_free>> subject(
+      X509_NAME_dup(X509_get_subject_name(certificate)));
+  CHECK(subject != nullptr);
+  CHECK(X509_NAME_add_entry_by_NID(subject.get(), nid, MBSTRING_UTF8,
                                    reinterpret_cast<const unsigned char*>(value.data()),
                                    static_cast<int>(value.size()), -1, 0) == 1);
+  CHECK(X509_set_subject_name(certificate, subject.get()) == 1);
 }
 
 void AddExtension(X509* certificate, X509* issuer, int nid, const std::string& value) {
@@ -107,7 +113,7 @@ X509Ptr Begin(EVP_PKEY* key, int days_valid, int minutes_back) {
   X509_gmtime_adj(X509_getm_notBefore(certificate.get()), begin);
   X509_time_adj_ex(X509_getm_notAfter(certificate.get()), days_valid, begin, nullptr);
   CHECK(X509_set_pubkey(certificate.get(), key) == 1);
-  AddEntry(X509_get_subject_name(certificate.get()), NID_organizationName, "Metaring");
+  AddToSubject(certificate.get(), NID_organizationName, "Metaring");
   return certificate;
 }
 
@@ -142,10 +148,10 @@ AuthorityKeyIdPtr AuthorityKeyIdOf(X509* ca) {
 
 // Verifiers find certificates and revocation lists by their issuer's name. This keeps two CAs with
 // the same CN apart while a cluster trusts both.
-void AddRandomQualifier(X509_NAME* subject) {
+void AddRandomQualifier(X509* ca) {
   std::array<unsigned char, 8> random{};
   CHECK(RAND_bytes(random.data(), random.size()) == 1);
-  AddEntry(subject, NID_serialNumber, fmt::format("{:02x}", fmt::join(random, "")));
+  AddToSubject(ca, NID_serialNumber, fmt::format("{:02x}", fmt::join(random, "")));
 }
 
 Status SignAndWrite(X509* certificate, EVP_PKEY* key, EVP_PKEY* signer,
@@ -249,8 +255,8 @@ Status CreateCa(const std::string& name, int days_valid, const CertificateFiles&
   const KeyPtr key(EVP_EC_gen("P-256"));
   CHECK(key != nullptr);
   const X509Ptr ca = Begin(key.get(), days_valid, CertificateRequest().minutes_back);
-  AddEntry(X509_get_subject_name(ca.get()), NID_commonName, name);
-  AddRandomQualifier(X509_get_subject_name(ca.get()));
+  AddToSubject(ca.get(), NID_commonName, name);
+  AddRandomQualifier(ca.get());
   CHECK(X509_set_issuer_name(ca.get(), X509_get_subject_name(ca.get())) == 1);
   AddExtension(ca.get(), ca.get(), NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
   AddExtension(ca.get(), ca.get(), NID_key_usage, "critical,keyCertSign,cRLSign");
@@ -267,9 +273,8 @@ Status CreateCertificate(const CertificateFiles& ca_files, const CertificateRequ
   CHECK(key != nullptr);
   const X509Ptr leaf = Begin(key.get(), request.days_valid, request.minutes_back);
   X509* const issuer = ca.certificate.get();
-  X509_NAME* const subject = X509_get_subject_name(leaf.get());
-  AddEntry(subject, NID_organizationalUnitName, RoleName(request.identity.role));
-  AddEntry(subject, NID_commonName, request.identity.name);
+  AddToSubject(leaf.get(), NID_organizationalUnitName, RoleName(request.identity.role));
+  AddToSubject(leaf.get(), NID_commonName, request.identity.name);
   CHECK(X509_set_issuer_name(leaf.get(), X509_get_subject_name(issuer)) == 1);
   const bool node = request.identity.role == Role::kNode;
   AddExtension(leaf.get(), issuer, NID_basic_constraints, "critical,CA:FALSE");

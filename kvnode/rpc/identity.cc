@@ -17,7 +17,7 @@ bool IsAlphanumeric(char c) {
 }
 
 // The one value of a field of the subject; empty when there is none, or more than one.
-ByteView OnlyEntry(X509_NAME* subject, int nid) {
+ByteView OnlyEntry(const X509_NAME* subject, int nid) {
   const int at = X509_NAME_get_index_by_NID(subject, nid, -1);
   if (at < 0 || X509_NAME_get_index_by_NID(subject, nid, at) >= 0) return {};
   const ASN1_STRING* value = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
@@ -55,7 +55,7 @@ bool IsValidName(ByteView name) {
 }
 
 Result<Identity> IdentityOf(const x509_st* certificate) {
-  X509_NAME* subject = X509_get_subject_name(certificate);
+  const X509_NAME* subject = X509_get_subject_name(certificate);
   const std::optional<Role> role = ParseRole(OnlyEntry(subject, NID_organizationalUnitName));
   const ByteView name = OnlyEntry(subject, NID_commonName);
   if (X509_NAME_entry_count(subject) != kSubjectEntries || !role || !IsValidName(name) ||
