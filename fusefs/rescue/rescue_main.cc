@@ -2,6 +2,7 @@
 #include "fusefs/rescue/rescue_main.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>

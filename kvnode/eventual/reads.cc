@@ -2,6 +2,7 @@
 #include "kvnode/eventual/reads.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <string>

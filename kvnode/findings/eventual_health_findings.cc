@@ -2,6 +2,7 @@
 #include "kvnode/findings/eventual_health_findings.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

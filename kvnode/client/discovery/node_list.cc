@@ -2,6 +2,7 @@
 #include "kvnode/client/discovery/node_list.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>

@@ -2,6 +2,7 @@
 #include "kvnode/ctl/files/volume_locks.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <memory>
 #include <nlohmann/json.hpp>

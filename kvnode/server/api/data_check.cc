@@ -2,6 +2,7 @@
 #include "kvnode/server/api/data_check.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <Kv.tcc>
 #include <algorithm>

@@ -2,6 +2,7 @@
 //
 // The table of options, and the sample configuration that is made of it.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

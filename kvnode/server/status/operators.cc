@@ -2,6 +2,7 @@
 #include "kvnode/server/status/operators.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/metrics/process.h"
