@@ -15,6 +15,7 @@ metaring_lint(changes changes_test.py)
 foreach(rule edges sizes text wire metrics format shell flake8)
   metaring_lint(${rule} lint.py ${rule})
 endforeach()
+set_tests_properties(lint_format PROPERTIES SKIP_RETURN_CODE 77)
 metaring_lint(manual manual.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 metaring_lint(mypy -m mypy --config-file ${CMAKE_SOURCE_DIR}/kvnode/client/python/mypy.ini
               ${CMAKE_BINARY_DIR}/python/metaring)

@@ -15,6 +15,7 @@ import sys
 
 import changes
 import edges
+import llvm
 import metrics
 import sizes
 import text
@@ -81,7 +82,13 @@ def main(arguments):
     if unknown:
         print(__doc__, file=sys.stderr)
         return 2
-    findings = [finding for rule in arguments or RULES for finding in RULES[rule](files)]
+    rules = list(arguments or RULES)
+    if 'format' in rules and (reason := llvm.reason_to_skip('clang-format')):
+        print(f'format {reason}')
+        rules.remove('format')
+        if not rules:
+            return llvm.SKIPPED
+    findings = [finding for rule in rules for finding in RULES[rule](files)]
     for finding in sorted(findings):
         print(finding)
     print(f'lint: {len(files)} files, {len(findings)} findings')
