@@ -14,7 +14,7 @@ import signal
 import tempfile
 
 from cluster_harness import metaring
-from harness import Worker, main, sync_directory, wait_until
+from harness import Worker, main, run, sync_directory, wait_until
 from metaring.fsspec_filesystem import MetaringFileSystem
 from snapshot_harness import SnapshotTest, picture
 from test_mount_races import at_once
@@ -185,7 +185,7 @@ class DirectoryQuotas(SnapshotTest):
                 pages.write(b'x' * 100_000)
                 self.assertRaises(OSError, pages.flush)
         sync_directory(self.buffered / 'other')
-        self.assertRaises(OSError, sync_directory, self.buffered / 'top')
+        self.assert_errno(errno.EDQUOT, sync_directory, self.buffered / 'top')
 
     def test_a_paused_mount_stores_its_changes_under_the_new_quota(self):
         top = self.buffered / 'paused'
@@ -240,6 +240,36 @@ class DirectoryQuotas(SnapshotTest):
         self.kvctl('fs', 'import', 'vol', self.directory / 'local', '/')
         self.assertTrue((self.root / 'imported').samefile(self.top / 'sub/a'))
         self.assert_exact('top')
+
+    def test_fsspec_copies_holes_and_links_and_drops_no_acl(self):
+        move = MetaringFileSystem(client=self.client).mv
+        self.limit('top', '--max-bytes', '1M')
+        self.limit('top/sub')
+        source = self.root / 'source'
+        source.mkdir()
+        with open(source / 'a', 'wb') as file:
+            file.seek(3 * MIB)
+            file.write(b'middle')
+            file.truncate(5 * MIB)
+        content = (source / 'a').read_bytes()
+        os.link(source / 'a', source / 'b')
+        run('setfacl', '-m', 'u:12:---', source)
+        with self.assertRaisesRegex(metaring.Unsupported, 'source.*ACL'):
+            move('vol/source', 'vol/top/new', recursive=True)
+        self.assertEqual(self.volume.listdir('top'), ['sub'])
+        move(['vol/source/a', 'vol/source/b'], ['vol/top/a', 'vol/top/sub/b'])
+        for name in 'top/a', 'top/sub/b':
+            self.assertTrue(self.volume.read_bytes(name) == content)
+
+        self.volume.mkdir('tree')
+        self.volume.mkdir('tree/deep')
+        self.volume.write_bytes('tree/deep/large', b'x' * MIB)
+        self.volume.link('tree/deep/large', 'kept')
+        with self.assertRaisesRegex(metaring.NoSpace, 'deep/large'):
+            move('vol/tree', 'vol/top/tree', recursive=True)
+        self.limit('top', '--max-bytes', '2M')
+        move('vol/tree/*', 'vol/top/tree/', recursive=True)
+        self.assertEqual(self.volume.stat('top/tree/deep/large').size, MIB)
 
     def test_a_restored_quota_is_kept_and_repaired(self):
         self.kvctl('restore', pathlib.Path(__file__).with_name('fixtures') / 'quotas.backup',

@@ -19,7 +19,8 @@ Error LossErrorOf(const Error& why) {
   const bool keeps_code = why.code == ErrorCode::kStale || why.code == ErrorCode::kNoSpace;
   return {keeps_code ? why.code : ErrorCode::kIo,
           "acknowledged changes could not be stored (" + why.message +
-              "); open the file again, and see `fusefs rescue`"};
+              "); open the file again, and see `fusefs rescue`",
+          keeps_code ? why.ask : decltype(why.ask){}};
 }
 
 }  // namespace

@@ -7,9 +7,10 @@ removed only after its copy has its final name, and only if it has not changed s
 
 import contextlib
 import errno
+import itertools
+import os
 import posixpath
 import secrets
-import shutil
 from collections.abc import Callable
 
 from .errors import Error, NotEmpty, Stale, Unsupported
@@ -17,6 +18,7 @@ from .volume import Volume
 from .volume_stat import Stat
 
 COPY_BYTES = 4 << 20
+HOLE_BYTES = 64 << 10
 
 
 def temporary_beside(path: str) -> str:
@@ -83,7 +85,14 @@ class Mover:
         """Returns the step that ends it. An existing directory keeps its attributes."""
         is_new = self._destination.is_symlink(new) or not self._destination.is_dir(new)
         if is_new:
-            self._destination.mkdir(new, status.mode & 0o7777)
+            self._destination.mkdir(new, 0o700)
+            try:
+                # No file may enter a directory that protects it less than the old one.
+                self._copy_attributes(old, new, status)
+            except BaseException:
+                with contextlib.suppress(Error):
+                    self._destination.rmdir(new)
+                raise
 
         def end() -> None:
             if is_new:
@@ -94,11 +103,11 @@ class Mover:
 
     def _move_file(self, old: str, new: str, status: Stat) -> None:
         if not status.is_file() and not status.is_symlink():
-            raise Unsupported(f'cannot move {old!r} to another volume: it is a special file')
+            raise Unsupported(f'cannot move {old!r} to another volume or quota: it is a special '
+                              'file')
         temporary = temporary_beside(new)
         try:
-            if status.ino in self._copies:
-                self._destination.link(self._copies.pop(status.ino), temporary)
+            if self._link_to_copy(status.ino, temporary):
                 if not self._is_current(old, temporary, status):
                     raise Stale(f'cannot move {old!r}: the file has changed since another of its '
                                 'names was moved')
@@ -106,13 +115,28 @@ class Mover:
                 self._copy_content(old, temporary, status)
                 self._copy_attributes(old, temporary, status)
             self._destination.rename(temporary, new)
-        except BaseException:
+        except BaseException as error:
             with contextlib.suppress(Error):
                 self._destination.unlink(temporary)
+            if isinstance(error, Error):
+                error.message = error.message.replace(posixpath.basename(temporary),
+                                                      repr(posixpath.basename(new))[1:-1])
             raise
         self._source.unlink(old, if_version=status.version)
         if status.nlink > 1:
             self._copies[status.ino] = new
+
+    def _link_to_copy(self, ino: int, new: str) -> bool:
+        """False if the file has no copy yet, or one in another quota."""
+        if ino not in self._copies:
+            return False
+        try:
+            self._destination.link(self._copies.pop(ino), new)
+        except Error as error:
+            if error.errno != errno.EXDEV:
+                raise
+            return False
+        return True
 
     def _is_current(self, old: str, new: str, status: Stat) -> bool:
         """Whether the copy still equals its source. The version cannot tell, because removing a
@@ -134,13 +158,23 @@ class Mover:
             return
         self._destination.touch(new, 0o600, exist_ok=False)
         with self._source.open(old, 'rb') as reader, self._destination.open(new, 'r+b') as writer:
-            shutil.copyfileobj(reader, writer, COPY_BYTES)
+            while data := reader.read(COPY_BYTES):
+                blocks = (data[at:at + HOLE_BYTES] for at in range(0, len(data), HOLE_BYTES))
+                for is_hole, run in itertools.groupby(blocks, lambda b: b == bytes(len(b))):
+                    if is_hole:
+                        writer.seek(sum(map(len, run)), os.SEEK_CUR)
+                    else:
+                        writer.write(b''.join(run))
+            writer.truncate()
 
     def _copy_attributes(self, old: str, new: str, status: Stat) -> None:
         """The owner comes first, because chown clears setuid bits and capabilities."""
         self._destination.chown(new, status.uid, status.gid, follow_symlinks=False)
         for name, value in _xattrs(self._source, old).items():
-            self._destination.set_xattr(new, name, value, follow_symlinks=False)
+            try:
+                self._destination.set_xattr(new, name, value, follow_symlinks=False)
+            except Unsupported as error:
+                raise Unsupported(f'cannot move {old!r}: {error.message}') from None
         if not status.is_symlink():
             self._destination.chmod(new, status.mode & 0o7777)
         self._destination.utime(new, ns=(status.atime_ns, status.mtime_ns), follow_symlinks=False)
