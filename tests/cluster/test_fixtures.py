@@ -86,7 +86,7 @@ class Version3(RecordsAndFiles, ClusterTest):
         for name in 'flushed', 'logged':
             self.assertEqual(records_of([*target, '--snapshot', name], 'plain'),
                              self.expected['cluster']['snapshots'][name])
-        self.assertEqual(kvctl_json('snapshot', 'schedule', 'packed', *target)['keep'], 900)
+        self.assertEqual(kvctl_json('snapshot', 'schedule', 'packed', *target)[0]['keep'], 900)
 
 
 if __name__ == '__main__':
