@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_fs_mount
-  SOURCES backend.cc control_socket.cc daemon.cc ending_signals.cc kernel_mount.cc local_socket.cc
-          mount_command.cc mount_metrics.cc mount_plan.cc mountpoint.cc options.cc source.cc
-          serve.cc service.cc session.cc utab_entry.cc watchdog.cc
+  SOURCES backend.cc control_socket.cc daemon.cc kernel_mount.cc mount_metrics.cc serve.cc
+          service.cc session.cc supervisor.cc watchdog.cc
+          setup/local_socket.cc setup/mount_command.cc setup/mount_plan.cc setup/mountpoint.cc
+          setup/options.cc setup/source.cc setup/utab_entry.cc
           admin/admin_socket.cc admin/tracer.cc
           handover/channel.cc handover/connection.cc handover/crash_guard.cc handover/upgrade.cc
-          handover/supervisor.cc handover/crash_journal.cc handover/format.cc
+          handover/crash_journal.cc handover/format.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc
           handlers/lookup_handlers.cc handlers/namespace_handlers.cc handlers/open_handlers.cc
@@ -13,7 +14,7 @@ metaring_library(metaring_fs_mount
           kernel/caller_credentials.cc kernel/caller_state.cc kernel/calling_syscall.cc
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
           kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
-          kernel/own_files.cc kernel/request_gate.cc
+          kernel/own_files.cc kernel/request_gate.cc kernel/ending_signals.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3 PkgConfig::MOUNT nlohmann_json::nlohmann_json)

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "fusefs/mount/kernel/request_loop.h"
-#include "fusefs/mount/mount_plan.h"
+#include "fusefs/mount/setup/mount_plan.h"
 #include "fusefs/session/leased_kv.h"
 #include "fusefs/vfs/base/options.h"
 

@@ -12,7 +12,7 @@
 #include <cstddef>
 #include <thread>
 
-#include "fusefs/mount/local_socket.h"
+#include "fusefs/mount/setup/local_socket.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

@@ -5,8 +5,8 @@
 
 #include <array>
 
-#include "fusefs/mount/mountpoint.h"
 #include "fusefs/mount/session.h"
+#include "fusefs/mount/setup/mountpoint.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

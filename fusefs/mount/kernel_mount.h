@@ -7,8 +7,8 @@
 #include <memory>
 
 #include "fusefs/mount/handover/connection.h"
-#include "fusefs/mount/mount_plan.h"
-#include "fusefs/mount/utab_entry.h"
+#include "fusefs/mount/setup/mount_plan.h"
+#include "fusefs/mount/setup/utab_entry.h"
 #include "fusefs/mount/watchdog.h"
 
 namespace metaring::fusefs::mount {

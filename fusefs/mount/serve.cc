@@ -8,16 +8,26 @@
 
 #include <filesystem>
 
-#include "fusefs/mount/ending_signals.h"
-#include "fusefs/mount/handover/supervisor.h"
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/kernel/ending_signals.h"
 #include "fusefs/mount/service.h"
+#include "fusefs/mount/setup/mountpoint.h"
+#include "fusefs/mount/supervisor.h"
 #include "fusefs/ops/retry.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/store/reservation.h"
 
 namespace metaring::fusefs::mount {
 namespace {
+
+// For a successor. It neither creates a volume nor changes its limits.
+Result<MountPlan> PlanOf(const MountRecord& record) {
+  ASSIGN_OR_RETURN(MountPlan plan, ParsePlan(record.source, record.options, Unknown::kSkipped));
+  plan.mountpoint = record.mountpoint;
+  plan.options.may_create = false;
+  plan.options.bytes_max = plan.options.inodes_max = std::nullopt;
+  plan.options.delegation = record.has_leases;
+  return plan;
+}
 
 void Announce(const MountPlan& plan, const OpenedVolume& opened) {
   if (opened.created) {

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "fusefs/mount/daemon.h"
-#include "fusefs/mount/mount_plan.h"
+#include "fusefs/mount/setup/mount_plan.h"
 
 namespace metaring::fusefs::mount {
 

@@ -20,8 +20,8 @@
 #include <thread>
 #include <vector>
 
-#include "fusefs/mount/ending_signals.h"
 #include "fusefs/mount/handlers/handlers.h"
+#include "fusefs/mount/kernel/ending_signals.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

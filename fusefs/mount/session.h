@@ -13,7 +13,7 @@
 #include "fusefs/mount/handlers/handlers.h"
 #include "fusefs/mount/kernel/fuse_api.h"
 #include "fusefs/mount/kernel/request_loop.h"
-#include "fusefs/mount/options.h"
+#include "fusefs/mount/setup/options.h"
 
 namespace metaring::fusefs::mount {
 

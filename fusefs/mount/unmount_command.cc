@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "fusefs/mount/control_socket.h"
-#include "fusefs/mount/mountpoint.h"
-#include "fusefs/mount/utab_entry.h"
+#include "fusefs/mount/setup/mountpoint.h"
+#include "fusefs/mount/setup/utab_entry.h"
 
 namespace metaring::fusefs::mount {
 namespace {

@@ -26,6 +26,7 @@ HERE = pathlib.Path(__file__).resolve()
 # Files test_mount_NAME.py, with their cases if not all. System calls are slow in the guest.
 TESTS = {
     'coherence': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
+    'upgrade': [], 'restart': [],
     'growth': [], 'readonly': [], 'rescue': ['-k', 'mapped_pages'],
     'mapped_losses': ['-k', 'MappedLosses.'], 'lock_holders': ['-k', 'whose_child'],
     'writers': ['-k', 'test_append_handles', '-k', 'test_appends_in_turns'],

@@ -195,8 +195,8 @@ class MountUpgrade(HandoverTest):
                 self.assertIn('tracing', trace.stderr.readline())
             run('mkdir', '-p', mount.path / 'a/b\n\x1b')
             self.assertRaises(OSError, (mount.path / 'a').rmdir)
-            self.assertRegex(next(line for line in table.stdout if 'MKDIR' in line and '/b' in line),
-                             r' mkdir +\S+ +MKDIR +OK +[\d.]+ ms  /a/b\\x0a\\x1b\n')
+            row = next(line for line in table.stdout if 'MKDIR' in line and '/b' in line)
+            self.assertRegex(row, r' mkdir +\S+ +MKDIR +OK +[\d.]+ ms  /a/b\\x0a\\x1b\n')
             line = json.loads(next(line for line in objects.stdout if 'RMDIR' in line))
             self.assertEqual([line[key] for key in ('pid', 'uid', 'path', 'result', 'process')],
                              [os.getpid(), os.geteuid(), '/a', 'ENOTEMPTY',

@@ -11,8 +11,8 @@
 #include <sstream>
 
 #include "fusefs/mount/admin/admin_socket.h"
-#include "fusefs/mount/local_socket.h"
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/local_socket.h"
+#include "fusefs/mount/setup/mountpoint.h"
 
 namespace metaring::fusefs::mount {
 namespace {

@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-#include "fusefs/mount/local_socket.h"
+#include "fusefs/mount/setup/local_socket.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

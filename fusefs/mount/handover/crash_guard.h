@@ -13,7 +13,7 @@
 #include "fusefs/mount/handover/crash_journal.h"
 #include "fusefs/mount/handover/format.h"
 #include "fusefs/mount/kernel/fuse_kernel.h"
-#include "fusefs/mount/source.h"
+#include "fusefs/mount/setup/source.h"
 #include "fusefs/vfs/filesystem.h"
 
 namespace metaring::fusefs::mount {

@@ -21,7 +21,7 @@ auto FieldsOf(MaybeConst<Place> auto& v) {
   return std::tie(v.parent, v.name);
 }
 auto FieldsOf(MaybeConst<Error> auto& v) {
-  return std::tie(v.code, v.message);
+  return std::tie(v.code, v.message, v.ask);
 }
 auto FieldsOf(MaybeConst<Inode> auto& v) {
   return std::tie(v.ino, v.mode, v.uid, v.gid, v.nlink, v.rdev, v.size, v.bytes_allocated, v.atime,

@@ -6,9 +6,9 @@
 
 #include <thread>
 
-#include "fusefs/mount/ending_signals.h"
-#include "fusefs/mount/local_socket.h"
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/kernel/ending_signals.h"
+#include "fusefs/mount/setup/local_socket.h"
+#include "fusefs/mount/setup/mountpoint.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/store/reservation.h"
 

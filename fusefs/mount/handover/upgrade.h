@@ -10,7 +10,7 @@
 #include "fusefs/mount/admin/admin_socket.h"
 #include "fusefs/mount/handover/connection.h"
 #include "fusefs/mount/kernel/request_loop.h"
-#include "fusefs/mount/mount_plan.h"
+#include "fusefs/mount/setup/mount_plan.h"
 
 namespace metaring::fusefs::mount {
 

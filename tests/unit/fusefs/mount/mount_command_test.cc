@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/mount_command.h"
+#include "fusefs/mount/setup/mount_command.h"
 
 #include <getopt.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/mountpoint.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

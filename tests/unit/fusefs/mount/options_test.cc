@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/options.h"
+#include "fusefs/mount/setup/options.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/source.h"
+#include "fusefs/mount/setup/source.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/local_socket.h"
+#include "fusefs/mount/setup/local_socket.h"
 
 #include <fmt/format.h>
 #include <poll.h>

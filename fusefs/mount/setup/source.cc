@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Opening and making a volume.
-#include "fusefs/mount/source.h"
+#include "fusefs/mount/setup/source.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/mountpoint.h"
 #include "fusefs/vfs/cluster_refusals.h"
 #include "kvnode/base/user_input.h"
 #include "kvnode/client/config/client_config.h"

@@ -8,14 +8,14 @@
 // SOURCE is written as for other filesystems of a network, HOST[:PORT][,HOST[:PORT]...]:/VOLUME, or
 // as fusefs has it. mount(8), findmnt(8) and df(1) show it as it was written, so that `mount -a`
 // knows what is mounted.
-#ifndef METARING_FUSEFS_MOUNT_MOUNT_COMMAND_H_
-#define METARING_FUSEFS_MOUNT_MOUNT_COMMAND_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_MOUNT_COMMAND_H_
+#define METARING_FUSEFS_MOUNT_SETUP_MOUNT_COMMAND_H_
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "fusefs/mount/options.h"
+#include "fusefs/mount/setup/options.h"
 #include "kvnode/base/result.h"
 
 namespace metaring::fusefs::mount {
@@ -45,4 +45,4 @@ std::string SourceOfFstab(const std::string& text);
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_MOUNT_COMMAND_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_MOUNT_COMMAND_H_

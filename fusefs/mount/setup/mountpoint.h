@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What must be right about the place of a mount before the store is touched.
-#ifndef METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
-#define METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_MOUNTPOINT_H_
+#define METARING_FUSEFS_MOUNT_SETUP_MOUNTPOINT_H_
 
 #include <sys/types.h>
 
@@ -50,4 +50,4 @@ void RemoveDeadMounts(const std::string& path, const std::string& fsname);
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_MOUNTPOINT_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_MOUNTPOINT_H_

@@ -2,8 +2,8 @@
 //
 // The options of `fusefs -o`, as one table: what parses them, what --help prints and what the
 // manual page must say.
-#ifndef METARING_FUSEFS_MOUNT_OPTIONS_H_
-#define METARING_FUSEFS_MOUNT_OPTIONS_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_OPTIONS_H_
+#define METARING_FUSEFS_MOUNT_SETUP_OPTIONS_H_
 
 #include <cstdint>
 #include <map>
@@ -114,4 +114,4 @@ std::string DescribeCheckOptions();
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_OPTIONS_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_OPTIONS_H_

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/ending_signals.h"
+#include "fusefs/mount/kernel/ending_signals.h"
 
 #include <pthread.h>
 

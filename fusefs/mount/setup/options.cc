@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The option table and its parser.
-#include "fusefs/mount/options.h"
+#include "fusefs/mount/setup/options.h"
 
 #include <fmt/format.h>
 

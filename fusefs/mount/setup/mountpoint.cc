@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Looks at paths and at /proc/self/mountinfo (proc(5)).
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/mountpoint.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -24,7 +24,7 @@
 #include <vector>
 
 #include "fusefs/mount/kernel/device_number.h"
-#include "fusefs/mount/utab_entry.h"
+#include "fusefs/mount/setup/utab_entry.h"
 #include "kvnode/base/bytes.h"
 
 namespace metaring::fusefs::mount {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/utab_entry.h"
+#include "fusefs/mount/setup/utab_entry.h"
 
 #include <libmount/libmount.h>
 #include <unistd.h>
@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/mountpoint.h"
 #include "kvnode/base/logging.h"
 
 namespace metaring::fusefs::mount {

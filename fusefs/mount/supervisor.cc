@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/handover/supervisor.h"
+#include "fusefs/mount/supervisor.h"
 
 #include <poll.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <sysexits.h>
 
-#include "fusefs/mount/ending_signals.h"
+#include "fusefs/mount/kernel/ending_signals.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/base/logging.h"
 

@@ -2,8 +2,8 @@
 //
 // The sockets on which commands reach a mount's daemon. They are abstract, non-blocking, keep
 // message boundaries, and are named SERVICE/DEVICE. Both sides check the other's user.
-#ifndef METARING_FUSEFS_MOUNT_LOCAL_SOCKET_H_
-#define METARING_FUSEFS_MOUNT_LOCAL_SOCKET_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_LOCAL_SOCKET_H_
+#define METARING_FUSEFS_MOUNT_SETUP_LOCAL_SOCKET_H_
 
 #include <sys/types.h>
 
@@ -24,4 +24,4 @@ bool AwaitReadable(const Descriptor& socket, std::chrono::milliseconds timeout);
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_LOCAL_SOCKET_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_LOCAL_SOCKET_H_

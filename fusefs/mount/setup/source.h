@@ -4,14 +4,14 @@
 // directory; or HOST:PORT[,HOST:PORT...]/VOLUME, a volume of a cluster, whose nodes may also be in
 // a list: file:LIST/VOLUME; or /VOLUME, with the nodes that the config file has. The form with
 // hosts may go on with a directory of the volume: HOST:PORT/VOLUME/sub/dir.
-#ifndef METARING_FUSEFS_MOUNT_SOURCE_H_
-#define METARING_FUSEFS_MOUNT_SOURCE_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_SOURCE_H_
+#define METARING_FUSEFS_MOUNT_SETUP_SOURCE_H_
 
 #include <memory>
 #include <string>
 
 #include "fusefs/meta/volume.h"
-#include "fusefs/mount/options.h"
+#include "fusefs/mount/setup/options.h"
 #include "kvnode/client/discovery/node_list.h"
 #include "kvnode/client/embedded/embedded.h"
 #include "kvnode/client/remote/remote_cluster.h"
@@ -63,4 +63,4 @@ Result<OpenedVolume> OpenSource(const Source& source, const MountOptions& option
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_SOURCE_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_SOURCE_H_

@@ -4,8 +4,8 @@
 //
 // It keeps the process id and the exit status that init systems go by, passes ending signals on to
 // the current daemon, and replaces one that crashes. It has one thread and opens no volume.
-#ifndef METARING_FUSEFS_MOUNT_HANDOVER_SUPERVISOR_H_
-#define METARING_FUSEFS_MOUNT_HANDOVER_SUPERVISOR_H_
+#ifndef METARING_FUSEFS_MOUNT_SUPERVISOR_H_
+#define METARING_FUSEFS_MOUNT_SUPERVISOR_H_
 
 #include <optional>
 
@@ -19,4 +19,4 @@ int Supervise(Connection& connection, std::optional<MountOwner>& owner, pid_t da
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_HANDOVER_SUPERVISOR_H_
+#endif  // METARING_FUSEFS_MOUNT_SUPERVISOR_H_

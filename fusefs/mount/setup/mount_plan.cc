@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fusefs/mount/mount_plan.h"
+#include "fusefs/mount/setup/mount_plan.h"
 
 #include <fmt/format.h>
 #include <sys/auxv.h>
@@ -7,8 +7,7 @@
 
 #include <filesystem>
 
-#include "fusefs/mount/handover/format.h"
-#include "fusefs/mount/mountpoint.h"
+#include "fusefs/mount/setup/mountpoint.h"
 #include "fusefs/rescue/rescue_directory.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/base/standard_streams.h"
@@ -63,20 +62,6 @@ Status AdaptToSnapshot(const Source& source, MountOptions& options) {
   return {};
 }
 
-Result<MountPlan> ParsePlan(const std::string& source, const std::vector<std::string>& options,
-                            Unknown unknown) {
-  MountPlan plan;
-  plan.option_texts = options;
-  for (const std::string& text : options)
-    RETURN_IF_ERROR(ParseMountOptions(text, plan.options, unknown));
-  ASSIGN_OR_RETURN(plan.source, ParseSource(source));
-  RETURN_IF_ERROR(CheckOptions(plan.source, plan.options));
-  RETURN_IF_ERROR(ChooseSubdirectory(plan.source, plan.options));
-  RETURN_IF_ERROR(AdaptToSnapshot(plan.source, plan.options));
-  plan.fsname = plan.options.fsname.empty() ? plan.source.ToString() : plan.options.fsname;
-  return plan;
-}
-
 std::vector<std::pair<const char*, std::string*>> PathOptionsOf(MountOptions& options) {
   return {{"rescue_dir", &options.rescue_directory}, {"log_file", &options.log_file},
           {"config", &options.config_file},          {"ca", &options.ca_file},
@@ -102,6 +87,20 @@ Status CheckOptions(const Source& source, const MountOptions& options) {
                 "options soft and hard apply only to a cluster volume");
   }
   return {};
+}
+
+Result<MountPlan> ParsePlan(const std::string& source, const std::vector<std::string>& options,
+                            Unknown unknown) {
+  MountPlan plan;
+  plan.option_texts = options;
+  for (const std::string& text : options)
+    RETURN_IF_ERROR(ParseMountOptions(text, plan.options, unknown));
+  ASSIGN_OR_RETURN(plan.source, ParseSource(source));
+  RETURN_IF_ERROR(CheckOptions(plan.source, plan.options));
+  RETURN_IF_ERROR(ChooseSubdirectory(plan.source, plan.options));
+  RETURN_IF_ERROR(AdaptToSnapshot(plan.source, plan.options));
+  plan.fsname = plan.options.fsname.empty() ? plan.source.ToString() : plan.options.fsname;
+  return plan;
 }
 
 Result<MountPlan> Prepare(const Wish& wish) {
@@ -148,15 +147,6 @@ Result<MountPlan> Prepare(const Wish& wish) {
       line.option_texts.push_back(fmt::format("{}={}", name, EscapedOption(*file)));
   }
   return line;
-}
-
-Result<MountPlan> PlanOf(const MountRecord& record) {
-  ASSIGN_OR_RETURN(MountPlan plan, ParsePlan(record.source, record.options, Unknown::kSkipped));
-  plan.mountpoint = record.mountpoint;
-  plan.options.may_create = false;
-  plan.options.bytes_max = plan.options.inodes_max = std::nullopt;
-  plan.options.delegation = record.has_leases;
-  return plan;
 }
 
 }  // namespace metaring::fusefs::mount

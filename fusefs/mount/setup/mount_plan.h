@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From a command line, or from the record of a running mount, to all that a daemon goes by.
-#ifndef METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_
-#define METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_
+// Turns a command line into the settings of a daemon.
+#ifndef METARING_FUSEFS_MOUNT_SETUP_MOUNT_PLAN_H_
+#define METARING_FUSEFS_MOUNT_SETUP_MOUNT_PLAN_H_
 
 #include <string>
 #include <vector>
 
-#include "fusefs/mount/options.h"
-#include "fusefs/mount/source.h"
+#include "fusefs/mount/setup/options.h"
+#include "fusefs/mount/setup/source.h"
 
 namespace metaring::fusefs::mount {
-
-struct MountRecord;
 
 // What the command line says, whichever it is.
 struct Wish {
@@ -37,11 +35,12 @@ struct MountPlan {
 
 // Refuses options that do not apply to this kind of source.
 Status CheckOptions(const Source& source, const MountOptions& options);
+// Fills in all but the program and the mountpoint.
+Result<MountPlan> ParsePlan(const std::string& source, const std::vector<std::string>& options,
+                            Unknown unknown);
 // Checks all that does not need the store, and removes a dead mount from the mountpoint.
 Result<MountPlan> Prepare(const Wish& wish);
-// For a successor. It neither creates a volume nor changes its limits.
-Result<MountPlan> PlanOf(const MountRecord& record);
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_MOUNT_PLAN_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_MOUNT_PLAN_H_

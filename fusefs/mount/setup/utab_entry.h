@@ -3,8 +3,8 @@
 // The mount's entry in /run/mount/utab. Without one, umount(8) takes the filesystem type from
 // statfs, which has no subtype, and so does not run the helper that waits for the flush
 // (libmount/src/context_umount.c, lookup_umount_fs_by_statfs). Only root can write that file.
-#ifndef METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
-#define METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
+#ifndef METARING_FUSEFS_MOUNT_SETUP_UTAB_ENTRY_H_
+#define METARING_FUSEFS_MOUNT_SETUP_UTAB_ENTRY_H_
 
 #include <cstdint>
 #include <optional>
@@ -39,4 +39,4 @@ std::optional<bool> IsWritebackInUtab(uint64_t device);
 
 }  // namespace metaring::fusefs::mount
 
-#endif  // METARING_FUSEFS_MOUNT_UTAB_ENTRY_H_
+#endif  // METARING_FUSEFS_MOUNT_SETUP_UTAB_ENTRY_H_
