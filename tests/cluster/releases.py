@@ -3,7 +3,8 @@
 
 A release is built from git once, and kept in $XDG_CACHE_HOME/metaring-releases (by default under
 ~/.cache). METARING_RELEASE_CACHE names another cache directory. A variable such as
-METARING_RELEASE_0_2_0 names a prebuilt release instead: a directory with bin/ and python/."""
+METARING_RELEASE_0_2_0 names a prebuilt release instead: a directory with bin/, python/ and, for
+the package test, packages/."""
 
 import dataclasses
 import fcntl
@@ -51,16 +52,26 @@ class Release:
 
     def provide(self):
         """Builds the release unless it is cached or prebuilt, and checks that its programs run."""
-        if not os.environ.get(self.variable):
-            _cache().mkdir(parents=True, exist_ok=True)
-            with open(_cache() / f'{self.commit}.lock', 'wb') as lock:
-                fcntl.flock(lock, fcntl.LOCK_EX)  # another checkout may be building it
-                if not self.directory.exists():
-                    _build(self)
+        self._build_once(self.directory, _keep_programs)
         for name in PROGRAMS:
             version = run(self.program(name), '--version')
             if self.name not in version:
                 raise AssertionError(f'{self.program(name)} is not release {self.name}: {version}')
+
+    def packages(self):
+        """The directory of its Debian packages, as its own build-deb.sh makes them."""
+        self.provide()
+        self._build_once(self.directory / 'packages', _keep_packages)
+        return self.directory / 'packages'
+
+    def _build_once(self, result, keep):
+        if os.environ.get(self.variable):
+            return
+        _cache().mkdir(parents=True, exist_ok=True)
+        with open(_cache() / f'{self.commit}.lock', 'wb') as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # another checkout may be building it
+            if not result.exists():
+                _build(self, result, keep)
 
 
 RELEASES = {release.name: release for release in (
@@ -86,17 +97,30 @@ def _unpack(release, source):
     subprocess.run(['tar', '-x', '-C', source], input=archive.stdout, check=True)
 
 
-def _build(release):
+def _make(source, *targets):
+    subprocess.run(['cmake', '--build', '--preset', 'release', '--target', *targets], cwd=source,
+                   check=True)
+
+
+def _keep_programs(source, kept):
+    for folder in ('bin', 'python'):
+        shutil.copytree(source / 'build/release' / folder, kept / folder, dirs_exist_ok=True)
+
+
+def _keep_packages(source, kept):
+    _make(source, 'metaring', 'metaring_static')
+    subprocess.run(['packaging/build-deb.sh', '--build', 'build/release', '--output', kept],
+                   cwd=source, check=True)
+
+
+def _build(release, result, keep):
     """An interrupted build continues in the next run. Only a complete one enters the cache."""
     source = _cache() / f'{release.commit}.source'
     _unpack(release, source)
     print(f'building release {release.name} in {source}', flush=True)
     # The release's own preset uses ccache, with the flags of any earlier build of that commit.
     subprocess.run(['cmake', '--preset', 'release'], cwd=source, check=True)
-    subprocess.run(['cmake', '--build', '--preset', 'release', '--target', *PROGRAMS,
-                    'python_client'], cwd=source, check=True)
-    for folder in ('bin', 'python'):
-        shutil.copytree(source / 'build/release' / folder, source / 'kept' / folder,
-                        dirs_exist_ok=True)
-    (source / 'kept').rename(release.directory)
+    _make(source, *PROGRAMS, 'python_client')
+    keep(source, source / 'kept')
+    (source / 'kept').rename(result)
     shutil.rmtree(source)

@@ -6,6 +6,8 @@
 # its purge. Nothing but the packages comes from here.
 """Debian packages, systemd units, mounts from fstab."""
 
+import contextlib
+import json
 import os
 import pathlib
 import re
@@ -19,6 +21,7 @@ import network
 import unit_directives
 from harness import IS_ROOT, ROOT, ClusterTest, commands, main, needs, run, wait_until
 from machine import Machine, make_root
+from releases import RELEASES, MissingCommit
 from zookeeper_harness import ZooKeeper
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
@@ -35,6 +38,19 @@ for file in "${@:1:$#-1}"; do
   [[ ${!#} =~ ^root@(.*):(.*)$ ]]
   install -D -m "$(stat -c %a "$file")" "$file" \\
     "/mnt/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}/${file##*/}"
+done
+"""
+# It keeps one file open and creates others. It ends at the first call that fails.
+WRITER = """mkdir /shared/$1
+cd /shared/$1
+exec 3>log
+for ((n = 0; ; ++n)); do
+  echo $n >&3
+  echo $n >next
+  sync log next
+  mv next $n
+  echo $n >>/run/$1
+  sleep 0.05
 done
 """
 
@@ -110,13 +126,14 @@ class Packages(ClusterTest):
 
     # --- manual ----------------------------------------------------------------------------------
 
-    def test_three_machines_and_a_mount_at_boot_as_the_manual_says(self):
+    def installed_cluster(self, packages):
+        """Three machines with a node each. The last two have mounted a volume at /shared."""
         machines = self.machines(*NAMES)
         first = machines[0]
         install, certificates, configure, make = commands('Install on three machines',
                                                           'docs/install.md')
         for machine in machines:
-            machine.run(f'cd /mnt\n{install}')
+            machine.run(f'cd {packages}\n{install}')
         first.run(certificates)
         self.copied(machines)
         for number, machine in enumerate(machines, 1):
@@ -134,7 +151,10 @@ class Packages(ClusterTest):
         for machine in machines[1:]:
             machine.run(mount)
             self.await_mount(machine)
-        _, second, third = machines
+        return machines
+
+    def test_three_machines_and_a_mount_at_boot_as_the_manual_says(self):
+        first, second, third = self.installed_cluster('/mnt')
         second.run('echo hello >/shared/greeting')
         self.assertEqual(third.run('cat /shared/greeting'), 'hello\n')
         self.assertEqual(third.run('findmnt -t fuse.metaring -n -o SOURCE,TARGET').split(),
@@ -151,7 +171,48 @@ class Packages(ClusterTest):
         third.boot()
         self.await_mount(third)
         self.assertEqual(third.run('cat /shared/greeting'), 'hello\nagain\n')
-        self.await_health(first, status)
+        self.await_health(first, 'kvctl status')
+
+    def test_packages_of_0_2_0_are_upgraded_under_a_running_mount(self):
+        try:
+            shutil.copytree(RELEASES['0.2.0'].packages(), self.shared / 'released')
+        except MissingCommit as missing:
+            self.skipTest(str(missing))
+        machines = first, second, third = self.installed_cluster('/mnt/released')
+        with self.writing(second, 'old', reader=third) as progress:
+            for machine in machines:
+                machine.run('echo "deb [trusted=yes] file:/mnt ./" >/etc/apt/sources.list\n'
+                            'apt-get update\napt-get dist-upgrade')
+                self.await_health(first, 'kvctl status')
+                progress()
+            self.assertIn('from version 2 to', first.run('kvctl cluster upgrade --yes'))
+            self.assertIn('one last remount', second.run('fusefs upgrade /shared', status=1))
+        second.run('systemctl restart shared.mount')
+        with self.writing(second, 'new', reader=third):
+            second.run('apt-get reinstall metaring-fuse\nfusefs upgrade /shared')
+            wait_until(lambda: 'fusefs (deleted)' not in second.run(
+                'readlink /proc/[0-9]*/exe', status=None), 'no process runs the replaced program')
+        first.run('kvctl cluster verify')
+
+    @contextlib.contextmanager
+    def writing(self, machine, name, reader):
+        """Runs WRITER, and yields a function that waits for it to go on."""
+        def count():
+            return int(machine.run(f'systemctl is-active -q {name}\nwc -l </run/{name}'))
+
+        def progress():
+            before = count()
+            wait_until(lambda: count() > before + 5, 'the writer goes on')
+        (self.shared / 'writer').write_text(WRITER)
+        machine.run(f'touch /run/{name}\nsystemd-run --unit {name} bash -e /mnt/writer {name}')
+        progress()
+        yield progress
+        progress()
+        machine.run(f'systemctl stop {name}')
+        acknowledged = machine.run(f'cat /run/{name}')
+        for files in 'log', '$(ls -v [0-9]*)':
+            stored = reader.run(f'cd /shared/{name}\ncat {files}')
+            self.assertEqual(stored[:len(acknowledged)], acknowledged)
 
     @staticmethod
     def await_health(machine, status):
@@ -315,6 +376,7 @@ class Packages(ClusterTest):
         # Seen by others than the service.
         self.assertEqual(machine.run('ls /media/volume'), 'file\n')
         process = machine.run('systemctl show -P MainPID metaring-fuse@files').strip()
+        self.the_units_daemon_is_replaced(machine, process)
         machine.run(f'kill -9 {process}')
         wait_until(lambda: machine.run('ls /media/volume', status=None) == 'file\n',
                    'it is mounted again')
@@ -337,6 +399,21 @@ class Packages(ClusterTest):
                     '! readlink /proc/[0-9]*/exe | grep kvnode\n'
                     'rm -r /etc/metaring /var/lib/metaring-*')
         self.leaves_nothing(machine)
+
+    def the_units_daemon_is_replaced(self, machine, process):
+        """By a reload and after a crash, while the unit keeps its main process."""
+        def daemon():
+            return json.loads(machine.run('fusefs status -o json /media/volume'))['pid']
+        before = daemon()
+        machine.run('exec 3>/media/volume/file\necho one >&3\n'
+                    'systemctl reload metaring-fuse@files\necho two >&3')
+        self.assertNotEqual(daemon(), before)
+        self.assertEqual(machine.run(
+            f'cd /media/volume\nkill -9 {daemon()}\n'
+            'until fusefs status /media/volume &>/dev/null; do sleep 0.1; done\ncat file'),
+            'one\ntwo\n')
+        self.assertEqual(machine.run('systemctl show -P MainPID metaring-fuse@files').strip(),
+                         process)
 
     def umount_waits_for_the_unit(self, machine):
         """Through the control socket, which the unit's restrictions must allow."""
