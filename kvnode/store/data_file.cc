@@ -16,9 +16,9 @@ namespace metaring::store {
 namespace {
 
 // LMDB puts a value that does not fit into a leaf on adjacent pages, after one header.
-uint64_t PagesOfValue(size_t bytes) {
+uint64_t PagesOfValue(size_t bytes, uint64_t page_bytes) {
   constexpr size_t kHeaderBytesMax = 16;
-  return (bytes + kHeaderBytesMax + kPageBytes - 1) / kPageBytes;
+  return (bytes + kHeaderBytesMax + page_bytes - 1) / page_bytes;
 }
 
 Status WriteFirstMeta(const std::string& directory, uint64_t map_bytes) {
@@ -192,7 +192,7 @@ Status DataFile::Write(const Overlay& overlay, uint64_t applied, bool uses_value
   if (!placement_) RETURN_IF_ERROR(PlaceValues(overlay, uses_value_files));
   // For two overlays of twice this size, so that an idle store allocates little.
   spare_wanted_bytes_ =
-      2 * std::min(2 * use_.PagesFor(overlay) * kPageBytes, options_.reserve_bytes);
+      2 * std::min(2 * use_.PagesFor(overlay) * use_.page_bytes, options_.reserve_bytes);
   if (!use_.tight) run_pages_ = 1;
   Status written = WriteOnce(overlay, applied);
   // Where there was no room before, somebody may have made some while it was written.
@@ -295,7 +295,7 @@ Status DataFile::Commit(WriteTxn& txn, const Meta& meta) {
 }
 
 Status DataFile::PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key, ByteView value) {
-  run_pages_ = std::max(run_pages_, PagesOfValue(value.size()));
+  run_pages_ = std::max(run_pages_, PagesOfValue(value.size(), use_.page_bytes));
   Bytes reference;
   if (value.size() >= options_.value_files.value_bytes_min) {
     const auto placed = placement_->references.find(value.data());
@@ -308,6 +308,7 @@ Status DataFile::PutValue(KeyTreeWriter& writer, ValueTable& table, ByteView key
 Status DataFile::CountUse() {
   use_.index_rows = meta_.ranges;
   ASSIGN_OR_RETURN(const PageUse pages, env_->pages());
+  use_.page_bytes = pages.page_bytes;
   const uint64_t end_bytes = pages.pages_end * pages.page_bytes;
   const uint64_t grown_bytes = end_bytes - std::min(end_bytes, data_end_bytes_);
   // A page that a transaction changes is a buffer in memory; then either its old place is retired
@@ -333,7 +334,7 @@ Status DataFile::JudgeRoom() {
   use_.tight = reserve_->full();
   if (use_.tight && run_pages_ > 1 && !usable_bytes_) {
     ASSIGN_OR_RETURN(const uint64_t pages, env_->FreePagesInRuns(run_pages_));
-    usable_bytes_ = pages * kPageBytes;
+    usable_bytes_ = pages * use_.page_bytes;
   }
   const bool has_room = usable_bytes_.value_or(use_.free_bytes) >= reserve_->bytes() / kFreeDivisor;
   use_.disk_full = is_deleted_ || (use_.tight && (is_stuck_ || !has_room));

@@ -37,6 +37,7 @@ struct DataUse {
   bool tight = false;        // the disk refused a piece of the reserve
   bool disk_full = false;
   uint64_t index_rows = 0;
+  uint64_t page_bytes = kPageBytes;  // of this file
 
   // Pages that a flush of the overlay could touch. Each key can also change a page of the key
   // index, and such a page holds at least two rows.

@@ -168,16 +168,18 @@ Status EntryWriter::EraseCurrent() {
 }
 
 // LMDB does not tell where a page ends, but keys point into their pages. A page that this
-// transaction has changed is on the heap and need not be aligned.
+// transaction has changed is on the heap and need not be aligned. The map is aligned only to the
+// system's pages, which may be smaller or larger than the file's.
 Status EntryWriter::LeavePage(Result<bool> (LmdbCursor::*step)(), Bytes* last) {
   static const auto kSystemPageBytes = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
+  const uintptr_t page_bytes = cursor_.page_bytes();
+  const uintptr_t aligned_bytes = std::min(page_bytes, kSystemPageBytes);
   const auto address = [this] { return reinterpret_cast<uintptr_t>(cursor_.key().data()); };
   const uintptr_t start = address();
   for (;;) {
     ASSIGN_OR_RETURN(const bool moved, (cursor_.*step)());
-    if (!moved || std::max(address(), start) - std::min(address(), start) >= kSystemPageBytes)
-      return {};
-    if (address() / kSystemPageBytes != start / kSystemPageBytes) last = nullptr;
+    if (!moved || std::max(address(), start) - std::min(address(), start) >= page_bytes) return {};
+    if (address() / aligned_bytes != start / aligned_bytes) last = nullptr;
     if (last != nullptr) *last = cursor_.key();
   }
 }

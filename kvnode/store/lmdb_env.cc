@@ -210,6 +210,12 @@ Result<bool> LmdbCursor::Move(int operation, ByteView key) {
   return true;
 }
 
+size_t LmdbCursor::page_bytes() const {
+  MDB_stat stat;
+  CHECK(mdb_env_stat(mdb_txn_env(mdb_cursor_txn(cursor_)), &stat) == 0);
+  return stat.ms_psize;
+}
+
 Error LmdbCursor::ReportDamage(std::string message) const {
   const LmdbEnv& env = OwnerOf(mdb_txn_env(mdb_cursor_txn(cursor_)));
   return env.ReportDamage({ErrorCode::kCorrupt, std::move(message)});

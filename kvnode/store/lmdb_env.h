@@ -107,6 +107,8 @@ class LmdbCursor {
   // Of the entry that it stands on.
   ByteView key() const { return key_; }
   ByteView value() const { return value_; }
+  // Of the file, which a machine with another page size may have created.
+  size_t page_bytes() const;
   // Tells the damage handler, and returns kCorrupt.
   Error ReportDamage(std::string message) const;
 

@@ -323,11 +323,11 @@ bool LmdbStore::IsFull(const Overlay& overlay) const {
   // Free pages may be too scattered for its values.
   if (use_.tight && overlay.bytes_used() >= std::max(reserve / kDiskFullDivisor, kOverlayBytesMin))
     return true;
-  const uint64_t taken = frozen_ == nullptr ? 0 : use_.PagesFor(*frozen_) * kPageBytes;
+  const uint64_t taken = frozen_ == nullptr ? 0 : use_.PagesFor(*frozen_) * use_.page_bytes;
   const uint64_t spare = use_.spare_bytes - std::min(use_.spare_bytes, taken);
   const uint64_t room = use_.tight ? (reserve + use_.free_bytes) / kDiskFullDivisor
                                    : std::clamp(spare, reserve / kDiskFullDivisor, reserve);
-  return use_.PagesFor(overlay) >= std::max(room / kPageBytes, kOverlayPagesMin);
+  return use_.PagesFor(overlay) >= std::max(room / use_.page_bytes, kOverlayPagesMin);
 }
 
 bool LmdbStore::ActiveHasCommits() const {

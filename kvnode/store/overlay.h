@@ -23,7 +23,8 @@
 
 namespace metaring::store {
 
-// Of LMDB.
+// The smallest page of LMDB, and the unit of holes in value files. A data.mdb has the page size of
+// the machine that created it, up to 32 KiB (DataUse::page_bytes).
 inline constexpr size_t kPageBytes = 4096;
 
 // What an overlay says about a key.

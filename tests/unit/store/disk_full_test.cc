@@ -6,8 +6,13 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <cstring>
+#include <filesystem>
+#include <fstream>
 #include <thread>
 
+#include "kvnode/store/format.h"
+#include "kvnode/store/lmdb_env.h"
 #include "tests/unit/store/model.h"
 
 namespace metaring::store {
@@ -159,6 +164,49 @@ TEST_F(ScatteredFreePages, AreRoomForSmallValues) {
     Put(10'000 + i);
   }
   ASSERT_TRUE(store_->Flush().has_value());
+}
+
+// The parameter: the page size of data.mdb, as on an arm64 machine with 16 or 64 KiB pages.
+class LargePages : public DiskFull, public testing::WithParamInterface<uint32_t> {
+ protected:
+  // LMDB has no option for the page size, so this rewrites the two header pages of an empty file.
+  void ReplaceDataFile() {
+    constexpr size_t kPageSizeOffset = 40;
+    const std::string path = mount_point_.path() + "/data.mdb";
+    std::filesystem::remove(path);
+    ASSERT_TRUE(LmdbEnv::Open(mount_point_.path(), options_.map_bytes).has_value());
+    Bytes header(GetParam(), '\0');
+    std::ifstream(path).read(header.data(), 4096);
+    std::memcpy(header.data() + kPageSizeOffset, &GetParam(), sizeof(uint32_t));
+    std::ofstream(path) << header << header;
+
+    const auto env = LmdbEnv::Open(mount_point_.path(), options_.map_bytes).value();
+    WriteTxn txn = env->BeginWrite().value();
+    ASSERT_EQ(LmdbCursor::Open(txn)->page_bytes(), GetParam());
+    ASSERT_TRUE(LmdbCursor::Open(txn)->Put(kMetaKey, EncodeMeta(Meta{})).has_value());
+    ASSERT_TRUE(txn.Commit().has_value());
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Bytes, LargePages, testing::Values(16 << 10, 32 << 10));
+
+TEST_P(LargePages, ScatteredDeletesFitIntoTheReserve) {
+  constexpr uint64_t kKeys = 3000;
+  store_.reset();
+  ASSERT_NO_FATAL_FAILURE(ReplaceDataFile());
+  store_ = OpenIndexed(mount_point_.path(), options_);
+  for (uint64_t i = 0; i < kKeys; ++i) Put(10'000 + i);
+  ASSERT_TRUE(store_->Flush().has_value());
+  TakeTheRest();
+  for (uint64_t i = 0; i < kKeys; i += 10) {
+    const Bytes key = "key" + std::to_string(10'000 + i);
+    auto txn = BeginOf(*store_);
+    txn->Delete(key);
+    txn->Commit(store_->applied() + 1);
+    model_.erase(key);
+  }
+  ASSERT_TRUE(store_->Flush().has_value());
+  EXPECT_EQ(Scan(*ViewOf(*store_)), model_);
 }
 
 TEST_F(DiskFull, ABusyStoreLeavesASmallDisksSpaceToOthers) {
