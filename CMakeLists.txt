@@ -10,6 +10,7 @@ set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 set(METARING_SANITIZE "" CACHE STRING "Sanitizers, as clang's -fsanitize= takes them")
+option(METARING_WERROR "Treat warnings as errors, as every preset does" OFF)
 option(METARING_FUZZ "Build the fuzz targets too (clang and AddressSanitizer; tests/fuzz)" OFF)
 option(METARING_ANALYSIS_ONLY "Compile for the analysis alone: no code is generated" OFF)
 
@@ -32,7 +33,7 @@ if(CMAKE_INSTALL_LIBDIR STREQUAL "lib" AND CMAKE_LIBRARY_ARCHITECTURE)
 endif()
 find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
-find_package(Boost REQUIRED COMPONENTS context)
+find_package(Boost CONFIG REQUIRED COMPONENTS context)
 find_package(GTest REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(CLI11 REQUIRED)
@@ -41,6 +42,13 @@ find_package(toml11 REQUIRED)
 pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3)
 pkg_check_modules(MOUNT REQUIRED IMPORTED_TARGET mount)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+# kvnode/store/lmdb_env.cc reads the page headers and the free list of LMDB 0.9's file format.
+# Development versions of 1.0 are numbered from 0.9.90.
+if(LMDB_VERSION VERSION_GREATER_EQUAL 0.9.90)
+  message(FATAL_ERROR "LMDB ${LMDB_VERSION} is not supported: its file format differs from that of "
+          "0.9, so Metaring would report healthy stores as damaged. Install LMDB 0.9, add it to "
+          "PKG_CONFIG_PATH, and run cmake again with --fresh.")
+endif()
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(THRIFT REQUIRED IMPORTED_TARGET thrift)
@@ -52,7 +60,10 @@ find_program(THRIFT_COMPILER thrift REQUIRED)
 # on PATH.
 find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 
-add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror)
+add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
+if(METARING_WERROR)
+  add_compile_options(-Werror)
+endif()
 # All is position independent, for libmetaring.so. Nobody replaces a function of ours when it is
 # loaded; gcc must be told, or it inlines none that another source could call.
 add_compile_options(-fno-semantic-interposition)
@@ -73,7 +84,8 @@ if(METARING_FUZZ)
   # (wire_checks.h).
   add_compile_options(-fsanitize=fuzzer-no-link -fno-sanitize=enum -fno-sanitize-recover=undefined)
 endif()
-if(NOT METARING_ANALYSIS_ONLY)
+# Debian's cross compilers do not find lld.
+if(NOT METARING_ANALYSIS_ONLY AND NOT CMAKE_CROSSCOMPILING)
   find_program(LLD ld.lld)
   if(LLD)
     add_link_options(-fuse-ld=lld)

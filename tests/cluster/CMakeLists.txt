@@ -23,12 +23,24 @@ foreach(library held_notifications shifted_clock)
     PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 endforeach()
 
+# The tests start cross-compiled programs through scripts, so the kernel needs no binfmt_misc entry.
+set(programs ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+  set(programs ${CMAKE_BINARY_DIR}/emulated)
+  list(JOIN CMAKE_CROSSCOMPILING_EMULATOR " " emulator)
+  foreach(program fusefs kvnode kvctl)
+    file(GENERATE OUTPUT ${programs}/${program}
+         CONTENT "#!/bin/sh\nexec ${emulator} '$<TARGET_FILE:${program}>' \"$@\"\n"
+         FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)
+  endforeach()
+endif()
+
 set(environment
   METARING_BUILD=${CMAKE_BINARY_DIR}
   METARING_SANITIZE=${METARING_SANITIZE}
-  METARING_FUSEFS=$<TARGET_FILE:fusefs>
-  METARING_KVNODE=$<TARGET_FILE:kvnode>
-  METARING_KVCTL=$<TARGET_FILE:kvctl>
+  METARING_FUSEFS=${programs}/fusefs
+  METARING_KVNODE=${programs}/kvnode
+  METARING_KVCTL=${programs}/kvctl
   METARING_CHECK_HISTORY=$<TARGET_FILE:check_history>
   METARING_PYTHON=${CMAKE_BINARY_DIR}/python)
 
@@ -49,6 +61,7 @@ foreach(file ${files})
   string(REGEX REPLACE "^test_(.*)\\.py$" "cluster_\\1" name ${file})
   metaring_cluster_test(${name} ${file} cluster)
 endforeach()
+set_property(TEST cluster_fixtures cluster_fixture_features APPEND PROPERTY LABELS fixtures)
 
 # The same tests with every mount in write-back mode.
 set(writeback METARING_MOUNT_OPTIONS=writeback)
