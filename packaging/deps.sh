@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# deps.sh: installs the Debian 12 packages that Metaring needs. If none is missing it prints nothing
+# deps.sh: installs the Debian packages that Metaring needs. If none is missing it prints nothing
 # and does not use the network. Otherwise it needs root or sudo.
 set -euo pipefail
 
@@ -9,28 +9,33 @@ usage() {
   cat <<'USAGE'
 usage: packaging/deps.sh [GROUP...]
 
-Without arguments it installs every group. Each group includes `build`.
+Without arguments it installs every group but arm64. Each group includes `build`.
   build     build the programs and mount a volume
   test      run the tests on real mounts and nodes
   lint      run the linters
   sanitize  build with sanitizers and libFuzzer
   package   build the Debian packages
   machines  check those packages, install them on clean machines, and test on Debian's kernel
+  arm64     cross-compile for arm64 and run the result. This adds that architecture to dpkg and
+            replaces the native prometheus-cpp-dev, which the next run without arm64 restores.
 USAGE
 }
 
-readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3)
+readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3 thrift-compiler)
 # Mounting, and the commands that quickstart.sh suggests.
 readonly MOUNT=(fuse3 mount util-linux attr git)
 readonly LINT=(clang clang-tidy clang-format shellcheck mandoc flake8 mypy)
 # llvm has the symbolizer, without which reports name no functions.
 readonly SANITIZE=(clang libclang-rt-dev llvm)
-# What is linked or generated.
-readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev thrift-compiler libspdlog-dev libfmt-dev
-  libcli11-dev nlohmann-json3-dev libxxhash-dev libzstd-dev libasio-dev libssl-dev libexpected-dev
-  libboost-context-dev libtoml11-dev libsystemd-dev libgtest-dev libmount-dev
+# What is linked. On Debian 13, libtcmalloc-minimal4t64 provides libtcmalloc-minimal4.
+readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev libspdlog-dev libfmt-dev
+  libxxhash-dev libzstd-dev libssl-dev libboost-context-dev libsystemd-dev libgtest-dev libmount-dev
   libtcmalloc-minimal4 prometheus-cpp-dev)
-readonly PACKAGING=(build-essential debhelper dh-python mandoc)
+# Header-only libraries, which serve every architecture.
+readonly HEADERS=(libcli11-dev nlohmann-json3-dev libasio-dev libexpected-dev libtoml11-dev)
+readonly ARM64=(crossbuild-essential-arm64 qemu-user pkgconf:arm64 libboost-dev:arm64
+  "${LIBRARIES[@]/%/:arm64}")
+readonly PACKAGING=(build-essential debhelper dh-python mandoc apt-utils)
 readonly MACHINES=(lintian mmdebstrap user-mode-linux)
 # What the Python client runs on; the last two for the ring and volumes, and for compressed values.
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
@@ -46,7 +51,9 @@ readonly CLIENTS=(python3-pip python3-setuptools python3-wheel python3-fsspec li
 readonly BROWSER=(chromium-headless-shell)
 
 (($# > 0)) || set -- test lint sanitize package machines
-wanted=("${BUILD[@]}" "${LIBRARIES[@]}" "${PYTHON[@]}" "${MOUNT[@]}")
+wanted=("${BUILD[@]}" "${HEADERS[@]}" "${PYTHON[@]}" "${MOUNT[@]}")
+# prometheus-cpp-dev can be installed for only one architecture at a time, because of civetweb.
+[[ " $* " == *" arm64 "* ]] || wanted+=("${LIBRARIES[@]}")
 for group in "$@"; do
   case $group in
     -h | --help) usage; exit 0 ;;
@@ -56,19 +63,24 @@ for group in "$@"; do
     sanitize) wanted+=("${SANITIZE[@]}") ;;
     package) wanted+=("${PACKAGING[@]}") ;;
     machines) wanted+=("${MACHINES[@]}") ;;
+    arm64) wanted+=("${ARM64[@]}") ;;
     *) usage >&2; echo "deps.sh: unknown group $group" >&2; exit 2 ;;
   esac
 done
 
-missing_packages() {
-  local package
-  for package in "${wanted[@]}"; do
-    [[ $(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null) == installed ]] ||
-      echo "$package"
-  done
+# Every name that an installed package has or provides, as NAME:ARCH. Native ones also as NAME.
+installed_names() {
+  dpkg-query -W -f='${db:Status-Status} ${Architecture} ${Package} ${Provides}\n' |
+    awk -v native="$(dpkg --print-architecture)" '$1 == "installed" {
+      gsub(/\([^)]*\)|,/, "")
+      for (i = 3; i <= NF; ++i) {
+        print $i ":" $2
+        if ($2 == native || $2 == "all") print $i
+      }
+    }'
 }
 
-mapfile -t missing < <(missing_packages | sort -u)
+mapfile -t missing < <(printf '%s\n' "${wanted[@]}" | sort -u | grep -vxFf <(installed_names))
 if ((${#missing[@]} == 0)); then
   exit 0
 fi
@@ -87,6 +99,7 @@ apt() {
 }
 
 echo "deps.sh: installing ${missing[*]}"
+[[ ${missing[*]} != *:arm64* ]] || "${as_root[@]}" dpkg --add-architecture arm64
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 if ! { apt update && apt install -y --no-install-recommends "${missing[@]}"; }; then

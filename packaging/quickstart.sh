@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# quickstart.sh: goes from a fresh Debian 12 machine to a mounted volume. It installs the build
+# quickstart.sh: goes from a fresh Debian machine to a mounted volume. It installs the build
 # packages, builds fusefs and mounts an embedded volume (one process, one directory, no servers).
 # Then it builds the other programs. Running it again leaves an existing mount alone.
 set -euo pipefail

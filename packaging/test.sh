@@ -9,7 +9,7 @@ usage() {
   cat <<'USAGE'
 usage: packaging/test.sh [full | PART...] [OPTION...]
 
-Without arguments it runs the part `release`, as CI does. `full` runs every part.
+Without arguments it runs the part `release`, as CI does. `full` runs every part but arm64.
 
 Parts, in the order in which they run:
   release    lint, clang-tidy on changed code, unit tests, simulation, tests on real mounts
@@ -24,6 +24,8 @@ Parts, in the order in which they run:
     sim        every simulator load with fresh seeds
     soak       long fault loops
     mixed      all kinds of clients at once, under a schedule of faults
+  arm64      cross-compile, then run unit tests and open the x86-64 fixtures under qemu-user;
+             this adds the architecture arm64 to dpkg, so consider in-debian.sh
 
 Options of `deep` and its parts:
   --minutes N        time after the builds (default: 60, or the share of the named parts)
@@ -42,7 +44,7 @@ deep_parts=()
 while (($# > 0)) && [[ $1 != -* ]]; do
   case $1 in
     full) wanted+=("${PARTS[@]}") ;;
-    release | tidy | slow | deep) wanted+=("$1") ;;
+    release | tidy | slow | deep | arm64) wanted+=("$1") ;;
     asan | tsan | real-asan | real-tsan | fuzz | sim | soak | mixed)
       wanted+=(deep)
       deep_parts+=("$1")
@@ -69,13 +71,13 @@ results=()
 
 heading() { printf '\n== %s (%s)\n' "$*" "$(date -u +%H:%M:%S)"; }
 
-run_ctest() {  # PRESET JOBS
-  local junit=$PWD/build/release/$1.xml status=0
-  heading "build release"
-  cmake --preset release -Wno-dev >/dev/null && cmake --build --preset release -j "$JOBS" || return
+run_ctest() {  # BUILD_PRESET TEST_PRESET JOBS
+  local junit=$PWD/build/$1/$2.xml status=0
+  heading "build $1"
+  cmake --preset "$1" -Wno-dev >/dev/null && cmake --build --preset "$1" -j "$JOBS" || return
   heading tests
   rm -f "$junit"
-  ctest --preset "$1" -j "$2" --output-junit "$junit" || status=$?
+  ctest --preset "$2" -j "$3" --output-junit "$junit" || status=$?
   [[ ! -f $junit ]] || results+=("$junit")
   return "$status"
 }
@@ -83,10 +85,12 @@ run_ctest() {  # PRESET JOBS
 run_part() {
   case $1 in
     # Tests on mounts and nodes wait most of the time; the others count twice (metaring_test).
-    release) run_ctest release $((2 * JOBS)) ;;
+    release) run_ctest release release $((2 * JOBS)) ;;
     tidy) /usr/bin/python3 -B tests/lint/tidy.py -j "$JOBS" ;;
-    slow) run_ctest full "$JOBS" ;;
+    slow) run_ctest release full "$JOBS" ;;
     deep) "${DEEP[@]}" ;;
+    # Its libraries displace a native one, so they are installed after the other parts have run.
+    arm64) packaging/deps.sh arm64 && run_ctest arm64 arm64 $((2 * JOBS)) ;;
   esac
 }
 
@@ -99,11 +103,11 @@ for part in "${wanted[@]}"; do
     deep) groups+=(test sanitize) ;;
   esac
 done
-packaging/deps.sh "${groups[@]}"
+((${#groups[@]} == 0)) || packaging/deps.sh "${groups[@]}"
 # A mistyped option fails now, and not after the other parts.
 ! is_wanted deep || "${DEEP[@]}" --check-arguments
 
-for part in "${PARTS[@]}"; do
+for part in "${PARTS[@]}" arm64; do
   is_wanted "$part" || continue
   heading "$part"
   run_part "$part" || failed+=("$part")

@@ -7,6 +7,7 @@
 
 import os
 import pathlib
+import platform
 import subprocess
 
 from harness import COMMAND_SECONDS, READY_SECONDS, run, wait_until
@@ -56,15 +57,18 @@ exec env -i container=metaring PATH=/usr/sbin:/usr/bin /lib/systemd/systemd --lo
 
 
 def make_root(directory, packages):
-    """A clean Debian 12 with some packages. They come over the network that this process was
+    """A clean Debian of this machine's release, for which the packages were built.
+
+    `packages` are installed in it. They come over the network that this process was
     started in, which it may have left for one of its own. What is mounted for that is mounted in a
     namespace. It may take minutes: the time limit is that of the whole test."""
+    suite = platform.freedesktop_os_release()['VERSION_CODENAME']
     done = subprocess.run(
         ['unshare', '--mount', '--propagation', 'private', '--',
          'sh', '-c', f'{_LET_GO}; exec "$@"', 'sh',
          'nsenter', f'--net=/proc/{os.getppid()}/ns/net', '--',
          'mmdebstrap', '--quiet', '--variant=minbase', '--dpkgopt=force-unsafe-io',
-         '--include=' + ','.join(packages), 'bookworm', directory,
+         '--include=' + ','.join(packages), suite, directory,
          'http://deb.debian.org/debian'], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise AssertionError(f'mmdebstrap ended with {done.returncode}:\n{done.stderr}')

@@ -113,6 +113,34 @@ class Scripts(ClusterTest):
         self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-dev'}, self.installed())
         self.assertEqual([line.split()[3] for line in self.called('ctest')], ['release', 'full'])
 
+    def stand_in(self, name: str, text: str) -> None:
+        (self.programs / name).write_text(text)
+        (self.programs / name).chmod(0o755)
+
+    def test_a_provided_name_counts_as_installed_and_a_foreign_package_does_not(self) -> None:
+        native = run('dpkg', '--print-architecture').strip()
+        self.stand_in('dpkg-query', f"""#!/bin/sh
+echo 'installed {native} libtcmalloc-minimal4t64 other, libtcmalloc-minimal4 (= 2.16-1)'
+echo 'installed all libasio-dev'
+echo 'installed s390x liblmdb-dev'
+echo 'config-files {native} fuse3'
+""")
+        self.script('deps.sh', 'build')
+        self.assertFalse({'libtcmalloc-minimal4', 'libasio-dev'} & self.installed())
+        self.assertLessEqual({'liblmdb-dev', 'fuse3'}, self.installed())
+
+    def test_only_the_arm64_part_adds_an_architecture(self) -> None:
+        self.stand_in('dpkg', STAND_IN)
+        for command in (['deps.sh'], ['test.sh', 'full']):
+            self.script(*command)
+            self.assertEqual(self.called('--add-architecture'), [])
+        (self.tree / 'build/arm64').mkdir()
+        self.script('test.sh', 'arm64')
+        self.assertEqual(len(self.called('--add-architecture')), 1)
+        self.assertLessEqual({'qemu-user', 'prometheus-cpp-dev:arm64'}, self.installed())
+        self.assertNotIn('prometheus-cpp-dev', self.installed())
+        self.assertEqual([line.split()[3] for line in self.called('ctest')], ['arm64'])
+
     def test_an_unknown_part_or_group_installs_nothing(self):
         for script in ('test.sh', 'deps.sh'):
             self.assertIn('usage:', self.script(script, 'everything', status=2))
