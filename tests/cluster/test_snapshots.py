@@ -154,7 +154,6 @@ class Snapshots(Filling, SnapshotTest):
                          ['one', 'before', 'read_only', 'unsupported', 'read_only', 'not_found'])
         self.assertEqual(self.kvctl_json('snapshot', 'schedule', 'vol')['keep'], 24)
 
-    @needs_root
     def test_a_keyspace_is_not_dropped_while_its_list_is_down(self):
         self.start()
         self.create('ks', '--replicas', 1)
@@ -164,6 +163,7 @@ class Snapshots(Filling, SnapshotTest):
             self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks')
             node.start()
 
+    @needs_root
     def test_a_full_disk_keeps_them_and_can_delete_them(self):
         disk = mount_image(self, 'disk', 320 << 20)
         self.start(1, data=[disk / 'data'], commit_log={'segment_bytes': '4M'})
