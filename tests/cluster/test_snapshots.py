@@ -160,7 +160,8 @@ class Snapshots(Filling, SnapshotTest):
         self.snap('one', 'ks')
         for node in self.nodes:
             node.stop()
-            self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks')
+            # Without --volume, kvctl first reads a key, and may never reach the node's check.
+            self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks', '--volume')
             node.start()
 
     @needs_root
