@@ -96,7 +96,7 @@ metaring_cluster_test(soak_catalog_tutorial test_catalog_tutorial.py soak
 metaring_cluster_test(soak_fsspec soak_fsspec.py soak)
 
 # Too slow for the default run. `packaging/test.sh full` runs them.
-set_tests_properties(cluster_packages PROPERTIES LABELS full)
+set_tests_properties(cluster_packages PROPERTIES LABELS full TIMEOUT 3600)  # builds release 0.2.0
 metaring_cluster_test(full_old_kernel old_kernel.py full)
 set_tests_properties(full_old_kernel PROPERTIES TIMEOUT 2400)
 foreach(release 0.1.0 0.2.0)

@@ -410,7 +410,8 @@ class Packages(ClusterTest):
         self.assertNotEqual(daemon(), before)
         self.assertEqual(machine.run(
             f'cd /media/volume\nkill -9 {daemon()}\n'
-            'until fusefs status /media/volume &>/dev/null; do sleep 0.1; done\ncat file'),
+            'timeout 60 sh -c "until fusefs status /media/volume; do sleep 0.1; done" &>/dev/null\n'
+            'cat file'),
             'one\ntwo\n')
         self.assertEqual(machine.run('systemctl show -P MainPID metaring-fuse@files').strip(),
                          process)
