@@ -30,6 +30,10 @@ def _xattrs(volume: Volume, path: str) -> dict[str, bytes]:
             for name in volume.list_xattr(path, follow_symlinks=False)}
 
 
+def _is_zero(block: bytes) -> bool:
+    return block == bytes(len(block))
+
+
 class Mover:
     """One caller, for one call of `mv`. The two volumes may be the same."""
 
@@ -160,7 +164,7 @@ class Mover:
         with self._source.open(old, 'rb') as reader, self._destination.open(new, 'r+b') as writer:
             while data := reader.read(COPY_BYTES):
                 blocks = (data[at:at + HOLE_BYTES] for at in range(0, len(data), HOLE_BYTES))
-                for is_hole, run in itertools.groupby(blocks, lambda b: b == bytes(len(b))):
+                for is_hole, run in itertools.groupby(blocks, _is_zero):
                     if is_hole:
                         writer.seek(sum(map(len, run)), os.SEEK_CUR)
                     else:
