@@ -138,8 +138,8 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
   if (::realpath(path.c_str(), resolved) == nullptr) {
     return Fail(ErrnoError(errno, "mountpoint " + shown));
   }
+  if (IsDead(resolved)) return PlaceOfTheDead(shown);
   if (const auto volume = VolumeAt(resolved, fsname)) {
-    if (IsDead(resolved)) return PlaceOfTheDead(shown);
     return Fail(
         ErrorCode::kBusy,
         fmt::format("{} is already mounted on {}: umount {} first, or choose another directory",
