@@ -52,6 +52,7 @@ class MountRestart(HandoverTest):
             self.assertEqual((top / 'created').exists(), 'created' in shown)
             sync_directory(top / 'quiet')
             if shown['file'] != written['file']:  # unless this test was slower than the flush
+                self.assertRegex(mount.said(), rf'these inodes:.* {(top / "file").stat().st_ino}\b')
                 self.assertRaises(OSError, (top / 'file').rename, top / 'published')
                 self.assertRaises(OSError, sync_directory, top)
                 self.assertRaises(OSError, sync_directory, mount.path)

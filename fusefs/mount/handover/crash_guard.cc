@@ -67,6 +67,14 @@ Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record)
   if (core.losses.marks.empty()) return state;
   LogError("mount", "{} files and directories may have lost buffered changes in the crash",
            core.losses.marks.size());
+  constexpr size_t kInodesPerLine = 32;
+  const std::vector<Ino>& marks = core.losses.marks;
+  for (size_t next = 0; next < marks.size();) {
+    std::string numbers;
+    for (const size_t end = std::min(next + kInodesPerLine, marks.size()); next < end; ++next)
+      numbers += ' ' + std::to_string(marks[next].value());
+    LogError("mount", "check the content of these inodes:{}", numbers);
+  }
   core.losses.marks.push_back(record.root);
   core.losses.last_loss = {ErrorCode::kIo,
                            "buffered changes may have been lost when the daemon crashed"};
