@@ -123,7 +123,7 @@ class Units(unittest.TestCase):
         cls.addClassCleanup(shutil.rmtree, units)
         for unit in (ROOT / 'packaging/systemd').glob('metaring*'):
             (units / unit.name).write_text(
-                re.sub(r'^ExecStart=\S+', 'ExecStart=/bin/true', unit.read_text(), flags=re.M))
+                re.sub(r'^(Exec\w+=)/\S+', r'\1/bin/true', unit.read_text(), flags=re.M))
         line = run('bash', '-c', unit_directives.fstab_command())
         (units / 'fstab').write_text(f'{line}tmpfs /var/lib tmpfs defaults 0 0\n')
         run('/lib/systemd/system-generators/systemd-fstab-generator', units, units, units,
