@@ -82,11 +82,13 @@ class PythonSnapshots(FilesTest):
         return self.client.volume(self.name, snapshot='s')
 
     def delete(self, keyspace: str) -> None:
-        """Returns when every slot has dropped the snapshot."""
+        """Returns when every replica has dropped the snapshot."""
         self.client.snapshot_delete(keyspace, 's')
         stock = Snapshots.Client(self.stock_client(self.nodes[0])._iprot)
         request = ttypes.SnapshotListRequest(kv.Target(keyspace))
         wait_until(lambda: not stock.snapshot_list(request).deleting, 'the snapshot is erased')
+        # Followers serve a snapshot until they have applied that. This waits for all of them.
+        self.kvctl('cluster', 'verify')
 
     def assert_all_raise(self, error: type[Exception], calls: Calls) -> None:
         for number, call in enumerate(calls):
