@@ -48,6 +48,7 @@ struct FileStat {
   15: optional binary symlink_target
   16: optional i64 version         // greater than 0
   230: optional bool content_absent  // imported without content: reads fail with ENODATA
+  231: optional bool has_quota       // a directory with a quota of its own
 }
 
 // --- reads ---------------------------------------------------------------------------------------

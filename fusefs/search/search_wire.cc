@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "fusefs/meta/codec.h"
+#include "fusefs/ops/quota_rules.h"
 
 namespace metaring::fusefs::search {
 namespace {
@@ -179,6 +180,7 @@ wire::FileStat StatToWire(const Inode& inode, uint64_t version) {
   stat.__set_ctime_nanos(inode.ctime.nanos);
   if (inode.IsSymlink()) stat.__set_symlink_target(inode.symlink_target);
   if (inode.content_absent) stat.__set_content_absent(true);
+  if (HasOwnQuota(inode)) stat.__set_has_quota(true);
   stat.__set_version(static_cast<int64_t>(version));
   return stat;
 }

@@ -256,6 +256,8 @@ class DirectoryQuotas(SnapshotTest):
         run('setfacl', '-m', 'u:12:---', source)
         with self.assertRaisesRegex(metaring.Unsupported, 'source.*ACL'):
             move('vol/source', 'vol/top/new', recursive=True)
+        with self.assertRaisesRegex(metaring.Unsupported, 'top/sub.*quota would be lost'):
+            move('vol/top/sub', 'vol/unlimited', recursive=True)
         self.assertEqual(self.volume.listdir('top'), ['sub'])
         move(['vol/source/a', 'vol/source/b'], ['vol/top/a', 'vol/top/sub/b'])
         for name in 'top/a', 'top/sub/b':

@@ -87,6 +87,9 @@ class Mover:
 
     def _begin_directory(self, old: str, new: str, status: Stat) -> Callable[[], None]:
         """Returns the step that ends it. An existing directory keeps its attributes."""
+        if status.has_quota and old != '/':
+            raise Unsupported(f'cannot move {old!r} by copying or merging it: its quota would be '
+                              'lost; run `kvctl quota remove` first')
         is_new = self._destination.is_symlink(new) or not self._destination.is_dir(new)
         if is_new:
             self._destination.mkdir(new, 0o700)

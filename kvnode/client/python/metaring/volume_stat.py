@@ -29,6 +29,8 @@ class Stat:
     # entries of a directory. Versions can only be compared for equality.
     version: int = dataclasses.field(default=0, compare=False)
     content_absent: bool = False  # imported without its content, so reading it raises NoData
+    # A directory with a quota of its own.
+    has_quota: bool = dataclasses.field(default=False, compare=False)
 
     def is_dir(self) -> bool:
         return stat.S_ISDIR(self.mode)
@@ -60,7 +62,8 @@ def stat_of(sent: Any) -> Stat:
                 (sent.atime_seconds or 0) * NANOS + (sent.atime_nanos or 0),
                 (sent.mtime_seconds or 0) * NANOS + (sent.mtime_nanos or 0),
                 (sent.ctime_seconds or 0) * NANOS + (sent.ctime_nanos or 0),
-                text(sent.symlink_target), sent.version or 0, bool(sent.content_absent))
+                text(sent.symlink_target), sent.version or 0, bool(sent.content_absent),
+                bool(sent.has_quota))
 
 
 def entry_of(sent: Any) -> DirectoryEntry:
