@@ -5,7 +5,8 @@ metaring_library(metaring_fs_mount
           setup/local_socket.cc setup/mount_command.cc setup/mount_plan.cc setup/mountpoint.cc
           setup/options.cc setup/source.cc setup/utab_entry.cc
           admin/admin_socket.cc admin/tracer.cc
-          handover/channel.cc handover/connection.cc handover/crash_guard.cc handover/upgrade.cc
+          handover/channel.cc handover/connection.cc handover/crash_guard.cc handover/standby.cc
+          handover/upgrade.cc
           handover/crash_journal.cc handover/format.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc
           handlers/directory_handlers.cc handlers/init_handler.cc handlers/lock_handlers.cc

@@ -8,6 +8,7 @@
 
 #include <filesystem>
 
+#include "fusefs/mount/handover/standby.h"
 #include "fusefs/mount/kernel/ending_signals.h"
 #include "fusefs/mount/service.h"
 #include "fusefs/mount/setup/mountpoint.h"
@@ -74,6 +75,7 @@ class MountProcess {
   Connection connection_;
   std::optional<MountOwner> owner_;  // only in the first process
   std::unique_ptr<Service> service_;
+  std::optional<Standby> standby_;  // from a crash until the volume is open
 };
 
 Status MountProcess::MakeService() {
@@ -98,6 +100,7 @@ Status MountProcess::InsistOnService(const std::function<Status()>& open) {
       EndMount();
       return opened;
     }
+    if (standby_) standby_->NoteFailure(opened.error());
     LogWarn("mount", "programs wait until the volume can be opened again: {}",
             opened.error().message);
     std::this_thread::sleep_for(pause);
@@ -105,6 +108,7 @@ Status MountProcess::InsistOnService(const std::function<Status()>& open) {
 }
 
 void MountProcess::EndMount() {
+  standby_.reset();
   service_.reset();
   if (owner_) return owner_->Unmount();
   if (connection_.lifeline.Send(MessageKind::kEnded)) return;
@@ -188,7 +192,9 @@ Result<int> MountProcess::RunSuccessor(const Channel& predecessor) {
 }
 
 Result<int> MountProcess::RunAfterCrash(int64_t crashed_ns) {
+  standby_.emplace(connection_);
   RETURN_IF_ERROR(InsistOnService([&] { return service_->OpenAfterCrash(crashed_ns); }));
+  standby_.reset();
   return Serve(
       [&] { LogInfo("mount", "{} is served again", Escaped(connection_.record.mountpoint)); });
 }

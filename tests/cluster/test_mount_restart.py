@@ -7,7 +7,7 @@ import os
 import signal
 
 from handover_harness import HandoverTest, crash, status_of, upgrade
-from harness import READY_SECONDS, main, sync_directory, wait_until
+from harness import FUSEFS, READY_SECONDS, is_mountpoint, main, run, sync_directory, wait_until
 from lock_harness import Locker
 
 
@@ -88,6 +88,17 @@ class MountRestart(HandoverTest):
         self.assertEqual(waiter.answer(), 'ECONNABORTED')
         self.assertIsNone(remote.do('flock(fd, LOCK_EX | LOCK_NB); put(path, "mine")'))
         mount.end(lambda _: mount.process.terminate())
+
+    def test_a_restart_that_waits_for_the_cluster_says_so_and_can_be_stopped(self):
+        mount = self.mounted(options='restart,op_timeout=600')
+        for node in self.nodes:
+            self.pause(node)
+        os.kill(status_of(mount)['pid'], signal.SIGKILL)
+        wait_until(lambda: 'programs wait' in run(FUSEFS, 'status', mount.path, status=1),
+                   'status names the cause')
+        mount.process.terminate()
+        self.assertEqual(mount.process.wait(READY_SECONDS), 1)
+        self.assertFalse(is_mountpoint(mount.path))
 
     def test_repeated_crashes_end_the_mount_and_the_next_removes_it(self):
         mount = self.unstarted('embedded', 'restart').start()

@@ -173,6 +173,22 @@ class MountUpgrade(HandoverTest):
         (self.directory / 'moved').rename(mount.data)
         self.assertEqual((mount.remount().path / self.name).read_bytes(), b'x' * 50_000)
 
+    def test_the_command_says_what_became_of_the_daemons(self):
+        mount = self.unstarted('embedded', 'restart').start()
+        daemon = status_of(mount)['pid']
+        os.kill(daemon, signal.SIGSTOP)
+        self.assertIn('does not answer',
+                      refusal(FUSEFS, 'upgrade', '--timeout', '1', mount.path, timeout=50))
+        os.kill(daemon, signal.SIGCONT)
+        exits_early = FAILS_LATE.replace(
+            'socket.send_fds', 'channel.shutdown(socket.SHUT_RD); socket.send_fds')
+        for script, outcome in ((exits_early, 'goes on: the new program .* exited with status 0'),
+                                ('#!/bin/sh\nkill -9 $PPID', 'restarted as after a crash'),
+                                ('#!/bin/sh\nkill $PPID; exec sleep 60', 'abandoned, because')):
+            install(mount, script)
+            self.assertRegex(refusal(FUSEFS, 'upgrade', mount.path), outcome)
+        mount.end(lambda _: None)
+
     @unittest.skipUnless(IS_ROOT, 'needs another user')
     def test_other_users_may_not_ask(self):
         self.directory.chmod(0o711)

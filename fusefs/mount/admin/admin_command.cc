@@ -19,6 +19,8 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
+constexpr std::chrono::seconds kAnswerWithin{10};
+
 struct AdminWish {
   std::string mountpoint;
   std::string output = "table";
@@ -28,7 +30,7 @@ struct AdminWish {
 // No daemon listens for a moment during an upgrade or a restart. Nothing here touches the mount,
 // which may hang.
 Result<Descriptor> AskDaemon(const std::string& mountpoint, const std::string& request) {
-  constexpr int kAttempts = 300;
+  constexpr int kAttempts = 400;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     const auto device = DeviceAt(mountpoint);
     const auto owner = device ? OwnerOfDevice(*device) : std::nullopt;
@@ -44,8 +46,7 @@ Result<Descriptor> AskDaemon(const std::string& mountpoint, const std::string& r
   }
   return Fail(ErrorCode::kUnavailable,
               "no daemon listens. A mount of release 0.2.0 or older needs one last remount. "
-              "Otherwise the daemon has died, is waiting for its cluster after a crash, or is in "
-              "another network namespace");
+              "Otherwise the daemon has died, or is in another network namespace");
 }
 
 // kCancelled: the daemon has closed the socket.
@@ -61,12 +62,37 @@ Result<std::string> AwaitAnswer(const Descriptor& daemon, std::chrono::seconds t
   return Fail(ErrorCode::kIo, text.substr(1));
 }
 
+Result<Json> FetchStatus(const std::string& mountpoint, std::chrono::seconds timeout) {
+  ASSIGN_OR_RETURN(const Descriptor daemon, AskDaemon(mountpoint, "S"));
+  ASSIGN_OR_RETURN(const std::string text, AwaitAnswer(daemon, timeout));
+  return Json::parse(text);
+}
+
+// The outcome of an upgrade whose old daemon, with the status `before`, has not answered.
+Result<std::string> FindUpgradeOutcome(const std::string& mountpoint, const Json& before) {
+  const std::string ended = "the old daemon ended during the upgrade";
+  const Result<Json> now = FetchStatus(mountpoint, kAnswerWithin);
+  if (!now) return Fail(ErrorCode::kIo, ended + "; " + now.error().message);
+  if (now->at("crashes") != before.at("crashes"))
+    return Fail(ErrorCode::kIo, ended + ", and the mount has restarted as after a crash");
+  if (now->at("pid") == before.at("pid"))
+    return Fail(ErrorCode::kIo, "the daemon dropped the request; try again");
+  return fmt::format("upgraded to {}; {}, after it had handed over",
+                     now->at("version").get<std::string>(), ended);
+}
+
 Status UpgradeMount(const AdminWish& wish) {
+  // A takeover that began in time, and the return to the old daemon, can outlast the timeout.
+  constexpr std::chrono::seconds kTakeoverMax{60};
+  const std::chrono::seconds timeout(wish.timeout_seconds);
+  ASSIGN_OR_RETURN(const Json before, FetchStatus(wish.mountpoint, timeout));
   ASSIGN_OR_RETURN(const Descriptor daemon,
                    AskDaemon(wish.mountpoint, fmt::format("U{}", wish.timeout_seconds)));
-  ASSIGN_OR_RETURN(const std::string text,
-                   AwaitAnswer(daemon, std::chrono::seconds(wish.timeout_seconds + 60)));
-  fmt::print("{}\n", Escaped(text));
+  Result<std::string> text = AwaitAnswer(daemon, timeout + kTakeoverMax);
+  if (!text && text.error().code == ErrorCode::kCancelled)
+    text = FindUpgradeOutcome(wish.mountpoint, before);
+  RETURN_IF_ERROR(text);
+  fmt::print("{}\n", Escaped(*text));
   return {};
 }
 
@@ -82,9 +108,7 @@ std::string ShownValue(const Json& value) {
 }
 
 Status PrintMountStatus(const AdminWish& wish) {
-  ASSIGN_OR_RETURN(const Descriptor daemon, AskDaemon(wish.mountpoint, "S"));
-  ASSIGN_OR_RETURN(const std::string text, AwaitAnswer(daemon, std::chrono::seconds(10)));
-  const Json status = Json::parse(text);
+  ASSIGN_OR_RETURN(const Json status, FetchStatus(wish.mountpoint, kAnswerWithin));
   if (wish.output == "json") {
     fmt::print("{}\n", status.dump());
     return {};
@@ -141,7 +165,7 @@ Status TraceMount(const AdminWish& wish) {
     const Result<Descriptor> daemon = AskDaemon(wish.mountpoint, "T");
     if (!is_first && !daemon && daemon.error().code == ErrorCode::kNotFound) return {};
     if (!daemon) return Fail(daemon.error());
-    RETURN_IF_ERROR(AwaitAnswer(*daemon, std::chrono::seconds(10)));
+    RETURN_IF_ERROR(AwaitAnswer(*daemon, kAnswerWithin));
     fmt::print(stderr, "fusefs: {}\n",
                is_first ? "tracing; end with Ctrl-C"
                         : "tracing the new daemon; its first requests may be missing");

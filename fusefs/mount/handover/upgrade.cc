@@ -71,8 +71,7 @@ void Upgrade::KillSuccessor() {
 }
 
 Status Upgrade::CheckWanted(std::string_view what) const {
-  if (IsEndingSignalPending() || connection_.HasEnded())
-    return Fail(ErrorCode::kCancelled, "the mount is ending");
+  if (IsMountEnding()) return Fail(ErrorCode::kCancelled, "the mount is ending");
   if (AwaitReadable(client_, {})) return Fail(ErrorCode::kCancelled, "the command was interrupted");
   if (steady_clock::now() < deadline_) return {};
   return Fail(ErrorCode::kDeadlineExceeded, fmt::format("timed out waiting for {}", what));
@@ -91,6 +90,18 @@ Result<Message> Upgrade::Expect(MessageKind kind, milliseconds timeout) {
       successor_ != 0 ? AwaitExit(successor_, std::chrono::seconds(1)) : std::nullopt;
   if (status) successor_ = 0;
   return failure(DescribeExit(status));
+}
+
+Status Upgrade::Tell(MessageKind kind, ByteView payload, std::vector<int> descriptors) {
+  Status sent = channel_.Send(kind, payload, std::move(descriptors));
+  // How the successor ended says more than EPIPE.
+  if (!sent && channel_.Await(std::chrono::seconds(1)))
+    RETURN_IF_ERROR(Expect(MessageKind::kReady, {}));
+  return sent;
+}
+
+bool Upgrade::IsMountEnding() const {
+  return IsEndingSignalPending() || connection_.HasEnded();
 }
 
 Status Upgrade::StartSuccessor() {
@@ -156,9 +167,9 @@ Result<pid_t> Upgrade::Complete(const Handover& handover) {
   devices.reserve(handover.unanswered.devices.size());
   for (const Descriptor& each : handover.unanswered.devices) devices.push_back(each.get());
   const auto hand_over = [&]() -> Status {
-    RETURN_IF_ERROR(channel_.Send(MessageKind::kState, EncodeHandover(handover), devices));
+    RETURN_IF_ERROR(Tell(MessageKind::kState, EncodeHandover(handover), devices));
     RETURN_IF_ERROR(Expect(MessageKind::kReady, takeover_max_));
-    return channel_.Send(MessageKind::kGo);
+    return Tell(MessageKind::kGo, {}, {});
   };
   if (const Status taken = hand_over(); !taken) {
     KillSuccessor();
@@ -178,7 +189,9 @@ Result<pid_t> Upgrade::Complete(const Handover& handover) {
 
 void Upgrade::ReportFailure(const Error& error) {
   KillSuccessor();
-  const std::string text = "the upgrade failed, and the old daemon goes on: " + error.message;
+  const std::string text = IsMountEnding()
+                               ? "the upgrade was abandoned, because the mount is ending"
+                               : "the upgrade failed, and the old daemon goes on: " + error.message;
   LogWarn("mount", "{}", text);
   AnswerAdmin(client_, Fail(error.code, text));
 }

@@ -34,7 +34,9 @@ class Upgrade {
 
   // Whether to go on waiting for `what`.
   Status CheckWanted(std::string_view what) const;
+  bool IsMountEnding() const;
   Status StartSuccessor();
+  Status Tell(MessageKind kind, ByteView payload, std::vector<int> descriptors);
   Result<Message> Expect(MessageKind kind, std::chrono::milliseconds timeout);
   Status Quiesce(RequestLoop& loop, vfs::Filesystem& filesystem, vfs::Scheduler& scheduler);
   void KillSuccessor();

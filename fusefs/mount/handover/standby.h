@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Standby: stands in for a restarted daemon that cannot open its volume yet. It tells the admin
+// commands why, and ends the process when the mount is to end.
+#ifndef METARING_FUSEFS_MOUNT_HANDOVER_STANDBY_H_
+#define METARING_FUSEFS_MOUNT_HANDOVER_STANDBY_H_
+
+#include <thread>
+
+#include "fusefs/mount/handover/connection.h"
+#include "kvnode/base/mutex.h"
+
+namespace metaring::fusefs::mount {
+
+// Thread-safe. `connection` outlives it. It does nothing in the time that a normal restart takes.
+class Standby {
+ public:
+  explicit Standby(const Connection& connection);
+  ~Standby();
+  Standby(const Standby&) = delete;
+  Standby& operator=(const Standby&) = delete;
+
+  void NoteFailure(const Error& error);
+
+ private:
+  void Run();
+  void Refuse(const Descriptor& client);
+
+  const Connection& connection_;
+  const Descriptor stop_;  // an eventfd
+  Mutex mutex_;
+  std::string last_failure_ GUARDED_BY(mutex_);
+  std::thread thread_;
+};
+
+}  // namespace metaring::fusefs::mount
+
+#endif  // METARING_FUSEFS_MOUNT_HANDOVER_STANDBY_H_
