@@ -93,9 +93,9 @@ if(NOT METARING_ANALYSIS_ONLY AND NOT CMAKE_CROSSCOMPILING)
 endif()
 include_directories(${CMAKE_SOURCE_DIR})
 
-# All presets but debug compile up to twelve sources of a target as one (CMAKE_UNITY_BUILD), which
-# takes a third of the time: names in anonymous namespaces are unique within a target. Sources that
-# speak the same words of different things are kept apart by SKIP_UNITY_BUILD_INCLUSION.
+# All presets but debug compile up to 28 sources of a library, or 12 of a program, as one unit
+# (CMAKE_UNITY_BUILD). So names in anonymous namespaces must be unique within a target. A source
+# that cannot follow this rule has SKIP_UNITY_BUILD_INCLUSION.
 
 include(packaging/optimization.cmake)
 
@@ -108,6 +108,7 @@ function(metaring_library name)
     add_library(${name} STATIC ${ARG_SOURCES})
   endif()
   target_link_libraries(${name} PUBLIC ${ARG_DEPS})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 28)
 endfunction()
 
 # metaring_binary(NAME [INSTALL] SOURCES... DEPS targets...): a program, in build/<preset>/bin. With
@@ -165,7 +166,7 @@ add_subdirectory(docs)
 add_subdirectory(tests)
 
 # Argument parsing, status pages and administrative commands.
-metaring_cold(fusefs kvnode kvctl metaring_http metaring_findings
+metaring_cold(fusefs kvnode kvctl metaring_http metaring_findings metaring_client_config
               metaring_ctl_store metaring_ctl_doctor metaring_ctl_cert metaring_ctl_dev posix_test)
 metaring_link_hot_first(fusefs kvnode kvctl)
 

@@ -14,6 +14,14 @@ elseif(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT METARING_ANALYSIS_ONLY)
   set(METARING_HOT_OPTIONS -O2)
 endif()
 
+# By default g++ collects its garbage from 128 MiB on, which slows large units down.
+cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+math(EXPR memory_mib_per_core "${memory_mib} / ${cores}")
+if(memory_mib_per_core GREATER 3500 AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  add_compile_options(--param=ggc-min-heapsize=2000000)
+endif()
+
 # metaring_cold(TARGET...)
 function(metaring_cold)
   if(NOT METARING_OPTIMIZED)

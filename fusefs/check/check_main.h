@@ -5,13 +5,10 @@
 #define METARING_FUSEFS_CHECK_CHECK_MAIN_H_
 
 #include <functional>
-#include <memory>
 #include <string>
 #include <vector>
 
-#include "fusefs/meta/volume.h"
-#include "kvnode/base/clock.h"
-#include "kvnode/client/kv.h"
+#include "fusefs/check/printed_check.h"
 
 namespace metaring::fusefs {
 
@@ -20,30 +17,10 @@ inline constexpr char kSourceHelp[] =
     "embedded:DIR for a local store, or a cluster volume: HOST:PORT[,HOST:PORT...]/VOLUME, "
     "file:LIST/VOLUME (LIST has one node per line), or /VOLUME (nodes from the config= file)";
 
-// The keyspace of a volume, opened.
-struct VolumeToCheck {
-  std::shared_ptr<void> store;  // what `kv` is of
-  client::Kv* kv = nullptr;
-  std::string name;
-  // Of a cluster, where others may be changing it: CheckOptions::freeze.
-  std::function<Result<std::shared_ptr<client::Kv>>()> freeze;
-};
-
 // Opens the volume that SOURCE and the texts of -o name. kInvalidArgument: they name none. The
 // clock outlives what it opens.
 using VolumeOpener = std::function<Result<VolumeToCheck>(
     const std::string& source, const std::vector<std::string>& options, const Clock& clock)>;
-
-struct RepairOptions {
-  bool repair = false;
-  bool rebuild = false;      // a lost volume record; with `repair`
-  uint32_t block_bytes = 0;  // for RebuildVolume
-};
-enum class CheckOutcome { kClean = 0, kRepaired = 1, kProblemsLeft = 4 };  // the exit status
-
-// Prints the report on stdout. Errors: those of LoadVolume, RebuildVolume and CheckVolume.
-Result<CheckOutcome> CheckAndPrint(const VolumeToCheck& checked, const RepairOptions& repairs,
-                                   const Clock& clock);
 
 // argv[0] is the command's own name; `options_help` has the options that `open` knows. Exit status:
 // 0 the volume is clean, 1 everything found was repaired, 4 problems are left, 8 it could not be

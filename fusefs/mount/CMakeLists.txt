@@ -16,10 +16,13 @@ metaring_library(metaring_fs_mount
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
           kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
           kernel/own_files.cc kernel/request_gate.cc kernel/ending_signals.cc
-  DEPS metaring_fs_vfs metaring_fs_rescue metaring_client
+  DEPS metaring_fs_vfs metaring_fs_rescue metaring_client metaring_client_config
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3 PkgConfig::MOUNT nlohmann_json::nlohmann_json)
-metaring_binary(fusefs INSTALL SOURCES main.cc unmount_command.cc admin/admin_command.cc
+# All users of CLI11 are compiled as one cold unit.
+metaring_binary(fusefs INSTALL
+  SOURCES main.cc unmount_command.cc admin/admin_command.cc ../check/check_main.cc
+          ../rescue/rescue_main.cc
   DEPS metaring_fs_check metaring_fs_mount CLI11::CLI11)
 metaring_use_tcmalloc(fusefs)
 # What mount(8) and umount(8) call for a Metaring volume, when they are in /sbin.

@@ -37,7 +37,7 @@ set_target_properties(metaring PROPERTIES
 
 set(parts metaring_api metaring_fs_path metaring_fs_session metaring_fs_ops metaring_fs_meta
   metaring_records metaring_client metaring_placement metaring_rpc metaring_wire metaring_fiber
-  metaring_fs_events metaring_watch metaring_wire_watch
+  metaring_client_config metaring_fs_events metaring_watch metaring_wire_watch
   metaring_wire_history metaring_wire_snapshot
   metaring_lease metaring_wire_lease metaring_state metaring_store metaring_log metaring_base)
 list(APPEND parts metaring_fs_search metaring_wire_files)

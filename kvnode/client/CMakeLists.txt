@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
+metaring_library(metaring_client_config
+  SOURCES config/client_config.cc config/toml_file.cc
+  DEPS metaring_base metaring_client toml11::toml11)
 metaring_library(metaring_client
   SOURCES compression.cc decoding_kv.cc keyspace_info.cc keyspaces.cc scan_pages.cc
-          config/client_config.cc config/toml_file.cc
           discovery/endpoint.cc discovery/node_finder.cc discovery/node_list.cc
           embedded/commit_queue.cc embedded/embedded.cc embedded/embedded_kv.cc
           remote/eventual_kv.cc remote/hedged_reads.cc eventual/read_session.cc
@@ -18,7 +20,7 @@ metaring_library(metaring_client
           remote/remote_watch.cc wire/wire_watch.cc embedded/salvage.cc staging.cc
           remote/remote_snapshots.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
-       metaring_placement metaring_wire toml11::toml11 metaring_lease metaring_wire_lease
+       metaring_placement metaring_wire metaring_lease metaring_wire_lease
        metaring_wire_history metaring_wire_snapshot
        metaring_watch metaring_wire_watch)
 

@@ -13,7 +13,7 @@
 namespace metaring::rpc {
 namespace {
 
-using Clock = std::chrono::steady_clock;
+using SteadyClock = std::chrono::steady_clock;
 
 // A length over it is taken for what it most likely is: the words of another protocol.
 constexpr size_t kSkippedReplyBytesMax = size_t{256} << 20;
@@ -131,7 +131,7 @@ std::optional<Error> ChannelCore::Refusal(const Bytes& frame) const {
   if (link_ != nullptr && link_->queued_bytes() > options_.queue_bytes_max) {
     return Error{ErrorCode::kBusy, "the send queue is full"};
   }
-  if (state_ == State::kIdle && Clock::now() < retry_at_) {
+  if (state_ == State::kIdle && SteadyClock::now() < retry_at_) {
     return last_failure_;
   }
   return std::nullopt;
@@ -422,7 +422,7 @@ void ChannelCore::ConnectFailed(const Error& why) {
                                                     options_.backoff_max);
     const auto half = static_cast<uint64_t>(backoff_.count() / 2);
     const auto wait = std::chrono::nanoseconds(half + random_.Below(half + 1));
-    retry_at_ = Clock::now() + wait;
+    retry_at_ = SteadyClock::now() + wait;
     last_failure_ = Named(why);
     if (state_ != State::kShut) state_ = State::kIdle;
   }
@@ -451,7 +451,7 @@ void ChannelCore::ExpireCalls() {
   std::vector<PendingCall> expired;
   {
     const MutexLock lock(mutex_);
-    expired = pending_.TakeExpired(Clock::now(), silent());
+    expired = pending_.TakeExpired(SteadyClock::now(), silent());
   }
   ArmTimer();
   for (PendingCall& call : expired) {
@@ -466,7 +466,7 @@ void ChannelCore::Listen() {
   if (!io_) return;
   io_->silence_timer.expires_after(options_.silence_max / kQuietLooksMax);
   io_->silence_timer.async_wait(
-      [self = shared_from_this(), since = Clock::now()](const auto& error) {
+      [self = shared_from_this(), since = SteadyClock::now()](const auto& error) {
         if (!error && self->io_) self->Listened(since);
       });
 }
@@ -499,7 +499,7 @@ void ChannelCore::Probe() {
     if (self->silent() && self->pending_.size() == 0) self->Disconnect();
   };
   Start(options_.greeting->method, options_.greeting->make(),
-        Clock::now() + options_.connect_deadline, ended, Waits::kUntilDeadline);
+        SteadyClock::now() + options_.connect_deadline, ended, Waits::kUntilDeadline);
 }
 
 // Ends everything that keeps the reactor waiting.

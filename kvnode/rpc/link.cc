@@ -9,7 +9,7 @@
 namespace metaring::rpc {
 namespace {
 
-using Clock = std::chrono::steady_clock;
+using SteadyClock = std::chrono::steady_clock;
 
 // What one flush writes before others have their turn.
 constexpr size_t kFlushBytes = 262'144;
@@ -28,7 +28,7 @@ void Link::Open(asio::ip::tcp::socket socket, SslPtr ssl) {
     stream_.emplace(socket.native_handle(), std::move(ssl));
   }
   io_.emplace(std::move(socket));
-  last_frame_ = Clock::now();
+  last_frame_ = SteadyClock::now();
   handshake_end_ = last_frame_ + limits_.handshake_deadline;
   if (!encrypted) return BecomeReady();
   ArmTimer();
@@ -55,7 +55,7 @@ void Link::Shake() {
 
 void Link::BecomeReady() {
   ready_ = true;
-  last_frame_ = Clock::now();
+  last_frame_ = SteadyClock::now();
   const SSL* session = nullptr;
   {
     const MutexLock lock(stream_mutex_);
@@ -125,7 +125,7 @@ Outcome Link::ReadSome() {
     }
   }
   reader_.Filled(filled);
-  if (filled > 0) last_read_ = Clock::now();
+  if (filled > 0) last_read_ = SteadyClock::now();
   if (began && filled > 0) last_frame_ = last_read_;
   NoteRead(filled);
   return last;
@@ -190,7 +190,7 @@ void Link::Turn() {
   if (!reader_.in_large_frame()) {
     read_since_.reset();
   } else if (!read_since_) {
-    read_since_ = Clock::now();
+    read_since_ = SteadyClock::now();
     read_progress_ = 0;
     ArmTimer();
   }
@@ -286,7 +286,7 @@ void Link::NoteWritten(const Written& written) {
   write_progress_ += written.bytes;
   if (written.all || write_progress_ >= kProgressBytes) write_since_.reset();
   if (written.all || write_since_) return;
-  write_since_ = Clock::now();
+  write_since_ = SteadyClock::now();
   write_progress_ = 0;
   ArmTimer();
 }
@@ -347,7 +347,7 @@ void Link::ArmTimer() {
 }
 
 void Link::OnTimer() {
-  const TimePoint now = Clock::now();
+  const TimePoint now = SteadyClock::now();
   if (!ready_ && now >= handshake_end_) {
     return Close(Error{ErrorCode::kDeadlineExceeded, "the handshake timed out"});
   }

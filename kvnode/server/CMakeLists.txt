@@ -51,7 +51,7 @@ metaring_library(metaring_server
   DEPS metaring_replicated metaring_cluster metaring_client metaring_fiber metaring_rpc
        metaring_eventual
        metaring_findings metaring_http metaring_metrics metaring_base metaring_wire
-       metaring_wire_node nlohmann_json::nlohmann_json toml11::toml11 PkgConfig::SYSTEMD
+       metaring_wire_node nlohmann_json::nlohmann_json metaring_client_config PkgConfig::SYSTEMD
        metaring_wire_files metaring_fs_service metaring_fs_search)
 # Only these sources see fusefs, which has a Node too.
 set_source_files_properties(node_files.cc node_search.cc node_volumes.cc

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "fusefs/check/check_main.h"
+#include "fusefs/check/printed_check.h"
 #include "kvnode/client/embedded/salvage.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"

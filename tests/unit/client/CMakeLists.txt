@@ -15,7 +15,7 @@ metaring_test(remote_client_test
           discovery/endpoint_test.cc discovery/node_list_test.cc
           remote/read_cache_test.cc remote/remote_admin_test.cc remote/remote_kv_test.cc
           remote/request_ids_test.cc remote/retry_test.cc remote/slot_reads_test.cc
-  DEPS metaring_test_node metaring_client)
+  DEPS metaring_test_node metaring_client metaring_client_config)
 metaring_test(library_test
   SOURCES metaring/metaring_test.cc metaring/volume_test.cc
   DEPS metaring_test_node metaring_fs_path metaring_api)
