@@ -52,30 +52,6 @@ Result<std::optional<BegunQuota>> TryBeginQuota(const Context& ctx, Ino ino,
   return BegunQuota{record, old.record.has_value()};
 }
 
-Result<bool> ChangeQuota(const Context& ctx, Ino directory,
-                         const std::optional<QuotaChange>& change, const Freeze& freeze) {
-  const auto begin = [&] { return TryBeginQuota(ctx, directory, change); };
-  ASSIGN_OR_RETURN(BegunQuota begun, Retry<BegunQuota>("quota", begin));
-  if (!begun.record.is_incomplete) return begun.existed;
-  if (Status tagged = TagTree(ctx, {directory, change ? Ino{} : directory}, freeze); !tagged) {
-    tagged.error().message += "; the quota is incomplete: set it again, or remove it";
-    return Fail(tagged.error());
-  }
-  const Bytes key = keys::QuotaOf(directory);
-  Batch batch;
-  batch.FreesSpace();
-  batch.RequireValue(key, EncodeQuota(begun.record));
-  begun.record.is_incomplete = false;
-  if (change) {
-    batch.Put(key, EncodeQuota(begun.record));
-  } else {
-    batch.Delete(key);
-  }
-  ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx.kv));
-  if (reply.succeeded) return begun.existed;
-  return Fail(ErrorCode::kConflict, "another client has changed or removed the quota meanwhile");
-}
-
 Result<std::vector<Ino>> DirectoriesWithQuotas(client::Kv& kv) {
   std::vector<Ino> directories;
   const auto add = [&](const client::ScanItem& item) {
@@ -119,6 +95,44 @@ Result<std::map<Ino, DirectoryQuota>> LoadWithShards(client::Kv& kv,
     }
     return quotas;
   }
+}
+
+// A hard-linked file keeps the tag when its last name in the tree is gone. Only a walk of the whole
+// volume finds it then.
+Status Untag(const Context& ctx, Ino directory, const Freeze& freeze) {
+  RETURN_IF_ERROR(TagTree(ctx, {directory, directory}, freeze));
+  ASSIGN_OR_RETURN(auto quotas, LoadWithShards(ctx.kv, {directory}));
+  if (quotas[directory].used.inodes == 0) return {};
+  return TagTree(ctx, {kRootIno, directory}, freeze);
+}
+
+Result<bool> ChangeQuota(const Context& ctx, Ino directory,
+                         const std::optional<QuotaChange>& change, const Freeze& freeze) {
+  const auto begin = [&] { return TryBeginQuota(ctx, directory, change); };
+  ASSIGN_OR_RETURN(BegunQuota begun, Retry<BegunQuota>("quota", begin));
+  if (!begun.record.is_incomplete) return begun.existed;
+  Status tagged = change ? TagTree(ctx, {directory}, freeze) : Untag(ctx, directory, freeze);
+  if (!tagged) {
+    // Another attempt would meet the same limit.
+    const bool is_undone = change && tagged.error().code == ErrorCode::kTooBig &&
+                           ChangeQuota(ctx, directory, std::nullopt, freeze);
+    if (!is_undone)
+      tagged.error().message += "; the quota is incomplete: set it again, or remove it";
+    return Fail(tagged.error());
+  }
+  const Bytes key = keys::QuotaOf(directory);
+  Batch batch;
+  batch.FreesSpace();
+  batch.RequireValue(key, EncodeQuota(begun.record));
+  begun.record.is_incomplete = false;
+  if (change) {
+    batch.Put(key, EncodeQuota(begun.record));
+  } else {
+    batch.Delete(key);
+  }
+  ASSIGN_OR_RETURN(const auto reply, batch.Commit(ctx.kv));
+  if (reply.succeeded) return begun.existed;
+  return Fail(ErrorCode::kConflict, "another client has changed or removed the quota meanwhile");
 }
 
 }  // namespace

@@ -58,7 +58,7 @@ Result<std::optional<Node>> TryLink(const Context& ctx, const LinkRequest& reque
   Bytes new_key = EntryKey(ctx, request.new_parent, request.new_name);
   ASSIGN_OR_RETURN(const QuotaTags tags, RequireTagsOf(ctx, batch, request.new_parent));
   RETURN_IF_ERROR(request.spans_quotas ? TagForCopiedLink(batch, target.inode, tags)
-                                       : TagForLink(batch, target, request.new_parent, tags));
+                                       : TagForLink(ctx, batch, target, request.new_parent, tags));
   const size_t absent_compare = batch.RequireAbsent(new_key);
   ASSIGN_OR_RETURN(Node linked, MoveToOwnPlace(ctx, batch, target, TimeFromNanos(now)));
   batch.Put(std::move(new_key), EncodeReference(target.inode.ino, target.inode.mode & S_IFMT));

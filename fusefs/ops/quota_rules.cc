@@ -96,11 +96,20 @@ Status TagForMove(Batch& batch, Inode& inode, const QuotaTags& tags) {
   return Fail(CrossingError(inode.IsDirectory() ? "move a directory" : "move a hard-linked file"));
 }
 
-Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& tags) {
+Status TagForLink(const Context& ctx, Batch& batch, Stored& file, Ino directory,
+                  const QuotaTags& tags) {
   // A temporary file has no other name. One in the same directory differs while a quota is set.
   if (file.inode.nlink == 0 || file.place.parent == directory) Retag(batch, file.inode, tags);
   if (file.inode.quotas == tags) return {};
-  return Fail(CrossingError("link a file"));
+  // It still has the tags of removed directories in which it had a name.
+  QuotaTags current;
+  for (const Ino tag : file.inode.quotas) {
+    ASSIGN_OR_RETURN(const auto header, ctx.kv.Get(keys::Header(tag)));
+    if (header) current.push_back(tag);
+  }
+  if (current != tags) return Fail(CrossingError("link a file"));
+  Retag(batch, file.inode, tags);
+  return {};
 }
 
 Status TagForCopiedLink(Batch& batch, Inode& file, const QuotaTags& tags) {

@@ -35,7 +35,8 @@ Result<QuotaTags> RequireTagsOf(const Context& ctx, Batch& batch, Ino directory)
 // transaction.
 Status TagForMove(Batch& batch, Inode& inode, const QuotaTags& tags);
 // The file gets another name in `directory`, which has these tags. kCrossesQuotas.
-Status TagForLink(Batch& batch, Stored& file, Ino directory, const QuotaTags& tags);
+Status TagForLink(const Context& ctx, Batch& batch, Stored& file, Ino directory,
+                  const QuotaTags& tags);
 // The same for a copy of a link, which may span quotas. The file then counts in all of them.
 Status TagForCopiedLink(Batch& batch, Inode& file, const QuotaTags& tags);
 

@@ -142,11 +142,16 @@ Status RetagReplay(client::Transaction& replay, client::Kv& kv) {
   }
   Batch counts;
   std::vector<client::Op>& ops = replay.then_ops;
-  std::erase_if(ops,
-                [](const client::Op& op) { return keys::ParseUsedInQuota(op.key).has_value(); });
+  std::erase_if(ops, [](const client::Op& op) {
+    return keys::ParseUsedInQuota(op.key).has_value() ||
+           (op.kind == client::Op::Kind::kDelete && keys::ParseQuota(op.key).has_value());
+  });
   for (client::Op& op : ops) {
     const Inode* const old = tags.StoredAt(op.key);
     if (old != nullptr) RefundInode(counts, *old);
+    if (old != nullptr && op.kind == client::Op::Kind::kDelete &&
+        op.key == keys::Header(old->ino) && HasOwnQuota(*old))
+      counts.Delete(keys::QuotaOf(old->ino));
     auto found = op.kind == client::Op::Kind::kPut ? FindInode(op.key, op.value) : std::nullopt;
     if (!found) continue;
     Inode& inode = found->inode;

@@ -16,7 +16,7 @@ namespace metaring::fusefs::writeback {
 std::optional<Bytes> WithoutIncidentals(ByteView key, ByteView value);
 
 // Gives the inodes that `replay` writes the tags of their directories, and recomputes its charges.
-// The transaction can grow.
+// It deletes the quotas of the directories that it removes. The transaction can grow.
 Status RetagReplay(client::Transaction& replay, client::Kv& kv);
 
 }  // namespace metaring::fusefs::writeback

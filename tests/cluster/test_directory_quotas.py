@@ -123,6 +123,29 @@ class DirectoryQuotas(SnapshotTest):
             wait_until(lambda: self.used() == (2, 70), 'only the open file counts')
             self.assert_exact()
 
+    def test_a_quota_that_is_gone_releases_files_that_once_had_a_name_in_it(self):
+        outside = self.root / 'outside'
+        outside.write_bytes(b'x' * 5000)
+        for name in 'removed', 'deleted':
+            (self.top / name).mkdir()
+            os.link(outside, self.top / name / 'link')
+        for name in 'removed', 'deleted':
+            self.limit(f'top/{name}', '--max-bytes', 6000)
+            (self.top / name / 'link').unlink()
+        self.kvctl('quota', 'remove', 'vol', 'top/removed')
+        (self.top / 'deleted').rmdir()
+        self.limit('top/removed', '--max-bytes', 6000)
+        self.assert_exact('top/removed')
+        os.link(outside, self.root / 'second')
+        self.mounts[0].check()
+
+    def test_a_ninth_quota_above_the_others_is_not_left_incomplete(self):
+        (self.top / ('d/' * 8)).mkdir(parents=True)
+        for depth in range(1, 9):
+            self.limit('top' + '/d' * depth, '--max-inodes', 100)
+        self.assertRaisesRegex(AssertionError, 'at most 8', self.limit, 'top', '--max-inodes', 100)
+        self.mounts[0].check()
+
     def test_writers_together_stay_within_five_percent(self):
         def fill(write, directory, writer, size):
             with allowing(errno.EDQUOT):
@@ -139,6 +162,46 @@ class DirectoryQuotas(SnapshotTest):
                       for writer, write in enumerate(writes)))
             self.assertAlmostEqual(usage_of(self.root / str(size))[size > 0] / most, 1, delta=0.05)
             self.assert_exact(str(size))
+
+    def test_changes_that_take_more_space_than_they_write_stay_within_the_limit(self):
+        def preallocated(fd):
+            os.ftruncate(fd, 4 * MIB)
+            run('fallocate', '--keep-size', '-o', '4M', '-l', '4M', f'/proc/{os.getpid()}/fd/{fd}')
+            for block in range(1, 65):
+                os.pwrite(fd, b'x', block * 65536 - 1)
+
+        def extended(fd):
+            os.write(fd, b'header')
+            os.ftruncate(fd, MIB)
+
+        def scattered(fd):
+            os.write(fd, b'header')
+            os.pwrite(fd, b'x', 50_000)
+        for root in self.root, self.buffered:
+            for change in preallocated, extended, scattered:
+                directory = pathlib.Path(tempfile.mkdtemp(dir=root))
+                sync_directory(directory)
+                self.limit(directory.name, '--max-bytes', 11 * MIB // 2)
+                with self.subTest(change.__name__), contextlib.ExitStack() as stack:
+                    files = [stack.enter_context(open(directory / str(number), 'wb'))
+                             for number in range(150)]
+                    with allowing(errno.EDQUOT):
+                        for file in files:
+                            change(file.fileno())
+                    stack.close()
+                    sync_directory(directory)
+                    blocks = sum(path.stat().st_blocks for path in directory.iterdir())
+                    self.assertLess(blocks * 512, 5.5 * MIB * 1.05)
+
+    def test_a_full_quota_refuses_every_extension_at_once(self):
+        (self.top / 'file').write_bytes(b'a' * 3000)
+        self.limit('top', '--max-bytes', 3000)
+        with open(self.top / 'file', 'r+b', buffering=0) as file:
+            file.truncate(4000)  # small content is not padded
+            self.assert_errno(errno.EDQUOT, file.truncate, MIB)
+            file.write(b'new')
+            os.fsync(file.fileno())
+        self.assertEqual(self.volume.read_bytes('top/file'), b'new' + b'a' * 2997 + bytes(1000))
 
     def test_counts_are_exact_after_changes_during_set_and_a_crash(self):
         directories = ['top', 'top/sub', 'top/other', 'out']
@@ -203,6 +266,22 @@ class DirectoryQuotas(SnapshotTest):
         self.assertEqual(self.used('paused'), (4, 7000))
         self.assert_errno(errno.EDQUOT, (top / 'a/b/c').touch)
         self.assert_exact('paused')
+
+    def test_a_replayed_removal_deletes_the_new_quota(self):
+        gone = self.buffered / 'gone'
+        gone.mkdir()
+        (gone / 'file').touch()
+        (gone / 'file').unlink()
+        sync_directory(self.buffered)
+        gone.rmdir()
+        self.buffering.process.send_signal(signal.SIGSTOP)
+        try:
+            if (self.root / 'gone').exists():  # unless the mount was faster
+                self.limit('gone', '--max-inodes', 4)
+        finally:
+            self.buffering.process.send_signal(signal.SIGCONT)
+        sync_directory(self.buffered)
+        self.mounts[0].check()
 
     def test_files_that_were_unlinked_before_the_quota(self):
         with (tempfile.TemporaryFile(buffering=0, dir=self.top) as one,

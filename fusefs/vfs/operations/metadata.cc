@@ -47,7 +47,7 @@ bool Metadata::MayBuffer(const Request& request, OpenFile& file, const PendingAt
   if (parts_.options.sync) return false;
   if (unflushed.is_writeback() && !unflushed.leases().IsValid(file.ino())) return false;
   if (!by_handle && (change.size || !parts_.kernel.CallsThroughDescriptor(request))) return false;
-  if (!unflushed.MayBuffer(file, 0)) return false;
+  if (!unflushed.MayBuffer(file, 0, change.size.value_or(0))) return false;
   if (change.size.value_or(0) == 0) return true;
   if (file.HasPendingAppend()) return false;
   const Result<Inode> current = parts_.attributes.Of(file.ino());

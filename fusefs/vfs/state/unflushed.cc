@@ -37,11 +37,14 @@ Unflushed::Unflushed(const Parts& parts)
 // memory, and fail the barriers of all other users.
 bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
   const Inode inode = file.Attributes();
-  // In a hole, one byte can take a whole block.
-  const int64_t holes = std::max<int64_t>(std::max(inode.size, offset) - inode.bytes_allocated, 0);
-  const int64_t at_most = holes >= parts_.context.volume.options.block_bytes
-                              ? kFileBytesMax
-                              : holes + static_cast<int64_t>(files_.dirty_bytes() + bytes);
+  // In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
+  // file hide holes from the count.
+  const uint64_t preallocated_end =
+      inode.preallocated_blocks_end * parts_.context.volume.options.block_bytes;
+  const bool is_dense = std::max(inode.size, offset) <= inode.bytes_allocated &&
+                        preallocated_end <= static_cast<uint64_t>(inode.size);
+  const int64_t at_most =
+      is_dense ? static_cast<int64_t>(files_.dirty_bytes() + bytes) : kFileBytesMax;
   if (inode.quotas.empty() ||
       parts_.context.directory_quotas->HasAmpleRoom(inode.quotas, at_most)) {
     file.has_quota_grant() = true;
@@ -55,7 +58,7 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
 
 // In write-back mode close is no barrier, so a write may be buffered only if it will find space.
 bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
-  if (bytes > 0 && !TakeQuotaGrant(file, bytes, offset)) return false;
+  if ((bytes > 0 || offset > 0) && !TakeQuotaGrant(file, bytes, offset)) return false;
   if (parts_.leases == nullptr) return !is_writeback();
   if (!leases_.MayBuffer(file)) return false;
   if (!is_writeback() || bytes == 0) return true;

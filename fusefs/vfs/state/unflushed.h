@@ -53,8 +53,8 @@ class Unflushed final : private FileStore {
   bool is_writeback() const { return parts_.buffer != nullptr; }
 
   // --- Writing ---
-  // Call it before a change that adds `bytes`. False: the change must be flushed before it is
-  // acknowledged.
+  // Call it before a change that adds `bytes` at `offset`, or extends the file to `offset`. False:
+  // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
