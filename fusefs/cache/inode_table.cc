@@ -31,7 +31,7 @@ void InodeTable::Remember(const InodeRef& ref) {
     entry.place = ref.place;
   } else if (std::exchange(entry.is_distrusted, false)) {
     entry.place = ref.place;
-    s.erased.erase(ref.ino);
+    if (s.erased.erase(ref.ino) > 0 && ref.directory) ++s.revivals[ref.ino];
   } else if (IsName(entry.place) && !ref.directory && ref.place != entry.place) {
     s.seen[ref.ino] = ref.place;
   } else if (!s.seen.empty()) {
@@ -52,6 +52,7 @@ void InodeTable::Forget(Ino ino, uint64_t count, bool is_open) {
   if (is_open) return;
   s.entries.erase(it);
   s.purged.erase(ino);
+  s.revivals.erase(ino);
   s.erased.erase(ino);
   s.symlinks.erase(ino);
   s.pages.erase(ino);
@@ -178,6 +179,13 @@ std::optional<uint64_t> InodeTable::UsableNodeId(Ino ino) const {
   return aliases_.NodeIdOf(ino);
 }
 
+uint32_t InodeTable::RevivalsOf(Ino directory) const {
+  const Shard& s = shard(directory);
+  const MutexLock lock(s.mutex);
+  const auto it = s.revivals.find(directory);
+  return it == s.revivals.end() ? 0 : it->second;
+}
+
 void InodeTable::MarkErased(Ino ino, const Inode& last) {
   Shard& s = shard(ino);
   MutexLock lock(s.mutex);
@@ -262,6 +270,7 @@ SavedInodes InodeTable::Save() const {
     const MutexLock lock(s.mutex);
     for (const auto& each : s.entries) saved.entries.emplace_back(each);
     for (const auto& each : s.seen) saved.seen.emplace_back(each);
+    for (const auto& each : s.revivals) saved.revivals.emplace_back(each);
     for (const auto& each : s.names) saved.names.emplace_back(each);
     for (const auto& [ino, inode] : s.erased) saved.erased.push_back(*inode);
     for (const auto& [ino, inode] : s.symlinks) saved.symlinks.push_back(*inode);
@@ -282,6 +291,11 @@ void InodeTable::Restore(SavedInodes saved) {
     Shard& s = shard(each.first);
     const MutexLock lock(s.mutex);
     s.seen.insert(std::move(each));
+  }
+  for (const auto& each : saved.revivals) {
+    Shard& s = shard(each.first);
+    const MutexLock lock(s.mutex);
+    s.revivals.insert(each);
   }
   for (const auto& [ino, pages] : saved.pages) {
     Shard& s = shard(ino);

@@ -76,6 +76,9 @@ class InodeTable {
   // Nothing while the inode is retired.
   std::optional<uint64_t> UsableNodeId(Ino ino) const;
   const NodeAliases& aliases() const { return aliases_; }
+  // Changes when a directory is found again because its removal was lost. The kernel has marked its
+  // inode as dead, and creates another one for a reply with another FUSE generation.
+  uint32_t RevivalsOf(Ino directory) const;
 
   // The object is gone from the volume. `last` (nlink 0) goes on answering for it until it is
   // forgotten: a process may still hold it as its working directory or by O_PATH.
@@ -126,7 +129,8 @@ class InodeTable {
     std::unordered_map<Ino, std::vector<Place>> names GUARDED_BY(mutex);
     // Of files on a cluster volume that were opened; such a subset too.
     std::unordered_map<Ino, PageState> pages GUARDED_BY(mutex);
-    std::unordered_set<Ino> purged GUARDED_BY(mutex);  // such a subset too
+    std::unordered_set<Ino> purged GUARDED_BY(mutex);              // such a subset too
+    std::unordered_map<Ino, uint32_t> revivals GUARDED_BY(mutex);  // such a subset too
   };
   static void AddName(Shard& s, Ino ino, const Place& name) REQUIRES(s.mutex);
   static void SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) REQUIRES(s.mutex);

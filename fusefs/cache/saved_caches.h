@@ -51,6 +51,7 @@ struct SavedInodes {
   ByInode<SavedPages> pages;
   ByInode<std::vector<uint64_t>> aliases;
   uint64_t aliases_used = 0;
+  ByInode<uint32_t> revivals;
 };
 
 struct SavedOpen {

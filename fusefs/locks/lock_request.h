@@ -20,7 +20,8 @@ struct LockRequest {
 // A locked file, and the process that took the lock.
 struct LockHolder {
   Ino file = {};
-  int32_t pid = 0;  // 0: in another PID namespace
+  int32_t pid = 0;       // 0: in another PID namespace
+  uint64_t node_id = 0;  // unless 0, only descriptors of this inode of the kernel share the lock
   bool operator==(const LockHolder&) const = default;
 };
 

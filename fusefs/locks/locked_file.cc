@@ -90,7 +90,9 @@ class LockedFile::Turn {
 
 Status LockedFile::Read() {
   const int64_t sent_at = ctx_.clock.MonotonicNanos();
-  ASSIGN_OR_RETURN(stored_, LoadLocks(ctx_.kv, ino_));
+  if (ctx_.scope == LockScope::kCluster) {
+    ASSIGN_OR_RETURN(stored_, LoadLocks(ctx_.kv, ino_));
+  }
   seen_at_ = sent_at;
   return {};
 }
@@ -219,7 +221,8 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Step(const Attempt& attem
   ASSIGN_OR_RETURN(const SessionId session, ctx_.session.Await());
   const LockRequest& request = attempt.request;
   const bool may_write = session != SessionId{};
-  if (!may_write && request.lock.mode == LockMode::kExclusive) {
+  if (!may_write && ctx_.scope == LockScope::kCluster &&
+      request.lock.mode == LockMode::kExclusive) {
     return Verdict{LockOutcome::kNotAllowed};
   }
   RETURN_IF_ERROR(Recover());

@@ -23,6 +23,9 @@
 
 namespace metaring::fusefs {
 
+// With kMount, the store is never used: the session id is zero, and the record stays empty.
+enum class LockScope { kCluster, kMount };
+
 // Shared by all files of a mount; outlives them.
 struct LockContext {
   client::Kv& kv;
@@ -31,6 +34,7 @@ struct LockContext {
   LockSession& session;
   HolderWatch& holders;
   std::chrono::nanoseconds turn_wait_max;
+  LockScope scope;
   std::function<void(SessionId)> lose;  // another client has ended this session
 };
 

@@ -82,13 +82,15 @@ class MountLocks::Pin {
 };
 
 MountLocks::MountLocks(client::Kv& kv, const Clock& clock, LockHost& host,
-                       std::chrono::nanoseconds wait_max)
+                       std::chrono::nanoseconds wait_max, LockScope scope)
     : session_(clock, wait_max, [&host] { host.Wake(); }),
       holders_(kv, clock),
-      ctx_{kv, clock, host, session_, holders_, wait_max, [this](SessionId session) {
+      ctx_{kv, clock, host, session_, holders_, wait_max, scope, [this](SessionId session) {
              const MutexLock lock(mutex_);
              Lose(session);
-           }} {}
+           }} {
+  if (scope == LockScope::kMount) session_.Set(SessionId{}, INT64_MAX);
+}
 
 std::shared_ptr<LockedFile> MountLocks::Find(Ino ino) const {
   if (!in_use()) return nullptr;
@@ -119,6 +121,7 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
   file->Withdraw(request.lock.ticket);
   if (!outcome) return outcome;
   if (*outcome == LockOutcome::kDone) {
+    if (ctx_.scope == LockScope::kMount) return outcome;
     const Status revalidated = ctx_.host.RevalidateFile(ino);
     if (revalidated) return outcome;
     // A caller that gets an error does not unlock.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// MountLocks: the flock and fcntl locks of one mount of a cluster volume. It keeps a LockedFile for
-// each file that is in use, runs the wait of a blocking request, and fences the mount's changes
-// when its session ends. README.md describes the protocol.
+// MountLocks: the flock and fcntl locks of one mount. It keeps a LockedFile for each file that is
+// in use, runs the wait of a blocking request, and fences the mount's changes when its session
+// ends. README.md describes the protocol.
 #ifndef METARING_FUSEFS_LOCKS_MOUNT_LOCKS_H_
 #define METARING_FUSEFS_LOCKS_MOUNT_LOCKS_H_
 
@@ -27,7 +27,8 @@ inline constexpr size_t kLockWaitersMax = 512;
 class MountLocks : public WriteFence {
  public:
   // All outlive it. `kv` must not cache. `wait_max` limits each wait, except that for a lock.
-  MountLocks(client::Kv& kv, const Clock& clock, LockHost& host, std::chrono::nanoseconds wait_max);
+  MountLocks(client::Kv& kv, const Clock& clock, LockHost& host, std::chrono::nanoseconds wait_max,
+             LockScope scope = LockScope::kCluster);
 
   // The session cannot expire before `valid_until` of the monotonic clock. With a new id, the locks
   // of the previous session are lost. A zero id: this mount may not write, so its shared locks

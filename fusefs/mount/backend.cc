@@ -79,6 +79,13 @@ std::optional<writeback::BufferOptions> BufferOptionsOf(const MountOptions& opti
   return buffer;
 }
 
+vfs::LockKeeper LockKeeperOf(const MountOptions& given, bool is_shared) {
+  using vfs::LockKeeper;
+  if (!is_shared || given.local_locks)
+    return given.restart ? LockKeeper::kDaemon : LockKeeper::kKernel;
+  return given.cluster_locks ? LockKeeper::kCluster : LockKeeper::kNobody;
+}
+
 uint64_t RandomNumber() {
   std::random_device device;
   return uint64_t{device()} << 32 | device();
@@ -143,8 +150,7 @@ vfs::Options CoreOptionsOf(const MountPlan& plan, const Backend& backend) {
   options.read_only = given.read_only;
   options.is_snapshot = !given.snapshot.empty();
   options.reads_stale = ReadsStale(opened);
-  options.local_locks = given.local_locks;
-  options.cluster_locks = given.cluster_locks;
+  options.lock_keeper = LockKeeperOf(given, options.shared);
   if (options.shared) options.wait_max = OperationTime(given);
   options.subdirectory = given.subdirectory;
   options.writeback = BufferOptionsOf(given, options.shared, leases != nullptr);

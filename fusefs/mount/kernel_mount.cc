@@ -46,6 +46,7 @@ bool Disconnect(fuse_session* session) {
 Status MountInKernel(const MountPlan& plan, Connection& connection) {
   ASSIGN_OR_RETURN(const LibfuseSession session,
                    NewLibfuseSession(LibfuseOptions(plan.options, plan.fsname), nullptr));
+  RETURN_IF_ERROR(RemoveDeadMounts(plan.mountpoint, plan.fsname));
   if (fuse_session_mount(session.get(), plan.mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(plan.mountpoint, 4096) +
                                     " failed; see libfuse's message in the log");

@@ -101,7 +101,6 @@ int MountForMount(int argc, char** argv) {
   wish.unknown = command->unknown;
   wish.source = command->source;
   wish.mountpoint = command->mountpoint;
-  wish.is_fake = command->fake;
   wish.config_file = kMountConfigFile;
   if (command->verbose) {
     fmt::print("fusefs: {} on {}\n", Escaped(wish.source), Escaped(wish.mountpoint));

@@ -75,7 +75,7 @@ class MountProcess {
   Connection connection_;
   std::optional<MountOwner> owner_;  // only in the first process
   std::unique_ptr<Service> service_;
-  std::optional<Standby> standby_;  // from a crash until the volume is open
+  std::optional<Standby> standby_;  // from a crash or a failed upgrade until the volume is open
 };
 
 Status MountProcess::MakeService() {
@@ -133,7 +133,9 @@ Result<int> MountProcess::Serve(std::function<void()> started) {
       if (IsEndingSignalPending()) ::kill(*successor, SIGTERM);
       return 0;
     }
+    standby_.emplace(connection_, Standby::After::kFailedUpgrade);
     RETURN_IF_ERROR(InsistOnService([&] { return service_->OpenAfter(CopyOf(leaving.handover)); }));
+    standby_.reset();
     started = [upgrade = std::shared_ptr(std::move(leaving.upgrade)),
                error = successor.error()]() mutable {
       std::exchange(upgrade, nullptr)->ReportFailure(error);
@@ -192,7 +194,7 @@ Result<int> MountProcess::RunSuccessor(const Channel& predecessor) {
 }
 
 Result<int> MountProcess::RunAfterCrash(int64_t crashed_ns) {
-  standby_.emplace(connection_);
+  standby_.emplace(connection_, Standby::After::kCrash);
   RETURN_IF_ERROR(InsistOnService([&] { return service_->OpenAfterCrash(crashed_ns); }));
   standby_.reset();
   return Serve(

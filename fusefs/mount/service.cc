@@ -99,6 +99,8 @@ Status Service::MakeCore() {
     options.session.renewed = [this](SessionId id, int64_t /*sent_at*/) {
       journal_->NoteSession(id);
     };
+    if (options.writeback)
+      options.directory_removed = [this](Ino ino) { journal_->NoteRemovedDirectory(ino); };
   }
   if (options.shared && !options.read_only)
     ReplaceDeadMounts(daemon_lock_, options.session, *opened.kv);
@@ -269,7 +271,7 @@ Result<std::optional<Departure>> Service::Run(const std::function<void()>& start
   const MountOptions& options = plan_.options;
   const uint64_t device = connection_.record.device;
   filesystem_->Start();
-  if (follows_crash_) guard_->FenceOpenFiles(kernel_, device);
+  if (follows_crash_) guard_->FenceOpenFiles(kernel_);
   ControlServer control(
       {device, [this] { return session_->IsUnmounted(); },
        [&] { return StoreWhileInUse(options, *filesystem_); }, PatienceAtEnd(options)},

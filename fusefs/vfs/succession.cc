@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/vfs/succession.h"
 
+#include <fmt/format.h>
+
+#include <unordered_set>
 #include <utility>
 
 namespace metaring::fusefs::vfs {
@@ -17,7 +20,9 @@ void Succession::ResumeCaching() {
 Status Succession::Flush() {
   for (const auto& file : parts_.unflushed.files().Pending()) {
     Status stored = file->WriteBack();
-    if (!stored && file->HasPending()) return stored;
+    if (stored || !file->HasPending()) continue;
+    stored.error().message += fmt::format(" (inode {})", file->ino().value());
+    return stored;
   }
   return parts_.unflushed.AwaitBuffer();
 }
@@ -25,8 +30,7 @@ Status Succession::Flush() {
 // In the order in which a change passes them.
 bool Succession::IsClean() const {
   return !parts_.unflushed.files().AnyPending() &&
-         (buffer_ == nullptr || buffer_->stats().dirty_bytes == 0) &&
-         parts_.losses.Peek(parts_.locator.root());
+         (buffer_ == nullptr || buffer_->stats().dirty_bytes == 0);
 }
 
 bool Succession::TryFreeze() {
@@ -68,6 +72,21 @@ void Succession::Restore(SavedCore saved) {
 void Succession::CheckOpenFiles() {
   if (!parts_.has_leases) return;
   for (const Ino ino : parts_.opens.OpenInodes()) parts_.revalidator.Watch(ino);
+}
+
+void Succession::LearnAncestors(Ino ino) {
+  if (!parts_.options.follows_crash) return;
+  // Other clients' renames can leave a cycle in the table.
+  std::unordered_set<Ino> seen;
+  while (ino != Ino{} && ino != parts_.locator.root() && seen.insert(ino).second) {
+    if (!parts_.inodes.Find(ino)) {
+      const Result<Node> directory = GetAttr(parts_.context, {ino, {}, /*directory=*/true});
+      if (!directory) return;
+      // The kernel forgets the crashed daemon's references too, which ends this one.
+      parts_.inodes.Remember(directory->ref());
+    }
+    ino = parts_.inodes.NameOf(ino).parent;
+  }
 }
 
 void Succession::Notify(std::function<void()> send, std::chrono::nanoseconds timeout) {

@@ -25,7 +25,8 @@ struct SavedCore {
   SavedSession session;
 };
 
-// One caller, except for IsClean. All that it refers to outlives it.
+// One caller, except for IsClean, HasUnreportedLoss and LearnAncestors. All that it refers to
+// outlives it.
 class Succession {
  public:
   // `grants` and `buffer` may be null.
@@ -38,8 +39,9 @@ class Succession {
   void ResumeCaching();
   // Makes all changes durable, also those of unlinked files.
   Status Flush();
-  // No change is unflushed, and no loss is still to be reported.
+  // No change is unflushed.
   bool IsClean() const;
+  bool HasUnreportedLoss(Ino ino) const { return !parts_.losses.Peek(ino); }
   // A notification can be waiting for a request that has not been read.
   bool IsNotifying() const { return !parts_.invalidator.is_idle(); }
   // After Flush, while no request runs. If it succeeds, the core must not serve another one.
@@ -53,6 +55,9 @@ class Succession {
 
   // After a crash: later lookups of the file give the kernel a new inode.
   void ReplaceInode(Ino ino) { parts_.inodes.ReplaceForGood(ino); }
+  // After a crash, a working directory can be in use without a lookup. A loss below it must still
+  // reach the directories above it.
+  void LearnAncestors(Ino ino);
   // Runs `send` on a thread that may notify the kernel, and waits at most `timeout` for it.
   void Notify(std::function<void()> send, std::chrono::nanoseconds timeout);
 

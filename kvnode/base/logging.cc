@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/base/logging.h"
 
+#include <fcntl.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/dist_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
@@ -95,8 +96,12 @@ Result<spdlog::sink_ptr> OpenFile(const std::string& file) {
     return Fail(ErrorCode::kIo,
                 fmt::format("log file {}: directory {} does not exist", file, directory.string()));
   }
+  spdlog::file_event_handlers events;
+  events.after_open = [](const spdlog::filename_t& /*name*/, std::FILE* opened) {
+    ::fcntl(::fileno(opened), F_SETFD, FD_CLOEXEC);
+  };
   try {
-    return std::make_shared<spdlog::sinks::basic_file_sink_mt>(file);
+    return std::make_shared<spdlog::sinks::basic_file_sink_mt>(file, /*truncate=*/false, events);
   } catch (const spdlog::spdlog_ex& error) {
     return Fail(ErrorCode::kIo, fmt::format("log file {}: {}", file, error.what()));
   }

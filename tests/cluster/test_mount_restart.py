@@ -2,8 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """-o restart, and mounting over a dead mount."""
 
+import contextlib
 import errno
 import os
+import pathlib
 import signal
 
 from handover_harness import HandoverTest, crash, status_of, upgrade
@@ -61,13 +63,71 @@ class MountRestart(HandoverTest):
             self.assertEqual(content(), shown)
         self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
 
+    def test_a_second_crash_hides_no_loss(self):
+        def body(mount, top):
+            (top / 'above/cwd').mkdir(parents=True)
+            files = [top / 'above/cwd/file', top / 'first']
+            for path in files:
+                path.write_text('old')
+            user = Locker(self, top / 'above/cwd', 'os.O_PATH')
+            self.assertIsNone(user.do('os.chdir(path)'))
+            sync_directory(top)
+            for name in files[1], 'file':
+                pid = status_of(mount)['pid']
+                self.assertIsNone(user.do(f'put("{name}", "new")'))
+                crash(mount, pid)
+                with contextlib.suppress(OSError):
+                    sync_directory(mount.path)
+                sync_directory(mount.path)
+            for path, reports in zip(files, (top / 'above', top / 'first')):
+                if path.read_text() != 'new':  # unless this test was slower than the flush
+                    self.assertRaises(AssertionError, run, 'sync', reports)
+            user.kill()
+            mount.destroy()
+            mount.start()
+        self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
+
+    def test_a_directory_whose_removal_was_lost_works_again(self):
+        def body(mount, top):
+            pid = status_of(mount)['pid']
+            for name in 'removed', 'replaced', 'empty':
+                (top / name).mkdir()
+            users = [Locker(self, top / name, 'os.O_PATH') for name in ('removed', 'replaced')]
+            sync_directory(top)
+            (top / 'removed').rmdir()
+            (top / 'empty').rename(top / 'replaced')
+            crash(mount, pid)
+            for replace in (lambda _: None), upgrade:
+                replace(mount)
+                for directory in top.iterdir():
+                    (directory / 'new').write_text('x')
+                    self.assertEqual(os.listdir(directory), ['new'])
+            for user in users:
+                user.kill()
+            mount.destroy()  # its status reports the loss
+            mount.start()
+        self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
+
+    def test_upgrades_leave_no_descriptors_in_the_supervisor(self):
+        log = self.directory / f'{self.name}.log'
+        mount = self.unstarted('embedded', f'restart,log_file={log}').start()
+        for _ in range(3):
+            upgrade(mount)
+        descriptors = pathlib.Path(f'/proc/{mount.process.pid}/fd').iterdir()
+        self.assertLessEqual([os.path.realpath(each) for each in descriptors].count(str(log)), 1)
+        mount.end()
+
     def test_a_process_that_lost_its_lock_changes_nothing(self):
         def body(mount, top):
             holder, former = Locker(self, top / 'lock'), Locker(self, top / 'other')
             self.assertIsNone(holder.do('flock(fd, LOCK_EX)'))
             self.assertIsNone(former.do('flock(fd, LOCK_EX); flock(fd, LOCK_UN)'))
+            self.assertIsNone(former.do('lockf(fd, LOCK_EX); open(path).close()'))
             crash(mount)
             change = 'put(path + ".data", "x")'
+            heir = Locker(self, top / 'lock')
+            self.assertIsNone(heir.do(f'flock(fd, LOCK_EX); {change}'))
+            heir.kill()
             self.assertEqual(holder.do(change), 'EIO')
             self.assertIsNone(former.do(change))
             self.assertEqual(holder.do('os.close(fd)'), 'ESTALE')
@@ -75,6 +135,37 @@ class MountRestart(HandoverTest):
             holder.kill()
             former.kill()
         self.for_each_kind(body, 'restart', ['cluster', 'embedded'])
+
+    def test_a_descriptor_from_before_the_crash_gets_no_lock(self):
+        """It belongs to another inode of the kernel, so its lock would exclude nobody."""
+        def body(mount, top):
+            old = Locker(self, top / 'lock')
+            crash(mount)
+            new = Locker(self, top / 'lock')
+            for call in 'flock(fd, LOCK_EX | LOCK_NB)', 'lockf(fd, LOCK_EX | LOCK_NB)':
+                self.assertIsNone(new.do(call))
+                self.assertEqual(old.do(call), 'ESTALE')
+            old.kill()
+            new.kill()
+        self.for_each_kind(body, 'restart', ['cluster', 'cluster,locks=local', 'embedded'])
+
+    def test_local_locks_exclude_wait_and_survive_an_upgrade(self):
+        def body(mount, top):
+            for lock in 'flock', 'lockf':
+                first, second = Locker(self, top / 'lock'), Locker(self, top / 'lock')
+                self.assertIsNone(first.do(f'{lock}(fd, LOCK_SH)'))
+                self.assertIsNone(second.do(f'{lock}(fd, LOCK_SH); {lock}(fd, LOCK_UN)'))
+                self.assertEqual(second.do(f'{lock}(fd, LOCK_EX | LOCK_NB)'), 'EAGAIN')
+                second.begin(f'{lock}(fd, LOCK_EX)')
+                upgrade(mount)
+                self.assertIsNone(first.do('os.close(fd); fd = os.open(path, os.O_RDWR)'))
+                self.assertIsNone(second.answer())
+                upgrade(mount)
+                self.assertEqual(first.do(f'{lock}(fd, LOCK_SH | LOCK_NB)'), 'EAGAIN')
+                second.kill()
+                self.assertIsNone(first.do(f'{lock}(fd, LOCK_EX)'))
+                first.kill()
+        self.for_each_kind(body, 'restart', ['cluster,locks=local', 'embedded,writeback'])
 
     def test_other_mounts_do_not_wait_for_the_lease(self):
         mount = self.mounted(options='restart,lease=600')
@@ -110,6 +201,8 @@ class MountRestart(HandoverTest):
         with self.assertRaises(OSError) as dead:
             os.statvfs(mount.path)
         self.assertEqual(dead.exception.errno, errno.ENOTCONN)
+        run(FUSEFS, '-o', 'config=/missing.toml', '127.0.0.1:1/home', mount.path, status=1)
+        self.assertRaises(OSError, (mount.path / 'below').touch)
         self.assertIn('removed the dead mount', mount.start_over_dead().said())
         self.assertEqual((mount.path / 'file').read_text(), 'kept')
         mount.end()

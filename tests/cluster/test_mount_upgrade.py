@@ -211,6 +211,8 @@ class MountUpgrade(HandoverTest):
                 self.assertIn('tracing', trace.stderr.readline())
             run('mkdir', '-p', mount.path / 'a/b\n\x1b')
             self.assertRaises(OSError, (mount.path / 'a').rmdir)
+            self.assertIn('ENOENT', next(line for line in table.stdout if 'LOOKUP' in line
+                                         and line.endswith(' /a\n')))
             row = next(line for line in table.stdout if 'MKDIR' in line and '/b' in line)
             self.assertRegex(row, r' mkdir +\S+ +MKDIR +OK +[\d.]+ ms  /a/b\\x0a\\x1b\n')
             line = json.loads(next(line for line in objects.stdout if 'RMDIR' in line))

@@ -160,6 +160,22 @@ class Conflicts(LossTest):
                          {'name': b'theirs', 'name.rescued': CONTENT, 'other': b'other'})
         wait_until(lambda: (mine / 'name').read_bytes() == b'theirs', 'the lost file is gone')
 
+    def test_a_directory_whose_removal_is_lost_works_again(self):
+        def change(top):
+            (top / 'directory').mkdir()
+            sync_directory(top)
+            self.holder(top / 'directory', 'os.O_PATH')
+            (top / 'directory').rmdir()
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+        mine, _ = self.pause_after(one, change, lambda name: os.listdir(two.path / name))
+        (two.path / mine.name / 'directory/theirs').touch()
+        one.resume()
+        self.assert_errno(errno.EIO, sync_directory, mine)
+        wait_until((mine / 'directory').exists, 'the directory is back')
+        (mine / 'directory/mine').touch()
+        self.assertEqual(sorted(os.listdir(mine / 'directory')), ['mine', 'theirs'])
+        self.recover(one, one.path)
+
     def test_a_replacement_by_rename_that_meets_another_is_rescued(self):
         def save(top, content):
             (top / f'{content}.tmp').write_text(content)

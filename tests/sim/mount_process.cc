@@ -44,6 +44,7 @@ MountProcess::MountProcess(const WritebackWorld& world, MountLedger& ledger, Nod
 fusefs::vfs::Options MountProcess::AnyOptions(Random& random) const {
   fusefs::vfs::Options options;
   options.shared = true;
+  options.lock_keeper = fusefs::vfs::LockKeeper::kCluster;
   options.attr_timeout_seconds = options.entry_timeout_seconds = random.OneIn(4) ? 0.1 : 1;
   options.atime = random.OneIn(2);
   options.wait_max = 4 * world_.term;

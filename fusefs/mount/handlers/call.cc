@@ -41,11 +41,18 @@ struct stat Call::ToStat(const Inode& inode) const {
 fuse_entry_param Call::ToEntry(const vfs::EntryReply& entry) const {
   fuse_entry_param param{};
   param.ino = entry.node_id;
-  param.generation = kNodeGeneration;
+  param.generation = kNodeGeneration + entry.revivals;
   param.attr = ToStat(entry.attributes.inode);
   param.attr_timeout = entry.attributes.timeout;
   param.entry_timeout = entry.timeout;
   return param;
+}
+
+void Call::CheckLockers(fuse_ino_t node_id) const {
+  if (served.journal == nullptr) return;
+  served.journal->CheckLockers(node_id, [&](uint64_t handle) {
+    return filesystem.locks().HoldsExclusive(InoOf(node_id), vfs::Handle(handle).id().value());
+  });
 }
 
 void Call::Answer(const Status& status) {

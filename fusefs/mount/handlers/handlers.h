@@ -44,6 +44,8 @@ struct Call {
   Ino InoOf(fuse_ino_t node_id) const { return filesystem.aliases().InoOf(node_id); }
   struct stat ToStat(const Inode& inode) const;
   fuse_entry_param ToEntry(const vfs::EntryReply& entry) const;
+  // Tells the crash journal which handles of the file no longer have an exclusive lock.
+  void CheckLockers(fuse_ino_t node_id) const;
 
   void Answer(const Status& status);
   void Answer(const Result<vfs::AttributeReply>& attributes);

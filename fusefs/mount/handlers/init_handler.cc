@@ -18,9 +18,7 @@
 //    mount does, and one log write at close already gathers all writes.
 //  - AUTO_INVAL_DATA, only under leases: the kernel revalidates a file's attributes before it reads
 //    cached pages. Otherwise nobody else changes files, or pages are dropped at each open.
-//  - No POSIX_LOCKS, FLOCK_LOCKS: the kernel's own locks are right for a single mounter. Of a
-//  shared
-//    volume they are asked for, unless the user wants local locks.
+//  - POSIX_LOCKS, FLOCK_LOCKS, unless the kernel is to keep the locks (vfs::LockKeeper).
 //  - No SPLICE: content is checksummed and merged in memory, so it is copied anyway.
 // FUSE_HANDLE_KILLPRIV_V2 and FUSE_SETXATTR_EXT, and PARALLEL_DIROPS, which libfuse loses, are
 // added by KernelIo.
@@ -47,7 +45,8 @@ void HandleInit(void* userdata, fuse_conn_info* connection) {
   const vfs::Options& options = filesystem.options();
   unsigned wanted = kWanted;
   if (filesystem.volume().leases() != nullptr) wanted |= FUSE_CAP_AUTO_INVAL_DATA;
-  if (options.shared && !options.local_locks) wanted |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
+  if (options.lock_keeper != vfs::LockKeeper::kKernel)
+    wanted |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   // The kernel sends the parts of a large O_DIRECT write in parallel, but appends need their order.
   if (options.shared) wanted &= ~unsigned{FUSE_CAP_ASYNC_DIO};
   if (options.strict_atime) wanted &= ~unsigned{FUSE_CAP_CACHE_SYMLINKS};

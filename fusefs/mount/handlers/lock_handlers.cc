@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// getlk, setlk, flock of a cluster volume: passed to MountLocks, or refused with locks=none. For
-// an embedded volume and with locks=local the kernel keeps the locks itself and never asks.
+// getlk, setlk and flock: passed to MountLocks, or refused with locks=none. With
+// LockKeeper::kKernel they are never requested.
 #include <fcntl.h>
 #include <sys/file.h>
 
@@ -56,13 +56,10 @@ void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const fuse_file_info& fi
   const auto keep_waiting = [&] { return !wanted.wait || ProlongCurrentRequest(); };
   const Result<LockOutcome> outcome =
       unlock ? locks.Unlock(ino, wanted.lock) : locks.Lock(ino, wanted, keep_waiting);
-  if (CrashJournal* const journal = call.served.journal) {
-    if (!locks.HoldsExclusive(ino, wanted.handle)) {
-      journal->NoteLocker(file.fh, std::nullopt);
-    } else if (outcome == LockOutcome::kDone && !unlock) {
-      journal->NoteLocker(file.fh, wanted.lock.pid);
-    }
-  }
+  if (CrashJournal* const journal = call.served.journal;
+      journal != nullptr && outcome == LockOutcome::kDone && !unlock)
+    journal->NoteLocker(file.fh, wanted.lock.pid);
+  call.CheckLockers(node_id);
   if (!outcome) {
     reply.Fail(outcome.error());
     return;

@@ -64,7 +64,10 @@ void HandleCreate(fuse_req_t raw, fuse_ino_t parent, const char* name, mode_t mo
 
 void HandleFlush(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
-  call.Answer(call.filesystem.handles().Flush(call.InoOf(ino), HandleOf(*file), file->lock_owner));
+  const Status flushed =
+      call.filesystem.handles().Flush(call.InoOf(ino), HandleOf(*file), file->lock_owner);
+  call.CheckLockers(ino);
+  call.Answer(flushed);
 }
 
 void HandleFsync(fuse_req_t raw, fuse_ino_t ino, int /*datasync*/, fuse_file_info* file) {

@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/mount/handover/crash_guard.h"
 
-#include <fmt/format.h>
 #include <linux/fuse.h>
-#include <sys/sysmacros.h>
 
-#include <fstream>
-#include <map>
 #include <set>
-#include <sstream>
 
 #include "fusefs/locks/lock_admin.h"
 #include "kvnode/base/logging.h"
@@ -17,20 +12,16 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-// The holders of the exclusive locks that the kernel keeps itself. A line of /proc/locks is
-// "1: FLOCK ADVISORY WRITE 1234 00:2f:17 0 EOF"; that of a waiter has "->" after its number.
-std::map<Ino, int32_t> LocalLockersOn(uint64_t device) {
-  const std::string prefix = fmt::format("{:02x}:{:02x}:", major(device), minor(device));
-  std::map<Ino, int32_t> lockers;
-  std::ifstream locks("/proc/locks");
-  for (std::string line, skipped, mode, file; std::getline(locks, line);) {
-    int32_t pid = 0;
-    if (!(std::istringstream(line) >> skipped >> skipped >> skipped >> mode >> pid >> file))
-      continue;
-    if (mode == "WRITE" && file.starts_with(prefix))
-      lockers[Ino{std::strtoull(&file[prefix.size()], nullptr, 10)}] = pid;
+// Their removal may be lost. The entries are never forgotten, because nobody knows how many
+// references the kernel has to the dead inodes.
+void ReviveDirectories(const std::vector<Ino>& directories, uint64_t crashes, SavedInodes& inodes) {
+  constexpr int kRevivalBitsPerDaemon = 16;
+  const KnownInode entry{
+      .place = {}, .references = INT64_MAX, .directory = true, .is_distrusted = true};
+  for (const Ino ino : directories) {
+    inodes.entries.emplace_back(ino, entry);
+    inodes.revivals.emplace_back(ino, static_cast<uint32_t>(crashes << kRevivalBitsPerDaemon));
   }
-  return lockers;
 }
 
 bool ChangesVolume(uint32_t opcode) {
@@ -63,6 +54,7 @@ Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record)
   vfs::SavedCore& core = state.core;
   core.root = record.root;
   core.inodes.aliases_used = core.losses.next_handle = record.crashes << kIdBitsPerDaemon;
+  ReviveDirectories(journal.removed_directories(), record.crashes, core.inodes);
   core.losses.marks = journal.changes();
   if (core.losses.marks.empty()) return state;
   LogError("mount", "{} files and directories may have lost buffered changes in the crash",
@@ -75,10 +67,10 @@ Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record)
       numbers += ' ' + std::to_string(marks[next].value());
     LogError("mount", "check the content of these inodes:{}", numbers);
   }
+  core.rescued.unsaved = marks.size();
   core.losses.marks.push_back(record.root);
   core.losses.last_loss = {ErrorCode::kIo,
                            "buffered changes may have been lost when the daemon crashed"};
-  core.rescued.unsaved = 1;
   return state;
 }
 
@@ -90,15 +82,13 @@ CrashGuard::CrashGuard(CrashJournal& journal, vfs::Filesystem& filesystem,
   if (!dead_nodes_.empty()) FenceLockers();
 }
 
-void CrashGuard::FenceOpenFiles(FuseKernel& kernel, uint64_t device) {
+void CrashGuard::FenceOpenFiles(FuseKernel& kernel) {
   // A drop can wait for a request that is still queued in the kernel.
   constexpr std::chrono::milliseconds kDropWaitMax{200};
-  const std::map<Ino, int32_t> lockers = LocalLockersOn(device);
   std::set<Ino> files;
   for (const CrashJournal::OpenHandle& open : journal_.handles()) {
     dead_nodes_.insert(open.node_id);
     if (files.insert(open.ino).second) filesystem_.succession().ReplaceInode(open.ino);
-    if (lockers.contains(open.ino)) journal_.NoteLocker(open.handle, lockers.at(open.ino));
   }
   FenceLockers();
   if (files.empty()) return;
@@ -115,7 +105,7 @@ void CrashGuard::FenceLockers() {
   std::vector<LockHolder> writers;
   for (const CrashJournal::OpenHandle& open : journal_.handles()) {
     if (open.locker && dead_nodes_.contains(open.node_id))
-      writers.push_back({open.ino, *open.locker});
+      writers.push_back({open.ino, *open.locker, open.node_id});
   }
   filesystem_.locks().SetCrashedWriters(std::move(writers));
 }
@@ -136,7 +126,9 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
   if (request.opcode == FUSE_FSYNC || request.opcode == FUSE_FSYNCDIR) ForgetStoredChanges();
   if (!ChangesVolume(request.opcode)) return;
   const auto note = [this](uint64_t node_id) {
-    journal_.NoteChange(filesystem_.aliases().InoOf(node_id),
+    const Ino changed = filesystem_.aliases().InoOf(node_id);
+    filesystem_.succession().LearnAncestors(changed);
+    journal_.NoteChange(changed,
                         [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
   };
   if (request.opcode != FUSE_COPY_FILE_RANGE) note(request.inode);
@@ -144,7 +136,9 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
 }
 
 void CrashGuard::ForgetStoredChanges() {
-  journal_.ForgetChangesIf([this] { return filesystem_.succession().IsClean(); });
+  const vfs::Succession& core = filesystem_.succession();
+  journal_.ForgetChangesIf([&core] { return core.IsClean(); },
+                           [&core](Ino ino) { return core.HasUnreportedLoss(ino); });
 }
 
 }  // namespace metaring::fusefs::mount

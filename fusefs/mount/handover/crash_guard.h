@@ -30,7 +30,7 @@ class CrashGuard {
              const std::vector<uint64_t>& dead_nodes);
 
   // After a crash, between the start of the core and the first request.
-  void FenceOpenFiles(FuseKernel& kernel, uint64_t device);
+  void FenceOpenFiles(FuseKernel& kernel);
   std::vector<uint64_t> dead_nodes() const { return {dead_nodes_.begin(), dead_nodes_.end()}; }
 
   // For ServeOptions.

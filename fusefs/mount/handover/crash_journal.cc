@@ -21,11 +21,26 @@ struct CrashJournal::Layout {
     std::atomic<int64_t> locker;
   };
 
+  struct Ring {
+    void Add(Ino ino) {
+      inos[count % kChanges] = ino.value();
+      ++count;
+    }
+    std::vector<Ino> List() const {
+      std::vector<Ino> all(std::min<size_t>(count, kChanges));
+      for (size_t i = 0; i < all.size(); ++i) all[i] = Ino{inos[i]};
+      return all;
+    }
+
+    std::atomic<uint64_t> count;
+    uint64_t inos[kChanges];
+  };
+
   std::atomic<uint64_t> session;
   std::atomic<uint64_t> lease_session;
   std::atomic<uint64_t> slots_used;
-  std::atomic<uint64_t> changes_noted;
-  uint64_t changes[kChanges];  // a ring
+  Ring changes;
+  Ring removed_directories;
   Slot slots[kSlots];
 };
 
@@ -47,7 +62,9 @@ CrashJournal::CrashJournal(Layout& memory) : memory_(memory) {
     if (memory.slots[i].node_id == 0) {
       free_slots_.push_back(i);
     } else {
-      slots_[memory.slots[i].handle] = i;
+      const Layout::Slot& slot = memory.slots[i];
+      slots_[slot.handle] = i;
+      if (slot.locker != Layout::kNoLocker) lockers_.emplace(slot.node_id, slot.handle);
     }
   }
 }
@@ -85,11 +102,26 @@ bool CrashJournal::NoteOpen(const OpenHandle& open) {
   return true;
 }
 
-void CrashJournal::NoteLocker(uint64_t handle, std::optional<int32_t> locker) {
+void CrashJournal::NoteLocker(uint64_t handle, int32_t locker) {
   const MutexLock lock(mutex_);
   const auto found = slots_.find(handle);
-  if (found != slots_.end())
-    memory_.slots[found->second].locker = locker ? *locker : Layout::kNoLocker;
+  if (found == slots_.end()) return;
+  Layout::Slot& slot = memory_.slots[found->second];
+  slot.locker = locker;
+  lockers_.emplace(slot.node_id, handle);
+}
+
+void CrashJournal::CheckLockers(uint64_t node_id, const std::function<bool(uint64_t)>& holds_lock) {
+  const MutexLock lock(mutex_);
+  auto each = lockers_.lower_bound({node_id, 0});
+  while (each != lockers_.end() && each->first == node_id) {
+    if (holds_lock(each->second)) {
+      ++each;
+    } else {
+      memory_.slots[slots_.at(each->second)].locker = Layout::kNoLocker;
+      each = lockers_.erase(each);
+    }
+  }
 }
 
 bool CrashJournal::NoteRelease(uint64_t handle) {
@@ -97,6 +129,7 @@ bool CrashJournal::NoteRelease(uint64_t handle) {
   const auto found = slots_.extract(handle);
   if (found.empty()) return false;
   Layout::Slot& slot = memory_.slots[found.mapped()];
+  lockers_.erase({slot.node_id, handle});
   slot.node_id = 0;
   free_slots_.push_back(found.mapped());
   return slot.locker != Layout::kNoLocker;
@@ -117,30 +150,46 @@ void CrashJournal::NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of)
   const MutexLock lock(mutex_);
   ++notes_;
   if (recent_.size() >= Layout::kChanges / 2) recent_.clear();
-  for (; ino != Ino{} && recent_.insert(ino).second; ino = parent_of(ino)) {
-    memory_.changes[memory_.changes_noted % Layout::kChanges] = ino.value();
-    ++memory_.changes_noted;
-  }
+  for (; ino != Ino{} && recent_.insert(ino).second; ino = parent_of(ino)) memory_.changes.Add(ino);
 }
 
-void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean) {
+void CrashJournal::NoteRemovedDirectory(Ino ino) {
+  const MutexLock lock(mutex_);
+  ++notes_;
+  memory_.removed_directories.Add(ino);
+}
+
+void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean,
+                                   const std::function<bool(Ino)>& is_lost) {
   uint64_t notes = 0;
   {
     const MutexLock lock(mutex_);
     notes = notes_;
+    if (notes == notes_forgotten_) return;
   }
-  if (memory_.changes_noted == 0 || !is_clean()) return;
+  if (!is_clean()) return;
   const MutexLock lock(mutex_);
   if (notes != notes_) return;
-  memory_.changes_noted = 0;
+  notes_forgotten_ = notes;
+  // Entries only move forward, so the ring has every lost inode wherever the process dies.
+  std::unordered_set<Ino> kept;
+  for (const Ino ino : memory_.changes.List()) {
+    if (is_lost(ino) && kept.insert(ino).second)
+      memory_.changes.inos[kept.size() - 1] = ino.value();
+  }
+  memory_.changes.count = kept.size();
+  memory_.removed_directories.count = 0;
   recent_ = std::unordered_set<Ino>();
 }
 
 std::vector<Ino> CrashJournal::changes() const {
   const MutexLock lock(mutex_);
-  std::vector<Ino> all(std::min<size_t>(memory_.changes_noted, Layout::kChanges));
-  for (size_t i = 0; i < all.size(); ++i) all[i] = Ino{memory_.changes[i]};
-  return all;
+  return memory_.changes.List();
+}
+
+std::vector<Ino> CrashJournal::removed_directories() const {
+  const MutexLock lock(mutex_);
+  return memory_.removed_directories.List();
 }
 
 }  // namespace metaring::fusefs::mount

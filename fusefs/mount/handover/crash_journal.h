@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
@@ -44,17 +45,23 @@ class CrashJournal {
 
   // False: it is full.
   bool NoteOpen(const OpenHandle& open);
-  void NoteLocker(uint64_t handle, std::optional<int32_t> locker);
+  void NoteLocker(uint64_t handle, int32_t locker);
+  // Forgets the lockers of the node's handles for which `holds_lock` is false.
+  void CheckLockers(uint64_t node_id, const std::function<bool(uint64_t handle)>& holds_lock);
   // Returns whether the handle had a locker.
   bool NoteRelease(uint64_t handle);
   std::vector<OpenHandle> handles() const;
 
   // Notes the inode and its ancestors. `parent_of` gives zero above the root.
   void NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of);
-  // Forgets the changes if `is_clean` is true and none is noted meanwhile.
-  void ForgetChangesIf(const std::function<bool()>& is_clean);
-  // At least the last 262,144, which is more than a mount buffers.
+  void NoteRemovedDirectory(Ino ino);
+  // If `is_clean` is true and nothing is noted meanwhile, forgets the removals, and the changes of
+  // all inodes but those whose loss has yet to be reported.
+  void ForgetChangesIf(const std::function<bool()>& is_clean,
+                       const std::function<bool(Ino)>& is_lost);
+  // Of each at least the last 262,144, which is more than a mount buffers.
   std::vector<Ino> changes() const;
+  std::vector<Ino> removed_directories() const;
 
  private:
   struct Layout;
@@ -65,7 +72,9 @@ class CrashJournal {
   std::unordered_map<uint64_t, size_t> slots_ GUARDED_BY(mutex_);  // by handle
   std::vector<size_t> free_slots_ GUARDED_BY(mutex_);
   std::unordered_set<Ino> recent_ GUARDED_BY(mutex_);  // in the newer half of the ring
-  uint64_t notes_ GUARDED_BY(mutex_) = 0;
+  std::set<std::pair<uint64_t, uint64_t>> lockers_ GUARDED_BY(mutex_);  // node id and handle
+  uint64_t notes_ GUARDED_BY(mutex_) = 1;
+  uint64_t notes_forgotten_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace metaring::fusefs::mount

@@ -39,7 +39,7 @@ auto FieldsOf(MaybeConst<KnownInode> auto& v) {
 }
 auto FieldsOf(MaybeConst<SavedInodes> auto& v) {
   return std::tie(v.entries, v.erased, v.symlinks, v.seen, v.names, v.pages, v.aliases,
-                  v.aliases_used);
+                  v.aliases_used, v.revivals);
 }
 auto FieldsOf(MaybeConst<SavedOpen> auto& v) {
   return std::tie(v.handles, v.is_orphan, v.is_unnamed);

@@ -11,8 +11,8 @@
 
 namespace metaring::fusefs::mount {
 
-Standby::Standby(const Connection& connection)
-    : connection_(connection), stop_(::eventfd(0, EFD_CLOEXEC)) {
+Standby::Standby(const Connection& connection, After after)
+    : connection_(connection), after_(after), stop_(::eventfd(0, EFD_CLOEXEC)) {
   if (stop_) thread_ = std::thread(&Standby::Run, this);
 }
 
@@ -31,11 +31,12 @@ void Standby::Refuse(const Descriptor& client) {
   // An unread request would reset the connection.
   char request = 0;
   ::recv(client.get(), &request, 1, 0);
+  const std::string cause = after_ == After::kCrash ? "the daemon has restarted after a crash"
+                                                    : "the daemon goes on after a failed upgrade";
   const MutexLock lock(mutex_);
-  AnswerAdmin(client, Fail(ErrorCode::kUnavailable,
-                           "the daemon has restarted after a crash, and programs wait until it has "
-                           "opened the volume" +
-                               last_failure_));
+  AnswerAdmin(client,
+              Fail(ErrorCode::kUnavailable,
+                   cause + ", and programs wait until it has opened the volume" + last_failure_));
 }
 
 void Standby::Run() {
@@ -44,7 +45,7 @@ void Standby::Run() {
   const Descriptor listener = ListenForMount(kAdminSocket, connection_.record.device);
   while (!AwaitReadable(stop_, std::chrono::milliseconds(20))) {
     // This daemon has served no request, so it has nothing to store. The supervisor unmounts.
-    if ((IsEndingSignalPending() || connection_.HasEnded()) &&
+    if (after_ == After::kCrash && (IsEndingSignalPending() || connection_.HasEnded()) &&
         connection_.lifeline.Send(MessageKind::kEnded)) {
       LogWarn("mount", "the mount ends before the volume could be opened again");
       std::_Exit(1);

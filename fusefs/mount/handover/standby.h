@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Standby: stands in for a restarted daemon that cannot open its volume yet. It tells the admin
-// commands why, and ends the process when the mount is to end.
+// Standby: stands in for a daemon that cannot open its volume again yet. It tells the admin
+// commands why. After a crash it also ends the process when the mount is to end.
 #ifndef METARING_FUSEFS_MOUNT_HANDOVER_STANDBY_H_
 #define METARING_FUSEFS_MOUNT_HANDOVER_STANDBY_H_
 
@@ -15,7 +15,9 @@ namespace metaring::fusefs::mount {
 // Thread-safe. `connection` outlives it. It does nothing in the time that a normal restart takes.
 class Standby {
  public:
-  explicit Standby(const Connection& connection);
+  enum class After { kCrash, kFailedUpgrade };
+
+  Standby(const Connection& connection, After after);
   ~Standby();
   Standby(const Standby&) = delete;
   Standby& operator=(const Standby&) = delete;
@@ -27,6 +29,7 @@ class Standby {
   void Refuse(const Descriptor& client);
 
   const Connection& connection_;
+  const After after_;
   const Descriptor stop_;  // an eventfd
   Mutex mutex_;
   std::string last_failure_ GUARDED_BY(mutex_);

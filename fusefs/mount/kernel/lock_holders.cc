@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/mount/kernel/lock_holders.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <optional>
 #include <string>
@@ -31,12 +34,28 @@ std::vector<pid_t> LineageOf(pid_t thread) {
   return lineage;
 }
 
+// The handle is that of fuse_encode_fh in fs/fuse/inode.c, which sends no request.
+bool MayLeadToNode(const std::filesystem::path& link, uint64_t node_id) {
+  std::array<uint32_t, 3> words{};
+  alignas(file_handle) std::array<std::byte, sizeof(file_handle) + sizeof(words)> storage{};
+  auto* const handle = new (storage.data()) file_handle;
+  handle->handle_bytes = sizeof(words);
+  int mount_id = 0;
+  if (::name_to_handle_at(AT_FDCWD, link.c_str(), handle, &mount_id, AT_SYMLINK_FOLLOW) != 0)
+    return true;
+  std::memcpy(words.data(), storage.data() + sizeof(file_handle), sizeof(words));
+  return (uint64_t{words[0]} << 32 | words[1]) == node_id;
+}
+
 bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uint64_t device) {
   if (lock.pid == 0 || std::ranges::count(lineage, lock.pid) > 0) return true;
-  if (HasDescriptor(lineage.front(), lock.file, device).value_or(true)) return true;
+  const LinkFilter shares_lock = [&lock](const std::filesystem::path& link) {
+    return lock.node_id == 0 || MayLeadToNode(link, lock.node_id);
+  };
+  if (HasDescriptor(lineage.front(), lock.file, device, shares_lock).value_or(true)) return true;
   // Without privileges, the ancestors that belong to root can never be inspected.
   return std::any_of(lineage.begin() + 1, lineage.end(), [&](pid_t ancestor) {
-    return HasDescriptor(ancestor, lock.file, device).value_or(false);
+    return HasDescriptor(ancestor, lock.file, device, shares_lock).value_or(false);
   });
 }
 

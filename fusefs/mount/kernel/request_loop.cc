@@ -28,6 +28,14 @@ namespace {
 constexpr size_t kBufferBytes = kWriteBytesMax + 4096;
 constexpr size_t kIdleMax = 32;  // requests kept, with their buffers
 
+// A missing name that the kernel may cache is sent as an entry without a node id.
+bool IsNegativeEntry(const RequestExtras& request, const iovec* parts, int count) {
+  fuse_entry_out entry{};
+  if (!request.lookup || count < 2 || parts[1].iov_len < sizeof(entry)) return false;
+  std::memcpy(&entry, parts[1].iov_base, sizeof(entry));
+  return entry.nodeid == 0;
+}
+
 }  // namespace
 
 // A request's buffer and where it came from. It ends on two sides: when it has been answered, and
@@ -128,7 +136,8 @@ class Request : public fiber::Task {
     fuse_out_header reply{};
     std::memcpy(&reply, parts[0].iov_base, std::min(parts[0].iov_len, sizeof(reply)));
     if (is_handed_over_) return reply.len;
-    loop_.options_.replying(extras_, {memory_.get(), length_}, -reply.error);
+    loop_.options_.replying(extras_, {memory_.get(), length_},
+                            IsNegativeEntry(extras_, parts, count) ? ENOENT : -reply.error);
     loop_.kernel_io_.Amend(parts, count, extras_);
     loop_.kernel_io_.NoteReply(parts[0], extras_.opcode, Clock::now() - extras_.began);
     return ::writev(device_, parts, count);

@@ -68,6 +68,16 @@ std::vector<std::pair<const char*, std::string*>> PathOptionsOf(MountOptions& op
           {"cert", &options.certificate_file},       {"key", &options.key_file}};
 }
 
+// Symbolic links stay, because an upgrade may change them. The working directory may be removed.
+std::string PathOfProgram() {
+  // NOLINTNEXTLINE(performance-no-int-to-ptr)
+  const auto* const name = reinterpret_cast<const char*>(::getauxval(AT_EXECFN));
+  const std::filesystem::path path = std::filesystem::absolute(name);
+  const std::filesystem::path normal = path.lexically_normal();
+  std::error_code ignored;
+  return std::filesystem::equivalent(path, normal, ignored) ? normal : path;
+}
+
 }  // namespace
 
 Status CheckOptions(const Source& source, const MountOptions& options) {
@@ -116,8 +126,9 @@ Result<MountPlan> Prepare(const Wish& wish) {
     line.options.restart = false;
     line.option_texts.emplace_back("norestart");
   }
-  if (!wish.is_fake) RemoveDeadMounts(ResolvePath(wish.mountpoint), line.fsname);
-  ASSIGN_OR_RETURN(line.mountpoint, CheckMountpoint(ResolvePath(wish.mountpoint), line.fsname));
+  const std::string mountpoint = ResolvePath(wish.mountpoint);
+  const std::optional<std::string> dead = FindDeadMount(mountpoint, line.fsname);
+  ASSIGN_OR_RETURN(line.mountpoint, dead ? *dead : CheckMountpoint(mountpoint, line.fsname));
   if (line.source.embedded() && LiesIn(line.source.directory, line.mountpoint)) {
     return Fail(
         ErrorCode::kInvalidArgument,
@@ -126,8 +137,7 @@ Result<MountPlan> Prepare(const Wish& wish) {
             Escaped(line.source.directory), Escaped(line.mountpoint)));
   }
   // The daemon works in "/".
-  // NOLINTNEXTLINE(performance-no-int-to-ptr)
-  line.program = std::filesystem::absolute(reinterpret_cast<const char*>(::getauxval(AT_EXECFN)));
+  line.program = PathOfProgram();
   MountOptions& options = line.options;
   const bool has_rescue_option = !options.rescue_directory.empty();
   if (!has_rescue_option) options.rescue_directory = rescue::DefaultDirectory();

@@ -15,7 +15,6 @@ namespace metaring::fusefs::mount {
 // What the command line says, whichever it is.
 struct Wish {
   bool foreground = false;
-  bool is_fake = false;  // only check
   std::vector<std::string> options;
   Unknown unknown = Unknown::kRefused;
   std::string source;

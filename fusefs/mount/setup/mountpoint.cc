@@ -212,22 +212,30 @@ bool DetachAt(const std::string& mountpoint) {
   return ::geteuid() != 0 && RunProgram({"fusermount3", "-uqz", "--", mountpoint}) == 0;
 }
 
-void RemoveDeadMounts(const std::string& path, const std::string& fsname) {
+std::optional<std::string> FindDeadMount(const std::string& path, const std::string& fsname) {
   // A final slash would make realpath(3) look into the mount.
   const std::string bare = path.substr(0, path.find_last_not_of('/') + 1);
   char resolved[PATH_MAX];
-  if (::realpath(bare.c_str(), resolved) == nullptr) return;
+  if (::realpath(bare.c_str(), resolved) == nullptr) return std::nullopt;
   const std::vector<MountLine> mounts = AllMounts();
-  for (auto mount = mounts.rbegin(); mount != mounts.rend(); ++mount) {
-    if (mount->mountpoint != resolved) continue;
-    if (!IsVolume(*mount, fsname) || !IsDead(resolved)) return;
+  const auto top = std::find_if(mounts.rbegin(), mounts.rend(), [&](const MountLine& mount) {
+    return mount.mountpoint == resolved;
+  });
+  if (top == mounts.rend() || !IsVolume(*top, fsname) || !IsDead(resolved)) return std::nullopt;
+  return resolved;
+}
+
+Status RemoveDeadMounts(const std::string& mountpoint, const std::string& fsname) {
+  while (FindDeadMount(mountpoint, fsname)) {
     UtabEntry entry;
-    entry.Adopt(resolved);
-    if (!DetachAt(resolved)) return;
+    entry.Adopt(mountpoint);
+    if (!DetachAt(mountpoint)) break;
     fmt::print(stderr,
                "fusefs: removed the dead mount on {}; changes that it had buffered may be lost\n",
-               Escaped(resolved, PATH_MAX));
+               Escaped(mountpoint, PATH_MAX));
   }
+  RETURN_IF_ERROR(CheckMountpoint(mountpoint, fsname));
+  return {};
 }
 
 }  // namespace metaring::fusefs::mount

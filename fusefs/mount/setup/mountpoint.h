@@ -45,8 +45,11 @@ inline constexpr int kUnmountFailed = 32;  // as umount(8) has it
 int RunProgram(std::vector<std::string> words);
 // A lazy unmount that waits for no daemon.
 bool DetachAt(const std::string& mountpoint);
-// Detaches the Metaring mounts at `path` whose daemons have died, and says so on stderr.
-void RemoveDeadMounts(const std::string& path, const std::string& fsname);
+// The real path, if the uppermost mount at `path` is a Metaring mount whose daemon has died.
+std::optional<std::string> FindDeadMount(const std::string& path, const std::string& fsname);
+// Detaches such mounts, says so on stderr, and then checks the mountpoint. Programs can write to
+// the disk below from then on, so call it just before mounting.
+Status RemoveDeadMounts(const std::string& mountpoint, const std::string& fsname);
 
 }  // namespace metaring::fusefs::mount
 

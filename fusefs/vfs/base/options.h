@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -13,6 +14,16 @@
 #include "fusefs/writeback/buffer.h"
 
 namespace metaring::fusefs::vfs {
+
+// Who keeps the flock and fcntl locks of regular files.
+enum class LockKeeper {
+  kKernel,
+  // They hold within the mount, as the kernel's do. This is for a mount that survives crashes: the
+  // kernel would go on granting locks on a dead inode, and those exclude nobody.
+  kDaemon,
+  kCluster,  // they hold across mounts
+  kNobody,   // they fail
+};
 
 struct Options {
   double attr_timeout_seconds = 0;
@@ -27,16 +38,16 @@ struct Options {
   bool follows_crash = false;  // the kernel has inodes and pages that a crashed daemon gave it
   bool reads_stale = false;    // it must start even if the cluster cannot commit
   bool shared = false;         // a cluster volume, which other clients may use at the same time
-  // Of a shared volume: the kernel keeps locks, or they hold across mounts. With neither they fail.
-  bool local_locks = false;
-  bool cluster_locks = true;
+  LockKeeper lock_keeper = LockKeeper::kKernel;
   // How long a request waits for another one before it fails with ETIMEDOUT.
   std::chrono::nanoseconds wait_max = std::chrono::seconds(30);
   std::string subdirectory = {};  // the mount's root; empty: the volume's
   std::optional<writeback::BufferOptions> writeback = std::nullopt;
   SessionOptions session = {};  // of its callbacks, only `renewed` is used
-  int64_t page_bytes = 4096;    // of the kernel
-  uint64_t seed = 0;            // random: the ids of the mount's requests are drawn from it
+  // Called after the removal of a directory, before the kernel gets the reply.
+  std::function<void(Ino)> directory_removed = {};
+  int64_t page_bytes = 4096;  // of the kernel
+  uint64_t seed = 0;          // random: the ids of the mount's requests are drawn from it
 };
 
 }  // namespace metaring::fusefs::vfs

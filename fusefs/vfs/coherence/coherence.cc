@@ -116,7 +116,8 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
   const double timeout = may_cache ? GrantAttributes(request, inode, node.place) : 0;
   return EntryReply{{WithBlocksShown(std::move(inode)), timeout},
                     GrantEntry(request, name, parts_.options.entry_timeout_seconds),
-                    given->node_id};
+                    given->node_id,
+                    node.inode.IsDirectory() ? parts_.inodes.RevivalsOf(node.inode.ino) : 0};
 }
 
 double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {

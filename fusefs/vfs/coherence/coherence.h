@@ -26,6 +26,7 @@ struct EntryReply {
   AttributeReply attributes;  // inode number 0: the name is missing
   double timeout = 0;
   uint64_t node_id = 0;
+  uint32_t revivals = 0;  // InodeTable::RevivalsOf
 };
 
 // Thread-safe. All that it refers to outlives it. Call it just before the reply.

@@ -12,6 +12,8 @@ namespace metaring::fusefs::vfs {
 LockService::LockService(const Parts& parts)
     : parts_(parts),
       locks_(parts.raw_kv, parts.clock, *this, parts.options.wait_max),
+      local_locks_(parts.raw_kv, parts.clock, *this, parts.options.wait_max, LockScope::kMount),
+      served_(is_local() ? local_locks_ : locks_),
       tasks_(parts.scheduler) {}
 
 void LockService::NoteRenewal(SessionId id, int64_t sent_at) {
@@ -30,10 +32,10 @@ void LockService::NoteNoSession(std::string_view why) {
 
 void LockService::Start(std::function<void()> renew_now) {
   if (parts_.options.shared) {
-    const char* const otherwise = parts_.options.local_locks
-                                      ? "local, among the users of this mount only"
-                                      : "disabled by -o locks=none";
-    LogInfo("mount", "locks (flock, fcntl): {}", is_enabled() ? "across all mounts" : otherwise);
+    const char* const otherwise = parts_.options.lock_keeper == LockKeeper::kNobody
+                                      ? "disabled by -o locks=none"
+                                      : "local, among the users of this mount only";
+    LogInfo("mount", "locks (flock, fcntl): {}", is_shared() ? "across all mounts" : otherwise);
   }
   if (!is_enabled()) return;
   tasks_.SpawnCancellable([this, renew_now = std::move(renew_now)] { Run(renew_now); });
@@ -45,14 +47,14 @@ void LockService::Stop() {
 }
 
 LockService::Saved LockService::Save() {
-  Saved saved{locks_.Save(), {}};
+  Saved saved{served_.Save(), {}};
   const MutexLock lock(mappings_mutex_);
   saved.suspect_mappings.assign(suspect_mappings_.begin(), suspect_mappings_.end());
   return saved;
 }
 
 void LockService::Restore(const Saved& saved) {
-  locks_.Restore(saved.locks);
+  served_.Restore(saved.locks);
   const MutexLock lock(mappings_mutex_);
   suspect_mappings_.insert(saved.suspect_mappings.begin(), saved.suspect_mappings.end());
 }
@@ -186,6 +188,10 @@ Status LockService::AdmitSize(const Inode& inode) {
 
 Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
                                       const std::function<bool()>& keep_waiting) {
+  if (is_local()) {
+    RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
+    return local_locks_.Lock(ino, wanted, keep_waiting);
+  }
   // A lock that the process holds already is granted again without a request.
   if (locks_.in_use()) static_cast<void>(VerifySession());
   // While the file's name is only buffered, another mount can create and lock a different file
@@ -224,18 +230,18 @@ Status LockService::StoreNewName(const Inode& inode, std::vector<Place> names) {
 // The lock must be released even if the session cannot be read.
 Result<LockOutcome> LockService::Unlock(Ino ino, const FileLock& range) {
   if (locks_.in_use()) static_cast<void>(VerifySession());
-  Result<LockOutcome> outcome = locks_.Unlock(ino, range);
+  Result<LockOutcome> outcome = served_.Unlock(ino, range);
   // The files that the process opens next are not suspect.
   if (!outcome) AwaitAbandoned();
   return outcome;
 }
 
 Status LockService::Close(Ino ino, Handle handle, uint64_t owner) {
-  return is_enabled() ? locks_.Close(ino, handle.id().value(), owner) : Status{};
+  return served_.Close(ino, handle.id().value(), owner);
 }
 
 void LockService::Release(Ino ino, Handle handle) {
-  if (is_enabled()) locks_.Release(ino, handle.id().value());
+  served_.Release(ino, handle.id().value());
 }
 
 // --- background ----------------------------------------------------------------------------------
@@ -250,7 +256,7 @@ void LockService::Run(const std::function<void()>& renew_now) {
   while (!fiber::Cancelled()) {
     const bool needs_renewal = locks_.needs_renewal();
     if (needs_renewal) renew_now();
-    const bool is_settled = locks_.Settle() && !needs_renewal;
+    const bool is_settled = served_.Settle() && !needs_renewal;
     const MutexLock lock(wake_mutex_);
     if (!woken_)
       woke_.WaitFor(wake_mutex_,

@@ -24,7 +24,7 @@
 namespace metaring::fusefs::vfs {
 
 // Thread-safe; Start, Stop and Finish are for one caller. All that it refers to outlives it.
-// If locks do not hold across mounts, it admits everything and refuses all lock requests.
+// Only locks that hold across mounts can be lost, so with any others it admits everything.
 class LockService final : public ReplyGate, private LockHost {
  public:
   struct Parts {
@@ -50,9 +50,10 @@ class LockService final : public ReplyGate, private LockHost {
 
   explicit LockService(const Parts& parts);
 
-  bool is_enabled() const { return parts_.options.shared && parts_.options.cluster_locks; }
+  // Whether it serves lock requests.
+  bool is_enabled() const { return is_local() || is_shared(); }
   bool in_use() const { return locks_.in_use(); }
-  WriteFence* fence() { return is_enabled() ? &locks_ : nullptr; }
+  WriteFence* fence() { return is_shared() ? &locks_ : nullptr; }
 
   // As SessionOptions::renewed.
   void NoteRenewal(SessionId id, int64_t sent_at);
@@ -60,19 +61,21 @@ class LockService final : public ReplyGate, private LockHost {
   // `renew_now` asks for a renewal of the session, and does not wait.
   void Start(std::function<void()> renew_now);
   // Waiting requests fail, and the session is waited for no longer than `time`.
-  void EndWithin(std::chrono::nanoseconds time) { locks_.EndWithin(time); }
+  void EndWithin(std::chrono::nanoseconds time) { served_.EndWithin(time); }
   void Stop();
   // After the last flush: releases all locks.
-  void Finish() { locks_.ReleaseAll(); }
+  void Finish() { served_.ReleaseAll(); }
 
   struct Saved {
     SavedLocks locks;
     ByInode<HandleId> suspect_mappings;
   };
   // As in MountLocks.
-  void WakeWaiters() { locks_.WakeWaiters(); }
-  void KeepWaiters() { locks_.KeepWaiters(); }
-  bool HoldsExclusive(Ino ino, uint64_t handle) const { return locks_.HoldsExclusive(ino, handle); }
+  void WakeWaiters() { served_.WakeWaiters(); }
+  void KeepWaiters() { served_.KeepWaiters(); }
+  bool HoldsExclusive(Ino ino, uint64_t handle) const {
+    return served_.HoldsExclusive(ino, handle);
+  }
   Saved Save();
   void Restore(const Saved& saved);
   // The processes that lost an exclusive lock when a daemon crashed. They can change nothing.
@@ -116,7 +119,7 @@ class LockService final : public ReplyGate, private LockHost {
                            const std::function<bool()>& keep_waiting);
   Result<LockOutcome> Unlock(Ino ino, const FileLock& range);
   Result<std::optional<FileLock>> Test(Ino ino, const FileLock& wanted) {
-    return locks_.Test(ino, wanted);
+    return served_.Test(ino, wanted);
   }
   // These two may always be called.
   Status Close(Ino ino, Handle handle, uint64_t owner);
@@ -125,6 +128,8 @@ class LockService final : public ReplyGate, private LockHost {
  private:
   static constexpr std::chrono::milliseconds kRetryEvery{250};
 
+  bool is_local() const { return parts_.options.lock_keeper == LockKeeper::kDaemon; }
+  bool is_shared() const { return parts_.options.lock_keeper == LockKeeper::kCluster; }
   Status VerifySession();
   bool IsLostWriter(const Request& request) const;
   void AwaitAbandoned() const;
@@ -140,7 +145,9 @@ class LockService final : public ReplyGate, private LockHost {
   void Wake() override;
 
   const Parts parts_;
-  MountLocks locks_;
+  MountLocks locks_;        // empty unless is_shared()
+  MountLocks local_locks_;  // empty unless is_local()
+  MountLocks& served_;      // one of the two
   TaskGroup tasks_;
   std::atomic<int64_t> verified_ns_{INT64_MIN};  // the session existed at or after this time
 
