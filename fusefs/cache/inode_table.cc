@@ -52,7 +52,6 @@ void InodeTable::Forget(Ino ino, uint64_t count, bool is_open) {
   if (is_open) return;
   s.entries.erase(it);
   s.purged.erase(ino);
-  s.revivals.erase(ino);
   s.erased.erase(ino);
   s.symlinks.erase(ino);
   s.pages.erase(ino);

@@ -129,8 +129,9 @@ class InodeTable {
     std::unordered_map<Ino, std::vector<Place>> names GUARDED_BY(mutex);
     // Of files on a cluster volume that were opened; such a subset too.
     std::unordered_map<Ino, PageState> pages GUARDED_BY(mutex);
-    std::unordered_set<Ino> purged GUARDED_BY(mutex);              // such a subset too
-    std::unordered_map<Ino, uint32_t> revivals GUARDED_BY(mutex);  // such a subset too
+    std::unordered_set<Ino> purged GUARDED_BY(mutex);  // such a subset too
+    // Never forgotten, so that it agrees with the crash journal.
+    std::unordered_map<Ino, uint32_t> revivals GUARDED_BY(mutex);
   };
   static void AddName(Shard& s, Ino ino, const Place& name) REQUIRES(s.mutex);
   static void SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) REQUIRES(s.mutex);

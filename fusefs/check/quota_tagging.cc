@@ -33,8 +33,12 @@ class TagWalk {
       if (seen.insert(directory).second) RETURN_IF_ERROR(Visit(directory));
     }
     ASSIGN_OR_RETURN(const std::vector<keys::Note> notes, LoadNotes(ctx_));
+    // An orphan that had hard links, or whose directory is gone, is in no tree.
+    const bool visits_all = scope_.top == kRootIno && scope_.removed != Ino{};
+    std::unordered_set<Ino> homes;
     for (const keys::Note& note : notes) {
-      if (seen.erase(note.home) > 0) RETURN_IF_ERROR(VisitOrphans(note.home));
+      if ((visits_all || seen.contains(note.home)) && homes.insert(note.home).second)
+        RETURN_IF_ERROR(VisitOrphans(note.home));
     }
     return wrong_;
   }
@@ -73,12 +77,40 @@ class TagWalk {
   }
 
   // An unlinked file belongs to the directory that it was in.
+  QuotaTags TagsOfOrphan(const Inode& inode, const std::optional<Stored>& parent) const {
+    if (parent) return parent->inode.quotas;
+    QuotaTags own = inode.quotas;
+    std::erase(own, scope_.removed);
+    return own;
+  }
+
   Status VisitOrphans(Ino directory) {
     ASSIGN_OR_RETURN(const auto parent, LoadDirectory(ctx_, directory));
-    if (!parent) return {};
+    if (!parent) return VisitOrphansWithoutTree(directory);
+    return VisitLeftovers(directory, parent);
+  }
+
+  // `home` is a directory that is gone, or the orphan's own place.
+  Status VisitOrphansWithoutTree(Ino home) {
+    ASSIGN_OR_RETURN(auto orphan, LoadOrphan(ctx_, home, home));
+    if (!orphan) return VisitLeftovers(home, std::nullopt);
+    QuotaTags tags = TagsOfOrphan(orphan->inode, std::nullopt);
+    if (tags == orphan->inode.quotas) return {};
+    ++wrong_;
+    if (!corrects_) return {};
+    Batch batch = NewBatch();
+    RefundInode(batch, orphan->inode);
+    orphan->inode.quotas = std::move(tags);
+    ChargeInode(batch, orphan->inode);
+    PutRecord(ctx_, batch, *orphan);
+    RETURN_IF_ERROR(Commit(ctx_, batch));  // after a conflict, the next walk tries again
+    return {};
+  }
+
+  Status VisitLeftovers(Ino directory, const std::optional<Stored>& parent) {
     const auto visit = [&](const client::ScanItem& item) -> Status {
       ASSIGN_OR_RETURN(const LeftoverRecord left, DecodeLeftover(item.record.value));
-      if (!left.inode || left.inode->quotas == parent->inode.quotas) return {};
+      if (!left.inode || left.inode->quotas == TagsOfOrphan(*left.inode, parent)) return {};
       ++wrong_;
       if (!corrects_) return {};
       const auto done = Retry<bool>("quota", [&] { return TryCorrectOrphan(directory, left.ino); });
@@ -90,9 +122,9 @@ class TagWalk {
   Result<std::optional<bool>> TryCorrectOrphan(Ino directory, Ino ino) {
     ASSIGN_OR_RETURN(const auto parent, LoadDirectory(ctx_, directory));
     ASSIGN_OR_RETURN(auto left, LoadLeftover(ctx_, directory, ino));
-    if (!parent || !left || !left->record.inode) return false;
+    if (!left || !left->record.inode) return false;
     Inode& inode = *left->record.inode;
-    Batch batch = BatchIn(*parent);
+    Batch batch = parent ? BatchIn(*parent) : NewBatch();
     RefundInode(batch, inode);
     if (inode.quotas.empty() && !left->record.was_open) {
       inode.is_uncharged = true;
@@ -103,7 +135,7 @@ class TagWalk {
       RETURN_IF_ERROR(
           ScanPlace(ctx_.kv, keys::ClaimPrefix(directory, ino), ScanFor::kKeys, note_claim));
     }
-    inode.quotas = parent->inode.quotas;
+    inode.quotas = TagsOfOrphan(inode, parent);
     ChargeInode(batch, inode);
     batch.RequireVersion(keys::Leftover(directory, ino), left->version);
     batch.Put(keys::Leftover(directory, ino), EncodeLeftover(left->record));
@@ -112,10 +144,15 @@ class TagWalk {
     return true;
   }
 
-  Batch BatchIn(const Stored& parent) const {
+  Batch NewBatch() const {
     Batch batch;
     if (scope_.removed != Ino{}) batch.FreesSpace();
     batch.PassQuotas();
+    return batch;
+  }
+
+  Batch BatchIn(const Stored& parent) const {
+    Batch batch = NewBatch();
     batch.RequireVersion(keys::Header(parent.inode.ino), parent.version);
     return batch;
   }

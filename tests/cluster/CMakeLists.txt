@@ -5,7 +5,7 @@ add_subdirectory(posix)
 metaring_binary(library_driver
   SOURCES library_driver.cc ../../kvnode/ctl/bytes_argument.cc
   DEPS metaring_api nlohmann_json::nlohmann_json)
-metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client)
+metaring_binary(lease_driver SOURCES lease_driver.cc DEPS metaring_client_config)
 metaring_binary(volume_driver SOURCES volume_driver.cc DEPS metaring_fs_path)
 metaring_binary(snapshot_driver SOURCES snapshot_driver.cc DEPS metaring_fs_path)
 metaring_binary(mirror_driver SOURCES mirror_driver.cc DEPS metaring_fs_path)

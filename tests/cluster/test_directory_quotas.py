@@ -4,6 +4,7 @@
 
 import contextlib
 import errno
+import fcntl
 import functools
 import mmap
 import os
@@ -129,15 +130,26 @@ class DirectoryQuotas(SnapshotTest):
         for name in 'removed', 'deleted':
             (self.top / name).mkdir()
             os.link(outside, self.top / name / 'link')
-        for name in 'removed', 'deleted':
-            self.limit(f'top/{name}', '--max-bytes', 6000)
-            (self.top / name / 'link').unlink()
-        self.kvctl('quota', 'remove', 'vol', 'top/removed')
-        (self.top / 'deleted').rmdir()
-        self.limit('top/removed', '--max-bytes', 6000)
-        self.assert_exact('top/removed')
+        with open(self.root / 'open', 'wb'):
+            os.link(self.root / 'open', self.top / 'removed/open')
+            for name in 'removed', 'deleted':
+                self.limit(f'top/{name}', '--max-bytes', 6000)
+                (self.top / name / 'link').unlink()
+            for directory in self.root, self.top / 'removed':
+                (directory / 'open').unlink()
+            self.kvctl('quota', 'remove', 'vol', 'top/removed')
+            (self.top / 'deleted').rmdir()
+            self.limit('top/removed', '--max-bytes', 6000)
+            self.assert_exact('top/removed')
         os.link(outside, self.root / 'second')
         self.mounts[0].check()
+
+    def test_a_quota_that_is_set_again_applies_at_once(self):
+        self.limit('top', '--max-inodes', 100)
+        (self.top / 'first').write_bytes(b'x')
+        self.kvctl('quota', 'remove', 'vol', 'top')
+        self.limit('top', '--max-bytes', 1000)
+        self.assert_errno(errno.EDQUOT, (self.top / 'second').write_bytes, b'x' * 5000)
 
     def test_a_ninth_quota_above_the_others_is_not_left_incomplete(self):
         (self.top / ('d/' * 8)).mkdir(parents=True)
@@ -200,6 +212,8 @@ class DirectoryQuotas(SnapshotTest):
             file.truncate(4000)  # small content is not padded
             self.assert_errno(errno.EDQUOT, file.truncate, MIB)
             file.write(b'new')
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+            self.assert_errno(errno.EDQUOT, file.write, b'x' * 5000)
             os.fsync(file.fileno())
         self.assertEqual(self.volume.read_bytes('top/file'), b'new' + b'a' * 2997 + bytes(1000))
 

@@ -97,16 +97,30 @@ class MountRestart(HandoverTest):
             (top / 'removed').rmdir()
             (top / 'empty').rename(top / 'replaced')
             crash(mount, pid)
-            for replace in (lambda _: None), upgrade:
+            directories = list(top.iterdir())
+            inside = [Locker(self, directory, 'os.O_PATH') for directory in directories]
+            for replace in (lambda _: None), upgrade, crash:
                 replace(mount)
-                for directory in top.iterdir():
+                for directory, user in zip(directories, inside):
                     (directory / 'new').write_text('x')
+                    self.assertIsNone(user.do('os.fchdir(fd); put("new", "y")'))
                     self.assertEqual(os.listdir(directory), ['new'])
+            users += inside
             for user in users:
                 user.kill()
             mount.destroy()  # its status reports the loss
             mount.start()
         self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
+
+    def test_the_directory_of_the_mount_command_may_be_removed(self):
+        start = self.directory / f'{self.name}.start'
+        start.mkdir()
+        mount = self.unstarted('embedded', f'restart,log_file={start}/../{self.name}.log')
+        mount.program = f'{start}/../{mount.program.name}'
+        mount.start()
+        start.rmdir()
+        upgrade(mount)
+        mount.end()
 
     def test_upgrades_leave_no_descriptors_in_the_supervisor(self):
         log = self.directory / f'{self.name}.log'

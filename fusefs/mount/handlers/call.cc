@@ -41,6 +41,8 @@ struct stat Call::ToStat(const Inode& inode) const {
 fuse_entry_param Call::ToEntry(const vfs::EntryReply& entry) const {
   fuse_entry_param param{};
   param.ino = entry.node_id;
+  if (entry.revivals != 0 && served.journal != nullptr)
+    served.journal->NoteRevivals(entry.attributes.inode.ino, entry.revivals);
   param.generation = kNodeGeneration + entry.revivals;
   param.attr = ToStat(entry.attributes.inode);
   param.attr_timeout = entry.attributes.timeout;

@@ -12,18 +12,6 @@
 namespace metaring::fusefs::mount {
 namespace {
 
-// Their removal may be lost. The entries are never forgotten, because nobody knows how many
-// references the kernel has to the dead inodes.
-void ReviveDirectories(const std::vector<Ino>& directories, uint64_t crashes, SavedInodes& inodes) {
-  constexpr int kRevivalBitsPerDaemon = 16;
-  const KnownInode entry{
-      .place = {}, .references = INT64_MAX, .directory = true, .is_distrusted = true};
-  for (const Ino ino : directories) {
-    inodes.entries.emplace_back(ino, entry);
-    inodes.revivals.emplace_back(ino, static_cast<uint32_t>(crashes << kRevivalBitsPerDaemon));
-  }
-}
-
 bool ChangesVolume(uint32_t opcode) {
   constexpr std::array<uint32_t, 15> kChanges{
       FUSE_WRITE, FUSE_CREATE,   FUSE_SETATTR,     FUSE_SYMLINK,   FUSE_MKNOD,
@@ -48,13 +36,15 @@ Status EndCrashedSession(const CrashJournal& journal, const OpenedVolume& opened
   return {};
 }
 
-Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record) {
+Handover StateAfterCrash(CrashJournal& journal, const MountRecord& record) {
   constexpr int kIdBitsPerDaemon = 40;
+  constexpr int kRevivalBitsPerDaemon = 16;
   Handover state;
   vfs::SavedCore& core = state.core;
   core.root = record.root;
   core.inodes.aliases_used = core.losses.next_handle = record.crashes << kIdBitsPerDaemon;
-  ReviveDirectories(journal.removed_directories(), record.crashes, core.inodes);
+  journal.ReviveRemovedDirectories(static_cast<uint32_t>(record.crashes << kRevivalBitsPerDaemon));
+  for (const auto& each : journal.revivals()) core.inodes.revivals.emplace_back(each);
   core.losses.marks = journal.changes();
   if (core.losses.marks.empty()) return state;
   LogError("mount", "{} files and directories may have lost buffered changes in the crash",

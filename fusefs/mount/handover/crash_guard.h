@@ -21,7 +21,7 @@ namespace metaring::fusefs::mount {
 // Releases the leases and locks of the daemon that has crashed.
 Status EndCrashedSession(const CrashJournal& journal, const OpenedVolume& opened);
 // The state that the next daemon starts from.
-Handover StateAfterCrash(const CrashJournal& journal, const MountRecord& record);
+Handover StateAfterCrash(CrashJournal& journal, const MountRecord& record);
 
 // The last three are thread-safe. Its arguments outlive it.
 class CrashGuard {

@@ -5,6 +5,8 @@
 
 #include <algorithm>
 #include <atomic>
+#include <span>
+#include <utility>
 
 namespace metaring::fusefs::mount {
 
@@ -21,26 +23,28 @@ struct CrashJournal::Layout {
     std::atomic<int64_t> locker;
   };
 
+  struct Revival {
+    Ino directory;
+    uint64_t count;
+  };
+  template <typename Entry>
   struct Ring {
-    void Add(Ino ino) {
-      inos[count % kChanges] = ino.value();
+    void Add(Entry entry) {
+      entries[count % kChanges] = entry;
       ++count;
     }
-    std::vector<Ino> List() const {
-      std::vector<Ino> all(std::min<size_t>(count, kChanges));
-      for (size_t i = 0; i < all.size(); ++i) all[i] = Ino{inos[i]};
-      return all;
-    }
+    std::span<const Entry> All() const { return {entries, std::min<size_t>(count, kChanges)}; }
 
     std::atomic<uint64_t> count;
-    uint64_t inos[kChanges];
+    Entry entries[kChanges];
   };
 
   std::atomic<uint64_t> session;
   std::atomic<uint64_t> lease_session;
   std::atomic<uint64_t> slots_used;
-  Ring changes;
-  Ring removed_directories;
+  Ring<Ino> changes;
+  Ring<Ino> removed_directories;
+  Ring<Revival> revivals;
   Slot slots[kSlots];
 };
 
@@ -58,6 +62,8 @@ Result<std::unique_ptr<CrashJournal>> CrashJournal::Map(const Descriptor& file) 
 }
 
 CrashJournal::CrashJournal(Layout& memory) : memory_(memory) {
+  for (const auto& [directory, count] : memory.revivals.All())
+    revivals_[directory] = std::max(revivals_[directory], static_cast<uint32_t>(count));
   for (size_t i = 0; i < std::min<size_t>(memory.slots_used, Layout::kSlots); ++i) {
     if (memory.slots[i].node_id == 0) {
       free_slots_.push_back(i);
@@ -173,9 +179,8 @@ void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean,
   notes_forgotten_ = notes;
   // Entries only move forward, so the ring has every lost inode wherever the process dies.
   std::unordered_set<Ino> kept;
-  for (const Ino ino : memory_.changes.List()) {
-    if (is_lost(ino) && kept.insert(ino).second)
-      memory_.changes.inos[kept.size() - 1] = ino.value();
+  for (const Ino ino : memory_.changes.All()) {
+    if (is_lost(ino) && kept.insert(ino).second) memory_.changes.entries[kept.size() - 1] = ino;
   }
   memory_.changes.count = kept.size();
   memory_.removed_directories.count = 0;
@@ -184,12 +189,24 @@ void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean,
 
 std::vector<Ino> CrashJournal::changes() const {
   const MutexLock lock(mutex_);
-  return memory_.changes.List();
+  const auto all = memory_.changes.All();
+  return {all.begin(), all.end()};
 }
 
-std::vector<Ino> CrashJournal::removed_directories() const {
+void CrashJournal::NoteRevivals(Ino directory, uint32_t revivals) {
   const MutexLock lock(mutex_);
-  return memory_.removed_directories.List();
+  if (std::exchange(revivals_[directory], revivals) != revivals)
+    memory_.revivals.Add({directory, revivals});
+}
+
+void CrashJournal::ReviveRemovedDirectories(uint32_t revivals) {
+  for (const Ino directory : memory_.removed_directories.All()) NoteRevivals(directory, revivals);
+  memory_.removed_directories.count = 0;
+}
+
+std::unordered_map<Ino, uint32_t> CrashJournal::revivals() const {
+  const MutexLock lock(mutex_);
+  return revivals_;
 }
 
 }  // namespace metaring::fusefs::mount

@@ -59,9 +59,14 @@ class CrashJournal {
   // all inodes but those whose loss has yet to be reported.
   void ForgetChangesIf(const std::function<bool()>& is_clean,
                        const std::function<bool(Ino)>& is_lost);
-  // Of each at least the last 262,144, which is more than a mount buffers.
+  // At least the last 262,144, which is more than a mount buffers.
   std::vector<Ino> changes() const;
-  std::vector<Ino> removed_directories() const;
+
+  // As InodeTable::RevivalsOf. Note it before the kernel gets it.
+  void NoteRevivals(Ino directory, uint32_t revivals);
+  // After a crash. Notes this number for the removed directories, whose removal may be lost.
+  void ReviveRemovedDirectories(uint32_t revivals);
+  std::unordered_map<Ino, uint32_t> revivals() const;
 
  private:
   struct Layout;
@@ -73,6 +78,7 @@ class CrashJournal {
   std::vector<size_t> free_slots_ GUARDED_BY(mutex_);
   std::unordered_set<Ino> recent_ GUARDED_BY(mutex_);  // in the newer half of the ring
   std::set<std::pair<uint64_t, uint64_t>> lockers_ GUARDED_BY(mutex_);  // node id and handle
+  std::unordered_map<Ino, uint32_t> revivals_ GUARDED_BY(mutex_);
   uint64_t notes_ GUARDED_BY(mutex_) = 1;
   uint64_t notes_forgotten_ GUARDED_BY(mutex_) = 0;
 };

@@ -68,14 +68,16 @@ std::vector<std::pair<const char*, std::string*>> PathOptionsOf(MountOptions& op
           {"cert", &options.certificate_file},       {"key", &options.key_file}};
 }
 
-// Symbolic links stay, because an upgrade may change them. The working directory may be removed.
-std::string PathOfProgram() {
-  // NOLINTNEXTLINE(performance-no-int-to-ptr)
-  const auto* const name = reinterpret_cast<const char*>(::getauxval(AT_EXECFN));
-  const std::filesystem::path path = std::filesystem::absolute(name);
+// Symbolic links stay, because an upgrade may change them. It avoids a detour through the working
+// directory, which may be removed.
+std::string LastingPathOf(const std::filesystem::path& given) {
+  const std::filesystem::path path = std::filesystem::absolute(given);
   const std::filesystem::path normal = path.lexically_normal();
-  std::error_code ignored;
-  return std::filesystem::equivalent(path, normal, ignored) ? normal : path;
+  if (normal == path) return path;
+  std::error_code error;
+  const bool is_same = std::filesystem::weakly_canonical(path, error) ==
+                       std::filesystem::weakly_canonical(normal, error);
+  return is_same && !error ? normal : path;
 }
 
 }  // namespace
@@ -137,12 +139,13 @@ Result<MountPlan> Prepare(const Wish& wish) {
             Escaped(line.source.directory), Escaped(line.mountpoint)));
   }
   // The daemon works in "/".
-  line.program = PathOfProgram();
+  // NOLINTNEXTLINE(performance-no-int-to-ptr)
+  line.program = LastingPathOf(reinterpret_cast<const char*>(::getauxval(AT_EXECFN)));
   MountOptions& options = line.options;
   const bool has_rescue_option = !options.rescue_directory.empty();
   if (!has_rescue_option) options.rescue_directory = rescue::DefaultDirectory();
   for (const auto& [name, file] : PathOptionsOf(options)) {
-    if (!file->empty()) *file = std::filesystem::absolute(ResolvePath(*file)).string();
+    if (!file->empty()) *file = LastingPathOf(ResolvePath(*file));
   }
   // The daemon would wait for itself.
   if (LiesIn(options.rescue_directory, line.mountpoint)) {

@@ -202,10 +202,15 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   const int64_t end = offset + std::ssize(data);
   const bool is_direct = access.handle.is_direct();
   const bool is_durable = MustBeDurable(access);
-  const bool may_buffer =
-      !is_durable && parts_.has_leases && unflushed.MayBuffer(file, data.size());
-  // Through the page cache one write(2) may arrive in two requests; the buffer joins them again.
-  const bool is_buffered = may_buffer || (!is_durable && !is_direct);
+  using enum Unflushed::Buffering;
+  Unflushed::Buffering buffering = kRefused;
+  if (!is_durable && !is_direct) {
+    buffering = unflushed.AdmitCachedAppend(file, data.size());
+  } else if (!is_durable && parts_.has_leases && unflushed.MayBuffer(file, data.size())) {
+    buffering = kAllowed;
+  }
+  const bool may_buffer = buffering == kAllowed;
+  const bool is_buffered = buffering != kRefused;
   if (is_direct) ++file.direct_appends();
   Status status = file.Append(data, request.kill_suidgid,
                               is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough,

@@ -33,10 +33,7 @@ Unflushed::Unflushed(const Parts& parts)
 
 // --- writing -------------------------------------------------------------------------------------
 
-// A directory quota refuses the write itself. Data that it refused later would stay in the mount's
-// memory, and fail the barriers of all other users.
-bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
-  const Inode inode = file.Attributes();
+bool Unflushed::HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const {
   // In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
   // file hide holes from the count.
   const uint64_t preallocated_end =
@@ -45,15 +42,41 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
                         preallocated_end <= static_cast<uint64_t>(inode.size);
   const int64_t at_most =
       is_dense ? static_cast<int64_t>(files_.dirty_bytes() + bytes) : kFileBytesMax;
-  if (inode.quotas.empty() ||
-      parts_.context.directory_quotas->HasAmpleRoom(inode.quotas, at_most)) {
+  return inode.quotas.empty() ||
+         parts_.context.directory_quotas->HasAmpleRoom(inode.quotas, at_most);
+}
+
+// A directory quota refuses the write itself. Data that it refused later would stay in the mount's
+// memory, and fail the barriers of all other users.
+bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
+  if (HasAmpleQuota(file.Attributes(), bytes, offset)) {
     file.has_quota_grant() = true;
     return true;
   }
-  // Pages and appends are buffered all the same, and must not pass with earlier writes.
+  // Pages are buffered all the same, and must not pass with earlier writes.
   if (file.has_quota_grant() && !collects_pages() && file.WriteBack())
     file.has_quota_grant() = false;
   return false;
+}
+
+Unflushed::Buffering Unflushed::AdmitCachedAppend(OpenFile& file, size_t bytes) {
+  const Inode inode = file.Attributes();
+  if (HasAmpleQuota(inode, bytes, 0)) {
+    file.has_quota_grant() = true;
+    const bool may_buffer = parts_.leases != nullptr && MayBuffer(file, bytes);
+    return may_buffer ? Buffering::kAllowed : Buffering::kUntilComplete;
+  }
+  // The append may also fill up the file's last block.
+  const auto at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes +
+                                            parts_.context.volume.options.block_bytes);
+  for (const Ino each : inode.quotas) {
+    const Result<DirectoryQuota> quota = parts_.context.directory_quotas->Load(each);
+    if (!quota) return Buffering::kRefused;
+    const int64_t limit = quota->limits().bytes;
+    if (limit != 0 && quota->used.bytes + at_most > limit) return Buffering::kRefused;
+  }
+  file.has_quota_grant() = true;
+  return Buffering::kUntilComplete;
 }
 
 // In write-back mode close is no barrier, so a write may be buffered only if it will find space.

@@ -56,6 +56,10 @@ class Unflushed final : private FileStore {
   // Call it before a change that adds `bytes` at `offset`, or extends the file to `offset`. False:
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
+  // The same for an append through the page cache. The kernel can split it into two requests, which
+  // only the buffer joins again. So it is refused only if a directory quota may lack the room.
+  enum class Buffering { kRefused, kUntilComplete, kAllowed };
+  Buffering AdmitCachedAppend(OpenFile& file, size_t bytes);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
   // Saves pages of a mapping that were refused. The kernel does not write them again, so the
@@ -104,6 +108,7 @@ class Unflushed final : private FileStore {
   uint64_t files_lost() const { return files_lost_; }
 
  private:
+  bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
   bool TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset);
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override {

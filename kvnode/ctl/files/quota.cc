@@ -113,7 +113,10 @@ Status RunQuotaSet(const QuotaCall& call) {
 
 Status RunQuotaRemove(const QuotaCall& call) {
   ASSIGN_OR_RETURN(const fusefs::Freeze freeze, PrepareQuotaChange(call));
-  return RemoveQuota(call.files.context(), *call.directory, freeze);
+  RETURN_IF_ERROR(RemoveQuota(call.files.context(), *call.directory, freeze));
+  // Other clients' credit would also hold for a new quota of the directory.
+  if (freeze) std::this_thread::sleep_for(fusefs::QuotaLedger::kCreditTerm);
+  return {};
 }
 
 using QuotaBody = Status (*)(const QuotaCall& call);
