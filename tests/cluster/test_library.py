@@ -49,6 +49,14 @@ class InstalledLibrary(MountTest):
             self.assertEqual(sorted(lines[-2:]), ['040755 letters', '100644 by_the_mount'])
             self.assertEqual('alice is there already: 1 Main Street' in lines, again)
 
+    def test_the_package_lists_every_exported_symbol(self):
+        """Otherwise build-deb.sh fails."""
+        listed = (ROOT / 'packaging/debian/libmetaring0.symbols').read_text()
+        exported = run('nm', '-D', '--defined-only', '-j', self.lib / 'libmetaring.so').split()
+        self.assertGreater(len(exported), 100)
+        self.assertEqual([name for name in exported
+                          if name.startswith('_Z') and name.replace('@@', '@') not in listed], [])
+
     def test_cmake_finds_both_libraries(self):
         build = self.directory / 'build'
         run('cmake', '-S', EXAMPLE, '-B', build, f'-DCMAKE_PREFIX_PATH={self.prefix}')
