@@ -122,7 +122,7 @@ Result<ValueReclaimer::Outcome> ValueReclaimer::Reclaim(const ReadTxn& txn, uint
 }
 
 Result<ValueReclaimer::Outcome> ValueReclaimer::PunchHoles(uint64_t file, const Extents& extents) {
-  constexpr uint64_t kStatBlockBytes = 512;
+  constexpr uint64_t kBytesPerStatBlock = 512;
   const std::string path = files_.PathOf(file);
   const Descriptor descriptor(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
   if (!descriptor && errno == ENOENT) return Outcome::kDone;  // reads report the damage
@@ -137,7 +137,7 @@ Result<ValueReclaimer::Outcome> ValueReclaimer::PunchHoles(uint64_t file, const 
   uint64_t needed = file_bytes;
   for (const auto& [offset, length] : gaps) needed -= std::min(needed, length);
   // The filesystem also counts the blocks that map the file.
-  const uint64_t allocated = static_cast<uint64_t>(found.st_blocks) * kStatBlockBytes;
+  const uint64_t allocated = static_cast<uint64_t>(found.st_blocks) * kBytesPerStatBlock;
   if (allocated < needed + 2 * kPageBytes) return Outcome::kDone;
   Status punched;
   for (const auto& [offset, length] : gaps) {
