@@ -183,11 +183,13 @@ class Snapshots(Filling, SnapshotTest):
         for batch in range(batches // 2):
             change(batch, metaring.Transaction.delete)
         self.fill_with_ballast(disk)
-        with self.assertRaises(metaring.NoSpace):
-            for batch in range(batches, 1000):
-                change(batch, metaring.Transaction.put, value)
+        fillers = iter(range(batches, 1000))
         with self.assertRaisesRegex(metaring.NoSpace, 'kvctl snapshot delete'):
             for batch in range(batches // 2, batches):
+                # Each time, because trimming the log frees space in the background.
+                with self.assertRaises(metaring.NoSpace):
+                    for filler in fillers:
+                        change(filler, metaring.Transaction.put, value)
                 change(batch, metaring.Transaction.delete)
         self.kvctl('snapshot', 'delete', 'ks', 'two')
         wait_until(lambda: self.is_erased('ks'), 'the newer snapshot has handed down its records')
