@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 
 namespace metaring::state {
 namespace {
@@ -14,6 +15,10 @@ constexpr int64_t kEveryMsMin = 1000;
 constexpr int64_t kEveryMsMax = int64_t{366} * 86'400'000;
 constexpr int64_t kScheduledMax = 900;
 constexpr int64_t kScheduleSlackMs = 120'000;
+
+bool IsClosingMark(const ListedSnapshot& entry) {
+  return entry.phase == SnapshotPhase::kClosed;
+}
 
 }  // namespace
 
@@ -28,7 +33,7 @@ std::string SnapshotSchedule::ProblemAt(int64_t now_ms) const {
 
 const ListedSnapshot* SnapshotList::Find(std::string_view name) const {
   const auto found = std::ranges::find_if(snapshots, [&](const ListedSnapshot& each) {
-    return each.name == name && each.phase != SnapshotPhase::kErasing;
+    return each.name == name && each.phase < SnapshotPhase::kErasing;
   });
   return found == snapshots.end() ? nullptr : &*found;
 }
@@ -77,6 +82,27 @@ void SnapshotList::EndPinning(CheckpointId id, bool is_pinned) {
 void SnapshotList::Delete(CheckpointId id) {
   const auto found = std::ranges::find(snapshots, id, &ListedSnapshot::id);
   if (found != snapshots.end()) found->phase = SnapshotPhase::kErasing;
+}
+
+Status SnapshotList::Close(int64_t now_ms) {
+  if (Count(SnapshotPhase::kReady) > 0) return Fail(ErrorCode::kConflict, "there are snapshots");
+  std::erase_if(snapshots, IsClosingMark);
+  for (ListedSnapshot& each : snapshots) each.phase = SnapshotPhase::kErasing;
+  snapshots.push_back({.id = {},
+                       .name = "closed",
+                       .created_ms = std::max<int64_t>(now_ms, 0),
+                       .phase = SnapshotPhase::kClosed});
+  return {};
+}
+
+Status SnapshotList::Reopen(int64_t now_ms) {
+  constexpr int64_t kClosedMs = 60'000;
+  const auto mark = std::ranges::find_if(snapshots, IsClosingMark);
+  if (mark == snapshots.end()) return {};
+  if (std::abs(now_ms - mark->created_ms) < kClosedMs)
+    return Fail(ErrorCode::kBusy, "the keyspace is being dropped");
+  snapshots.erase(mark);
+  return {};
 }
 
 Status SnapshotList::SetSchedule(int64_t every_ms, int64_t keep, int64_t now_ms) {
@@ -156,7 +182,7 @@ Result<SnapshotList> DecodeSnapshotList(ByteView raw) {
     each.mark_sum = reader.Varint();
     each.name = reader.LengthPrefixed();
     is_valid = is_valid && each.phase >= SnapshotPhase::kPinning &&
-               each.phase <= SnapshotPhase::kErasing && ValidateSnapshotName(each.name);
+               each.phase <= SnapshotPhase::kClosed && ValidateSnapshotName(each.name);
   }
   if (is_valid && reader.ok()) return list;
   return Fail(ErrorCode::kCorrupt, "the list of snapshots is invalid");

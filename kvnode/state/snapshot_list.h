@@ -26,7 +26,8 @@ inline constexpr size_t kSnapshotsMax = 1000;  // with those that are being dele
 
 // A snapshot is listed before its first slot pins it, and until its last slot has erased it.
 struct ListedSnapshot {
-  enum class Phase : uint8_t { kPinning = 1, kReady = 2, kErasing = 3 };  // never goes back
+  // It never goes back. An entry with kClosed is no snapshot, but the mark of SnapshotList::Close.
+  enum class Phase : uint8_t { kPinning = 1, kReady = 2, kErasing = 3, kClosed = 4 };
 
   CheckpointId id;
   std::string name = {};
@@ -68,6 +69,11 @@ struct SnapshotList {
   // Ends the phase kPinning. A scheduled snapshot that is ready displaces the oldest such ones.
   void EndPinning(CheckpointId id, bool is_pinned);
   void Delete(CheckpointId id);
+  // Before the keyspace is dropped: deletes incomplete snapshots, and keeps new ones out for a
+  // minute. kConflict if one is ready.
+  Status Close(int64_t now_ms);
+  // Before a new snapshot is added. kBusy until that minute has passed.
+  Status Reopen(int64_t now_ms);
   // kInvalidArgument. A new interval makes a snapshot due at once.
   Status SetSchedule(int64_t every_ms, int64_t keep, int64_t now_ms);
   friend bool operator==(const SnapshotList&, const SnapshotList&) = default;

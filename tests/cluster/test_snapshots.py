@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Creating, reading, scheduling and deleting snapshots, also through faults."""
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -9,12 +10,14 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import time
 
 from cluster_harness import metaring
 from harness import main, needs_root, run, unless, wait_until
 from node_harness import KVCTL
 from snapshot_harness import SnapshotTest, make_tree, picture
 from test_full import Filling, mount_image
+from test_mount_races import at_once
 
 # A process of its own, because starting kvctl would close a copy of the descriptor and so flush it.
 BUFFERING_WRITER = '''import os, sys
@@ -163,6 +166,22 @@ class Snapshots(Filling, SnapshotTest):
             # Without --volume, kvctl first reads a key, and may never reach the node's check.
             self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks', '--volume')
             node.start()
+
+    def test_a_drop_and_a_new_snapshot_do_not_both_succeed(self):
+        self.start()
+        client = self.cluster.client()
+        self.addCleanup(client.close)
+        for number in range(15):
+            name, succeeded = f'ks{number}', []
+            self.create(name)
+
+            def attempt(call, *arguments):
+                with contextlib.suppress(metaring.Error):
+                    call(*arguments)
+                    succeeded.append(call)
+            at_once(lambda: attempt(client.snapshot_create, name, 'one'),
+                    lambda: (time.sleep(number / 1000), attempt(client.keyspace_drop, name)))
+            self.assertEqual(len(succeeded), 1)
 
     @needs_root
     def test_a_full_disk_keeps_them_and_can_delete_them(self):

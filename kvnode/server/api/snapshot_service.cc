@@ -111,7 +111,7 @@ void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher) {
   front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ForClient(ScheduleSnapshots));
 }
 
-Status CheckHasNoSnapshots(const ReplicatedKv& keyspace) {
+Status CloseToSnapshots(const ReplicatedKv& keyspace) {
   constexpr std::chrono::seconds kFailoverMax{3};
   if (keyspace.info().options.IsEventual()) return {};
   const Result<Snapshots> snapshots = keyspace.snapshots();
@@ -122,9 +122,13 @@ Status CheckHasNoSnapshots(const ReplicatedKv& keyspace) {
     fiber::SleepFor(kUnavailableRetryAfter);
     list = snapshots->List();
   }
+  // A list that cannot be changed gets no new snapshot either, and must not prevent the drop.
+  const Status closed = list ? snapshots->Close() : Status{};
   if (!list) list = snapshots->List(ReadMode::kStale);
-  if (list ? list->Count(state::ListedSnapshot::Phase::kReady) == 0 : !snapshots->IsAnyHeld())
-    return {};
+  const bool has_snapshots =
+      (!closed && closed.error().code == ErrorCode::kConflict) ||
+      (list ? list->Count(state::ListedSnapshot::Phase::kReady) > 0 : snapshots->IsAnyHeld());
+  if (!has_snapshots) return {};
   return Fail(
       ErrorCode::kConflict,
       fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot delete {0} "

@@ -10,9 +10,9 @@ namespace metaring::server {
 
 void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher);
 
-// kConflict if dropping the keyspace would delete snapshots. It passes if no slot answers, because
-// an operator must be able to drop a lost keyspace.
-Status CheckHasNoSnapshots(const ReplicatedKv& keyspace);
+// Call it before a keyspace is dropped, so that it gets no new snapshot. kConflict if it has any.
+// It passes if no slot answers, because an operator must be able to drop a lost keyspace.
+Status CloseToSnapshots(const ReplicatedKv& keyspace);
 
 }  // namespace metaring::server
 

@@ -106,6 +106,11 @@ Status Snapshots::SetSchedule(int64_t every_ms, int64_t keep) const {
   return {};
 }
 
+Status Snapshots::Close() const {
+  RETURN_IF_ERROR(Edit([&](SnapshotList& list) { return list.Close(NowMs()); }));
+  return {};
+}
+
 Status Snapshots::NoteFailure(const std::string& failure) const {
   RETURN_IF_ERROR(Edit([&](SnapshotList& list) -> Status {
     if (list.schedule.IsDue(NowMs())) list.schedule.failure = failure;
@@ -207,6 +212,7 @@ Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted,
     if (wanted.scheduled && list.Find(wanted.id) == nullptr && !list.schedule.IsDue(NowMs())) {
       return Fail(ErrorCode::kCancelled, "the schedule has changed");
     }
+    RETURN_IF_ERROR(list.Reopen(NowMs()));
     return list.Add(wanted);
   };
   const Result<SnapshotList> after = Edit(add, Action::kGrowList);

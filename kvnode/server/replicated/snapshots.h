@@ -61,6 +61,8 @@ class Snapshots {
                                        std::chrono::nanoseconds patience) const;
   Status Delete(state::CheckpointId id) const;
   Status SetSchedule(int64_t every_ms, int64_t keep) const;
+  // As SnapshotList::Close.
+  Status Close() const;
 
   // The rest is for SnapshotJobs.
   // Steps 3 and 4. kBusy: the snapshot was deleted, or its cut has expired.

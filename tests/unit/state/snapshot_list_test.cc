@@ -55,6 +55,22 @@ TEST(SnapshotList, AClockThatWasAheadNeitherStopsTheScheduleNorKeepsItsSnapshot)
   EXPECT_EQ(list.schedule.ProblemAt(303'000), "a snapshot was due 5 minutes ago");
 }
 
+TEST(SnapshotList, ADropAndANewSnapshotExcludeEachOther) {
+  SnapshotList list;
+  const CheckpointId pinning = SnapshotIdFrom(1);
+  ASSERT_TRUE(list.Add({pinning, "pinning", 1}));
+  ASSERT_TRUE(list.Close(100'000));
+  list.EndPinning(pinning, true);
+  EXPECT_EQ(list.Count(ListedSnapshot::Phase::kReady), 0u);
+  EXPECT_EQ(list.Find("closed"), nullptr);
+  EXPECT_TRUE(DecodeSnapshotList(EncodeSnapshotList(list)).value() == list);
+  EXPECT_EQ(list.Reopen(159'999).error().code, ErrorCode::kBusy);
+  ASSERT_TRUE(list.Reopen(160'000));
+  AddReady(list, 160'000, false);
+  EXPECT_EQ(list.Close(160'001).error().code, ErrorCode::kConflict);
+  EXPECT_TRUE(list.Reopen(160'002));
+}
+
 TEST(SnapshotList, ADeletedSnapshotStaysDeleted) {
   SnapshotList list;
   for (size_t i = 0; i < kSnapshotsMax; ++i) AddReady(list, static_cast<int64_t>(1000 + i), false);
