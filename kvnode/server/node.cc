@@ -13,6 +13,7 @@
 #include "kvnode/server/api/lifecycle_service.h"
 #include "kvnode/server/api/recovery_service.h"
 #include "kvnode/server/api/repair_service.h"
+#include "kvnode/server/api/snapshot_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/config/tls_options.h"
 #include "kvnode/server/member/damaged_store.h"
@@ -187,6 +188,7 @@ void Node::AddMethods() {
   });
   Apply(config_);
   AddKvMethods(*front_, client_methods_);
+  AddSnapshotMethods(*front_, client_methods_, membership_);
   AddLeaseMethods(*front_, client_methods_, membership_, grants_);
   watches_.AddMethods(*front_, client_methods_);
   files_.AddMethods(*front_, client_methods_, watches_);

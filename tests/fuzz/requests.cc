@@ -26,6 +26,7 @@
 #include "kvnode/server/api/node_service.h"
 #include "kvnode/server/api/recovery_service.h"
 #include "kvnode/server/api/repair_service.h"
+#include "kvnode/server/api/snapshot_service.h"
 #include "kvnode/server/api/status_service.h"
 #include "kvnode/server/api/watch_service.h"
 #include "tests/fuzz/fuzz_target.h"
@@ -84,6 +85,7 @@ class Node {
     facts_.directory = [] { return uint64_t{1}; };
     facts_.counters = [] { return std::map<std::string, int64_t>(); };
     AddKvMethods(front_, clients_);
+    AddSnapshotMethods(front_, clients_, membership_);
     AddLeaseMethods(front_, clients_, membership_, grants_);
     watches_.Start();
     watches_.AddMethods(front_, clients_);

@@ -10,7 +10,6 @@
 #include "kvnode/server/api/eventual_service.h"
 #include "kvnode/server/api/history_service.h"
 #include "kvnode/server/api/lease_service.h"
-#include "kvnode/server/api/snapshot_service.h"
 
 namespace metaring::server {
 namespace {
@@ -162,7 +161,6 @@ void AddKvMethods(Front& front, rpc::Dispatcher& dispatcher) {
   front.Add<Rpc::kCheckpointRenew>(dispatcher, Runs::kOnFiber, RenewCheckpoint);
   front.Add<Rpc::kCheckpointDrop>(dispatcher, Runs::kOnFiber, DropCheckpoint);
   AddHistoryMethods(front, dispatcher);
-  AddSnapshotMethods(front, dispatcher);
 }
 
 }  // namespace metaring::server

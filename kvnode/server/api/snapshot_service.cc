@@ -10,6 +10,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/server/api/client_error.h"
+#include "kvnode/server/member/membership.h"
 
 namespace metaring::server {
 namespace {
@@ -23,8 +24,20 @@ wire::Snapshot SnapshotToWire(const state::ListedSnapshot& from) {
   return to;
 }
 
+// The erasure of a dropped keyspace also removes the mark that has closed its list. Snapshots do
+// not depend on the map's leader, so this node's map must do without one.
+Status CheckNotDropped(Membership& membership, const client::KeyspaceInfo& keyspace) {
+  ASSIGN_OR_RETURN(Member* const member, membership.Need());
+  const auto newest = member->keeper().ReadFromLeader();
+  const auto own = member->map().Get();
+  const auto& all = (newest ? newest->map : own->map()).keyspaces;
+  if (std::ranges::count(all, keyspace.id, &placement::KeyspaceInfo::id) > 0) return {};
+  return Fail(ErrorCode::kNotFound, fmt::format("keyspace \"{}\" was dropped", keyspace.name));
+}
+
 Result<wire::SnapshotCreateReply> CreateSnapshot(const Exchange& exchange,
-                                                 wire::SnapshotCreateRequest& request) {
+                                                 wire::SnapshotCreateRequest& request,
+                                                 Membership& membership) {
   ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
   state::ListedSnapshot wanted;
   wanted.name = request.name;
@@ -33,6 +46,7 @@ Result<wire::SnapshotCreateReply> CreateSnapshot(const Exchange& exchange,
   const auto patience = std::min<std::chrono::nanoseconds>(
       (exchange.call.deadline() - std::chrono::steady_clock::now()) / 2, std::chrono::seconds(10));
   ASSIGN_OR_RETURN(const state::ListedSnapshot created, snapshots.Create(wanted, patience));
+  RETURN_IF_ERROR(CheckNotDropped(membership, exchange.keyspace->info()));
   wire::SnapshotCreateReply reply;
   reply.__set_snapshot(SnapshotToWire(created));
   return reply;
@@ -93,10 +107,10 @@ Result<wire::SnapshotScheduleReply> ScheduleSnapshots(const Exchange& exchange,
 }
 
 // That this node is stopping or was removed must send the client to another one.
-template <typename Reply, typename Request>
-auto ForClient(Result<Reply> (*serve)(const Exchange&, Request&)) {
-  return [serve](const Exchange& exchange, Request& request) {
-    Result<Reply> reply = serve(exchange, request);
+template <typename Reply, typename Request, typename... Parts>
+auto ForClient(Result<Reply> (*serve)(const Exchange&, Request&, Parts&...), Parts&... parts) {
+  return [serve, &parts...](const Exchange& exchange, Request& request) {
+    Result<Reply> reply = serve(exchange, request, parts...);
     if (!reply && reply.error().code != ErrorCode::kUnavailable) AdaptForClient(reply.error());
     return reply;
   };
@@ -104,8 +118,9 @@ auto ForClient(Result<Reply> (*serve)(const Exchange&, Request&)) {
 
 }  // namespace
 
-void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher) {
-  front.Add<Rpc::kSnapshotCreate>(dispatcher, Runs::kOnFiber, ForClient(CreateSnapshot));
+void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& membership) {
+  front.Add<Rpc::kSnapshotCreate>(dispatcher, Runs::kOnFiber,
+                                  ForClient(CreateSnapshot, membership));
   front.Add<Rpc::kSnapshotDelete>(dispatcher, Runs::kOnFiber, ForClient(DeleteSnapshot));
   front.Add<Rpc::kSnapshotList>(dispatcher, Runs::kOnFiber, ForClient(ListSnapshots));
   front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ForClient(ScheduleSnapshots));
@@ -117,18 +132,20 @@ Status CloseToSnapshots(const ReplicatedKv& keyspace) {
   const Result<Snapshots> snapshots = keyspace.snapshots();
   if (!snapshots) return {};
   const auto end = std::chrono::steady_clock::now() + kFailoverMax;
-  Result<state::SnapshotList> list = snapshots->List();
-  while (!list && std::chrono::steady_clock::now() < end) {
+  Status closed = snapshots->Close();
+  const auto failed_with = [&](ErrorCode code) { return !closed && closed.error().code == code; };
+  while (!closed && !failed_with(ErrorCode::kConflict) && !failed_with(ErrorCode::kNoSpace) &&
+         std::chrono::steady_clock::now() < end) {
     fiber::SleepFor(kUnavailableRetryAfter);
-    list = snapshots->List();
+    closed = snapshots->Close();
   }
-  // A list that cannot be changed gets no new snapshot either, and must not prevent the drop.
-  const Status closed = list ? snapshots->Close() : Status{};
-  if (!list) list = snapshots->List(ReadMode::kStale);
-  const bool has_snapshots =
-      (!closed && closed.error().code == ErrorCode::kConflict) ||
-      (list ? list->Count(state::ListedSnapshot::Phase::kReady) > 0 : snapshots->IsAnyHeld());
-  if (!has_snapshots) return {};
+  // A full cluster creates no snapshots either.
+  if (closed || failed_with(ErrorCode::kNoSpace)) return {};
+  if (!failed_with(ErrorCode::kConflict)) {
+    const Result<state::SnapshotList> list = snapshots->List(ReadMode::kStale);
+    if (list ? list->Count(state::ListedSnapshot::Phase::kReady) == 0 : !snapshots->IsAnyHeld())
+      return {};
+  }
   return Fail(
       ErrorCode::kConflict,
       fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot delete {0} "

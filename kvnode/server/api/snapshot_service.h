@@ -8,7 +8,9 @@
 
 namespace metaring::server {
 
-void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher);
+class Membership;
+
+void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& membership);
 
 // Call it before a keyspace is dropped, so that it gets no new snapshot. kConflict if it has any.
 // It passes if no slot answers, because an operator must be able to drop a lost keyspace.
