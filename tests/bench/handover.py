@@ -3,6 +3,7 @@
 """How long an upgrade and a crash of a mount's daemon pause a program that keeps calling it."""
 
 import argparse
+import errno
 import json
 import os
 import pathlib
@@ -42,8 +43,10 @@ def crash_pause(fusefs: object, top: pathlib.Path) -> float:
         try:
             os.statvfs(top)
             return time.monotonic() - began
-        except ConnectionAbortedError:
-            pass
+        except OSError as error:
+            # EIO if the dying daemon could not copy the request (fuse_dev_do_read, fs/fuse/dev.c).
+            if error.errno not in (errno.ECONNABORTED, errno.EIO) or time.monotonic() > began + 0.5:
+                raise
 
 
 def measure(name: str, fusefs: object, top: pathlib.Path, files: int) -> list[str]:
@@ -69,7 +72,9 @@ def main() -> None:
     with sides.dev_cluster(setup, 3) as config:
         bench = Bench(setup, config)
         bench.create_volume("cluster", 0)
-        with bench.mounted("cluster", "restart,writeback") as top:
+        # The mount's own defaults: a restart waits until the kernel's caches have expired.
+        timeouts = "attr_timeout=1,entry_timeout=1,negative_timeout=0"
+        with bench.mounted("cluster", f"restart,writeback,{timeouts}") as top:
             rows = [measure("cluster", fusefs, top, args.files)]
         top = bench.scratch / "embedded"
         options = ",".join(filter(None, ["restart,writeback,log_level=warn", setup.fusefs_options]))
