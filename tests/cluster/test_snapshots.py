@@ -182,6 +182,7 @@ class Snapshots(Filling, SnapshotTest):
                 with contextlib.suppress(metaring.Error):
                     call(*arguments)
                     succeeded.append(call)
+            # The delay only varies how the calls overlap. The assertion holds for any.
             at_once(lambda: attempt(client.snapshot_create, name, 'one'),
                     lambda: (time.sleep(number / 1000), attempt(client.keyspace_drop, name)))
             self.assertEqual(len(succeeded), 1)
