@@ -62,10 +62,16 @@ Result<std::string> AwaitAnswer(const Descriptor& daemon, std::chrono::seconds t
   return Fail(ErrorCode::kIo, text.substr(1));
 }
 
+// A daemon that is ending can still accept a connection. Its successor then gets the question.
 Result<Json> FetchStatus(const std::string& mountpoint, std::chrono::seconds timeout) {
-  ASSIGN_OR_RETURN(const Descriptor daemon, AskDaemon(mountpoint, "S"));
-  ASSIGN_OR_RETURN(const std::string text, AwaitAnswer(daemon, timeout));
-  return Json::parse(text);
+  constexpr int kDaemonsMax = 3;
+  for (int asked = 1;; ++asked) {
+    ASSIGN_OR_RETURN(const Descriptor daemon, AskDaemon(mountpoint, "S"));
+    const Result<std::string> text = AwaitAnswer(daemon, timeout);
+    if (text) return Json::parse(*text);
+    if (text.error().code != ErrorCode::kCancelled || asked == kDaemonsMax)
+      return Fail(text.error());
+  }
 }
 
 // The outcome of an upgrade whose old daemon, with the status `before`, has not answered.
