@@ -5,14 +5,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdlib>
-#include <cstring>
 #include <fstream>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "fusefs/mount/kernel/node_handle.h"
 #include "fusefs/mount/kernel/open_descriptors.h"
 
 namespace metaring::fusefs::mount {
@@ -34,17 +33,13 @@ std::vector<pid_t> LineageOf(pid_t thread) {
   return lineage;
 }
 
-// The handle is that of fuse_encode_fh in fs/fuse/inode.c, which sends no request.
+// The kernel sends no request for this.
 bool MayLeadToNode(const std::filesystem::path& link, uint64_t node_id) {
-  std::array<uint32_t, 3> words{};
-  alignas(file_handle) std::array<std::byte, sizeof(file_handle) + sizeof(words)> storage{};
-  auto* const handle = new (storage.data()) file_handle;
-  handle->handle_bytes = sizeof(words);
+  NodeHandle handle;
   int mount_id = 0;
-  if (::name_to_handle_at(AT_FDCWD, link.c_str(), handle, &mount_id, AT_SYMLINK_FOLLOW) != 0)
+  if (::name_to_handle_at(AT_FDCWD, link.c_str(), handle.get(), &mount_id, AT_SYMLINK_FOLLOW) != 0)
     return true;
-  std::memcpy(words.data(), storage.data() + sizeof(file_handle), sizeof(words));
-  return (uint64_t{words[0]} << 32 | words[1]) == node_id;
+  return handle.node_id() == node_id;
 }
 
 bool MayWorkUnder(const std::vector<pid_t>& lineage, const LockHolder& lock, uint64_t device) {

@@ -6,13 +6,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include <array>
-#include <cstddef>
-#include <cstring>
-#include <new>
-
 #include "fusefs/mount/kernel/device_number.h"
 #include "fusefs/mount/kernel/fuse_api.h"
+#include "fusefs/mount/kernel/node_handle.h"
 
 namespace metaring::fusefs::mount {
 namespace {
@@ -45,22 +41,14 @@ bool IsOnDevice(const PrivateDescriptor& file, uint64_t device) {
          DeviceOf(found) == device;
 }
 
-// The handle is that of fuse_encode_fh in fs/fuse/inode.c. NFS clients store handles, so the kernel
-// cannot change their format. It finds a cached inode without asking the daemon.
+// The kernel finds a cached inode without asking the daemon.
 PrivateDescriptor OpenByHandle(const PrivateDescriptor& root, uint64_t node_id) {
-  constexpr int kFileIdIno64Gen = 0x81;
-  const std::array<uint32_t, 3> words{static_cast<uint32_t>(node_id >> 32),
-                                      static_cast<uint32_t>(node_id), kNodeGeneration};
-  alignas(file_handle) std::array<std::byte, sizeof(file_handle) + sizeof(words)> storage{};
-  auto* const handle = new (storage.data()) file_handle;
-  handle->handle_bytes = sizeof(words);
-  handle->handle_type = kFileIdIno64Gen;
-  std::memcpy(storage.data() + sizeof(file_handle), words.data(), sizeof(words));
+  NodeHandle handle(node_id, kNodeGeneration);
   // The call refuses an O_PATH descriptor for the mount.
   const PrivateDescriptor directory(root.get(), ".", O_RDONLY | O_DIRECTORY);
   if (!directory) return PrivateDescriptor(-1);
   return PrivateDescriptor(
-      ::syscall(SYS_open_by_handle_at, directory.get(), handle, O_PATH | O_CLOEXEC));
+      ::syscall(SYS_open_by_handle_at, directory.get(), handle.get(), O_PATH | O_CLOEXEC));
 }
 
 }  // namespace
