@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # quickstart.sh: goes from a fresh Debian machine to a mounted volume. It installs the build
-# packages, builds fusefs and mounts an embedded volume (one process, one directory, no servers).
-# Then it builds the other programs. Running it again leaves an existing mount alone.
+# packages, builds an unoptimized fusefs and mounts an embedded volume (one process, one directory,
+# no servers). Then it builds the optimized programs, and upgrades the mount while it is in use.
+# Running it again keeps an existing mount.
 set -euo pipefail
 
 usage() {
@@ -11,10 +12,11 @@ usage() {
 usage: packaging/quickstart.sh [--data DIR] [--mount-only] MOUNTPOINT
 
 Mounts an embedded volume at MOUNTPOINT, which is created if it does not exist.
-The mount is usable as soon as fusefs is built. kvnode, kvctl and the Python client are built next.
+The mount is usable as soon as an unoptimized fusefs is built. The optimized fusefs, kvnode, kvctl and
+the Python client are built next, and the mount is then upgraded in place.
   --data DIR     where the volume is stored
                  (default: ${XDG_DATA_HOME:-~/.local/share}/metaring/quickstart)
-  --mount-only   stop after mounting
+  --mount-only   stop after mounting; a first mount then stays unoptimized
 USAGE
 }
 
@@ -79,13 +81,25 @@ fi
 
 cd "$root"
 jobs=${METARING_JOBS:-$(nproc)}
-cmake --preset release -Wno-dev >/dev/null
+fusefs=build/release/bin/fusefs
+build() {  # PRESET TARGET...
+  cmake --preset "$1" -Wno-dev >/dev/null && cmake --build --preset "$1" -j "$jobs" --target "${@:2}"
+}
+
 if [[ -n $source ]]; then
   echo "Already mounted."
 else
-  cmake --build --preset release -j "$jobs" --target fusefs
+  if [[ -e $fusefs ]]; then
+    build release fusefs
+  else
+    build first-mount fusefs
+    # An upgrade runs the program at the path of the first one.
+    mkdir -p "${fusefs%/*}"
+    mv build/first-mount/bin/fusefs "$fusefs"
+    rm -r build/first-mount
+  fi
   mkdir -p "$mountpoint" "$(dirname "$data")"
-  build/release/bin/fusefs "embedded:$data" "$mountpoint"
+  "$fusefs" "embedded:$data" "$mountpoint"
 fi
 say_what_to_try
 if $mount_only; then
@@ -95,12 +109,15 @@ fi
 log=$root/build/release/quickstart.log
 cat <<SAY
 
-You can use the mount now, from another terminal. Building kvnode, kvctl and the Python client
-takes a few more minutes (log: $log).
+You can use the mount now, from another terminal. Building the optimized fusefs, kvnode, kvctl and
+the Python client takes some more minutes (log: $log).
 Ctrl-C stops the build and leaves the volume mounted.
 SAY
-cmake --build --preset release -j "$jobs" --target kvctl kvnode python_client >"$log" 2>&1 || {
+build release fusefs kvctl kvnode python_client >"$log" 2>&1 || {
   tail -n 40 "$log" >&2
   fail "the volume is mounted, but building the other programs failed; see $log"
 }
+if [[ $(mounted_source) == "embedded:$data" ]]; then
+  "$fusefs" upgrade "$mountpoint" || echo "quickstart.sh: mount again to use the new fusefs" >&2
+fi
 echo "Done. The programs are in $root/build/release/bin."

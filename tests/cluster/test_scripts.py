@@ -16,8 +16,10 @@ state=unmounted
 grep -q " $MOUNTPOINT " /proc/self/mountinfo && state=mounted
 echo "$state ${0##*/} $*" >>"$CALLS"
 [[ $* != *--output-junit* ]] || echo "$JUNIT" >"${!#}"
+[[ $* != *--build*first-mount* ]] || install -D "$FUSEFS" build/first-mount/bin/fusefs
 [[ "${0##*/} $*" != "${FAILING:-none}"* ]]
 """
+ALL_PROGRAMS = 'fusefs kvctl kvnode python_client'
 JUNIT = """<testsuite><testcase name="lint_tidy" status="notrun"><system-out>...
 out of time
 </system-out></testcase></testsuite>"""
@@ -46,7 +48,7 @@ class Scripts(ClusterTest):
         self.calls.write_text('')
         environment = dict(os.environ, PATH=f'{self.programs}:{os.environ["PATH"]}',
                            CALLS=str(self.calls), MOUNTPOINT=str(self.mountpoint),
-                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT)
+                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT, FUSEFS=FUSEFS)
         return run(self.tree / 'packaging' / name, *arguments, status=status, env=environment)
 
     def quickstart(self, *arguments, **options):
@@ -70,19 +72,29 @@ class Scripts(ClusterTest):
         self.assertLessEqual({'g++', 'fuse3'}, self.installed())
         self.assertFalse({'chromium-headless-shell', 'lintian', 'clang'} & self.installed())
         self.assertEqual(self.builds(),
-                         [('unmounted', 'fusefs'), ('mounted', 'kvctl kvnode python_client')])
+                         [('unmounted', 'fusefs'), ('mounted', ALL_PROGRAMS)])
+
+    def test_a_first_quickstart_mounts_unoptimized_and_upgrades_the_mount(self):
+        (self.programs / 'fusefs').unlink()
+        self.quickstart('--mount-only')
+        self.assertEqual([line.split()[4] for line in self.called('cmake --build')],
+                         ['first-mount'])
+        with open(self.mountpoint / 'file', 'w', encoding='utf-8') as file:
+            self.assertIn('upgraded', self.quickstart())
+            file.write('kept')
+        self.assertEqual((self.mountpoint / 'file').read_text(), 'kept')
 
     def test_a_second_quickstart_keeps_the_mount_and_finishes_the_build(self):
         self.quickstart('--mount-only')
         self.assertEqual(self.builds(), [('unmounted', 'fusefs')])
         (self.mountpoint / 'file').write_text('kept')
         self.assertIn('Already mounted', self.quickstart())
-        self.assertEqual(self.builds(), [('mounted', 'kvctl kvnode python_client')])
+        self.assertEqual(self.builds(), [('mounted', ALL_PROGRAMS)])
         self.assertEqual((self.mountpoint / 'file').read_text(), 'kept')
 
     def test_the_mount_survives_a_failed_build_of_the_rest(self):
         said = self.quickstart(status=1,
-                               failing='cmake --build --preset release -j 2 --target kvctl')
+                               failing='cmake --build --preset release -j 2 --target fusefs kvctl')
         self.assertIn('quickstart.log', said)
         self.assertTrue(is_mountpoint(self.mountpoint))
 
