@@ -101,11 +101,15 @@ struct FileReadRequest {
   2: optional binary path
   3: optional i64 offset           // absent: 0
   4: optional i32 length           // 0 to FILE_READ_BYTES_MAX; absent: the maximum
+  5: optional bool find_data       // asks for `data_offset` instead of `data`
 }
 struct FileReadReply {
   1: optional binary data          // shorter than `length` only at the end of the file
   // The version that `data` was read from. Absent if the file kept changing during the read.
   2: optional FileStat stat
+  // With `find_data`: the first offset from `offset` on that is in no hole, or the file's size.
+  // Release 0.2.0 ignores `find_data`.
+  3: optional i64 data_offset
 }
 
 struct FileReadlinkRequest {

@@ -244,4 +244,14 @@ Result<FileContent> Files::Read(std::string_view path, int64_t offset, size_t le
   });
 }
 
+Result<int64_t> Files::FindData(std::string_view path, int64_t offset) {
+  if (offset < 0) return Fail(ErrorCode::kInvalidArgument, "offset must not be negative");
+  return ReadObject<int64_t>(path, Follow::kAll, [&](const Node& node) -> Result<int64_t> {
+    if (!node.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+    Result<int64_t> found = SeekContent(context(), node, offset, Seek::kData);
+    if (!found && found.error().code == ErrorCode::kNoData) return node.inode.size;
+    return found;
+  });
+}
+
 }  // namespace metaring::fusefs

@@ -79,6 +79,8 @@ class Files {
   Status Read(std::string_view path, const std::function<Status(ByteView piece)>& take);
   // Fewer than `length` bytes only at the end of the file.
   Result<FileContent> Read(std::string_view path, int64_t offset, size_t length);
+  // The first offset from `offset` on that is in no hole, or the file's size.
+  Result<int64_t> FindData(std::string_view path, int64_t offset);
   Result<std::string> ReadLink(std::string_view path);
 
   Result<Bytes> GetXattr(std::string_view path, std::string_view name, Follow follow);

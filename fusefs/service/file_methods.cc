@@ -140,11 +140,16 @@ Result<wire::FileListReply> List(Files& files, const wire::FileListRequest& requ
 }
 
 Result<wire::FileReadReply> Read(Files& files, const wire::FileReadRequest& request) {
+  wire::FileReadReply reply;
+  if (request.find_data) {
+    ASSIGN_OR_RETURN(const int64_t found, files.FindData(PathOf(request), request.offset));
+    reply.__set_data_offset(found);
+    return reply;
+  }
   const int32_t length = request.__isset.length ? request.length : int32_t{kReadBytesMax};
   RETURN_IF_ERROR(CheckRange("length", length, 0, kReadBytesMax));
   ASSIGN_OR_RETURN(FileContent content,
                    files.Read(PathOf(request), request.offset, static_cast<size_t>(length)));
-  wire::FileReadReply reply;
   reply.data = std::move(content.data);
   reply.__isset.data = true;
   if (content.node.version != 0) reply.__set_stat(StatOf(content.node));

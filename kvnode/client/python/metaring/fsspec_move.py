@@ -154,10 +154,18 @@ class Mover:
             return False
         if not _xattrs(self._source, old).items() <= _xattrs(self._destination, new).items():
             return False
-        return status.nlink > 1 or not status.is_file() or all(
-            self._source.read_bytes(old, offset, COPY_BYTES)
-            == self._destination.read_bytes(new, offset, COPY_BYTES)
-            for offset in range(0, status.size, COPY_BYTES))
+        return status.nlink > 1 or not status.is_file() or self._is_equal(old, new, status.size)
+
+    def _is_equal(self, old: str, new: str, size: int) -> bool:
+        offset = 0
+        while offset < size:
+            if (self._source.read_bytes(old, offset, COPY_BYTES)
+                    != self._destination.read_bytes(new, offset, COPY_BYTES)):
+                return False
+            offset += COPY_BYTES
+            offset = max(offset, min(self._source.find_data(old, offset),
+                                     self._destination.find_data(new, offset)))
+        return True
 
     def _copy_content(self, old: str, new: str, status: Stat) -> None:
         if status.is_symlink():
@@ -172,6 +180,8 @@ class Mover:
                         writer.seek(sum(map(len, run)), os.SEEK_CUR)
                     else:
                         writer.write(b''.join(run))
+                if _is_zero(data[-HOLE_BYTES:]):
+                    writer.seek(reader.seek(self._source.find_data(old, reader.tell())))
             writer.truncate()
 
     def _copy_attributes(self, old: str, new: str, status: Stat) -> None:

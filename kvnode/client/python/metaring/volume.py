@@ -253,6 +253,14 @@ class Volume(VolumeSearch):
                 continue
         raise about_path(Stale('the file was replaced again and again during the read'), name)
 
+    def find_data(self, path: Path, offset: int = 0) -> int:
+        """The first offset from `offset` on that is in no hole, or the file's size. Nodes of
+        release 0.2.0 report no holes."""
+        request = ttypes.FileReadRequest(path=encoded(path), offset=offset, length=0,
+                                         find_data=True)
+        found: int | None = self._calls.read('file_read', request).data_offset
+        return offset if found is None else found
+
     def read_text(self, path: Path, encoding: str = 'utf-8', errors: str = 'strict') -> str:
         return self.read_bytes(path).decode(encoding, errors)
 
