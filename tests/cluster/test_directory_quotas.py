@@ -15,7 +15,7 @@ import signal
 import tempfile
 
 from cluster_harness import metaring
-from harness import Worker, main, run, sync_directory, wait_until
+from harness import FUSEFS, Worker, main, run, sync_directory, wait_until
 from metaring.fsspec_filesystem import MetaringFileSystem
 from snapshot_harness import SnapshotTest, picture
 from test_mount_races import at_once
@@ -217,6 +217,25 @@ class DirectoryQuotas(SnapshotTest):
             os.fsync(file.fileno())
         self.assertEqual(self.volume.read_bytes('top/file'), b'new' + b'a' * 2997 + bytes(1000))
 
+    def test_cached_appends_stay_whole_beside_buffered_data_of_other_files(self):
+        self.limit('top', '--max-bytes', '1M')
+        (self.top / 'log').touch()
+        records, size = 100, 3001
+
+        def append(root, letter):
+            with open(root / 'top/log', 'r+b', buffering=0) as log, \
+                    open(root / letter, 'wb', buffering=0) as outside:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                for _ in range(records):
+                    os.pwrite(outside.fileno(), b'x' * MIB, 0)
+                    self.assertEqual(log.write(letter.encode() * size), size)
+        other = self.mount_with('other').path
+        at_once(lambda: append(self.root, 'a'), lambda: append(other, 'b'))
+        content = self.volume.read_bytes('top/log')
+        self.assertEqual(len(content), 2 * records * size)
+        torn = [at for at in range(0, len(content), size) if len(set(content[at:at + size])) > 1]
+        self.assertEqual(torn, [])
+
     def test_counts_are_exact_after_changes_during_set_and_a_crash(self):
         directories = ['top', 'top/sub', 'top/other', 'out']
         for directory in directories:
@@ -333,6 +352,34 @@ class DirectoryQuotas(SnapshotTest):
         self.kvctl('fs', 'import', 'vol', self.directory / 'local', '/')
         self.assertTrue((self.root / 'imported').samefile(self.top / 'sub/a'))
         self.assert_exact('top')
+
+    def test_fsspec_does_not_read_holes(self):
+        self.limit('top', '--max-bytes', '1M')
+        middle, size = 1 << 39, 1 << 40
+        with open(self.root / 'a', 'wb') as file:
+            file.seek(middle)
+            file.write(b'middle')
+            file.truncate(size)
+        os.link(self.root / 'a', self.root / 'b')
+        self.assertEqual([self.volume.find_data('a', at) for at in (0, middle + 1, middle + MIB)],
+                         [middle, middle + 1, size])
+        MetaringFileSystem(client=self.client).mv(['vol/a', 'vol/b'], ['vol/top/a', 'vol/top/b'])
+        self.assertEqual(self.volume.read_bytes('top/b', middle - 1, 8), b'\0middle\0')
+        self.assertEqual(self.volume.stat('top/a').size, size)
+
+    def test_an_upgrade_names_the_file_whose_mapped_pages_do_not_fit(self):
+        self.limit('top', '--max-bytes', '1M')
+        with open(self.top / 'mapped', 'w+b') as file:
+            file.truncate(4 * MIB)
+            with mmap.mmap(file.fileno(), 0) as pages:
+                pages[:] = b'x' * len(pages)
+                self.assert_errno(errno.EDQUOT, pages.flush)
+                inode = os.fstat(file.fileno()).st_ino
+                with self.assertRaisesRegex(AssertionError, f'inode {inode}'):
+                    run(FUSEFS, 'upgrade', self.root)
+                self.limit('top', '--max-bytes', '8M')
+                run(FUSEFS, 'upgrade', self.root)
+        self.assertTrue(self.volume.read_bytes('top/mapped') == b'x' * 4 * MIB)
 
     def test_fsspec_copies_holes_and_links_and_drops_no_acl(self):
         move = MetaringFileSystem(client=self.client).mv

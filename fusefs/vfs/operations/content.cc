@@ -205,7 +205,7 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   using enum Unflushed::Buffering;
   Unflushed::Buffering buffering = kRefused;
   if (!is_durable && !is_direct) {
-    buffering = unflushed.AdmitCachedAppend(file, data.size());
+    ASSIGN_OR_RETURN(buffering, unflushed.AdmitCachedAppend(file, offset, data.size()));
   } else if (!is_durable && parts_.has_leases && unflushed.MayBuffer(file, data.size())) {
     buffering = kAllowed;
   }

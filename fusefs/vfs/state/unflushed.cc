@@ -33,15 +33,18 @@ Unflushed::Unflushed(const Parts& parts)
 
 // --- writing -------------------------------------------------------------------------------------
 
-bool Unflushed::HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const {
-  // In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
-  // file hide holes from the count.
+// In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
+// file hide holes from the count.
+bool Unflushed::IsDense(const Inode& inode, int64_t offset) const {
   const uint64_t preallocated_end =
       inode.preallocated_blocks_end * parts_.context.volume.options.block_bytes;
-  const bool is_dense = std::max(inode.size, offset) <= inode.bytes_allocated &&
-                        preallocated_end <= static_cast<uint64_t>(inode.size);
+  return std::max(inode.size, offset) <= inode.bytes_allocated &&
+         preallocated_end <= static_cast<uint64_t>(inode.size);
+}
+
+bool Unflushed::HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const {
   const int64_t at_most =
-      is_dense ? static_cast<int64_t>(files_.dirty_bytes() + bytes) : kFileBytesMax;
+      IsDense(inode, offset) ? static_cast<int64_t>(files_.dirty_bytes() + bytes) : kFileBytesMax;
   return inode.quotas.empty() ||
          parts_.context.directory_quotas->HasAmpleRoom(inode.quotas, at_most);
 }
@@ -59,21 +62,42 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
   return false;
 }
 
-Unflushed::Buffering Unflushed::AdmitCachedAppend(OpenFile& file, size_t bytes) {
-  const Inode inode = file.Attributes();
-  if (HasAmpleQuota(inode, bytes, 0)) {
+// Whether the directory quotas have room for an append of `bytes`, and for all that is buffered.
+Result<bool> Unflushed::HasQuotaForAppend(const Inode& inode, size_t bytes) const {
+  // The append also fills up a last block that is a hole.
+  const int64_t padding =
+      IsDense(inode, 0) ? 0 : inode.size % parts_.context.volume.options.block_bytes;
+  const int64_t at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes) + padding;
+  for (const Ino each : inode.quotas) {
+    ASSIGN_OR_RETURN(const DirectoryQuota quota, parts_.context.directory_quotas->Load(each));
+    const int64_t limit = quota.limits().bytes;
+    if (limit != 0 && quota.used.bytes + at_most > limit) return false;
+  }
+  return true;
+}
+
+Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
+                                                          size_t bytes) {
+  if (HasAmpleQuota(file.Attributes(), bytes, 0)) {
     file.has_quota_grant() = true;
     const bool may_buffer = parts_.leases != nullptr && MayBuffer(file, bytes);
     return may_buffer ? Buffering::kAllowed : Buffering::kUntilComplete;
   }
-  // The append may also fill up the file's last block.
-  const auto at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes +
-                                            parts_.context.volume.options.block_bytes);
-  for (const Ino each : inode.quotas) {
-    const Result<DirectoryQuota> quota = parts_.context.directory_quotas->Load(each);
-    if (!quota) return Buffering::kRefused;
-    const int64_t limit = quota->limits().bytes;
-    if (limit != 0 && quota->used.bytes + at_most > limit) return Buffering::kRefused;
+  ASSIGN_OR_RETURN(bool has_room, HasQuotaForAppend(file.Attributes(), bytes));
+  if (!has_room) {
+    const int64_t page_bytes = parts_.options.page_bytes;
+    const bool may_be_rest = offset % page_bytes == 0 && file.HasPendingAppend();
+    const bool may_be_start = (offset + static_cast<int64_t>(bytes)) % page_bytes == 0;
+    if (!may_be_rest && !may_be_start) return Buffering::kRefused;
+    // Buffered data may be overwrites, or belong to other quotas. Files report their own errors.
+    for (const auto& each : files_.WithAcceptedChanges()) {
+      if (each.get() != &file || !may_be_rest) static_cast<void>(each->WriteBack());
+    }
+    ASSIGN_OR_RETURN(has_room, HasQuotaForAppend(file.Attributes(), bytes));
+  }
+  if (!has_room) {
+    return Fail({ErrorCode::kNoSpace,
+                 "this append may exceed a directory quota; see `kvctl quota list`", kOverQuota});
   }
   file.has_quota_grant() = true;
   return Buffering::kUntilComplete;

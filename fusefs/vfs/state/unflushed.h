@@ -56,10 +56,11 @@ class Unflushed final : private FileStore {
   // Call it before a change that adds `bytes` at `offset`, or extends the file to `offset`. False:
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
-  // The same for an append through the page cache. The kernel can split it into two requests, which
-  // only the buffer joins again. So it is refused only if a directory quota may lack the room.
+  // The same for an append through the page cache. The kernel can split it at a page boundary into
+  // two requests, which only the buffer joins again. So a request that may be such a part is never
+  // kRefused: it fails with kOverQuota if a directory quota may lack the room.
   enum class Buffering { kRefused, kUntilComplete, kAllowed };
-  Buffering AdmitCachedAppend(OpenFile& file, size_t bytes);
+  Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
   // Saves pages of a mapping that were refused. The kernel does not write them again, so the
@@ -108,6 +109,8 @@ class Unflushed final : private FileStore {
   uint64_t files_lost() const { return files_lost_; }
 
  private:
+  bool IsDense(const Inode& inode, int64_t offset) const;
+  Result<bool> HasQuotaForAppend(const Inode& inode, size_t bytes) const;
   bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
   bool TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset);
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
