@@ -256,9 +256,10 @@ struct FetchMapRequest {
   20: optional i32 cluster_version_max  // as in DeliverRequest
 }
 struct FetchMapReply {
-  // Both in full; absent: this node has none newer. They change together.
+  // All in full; absent: this node has none newer. They change together.
   1: optional kv.ClusterMapReply cluster_map
   2: optional list<kv.Grant> grants
+  3: optional list<i32> snapshot_keyspaces  // cluster version 3: those that may have snapshots
 }
 
 // To a node that waits: it is a node of this cluster from now on. It has no map to hold the sender
@@ -267,6 +268,7 @@ struct AdoptRequest {
   1: optional i64 node_id         // that is meant
   2: optional kv.ClusterMapReply cluster_map  // in which it is
   3: optional list<kv.Grant> grants
+  4: optional list<i32> snapshot_keyspaces    // as in FetchMapReply
 }
 struct AdoptReply {
 }

@@ -12,6 +12,9 @@ wire::FetchMapReply ToWire(const ClusterState& state) {
   to.__set_cluster_map(client::ToWire(state.map));
   for (const client::Grant& grant : state.grants) to.grants.push_back(client::ToWire(grant));
   to.__isset.grants = !to.grants.empty();
+  for (const KeyspaceId id : state.snapshot_keyspaces)
+    to.snapshot_keyspaces.push_back(static_cast<int32_t>(id.value()));
+  to.__isset.snapshot_keyspaces = !to.snapshot_keyspaces.empty();
   return to;
 }
 
@@ -24,6 +27,8 @@ Result<ClusterState> FromWire(wire::FetchMapReply&& from) {
     ASSIGN_OR_RETURN(client::Grant each, client::FromWire(std::move(grant)));
     to.grants.push_back(std::move(each));
   }
+  for (const int32_t id : from.snapshot_keyspaces)
+    to.snapshot_keyspaces.emplace(static_cast<uint32_t>(id));
   return to;
 }
 

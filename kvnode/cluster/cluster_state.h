@@ -7,6 +7,7 @@
 
 #include <node_types.h>
 
+#include <set>
 #include <vector>
 
 #include "kvnode/base/result.h"
@@ -17,6 +18,8 @@ namespace metaring::cluster {
 struct ClusterState {
   placement::ClusterMap map;
   std::vector<client::Grant> grants;  // by client, then keyspace; each pair once
+  // Only these can have snapshots, so the others can be dropped without asking their slots.
+  std::set<KeyspaceId> snapshot_keyspaces = {};
 };
 
 wire::FetchMapReply ToWire(const ClusterState& state);

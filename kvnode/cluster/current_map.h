@@ -48,6 +48,11 @@ class MapView {
     const auto found = nodes_.find(id);
     return found == nodes_.end() ? nullptr : found->second;
   }
+  // Ids are never used again. Keyspace 0 holds the map, and is not listed.
+  bool WasDropped(KeyspaceId id) const {
+    return id != KeyspaceId(0) && id < state_.map.keyspace_id_next &&
+           std::ranges::count(state_.map.keyspaces, id, &placement::KeyspaceInfo::id) == 0;
+  }
 
  private:
   const ClusterState state_;

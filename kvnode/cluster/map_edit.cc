@@ -167,6 +167,7 @@ Status DropKeyspace(ClusterState& state, const std::string& name) {
   if (found == state.map.keyspaces.end()) return Fail(NoKeyspace(name));
   std::erase_if(state.map.classes,
                 [&](const ReplicaClass& each) { return each.keyspace == found->id; });
+  state.snapshot_keyspaces.erase(found->id);
   state.map.keyspaces.erase(found);
   placement::PlaceEventualKeyspaces(state.map);
   return {};

@@ -80,6 +80,8 @@ Status Newcomer::Adopt(NodeId node, const ClusterState& state, TimePoint deadlin
   wire::FetchMapReply whole = ToWire(state);
   arguments.request.__set_cluster_map(whole.cluster_map);
   if (whole.__isset.grants) arguments.request.__set_grants(whole.grants);
+  if (whole.__isset.snapshot_keyspaces)
+    arguments.request.__set_snapshot_keyspaces(whole.snapshot_keyspaces);
   arguments.__isset.request = true;
   RETURN_IF_ERROR(Ask<wire::Node_adopt_result>(channel_, "adopt", arguments, deadline));
   return {};

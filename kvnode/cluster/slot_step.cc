@@ -6,6 +6,7 @@
 
 #include "kvnode/client/wire/wire.h"
 #include "kvnode/client/wire/wire_lease.h"
+#include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/wire_checks.h"
 #include "kvnode/state/locks.h"
 #include "kvnode/state/machine.h"
@@ -75,7 +76,9 @@ Status TakeCommand(SlotStep& step, Bytes&& raw, const std::optional<lease::Claim
       command->scope.keyspace != step.keyspace) {
     return Fail(ErrorCode::kInvalidArgument, "command: belongs to another slot or keyspace");
   }
-  RETURN_IF_ERROR(std::visit(CheckBody(), command->body));
+  const auto* const plain = std::get_if<state::Transaction>(&command->body);
+  const bool changes_map = plain != nullptr && step.group == kMapGroup;
+  RETURN_IF_ERROR(changes_map ? state::Validate(*plain) : std::visit(CheckBody(), command->body));
   step.uses_reserve = UsesReserve(*command);
   const auto* const prepare = std::get_if<state::Prepare>(&command->body);
   if (claim && prepare != nullptr) step.leases = lease::AccessOf(prepare->part, *claim);

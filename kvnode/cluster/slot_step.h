@@ -43,7 +43,9 @@ inline constexpr std::chrono::milliseconds kHoldMax{4'000};
 struct SlotStep {
   GroupId group;
   KeyspaceId keyspace;
-  Bytes command;  // of a transaction, a checkpoint or a change list; or an Expire or a Trim
+  // Of a transaction, a checkpoint or a change list; an Expire or a Trim; or, from cluster version
+  // 3 on, a change of the map.
+  Bytes command;
   std::optional<state::TxnId> inquired;  // Applied::state is what it has come to
   std::vector<Bytes> keys;               // Applied::reads are their records
   std::optional<CheckpointStep> checkpoint;

@@ -16,10 +16,6 @@ constexpr int64_t kEveryMsMax = int64_t{366} * 86'400'000;
 constexpr int64_t kScheduledMax = 900;
 constexpr int64_t kScheduleSlackMs = 120'000;
 
-bool IsClosingMark(const ListedSnapshot& entry) {
-  return entry.phase == SnapshotPhase::kClosed;
-}
-
 }  // namespace
 
 bool SnapshotSchedule::IsDue(int64_t now_ms) const {
@@ -84,30 +80,20 @@ void SnapshotList::Delete(CheckpointId id) {
   if (found != snapshots.end()) found->phase = SnapshotPhase::kErasing;
 }
 
-Status SnapshotList::Close(int64_t now_ms) {
+Status SnapshotList::Close(int64_t epoch) {
   if (Count(SnapshotPhase::kReady) > 0) return Fail(ErrorCode::kConflict, "there are snapshots");
-  std::erase_if(snapshots, IsClosingMark);
   for (ListedSnapshot& each : snapshots) each.phase = SnapshotPhase::kErasing;
-  snapshots.push_back({.id = {},
-                       .name = "closed",
-                       .created_ms = std::max<int64_t>(now_ms, 0),
-                       .phase = SnapshotPhase::kClosed});
-  return {};
-}
-
-Status SnapshotList::Reopen(int64_t now_ms) {
-  constexpr int64_t kClosedMs = 60'000;
-  const auto mark = std::ranges::find_if(snapshots, IsClosingMark);
-  if (mark == snapshots.end()) return {};
-  if (std::abs(now_ms - mark->created_ms) < kClosedMs)
-    return Fail(ErrorCode::kBusy, "the keyspace is being dropped");
-  snapshots.erase(mark);
+  closed_epoch = std::max(closed_epoch, epoch);
   return {};
 }
 
 Status SnapshotList::SetSchedule(int64_t every_ms, int64_t keep, int64_t now_ms) {
   if (every_ms == 0) {
     schedule = {};
+    for (ListedSnapshot& each : snapshots) {
+      if (each.scheduled && each.phase == SnapshotPhase::kPinning)
+        each.phase = SnapshotPhase::kErasing;
+    }
     return {};
   }
   if (every_ms < kEveryMsMin || every_ms > kEveryMsMax) {
@@ -142,6 +128,7 @@ Status ValidateSnapshotName(std::string_view name) {
 Bytes EncodeSnapshotList(const SnapshotList& list) {
   Bytes raw;
   AppendVarint(raw, list.revision);
+  AppendVarint(raw, static_cast<uint64_t>(list.closed_epoch));
   AppendVarint(raw, static_cast<uint64_t>(list.schedule.every_ms));
   AppendVarint(raw, list.schedule.keep);
   AppendVarint(raw, static_cast<uint64_t>(list.schedule.due_ms));
@@ -168,6 +155,7 @@ Result<SnapshotList> DecodeSnapshotList(ByteView raw) {
     return static_cast<int64_t>(number);
   };
   SnapshotList list{.revision = reader.Varint()};
+  list.closed_epoch = take(INT64_MAX);
   list.schedule.every_ms = take(kEveryMsMax);
   list.schedule.keep = static_cast<uint32_t>(take(kScheduledMax));
   list.schedule.due_ms = take(kTimeMsMax);
@@ -182,7 +170,7 @@ Result<SnapshotList> DecodeSnapshotList(ByteView raw) {
     each.mark_sum = reader.Varint();
     each.name = reader.LengthPrefixed();
     is_valid = is_valid && each.phase >= SnapshotPhase::kPinning &&
-               each.phase <= SnapshotPhase::kClosed && ValidateSnapshotName(each.name);
+               each.phase <= SnapshotPhase::kErasing && ValidateSnapshotName(each.name);
   }
   if (is_valid && reader.ok()) return list;
   return Fail(ErrorCode::kCorrupt, "the list of snapshots is invalid");

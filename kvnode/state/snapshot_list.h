@@ -5,11 +5,15 @@
 // is replaced by compare-and-swap (EditSnapshots). Cluster version 3.
 //
 //   kind 'q' : no rest; the sealed value is a list
-//   list     = revision every_ms keep due_ms failure entry*
+//   list     = revision closed_epoch every_ms keep due_ms failure entry*
 //   entry    = id(u64 LE) token(u64 LE) phase(u8) scheduled(u8) created_ms mark_sum name
 //
 // Other numbers are varints, and texts are length-prefixed. Example: the first list, with a
-// schedule of 1000 ms that keeps 3 and is due at 5 ms, is 01 e8 07 03 05 00.
+// schedule of 1000 ms that keeps 3 and is due at 5 ms, is 01 00 e8 07 03 05 00.
+//
+// A keyspace with snapshots must not be dropped, but a drop is a change of the cluster map. So a
+// drop first closes the list, at the epoch of the map that it is going to replace. A new snapshot
+// needs a later map that still has the keyspace, which proves that this drop has failed.
 #ifndef METARING_KVNODE_STATE_SNAPSHOT_LIST_H_
 #define METARING_KVNODE_STATE_SNAPSHOT_LIST_H_
 
@@ -26,8 +30,7 @@ inline constexpr size_t kSnapshotsMax = 1000;  // with those that are being dele
 
 // A snapshot is listed before its first slot pins it, and until its last slot has erased it.
 struct ListedSnapshot {
-  // It never goes back. An entry with kClosed is no snapshot, but the mark of SnapshotList::Close.
-  enum class Phase : uint8_t { kPinning = 1, kReady = 2, kErasing = 3, kClosed = 4 };
+  enum class Phase : uint8_t { kPinning = 1, kReady = 2, kErasing = 3 };  // it never goes back
 
   CheckpointId id;
   std::string name = {};
@@ -57,6 +60,7 @@ struct SnapshotList {
   uint64_t revision = 0;
   SnapshotSchedule schedule = {};
   std::vector<ListedSnapshot> snapshots = {};  // oldest first
+  int64_t closed_epoch = 0;
 
   // Null if there is none. A snapshot that is being erased has no name.
   const ListedSnapshot* Find(std::string_view name) const;
@@ -69,12 +73,13 @@ struct SnapshotList {
   // Ends the phase kPinning. A scheduled snapshot that is ready displaces the oldest such ones.
   void EndPinning(CheckpointId id, bool is_pinned);
   void Delete(CheckpointId id);
-  // Before the keyspace is dropped: deletes incomplete snapshots, and keeps new ones out for a
-  // minute. kConflict if one is ready.
-  Status Close(int64_t now_ms);
-  // Before a new snapshot is added. kBusy until that minute has passed.
-  Status Reopen(int64_t now_ms);
-  // kInvalidArgument. A new interval makes a snapshot due at once.
+  // Before a drop that replaces the map of `epoch`. Deletes incomplete snapshots. kConflict if one
+  // is ready.
+  Status Close(int64_t epoch);
+  // `epoch`: of a map that allows the keyspace snapshots; 0 if none is known.
+  bool IsOpenAt(int64_t epoch) const { return epoch > closed_epoch; }
+  // kInvalidArgument. A new interval makes a snapshot due at once. Ending the schedule deletes its
+  // incomplete snapshots.
   Status SetSchedule(int64_t every_ms, int64_t keep, int64_t now_ms);
   friend bool operator==(const SnapshotList&, const SnapshotList&) = default;
 };

@@ -121,10 +121,10 @@ class Snapshots(Filling, SnapshotTest):
             wait_until(has_another, 'the schedule goes on')
             node.start()
         self.assertEqual(self.kvctl('snapshot', 'schedule', 'ks', '--off'), b'no schedule\n')
-        # One that had begun is completed, and then displaces no other.
         kept = self.names('ks')
-        self.assertIn(len(kept), (3, 4))
-        self.assertEqual(self.names('ks')[:len(kept)], kept)
+        self.assertEqual(len(kept), 3)
+        wait_until(lambda: self.is_erased('ks'), 'an incomplete snapshot is erased')
+        self.assertEqual(self.names('ks'), kept)
 
     def test_mistakes_are_refused(self):
         self.start(1)
@@ -170,6 +170,19 @@ class Snapshots(Filling, SnapshotTest):
             self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks', '--volume')
             node.start()
 
+    def test_only_a_keyspace_that_never_had_any_is_dropped_while_all_its_slots_are_down(self):
+        self.start()
+        self.create('ks', '--replicas', 1, '--placement', 'whole')
+        self.snap('one', 'ks')
+        for node in self.nodes:
+            self.create('plain', '--replicas', 1)
+            node.stop()
+            self.assert_refused('has snapshots', 'keyspace', 'drop', 'ks', '--volume')
+            self.kvctl('keyspace', 'drop', 'plain', '--volume')
+            node.start()
+        self.kvctl('snapshot', 'delete', 'ks', 'one')
+        self.kvctl('keyspace', 'drop', 'ks')
+
     def test_a_drop_and_a_new_snapshot_do_not_both_succeed(self):
         self.start()
         client = self.cluster.client()
@@ -177,6 +190,9 @@ class Snapshots(Filling, SnapshotTest):
         for number in range(15):
             name, succeeded = f'ks{number}', []
             self.create(name)
+            if number % 2:  # a first snapshot changes the cluster map, and a later one does not
+                client.snapshot_create(name, 'earlier')
+                client.snapshot_delete(name, 'earlier')
 
             def attempt(call, *arguments):
                 with contextlib.suppress(metaring.Error):

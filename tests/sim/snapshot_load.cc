@@ -153,7 +153,7 @@ class SnapshotLoad : public Load {
     const auto created =
         kv.Repeat(AnyGroup(), [wanted](const server::ReplicatedKv& node) -> Result<SnapshotReply> {
           ASSIGN_OR_RETURN(const auto listed,
-                           node.snapshots()->Create(wanted, std::chrono::seconds(1)));
+                           node.snapshots()->Create(wanted, /*epoch=*/1, std::chrono::seconds(1)));
           return SnapshotReply{listed};
         });
     if (!created) last_error_ = created.error().message;

@@ -75,9 +75,7 @@ Result<wire::KeyspaceDropReply> Drop(const Exchange& exchange, Membership& membe
                                      const wire::KeyspaceDropRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   const MapKeeper::Edit drop = [&](ClusterState& state) -> Result<bool> {
-    if (const auto kv = member->keyspaces().Find(request.name, std::nullopt)) {
-      RETURN_IF_ERROR(CloseToSnapshots(**kv));
-    }
+    RETURN_IF_ERROR(CloseToSnapshots(*member, state, request.name));
     RETURN_IF_ERROR(cluster::DropKeyspace(state, request.name));
     return true;
   };

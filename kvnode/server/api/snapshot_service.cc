@@ -24,15 +24,31 @@ wire::Snapshot SnapshotToWire(const state::ListedSnapshot& from) {
   return to;
 }
 
-// The erasure of a dropped keyspace also removes the mark that has closed its list. Snapshots do
-// not depend on the map's leader, so this node's map must do without one.
-Status CheckNotDropped(Membership& membership, const client::KeyspaceInfo& keyspace) {
+// Returns the epoch of a map at which the list is open. It changes the map only for a keyspace's
+// first snapshot, and after a drop that did not complete.
+Result<int64_t> OpenList(const Snapshots& snapshots, Membership& membership) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
-  const auto newest = member->keeper().ReadFromLeader();
-  const auto own = member->map().Get();
-  const auto& all = (newest ? newest->map : own->map()).keyspaces;
-  if (std::ranges::count(all, keyspace.id, &placement::KeyspaceInfo::id) > 0) return {};
-  return Fail(ErrorCode::kNotFound, fmt::format("keyspace \"{}\" was dropped", keyspace.name));
+  ASSIGN_OR_RETURN(const state::SnapshotList list, snapshots.List());
+  const KeyspaceId id = snapshots.home().keyspace;
+  const auto is_open = [&](const cluster::ClusterState& state) {
+    return state.snapshot_keyspaces.contains(id) && list.IsOpenAt(state.map.epoch);
+  };
+  if (const auto own = member->map().Get(); is_open(own->state())) return own->epoch();
+  int64_t epoch = 0;
+  Status opened =
+      member->keeper().WriteThroughLeader([&](cluster::ClusterState& state) -> Result<bool> {
+        if (std::ranges::count(state.map.keyspaces, id, &placement::KeyspaceInfo::id) == 0)
+          return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
+        const bool changes = !is_open(state);
+        epoch = state.map.epoch + (changes ? 1 : 0);
+        state.snapshot_keyspaces.insert(id);
+        return changes;
+      });
+  if (opened) return epoch;
+  const ErrorCode code = opened.error().code;
+  if (code == ErrorCode::kNotFound || code == ErrorCode::kNoSpace) return Fail(opened.error());
+  return Fail(ErrorCode::kBusy,
+              "the first snapshot must change the cluster map: " + opened.error().message);
 }
 
 Result<wire::SnapshotCreateReply> CreateSnapshot(const Exchange& exchange,
@@ -45,8 +61,9 @@ Result<wire::SnapshotCreateReply> CreateSnapshot(const Exchange& exchange,
   // The client repeats the request after BUSY, and a node that shuts down waits for it.
   const auto patience = std::min<std::chrono::nanoseconds>(
       (exchange.call.deadline() - std::chrono::steady_clock::now()) / 2, std::chrono::seconds(10));
-  ASSIGN_OR_RETURN(const state::ListedSnapshot created, snapshots.Create(wanted, patience));
-  RETURN_IF_ERROR(CheckNotDropped(membership, exchange.keyspace->info()));
+  RETURN_IF_ERROR(state::ValidateSnapshotName(wanted.name));
+  ASSIGN_OR_RETURN(const int64_t epoch, OpenList(snapshots, membership));
+  ASSIGN_OR_RETURN(const state::ListedSnapshot created, snapshots.Create(wanted, epoch, patience));
   wire::SnapshotCreateReply reply;
   reply.__set_snapshot(SnapshotToWire(created));
   return reply;
@@ -99,9 +116,11 @@ Result<wire::SnapshotListReply> ListSnapshots(const Exchange& exchange,
 }
 
 Result<wire::SnapshotScheduleReply> ScheduleSnapshots(const Exchange& exchange,
-                                                      wire::SnapshotScheduleRequest& request) {
+                                                      wire::SnapshotScheduleRequest& request,
+                                                      Membership& membership) {
   if (!request.__isset.every_ms) return Fail(ErrorCode::kInvalidArgument, "every_ms: missing");
   ASSIGN_OR_RETURN(const Snapshots snapshots, exchange.keyspace->snapshots());
+  if (request.every_ms != 0) RETURN_IF_ERROR(OpenList(snapshots, membership));
   RETURN_IF_ERROR(snapshots.SetSchedule(request.every_ms, request.keep));
   return wire::SnapshotScheduleReply();
 }
@@ -123,34 +142,36 @@ void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& m
                                   ForClient(CreateSnapshot, membership));
   front.Add<Rpc::kSnapshotDelete>(dispatcher, Runs::kOnFiber, ForClient(DeleteSnapshot));
   front.Add<Rpc::kSnapshotList>(dispatcher, Runs::kOnFiber, ForClient(ListSnapshots));
-  front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber, ForClient(ScheduleSnapshots));
+  front.Add<Rpc::kSnapshotSchedule>(dispatcher, Runs::kOnFiber,
+                                    ForClient(ScheduleSnapshots, membership));
 }
 
-Status CloseToSnapshots(const ReplicatedKv& keyspace) {
+Status CloseToSnapshots(Member& member, const cluster::ClusterState& state,
+                        const std::string& name) {
   constexpr std::chrono::seconds kFailoverMax{3};
-  if (keyspace.info().options.IsEventual()) return {};
-  const Result<Snapshots> snapshots = keyspace.snapshots();
-  if (!snapshots) return {};
+  const auto& all = state.map.keyspaces;
+  const auto listed = std::ranges::find(all, name, &placement::KeyspaceInfo::name);
+  if (listed == all.end() || !state.snapshot_keyspaces.contains(listed->id)) return {};
+  const auto close = [&]() -> Status {
+    ASSIGN_OR_RETURN(const auto keyspace, member.keyspaces().Find(name, listed->id));
+    ASSIGN_OR_RETURN(const Snapshots snapshots, keyspace->snapshots());
+    return snapshots.Close(state.map.epoch);
+  };
   const auto end = std::chrono::steady_clock::now() + kFailoverMax;
-  Status closed = snapshots->Close();
-  const auto failed_with = [&](ErrorCode code) { return !closed && closed.error().code == code; };
-  while (!closed && !failed_with(ErrorCode::kConflict) && !failed_with(ErrorCode::kNoSpace) &&
-         std::chrono::steady_clock::now() < end) {
-    fiber::SleepFor(kUnavailableRetryAfter);
-    closed = snapshots->Close();
+  for (;; fiber::SleepFor(kUnavailableRetryAfter)) {
+    const Status closed = close();
+    if (closed) return {};
+    if (closed.error().code == ErrorCode::kConflict) {
+      return Fail(ErrorCode::kConflict,
+                  fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot "
+                              "delete {0} --all`",
+                              name));
+    }
+    if (std::chrono::steady_clock::now() < end) continue;
+    return Fail(ErrorCode::kConflict,
+                fmt::format("cannot check whether \"{}\" has snapshots: {}; see `kvctl doctor`",
+                            name, closed.error().message));
   }
-  // A full cluster creates no snapshots either.
-  if (closed || failed_with(ErrorCode::kNoSpace)) return {};
-  if (!failed_with(ErrorCode::kConflict)) {
-    const Result<state::SnapshotList> list = snapshots->List(ReadMode::kStale);
-    if (list ? list->Count(state::ListedSnapshot::Phase::kReady) == 0 : !snapshots->IsAnyHeld())
-      return {};
-  }
-  return Fail(
-      ErrorCode::kConflict,
-      fmt::format("\"{0}\" has snapshots; delete them first with `kvctl snapshot delete {0} "
-                  "--all`",
-                  keyspace.info().name));
 }
 
 }  // namespace metaring::server

@@ -4,17 +4,22 @@
 #ifndef METARING_KVNODE_SERVER_API_SNAPSHOT_SERVICE_H_
 #define METARING_KVNODE_SERVER_API_SNAPSHOT_SERVICE_H_
 
+#include <string>
+
+#include "kvnode/cluster/cluster_state.h"
 #include "kvnode/server/api/front.h"
 
 namespace metaring::server {
 
+class Member;
 class Membership;
 
 void AddSnapshotMethods(Front& front, rpc::Dispatcher& dispatcher, Membership& membership);
 
-// Call it before a keyspace is dropped, so that it gets no new snapshot. kConflict if it has any.
-// It passes if no slot answers, because an operator must be able to drop a lost keyspace.
-Status CloseToSnapshots(const ReplicatedKv& keyspace);
+// Call it before the keyspace is dropped from `state`, so that it gets no new snapshot. kConflict
+// if it has any, or has had any and the slot of their list does not answer.
+Status CloseToSnapshots(Member& member, const cluster::ClusterState& state,
+                        const std::string& name);
 
 }  // namespace metaring::server
 

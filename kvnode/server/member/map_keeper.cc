@@ -154,21 +154,45 @@ Result<MapKeeper::Read> MapKeeper::ReadState() const {
   return read;
 }
 
-Result<ClusterState> MapKeeper::ReadFromLeader() const {
+Result<MapKeeper::Read> MapKeeper::ReadStateFromLeader() const {
   cluster::SlotStep step;
   step.group = kMapGroup;
   step.keys.emplace_back(kMapKey);
   ASSIGN_OR_RETURN(const state::Applied read, parts_.replicated.steps.DoOne(std::move(step)));
   const auto own = parts_.map.Get();  // as in ReadState
-  if (read.reads.empty() || !read.reads.front()) return own->state();
+  if (read.reads.empty() || !read.reads.front()) return Read{own->state(), 0};
   ASSIGN_OR_RETURN(ClusterState state, StateOf(*read.reads.front()));
-  if (own->epoch() > state.map.epoch) return own->state();
-  return state;
+  if (own->epoch() > state.map.epoch) state = own->state();
+  return Read{std::move(state), read.reads.front()->version};
+}
+
+Result<ClusterState> MapKeeper::ReadFromLeader() const {
+  ASSIGN_OR_RETURN(Read read, ReadStateFromLeader());
+  return std::move(read.state);
 }
 
 Status MapKeeper::Write(const Edit& edit) {
+  return WriteWith(edit, &MapKeeper::ReadState, [&](const state::Transaction& put) {
+    auto reply = system_->Transact(put);
+    if (!reply && reply.error().code == ErrorCode::kUnavailable) reply = Fail(Elsewhere());
+    return reply;
+  });
+}
+
+Status MapKeeper::WriteThroughLeader(const Edit& edit) {
+  const Commit commit = [&](const state::Transaction& put) -> Result<state::TransactReply> {
+    cluster::SlotStep step;
+    step.group = kMapGroup;
+    step.command = state::EncodeCommand({SlotId(0), KeyspaceId(0)}, 0, put);
+    ASSIGN_OR_RETURN(state::Applied applied, parts_.replicated.steps.DoOne(std::move(step)));
+    return state::TransactReply(std::move(applied));
+  };
+  return WriteWith(edit, &MapKeeper::ReadStateFromLeader, commit);
+}
+
+Status MapKeeper::WriteWith(const Edit& edit, StateReader reader, const Commit& commit) {
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
-    ASSIGN_OR_RETURN(Read read, ReadState());
+    ASSIGN_OR_RETURN(Read read, (this->*reader)());
     const placement::ClusterMap before = read.state.map;
     ASSIGN_OR_RETURN(const bool changed, edit(read.state));
     if (!changed) return {};
@@ -182,10 +206,8 @@ Status MapKeeper::Write(const Edit& edit) {
               "the cluster map (nodes, keyspaces and grants) would take {} bytes; the limit is {}",
               value.value.size(), kRecordBytesMax));
     }
-    const auto reply = system_->Transact(PutOf(read.version, std::move(value)));
-    if (!reply && reply.error().code == ErrorCode::kUnavailable) return Fail(Elsewhere());
-    if (!reply) return Fail(reply.error());
-    if (!reply->succeeded) continue;
+    ASSIGN_OR_RETURN(const auto reply, commit(PutOf(read.version, std::move(value))));
+    if (!reply.succeeded) continue;
     parts_.on_change();
     return {};
   }

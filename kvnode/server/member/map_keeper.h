@@ -54,7 +54,10 @@ class MapKeeper {
   // Durable when it returns; in force here soon. kUnavailable, with who can (Error::ask), where the
   // map's group is not led; kConflict, kTooBig, kUnknownOutcome; the edit's own.
   Status Write(const Edit& edit);
-  // The same, and in force here, when it returns in time.
+  // Write on any node, from cluster version 3 on. `edit` must be safe to apply twice. Waits as a
+  // fiber or a thread does.
+  Status WriteThroughLeader(const Edit& edit);
+  // Write, and the change is in force here when it returns in time.
   Status Change(const Edit& edit, TimePoint deadline);
   // Until `holds` does of the state in force. kDeadlineExceeded.
   Status Await(const std::function<bool(const cluster::ClusterState&)>& holds, TimePoint deadline);
@@ -68,7 +71,11 @@ class MapKeeper {
     cluster::ClusterState state;
     uint64_t version = 0;  // 0: nobody has written it yet
   };
+  using StateReader = Result<Read> (MapKeeper::*)() const;
+  using Commit = std::function<Result<state::TransactReply>(const state::Transaction&)>;
   Result<Read> ReadState() const;
+  Result<Read> ReadStateFromLeader() const;
+  Status WriteWith(const Edit& edit, StateReader reader, const Commit& commit);
   Error Elsewhere() const;
   void PublishGrants(const cluster::ClusterState& state);
   void Publish(cluster::ClusterState&& state);

@@ -372,16 +372,10 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   news_.converged = std::move(converged);
 }
 
-// Ids are never given out again: whatever is below the next one and not in the map was dropped.
 bool Member::EraseDropped(strong::Engine& engine, const cluster::MapView& view) {
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   if (view.epoch() == erased_epoch_ && now_ns < erase_at_ns_) return true;
-  const placement::ClusterMap& map = view.map();
-  const auto erased = engine.EraseKeyspaces([&](KeyspaceId id) {
-    if (id == KeyspaceId(0) || id >= map.keyspace_id_next) return false;
-    return std::none_of(map.keyspaces.begin(), map.keyspaces.end(),
-                        [&](const placement::KeyspaceInfo& each) { return each.id == id; });
-  });
+  const auto erased = engine.EraseKeyspaces([&](KeyspaceId id) { return view.WasDropped(id); });
   if (!erased) {
     LogError(kTendLog, "cannot erase dropped keyspaces: {}", erased.error().message);
   }

@@ -329,6 +329,9 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
       std::span(&group, 1), ReadMode::kReadIndex,
       [&](const store::View& view) { return AnswerFrom(view, scope, *step.checkpoint); });
   RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), step.keyspace));
+  // After the read: this node may have erased the closed list of a dropped keyspace.
+  if (step.checkpoint->ask == Ask::kList && parts_.map.Get()->WasDropped(step.keyspace))
+    return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
   if (leases != nullptr) RETURN_IF_ERROR(parts_.leases.Confirm(*leases));
   return read;
 }

@@ -17,7 +17,7 @@ bool IsAbandoned(const state::ListedSnapshot& snapshot, int64_t now_ms) {
          std::abs(now_ms - snapshot.created_ms) > kPinningMsMax;
 }
 
-Status CreateDue(const Snapshots& snapshots) {
+Status CreateDue(const Snapshots& snapshots, const cluster::MapView& map) {
   constexpr std::chrono::seconds kPatience{30};
   ASSIGN_OR_RETURN(state::SnapshotList list, snapshots.List());
   for (const state::ListedSnapshot& each : list.snapshots) {
@@ -26,11 +26,13 @@ Status CreateDue(const Snapshots& snapshots) {
   ASSIGN_OR_RETURN(list, snapshots.List());
   const int64_t now_ms = snapshots.NowMs();
   if (!list.schedule.IsDue(now_ms)) return {};
+  // This node's map may be older than the schedule.
+  if (!map.state().snapshot_keyspaces.contains(snapshots.home().keyspace)) return {};
   state::ListedSnapshot wanted;
   wanted.name = fmt::format("auto-{:%Y%m%d-%H%M%S}", fmt::gmtime(now_ms / 1000));
   wanted.scheduled = true;
   if (list.Find(wanted.name) != nullptr) return {};  // the next second has another name
-  const auto created = snapshots.Create(wanted, kPatience);
+  const auto created = snapshots.Create(wanted, map.epoch(), kPatience);
   if (created || created.error().code == ErrorCode::kCancelled) return {};
   (void)snapshots.NoteFailure(created.error().message);
   return Fail(created.error());
@@ -93,7 +95,8 @@ void SnapshotJobs::Start(Job job, const Snapshots& snapshots, const std::string&
     ++running_[job];
   }
   parts_.fibers.Spawn([this, job, key, snapshots, keyspace] {
-    const Status done = job == Job::kCreate ? CreateDue(snapshots) : EraseDeleted(snapshots);
+    const Status done =
+        job == Job::kCreate ? CreateDue(snapshots, *parts_.map.Get()) : EraseDeleted(snapshots);
     if (!done && !parts_.snapshots.steps.closed()) {
       LogWarn("snapshots", "cannot {} a snapshot of \"{}\"; will retry: {}",
               job == Job::kCreate ? "create" : "erase", keyspace, done.error().message);

@@ -106,8 +106,11 @@ Status Snapshots::SetSchedule(int64_t every_ms, int64_t keep) const {
   return {};
 }
 
-Status Snapshots::Close() const {
-  RETURN_IF_ERROR(Edit([&](SnapshotList& list) { return list.Close(NowMs()); }));
+Status Snapshots::Close(int64_t epoch) const {
+  ASSIGN_OR_RETURN(const SnapshotList before, List());
+  // A forced recovery can lose the list and keep snapshots in the other slots.
+  if (before.revision == 0 && IsAnyHeld()) return Fail(ErrorCode::kConflict, "there are snapshots");
+  RETURN_IF_ERROR(Edit([&](SnapshotList& list) { return list.Close(epoch); }));
   return {};
 }
 
@@ -181,7 +184,7 @@ Result<SnapshotSurvey> Snapshots::Survey() const {
 
 // --- creating ------------------------------------------------------------------------------------
 
-Result<ListedSnapshot> Snapshots::Create(ListedSnapshot wanted,
+Result<ListedSnapshot> Snapshots::Create(ListedSnapshot wanted, int64_t epoch,
                                          std::chrono::nanoseconds patience) const {
   RETURN_IF_ERROR(state::ValidateSnapshotName(wanted.name));
   // A restore writes records with old versions, which the snapshot would take for its own.
@@ -189,13 +192,13 @@ Result<ListedSnapshot> Snapshots::Create(ListedSnapshot wanted,
     return Fail(ErrorCode::kConflict,
                 "the keyspace is incomplete: a restore or copy into it has not finished");
   }
-  ASSIGN_OR_RETURN(ListedSnapshot listed, Begin(std::move(wanted), patience));
+  ASSIGN_OR_RETURN(ListedSnapshot listed, Begin(std::move(wanted), epoch, patience));
   if (listed.phase == ListedSnapshot::Phase::kPinning) RETURN_IF_ERROR(Pin(listed));
   listed.phase = ListedSnapshot::Phase::kReady;
   return listed;
 }
 
-Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted,
+Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted, int64_t epoch,
                                         std::chrono::nanoseconds patience) const {
   const int64_t until_ns = parts_.clock.MonotonicNanos() + patience.count();
   ASSIGN_OR_RETURN(const SnapshotList before, List());
@@ -212,7 +215,11 @@ Result<ListedSnapshot> Snapshots::Begin(ListedSnapshot wanted,
     if (wanted.scheduled && list.Find(wanted.id) == nullptr && !list.schedule.IsDue(NowMs())) {
       return Fail(ErrorCode::kCancelled, "the schedule has changed");
     }
-    RETURN_IF_ERROR(list.Reopen(NowMs()));
+    if (!list.IsOpenAt(epoch)) {
+      return Fail(ErrorCode::kBusy,
+                  "a drop of the keyspace has begun; repeat it, or set the schedule or create the "
+                  "snapshot again");
+    }
     return list.Add(wanted);
   };
   const Result<SnapshotList> after = Edit(add, Action::kGrowList);

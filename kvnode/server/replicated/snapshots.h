@@ -53,16 +53,14 @@ class Snapshots {
   // Asks every slot. Snapshots that the list has lost in a forced recovery are added to it again.
   Result<SnapshotSurvey> Survey() const;
 
-  // Whether one of the slots that have a leader holds a snapshot.
-  bool IsAnyHeld() const;
   // `wanted` gives the name, the token and `scheduled`. `patience` bounds the wait for mounts.
-  // kExists, kTooBig, kNoSpace, kInvalidArgument.
-  Result<state::ListedSnapshot> Create(state::ListedSnapshot wanted,
+  // `epoch` is as for SnapshotList::IsOpenAt. kExists, kTooBig, kNoSpace, kInvalidArgument.
+  Result<state::ListedSnapshot> Create(state::ListedSnapshot wanted, int64_t epoch,
                                        std::chrono::nanoseconds patience) const;
   Status Delete(state::CheckpointId id) const;
   Status SetSchedule(int64_t every_ms, int64_t keep) const;
   // As SnapshotList::Close.
-  Status Close() const;
+  Status Close(int64_t epoch) const;
 
   // The rest is for SnapshotJobs.
   // Steps 3 and 4. kBusy: the snapshot was deleted, or its cut has expired.
@@ -86,11 +84,13 @@ class Snapshots {
 
   std::vector<SlotId> AllSlots() const;
   GroupId HomeGroup() const;
+  // Whether one of the slots that have a leader holds a snapshot.
+  bool IsAnyHeld() const;
   // Returns the list as `change` has left it. `change` may run several times.
   Result<state::SnapshotList> Edit(const Change& change, Action action = Action::kPutList) const;
   // False: a slot has lost its part of the cut.
   Result<bool> PinInSlots(const state::ListedSnapshot& snapshot) const;
-  Result<state::ListedSnapshot> Begin(state::ListedSnapshot wanted,
+  Result<state::ListedSnapshot> Begin(state::ListedSnapshot wanted, int64_t epoch,
                                       std::chrono::nanoseconds patience) const;
   Result<std::map<state::CheckpointId, SnapshotSurvey::Usage>> AskSlots() const;
 

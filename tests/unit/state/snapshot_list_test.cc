@@ -14,17 +14,18 @@ void AddReady(SnapshotList& list, int64_t created_ms, bool scheduled) {
 
 TEST(SnapshotList, HasTheDocumentedBytes) {
   SnapshotList list{1, {1000, 3, 5}};
-  EXPECT_EQ(EncodeSnapshotList(list), Bytes("\1\xe8\7\3\5\0", 6));
+  EXPECT_EQ(EncodeSnapshotList(list), Bytes("\1\0\xe8\7\3\5\0", 7));
+  list.closed_epoch = 6;
   list.snapshots.push_back({CheckpointId(2), "a", 9, true, 4, ListedSnapshot::Phase::kReady, 7});
   const Bytes raw(
-      "\1\xe8\7\3\5\0"
+      "\1\6\xe8\7\3\5\0"
       "\2\0\0\0\0\0\0\0"
       "\4\0\0\0\0\0\0\0"
       "\2\1\x09\7\1a",
-      28);
+      29);
   EXPECT_EQ(EncodeSnapshotList(list), raw);
   EXPECT_TRUE(DecodeSnapshotList(raw).value() == list);
-  EXPECT_FALSE(DecodeSnapshotList(raw.substr(0, 27)));
+  EXPECT_FALSE(DecodeSnapshotList(raw.substr(0, 28)));
 }
 
 TEST(SnapshotList, AScheduleDeletesOnlyItsOwnAndOnlyAfterASuccess) {
@@ -59,16 +60,29 @@ TEST(SnapshotList, ADropAndANewSnapshotExcludeEachOther) {
   SnapshotList list;
   const CheckpointId pinning = SnapshotIdFrom(1);
   ASSERT_TRUE(list.Add({pinning, "pinning", 1}));
-  ASSERT_TRUE(list.Close(100'000));
+  EXPECT_FALSE(list.IsOpenAt(0));
+  ASSERT_TRUE(list.Close(7));
   list.EndPinning(pinning, true);
   EXPECT_EQ(list.Count(ListedSnapshot::Phase::kReady), 0u);
-  EXPECT_EQ(list.Find("closed"), nullptr);
-  EXPECT_TRUE(DecodeSnapshotList(EncodeSnapshotList(list)).value() == list);
-  EXPECT_EQ(list.Reopen(159'999).error().code, ErrorCode::kBusy);
-  ASSERT_TRUE(list.Reopen(160'000));
-  AddReady(list, 160'000, false);
-  EXPECT_EQ(list.Close(160'001).error().code, ErrorCode::kConflict);
-  EXPECT_TRUE(list.Reopen(160'002));
+  ASSERT_TRUE(list.Close(5));  // a delayed earlier drop
+  EXPECT_FALSE(list.IsOpenAt(7));
+  EXPECT_TRUE(list.IsOpenAt(8));
+  AddReady(list, 1000, false);
+  EXPECT_EQ(list.Close(9).error().code, ErrorCode::kConflict);
+  EXPECT_TRUE(list.IsOpenAt(8));
+}
+
+TEST(SnapshotList, EndingTheScheduleDeletesOnlyItsIncompleteSnapshot) {
+  SnapshotList list;
+  ASSERT_TRUE(list.SetSchedule(1000, 1, 500));
+  AddReady(list, 600, true);
+  ASSERT_TRUE(list.Add({SnapshotIdFrom(1), "late", 1100, true}));
+  ASSERT_TRUE(list.Add({SnapshotIdFrom(2), "manual", 1100, false}));
+  ASSERT_TRUE(list.SetSchedule(0, 0, 1200));
+  list.EndPinning(SnapshotIdFrom(1), true);
+  EXPECT_EQ(list.Find("late"), nullptr);
+  EXPECT_NE(list.Find("600"), nullptr);
+  EXPECT_NE(list.Find("manual"), nullptr);
 }
 
 TEST(SnapshotList, ADeletedSnapshotStaysDeleted) {
