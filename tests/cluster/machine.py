@@ -52,6 +52,7 @@ mkdir .old
 pivot_root . .old
 umount -l /.old
 rmdir /.old
+mount --make-rshared /  # as systemd does outside containers, so that unmounts reach its services
 exec env -i container=metaring PATH=/usr/sbin:/usr/bin /lib/systemd/systemd --log-target=console
 """
 

@@ -121,6 +121,7 @@ def _build(release, result, keep):
     # The release's own preset uses ccache, with the flags of any earlier build of that commit.
     subprocess.run(['cmake', '--preset', 'release'], cwd=source, check=True)
     _make(source, *PROGRAMS, 'python_client')
-    keep(source, source / 'kept')
-    (source / 'kept').rename(result)
+    kept = source / 'build/kept'  # build-deb.sh writes nowhere else in its tree
+    keep(source, kept)
+    kept.rename(result)
     shutil.rmtree(source)

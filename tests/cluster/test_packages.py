@@ -380,7 +380,9 @@ class Packages(ClusterTest):
         machine.run(f'kill -9 {process}')
         wait_until(lambda: machine.run('ls /media/volume', status=None) == 'file\n',
                    'it is mounted again')
-        machine.run('systemctl stop metaring-fuse@files\n! mountpoint -q /media/volume')
+        # The write waits for the lease of the killed mount.
+        machine.run('echo again >/media/volume/file\n'
+                    'systemctl stop metaring-fuse@files\n! mountpoint -q /media/volume')
         self.umount_waits_for_the_unit(machine)
         self.the_unit_rescues_changes(machine)
         # All nodes of the machine together.
@@ -422,7 +424,8 @@ class Packages(ClusterTest):
                     'test -e /usr/share/man/man8/umount.fuse.fusefs.8.gz\n'
                     'echo OPTIONS=writeback,op_timeout=2 >>/etc/metaring/mounts/files\n'
                     'systemctl start metaring-fuse@files\n'
-                    'grep -q @metaring-mount/ /proc/net/unix')
+                    'grep -q @metaring-mount/ /proc/net/unix\n'
+                    'grep -q x-metaring-writeback /run/mount/utab')
         process = machine.run('systemctl show -P MainPID metaring-fuse@files').strip()
         # An exiting process loses its executable before it closes its sockets.
         machine.run('echo stored >/media/volume/file\numount /media/volume\n'
