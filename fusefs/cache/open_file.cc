@@ -153,12 +153,28 @@ Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode, Ha
     return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");
   }
   if (data.empty()) return {};
-  return InTurn([&] { return AppendInTurn(data, clear_suid_sgid, mode, handle); });
+  return InTurn([&]() -> Status {
+    RETURN_IF_ERROR(AppendInTurn(data, clear_suid_sgid, mode, handle));
+    return mode == AppendMode::kJoined ? FlushJoined(data.size()) : Status{};
+  });
+}
+
+// The last `new_bytes` of the pending append are not acknowledged, and have no quota grant.
+Status OpenFile::FlushJoined(size_t new_bytes) {
+  const bool had_grant = has_quota_grant_.exchange(false);
+  Status stored = WriteBackInTurn();
+  if (had_grant) has_quota_grant_ = true;
+  const fiber::PreemptibleLock lock(mutex_);
+  if (stored || append_.data.size() < new_bytes) return stored;
+  if (stored.error().code != ErrorCode::kNoSpace || append_.unconfirmed) return {};
+  append_.data.resize(append_.data.size() - new_bytes);
+  AccountDirty();
+  return stored;
 }
 
 Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode,
                               HandleId handle) {
-  const bool is_buffered = mode == AppendMode::kBuffered;
+  const bool is_buffered = mode != AppendMode::kWriteThrough;
   bool flush_first = false;
   {
     const fiber::PreemptibleLock lock(mutex_);

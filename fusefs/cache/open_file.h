@@ -40,6 +40,9 @@ inline constexpr size_t kDirtyRangesMax = 8192;
 enum class AppendMode {
   kBuffered,      // stored by the next write-back
   kWriteThrough,  // stored before the call returns
+  // Flushed at once, in one piece with the pending append. If there is no space for both, only
+  // this one is refused. After another error of that flush it stays buffered.
+  kJoined,
 };
 
 // Shared by all open files of a mount; outlives them.
@@ -167,6 +170,7 @@ class OpenFile {
   void Clear() REQUIRES(mutex_);
   Result<bool> IsBasisCurrent();
   Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle);
+  Status FlushJoined(size_t new_bytes);
   Leaving PrepareLeaving() REQUIRES(mutex_);
   Status PinAppend();
   void NoteAltered(const PendingAttributes& stored, bool cuts) REQUIRES(mutex_);

@@ -236,6 +236,25 @@ class DirectoryQuotas(SnapshotTest):
         torn = [at for at in range(0, len(content), size) if len(set(content[at:at + size])) > 1]
         self.assertEqual(torn, [])
 
+    def test_cached_appends_of_several_mounts_stay_within_five_percent(self):
+        roots = self.root, self.buffered, self.mount_with('other').path
+        for size in 4096, 2048, 150_001:
+            (self.top / str(size)).mkdir()
+            self.limit(f'top/{size}', '--max-bytes', MIB // 2)
+            written = 0
+            with self.subTest(size), contextlib.ExitStack() as stack:
+                files = [stack.enter_context(open(root / f'top/{size}' / root.name, 'wb', 0))
+                         for root in roots]
+                for file in files:
+                    fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+                    with allowing(errno.EDQUOT):
+                        while written < 2 * MIB:
+                            written += file.write(b'x' * size)
+                stack.close()
+                self.assertLess(written, MIB // 2 * 1.05)
+                self.assertGreater(written, MIB // 2 - size - 1)
+                self.assertEqual(usage_of(self.top / str(size))[1], written)
+
     def test_counts_are_exact_after_changes_during_set_and_a_crash(self):
         directories = ['top', 'top/sub', 'top/other', 'out']
         for directory in directories:

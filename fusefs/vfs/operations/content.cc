@@ -212,9 +212,9 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   const bool may_buffer = buffering == kAllowed;
   const bool is_buffered = buffering != kRefused;
   if (is_direct) ++file.direct_appends();
-  Status status = file.Append(data, request.kill_suidgid,
-                              is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough,
-                              access.handle.id());
+  AppendMode mode = is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough;
+  if (buffering == kJoined) mode = AppendMode::kJoined;
+  Status status = file.Append(data, request.kill_suidgid, mode, access.handle.id());
   // The kernel's last page would show zeros in its place.
   if (status && is_direct && (access.handle.reads() || parts_.opens.handles(ino) > 1)) {
     parts_.pages.NoteDirectWrite(ino, end);

@@ -63,19 +63,25 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
 }
 
 // Whether the directory quotas have room for an append of `bytes`, and for all that is buffered.
+// Other mounts do not see that data, so it must also be a small part of each limit.
 Result<bool> Unflushed::HasQuotaForAppend(const Inode& inode, size_t bytes) const {
+  constexpr int64_t kLimitPerBuffer = 200;
   // The append also fills up a last block that is a hole.
   const int64_t padding =
       IsDense(inode, 0) ? 0 : inode.size % parts_.context.volume.options.block_bytes;
-  const int64_t at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes) + padding;
+  const auto buffered = static_cast<int64_t>(files_.dirty_bytes());
+  const int64_t at_most = buffered + static_cast<int64_t>(bytes) + padding;
   for (const Ino each : inode.quotas) {
     ASSIGN_OR_RETURN(const DirectoryQuota quota, parts_.context.directory_quotas->Load(each));
     const int64_t limit = quota.limits().bytes;
-    if (limit != 0 && quota.used.bytes + at_most > limit) return false;
+    if (limit != 0 && (quota.used.bytes + at_most > limit || buffered > limit / kLimitPerBuffer))
+      return false;
   }
   return true;
 }
 
+// The kernel ends a request after a page that it has not cached and fills only in part
+// (fuse_fill_write_pages in fs/fuse/file.c). So a first part is smaller than a page.
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
                                                           size_t bytes) {
   if (HasAmpleQuota(file.Attributes(), bytes, 0)) {
@@ -83,22 +89,17 @@ Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_
     const bool may_buffer = parts_.leases != nullptr && MayBuffer(file, bytes);
     return may_buffer ? Buffering::kAllowed : Buffering::kUntilComplete;
   }
+  const int64_t page_bytes = parts_.options.page_bytes;
+  const int64_t in_page = offset % page_bytes;
+  if (in_page == 0) return file.HasPendingAppend() ? Buffering::kJoined : Buffering::kRefused;
+  if (in_page + static_cast<int64_t>(bytes) != page_bytes) return Buffering::kRefused;
   ASSIGN_OR_RETURN(bool has_room, HasQuotaForAppend(file.Attributes(), bytes));
   if (!has_room) {
-    const int64_t page_bytes = parts_.options.page_bytes;
-    const bool may_be_rest = offset % page_bytes == 0 && file.HasPendingAppend();
-    const bool may_be_start = (offset + static_cast<int64_t>(bytes)) % page_bytes == 0;
-    if (!may_be_rest && !may_be_start) return Buffering::kRefused;
-    // Buffered data may be overwrites, or belong to other quotas. Files report their own errors.
-    for (const auto& each : files_.WithAcceptedChanges()) {
-      if (each.get() != &file || !may_be_rest) static_cast<void>(each->WriteBack());
-    }
+    // Files report their own errors.
+    for (const auto& each : files_.WithAcceptedChanges()) static_cast<void>(each->WriteBack());
     ASSIGN_OR_RETURN(has_room, HasQuotaForAppend(file.Attributes(), bytes));
   }
-  if (!has_room) {
-    return Fail({ErrorCode::kNoSpace,
-                 "this append may exceed a directory quota; see `kvctl quota list`", kOverQuota});
-  }
+  if (!has_room) return Buffering::kRefused;
   file.has_quota_grant() = true;
   return Buffering::kUntilComplete;
 }

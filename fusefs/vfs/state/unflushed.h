@@ -57,9 +57,9 @@ class Unflushed final : private FileStore {
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
   // The same for an append through the page cache. The kernel can split it at a page boundary into
-  // two requests, which only the buffer joins again. So a request that may be such a part is never
-  // kRefused: it fails with kOverQuota if a directory quota may lack the room.
-  enum class Buffering { kRefused, kUntilComplete, kAllowed };
+  // two requests, which only the buffer joins again. Without ample quota, only what may be a first
+  // part is buffered, and what may be a second part is kJoined (AppendMode).
+  enum class Buffering { kRefused, kJoined, kUntilComplete, kAllowed };
   Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
