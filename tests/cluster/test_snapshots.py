@@ -183,6 +183,16 @@ class Snapshots(Filling, SnapshotTest):
         self.kvctl('snapshot', 'delete', 'ks', 'one')
         self.kvctl('keyspace', 'drop', 'ks')
 
+    def test_nodes_without_a_replica_of_the_map_create_a_first_snapshot(self):
+        self.start(7, ring_size=8)
+        self.create('first')
+        self.kvctl('cluster', 'wait')
+        for number, node in enumerate(self.nodes * 2):
+            self.create(f'ks{number}')
+            with node.connect() as connection:  # unlike kvctl, it does not retry
+                connection.call('snapshot_create', {1: {1: f'ks{number}'}, 2: 'one'})
+            self.assertEqual(self.names(f'ks{number}'), ['one'])
+
     def test_a_drop_and_a_new_snapshot_do_not_both_succeed(self):
         self.start()
         client = self.cluster.client()

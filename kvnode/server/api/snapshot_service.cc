@@ -169,7 +169,8 @@ Status CloseToSnapshots(Member& member, const cluster::ClusterState& state,
     }
     if (std::chrono::steady_clock::now() < end) continue;
     return Fail(ErrorCode::kConflict,
-                fmt::format("cannot check whether \"{}\" has snapshots: {}; see `kvctl doctor`",
+                fmt::format("cannot check whether \"{}\" has snapshots: {}; start the nodes that "
+                            "are down, or see `kvctl cluster recover`",
                             name, closed.error().message));
   }
 }

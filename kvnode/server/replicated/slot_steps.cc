@@ -86,6 +86,11 @@ NodeId SlotSteps::AnyReplica(GroupId group, const std::vector<NodeId>& except) c
   Random random(turn_++);
   // It may not have moved yet to where the map wants it.
   if (random.OneIn(4)) return AnyNode(except);
+  if (group == cluster::kMapGroup) {
+    std::vector<NodeId> control = cluster::ControlNodes(view->map());
+    std::erase_if(control, [&](NodeId each) { return IsAmong(each, except); });
+    return control.empty() ? AnyNode(except) : control[random.Below(control.size())];
+  }
   for (const placement::ReplicaClass& each : view->map().classes) {
     if (cluster::ClassIdOf(each) != strong::ClassOf(group)) continue;
     const auto replicas = view->ring().ReplicasOf(strong::SlotOf(group), each.replicas);
