@@ -6,6 +6,7 @@ metaring_library(metaring_fs_mount
           setup/options.cc setup/source.cc setup/utab_entry.cc
           admin/admin_socket.cc admin/tracer.cc
           handover/channel.cc handover/connection.cc handover/crash_guard.cc handover/standby.cc
+          handover/waiting_calls.cc
           handover/upgrade.cc
           handover/crash_journal.cc handover/format.cc
           handlers/attribute_handlers.cc handlers/call.cc handlers/content_handlers.cc

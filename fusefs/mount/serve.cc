@@ -91,11 +91,17 @@ Status MountProcess::MakeService() {
 }
 
 Status MountProcess::InsistOnService(const std::function<Status()>& open) {
+  // Another fault may be brief too, for example while certificates are replaced.
+  const auto faults_end = std::chrono::steady_clock::now() + std::chrono::seconds(5);
+  const auto may_pass = [&](ErrorCode code) {
+    return IsTransient(code) ||
+           (code != ErrorCode::kStale && std::chrono::steady_clock::now() < faults_end);
+  };
   for (std::chrono::milliseconds pause(20);;
        pause = std::min(2 * pause, std::chrono::milliseconds(2000))) {
     Status opened = MakeService();
     if (opened) opened = open();
-    if (opened || !IsTransient(opened.error().code)) return opened;
+    if (opened || !may_pass(opened.error().code)) return opened;
     if (IsEndingSignalPending() || connection_.HasEnded()) {
       EndMount();
       return opened;
@@ -194,8 +200,12 @@ Result<int> MountProcess::RunSuccessor(const Channel& predecessor) {
 }
 
 Result<int> MountProcess::RunAfterCrash(int64_t crashed_ns) {
-  standby_.emplace(connection_, Standby::After::kCrash);
+  ASSIGN_OR_RETURN(const MountPlan plan, PlanOf(connection_.record));
+  const bool is_hard = plan.options.hard.value_or(false);
+  standby_.emplace(connection_, Standby::After::kCrash,
+                   is_hard ? std::nullopt : std::optional(OpTimeoutOf(plan.options)));
   RETURN_IF_ERROR(InsistOnService([&] { return service_->OpenAfterCrash(crashed_ns); }));
+  service_->Inherit(standby_->Stop());
   standby_.reset();
   return Serve(
       [&] { LogInfo("mount", "{} is served again", Escaped(connection_.record.mountpoint)); });

@@ -47,7 +47,7 @@ FlushAnswer AnswerOf(const Status& stored, vfs::Rescuer::Counts told, vfs::Rescu
                      const std::string& rescue_directory) {
   if (all.unsaved > told.unsaved || (!stored && all.unsaved > 0)) {
     return {FlushAnswer::Outcome::kFailed,
-            "some changes were neither stored nor saved; the log names the files"};
+            "some changes were neither stored nor saved; the log names the files or their inodes"};
   }
   if (stored && all.saved == told.saved) return {};
   return {FlushAnswer::Outcome::kSaved,

@@ -32,6 +32,8 @@ class Service {
   Status OpenNew();
   Status OpenAfter(Handover handover);
   Status OpenAfterCrash(int64_t crashed_ns);
+  // After OpenAfterCrash: requests that were read meanwhile.
+  void Inherit(UnansweredRequests requests) { unanswered_ = std::move(requests); }
 
   // `started` is called just before the first request. Nothing: the mount has ended.
   Result<std::optional<Departure>> Run(const std::function<void()>& started);

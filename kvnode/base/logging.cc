@@ -6,6 +6,7 @@
 #include <spdlog/sinks/dist_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -82,6 +83,11 @@ int Priority(LogLevel level) {
 
 // JOURNAL_STREAM names device and inode of the stream that systemd has given to the process.
 bool StderrIsJournal() {
+  // The successor of a detached daemon inherits a socket to /dev/log.
+  int type = 0;
+  socklen_t length = sizeof(type);
+  if (::getsockopt(STDERR_FILENO, SOL_SOCKET, SO_TYPE, &type, &length) == 0 && type == SOCK_DGRAM)
+    return true;
   const char* stream = std::getenv("JOURNAL_STREAM");
   struct stat of_stderr {};
   if (stream == nullptr || ::fstat(STDERR_FILENO, &of_stderr) != 0) return false;

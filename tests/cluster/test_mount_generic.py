@@ -5,13 +5,11 @@ import ctypes
 import mmap
 import os
 import platform
-import re
-import shlex
 import signal
 import struct
 import unittest
 
-from harness import READY_SECONDS, ROOT, ClusterTest, is_mountpoint, main, needs_root, run
+from harness import READY_SECONDS, ClusterTest, main, needs_root, run
 
 # io_setup, io_submit, io_getevents, io_destroy
 AIO_CALLS = {'x86_64': (206, 209, 208, 207), 'aarch64': (0, 2, 4, 1)}.get(platform.machine())
@@ -101,20 +99,6 @@ class OtherMounts(ClusterTest):
         self.assertEqual(old.process.wait(READY_SECONDS), 0)
         old.process = None
         self.assertEqual(os.listdir(new.path), ['f'])
-
-    def test_the_unit_removes_only_a_dead_mount(self):
-        unit = (ROOT / 'packaging/systemd/metaring-fuse@.service').read_text().replace('\\\n', ' ')
-        mount = self.mount('subtype=metaring')
-        line = re.search(r'^ExecStopPost=-(.*)$', unit, re.M)[1]
-        command = shlex.split(line.replace('${MOUNTPOINT}', str(mount.path)).replace('$$', '$'))
-        environment = dict(os.environ, MOUNTPOINT=str(mount.path))
-        run(*command, env=environment)
-        self.assertTrue(is_mountpoint(mount.path))
-        mount.process.kill()
-        mount.process.wait()
-        mount.process = None
-        run(*command, env=environment)
-        self.assertFalse(is_mountpoint(mount.path))
 
 
 if __name__ == '__main__':

@@ -205,6 +205,39 @@ class MountRestart(HandoverTest):
         self.assertEqual(mount.process.wait(READY_SECONDS), 1)
         self.assertFalse(is_mountpoint(mount.path))
 
+    def test_calls_of_a_soft_mount_time_out_while_a_restart_waits_for_the_cluster(self):
+        mount = self.mounted(options='restart,op_timeout=1,lease=2')
+        (mount.path / 'file').write_text('kept')
+        user = Locker(self, mount.path / 'file')
+        self.assertIsNone(user.do('flock(fd, LOCK_EX)'))
+        pid = status_of(mount)['pid']
+        with contextlib.ExitStack() as paused:
+            for node in self.nodes:
+                self.pause(node)
+                paused.callback(node.process.send_signal, signal.SIGCONT)
+            os.kill(pid, signal.SIGKILL)
+            wait_until(lambda: 'programs wait' in run(FUSEFS, 'status', mount.path, status=1),
+                       'the new daemon waits')
+            self.assertEqual(user.do('os.stat(path + ".missing")'), 'EIO')
+            self.assertEqual(user.do('os.close(fd)'), 'EIO')
+            self.assertEqual(user.do('os.stat(path + ".missing")'), 'EIO')
+        wait_until(lambda: 'served again' in mount.said(), 'the mount is served')
+        # The daemon has learnt that the file with the lost lock is closed.
+        wait_until(lambda: user.do('os.mkdir(path + ".new")') is None, 'the process may write')
+        self.assertEqual((mount.path / 'file').read_text(), 'kept')
+
+    def test_a_brief_fault_during_a_restart_does_not_end_the_mount(self):
+        mount = self.unstarted('embedded', 'restart').start()
+        (mount.path / 'file').write_text('kept')
+        pid = status_of(mount)['pid']
+        mount.data.rename(self.directory / 'away')
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: mount.said().count('programs wait') >= 5, 'the daemon retries')
+        (self.directory / 'away').rename(mount.data)
+        self.assertEqual((mount.path / 'file').read_text(), 'kept')
+        self.assertEqual(status_of(mount)['crashes'], 1)
+        mount.end()
+
     def test_repeated_crashes_end_the_mount_and_the_next_removes_it(self):
         mount = self.unstarted('embedded', 'restart').start()
         (mount.path / 'file').write_text('kept')

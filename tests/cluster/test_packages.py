@@ -378,13 +378,20 @@ class Packages(ClusterTest):
         process = machine.run('systemctl show -P MainPID metaring-fuse@files').strip()
         self.the_units_daemon_is_replaced(machine, process)
         machine.run(f'kill -9 {process}')
-        wait_until(lambda: machine.run('ls /media/volume', status=None) == 'file\n',
-                   'it is mounted again')
+        wait_until(lambda: 'not connected' in machine.run('ls /media/volume', status=None),
+                   'the mount is dead')
+
+        def is_mounted_again():
+            listed = machine.run('ls /media/volume', status=None)
+            self.assertNotEqual(listed, '', 'the directory below the mount is uncovered')
+            return listed == 'file\n'
+        wait_until(is_mounted_again, 'it is mounted again')
         # The write waits for the lease of the killed mount.
         machine.run('echo again >/media/volume/file\n'
                     'systemctl stop metaring-fuse@files\n! mountpoint -q /media/volume')
         self.umount_waits_for_the_unit(machine)
         self.the_unit_rescues_changes(machine)
+        self.the_unit_restarts_only_after_a_failed_start(machine)
         # All nodes of the machine together.
         nodes = 'metaring-node@7410 metaring-node@7420'
         machine.run(f'systemctl enable {nodes}\n'
@@ -417,6 +424,24 @@ class Packages(ClusterTest):
             'one\ntwo\n')
         self.assertEqual(machine.run('systemctl show -P MainPID metaring-fuse@files').strip(),
                          process)
+        self.assertIn('killed by signal 9', machine.run('journalctl --sync\njournalctl -p err'))
+
+    def the_unit_restarts_only_after_a_failed_start(self, machine):
+        def state():
+            return machine.run('systemctl show -P SubState metaring-fuse@files').strip()
+        machine.run('mv /etc/metaring/me.key /root\n! systemctl start metaring-fuse@files\n'
+                    'mv /root/me.key /etc/metaring')
+        wait_until(lambda: state() == 'running', 'the start is repeated')
+        for crashes in range(5):
+            status = json.loads(machine.run(
+                'timeout 60 sh -c "until fusefs status -o json /media/volume 2>/dev/null; do :; '
+                'done"'))
+            self.assertEqual(status['crashes'], crashes)
+            machine.run(f'kill -9 {status["pid"]}\nwhile test -e /proc/{status["pid"]}/exe; do :; '
+                        'done')
+        wait_until(lambda: state() == 'failed', 'the fifth crash ends the unit')
+        self.assertIn('not connected', machine.run('touch /media/volume/below', status=1))
+        machine.run('umount --internal-only /media/volume')
 
     def umount_waits_for_the_unit(self, machine):
         """Through the control socket, which the unit's restrictions must allow."""

@@ -12,7 +12,7 @@ from harness import ROOT, commands
 UNITS = ('metaring-node.service', 'metaring-node@.service', 'metaring-fuse@.service',
          'metaring-zookeeper.service')
 # Of a unit's section [Service] these say how it starts, runs and ends, which other tests show.
-LIFE = {'Type', 'ExecStart', 'ExecReload', 'ExecStopPost', 'EnvironmentFile', 'Environment', 'User',
+LIFE = {'Type', 'ExecStart', 'ExecReload', 'OOMPolicy', 'EnvironmentFile', 'Environment', 'User',
         'Group', 'StateDirectory', 'StateDirectoryMode', 'TimeoutStartSec', 'TimeoutStopSec',
         'WatchdogSec', 'KillMode', 'Restart', 'RestartSec', 'RestartPreventExitStatus'}
 # What cannot be shown by a command, and why it is there.

@@ -11,14 +11,25 @@
 
 namespace metaring::fusefs::mount {
 
-Standby::Standby(const Connection& connection, After after)
-    : connection_(connection), after_(after), stop_(::eventfd(0, EFD_CLOEXEC)) {
+Standby::Standby(const Connection& connection, After after,
+                 std::optional<std::chrono::milliseconds> patience)
+    : connection_(connection),
+      after_(after),
+      patience_(patience),
+      calls_(connection.fuse),
+      stop_(::eventfd(0, EFD_CLOEXEC)) {
   if (stop_) thread_ = std::thread(&Standby::Run, this);
 }
 
-Standby::~Standby() {
+UnansweredRequests Standby::Stop() {
   ::eventfd_write(stop_.get(), 1);
   if (thread_.joinable()) thread_.join();
+  return calls_.TakeKept();
+}
+
+bool Standby::HasFailed() {
+  const MutexLock lock(mutex_);
+  return !last_failure_.empty();
 }
 
 void Standby::NoteFailure(const Error& error) {
@@ -41,6 +52,7 @@ void Standby::Refuse(const Descriptor& client) {
 
 void Standby::Run() {
   pthread_setname_np(pthread_self(), "standby");
+  auto waiting_since = std::chrono::steady_clock::now();
   if (AwaitReadable(stop_, std::chrono::seconds(2))) return;
   const Descriptor listener = ListenForMount(kAdminSocket, connection_.record.device);
   while (!AwaitReadable(stop_, std::chrono::milliseconds(20))) {
@@ -49,6 +61,11 @@ void Standby::Run() {
         connection_.lifeline.Send(MessageKind::kEnded)) {
       LogWarn("mount", "the mount ends before the volume could be opened again");
       std::_Exit(1);
+    }
+    const auto now = std::chrono::steady_clock::now();
+    if (patience_ && now - waiting_since >= *patience_ && HasFailed()) {
+      calls_.FailAll();
+      waiting_since = now;
     }
     const Descriptor client(
         ::accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
