@@ -166,7 +166,8 @@ Status OpenFile::FlushJoined(size_t new_bytes) {
   if (had_grant) has_quota_grant_ = true;
   const fiber::PreemptibleLock lock(mutex_);
   if (stored || append_.data.size() < new_bytes) return stored;
-  if (stored.error().code != ErrorCode::kNoSpace || append_.unconfirmed) return {};
+  // The quotas have admitted a transaction that was sent. The next flush asks for its outcome.
+  if (append_.unconfirmed) return {};
   append_.data.resize(append_.data.size() - new_bytes);
   AccountDirty();
   return stored;

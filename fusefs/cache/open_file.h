@@ -40,8 +40,8 @@ inline constexpr size_t kDirtyRangesMax = 8192;
 enum class AppendMode {
   kBuffered,      // stored by the next write-back
   kWriteThrough,  // stored before the call returns
-  // Flushed at once, in one piece with the pending append. If there is no space for both, only
-  // this one is refused. After another error of that flush it stays buffered.
+  // Flushed at once, in one piece with the pending append. If that fails, only this one is
+  // refused. If the outcome is unknown, both stay buffered.
   kJoined,
 };
 

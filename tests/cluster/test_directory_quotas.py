@@ -255,6 +255,28 @@ class DirectoryQuotas(SnapshotTest):
                 self.assertGreater(written, MIB // 2 - size - 1)
                 self.assertEqual(usage_of(self.top / str(size))[1], written)
 
+    def test_a_small_quota_buffers_no_part_of_a_cached_append(self):
+        self.limit('top', '--max-bytes', 20_000)
+        with open(self.top / 'log', 'wb', 0) as file:
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+            file.write(b'x')
+            file.write(b'x' * 4095)
+            with self.assertRaises(metaring.NoSpace):
+                self.volume.write_bytes('top/rest', b'x' * 19_000)
+
+    def test_an_outage_does_not_let_a_cached_append_pass_the_quota(self):
+        self.limit('top', '--max-bytes', '500K')
+        root = self.mount_with('impatient', 'op_timeout=2').path
+        with open(root / 'top/log', 'wb', 0) as file:
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+            written = file.write(b'x' * 3000) + file.write(b'x' * 1096)
+            with contextlib.ExitStack() as outage:
+                for node in self.nodes:
+                    node.process.send_signal(signal.SIGSTOP)
+                    outage.callback(node.process.send_signal, signal.SIGCONT)
+                self.assertRaises(OSError, file.write, b'x' * 800_000)
+            wait_until(lambda: self.volume.stat('top/log').size == written, 'the rest is stored')
+
     def test_counts_are_exact_after_changes_during_set_and_a_crash(self):
         directories = ['top', 'top/sub', 'top/other', 'out']
         for directory in directories:

@@ -63,19 +63,19 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
 }
 
 // Whether the directory quotas have room for an append of `bytes`, and for all that is buffered.
-// Other mounts do not see that data, so it must also be a small part of each limit.
+// Other mounts do not see that data, so all writers together may hold only 2 % of a limit.
 Result<bool> Unflushed::HasQuotaForAppend(const Inode& inode, size_t bytes) const {
-  constexpr int64_t kLimitPerBuffer = 200;
+  constexpr int64_t kLimitPerBuffers = 50;
+  constexpr int64_t kWritersMin = 4;
   // The append also fills up a last block that is a hole.
   const int64_t padding =
       IsDense(inode, 0) ? 0 : inode.size % parts_.context.volume.options.block_bytes;
-  const auto buffered = static_cast<int64_t>(files_.dirty_bytes());
-  const int64_t at_most = buffered + static_cast<int64_t>(bytes) + padding;
+  const int64_t at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes) + padding;
   for (const Ino each : inode.quotas) {
     ASSIGN_OR_RETURN(const DirectoryQuota quota, parts_.context.directory_quotas->Load(each));
     const int64_t limit = quota.limits().bytes;
-    if (limit != 0 && (quota.used.bytes + at_most > limit || buffered > limit / kLimitPerBuffer))
-      return false;
+    const int64_t share = limit / kLimitPerBuffers / std::max(quota.writers, kWritersMin);
+    if (limit != 0 && at_most > std::min(limit - quota.used.bytes, share)) return false;
   }
   return true;
 }
