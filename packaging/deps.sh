@@ -24,7 +24,7 @@ USAGE
 readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3 thrift-compiler)
 # Mounting, and the commands that quickstart.sh suggests.
 readonly MOUNT=(fuse3 mount util-linux attr git)
-readonly LINT=(clang clang-tidy clang-format shellcheck mandoc flake8 mypy)
+readonly LINT=(clang clang-tidy clang-format shellcheck mandoc manpages-dev flake8 mypy)
 # llvm has the symbolizer, without which reports name no functions.
 readonly SANITIZE=(clang libclang-rt-dev llvm)
 # What is linked. On Debian 13, libtcmalloc-minimal4t64 provides libtcmalloc-minimal4.

@@ -12,8 +12,8 @@ usage() {
 usage: packaging/quickstart.sh [--data DIR] [--mount-only] MOUNTPOINT
 
 Mounts an embedded volume at MOUNTPOINT, which is created if it does not exist.
-The mount is usable as soon as an unoptimized fusefs is built. The optimized fusefs, kvnode, kvctl and
-the Python client are built next, and the mount is then upgraded in place.
+The mount is usable as soon as an unoptimized fusefs is built. The optimized fusefs, kvnode, kvctl
+and the Python client are built next, and the mount is then upgraded in place.
   --data DIR     where the volume is stored
                  (default: ${XDG_DATA_HOME:-~/.local/share}/metaring/quickstart)
   --mount-only   stop after mounting; a first mount then stays unoptimized
@@ -82,17 +82,15 @@ fi
 cd "$root"
 jobs=${METARING_JOBS:-$(nproc)}
 fusefs=build/release/bin/fusefs
-build() {  # PRESET TARGET...
-  cmake --preset "$1" -Wno-dev >/dev/null && cmake --build --preset "$1" -j "$jobs" --target "${@:2}"
-}
-
 if [[ -n $source ]]; then
   echo "Already mounted."
 else
   if [[ -e $fusefs ]]; then
-    build release fusefs
+    cmake --preset release -Wno-dev >/dev/null
+    cmake --build --preset release -j "$jobs" --target fusefs
   else
-    build first-mount fusefs
+    cmake --preset first-mount -Wno-dev >/dev/null
+    cmake --build --preset first-mount -j "$jobs" --target fusefs
     # An upgrade runs the program at the path of the first one.
     mkdir -p "${fusefs%/*}"
     mv build/first-mount/bin/fusefs "$fusefs"
@@ -113,7 +111,8 @@ You can use the mount now, from another terminal. Building the optimized fusefs,
 the Python client takes some more minutes (log: $log).
 Ctrl-C stops the build and leaves the volume mounted.
 SAY
-build release fusefs kvctl kvnode python_client >"$log" 2>&1 || {
+cmake --preset release -Wno-dev >/dev/null
+cmake --build --preset release -j "$jobs" --target fusefs kvctl kvnode python_client &>"$log" || {
   tail -n 40 "$log" >&2
   fail "the volume is mounted, but building the other programs failed; see $log"
 }

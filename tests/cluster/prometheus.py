@@ -23,10 +23,13 @@ def program(name):
     if found := shutil.which(name):
         return found
     unpacked = CACHE / 'usr/bin' / name
-    if not unpacked.exists():
+    # On Debian 12, promtool is a part of the package prometheus.
+    for wanted in 'prometheus', name:
+        if unpacked.exists():
+            break
         CACHE.mkdir(parents=True, exist_ok=True)
-        run('apt-get', '-qq', 'download', 'prometheus', cwd=CACHE)
-        for package in CACHE.glob('prometheus_*.deb'):
+        run('apt-get', '-qq', 'download', wanted, cwd=CACHE)
+        for package in CACHE.glob(f'{wanted}_*.deb'):
             run('dpkg-deb', '-x', package, CACHE)
             package.unlink()
     return unpacked

@@ -18,11 +18,13 @@ DISK_BYTES = 320 << 20
 KEYS = 64  # more than slots, so that every node leads some
 
 
-@needs_root
-class FullDisks(Filling, ClusterTest):
+class SmallDisks(Filling, ClusterTest):
+    SIZES = (DISK_BYTES,) * 3
+
     def setUp(self):
         super().setUp()
-        self.disks = [mount_image(self, f'disk-{number}', DISK_BYTES) for number in (1, 2, 3)]
+        self.disks = [mount_image(self, f'disk-{number}', size)
+                      for number, size in enumerate(self.SIZES, 1)]
         self.cluster = Cluster(self, data=[disk / 'data' for disk in self.disks],
                                commit_log={'segment_bytes': '4M'})
         self.client = self.cluster.client()
@@ -55,26 +57,17 @@ class FullDisks(Filling, ClusterTest):
         for node in self.cluster.nodes:
             self.assertIsNone(node.process.poll(), node.said()[-2000:])
 
-    def test_the_directory_of_the_log_cannot_grow(self):
-        """Starting or recycling a segment renames a file, which can need a new block."""
-        ballast = self.fill_with_ballast(self.disks[0])
-        log = self.disks[0] / 'data/log'
-        segments = set(log.glob('*.log'))
-        with self.assertRaises(OSError):
-            for number in range(10_000):
-                (self.disks[0] / f'block{number}').write_bytes(b'x')
-        with self.assertRaises(OSError):
-            for number in range(10_000):
-                (log / f'{number:020}').touch()
-        self.put_all('new')
-        self.assertNotEqual(set(log.glob('*.log')), segments)
-        ballast.unlink()
-        self.assert_heals()
+
+@needs_root
+class OneFullDisk(SmallDisks):
+    # The others keep their logs for the full node, and must not fill up with them.
+    SIZES = (DISK_BYTES, 4 * DISK_BYTES, 4 * DISK_BYTES)
 
     def test_one_disk_is_full(self):
         """Of a node that leads, and then only follows; it is given more than its reserves take."""
-        full = self.cluster.leaders()[0]
-        ballast = self.fill_with_ballast(self.disks[self.cluster.nodes.index(full)])
+        full = self.cluster.nodes[0]
+        wait_until(lambda: self.cluster.status(full)[LEADERS] > 0, 'it leads')
+        ballast = self.fill_with_ballast(self.disks[0])
         # The log reuses its segments, so only new keys use up the reserves.
         for prefix in ('new', 'more', 'yet-more', 'last'):
             wait_until(lambda: self.put_all(prefix) == KEYS, 'the two others take everything')
@@ -92,6 +85,25 @@ class FullDisks(Filling, ClusterTest):
         ballast.unlink()
         self.assert_heals()
         wait_until(lambda: self.cluster.status(full)[LEADERS] > 0, 'it leads again')
+
+
+@needs_root
+class FullDisks(SmallDisks):
+    def test_the_directory_of_the_log_cannot_grow(self):
+        """Starting or recycling a segment renames a file, which can need a new block."""
+        ballast = self.fill_with_ballast(self.disks[0])
+        log = self.disks[0] / 'data/log'
+        segments = set(log.glob('*.log'))
+        with self.assertRaises(OSError):
+            for number in range(10_000):
+                (self.disks[0] / f'block{number}').write_bytes(b'x')
+        with self.assertRaises(OSError):
+            for number in range(10_000):
+                (log / f'{number:020}').touch()
+        self.put_all('new')
+        self.assertNotEqual(set(log.glob('*.log')), segments)
+        ballast.unlink()
+        self.assert_heals()
 
     def test_keyspaces_and_grants_change_also_where_the_disk_is_full(self):
         full = self.cluster.nodes[2]

@@ -5,10 +5,12 @@ import errno
 import itertools
 import json
 import os
+import pathlib
 import re
 import signal
 import socket
 import subprocess
+import tempfile
 import time
 
 from files_harness import FilesTest, kv
@@ -40,6 +42,19 @@ TESTS = (
     ('perm', '-g=u'), ('perm', '/+t'), ('perm', 'a+rwx,o-rx+t,g-w'))
 # How Python takes the tests that it does not take as a list.
 SINGLE = {'user': str, 'group': str, 'newer': str, 'empty': bool, 'maxdepth': int, 'mindepth': int}
+
+
+def tree_for_du(top, scratch):
+    """From coreutils 9.2 on, du leaves out the apparent sizes of directories. It then gets a copy
+    that has a file of that size in each."""
+    probe = pathlib.Path(tempfile.mkdtemp(dir=scratch))
+    if int(run('du', '-b', probe).split()[0]) > 0:
+        return top
+    run('cp', '-a', f'{top}/.', probe)
+    for directory, _, _ in os.walk(top):
+        with open(probe / os.path.relpath(directory, top) / '.size', 'xb') as file:
+            file.truncate(os.stat(directory).st_size)
+    return probe
 
 
 def make_tree(top):
@@ -169,6 +184,7 @@ class OnThreeNodes(FilesTest):
         self.assertEqual(self.found('/tree', '--xattr', 'user.other'), [])
 
     def compare_du(self, top):
+        top = tree_for_du(top, self.directory)
         for arguments in (['tree'], ['-b', 'tree/'], ['-h', 'tree'], ['-b', '-d', '1', 'tree'],
                           ['-sb', '.'], ['-b', 'tree/links/once'], ['-b', 'tree/to-a'],
                           *(['-h', f'tree/sizes/{size}'] for size in SIZES[5:])):
@@ -308,7 +324,7 @@ class Embedded(ClusterTest):
         mount = self.mount()
         make_tree(mount.path)
         expected = [records('find', 'tree', '-size', '+1', '-print0', cwd=mount.path),
-                    records('du', '-b0', 'tree', cwd=mount.path)]
+                    records('du', '-b0', 'tree', cwd=tree_for_du(mount.path, self.directory))]
         mount.end()
         where = ['-e', mount.source, 'default', 'tree']
         self.assertEqual([records(KVCTL, 'fs', 'find', *where, '--size', '+1', '-0'),

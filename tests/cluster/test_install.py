@@ -136,7 +136,8 @@ class Units(unittest.TestCase):
                             'SYSTEMD_LOG_LEVEL': 'debug'})
 
     def listed(self, unit, dependency):
-        dump = self.said.partition(f'-> Unit {unit}:\n')[2].partition('-> Unit ')[0]
+        said = self.said.replace('→ Unit ', '-> Unit ')  # as newer versions print it
+        dump = said.partition(f'-> Unit {unit}:\n')[2].partition('-> Unit ')[0]
         return set(re.findall(rf'^\s+{dependency}: (\S+)', dump, re.M))
 
     def test_they_form_no_cycle(self):

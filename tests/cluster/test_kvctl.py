@@ -307,7 +307,7 @@ class Certificates(KvctlTest):
             self.openssl('verify', '-x509_strict', '-CAfile', pki / 'ca.crt', pki / f'{name}.crt')
             self.assertEqual((pki / f'{name}.key').stat().st_mode & 0o777, 0o400)
         text = self.openssl('x509', '-noout', '-text', '-in', pki / 'node-1.crt')
-        self.assertIn('OU = node, CN = node-1', text)
+        self.assertRegex(text, 'OU ?= ?node, CN ?= ?node-1')
         self.assertIn('DNS:localhost, IP Address:127.0.0.1', text)
         self.assertIn('prime256v1', text)
         self.assertNotIn('Public Key Algorithm: rsa', text)

@@ -174,7 +174,7 @@ class Clients(MistakeTest):
 
     def test_a_certificate_that_has_expired(self):
         self.expired('admin', 'old')
-        self.explains('the node rejected the certificate FILE: sslv3 alert certificate expired',
+        self.explains('the node rejected the certificate FILE: NAME alert certificate expired',
                       self.health(self.kvnode.address, 'old-admin'))
         self.kvnode.stop()
         self.kvnode.configure(tls=self.expired('node', 'node-1'))

@@ -479,9 +479,11 @@ class StockThrift(PythonTest):
     def test_put_and_get_with_nothing_but_thrift(self):
         files = {field: str(path) for field, path in self.files().items()}
         host, port = self.kvnode.address.split(':')
-        transport = TFramedTransport(TSSLSocket(
-            host, int(port), cert_reqs=ssl.CERT_REQUIRED, ca_certs=files['ca'],
-            certfile=files['cert'], keyfile=files['key']))
+        # The context checks the host name. Thrift's own check fails from Python 3.12 on.
+        context = ssl.create_default_context(cafile=files['ca'])
+        context.load_cert_chain(files['cert'], files['key'])
+        transport = TFramedTransport(TSSLSocket(host, int(port), ssl_context=context,
+                                                validate_callback=lambda *_: None))
         transport.open()
         self.addCleanup(transport.close)
         client = Kv.Client(TBinaryProtocol(transport))

@@ -108,13 +108,21 @@ std::string Reason(std::string_view what) {
   return Escaped(line, kReasonBytesMax);
 }
 
-size_t LineOfError(const toml::syntax_error& error) {
+// "LINE: invalid TOML: REASON". The reasons of toml11 4 name no key, so the line is quoted.
+std::string DescribeSyntaxError(const toml::syntax_error& error) {
 #if TOML11_VERSION_MAJOR >= 4
-  if (error.errors().empty() || error.errors().front().locations().empty()) return 1;
-  return LineOf(error.errors().front().locations().front().first);
+  std::string reason = Reason(error.what());
+  size_t line = 1;
+  if (!error.errors().empty() && !error.errors().front().locations().empty()) {
+    const toml::source_location& where = error.errors().front().locations().front().first;
+    line = LineOf(where);
+    if (!where.lines().empty()) reason += ": " + Escaped(where.first_line(), kReasonBytesMax);
+  }
 #else
-  return LineOf(error.location());
+  const std::string reason = Reason(error.what());
+  const size_t line = LineOf(error.location());
 #endif
+  return fmt::format("{}: invalid TOML: {}", line, reason);
 }
 
 }  // namespace
@@ -138,8 +146,7 @@ Result<toml::value> ReadTomlFile(const std::string& file) {
     std::istringstream in(std::move(content));
     return toml::parse(in, file);
   } catch (const toml::syntax_error& error) {
-    return Fail(ErrorCode::kInvalidArgument, fmt::format("{}:{}: invalid TOML: {}", file,
-                                                         LineOfError(error), Reason(error.what())));
+    return Fail(ErrorCode::kInvalidArgument, file + ":" + DescribeSyntaxError(error));
   } catch (const std::exception& error) {  // toml11 gives up on it
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("{}: invalid TOML: {}", file, Reason(error.what())));

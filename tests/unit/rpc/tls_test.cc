@@ -6,6 +6,7 @@
 
 #include <gtest/gtest.h>
 
+#include <csignal>
 #include <cstdio>
 #include <ctime>
 #include <filesystem>
@@ -56,6 +57,7 @@ class Tls : public ::testing::Test {
 // A client that believes anybody and shows what it is told to. Why it got no answer to a request;
 // empty when it got one.
 std::string TryAnyway(uint16_t port, const CertificateFiles& own, int version = TLS1_3_VERSION) {
+  std::signal(SIGPIPE, SIG_IGN);  // OpenSSL's own BIO may write after the server has closed
   const SslCtxPtr context(SSL_CTX_new(TLS_client_method()));
   SSL_CTX_set_max_proto_version(context.get(), version);
   if (!own.certificate_file.empty()) {
@@ -119,7 +121,8 @@ TEST_F(Tls, RefusesACertificateThatHasExpiredOrIsNotYetValid) {
   TestServer server(Options());
   pki_.Issue("old", {{Role::kClient, "old"}, {}, 1, 2 * 24 * 60});
   pki_.Issue("early", {{Role::kClient, "early"}, {}, 1, -60});
-  EXPECT_EQ(TryAnyway(server.port(), pki_.FilesOf("old")), "sslv3 alert certificate expired");
+  EXPECT_TRUE(
+      TryAnyway(server.port(), pki_.FilesOf("old")).ends_with(" alert certificate expired"));
   EXPECT_NE(TryAnyway(server.port(), pki_.FilesOf("early")).find("alert"), std::string::npos);
   EXPECT_EQ(server.server().stats().requests, 0U);
 }
@@ -141,7 +144,8 @@ TEST_F(Tls, RefusesARevokedCertificate) {
   options.tls->crl_file = pki_.PathOf("crl");
   ASSERT_TRUE(Revoke(pki_.FilesOf("ca"), {pki_.PathOf("bob.crt")}, 1, options.tls->crl_file));
   TestServer server(options);
-  EXPECT_EQ(TryAnyway(server.port(), pki_.FilesOf("bob")), "sslv3 alert certificate revoked");
+  EXPECT_TRUE(
+      TryAnyway(server.port(), pki_.FilesOf("bob")).ends_with(" alert certificate revoked"));
   EXPECT_EQ(server.server().stats().requests, 0U);
   EXPECT_EQ(*Ask(server.port(), "alice", "who"), "client alice");
 }

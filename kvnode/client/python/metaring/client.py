@@ -86,11 +86,12 @@ class Client(ClientSnapshots):
         if config is None and not whole:
             config = default_config_file()
         chosen = Config() if config is None else load_config(config)
-        given = {'endpoints': fixed, 'ca': ca, 'cert': cert, 'key': key, 'crl': crl,
-                 'server_name': server_name, 'cluster_id': cluster_id,
-                 'deadline_ms': None if timeout is None else round(timeout * 1000),
-                 'insecure_plain_text': insecure_plain_text,
-                 'read_mode': None if read_mode is None else parse_read_mode(read_mode)}
+        given: dict[str, Any] = {
+            'endpoints': fixed, 'ca': ca, 'cert': cert, 'key': key, 'crl': crl,
+            'server_name': server_name, 'cluster_id': cluster_id,
+            'deadline_ms': None if timeout is None else round(timeout * 1000),
+            'insecure_plain_text': insecure_plain_text,
+            'read_mode': None if read_mode is None else parse_read_mode(read_mode)}
         chosen = dataclasses.replace(
             chosen, **{field: value for field, value in given.items() if value is not None})
         chosen.check()

@@ -299,8 +299,9 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
                  **options: Any) -> None:
         """A failed read leaves the local path as it was."""
         options.update(zip(('callback', 'outfile'), arguments))
-        if not isinstance(lpath, (str, os.PathLike)) or options.get('outfile') is not None:
-            super().get_file(rpath, lpath, **options)
+        outfile = options.pop('outfile', None)
+        if hasattr(lpath, 'write') or outfile is not None:
+            self._download(rpath, lpath if hasattr(lpath, 'write') else outfile, **options)
             return
         link = None if followed is None else self._link_to_copy(rpath, followed)
         if not link and self.isdir(rpath):
@@ -314,7 +315,16 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
             link_locally(link, os.fspath(lpath))
             return
         with download_to(os.fspath(lpath)) as file:
-            super().get_file(rpath, file, **options)
+            self._download(rpath, file, **options)
+
+    def _download(self, rpath: str, file: Any, callback: Any = None, **options: Any) -> None:
+        """The get_file of newer versions of fsspec fails without a local path."""
+        progress = callback or fsspec.Callback()
+        with self.open(rpath, 'rb', **options) as source:
+            progress.set_size(source.size)
+            while data := source.read(self.blocksize):
+                file.write(data)
+                progress.relative_update(len(data))
 
     def put_file(self, lpath: str, rpath: str, *arguments: Any, targets: Targets | None = None,
                  followed: Container[str] | None = None, **options: Any) -> None:
