@@ -141,9 +141,24 @@ Stream::~Stream() = default;
 
 void Stream::NoteSslError(int kind) {
   if (!error_.empty()) return;  // the first says why
-  if (kind == SSL_ERROR_SYSCALL && ERR_peek_error() == 0) {
-    error_ = errno == 0 ? "closed by the peer" : std::strerror(errno);
-    return;
+  // Newer versions of OpenSSL queue the errors of system calls too.
+  const auto has_reason = [] {
+    return ERR_peek_error() != 0 && !ERR_SYSTEM_ERROR(ERR_peek_error());
+  };
+  if (kind == SSL_ERROR_SYSCALL && !has_reason()) {
+    const int number = errno;
+    ERR_clear_error();
+    // A write can meet the reset that follows the peer's alert. The alert says more.
+    if (number == EPIPE || number == ECONNRESET) {
+      char byte = 0;
+      end_.drained = false;
+      SSL_peek(ssl_.get(), &byte, 1);
+    }
+    if (RejectionOfReason(ERR_GET_REASON(ERR_peek_error())) == Rejection::kNone) {
+      ERR_clear_error();
+      error_ = number == 0 ? "closed by the peer" : std::strerror(number);
+      return;
+    }
   }
   rejection_ = RejectionOfReason(ERR_GET_REASON(ERR_peek_error()));
   error_ = OpensslReason();

@@ -72,6 +72,7 @@ std::string TryAnyway(uint16_t port, const CertificateFiles& own, int version = 
   const Bytes frame = EchoFrame(1, "anyway");
   Bytes answer(frame.size(), '\0');
   SSL_write(session.get(), frame.data(), static_cast<int>(frame.size()));
+  ERR_clear_error();  // the write fails if the server has already closed
   if (SSL_read(session.get(), answer.data(), static_cast<int>(answer.size())) <= 0) {
     return OpensslReason();
   }
