@@ -13,6 +13,7 @@ import random
 import shutil
 import signal
 import tempfile
+from unittest import mock
 
 from cluster_harness import metaring
 from harness import FUSEFS, Worker, main, run, sync_directory, wait_until
@@ -393,6 +394,27 @@ class DirectoryQuotas(SnapshotTest):
         self.kvctl('fs', 'import', 'vol', self.directory / 'local', '/')
         self.assertTrue((self.root / 'imported').samefile(self.top / 'sub/a'))
         self.assert_exact('top')
+
+    def test_fsspec_moves_a_file_that_is_read_meanwhile_but_not_one_that_is_written(self):
+        self.limit('top')
+        rename = metaring.Volume.rename
+
+        def move_during(use):
+            def use_and_rename(volume, old, new):
+                if '.fsspec-' in old:
+                    version = self.volume.stat('file').version
+                    use()
+                    wait_until(lambda: self.volume.stat('file').version != version, 'it is stored')
+                rename(volume, old, new)
+            self.volume.write_text('file', 'old')
+            self.volume.link('file', use.__name__)  # so that it cannot be renamed
+            with mock.patch.object(metaring.Volume, 'rename', use_and_rename):
+                MetaringFileSystem(client=self.client).mv('vol/file', 'vol/top/file')
+        move_during((self.root / 'file').read_text)
+        self.assertFalse(self.volume.exists('file'))
+        with self.assertRaises(metaring.Stale):
+            move_during(lambda: self.volume.write_text('file', 'new'))
+        self.assertEqual(self.volume.read_text('file'), 'new')
 
     def test_fsspec_does_not_read_holes(self):
         self.limit('top', '--max-bytes', '1M')

@@ -19,6 +19,7 @@ from .volume_stat import Stat
 
 COPY_BYTES = 4 << 20
 HOLE_BYTES = 64 << 10
+UNCHANGED_BY_READS = ('ino', 'ctime_ns', 'mtime_ns', 'size')
 
 
 def temporary_beside(path: str) -> str:
@@ -129,9 +130,23 @@ class Mover:
                 error.message = error.message.replace(posixpath.basename(temporary),
                                                       repr(posixpath.basename(new))[1:-1])
             raise
-        self._source.unlink(old, if_version=status.version)
+        self._remove_source(old, status)
         if status.nlink > 1:
             self._copies[status.ino] = new
+
+    def _remove_source(self, old: str, status: Stat) -> None:
+        """A reader changes the version too, by the access time. That leaves the change time."""
+        version = status.version
+        while True:
+            try:
+                self._source.unlink(old, if_version=version)
+                return
+            except Stale:
+                now = self._source.lstat(old)
+                if now.version == version or any(getattr(now, field) != getattr(status, field)
+                                                 for field in UNCHANGED_BY_READS):
+                    raise
+                version = now.version
 
     def _link_to_copy(self, ino: int, new: str) -> bool:
         """False if the file has no copy yet, or one in another quota."""
