@@ -28,7 +28,12 @@ TEST(NamesDescriptorChange, UtimensatDoesWithoutAPathOnly) {
 }
 
 TEST(NamesDescriptorChange, ChangesByPathDoNot) {
-  for (const long number : {SYS_chmod, SYS_fchmodat, SYS_chown, SYS_fchownat, SYS_truncate}) {
+#ifdef SYS_chmod  // arm64 has only the newer calls
+  const auto numbers = {SYS_chmod, SYS_fchmodat, SYS_chown, SYS_fchownat, SYS_truncate};
+#else
+  const auto numbers = {SYS_fchmodat, SYS_fchownat, SYS_truncate};
+#endif
+  for (const long number : numbers) {
     EXPECT_FALSE(NamesDescriptorChange(Line(number, "0x0 0x0 0x0 0x0 0x0 0x0"))) << number;
   }
 }
