@@ -18,6 +18,9 @@ std::map<std::string, int64_t> Now() {
 }
 
 TEST(Process, IsAsTheKernelSaysItIs) {
+#ifdef METARING_EMULATED
+  GTEST_SKIP() << "qemu-user makes up /proc/self/stat";
+#endif
   const auto before = Now();
   EXPECT_EQ(before.at("process_threads"), 1);
   EXPECT_GT(before.at("process_open_fds"), 2);
