@@ -74,6 +74,9 @@ if(NOT METARING_ANALYSIS_ONLY)
     add_test(NAME simulate_${load} COMMAND simulate ${load} 1 ${seeds_${load}})
     set_tests_properties(simulate_${load} PROPERTIES LABELS sim TIMEOUT 1200 PROCESSORS 2)
   endforeach()
+  # An abandoned lock that no write meets must not hold up snapshots.
+  add_test(NAME simulate_abandoned_lock COMMAND simulate snapshots 1464269169 1)
+  set_tests_properties(simulate_abandoned_lock PROPERTIES LABELS sim TIMEOUT 1200)
   # Seeds above 500 run with the scrub, which must never take a group for diverged.
   add_test(NAME simulate_scrub COMMAND simulate keys 501 20)
   set_tests_properties(simulate_scrub PROPERTIES LABELS sim TIMEOUT 1200)

@@ -29,6 +29,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -51,6 +52,17 @@ class CheckpointUses {
   // Whether either was called in the last minutes, as they are while a checkpoint exists.
   bool IsAnyRecent() const { return clock_.MonotonicNanos() < recent_until_ns_; }
 
+  // Slots that did not stand still for a new checkpoint. An abandoned lock may be the cause.
+  using BlockedSlots = std::set<std::pair<KeyspaceId, SlotId>>;
+  void NoteBlocked(KeyspaceId keyspace, SlotId slot) {
+    const MutexLock lock(mutex_);
+    blocked_.emplace(keyspace, slot);
+  }
+  BlockedSlots TakeBlocked() {
+    const MutexLock lock(mutex_);
+    return std::exchange(blocked_, {});
+  }
+
  private:
   // Over it those that were longest without use are forgotten, and count as new.
   static constexpr size_t kKnownMax = 1024;
@@ -60,6 +72,7 @@ class CheckpointUses {
   std::atomic<int64_t> recent_until_ns_{0};
   Mutex mutex_;
   std::map<state::CheckpointId, int64_t> used_at_ns_ GUARDED_BY(mutex_);
+  BlockedSlots blocked_ GUARDED_BY(mutex_);
 };
 
 // What one node's replicas hold of a checkpoint.
@@ -115,6 +128,8 @@ class Checkpoints {
   std::vector<state::CheckpointId> FindLeft(const store::View& view,
                                             const placement::KeyspaceInfo& keyspace, SlotId slot,
                                             uint64_t ring_size) const;
+
+  CheckpointUses::BlockedSlots TakeBlockedSlots() const { return parts_.uses.TakeBlocked(); }
 
   // Asks the leaders of all the slots, many at a time.
   using StepOf = std::function<cluster::SlotStep(SlotId slot)>;

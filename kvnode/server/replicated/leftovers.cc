@@ -14,6 +14,8 @@ namespace {
 constexpr size_t kLeftoversAtATime = 64;
 // A client on a slow link needs longer for its values than a coordinator for a transaction.
 constexpr int64_t kStagedAgeFactor = 3;
+// Of a lock that a checkpoint waits for.
+constexpr int64_t kBlockingAgeNanos = 1'500'000'000;
 
 }  // namespace
 
@@ -35,20 +37,36 @@ void LeftoverSweep::DropOldStaged(const store::View& view, const TransactionGrou
   unused_[{ground, slot}] = std::move(unused);
 }
 
+std::vector<LeftoverSweep::Visit> LeftoverSweep::NextVisits(const cluster::MapView& map) {
+  const std::vector<placement::KeyspaceInfo>& keyspaces = map.map().keyspaces;
+  const uint64_t ring_size = map.ring().ring_size();
+  CheckpointUses::BlockedSlots blocked = parts_.checkpoints.TakeBlockedSlots();
+  std::vector<Visit> visits;
+  const uint64_t all = keyspaces.size() * ring_size;
+  for (uint64_t i = 0; i < std::min<uint64_t>(all, kSlotsAtATime); ++i, ++next_) {
+    const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
+    const SlotId slot(static_cast<uint16_t>(next_ % ring_size));
+    visits.push_back({&keyspace, slot, blocked.erase({keyspace.id, slot}) > 0});
+  }
+  for (const auto& [id, slot] : blocked) {
+    const auto found = std::ranges::find(keyspaces, id, &placement::KeyspaceInfo::id);
+    if (found != keyspaces.end()) visits.push_back({&*found, slot, true});
+  }
+  return visits;
+}
+
 std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
   std::vector<Found> found;
   const auto map = parts_.map.Get();
   if (map == nullptr || map->map().keyspaces.empty()) return found;
-  const std::vector<placement::KeyspaceInfo>& keyspaces = map->map().keyspaces;
   const uint64_t ring_size = map->ring().ring_size();
   const auto view = parts_.store.NewView();
   if (!view) return found;
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   const bool is_full = parts_.store.usage().Full();  // then it lets others lead
-  const uint64_t all = keyspaces.size() * ring_size;
-  for (uint64_t i = 0; i < std::min<uint64_t>(all, kSlotsAtATime); ++i, ++next_) {
-    const placement::KeyspaceInfo& keyspace = keyspaces[next_ / ring_size % keyspaces.size()];
-    const SlotId slot(static_cast<uint16_t>(next_ % ring_size));
+  for (const Visit& visit : NextVisits(*map)) {
+    const placement::KeyspaceInfo& keyspace = *visit.keyspace;
+    const SlotId slot = visit.slot;
     const TransactionGround ground{cluster::ClassIdOf(map->map(), keyspace), keyspace.id};
     const GroupId group = parts_.loop.reads().splits().Owner(ground.GroupOf(slot), keyspace.id);
     const auto known = seen_.extract({ground, slot});
@@ -75,7 +93,9 @@ std::vector<LeftoverSweep::Found> LeftoverSweep::Find(int64_t age_min_nanos) {
       const state::TxnId id = each.txn.id;
       const bool again = !known.empty() && known.mapped().contains(id);
       seen[id] = again ? known.mapped().at(id) : now_ns;
-      if (now_ns - seen[id] >= age_min_nanos) found.push_back({ground, slot, std::move(each)});
+      const int64_t age_ns = now_ns - seen[id];
+      const bool blocks = visit.is_blocked && each.others.empty() && age_ns >= kBlockingAgeNanos;
+      if (blocks || age_ns >= age_min_nanos) found.push_back({ground, slot, std::move(each)});
     }
   }
   return found;

@@ -2,7 +2,8 @@
 //
 // LeftoverSweep cleans up after clients and coordinators that are gone, in the slots that this node
 // leads. It settles cross-slot transactions that no request has met, ends unused checkpoints and
-// drops unused staged values. It visits a few slots at a time.
+// drops unused staged values. It visits a few slots at a time, and those that keep a checkpoint
+// from being created.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_LEFTOVERS_H_
 #define METARING_KVNODE_SERVER_REPLICATED_LEFTOVERS_H_
 
@@ -49,6 +50,12 @@ class LeftoverSweep {
     state::Leftover leftover;
     std::optional<state::CheckpointId> checkpoint = std::nullopt;  // or this is left
   };
+  struct Visit {
+    const placement::KeyspaceInfo* keyspace = nullptr;
+    SlotId slot;
+    bool is_blocked = false;
+  };
+  std::vector<Visit> NextVisits(const cluster::MapView& map);
   std::vector<Found> Find(int64_t age_min_nanos);
 
   void DropOldStaged(const store::View& view, const TransactionGround& ground, SlotId slot,
