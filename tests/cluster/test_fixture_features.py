@@ -56,7 +56,9 @@ class Features(Fixture):
             if histories:
                 oldest = histories['trimmed'][-1]
                 read = [KVCTL, 'get', prefix + name, 'trimmed', *target, '--at-version']
-                self.assertEqual(run(*read, oldest['version']), oldest['value'])
+                # Under emulation, stderr has a warning about the address space.
+                value = subprocess.check_output(map(str, [*read, oldest['version']]), text=True)
+                self.assertEqual(value, oldest['value'])
                 self.assertIn('(trimmed)', run(*read, oldest['version'] - 1, status=1))
 
     def assert_catalog(self, target, expected, mount):
