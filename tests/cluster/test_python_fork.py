@@ -58,6 +58,20 @@ class Fork(InputTest):
             self.join(child)
         self.assertEqual(len(list(self.shared.scan('ks'))), 1 + 8 * 20)
 
+    def test_a_child_connects_although_threads_of_the_parent_were_connecting(self):
+        def put():
+            self.shared.put('ks', 'k', 'connected')
+        for _ in range(200):
+            self.shared.reload_certificates()
+            threads = [threading.Thread(target=put) for _ in range(4)]
+            for thread in threads:
+                thread.start()
+            children = [self.start_child(put) for _ in range(4)]
+            for thread in threads:
+                thread.join()
+            for child in children:
+                self.join(child)
+
     def test_a_child_changes_files_under_request_ids_of_its_own(self):
         self.kvctl('volume', 'create', 'files')
         self.kvctl('fs', 'mkdir', 'files', '/d')

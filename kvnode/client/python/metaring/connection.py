@@ -12,6 +12,7 @@ connection, and the call times out if that gets no reply either. A slow request 
 import ipaddress
 import logging
 import math
+import select
 import socket
 import ssl
 import struct
@@ -19,7 +20,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import pem
+from . import fork, pem
 from .config import DEADLINE_MS_MAX, Config
 from .errors import (DeadlineExceeded, Error, ErrorCode, FormatMismatch, InvalidArgument,
                      PermissionDenied, TooBig, Unavailable, UnknownOutcome, Unsupported,
@@ -53,24 +54,25 @@ def tls_context(config: Config) -> ssl.SSLContext | None:
     if config.insecure_plain_text:
         _log.warning('INSECURE: TLS is disabled; use this only for experiments on one machine')
         return None
-    context = _Context(ssl.PROTOCOL_TLS_CLIENT)
+    with fork.delayed():
+        context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.hostname_checks_common_name = False  # only SANs count (RFC 6125)
     file = config.ca
     try:
         bundle = pem.read_pem(config.ca)
-        with pem.as_file(bundle, config.ca) as path:
+        with pem.as_file(bundle, config.ca) as path, fork.delayed():
             context.load_verify_locations(path)
         if config.crl:
             file = config.crl
             lists = pem.read_pem(config.crl)
-            with pem.as_file(lists, config.crl) as path:
+            with pem.as_file(lists, config.crl) as path, fork.delayed():
                 context.load_verify_locations(path)
             context.revoked = pem.revoked_by(bundle + b'\n' + lists)
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
         file = f'{config.cert}, {config.key}'
         with (pem.as_file(pem.read_pem(config.cert), config.cert) as cert,
-              pem.as_file(pem.read_pem(config.key), config.key) as key):
+              pem.as_file(pem.read_pem(config.key), config.key) as key, fork.delayed()):
             context.load_cert_chain(cert, key, password=_no_password)
     except (OSError, ValueError) as error:
         raise InvalidArgument(f'{file}: {error}') from None
@@ -91,6 +93,22 @@ def _failed_connecting(endpoint: Endpoint, error: OSError) -> AttemptFailed:
         text = f'{endpoint}: the node rejected the certificate or the connection: {error.reason}'
         return AttemptFailed(PermissionDenied(text), elsewhere=True)
     return AttemptFailed(Unavailable(text), elsewhere=True)
+
+
+def _handshake(secured: ssl.SSLSocket, deadline: float) -> None:
+    """Waits outside OpenSSL, so that a slow node does not delay a fork."""
+    secured.setblocking(False)
+    ready = select.poll()
+    while True:
+        try:
+            with fork.delayed():
+                return secured.do_handshake()
+        except ssl.SSLWantReadError:
+            ready.register(secured, select.POLLIN)
+        except ssl.SSLWantWriteError:
+            ready.register(secured, select.POLLOUT)
+        if not ready.poll(_left(deadline) * 1000):
+            raise TimeoutError('the TLS handshake timed out')
 
 
 def _has_revoked_ca(secured: ssl.SSLSocket) -> bool:
@@ -144,13 +162,13 @@ class Connection:
             return
         name = config.server_name or self.endpoint.certificate_name
         try:
-            secured = context.wrap_socket(self._socket, do_handshake_on_connect=False,
-                                          server_hostname=name)
+            with fork.delayed():
+                secured = context.wrap_socket(self._socket, do_handshake_on_connect=False,
+                                              server_hostname=name)
         except (ValueError, TypeError) as error:
             raise AttemptFailed(InvalidArgument(f'server_name {name!r}: {error}')) from None
         self._socket = secured
-        secured.settimeout(_left(deadline))
-        secured.do_handshake()
+        _handshake(secured, deadline)
         if _has_revoked_ca(secured):
             raise AttemptFailed(PermissionDenied(
                 f'{self.endpoint}: the node certificate was rejected: CA certificate revoked'),

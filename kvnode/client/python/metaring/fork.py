@@ -4,6 +4,9 @@
 A child inherits request ids, connections and locks. With its parent's request ids, its writes would
 be taken for retries: acknowledged, and dropped. Every object with such state registers here, and
 the child resets all of them before it uses one.
+
+OpenSSL's locks cannot be reset, and the ssl module releases the GIL while it holds them. So a fork
+waits until no thread is in a call that takes them (`delayed`).
 """
 
 import os
@@ -23,6 +26,11 @@ _locks: dict[int, threading.RLock] = {}
 _process = os.getpid()
 
 
+def delayed() -> threading.RLock:
+    """A lock that makes os.fork wait. Do not wait for the network while holding it."""
+    return _locks.setdefault(os.getpid(), threading.RLock())
+
+
 def register(state: ProcessState) -> None:
     """For as long as `state` lives."""
     check()
@@ -37,7 +45,7 @@ def check() -> None:
     process = os.getpid()
     if process == _process:
         return
-    with _locks.setdefault(process, threading.RLock()):
+    with delayed():
         if process == _process:
             return
         for reference in _registered.copy().values():
@@ -46,4 +54,5 @@ def check() -> None:
         _process = process
 
 
-os.register_at_fork(after_in_child=check)
+os.register_at_fork(before=lambda: delayed().acquire(), after_in_parent=lambda: delayed().release(),
+                    after_in_child=check)
