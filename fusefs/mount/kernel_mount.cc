@@ -2,8 +2,11 @@
 #include "fusefs/mount/kernel_mount.h"
 
 #include <fcntl.h>
+#include <sched.h>
+#include <sys/mount.h>
 
 #include <array>
+#include <thread>
 
 #include "fusefs/mount/session.h"
 #include "fusefs/mount/setup/mountpoint.h"
@@ -41,12 +44,10 @@ bool Disconnect(fuse_session* session) {
   return replaced;
 }
 
-}  // namespace
-
-Status MountInKernel(const MountPlan& plan, Connection& connection) {
+Status MountOnTop(const MountPlan& plan, Connection& connection) {
+  RETURN_IF_ERROR(CheckMountpoint(plan.mountpoint, plan.fsname));
   ASSIGN_OR_RETURN(const LibfuseSession session,
                    NewLibfuseSession(LibfuseOptions(plan.options, plan.fsname), nullptr));
-  RETURN_IF_ERROR(RemoveDeadMounts(plan.mountpoint, plan.fsname));
   if (fuse_session_mount(session.get(), plan.mountpoint.c_str()) != 0) {
     return Fail(ErrorCode::kIo, "mounting on " + Escaped(plan.mountpoint, 4096) +
                                     " failed; see libfuse's message in the log");
@@ -65,6 +66,49 @@ Status MountInKernel(const MountPlan& plan, Connection& connection) {
   }
   fuse_session_unmount(session.get());
   return taken;
+}
+
+// Returns a new mount that is attached nowhere, or no descriptor. libfuse can only mount on a path,
+// so a thread does that in a mount namespace of its own.
+Descriptor MountUnattached(const MountPlan& plan, Connection& connection) {
+  const char* const path = plan.mountpoint.c_str();
+  Descriptor unattached;
+  std::thread([&] {
+    if (::unshare(CLONE_NEWNS) == 0 &&
+        ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+        DetachAt(plan.mountpoint) && MountOnTop(plan, connection)) {
+      unattached = Descriptor(::open_tree(AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC));
+    }
+  }).join();
+  return unattached;
+}
+
+// Mounts beneath the dead mount, so that no program sees the directory below both. It needs
+// CAP_SYS_ADMIN and Linux 6.5 (move_mount(2)).
+bool MountBeneath(const MountPlan& plan, Connection& connection) {
+  constexpr unsigned kMoveMountBeneath = 0x200;  // not in Debian 12's headers
+  const Descriptor unattached = MountUnattached(plan, connection);
+  if (unattached && ::move_mount(unattached.get(), "", AT_FDCWD, plan.mountpoint.c_str(),
+                                 MOVE_MOUNT_F_EMPTY_PATH | kMoveMountBeneath) == 0) {
+    return true;
+  }
+  connection.fuse = Descriptor();
+  return false;
+}
+
+}  // namespace
+
+Status MountInKernel(const MountPlan& plan, Connection& connection) {
+  for (;;) {
+    const std::optional<uint64_t> dead = DeviceAt(plan.mountpoint);
+    if (!FindDeadMount(plan.mountpoint, plan.fsname)) break;
+    const bool is_mounted = MountBeneath(plan, connection);
+    // Somebody else may have removed it meanwhile.
+    const bool is_gone = DeviceAt(plan.mountpoint) != dead || RemoveDeadMount(plan.mountpoint);
+    if (!is_gone) break;
+    if (is_mounted) return {};
+  }
+  return MountOnTop(plan, connection);
 }
 
 MountOwner::MountOwner(Connection& connection, const MountPlan* plan) : connection_(connection) {

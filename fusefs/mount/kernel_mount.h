@@ -13,7 +13,7 @@
 
 namespace metaring::fusefs::mount {
 
-// Mounts, and sets the connection's descriptor, device and INIT request.
+// Mounts, replacing a dead mount, and sets the connection's descriptor, device and INIT request.
 Status MountInKernel(const MountPlan& plan, Connection& connection);
 
 // The duties of a mount's first process: the daemon, or its supervisor. One caller.

@@ -6,11 +6,16 @@ import contextlib
 import errno
 import os
 import pathlib
+import re
 import signal
+import unittest
 
 from handover_harness import HandoverTest, crash, status_of, upgrade
-from harness import FUSEFS, READY_SECONDS, is_mountpoint, main, run, sync_directory, wait_until
+from harness import (FUSEFS, READY_SECONDS, Worker, is_mountpoint, main, run, sync_directory,
+                     wait_until)
 from lock_harness import Locker
+
+KERNEL = tuple(map(int, re.findall(r'\d+', os.uname().release)[:2]))
 
 
 class MountRestart(HandoverTest):
@@ -253,6 +258,22 @@ class MountRestart(HandoverTest):
         self.assertIn('removed the dead mount', mount.start_over_dead().said())
         self.assertEqual((mount.path / 'file').read_text(), 'kept')
         mount.end()
+
+    @unittest.skipIf(os.geteuid() != 0 or KERNEL < (6, 5), 'needs root and MOVE_MOUNT_BENEATH')
+    def test_the_directory_below_a_dead_mount_stays_covered_while_it_is_replaced(self):
+        mount = self.unstarted('embedded', 'norestart').start()
+
+        def write(_):
+            with contextlib.suppress(OSError):
+                (mount.path / 'file').touch()
+        writer = Worker(self, 'writer', write)
+        for _ in range(3):
+            mount.process.kill()
+            mount.process.wait()
+            mount.start_over_dead()
+        writer.join()
+        mount.end()
+        self.assertEqual(os.listdir(mount.path), [])
 
 
 if __name__ == '__main__':

@@ -65,8 +65,9 @@ MountLine ParseMountLine(const std::string& line) {
   return parsed;
 }
 
+// A thread can have a mount namespace of its own.
 std::vector<MountLine> AllMounts() {
-  std::ifstream mounts("/proc/self/mountinfo");
+  std::ifstream mounts("/proc/thread-self/mountinfo");
   std::vector<MountLine> all;
   for (std::string line; std::getline(mounts, line);) all.push_back(ParseMountLine(line));
   return all;
@@ -225,17 +226,13 @@ std::optional<std::string> FindDeadMount(const std::string& path, const std::str
   return resolved;
 }
 
-Status RemoveDeadMounts(const std::string& mountpoint, const std::string& fsname) {
-  while (FindDeadMount(mountpoint, fsname)) {
-    UtabEntry entry;
-    entry.Adopt(mountpoint);
-    if (!DetachAt(mountpoint)) break;
-    fmt::print(stderr,
-               "fusefs: removed the dead mount on {}; changes that it had buffered may be lost\n",
-               Escaped(mountpoint, PATH_MAX));
-  }
-  RETURN_IF_ERROR(CheckMountpoint(mountpoint, fsname));
-  return {};
+bool RemoveDeadMount(const std::string& mountpoint) {
+  if (!DetachAt(mountpoint)) return false;
+  RemoveUtabEntry(mountpoint);
+  fmt::print(stderr,
+             "fusefs: removed the dead mount on {}; changes that it had buffered may be lost\n",
+             Escaped(mountpoint, PATH_MAX));
+  return true;
 }
 
 }  // namespace metaring::fusefs::mount

@@ -47,9 +47,8 @@ int RunProgram(std::vector<std::string> words);
 bool DetachAt(const std::string& mountpoint);
 // The real path, if the uppermost mount at `path` is a Metaring mount whose daemon has died.
 std::optional<std::string> FindDeadMount(const std::string& path, const std::string& fsname);
-// Detaches such mounts, says so on stderr, and then checks the mountpoint. Programs can write to
-// the disk below from then on, so call it just before mounting.
-Status RemoveDeadMounts(const std::string& mountpoint, const std::string& fsname);
+// Detaches the uppermost mount, and says so on stderr.
+bool RemoveDeadMount(const std::string& mountpoint);
 
 }  // namespace metaring::fusefs::mount
 

@@ -52,7 +52,11 @@ UtabEntry::~UtabEntry() {
   if (mountpoint_.empty()) return;
   const auto device = DeviceAt(mountpoint_);
   if (device && device != DeviceAt(std::filesystem::path(mountpoint_).parent_path())) return;
-  UpdateUtab(mountpoint_.c_str(), nullptr);
+  RemoveUtabEntry(mountpoint_);
+}
+
+void RemoveUtabEntry(const std::string& mountpoint) {
+  if (::geteuid() == 0) UpdateUtab(mountpoint.c_str(), nullptr);
 }
 
 std::optional<bool> IsWritebackInUtab(uint64_t device) {

@@ -34,6 +34,9 @@ class UtabEntry {
   std::string mountpoint_;
 };
 
+// Removes the entry of a mount that has been detached.
+void RemoveUtabEntry(const std::string& mountpoint);
+
 // Whether a mount is in write-back mode. `device` is that of DeviceAt. Nothing if it has no entry.
 std::optional<bool> IsWritebackInUtab(uint64_t device);
 
