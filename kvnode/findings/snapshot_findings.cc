@@ -66,7 +66,7 @@ Finding FailingSchedule(const SnapshotFacts& facts) {
   return SnapshotWarning(facts, "snapshot_schedule",
                          fmt::format("the snapshot schedule of \"{}\" is failing: {}",
                                      facts.keyspace.name, facts.schedule_failure),
-                         "remove the cause; the cluster retries automatically");
+                         "remove that cause; the schedule then continues");
 }
 
 Finding IncompleteSnapshots(const SnapshotFacts& facts) {
