@@ -21,6 +21,25 @@ int64_t RoomOf(const DirectoryQuota& quota, const Resource& resource) {
   return quota.limits().*resource.amount - std::max<int64_t>(quota.used.*resource.amount, 0);
 }
 
+// The bytes that one client may acknowledge before they are charged. All shares add up to 2 %.
+int64_t ShareOf(const DirectoryQuota& quota) {
+  constexpr int64_t kLimitPerBuffers = 50;
+  return quota.limits().bytes / kLimitPerBuffers / SharersOf(quota);
+}
+
+Status CheckFits(const DirectoryQuota& quota, Usage growth) {
+  for (const Resource& resource : kResources) {
+    const int64_t limit = quota.limits().*resource.amount;
+    const int64_t wanted = growth.*resource.amount;
+    if (limit == 0 || wanted == 0 || wanted <= RoomOf(quota, resource)) continue;
+    return Fail({ErrorCode::kNoSpace,
+                 fmt::format("this would exceed a directory quota of {} {}; see `kvctl quota list`",
+                             limit, resource.name),
+                 kOverQuota});
+  }
+  return {};
+}
+
 Usage CeilingOf(const DirectoryQuota& quota, Usage finished, bool gives_credit) {
   constexpr int64_t kLimitPerCredit = 100;
   for (const Resource& resource : kResources) {
@@ -48,18 +67,12 @@ bool TakeCredit(Usage& taken, Usage ceiling, Usage growth) {
 Status CheckAndGuard(Ino directory, const DirectoryQuota& quota, Usage growth, Batch& batch,
                      size_t& guards) {
   constexpr int64_t kConcurrentChangesPerClient = 64;
+  RETURN_IF_ERROR(CheckFits(quota, growth));
   for (const Resource& resource : kResources) {
     const int64_t limit = quota.limits().*resource.amount;
     const int64_t wanted = growth.*resource.amount;
     const int64_t room = RoomOf(quota, resource);
     if (limit == 0 || wanted == 0) continue;
-    if (wanted > room) {
-      return Fail(
-          {ErrorCode::kNoSpace,
-           fmt::format("this would exceed a directory quota of {} {}; see `kvctl quota list`",
-                       limit, resource.name),
-           kOverQuota});
-    }
     if (wanted < room / SharersOf(quota) / kConcurrentChangesPerClient) continue;
     // A request of the file service has room for only so many compares (path/update_kv.h).
     if (++guards > kQuotaDepthMax) continue;
@@ -154,11 +167,7 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
 
 Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth) {
   ASSIGN_OR_RETURN(DirectoryQuota read, Load(quota));
-  const auto refuses = [&](const Resource& each) {
-    return read.limits().*each.amount != 0 &&
-           growth.*each.amount > std::max<int64_t>(RoomOf(read, each), 0);
-  };
-  if (std::ranges::none_of(kResources, refuses)) return read;
+  if (CheckFits(read, growth)) return read;
   {
     const MutexLock lock(mutex_);
     const int64_t now_ns = clock_.MonotonicNanos();
@@ -185,18 +194,33 @@ void QuotaLedger::Finish(const Admission& admission) {
   if (is_first) noted_();
 }
 
-// All clients together acknowledge at most 2 % of a limit that way, while a tenth of it is free.
 bool QuotaLedger::HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const {
-  constexpr int64_t kLimitPerBuffers = 50;
   return std::ranges::all_of(quotas, [&](Ino each) {
     const MutexLock lock(mutex_);
     const auto account = accounts_.find(each);
     if (account == accounts_.end() || !IsCurrent(account->second)) return false;
     const DirectoryQuota& quota = account->second.quota;
     const int64_t limit = quota.limits().bytes;
-    return limit == 0 || (quota.used.bytes < limit - limit / 10 &&
-                          bytes <= limit / kLimitPerBuffers / SharersOf(quota));
+    return limit == 0 || (quota.used.bytes < limit - limit / 10 && bytes <= ShareOf(quota));
   });
+}
+
+Result<bool> QuotaLedger::FitsInShare(const QuotaTags& quotas, int64_t bytes) {
+  for (const Ino each : quotas) {
+    ASSIGN_OR_RETURN(const DirectoryQuota quota, Load(each));
+    if (quota.limits().bytes == 0) continue;
+    if (bytes > ShareOf(quota) || !CheckFits(quota, {0, bytes})) return false;
+  }
+  return true;
+}
+
+Status QuotaLedger::CheckRoom(const QuotaTags& quotas, int64_t bytes) {
+  const Usage growth{0, bytes};
+  for (const Ino each : quotas) {
+    ASSIGN_OR_RETURN(const DirectoryQuota quota, LoadFor(each, growth));
+    RETURN_IF_ERROR(CheckFits(quota, growth));
+  }
+  return {};
 }
 
 Result<DirectoryQuota> QuotaLedger::Load(Ino quota) {

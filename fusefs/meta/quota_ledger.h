@@ -40,8 +40,13 @@ class QuotaLedger {
   // kNoSpace with kOverQuota.
   Result<client::TransactReply> Commit(client::Kv& kv, Batch& batch);
 
-  // Whether `bytes` may be acknowledged before they are charged. Does not wait.
+  // Whether `bytes` may be acknowledged before they are charged: they are within this client's
+  // share, and a tenth of each limit is free. Does not wait.
   bool HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const;
+  // The same up to the limits. It reads the quotas.
+  Result<bool> FitsInShare(const QuotaTags& quotas, int64_t bytes);
+  // kNoSpace with kOverQuota unless `bytes` fit now. It reserves nothing.
+  Status CheckRoom(const QuotaTags& quotas, int64_t bytes);
 
   // Includes this client's changes.
   Result<DirectoryQuota> Load(Ino quota);

@@ -218,17 +218,16 @@ class DirectoryQuotas(SnapshotTest):
             os.fsync(file.fileno())
         self.assertEqual(self.volume.read_bytes('top/file'), b'new' + b'a' * 2997 + bytes(1000))
 
-    def test_cached_appends_stay_whole_beside_buffered_data_of_other_files(self):
-        self.limit('top', '--max-bytes', '1M')
+    def assert_cached_appends_stay_whole(self, records, outside_bytes):
         (self.top / 'log').touch()
-        records, size = 100, 3001
+        size = 3001
 
         def append(root, letter):
             with open(root / 'top/log', 'r+b', buffering=0) as log, \
                     open(root / letter, 'wb', buffering=0) as outside:
                 fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
                 for _ in range(records):
-                    os.pwrite(outside.fileno(), b'x' * MIB, 0)
+                    os.pwrite(outside.fileno(), b'x' * outside_bytes, 0)
                     self.assertEqual(log.write(letter.encode() * size), size)
         other = self.mount_with('other').path
         at_once(lambda: append(self.root, 'a'), lambda: append(other, 'b'))
@@ -236,6 +235,14 @@ class DirectoryQuotas(SnapshotTest):
         self.assertEqual(len(content), 2 * records * size)
         torn = [at for at in range(0, len(content), size) if len(set(content[at:at + size])) > 1]
         self.assertEqual(torn, [])
+
+    def test_cached_appends_stay_whole_beside_buffered_data_of_other_files(self):
+        self.limit('top', '--max-bytes', '1M')
+        self.assert_cached_appends_stay_whole(records=100, outside_bytes=MIB)
+
+    def test_cached_appends_stay_whole_under_a_small_quota(self):
+        self.limit('top', '--max-bytes', '200K')
+        self.assert_cached_appends_stay_whole(records=33, outside_bytes=0)
 
     def test_cached_appends_of_several_mounts_stay_within_five_percent(self):
         roots = self.root, self.buffered, self.mount_with('other').path
@@ -256,14 +263,23 @@ class DirectoryQuotas(SnapshotTest):
                 self.assertGreater(written, MIB // 2 - size - 1)
                 self.assertEqual(usage_of(self.top / str(size))[1], written)
 
-    def test_a_small_quota_buffers_no_part_of_a_cached_append(self):
+    def test_a_small_quota_is_exceeded_by_less_than_a_page_of_cached_appends(self):
         self.limit('top', '--max-bytes', 20_000)
-        with open(self.top / 'log', 'wb', 0) as file:
-            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
-            file.write(b'x')
-            file.write(b'x' * 4095)
+        with contextlib.ExitStack() as stack:
+            logs = [stack.enter_context(open(self.top / name, 'wb', 0)) for name in 'abcd']
+            for log in logs:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                log.write(b'x')
+            for log in logs[:3]:
+                log.write(b'x' * 4095)
             with self.assertRaises(metaring.NoSpace):
-                self.volume.write_bytes('top/rest', b'x' * 19_000)
+                self.volume.write_bytes('top/rest', b'x' * (20_000 - 2 * 4096))
+            self.volume.write_bytes('top/rest', b'x' * 7000)
+            with self.assertRaises(OSError) as refused:
+                logs[3].write(b'x' * 4095)
+            self.assertEqual(refused.exception.errno, errno.EDQUOT)
+        self.assertEqual([self.volume.stat(f'top/{name}').size for name in 'abcd'],
+                         [4096, 4096, 4096, 1])
 
     def test_an_outage_does_not_let_a_cached_append_pass_the_quota(self):
         self.limit('top', '--max-bytes', '500K')

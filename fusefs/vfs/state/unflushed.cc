@@ -62,22 +62,23 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
   return false;
 }
 
-// Whether the directory quotas have room for an append of `bytes`, and for all that is buffered.
-// Other mounts do not see that data, so all writers together may hold only 2 % of a limit.
-Result<bool> Unflushed::HasQuotaForAppend(const Inode& inode, size_t bytes) const {
-  constexpr int64_t kLimitPerBuffers = 50;
-  constexpr int64_t kWritersMin = 4;
+// A first part must be buffered even if it exceeds the mount's share of a small quota. It is then
+// all that the mount buffers.
+Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
+  QuotaLedger& ledger = *parts_.context.directory_quotas;
+  const Inode inode = file.Attributes();
   // The append also fills up a last block that is a hole.
   const int64_t padding =
       IsDense(inode, 0) ? 0 : inode.size % parts_.context.volume.options.block_bytes;
-  const int64_t at_most = static_cast<int64_t>(files_.dirty_bytes() + bytes) + padding;
-  for (const Ino each : inode.quotas) {
-    ASSIGN_OR_RETURN(const DirectoryQuota quota, parts_.context.directory_quotas->Load(each));
-    const int64_t limit = quota.limits().bytes;
-    const int64_t share = limit / kLimitPerBuffers / std::max(quota.writers, kWritersMin);
-    if (limit != 0 && at_most > std::min(limit - quota.used.bytes, share)) return false;
+  const int64_t growth = static_cast<int64_t>(bytes) + padding;
+  if (const auto buffered = static_cast<int64_t>(files_.dirty_bytes()); buffered > 0) {
+    ASSIGN_OR_RETURN(const bool fits, ledger.FitsInShare(inode.quotas, buffered + growth));
+    if (fits) return {};
+    RETURN_IF_ERROR(file.WriteBack());
+    // Other files report their own errors.
+    for (const auto& each : files_.WithAcceptedChanges()) static_cast<void>(each->WriteBack());
   }
-  return true;
+  return ledger.CheckRoom(inode.quotas, growth);
 }
 
 // The kernel ends a request after a page that it has not cached and fills only in part
@@ -93,13 +94,7 @@ Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_
   const int64_t in_page = offset % page_bytes;
   if (in_page == 0) return file.HasPendingAppend() ? Buffering::kJoined : Buffering::kRefused;
   if (in_page + static_cast<int64_t>(bytes) != page_bytes) return Buffering::kRefused;
-  ASSIGN_OR_RETURN(bool has_room, HasQuotaForAppend(file.Attributes(), bytes));
-  if (!has_room) {
-    // Files report their own errors.
-    for (const auto& each : files_.WithAcceptedChanges()) static_cast<void>(each->WriteBack());
-    ASSIGN_OR_RETURN(has_room, HasQuotaForAppend(file.Attributes(), bytes));
-  }
-  if (!has_room) return Buffering::kRefused;
+  RETURN_IF_ERROR(MakeRoomForFirstPart(file, bytes));
   file.has_quota_grant() = true;
   return Buffering::kUntilComplete;
 }

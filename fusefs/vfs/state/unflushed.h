@@ -110,7 +110,7 @@ class Unflushed final : private FileStore {
 
  private:
   bool IsDense(const Inode& inode, int64_t offset) const;
-  Result<bool> HasQuotaForAppend(const Inode& inode, size_t bytes) const;
+  Status MakeRoomForFirstPart(OpenFile& file, size_t bytes);
   bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
   bool TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset);
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
