@@ -2,10 +2,12 @@
 #include "fusefs/mount/kernel_mount.h"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sched.h>
 #include <sys/mount.h>
 
 #include <array>
+#include <cerrno>
 #include <thread>
 
 #include "fusefs/mount/session.h"
@@ -84,7 +86,8 @@ Descriptor MountUnattached(const MountPlan& plan, Connection& connection) {
 }
 
 // Mounts beneath the dead mount, so that no program sees the directory below both. It needs
-// CAP_SYS_ADMIN and Linux 6.5 (move_mount(2)).
+// CAP_SYS_ADMIN and Linux 6.5. The kernel also refuses if the mount would propagate on top of the
+// dead one (can_move_mount_beneath in fs/namespace.c).
 bool MountBeneath(const MountPlan& plan, Connection& connection) {
   constexpr unsigned kMoveMountBeneath = 0x200;  // not in Debian 12's headers
   const Descriptor unattached = MountUnattached(plan, connection);
@@ -96,17 +99,34 @@ bool MountBeneath(const MountPlan& plan, Connection& connection) {
   return false;
 }
 
+// Waits for other processes of root that replace the dead mount of `device`. Closing the result
+// lets the next one go on.
+Descriptor LockReplacement(uint64_t device) {
+  Descriptor file(::open("/run/metaring-mount.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  struct flock range {};
+  range.l_type = F_WRLCK;
+  range.l_start = static_cast<off_t>(device);
+  range.l_len = 1;
+  while (file && ::fcntl(file.get(), F_OFD_SETLKW, &range) != 0 && errno == EINTR) {
+  }
+  return file;
+}
+
 }  // namespace
 
 Status MountInKernel(const MountPlan& plan, Connection& connection) {
-  for (;;) {
-    const std::optional<uint64_t> dead = DeviceAt(plan.mountpoint);
-    if (!FindDeadMount(plan.mountpoint, plan.fsname)) break;
+  const std::string& path = plan.mountpoint;
+  while (FindDeadMount(path, plan.fsname)) {
+    const std::optional<uint64_t> dead = DeviceAt(path);
+    const Descriptor lock = LockReplacement(dead.value_or(0));
+    if (!FindDeadMount(path, plan.fsname) || DeviceAt(path) != dead) continue;
     const bool is_mounted = MountBeneath(plan, connection);
-    // Somebody else may have removed it meanwhile.
-    const bool is_gone = DeviceAt(plan.mountpoint) != dead || RemoveDeadMount(plan.mountpoint);
-    if (!is_gone) break;
+    // Somebody may have unmounted it meanwhile.
+    if (DeviceAt(path) == dead && !RemoveDeadMount(path)) break;
     if (is_mounted) return {};
+    fmt::print(stderr,
+               "fusefs: cannot mount beneath a dead mount here, so the directory below was briefly "
+               "visible\n");
   }
   return MountOnTop(plan, connection);
 }

@@ -11,8 +11,8 @@ import signal
 import unittest
 
 from handover_harness import HandoverTest, crash, status_of, upgrade
-from harness import (FUSEFS, READY_SECONDS, Worker, is_mountpoint, main, run, sync_directory,
-                     wait_until)
+from harness import (FUSEFS, READY_SECONDS, Mount, Worker, is_mountpoint, main, run,
+                     sync_directory, wait_until)
 from lock_harness import Locker
 
 KERNEL = tuple(map(int, re.findall(r'\d+', os.uname().release)[:2]))
@@ -274,6 +274,24 @@ class MountRestart(HandoverTest):
         writer.join()
         mount.end()
         self.assertEqual(os.listdir(mount.path), [])
+
+    @unittest.skipIf(os.geteuid() != 0, 'needs root')
+    def test_only_one_of_two_commands_replaces_a_dead_mount(self):
+        path = self.directory / 'contested'
+        mounts = [Mount(self.directory / name, path) for name in ('first', 'second')]
+        for mount in mounts:
+            self.addCleanup(mount.destroy)
+        survivor = mounts[0].start()
+        for _ in range(10):
+            survivor.process.kill()
+            survivor.process.wait()
+            for mount in mounts:
+                mount.log.write_text('')
+                mount._spawn()
+            wait_until(lambda: all('mounted on' in mount.said() for mount in mounts), 'both tried')
+            loser, survivor = sorted(mounts, key=lambda mount: 'is mounted on' in mount.said())
+            self.assertIn('already mounted', loser.said())
+            self.assertNotEqual(loser.process.wait(READY_SECONDS), 0)
 
 
 if __name__ == '__main__':

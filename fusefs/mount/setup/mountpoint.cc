@@ -129,7 +129,11 @@ Result<std::string> CheckMountpoint(const std::string& path, const std::string& 
           fmt::format("mountpoint {} does not exist: create it first (mkdir {})", shown, shown));
     }
     if (errno == ENOTCONN) return PlaceOfTheDead(shown);
-    return Fail(ErrnoError(errno, "mountpoint " + shown));
+    Error error = ErrnoError(errno, "mountpoint " + shown);
+    if (errno == EACCES && VolumeAt(path, fsname)) {
+      error.message += "; another user has mounted a volume there: unmount it first";
+    }
+    return Fail(std::move(error));
   }
   if (!S_ISDIR(st.st_mode)) {
     return Fail(ErrorCode::kNotDirectory,
