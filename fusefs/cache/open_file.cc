@@ -23,6 +23,7 @@ OpenFile::OpenFile(OpenFileContext& context, Node node)
     : context_(context),
       ino_(node.inode.ino),
       node_(std::move(node)),
+      quotas_seen_ns_(context.clock.MonotonicNanos()),
       basis_{ContentStamp::Of(node_.inode)},
       dirty_(context.block_bytes) {}
 
@@ -254,6 +255,21 @@ void OpenFile::Refresh(const Inode& stored, FlushMark mark) {
   if (context_.marks.FlushedSince(ino_, mark)) return;
   node_.inode.mode = stored.mode;
   node_.inode.gid = stored.gid;
+}
+
+Status OpenFile::RefreshQuotas(std::chrono::nanoseconds age_max) {
+  const int64_t now_ns = context_.clock.MonotonicNanos();
+  const uint64_t epoch_before = epoch();
+  {
+    const fiber::PreemptibleLock lock(mutex_);
+    if (now_ns - quotas_seen_ns_ < age_max.count()) return {};
+  }
+  ASSIGN_OR_RETURN(Node node, context_.store.Load(ino_));
+  const fiber::PreemptibleLock lock(mutex_);
+  quotas_seen_ns_ = now_ns;
+  // A flush has brought a newer record.
+  if (epoch_ == epoch_before) node_.inode.quotas = std::move(node.inode.quotas);
+  return {};
 }
 
 Inode OpenFile::Attributes() const {

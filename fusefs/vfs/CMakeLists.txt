@@ -2,8 +2,8 @@
 metaring_library(metaring_fs_vfs
   SOURCES base/invalidator.cc base/scheduler.cc
           state/attributes.cc state/background.cc state/doubts.cc state/file_leases.cc
-          state/locator.cc state/losses.cc state/lost_files.cc state/orphans.cc state/rescuer.cc
-          state/unflushed.cc
+          state/first_parts.cc state/locator.cc state/losses.cc state/lost_files.cc state/orphans.cc
+          state/rescuer.cc state/unflushed.cc
           coherence/coherence.cc coherence/kernel_pages.cc coherence/recalls.cc
           coherence/revalidator.cc coherence/size_updater.cc
           operations/content.cc operations/handles.cc operations/lock_service.cc

@@ -6,6 +6,7 @@ import contextlib
 import errno
 import fcntl
 import functools
+import itertools
 import mmap
 import os
 import pathlib
@@ -13,6 +14,7 @@ import random
 import shutil
 import signal
 import tempfile
+import time
 from unittest import mock
 
 from cluster_harness import metaring
@@ -152,6 +154,39 @@ class DirectoryQuotas(SnapshotTest):
         self.limit('top', '--max-bytes', 1000)
         self.assert_errno(errno.EDQUOT, (self.top / 'second').write_bytes, b'x' * 5000)
 
+    def test_a_new_quota_applies_to_files_that_are_open(self):
+        def write(file):
+            for _ in range(100):
+                file.write(b'x' * 4096)
+
+        def append(file):
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+            write(file)
+
+        def change_pages(file):
+            with mmap.mmap(file.fileno(), 0) as pages:
+                pages[:] = b'x' * len(pages)
+                pages.flush()
+        roots = self.root, self.buffered, self.mount_with('plain', 'delegation=off').path
+        cases = {}
+        for root, change in itertools.product(roots, (write, append, change_pages)):
+            path = f'top/{root.name}-{change.__name__}'
+            (root / path).mkdir()
+            file = open(root / path / 'file', 'w+b', 0)
+            file.write(b'x')
+            file.truncate(400_000 if change is change_pages else 1)
+            os.fsync(file.fileno())
+            self.limit(path, '--max-bytes', 100_000)
+            cases[path] = change, file
+        time.sleep(1)  # the documented delay of a mount without leases
+        for path, (change, file) in cases.items():
+            with self.subTest(path):
+                with allowing(errno.EDQUOT), file:
+                    with self.assertRaises(OSError) as refused:
+                        change(file)
+                self.assertEqual(refused.exception.errno, errno.EDQUOT)
+                self.assertLess(self.kvctl_json('quota', 'get', 'vol', path)['bytes_used'], 105_000)
+
     def test_a_ninth_quota_above_the_others_is_not_left_incomplete(self):
         (self.top / ('d/' * 8)).mkdir(parents=True)
         for depth in range(1, 9):
@@ -280,6 +315,27 @@ class DirectoryQuotas(SnapshotTest):
             self.assertEqual(refused.exception.errno, errno.EDQUOT)
         self.assertEqual([self.volume.stat(f'top/{name}').size for name in 'abcd'],
                          [4096, 4096, 4096, 1])
+
+    def test_cached_appends_of_many_threads_stay_within_a_small_quota(self):
+        def append(log):
+            with allowing(errno.EDQUOT):
+                log.write(b'x' * 4500)
+        kinds = ('dense', 1, 10_000), ('holes', MIB + 61_441, 99_000)
+        for root, (kind, size, limit) in itertools.product((self.root, self.buffered), kinds):
+            top = root / 'top' / f'{root.name}-{kind}'
+            top.mkdir()
+            with self.subTest(top.name), contextlib.ExitStack() as stack:
+                logs = [stack.enter_context(open(top / str(n), 'wb', 0)) for n in range(12)]
+                for log in logs:
+                    log.truncate(size)
+                    os.fsync(log.fileno())
+                    fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                self.limit(top.relative_to(root), '--max-bytes', limit)
+                at_once(*[functools.partial(append, log) for log in logs])
+                stack.close()
+                used = self.used(top.relative_to(root))[1]
+                self.assertGreater(used, limit // 2)
+                self.assertLess(used, limit * 1.05)
 
     def test_an_outage_does_not_let_a_cached_append_pass_the_quota(self):
         self.limit('top', '--max-bytes', '500K')

@@ -214,7 +214,12 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   if (is_direct) ++file.direct_appends();
   AppendMode mode = is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough;
   if (buffering == kJoined) mode = AppendMode::kJoined;
-  Status status = file.Append(data, request.kill_suidgid, mode, access.handle.id());
+  const auto append = [&] {
+    return file.Append(data, request.kill_suidgid, mode, access.handle.id());
+  };
+  Status status = buffering == kFirstPart
+                      ? unflushed.BufferFirstPart(file, request.thread, data.size(), append)
+                      : append();
   // The kernel's last page would show zeros in its place.
   if (status && is_direct && (access.handle.reads() || parts_.opens.handles(ino) > 1)) {
     parts_.pages.NoteDirectWrite(ino, end);
@@ -278,6 +283,7 @@ Status Content::WriteData(const Request& request, const Access& access, int64_t 
                           ByteView data) {
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(access.ino));
   OpenFile& file = writer.file();
+  parts_.unflushed.NoticeNewQuotas(file);
   if (access.is_mapping) return WritePages(access, file, offset, data);
   if (request.kill_suidgid) DropPrivileges(request, file);
   if (parts_.options.shared && (access.flags & O_APPEND) != 0)

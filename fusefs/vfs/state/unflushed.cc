@@ -29,9 +29,17 @@ Unflushed::Unflushed(const Parts& parts)
     : parts_(parts),
       files_(*this, parts.context.clock, parts.context.volume.options.block_bytes,
              parts.options.wait_max),
-      leases_({parts.context, parts.leases, parts.inodes, files_, parts.evictions}) {}
+      leases_({parts.context, parts.leases, parts.inodes, files_, parts.evictions}),
+      first_parts_(files_, parts.options.wait_max) {}
 
 // --- writing -------------------------------------------------------------------------------------
+
+void Unflushed::NoticeNewQuotas(OpenFile& file) const {
+  if (parts_.leases != nullptr || !parts_.options.shared || collects_pages() || file.HasPending())
+    return;
+  // Such a mount buffers during an outage too, and the flush reports it.
+  static_cast<void>(file.RefreshQuotas(QuotaLedger::kCreditTerm));
+}
 
 // In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
 // file hide holes from the count.
@@ -85,25 +93,39 @@ Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
 // (fuse_fill_write_pages in fs/fuse/file.c). So a first part is smaller than a page.
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
                                                           size_t bytes) {
+  // Only the recall of a write lease says that the file has got a quota.
+  if (parts_.leases != nullptr && !leases_.IsValid(file.ino()))
+    RETURN_IF_ERROR(file.RefreshQuotas(std::chrono::nanoseconds::zero()));
   if (HasAmpleQuota(file.Attributes(), bytes, 0)) {
-    file.has_quota_grant() = true;
     const bool may_buffer = parts_.leases != nullptr && MayBuffer(file, bytes);
+    file.has_quota_grant() = true;
     return may_buffer ? Buffering::kAllowed : Buffering::kUntilComplete;
   }
   const int64_t page_bytes = parts_.options.page_bytes;
   const int64_t in_page = offset % page_bytes;
   if (in_page == 0) return file.HasPendingAppend() ? Buffering::kJoined : Buffering::kRefused;
-  if (in_page + static_cast<int64_t>(bytes) != page_bytes) return Buffering::kRefused;
-  RETURN_IF_ERROR(MakeRoomForFirstPart(file, bytes));
-  file.has_quota_grant() = true;
-  return Buffering::kUntilComplete;
+  return in_page + static_cast<int64_t>(bytes) == page_bytes ? Buffering::kFirstPart
+                                                             : Buffering::kRefused;
+}
+
+Status Unflushed::BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
+                                  const std::function<Status()>& buffer) {
+  return first_parts_.Replace(file.ino(), thread, [&]() -> Status {
+    RETURN_IF_ERROR(MakeRoomForFirstPart(file, bytes));
+    file.has_quota_grant() = true;
+    return buffer();
+  });
 }
 
 // In write-back mode close is no barrier, so a write may be buffered only if it will find space.
 bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
   if ((bytes > 0 || offset > 0) && !TakeQuotaGrant(file, bytes, offset)) return false;
   if (parts_.leases == nullptr) return !is_writeback();
-  if (!leases_.MayBuffer(file)) return false;
+  if (!leases_.MayBuffer(file)) {
+    // It may have quotas that are unknown here, and pages are buffered all the same.
+    if (!file.HasPending()) file.has_quota_grant() = false;
+    return false;
+  }
   if (!is_writeback() || bytes == 0) return true;
   const uint64_t dirty_bytes = files_.dirty_bytes() + bytes;
   const bool is_granted = parts_.buffer->HasGrantFor(dirty_bytes) &&

@@ -22,6 +22,7 @@
 #include "fusefs/vfs/base/invalidator.h"
 #include "fusefs/vfs/base/options.h"
 #include "fusefs/vfs/state/file_leases.h"
+#include "fusefs/vfs/state/first_parts.h"
 #include "fusefs/vfs/state/locator.h"
 #include "fusefs/vfs/state/losses.h"
 #include "fusefs/vfs/state/rescuer.h"
@@ -53,14 +54,19 @@ class Unflushed final : private FileStore {
   bool is_writeback() const { return parts_.buffer != nullptr; }
 
   // --- Writing ---
+  // Call it before a write. A mount without leases is not told when an open file gets a quota.
+  void NoticeNewQuotas(OpenFile& file) const;
   // Call it before a change that adds `bytes` at `offset`, or extends the file to `offset`. False:
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
   // The same for an append through the page cache. The kernel can split it at a page boundary into
-  // two requests, which only the buffer joins again. Without ample quota, only what may be a first
-  // part is buffered, and what may be a second part is kJoined (AppendMode).
-  enum class Buffering { kRefused, kJoined, kUntilComplete, kAllowed };
+  // two requests, which only the buffer joins again. Without ample quota, what may be a first part
+  // is kFirstPart, and what may be a second part is kJoined (AppendMode).
+  enum class Buffering { kRefused, kFirstPart, kJoined, kUntilComplete, kAllowed };
   Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes);
+  // Calls `buffer` for a kFirstPart that `thread` has written, unless a quota is full.
+  Status BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
+                         const std::function<Status()>& buffer);
   // Call it after the change, with the result of MayBuffer. Other clients see the change then.
   Status Publish(OpenFile& file, bool may_buffer);
   // Saves pages of a mapping that were refused. The kernel does not write them again, so the
@@ -130,6 +136,7 @@ class Unflushed final : private FileStore {
   const Parts parts_;
   OpenFiles files_;
   FileLeases leases_;
+  FirstParts first_parts_;
   std::atomic<uint64_t> files_lost_{0};
   std::atomic<bool> collects_pages_{false};
 };
