@@ -15,3 +15,10 @@ metaring_test(store_value_crash_test
   SOURCES value_crash_test.cc faulty_disk.cc
   DEPS metaring_store metaring_log ${CMAKE_DL_LIBS})
 metaring_test(store_key_index_test SOURCES key_index_test.cc DEPS metaring_store)
+
+# qemu-user keeps a record of every page that was ever mapped, which makes each fork slower. A fixed
+# address space makes it reuse them.
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+  set_tests_properties(store_crash_test store_value_crash_test
+                       PROPERTIES ENVIRONMENT QEMU_RESERVED_VA=4G)
+endif()
