@@ -18,8 +18,9 @@ import time
 from unittest import mock
 
 from cluster_harness import metaring
-from harness import FUSEFS, Worker, main, run, sync_directory, wait_until
+from harness import FUSEFS, Mount, Worker, main, run, sync_directory, wait_until
 from metaring.fsspec_filesystem import MetaringFileSystem
+from node_harness import KVCTL
 from snapshot_harness import SnapshotTest, picture
 from test_mount_races import at_once
 
@@ -163,13 +164,18 @@ class DirectoryQuotas(SnapshotTest):
             fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
             write(file)
 
+        def touch_and_write(file):
+            os.utime(file.fileno())
+            write(file)
+
         def change_pages(file):
             with mmap.mmap(file.fileno(), 0) as pages:
                 pages[:] = b'x' * len(pages)
                 pages.flush()
         roots = self.root, self.buffered, self.mount_with('plain', 'delegation=off').path
         cases = {}
-        for root, change in itertools.product(roots, (write, append, change_pages)):
+        changes = write, append, touch_and_write, change_pages
+        for root, change in itertools.product(roots, changes):
             path = f'top/{root.name}-{change.__name__}'
             (root / path).mkdir()
             file = open(root / path / 'file', 'w+b', 0)
@@ -186,6 +192,27 @@ class DirectoryQuotas(SnapshotTest):
                         change(file)
                 self.assertEqual(refused.exception.errno, errno.EDQUOT)
                 self.assertLess(self.kvctl_json('quota', 'get', 'vol', path)['bytes_used'], 105_000)
+
+    def test_an_open_file_that_is_renamed_into_a_quota_obeys_it(self):
+        embedded = Mount(self.directory / 'store', self.directory / 'embedded')
+        self.addCleanup(embedded.destroy)
+        (embedded.start().path / 'top').mkdir()
+        embedded.end()
+        run(KVCTL, '-e', embedded.source, 'quota', 'set', 'default', 'top', '--max-bytes', '100K')
+        self.limit('top', '--max-bytes', '100K')
+        plain = self.mount_with('plain', 'delegation=off').path
+        for root in embedded.start().path, plain, self.root, self.buffered:
+            with self.subTest(root.name), open(root / 'file', 'wb', 0) as file:
+                file.write(b'x' * 200_000)
+                with self.assertRaises(OSError) as too_large:
+                    (root / 'file').rename(root / 'top/file')
+                file.truncate(1)
+                (root / 'file').rename(root / 'top/file')
+                with self.assertRaises(OSError) as refused:
+                    os.pwrite(file.fileno(), b'x' * 200_000, 0)
+                self.assertEqual({too_large.exception.errno, refused.exception.errno},
+                                 {errno.EDQUOT})
+        embedded.end()
 
     def test_a_ninth_quota_above_the_others_is_not_left_incomplete(self):
         (self.top / ('d/' * 8)).mkdir(parents=True)

@@ -283,7 +283,6 @@ Status Content::WriteData(const Request& request, const Access& access, int64_t 
                           ByteView data) {
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(access.ino));
   OpenFile& file = writer.file();
-  parts_.unflushed.NoticeNewQuotas(file);
   if (access.is_mapping) return WritePages(access, file, offset, data);
   if (request.kill_suidgid) DropPrivileges(request, file);
   if (parts_.options.shared && (access.flags & O_APPEND) != 0)

@@ -96,6 +96,14 @@ Status Removals::PrepareRename(const Place& from, const Place& to, bool exchange
     if (ino) RETURN_IF_ERROR(unflushed.MakeComplete(*ino));
   }
   unflushed.StoreLeasedData();
+  // A quota of the new directory must count what is buffered.
+  for (const Place* const name : {&from, &to}) {
+    if (from.parent == to.parent || unflushed.files().dirty_bytes() == 0) break;
+    if (name == &to && !exchange) continue;
+    const auto ino = Recall(parts_.context, name->parent, name->name);
+    const auto file = ino && *ino ? unflushed.files().Find(**ino) : nullptr;
+    if (file) static_cast<void>(file->WriteBack());  // the file reports its own errors
+  }
   // A write lease covers the key of a record, which the rename changes.
   for (const Place* const name : {&from, &to}) {
     if (unflushed.leases().empty()) break;
@@ -115,6 +123,10 @@ void Removals::NoteRenamed(const Renamed& renamed) {
 void Removals::FollowRename(const Request& request, const Place& from, const Place& to,
                             const Node& moved) {
   parts_.unflushed.leases().Surrender(moved.inode.ino);
+  const auto file = parts_.unflushed.files().Find(moved.inode.ino);
+  // In the file's turn, because a flush would bring back the old quotas.
+  if (file && file->Attributes().quotas != moved.inode.quotas)
+    static_cast<void>(file->InTurn([&] { return file->RefreshQuotas({}); }));
   parts_.recalls.NoteRenamed(request, from, to, moved);
   if (moved.place.own() && !moved.inode.IsDirectory()) {
     parts_.inodes.DropName(moved.inode.ino, from);

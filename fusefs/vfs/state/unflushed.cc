@@ -34,10 +34,10 @@ Unflushed::Unflushed(const Parts& parts)
 
 // --- writing -------------------------------------------------------------------------------------
 
+// A mount without leases is not told when another client puts an open file under a quota.
 void Unflushed::NoticeNewQuotas(OpenFile& file) const {
-  if (parts_.leases != nullptr || !parts_.options.shared || collects_pages() || file.HasPending())
-    return;
-  // Such a mount buffers during an outage too, and the flush reports it.
+  if (parts_.leases != nullptr || !parts_.options.shared || collects_pages()) return;
+  // After an error the change is buffered all the same, and its flush reports the outage.
   static_cast<void>(file.RefreshQuotas(QuotaLedger::kCreditTerm));
 }
 
@@ -60,6 +60,7 @@ bool Unflushed::HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) 
 // A directory quota refuses the write itself. Data that it refused later would stay in the mount's
 // memory, and fail the barriers of all other users.
 bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
+  NoticeNewQuotas(file);
   if (HasAmpleQuota(file.Attributes(), bytes, offset)) {
     file.has_quota_grant() = true;
     return true;
@@ -93,6 +94,7 @@ Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
 // (fuse_fill_write_pages in fs/fuse/file.c). So a first part is smaller than a page.
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
                                                           size_t bytes) {
+  NoticeNewQuotas(file);
   // Only the recall of a write lease says that the file has got a quota.
   if (parts_.leases != nullptr && !leases_.IsValid(file.ino()))
     RETURN_IF_ERROR(file.RefreshQuotas(std::chrono::nanoseconds::zero()));

@@ -54,8 +54,6 @@ class Unflushed final : private FileStore {
   bool is_writeback() const { return parts_.buffer != nullptr; }
 
   // --- Writing ---
-  // Call it before a write. A mount without leases is not told when an open file gets a quota.
-  void NoticeNewQuotas(OpenFile& file) const;
   // Call it before a change that adds `bytes` at `offset`, or extends the file to `offset`. False:
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
@@ -115,6 +113,7 @@ class Unflushed final : private FileStore {
   uint64_t files_lost() const { return files_lost_; }
 
  private:
+  void NoticeNewQuotas(OpenFile& file) const;
   bool IsDense(const Inode& inode, int64_t offset) const;
   Status MakeRoomForFirstPart(OpenFile& file, size_t bytes);
   bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
