@@ -226,6 +226,8 @@ RecentRecords::Changing RecentRecords::Begin(const client::Transaction& transact
     // A header is compared by who changes it.
     if (CompareOf(transaction, op.key) != nullptr) continue;
     changing.made = {&op, directories_.BeginRead(op.key)};
+    // Not after the reply, because other callers can add names before it arrives.
+    if (coverage_ != nullptr) names_.Make(keys::ParseUnder(op.key)->ino, changing.records.begun);
     break;
   }
   return changing;
@@ -237,6 +239,8 @@ Result<client::TransactReply> RecentRecords::Transact(const client::Transaction&
   if (reply && reply->succeeded) {
     Learn(transaction, *reply, changing);
   } else {
+    if (const Op* const made = changing.made.header)
+      names_.Forget(keys::ParseUnder(made->key)->ino);
     Unlearn(transaction, reply);
   }
   records_.EndChange(changing.records);
@@ -267,12 +271,8 @@ void RecentRecords::LearnNames(const client::Transaction& transaction, const Op&
                                const Changing& changing, bool is_alone) {
   const bool is_put = op.kind == Op::Kind::kPut;
   if (IsHeader(op.key)) {
-    const Ino directory = keys::ParseUnder(op.key)->ino;
-    if (&op == changing.made.header && CertainSince(op.key)) {
-      names_.Make(directory, changing.records.begun);
-    } else if (!is_put) {
-      names_.Forget(directory);
-    }
+    const bool is_uncovered = &op == changing.made.header && !CertainSince(op.key);
+    if (!is_put || is_uncovered) names_.Forget(keys::ParseUnder(op.key)->ino);
     return;
   }
   const auto name = keys::ParseEntryHash(op.key);

@@ -179,6 +179,17 @@ TEST_F(DelegatedRecords, WhatIsBeingChangedIsAskedOfANode) {
   EXPECT_EQ(Find(ino, "g"), "not_found");
 }
 
+TEST_F(DelegatedRecords, ANameThatIsMadeBeforeMkdirReturnsIsNotMissed) {
+  store_.during = [&] {
+    const Ino ino = Lookup(ctx_, kRootIno, "d")->inode.ino;
+    EXPECT_OK(MakeIn(ino, "f"));
+  };
+  const Ino ino = MakeIn(kRootIno, "d", S_IFDIR)->inode.ino;
+  const auto listing = ReadDir(ctx_, {ino, 0, 10});
+  ASSERT_OK(listing);
+  EXPECT_EQ(listing->entries.size(), 1u);
+}
+
 TEST_F(DelegatedRecords, AChangeOfUnknownOutcomeLeavesNothingCertain) {
   const Ino ino = MakeIn(kRootIno, "d", S_IFDIR)->inode.ino;
   constexpr int64_t kDoubtNanos = 10'000'000'000;
