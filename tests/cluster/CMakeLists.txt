@@ -62,6 +62,10 @@ foreach(file ${files})
   metaring_cluster_test(${name} ${file} cluster)
 endforeach()
 set_property(TEST cluster_fixtures cluster_fixture_features APPEND PROPERTY LABELS fixtures)
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+  # Beside other tests, three emulated nodes do not answer each other in time.
+  set_tests_properties(cluster_fixture_features PROPERTIES RUN_SERIAL ON)
+endif()
 
 # The same tests with every mount in write-back mode.
 set(writeback METARING_MOUNT_OPTIONS=writeback)
