@@ -109,6 +109,10 @@ function(metaring_library name)
   endif()
   target_link_libraries(${name} PUBLIC ${ARG_DEPS})
   set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 28)
+  if(METARING_PRECOMPILE)
+    target_link_libraries(${name} PRIVATE fmt::fmt)
+    target_precompile_headers(${name} REUSE_FROM metaring_precompiled)
+  endif()
 endfunction()
 
 # metaring_binary(NAME [INSTALL] SOURCES... DEPS targets...): a program, in build/<preset>/bin. With
