@@ -451,7 +451,8 @@ class Packages(ClusterTest):
                     'systemctl start metaring-fuse@files\n'
                     'grep -q @metaring-mount/ /proc/net/unix\n'
                     'grep -q x-metaring-writeback /run/mount/utab')
-        process = machine.run('systemctl show -P MainPID metaring-fuse@files').strip()
+        # The unit's main process is the supervisor, which holds no data and ends a moment later.
+        process = json.loads(machine.run('fusefs status -o json /media/volume'))['pid']
         # An exiting process loses its executable before it closes its sockets.
         machine.run('echo stored >/media/volume/file\numount /media/volume\n'
                     f'test ! -e /proc/{process}/exe\nsystemctl restart metaring-fuse@files')
