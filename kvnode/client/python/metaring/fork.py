@@ -54,5 +54,10 @@ def check() -> None:
         _process = process
 
 
+def _begin_child() -> None:
+    _locks.clear()  # the parent's is held, and a descendant can get its process id
+    check()
+
+
 os.register_at_fork(before=lambda: delayed().acquire(), after_in_parent=lambda: delayed().release(),
-                    after_in_child=check)
+                    after_in_child=_begin_child)
