@@ -184,7 +184,8 @@ class DirectoryQuotas(SnapshotTest):
             os.fsync(file.fileno())
             self.limit(path, '--max-bytes', 100_000)
             cases[path] = change, file
-        time.sleep(1)  # the documented delay of a mount without leases
+        # A mount without leases may take this long, and nothing shows when that time is over.
+        time.sleep(1)
         for path, (change, file) in cases.items():
             with self.subTest(path):
                 with allowing(errno.EDQUOT), file:
