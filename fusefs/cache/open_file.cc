@@ -23,7 +23,6 @@ OpenFile::OpenFile(OpenFileContext& context, Node node)
     : context_(context),
       ino_(node.inode.ino),
       node_(std::move(node)),
-      quotas_asked_ns_(context.clock.MonotonicNanos()),
       basis_{ContentStamp::Of(node_.inode)},
       dirty_(context.block_bytes) {}
 
@@ -257,19 +256,16 @@ void OpenFile::Refresh(const Inode& stored, FlushMark mark) {
   node_.inode.gid = stored.gid;
 }
 
-Status OpenFile::RefreshQuotas(std::chrono::nanoseconds age_max) {
+Status OpenFile::RefreshQuotas() {
   uint64_t epoch_before = 0;
   {
     const fiber::PreemptibleLock lock(mutex_);
-    if (context_.clock.MonotonicNanos() - quotas_asked_ns_ < age_max.count()) return {};
     epoch_before = epoch_;
   }
-  Result<Node> node = context_.store.Load(ino_);
+  ASSIGN_OR_RETURN(Node node, context_.store.Load(ino_));
   const fiber::PreemptibleLock lock(mutex_);
-  quotas_asked_ns_ = context_.clock.MonotonicNanos();
-  RETURN_IF_ERROR(node);
   // A flush has brought a newer record.
-  if (epoch_ == epoch_before) node_.inode.quotas = std::move(node->inode.quotas);
+  if (epoch_ == epoch_before) node_.inode.quotas = std::move(node.inode.quotas);
   return {};
 }
 

@@ -118,8 +118,8 @@ class OpenFile {
   bool Overlay(Inode& inode) const;
   // Takes over mode and group from attributes that were read after `mark`.
   void Refresh(const Inode& stored, FlushMark mark);
-  // Reads which quotas count the file, unless that was last tried less than `age_max` ago.
-  Status RefreshQuotas(std::chrono::nanoseconds age_max);
+  // Reads which quotas count the file.
+  Status RefreshQuotas();
   // The store's attributes as last seen here, with what is pending. Other mounts may have changed
   // them since.
   Inode Attributes() const;
@@ -200,8 +200,7 @@ class OpenFile {
   mutable Mutex mutex_;
   fiber::CondVar turn_ended_;
   bool turn_taken_ GUARDED_BY(mutex_) = false;
-  Node node_ GUARDED_BY(mutex_);                // as last seen in the store; moves with each turn
-  int64_t quotas_asked_ns_ GUARDED_BY(mutex_);  // monotonic
+  Node node_ GUARDED_BY(mutex_);  // as last seen in the store; moves with each turn
   WriteBasis basis_ GUARDED_BY(mutex_);
   // The last turn has failed: the store may have a part of it, which node_ does not show.
   bool half_stored_ GUARDED_BY(mutex_) = false;

@@ -81,7 +81,6 @@ void OpenFile::EndFlush(Flush& flush, Result<Node>& stored) {
   half_stored_ = !stored;
   if (stored) {
     node_ = std::move(*stored);
-    quotas_asked_ns_ = context_.clock.MonotonicNanos();
     basis_ = {ContentStamp::Of(node_.inode)};
     context_.no_space = false;
   } else if (!flush.basis.is_acknowledged) {

@@ -59,6 +59,10 @@ class Batch {
     op.value = std::move(value);
     op.may_stage = may_stage;
   }
+  void PutExpiring(Bytes key, Bytes value, int64_t ttl_ms) {
+    Put(std::move(key), std::move(value));
+    transaction_.then_ops.back().ttl_ms = ttl_ms;
+  }
   void Delete(Bytes key) { Append(client::Op::Kind::kDelete, std::move(key)); }
   // Nothing for 0.
   void Add(Bytes key, int64_t delta) {
@@ -78,6 +82,8 @@ class Batch {
   }
   // Directory quotas count the batch, but do not refuse it.
   void PassQuotas() { passes_quotas_ = true; }
+  // It takes the space that QuotaLedger::MakeRoom holds for `holder`. 0: none.
+  void EndHolds(uint64_t holder) { quota_holder_ = holder; }
   // It makes a directory (1), or removes one (-1).
   void CountDirectory(Ino directory, int64_t change) {
     directories_.emplace_back(directory, change);
@@ -101,6 +107,7 @@ class Batch {
   const client::Transaction& transaction() const { return transaction_; }
   const std::map<Ino, Usage>& charges() const { return charges_; }
   bool passes_quotas() const { return passes_quotas_; }
+  uint64_t quota_holder() const { return quota_holder_; }
   size_t bytes() const { return bytes_; }
   size_t items() const { return transaction_.compares.size() + transaction_.then_ops.size(); }
 
@@ -129,6 +136,7 @@ class Batch {
   std::vector<std::pair<Ino, int64_t>> directories_;
   std::map<Ino, Usage> charges_;
   bool passes_quotas_ = false;
+  uint64_t quota_holder_ = 0;
   std::shared_ptr<Epoch> epoch_;
   std::vector<std::pair<Ino, Usage>> left_;
 };

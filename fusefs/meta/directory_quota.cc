@@ -36,6 +36,21 @@ Result<DirectoryQuota> LoadQuota(client::Kv& kv, Ino directory) {
   return quota;
 }
 
+Result<int64_t> LoadHeldBytes(client::Kv& kv, Ino directory, uint64_t except_holder) {
+  const Bytes own = keys::QuotaHold(directory, except_holder);
+  int64_t sum = 0;
+  client::ScanRequest scan;
+  scan.begin = keys::QuotaHoldPrefix(directory);
+  do {
+    ASSIGN_OR_RETURN(client::ScanPage page, kv.Scan(scan));
+    for (const client::ScanItem& item : page.items) {
+      if (item.key != own) sum += state::DecodeI64(item.record.value).value_or(0);
+    }
+    scan.cursor = std::move(page.cursor);
+  } while (!scan.cursor.empty());
+  return sum;
+}
+
 Result<std::map<Bytes, QuotaShard>> LoadQuotaShards(client::Kv& kv) {
   std::map<Bytes, QuotaShard> shards;
   client::ScanRequest scan;

@@ -40,6 +40,7 @@ struct DirectoryQuota {
   Usage used;                         // by the main counters
   Usage versions;                     // of those counters; 0: absent
   int64_t writers = 0;                // clients that change the volume
+  int64_t held_bytes = 0;             // LoadQuota leaves it to LoadHeldBytes
 
   // 0: none.
   Usage limits() const { return record ? Usage{record->inodes_max, record->bytes_max} : Usage{}; }
@@ -47,6 +48,9 @@ struct DirectoryQuota {
 
 // One read.
 Result<DirectoryQuota> LoadQuota(client::Kv& kv, Ino directory);
+
+// The space that mounts other than `except_holder` hold for buffered appends.
+Result<int64_t> LoadHeldBytes(client::Kv& kv, Ino directory, uint64_t except_holder);
 
 Result<int64_t> DecodeQuotaCounter(const std::optional<client::Record>& record);
 

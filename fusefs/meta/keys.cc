@@ -282,6 +282,17 @@ std::optional<Ino> ParseQuota(ByteView key) {
   return numbers ? std::optional(Ino{(*numbers)[0]}) : std::nullopt;
 }
 
+Bytes QuotaHold(Ino directory, uint64_t holder) {
+  Bytes key = QuotaHoldPrefix(directory);
+  AppendBase32Fixed(key, holder);
+  return key;
+}
+Bytes QuotaHoldPrefix(Ino directory) {
+  Bytes key = OfVolume('h');
+  AppendBase32Fixed(key, directory.value());
+  return key;
+}
+
 Bytes UsedInQuota(QuotaCounter counter, uint64_t shard) {
   Bytes key = shard == 0 ? OfVolume('u') : QuotaShardPrefix();
   if (shard != 0) {

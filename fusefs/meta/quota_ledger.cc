@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/meta/volume.h"
 #include "kvnode/base/errno_table.h"
 
 namespace metaring::fusefs {
@@ -18,7 +19,9 @@ int64_t SharersOf(const DirectoryQuota& quota) {
 }
 
 int64_t RoomOf(const DirectoryQuota& quota, const Resource& resource) {
-  return quota.limits().*resource.amount - std::max<int64_t>(quota.used.*resource.amount, 0);
+  const Usage held{0, quota.held_bytes};
+  return quota.limits().*resource.amount - std::max<int64_t>(quota.used.*resource.amount, 0) -
+         held.*resource.amount;
 }
 
 // The bytes that one client may acknowledge before they are charged. All shares add up to 2 %.
@@ -123,6 +126,10 @@ Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
     if (growth != Usage{} || change == Usage{}) {
       ASSIGN_OR_RETURN(may_wait, AdmitGrowth(quota, growth, batch, admission));
     }
+    if (batch.quota_holder() != 0) {
+      batch.Delete(keys::QuotaHold(quota, batch.quota_holder()));
+      may_wait = false;  // others must see the charge when the hold goes
+    }
     const uint64_t shard = may_wait ? near_shard : 0;
     for (const Resource& resource : kResources) {
       if (change.*resource.amount == 0) continue;
@@ -149,7 +156,7 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
     finished = account.finished;
   }
   const int64_t asked_ns = clock_.MonotonicNanos();
-  ASSIGN_OR_RETURN(const DirectoryQuota read, LoadFor(quota, growth));
+  ASSIGN_OR_RETURN(const DirectoryQuota read, LoadFor(quota, growth, batch.quota_holder()));
   const MutexLock lock(mutex_);
   Account& account = accounts_[quota];
   // Until its first change a client is not among the writers who share the credit.
@@ -165,8 +172,20 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
   return false;
 }
 
-Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth) {
+// Holds cost a second read, and matter only near the limit of a small quota.
+Result<DirectoryQuota> QuotaLedger::LoadWithHolds(Ino quota, Usage growth, uint64_t holder) {
+  constexpr int64_t kHoldBytesMax = kBlockBytesMax + (64 << 10);  // padding and a page
   ASSIGN_OR_RETURN(DirectoryQuota read, Load(quota));
+  const int64_t left = read.limits().bytes - read.used.bytes - growth.bytes;
+  if (growth.bytes > 0 && read.limits().bytes > 0 && read.writers > 0 && left >= 0 &&
+      left < SharersOf(read) * kHoldBytesMax && ShareOf(read) < kHoldBytesMax) {
+    ASSIGN_OR_RETURN(read.held_bytes, LoadHeldBytes(kv_, quota, holder));
+  }
+  return read;
+}
+
+Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth, uint64_t holder) {
+  ASSIGN_OR_RETURN(DirectoryQuota read, LoadWithHolds(quota, growth, holder));
   if (CheckFits(read, growth)) return read;
   {
     const MutexLock lock(mutex_);
@@ -175,7 +194,7 @@ Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth) {
     next_collection_ns_ = now_ns + std::chrono::nanoseconds(kCreditTerm).count();
   }
   if (!SettleAll()) return read;
-  return LoadQuota(kv_, quota);
+  return LoadWithHolds(quota, growth, holder);
 }
 
 bool QuotaLedger::IsCurrent(const Account& account) const {
@@ -214,13 +233,46 @@ Result<bool> QuotaLedger::FitsInShare(const QuotaTags& quotas, int64_t bytes) {
   return true;
 }
 
-Status QuotaLedger::CheckRoom(const QuotaTags& quotas, int64_t bytes) {
+Result<bool> QuotaLedger::MakeRoom(const QuotaTags& quotas, int64_t bytes, uint64_t holder) {
   const Usage growth{0, bytes};
+  std::vector<Ino> small;
   for (const Ino each : quotas) {
-    ASSIGN_OR_RETURN(const DirectoryQuota quota, LoadFor(each, growth));
+    ASSIGN_OR_RETURN(const DirectoryQuota quota, LoadFor(each, growth, holder));
     RETURN_IF_ERROR(CheckFits(quota, growth));
+    if (quota.limits().bytes > 0 && bytes > ShareOf(quota)) small.push_back(each);
   }
-  return {};
+  for (const Ino each : small) {
+    Status held = Hold(each, bytes, holder);
+    if (held) continue;
+    Batch undo;
+    undo.FreesSpace();
+    undo.RequireExists(keys::Volume());  // as in Hold
+    for (const Ino taken : small) undo.Delete(keys::QuotaHold(taken, holder));
+    static_cast<void>(undo.Commit(kv_));  // otherwise they expire
+    return Fail(std::move(held).error());
+  }
+  return !small.empty();
+}
+
+// It writes first and checks afterwards, so that of two mounts at least one sees the other.
+Status QuotaLedger::Hold(Ino quota, int64_t bytes, uint64_t holder) {
+  constexpr int64_t kHoldMillis = 30'000;
+  Batch batch;
+  // The compare also keeps the batch out of a write-back buffer.
+  batch.RequireExists(keys::QuotaOf(quota));
+  batch.PutExpiring(keys::QuotaHold(quota, holder), state::EncodeI64(bytes), kHoldMillis);
+  // A new version fails the guards of changes that were checked without this hold.
+  for (const int64_t delta : {1, -1})
+    batch.Add(keys::UsedInQuota({quota, keys::Used::kBytes}), delta);
+  if (const auto reply = batch.Commit(kv_); !reply) {
+    const bool is_unknown = reply.error().code == ErrorCode::kUnknownOutcome;
+    return is_unknown ? Fail(ErrorCode::kUnavailable, reply.error().message) : Fail(reply.error());
+  }
+  // The holds first, because a flush turns a hold into a count.
+  ASSIGN_OR_RETURN(const int64_t held_bytes, LoadHeldBytes(kv_, quota, holder));
+  ASSIGN_OR_RETURN(DirectoryQuota read, Load(quota));
+  read.held_bytes = held_bytes;
+  return CheckFits(read, {0, bytes});
 }
 
 Result<DirectoryQuota> QuotaLedger::Load(Ino quota) {

@@ -45,8 +45,10 @@ class QuotaLedger {
   bool HasAmpleRoom(const QuotaTags& quotas, int64_t bytes) const;
   // The same up to the limits. It reads the quotas.
   Result<bool> FitsInShare(const QuotaTags& quotas, int64_t bytes);
-  // kNoSpace with kOverQuota unless `bytes` fit now. It reserves nothing.
-  Status CheckRoom(const QuotaTags& quotas, int64_t bytes);
+  // For `bytes` that must be buffered however small the share is. True: they exceed it, so other
+  // clients now count them, until a batch calls EndHolds or for half a minute. `holder` is not 0,
+  // and has one hold at a time. kNoSpace with kOverQuota.
+  Result<bool> MakeRoom(const QuotaTags& quotas, int64_t bytes, uint64_t holder);
 
   // Includes this client's changes.
   Result<DirectoryQuota> Load(Ino quota);
@@ -83,7 +85,9 @@ class QuotaLedger {
   // False: the change has no credit, and belongs into the main counter.
   Result<bool> AdmitGrowth(Ino quota, Usage growth, Batch& batch, Admission& admission);
   // Before a refusal it collects all shards, where other clients may have freed space.
-  Result<DirectoryQuota> LoadFor(Ino quota, Usage growth);
+  Result<DirectoryQuota> LoadFor(Ino quota, Usage growth, uint64_t holder);
+  Result<DirectoryQuota> LoadWithHolds(Ino quota, Usage growth, uint64_t holder);
+  Status Hold(Ino quota, int64_t bytes, uint64_t holder);
   bool IsCurrent(const Account& account) const;
   void Finish(const Admission& admission);
   uint64_t ShardFor(const Batch& batch);

@@ -339,6 +339,7 @@ struct WriteBackRequest {
   // reserve of a full store.
   bool is_granted = false;
   bool passes_directory_quotas = false;  // they had ample room when the changes were acknowledged
+  uint64_t quota_holder = 0;             // as in Batch::EndHolds, for an append
 };
 Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request);
 

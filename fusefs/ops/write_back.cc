@@ -374,6 +374,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
   const auto ranges = RangesOf(offset, data, ctx.volume.options.block_bytes);
   Batch batch;
   if (changes.passes_directory_quotas) batch.PassQuotas();
+  batch.EndHolds(changes.quota_holder);
   if (ctx.append_ids != nullptr) batch.SetRequestId(ctx.append_ids->Take());
   auto outcome = CommitShare(ctx, stored,
                              {ranges, end, change, true, changes.basis, changes.is_granted}, batch);

@@ -184,8 +184,6 @@ class DirectoryQuotas(SnapshotTest):
             os.fsync(file.fileno())
             self.limit(path, '--max-bytes', 100_000)
             cases[path] = change, file
-        # A mount without leases may take this long, and nothing shows when that time is over.
-        time.sleep(1)
         for path, (change, file) in cases.items():
             with self.subTest(path):
                 with allowing(errno.EDQUOT), file:
@@ -343,6 +341,24 @@ class DirectoryQuotas(SnapshotTest):
             self.assertEqual(refused.exception.errno, errno.EDQUOT)
         self.assertEqual([self.volume.stat(f'top/{name}').size for name in 'abcd'],
                          [4096, 4096, 4096, 1])
+
+    def test_buffered_first_parts_of_several_mounts_count_against_a_small_quota(self):
+        self.limit('top', '--max-bytes', 10_000)
+        roots = self.root, self.buffered, self.mount_with('plain', 'delegation=off').path
+        with contextlib.ExitStack() as stack:
+            logs = [stack.enter_context(open(root / 'top' / root.name, 'wb', 0)) for root in roots]
+            for log in logs:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                log.write(b'x')
+            for log in logs[:2]:
+                log.write(b'x' * 4095)
+            self.assert_errno(errno.EDQUOT, logs[2].write, b'x' * 4095)
+            with self.assertRaises(metaring.NoSpace):
+                self.volume.write_bytes('top/rest', b'x' * 3000)
+            self.assertEqual(logs[1].write(b'x' * 1000), 1000)
+        sync_directory(self.buffered)
+        self.volume.write_bytes('top/rest', b'x' * (10_000 - 2 * 4096 - 1001))
+        self.assert_exact('top')
 
     def test_cached_appends_of_many_threads_stay_within_a_small_quota(self):
         def append(log):

@@ -64,7 +64,8 @@ class Snapshots(Filling, SnapshotTest):
 
     def test_it_has_what_mounts_have_buffered(self):
         self.start()
-        for name, options in (('default', ''), ('writeback', 'writeback')):
+        for name, options in (('default', ''), ('writeback', 'writeback'),
+                              ('plain', 'delegation=off')):
             directory = self.mount_with(name, options).path / name / 'deep'
             with subprocess.Popen([sys.executable, '-c', BUFFERING_WRITER, directory],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE) as writer:

@@ -206,7 +206,7 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   Unflushed::Buffering buffering = kRefused;
   if (!is_durable && !is_direct) {
     ASSIGN_OR_RETURN(buffering, unflushed.AdmitCachedAppend(file, offset, data.size()));
-  } else if (!is_durable && parts_.has_leases && unflushed.MayBuffer(file, data.size())) {
+  } else if (!is_durable && unflushed.MayBuffer(file, data.size())) {
     buffering = kAllowed;
   }
   const bool may_buffer = buffering == kAllowed;
@@ -236,7 +236,7 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   const bool may_be_continued = !is_direct && end % parts_.options.page_bytes == 0;
   // A buffered append is stored even if this flush fails, so the failure is left to fsync or close.
   if (is_buffered && !may_be_continued) {
-    static_cast<void>(unflushed.Publish(file, may_buffer || !parts_.has_leases));
+    static_cast<void>(unflushed.Publish(file, may_buffer));
   }
   return {};
 }

@@ -126,7 +126,7 @@ void Removals::FollowRename(const Request& request, const Place& from, const Pla
   const auto file = parts_.unflushed.files().Find(moved.inode.ino);
   // In the file's turn, because a flush would bring back the old quotas.
   if (file && file->Attributes().quotas != moved.inode.quotas)
-    static_cast<void>(file->InTurn([&] { return file->RefreshQuotas({}); }));
+    static_cast<void>(file->InTurn([&] { return file->RefreshQuotas(); }));
   parts_.recalls.NoteRenamed(request, from, to, moved);
   if (moved.place.own() && !moved.inode.IsDirectory()) {
     parts_.inodes.DropName(moved.inode.ino, from);

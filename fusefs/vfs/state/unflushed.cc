@@ -34,13 +34,6 @@ Unflushed::Unflushed(const Parts& parts)
 
 // --- writing -------------------------------------------------------------------------------------
 
-// A mount without leases is not told when another client puts an open file under a quota.
-void Unflushed::NoticeNewQuotas(OpenFile& file) const {
-  if (parts_.leases != nullptr || !parts_.options.shared || collects_pages()) return;
-  // After an error the change is buffered all the same, and its flush reports the outage.
-  static_cast<void>(file.RefreshQuotas(QuotaLedger::kCreditTerm));
-}
-
 // In or after a hole, a change can take more space than it has bytes. Blocks past the end of the
 // file hide holes from the count.
 bool Unflushed::IsDense(const Inode& inode, int64_t offset) const {
@@ -60,7 +53,6 @@ bool Unflushed::HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) 
 // A directory quota refuses the write itself. Data that it refused later would stay in the mount's
 // memory, and fail the barriers of all other users.
 bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
-  NoticeNewQuotas(file);
   if (HasAmpleQuota(file.Attributes(), bytes, offset)) {
     file.has_quota_grant() = true;
     return true;
@@ -72,7 +64,7 @@ bool Unflushed::TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset) {
 }
 
 // A first part must be buffered even if it exceeds the mount's share of a small quota. It is then
-// all that the mount buffers.
+// all that the mount buffers, and the quota holds its space.
 Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
   QuotaLedger& ledger = *parts_.context.directory_quotas;
   const Inode inode = file.Attributes();
@@ -87,19 +79,19 @@ Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
     // Other files report their own errors.
     for (const auto& each : files_.WithAcceptedChanges()) static_cast<void>(each->WriteBack());
   }
-  return ledger.CheckRoom(inode.quotas, growth);
+  ASSIGN_OR_RETURN(const bool holds, ledger.MakeRoom(inode.quotas, growth, HolderId()));
+  quota_held_for_ = holds ? file.ino() : Ino{};
+  return {};
 }
 
 // The kernel ends a request after a page that it has not cached and fills only in part
 // (fuse_fill_write_pages in fs/fuse/file.c). So a first part is smaller than a page.
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
                                                           size_t bytes) {
-  NoticeNewQuotas(file);
   // Only the recall of a write lease says that the file has got a quota.
-  if (parts_.leases != nullptr && !leases_.IsValid(file.ino()))
-    RETURN_IF_ERROR(file.RefreshQuotas(std::chrono::nanoseconds::zero()));
+  if (!leases_.IsValid(file.ino())) RETURN_IF_ERROR(file.RefreshQuotas());
   if (HasAmpleQuota(file.Attributes(), bytes, 0)) {
-    const bool may_buffer = parts_.leases != nullptr && MayBuffer(file, bytes);
+    const bool may_buffer = MayBuffer(file, bytes);
     file.has_quota_grant() = true;
     return may_buffer ? Buffering::kAllowed : Buffering::kUntilComplete;
   }
@@ -119,10 +111,11 @@ Status Unflushed::BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
   });
 }
 
+// On a cluster only a write lease lets snapshots and new quotas ask for buffered changes.
 // In write-back mode close is no barrier, so a write may be buffered only if it will find space.
 bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
   if ((bytes > 0 || offset > 0) && !TakeQuotaGrant(file, bytes, offset)) return false;
-  if (parts_.leases == nullptr) return !is_writeback();
+  if (!parts_.options.shared) return !is_writeback();
   if (!leases_.MayBuffer(file)) {
     // It may have quotas that are unknown here, and pages are buffered all the same.
     if (!file.HasPending()) file.has_quota_grant() = false;
@@ -137,12 +130,13 @@ bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
 }
 
 Status Unflushed::Publish(OpenFile& file, bool may_buffer) {
-  if (may_buffer && (parts_.leases == nullptr || leases_.IsValid(file.ino()))) return {};
+  if (may_buffer && (!parts_.options.shared || leases_.IsValid(file.ino()))) return {};
   return file.WriteBack();
 }
 
 Result<Node> Unflushed::WriteBack(WriteBackRequest& request, PendingAppend& append) {
   const InodeRef given = request.ref;
+  if (!append.data.empty() && quota_held_for_ == given.ino) request.quota_holder = HolderId();
   const auto store = [&](const InodeRef& ref) {
     request.ref = parts_.inodes.Find(given.ino) ? ref : given;
     return Append(parts_.context, request, append);

@@ -113,7 +113,7 @@ class Unflushed final : private FileStore {
   uint64_t files_lost() const { return files_lost_; }
 
  private:
-  void NoticeNewQuotas(OpenFile& file) const;
+  uint64_t HolderId() const { return parts_.options.seed | 1; }
   bool IsDense(const Inode& inode, int64_t offset) const;
   Status MakeRoomForFirstPart(OpenFile& file, size_t bytes);
   bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
@@ -136,6 +136,7 @@ class Unflushed final : private FileStore {
   OpenFiles files_;
   FileLeases leases_;
   FirstParts first_parts_;
+  std::atomic<Ino> quota_held_for_{};  // the file of the last first part, if that needed a hold
   std::atomic<uint64_t> files_lost_{0};
   std::atomic<bool> collects_pages_{false};
 };
