@@ -577,6 +577,8 @@ struct KeyspaceCreateReply {
 struct KeyspaceListRequest {}
 struct KeyspaceListReply {
   1: optional list<Keyspace> keyspaces   // by name; clients see those that they have a grant for
+  // The node cannot reach the leader of the cluster map, so the list can lack recent changes.
+  2: optional bool unconfirmed
 }
 struct KeyspaceDropRequest {
   1: optional string name
@@ -625,6 +627,7 @@ struct GrantListRequest {
 }
 struct GrantListReply {
   1: optional list<Grant> grants  // by client, then keyspace
+  2: optional bool unconfirmed    // as in KeyspaceListReply
 }
 
 struct StatsRequest {}

@@ -70,6 +70,8 @@ struct HeartbeatReply {
   2: optional i64 map_epoch
   3: optional i64 clock_ms        // wall clock of the answering node, since 1970
   4: optional map<string, string> settings  // of it, those that all nodes should share, by option
+  // The nodes that it has lately stopped hearing. Absent: it does not watch all nodes.
+  5: optional list<i64> silent
 }
 
 // --- what the engines of two nodes say to each other ---------------------------------------------
@@ -84,6 +86,7 @@ struct HeartbeatReply {
 struct SupportRequest {
   1: optional i64 incarnation     // a number of the sender's process that no other life of it has
   2: optional i64 sequence        // grows within it
+  3: optional i64 sleep_leases    // no further request comes for so long. Cluster version 3.
 }
 struct SupportReply {
   1: optional i64 incarnation     // of the request
@@ -243,6 +246,7 @@ struct DeliverRequest {
   // its mark: either `rollback`, or `mark_accepted` with the mark's process.
   53: optional bool mark_query
   54: optional i64 mark_accepted
+  55: optional bool wants_support_request  // the sender checks that an idle leader is alive
 }
 // The message waits for the engine; what comes of it is said in messages of the other way.
 struct DeliverReply {

@@ -13,6 +13,12 @@ constexpr int kNewsBeats = 3;
 // therefore agree for so many heartbeats before a node is removed.
 constexpr int64_t kDrainedBeats = 2;
 
+// A heartbeat may be a step late. This time, the report and the check add up to the failover time
+// of an idle group.
+int64_t SilentAfter(const ControllerLimits& limits) {
+  return limits.beat_every_ns * 7 / 5;
+}
+
 }  // namespace
 
 Actions Controller::Step(const Observations& seen) {
@@ -21,6 +27,7 @@ Actions Controller::Step(const Observations& seen) {
   Listen(seen, actions);
   Converge(seen, actions);
   Beat(seen, actions);
+  if (groups_sleep_) Watch(seen, actions);
   Lead(seen, actions);
   stepped_at_ns_ = seen.now_ns;
   return actions;
@@ -57,6 +64,13 @@ void Controller::TakeMap(const Observations& seen) {
     if (peers_[i].IsMissing()) missing_.insert(peers_[i].node);
   }
   asked_ = AskedNodes(view, self_);
+  hears_all_ = expected.size() == others.size();
+  groups_sleep_ = LetsGroupsSleep(view);
+  // An admin's request waits until the leader of the map hears that all nodes have its change.
+  if (!hears_all_) {
+    news_beats_ = std::max(news_beats_, 1);
+    beat_at_ns_ = INT64_MIN;
+  }
   is_awaited_ = std::ranges::any_of(view.map().nodes, [this](const placement::ClusterNode& node) {
     const bool is_pending = node.out || node.state == placement::NodeState::kJoining;
     return node.state == placement::NodeState::kLeaving || (node.id == self_ && is_pending);
@@ -108,8 +122,9 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
     rest_until_ns_ = seen.now_ns + std::min(3 * converged_.took_ns, limits_.converge_every_ns);
     made_[self_] = {converged_.founded.begin(), converged_.founded.end()};
   }
-  const int64_t every_ns =
-      converged_.settled ? limits_.converge_every_ns : limits_.converge_soon_ns;
+  // In a large cluster most nodes that are unsettled only wait for others.
+  const int64_t soon_ns = limits_.converge_soon_ns * (hears_all_ ? 1 : 5);
+  const int64_t every_ns = converged_.settled ? limits_.converge_every_ns : soon_ns;
   // The step that takes a result starts no plan for it, so that the engine gets time to act.
   const bool due = (converged_.acted && !seen.converged) || epoch_ != converged_epoch_ ||
                    seen.now_ns >= converged_at_ns_ + every_ns;
@@ -127,11 +142,14 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
 }
 
 void Controller::Beat(const Observations& seen, Actions& actions) {
+  const bool takes_turns = groups_sleep_ && !hears_all_;
+  if (takes_turns) BeatInTurn(seen, actions);
   if (seen.now_ns < beat_at_ns_) return;
   beat_at_ns_ = seen.now_ns + limits_.beat_every_ns;
   const bool has_news =
       news_beats_ > 0 || is_awaited_ || seen.has_moved || !converged_.founded.empty();
   news_beats_ = std::max(news_beats_ - 1, 0);
+  if (takes_turns && !has_news) return;
   actions.beat = asked_;
   if (has_news || seen.now_ns >= beat_all_at_ns_) {
     beat_all_at_ns_ = seen.now_ns + limits_.beat_all_every_ns;
@@ -141,6 +159,53 @@ void Controller::Beat(const Observations& seen, Actions& actions) {
   std::erase_if(actions.beat, [&](NodeId node) {
     return detector_.Of(node).heard_at_ns > seen.now_ns - limits_.beat_every_ns;
   });
+}
+
+// The replies name the silent nodes, so they are spread over the interval to bring that news soon.
+void Controller::BeatInTurn(const Observations& seen, Actions& actions) {
+  if (seen.now_ns < turn_at_ns_ || asked_.empty()) return;
+  const int64_t turn_ns = limits_.beat_every_ns / std::ssize(asked_);
+  turn_at_ns_ = std::max(turn_at_ns_, seen.now_ns - turn_ns) + turn_ns;
+  ++turn_;
+  // A node that is down still gets its turn, and the next one stands in for it.
+  for (size_t i = 0; i < asked_.size(); ++i) {
+    actions.beat.push_back(asked_[(turn_ + i) % asked_.size()]);
+    if (!missing_.contains(actions.beat.back())) return;
+  }
+}
+
+// Sleeping groups exchange no heartbeats, so the nodes that hear everybody watch for them.
+void Controller::Watch(const Observations& seen, Actions& actions) {
+  if (hears_all_) {
+    actions.silent.emplace();
+    for (const PeerState& peer : peers_) {
+      if (seen.now_ns - peer.health.heard_at_ns < SilentAfter(limits_)) continue;
+      actions.silent->push_back(peer.node);
+      // Nothing sleeps with a node that has been silent for long.
+      if (peer.health.liveness != Liveness::kDead) actions.suspected.push_back(peer.node);
+    }
+  } else if (seen.told_silent) {
+    TakeSilent(*seen.told_silent, seen.now_ns, actions);
+    suspect_all_at_ns_ = seen.now_ns + SilentAfter(limits_);
+  } else if (seen.now_ns >= suspect_all_at_ns_) {
+    actions.suspects_all = true;
+    for (PeerState& peer : peers_) peer.reported.reset();
+  }
+}
+
+void Controller::TakeSilent(const std::set<NodeId>& silent, int64_t now_ns, Actions& actions) {
+  std::erase_if(reported_silent_since_ns_,
+                [&](const auto& each) { return !silent.contains(each.first); });
+  for (PeerState& peer : peers_) {
+    peer.reported = Liveness::kAlive;
+    if (!silent.contains(peer.node)) continue;
+    const auto since =
+        reported_silent_since_ns_.try_emplace(peer.node, now_ns - SilentAfter(limits_));
+    const int64_t silent_ns = now_ns - since.first->second;
+    if (silent_ns >= limits_.failure.suspect_after_ns) peer.reported = Liveness::kSuspect;
+    if (silent_ns >= limits_.failure.dead_after_ns) peer.reported = Liveness::kDead;
+    if (peer.reported != Liveness::kDead) actions.suspected.push_back(peer.node);
+  }
 }
 
 void Controller::Lead(const Observations& seen, Actions& actions) {
@@ -165,7 +230,8 @@ void Controller::Lead(const Observations& seen, Actions& actions) {
   } else {
     if (!drained_since_ns_) drained_since_ns_ = seen.now_ns;
     const int64_t drained_ns = seen.now_ns - *drained_since_ns_;
-    if (drained_ns < kDrainedBeats * limits_.beat_every_ns) plan.change.removed.clear();
+    const int64_t beats = kDrainedBeats + (groups_sleep_ ? kSleepLeasesWhileDraining + 2 : 0);
+    if (drained_ns < beats * limits_.beat_every_ns) plan.change.removed.clear();
   }
   if (plan.change.empty() || seen.now_ns < change_at_ns_) return;
   change_at_ns_ = seen.now_ns + limits_.beat_every_ns;

@@ -57,12 +57,14 @@ struct Observations {
   std::map<NodeId, std::vector<int32_t>> founded;
   std::vector<NodeId> denied_by;  // nodes that refuse this one, perhaps because it was removed
   std::optional<Converged> converged;
+  std::optional<std::set<NodeId>> told_silent;  // by control nodes; nothing: none has replied
 
-  // Takes the signs, reports and founded classes.
+  // Takes what heartbeats and their replies have brought.
   void TakeFrom(Presence& presence) {
     signs = presence.Take();
     reports = presence.TakeReports();
     founded = presence.TakeFounded();
+    told_silent = presence.TakeToldSilent();
   }
 };
 
@@ -73,7 +75,10 @@ struct Actions {
   };
   std::vector<NodeId> beat;
   std::optional<NodeId> fetch_map_from;
-  std::vector<LivenessChange> liveness;  // of expected nodes
+  std::vector<LivenessChange> liveness;       // of expected nodes
+  std::vector<NodeId> suspected;              // for Engine::Suspect
+  bool suspects_all = false;                  // for Engine::SuspectAll
+  std::optional<std::vector<NodeId>> silent;  // for Presence::SetSilent
   // Run PlanConvergence and PerformConvergence. No further one comes before the result is observed.
   std::optional<Converge> converge;
   std::optional<MapChange> map_change;  // write it with ApplyMapChange; a failure is retried
@@ -102,6 +107,9 @@ class Controller {
   void TakeMap(const Observations& seen);
   void Listen(const Observations& seen, Actions& actions);
   void Beat(const Observations& seen, Actions& actions);
+  void BeatInTurn(const Observations& seen, Actions& actions);
+  void Watch(const Observations& seen, Actions& actions);
+  void TakeSilent(const std::set<NodeId>& silent, int64_t now_ns, Actions& actions);
   void Converge(const Observations& seen, Actions& actions);
   void Lead(const Observations& seen, Actions& actions);
 
@@ -115,12 +123,18 @@ class Controller {
   std::unordered_map<NodeId, size_t> peer_index_;
   std::vector<NodeId> asked_;
   bool is_awaited_ = false;  // the leader of the map waits for this node's reports
+  bool hears_all_ = true;    // every other node sends it heartbeats
+  bool groups_sleep_ = false;
 
   std::set<NodeId> missing_;
   std::map<NodeId, std::set<strong::ClassId>> made_;  // as for FoundedClasses
   int64_t stepped_at_ns_ = INT64_MIN / 2;
   int64_t beat_at_ns_ = INT64_MIN;
   int64_t beat_all_at_ns_ = INT64_MIN;
+  int64_t turn_at_ns_ = INT64_MIN / 2;  // BeatInTurn
+  size_t turn_ = 0;
+  int64_t suspect_all_at_ns_ = INT64_MIN;  // unless a control node replies first
+  std::map<NodeId, int64_t> reported_silent_since_ns_;
   int news_beats_ = 0;  // heartbeats still to be sent to all, because the report has changed
 
   Converged converged_;

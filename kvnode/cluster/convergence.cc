@@ -94,11 +94,13 @@ class Planner {
     bool made_all = true;
     handovers_.clear();
     leads_ = first_of_ = 0;
+    std::vector<NodeId> target;
     for (uint32_t number = 0; number < input_.view.ring().ring_size(); ++number) {
       const SlotId slot(static_cast<uint16_t>(number));
       const GroupId group = strong::GroupOf(ClassIdOf(replica_class), slot);
       const raft::WriteAck ack = RaftAckOf(replica_class.write_ack);
-      const std::vector<NodeId> target = ReplicasOf(input_.view, replica_class, slot);
+      const auto replicas = input_.view.ring().ReplicasOf(slot, replica_class.replicas);
+      target.assign(replicas.begin(), replicas.end());
       if (founding_) {
         made_all &= PlanFounding(group, ack, target);
       } else {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/cluster/convergence_driver.h"
 
+#include <algorithm>
+
 #include "kvnode/base/logging.h"
 
 namespace metaring::cluster {
@@ -18,6 +20,11 @@ void PerformConvergence(strong::Engine& engine, const MapView& view, const Conve
                      [on_created, group = each.group](const Status& created) {
                        if (created) on_created(group);
                      });
+  }
+  // A sleeping leader that was deposed must not go on reporting its groups as drained.
+  if (std::ranges::count(view.map().nodes, placement::NodeState::kLeaving,
+                         &placement::ClusterNode::state) > 0) {
+    engine.RenewFollowers(kSleepLeasesWhileDraining);
   }
   for (const GroupId group : work.campaign) engine.Campaign(group);
   for (const ConvergenceWork::Voters& each : work.set_voters) {

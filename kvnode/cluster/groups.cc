@@ -87,6 +87,11 @@ std::vector<NodeId> AskedNodes(const MapView& view, NodeId self) {
   return nodes;
 }
 
+bool LetsGroupsSleep(const MapView& view) {
+  return view.map().version >= placement::kClusterVersion3 &&
+         view.ring().node_count() > kControlNodesMax;
+}
+
 std::vector<NodeId> ExpectedNodes(const MapView& view, NodeId self) {
   const std::vector<NodeId> control = ControlNodes(view.map());
   const bool is_asked = std::find(control.begin(), control.end(), self) != control.end();

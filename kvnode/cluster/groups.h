@@ -51,6 +51,12 @@ std::vector<NodeId> AskedNodes(const MapView& view, NodeId self);
 // those that it asks. Of others it has no opinion while they are silent.
 std::vector<NodeId> ExpectedNodes(const MapView& view, NodeId self);
 
+// Whether idle groups stop their heartbeats (strong/reads/support_driver.h). In a small cluster
+// they cost little, and keep the failover of idle groups at one second.
+bool LetsGroupsSleep(const MapView& view);
+// While a node is leaving, leaders check their sleeping followers this often.
+inline constexpr int64_t kSleepLeasesWhileDraining = 4;
+
 }  // namespace metaring::cluster
 
 #endif  // METARING_KVNODE_CLUSTER_GROUPS_H_

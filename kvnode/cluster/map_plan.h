@@ -35,6 +35,8 @@ struct PeerState {
   // It would have spoken (ExpectedNodes): else its silence says nothing.
   bool is_expected = true;
   NodeReport report{};  // the last one
+  // Of a node that is not expected: what the control nodes say. Nothing: they do not answer.
+  std::optional<Liveness> reported{};
   bool IsMissing() const { return is_expected && health.liveness != Liveness::kAlive; }
 };
 

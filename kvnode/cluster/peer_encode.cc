@@ -74,6 +74,7 @@ class Fields {
 void Write(Fields& to, const strong::Heartbeat& heartbeat) {
   to.I64(1, heartbeat.incarnation);
   to.I64(2, heartbeat.sequence);
+  if (heartbeat.sleep_leases != 0) to.I64(3, heartbeat.sleep_leases);
 }
 
 void Write(Fields& to, const strong::HeartbeatReply& reply) {
@@ -238,6 +239,7 @@ void Write(Fields& to, const Envelope& envelope, const strong::PeerMessage& mess
   to.Structs(52, message.reports, write);
   if (message.mark_query) to.Bool(53, true);
   if (message.mark_accepted) to.I64(54, *message.mark_accepted);
+  if (message.wants_heartbeat) to.Bool(55, true);
 }
 
 size_t SizeHint(const strong::PeerMessage& message) {

@@ -134,6 +134,10 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
   reply.__set_clock_ms(parts_.clock.WallNanos() / 1'000'000);
   reply.__set_settings(parts_.settings.Get());
   reply.__set_sequence(request.sequence);
+  if (const auto silent = parts_.presence.silent()) {
+    reply.__isset.silent = true;
+    for (const NodeId node : *silent) reply.silent.push_back(static_cast<int64_t>(node.value()));
+  }
   reply.__set_map_epoch(parts_.map.epoch());
   return reply;
 }

@@ -12,6 +12,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_admin.h"
+#include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/peer_call.h"
 
 namespace metaring::cluster {
@@ -21,6 +22,12 @@ constexpr int32_t kVersion = 1;
 // An answer says no more than that the message was taken, and stands for all before it on the same
 // connection. So few are asked for: after so long, or so many bytes.
 constexpr std::chrono::milliseconds kAnswerEvery{100};
+// In a large cluster most pairs exchange single small messages, whose answers would double the
+// cost.
+constexpr std::chrono::milliseconds kAnswerSparseEvery{5'000};
+constexpr uint64_t kSparseBytesMax = 16 << 10;
+// Many connections are opened at once there, and a handshake that is given up is wasted work.
+constexpr int kPatienceInLargeCluster = 3;
 constexpr uint64_t kToldPart = 16;  // of queue_bytes_max
 // A tenth of a lease at 20 Mbit/s.
 constexpr uint64_t kBacklogBytes = 256 << 10;
@@ -109,6 +116,12 @@ void PeerLink::Flow::Heard(int64_t map_epoch) const {
 
 void PeerLink::Flow::Said(wire::HeartbeatReply&& reply, int64_t sent_ns) const {
   Heard(reply.map_epoch);
+  if (reply.__isset.silent) {
+    std::vector<NodeId> silent;
+    silent.reserve(reply.silent.size());
+    for (const int64_t id : reply.silent) silent.emplace_back(static_cast<uint64_t>(id));
+    parts.presence.ToldSilent(silent);
+  }
   parts.presence.Said(node,
                       StatementOf(reply.clock_ms, std::move(reply.settings), parts.clock, sent_ns));
 }
@@ -196,7 +209,7 @@ void PeerLink::Open() {
   to.greeting = GreetingOf();
   to.frame_bytes_max = options_.frame_bytes_max;
   to.queue_bytes_max = 2 * options_.queue_bytes_max;
-  to.connect_deadline = options_.connect_deadline;
+  to.connect_deadline = Allowed(options_.connect_deadline);
   // Pauses are this class's own.
   to.backoff_min = to.backoff_max = std::chrono::milliseconds(0);
   steps_.Open(parts_.threads, to);
@@ -206,7 +219,20 @@ void PeerLink::Open() {
   retired_ = std::exchange(channel_, std::move(channel));
 }
 
+bool PeerLink::IsInLargeCluster() const {
+  const auto view = parts_.map.Get();
+  return view != nullptr && view->map().nodes.size() > kAskAllMax && LetsGroupsSleep(*view);
+}
+
+std::chrono::milliseconds PeerLink::Allowed(std::chrono::milliseconds usual) const {
+  return IsInLargeCluster() ? kPatienceInLargeCluster * usual : usual;
+}
+
 bool PeerLink::WantsAnswer(rpc::Channel::TimePoint now) const {
+  if (told_bytes_ < kSparseBytesMax && now < answer_due_ + kAnswerSparseEvery &&
+      IsInLargeCluster()) {
+    return false;
+  }
   return now >= answer_due_ || told_bytes_ >= options_.queue_bytes_max / kToldPart;
 }
 
@@ -309,7 +335,7 @@ void PeerLink::CallHeartbeat(Done done) {
         if (reply) flow->Said(*std::move(reply), sent_ns);
         flow->OnLoop([done, status = std::move(status)](PeerLink& here) { done(here, status); });
       };
-  const rpc::Channel::TimePoint deadline = In(options_.probe_deadline);
+  const rpc::Channel::TimePoint deadline = In(Allowed(options_.probe_deadline));
   if (HasBacklog()) {
     bypass_.Call("heartbeat", CallFrame("heartbeat", arguments), deadline, std::move(answered));
   } else {

@@ -74,6 +74,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     void Ended(uint64_t generation, uint64_t sent, const Result<wire::DeliverReply>& reply);
   };
 
+  bool IsInLargeCluster() const;
+  std::chrono::milliseconds Allowed(std::chrono::milliseconds usual) const;
   // Whether the next message is one that is answered. Its answer stands for all before it.
   bool WantsAnswer(rpc::Channel::TimePoint now) const;
   // So much is in flight that a heartbeat behind it may come too late.

@@ -239,9 +239,10 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   strong::PeerMessage message;
   if (request.__isset.support_request) {
     const wire::SupportRequest& from = request.support_request;
-    message.heartbeat =
-        strong::Heartbeat{checks.Number("support_request.incarnation", from.incarnation),
-                          checks.Number("support_request.sequence", from.sequence)};
+    message.heartbeat = strong::Heartbeat{
+        checks.Number("support_request.incarnation", from.incarnation),
+        checks.Number("support_request.sequence", from.sequence),
+        checks.Number("support_request.sleep_leases", from.sleep_leases, strong::kSleepLeasesMax)};
   }
   if (request.__isset.support_reply) {
     const wire::SupportReply& from = request.support_reply;
@@ -263,6 +264,7 @@ Result<strong::PeerMessage> FromWire(wire::DeliverRequest&& request, const Envel
   FillFrom(checks, "reports", request.reports, message.reports, ReportFrom);
   if (request.__isset.mark) message.mark = MarkFrom(checks, request.mark);
   message.mark_query = request.mark_query;
+  message.wants_heartbeat = request.wants_support_request;
   if (request.__isset.mark_accepted) {
     message.mark_accepted = checks.Number("mark_accepted", request.mark_accepted);
   }

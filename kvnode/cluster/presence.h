@@ -10,6 +10,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -104,6 +105,26 @@ class Presence {
     const MutexLock lock(mutex_);
     return std::exchange(statements_, {});
   }
+  // The nodes that this one has lately stopped hearing, for its replies to heartbeats. Nothing: it
+  // does not watch all nodes.
+  void SetSilent(std::optional<std::vector<NodeId>> nodes) {
+    const MutexLock lock(mutex_);
+    silent_ = std::move(nodes);
+  }
+  std::optional<std::vector<NodeId>> silent() const {
+    const MutexLock lock(mutex_);
+    return silent_;
+  }
+  // The same from another node's reply.
+  void ToldSilent(const std::vector<NodeId>& nodes) {
+    const MutexLock lock(mutex_);
+    if (!told_silent_) told_silent_.emplace();
+    told_silent_->insert(nodes.begin(), nodes.end());
+  }
+  std::optional<std::set<NodeId>> TakeToldSilent() {
+    const MutexLock lock(mutex_);
+    return std::exchange(told_silent_, std::nullopt);
+  }
 
  private:
   struct Processes {
@@ -112,7 +133,9 @@ class Presence {
     size_t next = 0;
   };
 
-  Mutex mutex_;
+  mutable Mutex mutex_;
+  std::optional<std::vector<NodeId>> silent_ GUARDED_BY(mutex_);
+  std::optional<std::set<NodeId>> told_silent_ GUARDED_BY(mutex_);
   std::unordered_map<NodeId, Sign> signs_ GUARDED_BY(mutex_);
   std::map<NodeId, Whereabouts> whereabouts_ GUARDED_BY(mutex_);
   std::map<NodeId, Statement> statements_ GUARDED_BY(mutex_);

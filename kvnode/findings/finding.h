@@ -25,6 +25,9 @@ struct Finding {
 };
 
 const char* SeverityName(Severity severity);  // "problem"
+// For people: of many findings with the same severity and check it keeps the first few, and adds
+// one that counts the rest.
+std::vector<Finding> Condensed(const std::vector<Finding>& findings);
 // A list of objects that have the members of Finding, by their names.
 nlohmann::json FindingsJson(const std::vector<Finding>& findings);
 

@@ -225,7 +225,8 @@ class Core {
   struct Election {
     bool pre_vote = false;
     bool transfer = false;
-    bool asked = false;  // votes were asked for: the own one is durable
+    bool asked = false;    // votes were asked for: the own one is durable
+    uint8_t failures = 0;  // of earlier campaigns, since it was last a follower; stops at a limit
     Votes votes;
   };
   struct Leadership {

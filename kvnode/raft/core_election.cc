@@ -178,11 +178,17 @@ void Core::Campaign(bool pre_vote, bool transfer) {
   auto election = std::make_unique<Election>();
   election->pre_vote = pre_vote;
   election->transfer = transfer;
+  if (election_ && host_->backs_off) {
+    constexpr uint8_t kFailuresMax = 5;
+    election->failures = std::min<uint8_t>(election_->failures + (pre_vote ? 1 : 0), kFailuresMax);
+  }
+  const uint32_t backoff_ticks = (1U << election->failures) - 1;
   following_.reset();
   election_ = std::move(election);
   if (!pre_vote) SetHardState({TermAfter(term()), host_->self});
   // A rehearsal that failed is repeated soon: it costs nobody anything.
-  ResetTimeout(pre_vote ? host_->options.rank_ticks : host_->options.election_ticks);
+  ResetTimeout(backoff_ticks +
+               (pre_vote ? host_->options.rank_ticks : host_->options.election_ticks));
   Pending().role_changed = true;
   AskForVotes();
 }

@@ -40,6 +40,9 @@ struct Host {
   uint64_t term_seed = 0;  // of those ids; it differs in each process
   // While it is set, the voters of a group of one or two do not campaign.
   bool holds_small_groups = false;
+  // Whether a replica waits longer after each campaign that fails. It suits a large cluster, where
+  // the campaigns of many groups can overload the nodes whose votes they need.
+  bool backs_off = false;
   // The damage that the replicas got when the node last learned that it runs on an old copy.
   RepairId rollback_damage{};
 };

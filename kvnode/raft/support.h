@@ -10,12 +10,17 @@
 // come from one counter a node, never reused, raised at every start; a restarted node has forgotten
 // its deadlines, so it votes for nobody until the longest of them has passed.
 //
+// An idle pair *sleeps*: the promise stays without heartbeats, until the promising node doubts that
+// the other is alive. A longer promise is always safe. The leader has no lease from that time; it
+// only assumes that it is still supported, so that its groups need no ticks.
+//
 // The two sides are two values of a node: SupportGiven and SupportReceived. Both are pure: time is
 // a number of the owner's monotonic clock, and what must be durable is handed out and reported
 // back. (After the store liveness of CockroachDB and the quorum leases of Moraru et al.)
 #ifndef METARING_KVNODE_RAFT_SUPPORT_H_
 #define METARING_KVNODE_RAFT_SUPPORT_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -47,7 +52,12 @@ class SupportGiven {
   // A heartbeat of `peer`, of one life of its process: the epoch that now holds until now + lease.
   // Nothing while no promise can be made (an epoch waits to be durable, or kSupportPeersMax). A new
   // life of the peer leads nothing, so what its former life was promised ends at once.
-  std::optional<SupportEpoch> Extend(NodeId peer, uint64_t incarnation, int64_t now_ns);
+  // With `sleep_ns` the promise stays for that long, unless Doubt shortens it.
+  std::optional<SupportEpoch> Extend(NodeId peer, uint64_t incarnation, int64_t now_ns,
+                                     int64_t sleep_ns = 0);
+  // Ends a sleeping promise `grace_ns` after the returned time, which is when to ask the peer for a
+  // heartbeat. Nothing: the promise does not sleep, or ends by then anyway.
+  std::optional<int64_t> Doubt(NodeId peer, int64_t now_ns, int64_t grace_ns);
 
   // Ends what has run out. Gives an epoch that must be made durable, once; then Raised. Call when
   // deadline() has come, and after Extend.
@@ -73,6 +83,9 @@ class SupportGiven {
     int64_t deadline_ns = 0;   // zero: not extended under this epoch
     uint64_t incarnation = 0;  // of the peer's process
     SupportEpoch successor{};  // not zero: the promise ended, and this epoch waits to be durable
+    int64_t sleeps_until_ns = 0;
+
+    int64_t end_ns() const { return std::max(deadline_ns, sleeps_until_ns); }
   };
   void End(Promise& promise);
 
@@ -97,10 +110,16 @@ class SupportReceived {
   // Until when a promise under exactly this epoch may be counted on; zero: not at all.
   int64_t Deadline(NodeId peer, SupportEpoch epoch) const;
 
+  // The peer's promise stands until then, as far as Stands is concerned. It gives no lease.
+  void Assume(NodeId peer, int64_t until_ns);
+  // The epoch of the peer's last promise; zero: none.
+  SupportEpoch EpochOf(NodeId peer) const;
+
   // Moves the time that Stands means. Gives peers whose promise has just run out: groups that are
   // led here with a replica there now need ticks.
   std::vector<NodeId> Advance(int64_t now_ns);
-  bool Stands(NodeId peer, SupportEpoch epoch) const { return Deadline(peer, epoch) > now_ns_; }
+  // For decisions that affect only progress. Reads go by Deadline.
+  bool Stands(NodeId peer, SupportEpoch epoch) const;
   int64_t now_ns() const { return now_ns_; }
   // When the next promise runs out, INT64_MAX if none.
   int64_t deadline() const;
@@ -111,7 +130,11 @@ class SupportReceived {
   struct Promise {
     SupportEpoch epoch;
     int64_t deadline_ns = 0;
+    int64_t assumed_until_ns = 0;
+
+    int64_t end_ns() const { return std::max(deadline_ns, assumed_until_ns); }
   };
+  const Promise* Find(NodeId peer, SupportEpoch epoch) const;
 
   LeaseLimits limits_;
   int64_t now_ns_ = 0;

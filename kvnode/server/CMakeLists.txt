@@ -40,7 +40,7 @@ metaring_library(metaring_server
           config/config.cc config/config_table.cc
           member/cluster_sight.cc member/map_keeper.cc member/member.cc member/member_found.cc
           member/member_tend.cc member/membership.cc member/node_identity.cc member/peer_finder.cc
-          member/replica_store.cc
+          member/leader_map.cc member/replica_store.cc
           api/recovery_service.cc member/forced_recovery.cc member/keyspace_splits.cc
           api/repair_service.cc member/damaged_store.cc member/integrity_options.cc
           member/saved_replica.cc

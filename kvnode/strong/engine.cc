@@ -72,7 +72,11 @@ void Engine::Receive(NodeId from, PeerMessage&& message) {
   }
   if (message.heartbeat) parts_->support.Receive(from, *message.heartbeat);
   if (message.heartbeat_reply) parts_->support.Receive(from, *message.heartbeat_reply);
-  for (GroupMessage& group : message.groups) parts_->replication.Receive(from, std::move(group));
+  if (message.wants_heartbeat) parts_->support.Renew(from);
+  for (GroupMessage& group : message.groups) {
+    parts_->NoteCampaign(from, group.message);
+    parts_->replication.Receive(from, std::move(group));
+  }
   for (const Confirmation& asked : message.questions) parts_->reads.ReceiveQuestion(from, asked);
   for (const Confirmation& given : message.confirmations) {
     parts_->reads.ReceiveConfirmation(from, given);
@@ -89,6 +93,7 @@ void Engine::LogDurable(log::Lsn durable) {
       done.then();
     } else if (Group* const group = shared.Find(done.group)) {
       group->core.Persisted(*done.token);
+      group->unannounced = true;
       shared.Touch(*group);
     }
   }
@@ -111,6 +116,7 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
   if (!reachable) parts_->sender.Drop(peer);
   if (!reachable) shared.peer_pace.Forget(peer);
   if (!reachable) parts_->rollback.StopAwaiting(peer);
+  parts_->support.Doubt(peer);
   parts_->waits.SetReachable(peer, reachable);
   parts_->truncator.SetReachable(peer, reachable);
   for (auto& [id, group] : shared.groups) {
@@ -118,6 +124,22 @@ void Engine::SetReachable(NodeId peer, bool reachable) {
     group.core.SetReachable(peer, reachable);
     if (group.core.HasOutput()) shared.Touch(group);
   }
+}
+
+void Engine::Doubt(NodeId peer) {
+  if (!parts_->shared.failed) parts_->support.Doubt(peer);
+}
+
+void Engine::Suspect(NodeId peer) {
+  if (!parts_->shared.failed) parts_->support.Suspect(peer);
+}
+
+void Engine::SuspectAll() {
+  if (!parts_->shared.failed) parts_->support.SuspectAll();
+}
+
+void Engine::RenewFollowers(int64_t leases) {
+  if (!parts_->shared.failed) parts_->support.RenewAll(leases);
 }
 
 void Engine::PeerWritable(NodeId peer) {
@@ -266,6 +288,7 @@ void Engine::Propose(GroupId id, Bytes command, log::SpaceUse use, ProposeCallba
   const auto proposed = group->core.Propose();
   if (!proposed) return refuse(proposed.error());
   ++shared.counters.proposals;
+  parts_->support.NoteRequests(*group, 1);
   shared.pace.Stamp(command, group->core.term().value(), shared.Now());
   Waiting& clients = shared.WaitingOf(*group);
   clients.proposed_bytes += command.size();
@@ -284,6 +307,7 @@ void Engine::Read(GroupId id, ReadMode mode, ReadCallback done) {
   if (shared.failed || group == nullptr) {
     return shared.Answer([done = std::move(done)] { done(NoReplica()); });
   }
+  if (mode != ReadMode::kStale) parts_->support.NoteRequests(*group, 1);
   parts_->reads.Read(*group, mode, std::move(done));
 }
 

@@ -54,6 +54,14 @@ class Engine {
   void StoreFlushed();
   void SetReachable(NodeId peer, bool reachable);
   void PeerWritable(NodeId peer);
+  // There is a sign that the peer is gone. If idle groups have stopped their heartbeats with it,
+  // the engine checks, and fails over if it does not answer (reads/support_driver.h).
+  void Doubt(NodeId peer);
+  // The same on the word of other nodes, or for lack of it. These checks are rate-limited.
+  void Suspect(NodeId peer);
+  void SuspectAll();
+  // Checks the followers that have slept for so long, which a deposed leader then notices.
+  void RenewFollowers(int64_t leases);
 
   // --- Groups ---
   // A replica of a group on this node; answered when it is durable. The members of a new group are

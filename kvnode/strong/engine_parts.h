@@ -36,6 +36,8 @@ struct Engine::Parts {
   void Forget(Group& group);
   // Takes what a message says of logs and replicas. False: the rest of it must be dropped.
   bool ReceiveChecks(NodeId from, const PeerMessage& message);
+  // A member that asks for votes misses its leader, which must then show that it is alive.
+  void NoteCampaign(NodeId from, const raft::Message& message);
 
   Shared shared;
   Applier applier{shared};

@@ -144,13 +144,16 @@ void Engine::Parts::Settle(Group& group) {
 
 void Engine::Parts::ArmTick() {
   if (tick_ || shared.ticking.empty()) return;
-  tick_ = shared.world.timers.RunAt(shared.Now() + shared.options.tick_ns, [this] {
+  const int64_t tick_ns = std::max(shared.options.tick_ns, support.CongestionNanos());
+  tick_ = shared.world.timers.RunAt(shared.Now() + tick_ns, [this] {
     tick_.reset();
     OnTick();
   });
 }
 
 void Engine::Parts::OnTick() {
+  // A write takes two. A leader that needs more may have lost followers that it takes for asleep.
+  constexpr uint8_t kStuckTicks = 4;
   std::set<GroupId> next;
   for (const GroupId id : std::exchange(shared.ticking, {})) {
     Group* const group = shared.Find(id);
@@ -162,6 +165,9 @@ void Engine::Parts::OnTick() {
     StepToRenewal(shared, *group);
     shared.Touch(*group);
     if (group->core.NeedsTick() || group->waiting || group->distrusted) next.insert(id);
+    const int ticks = next.contains(id) ? std::min<int>(group->ticks_in_a_row + 1, kStuckTicks) : 0;
+    group->ticks_in_a_row = static_cast<uint8_t>(ticks);
+    if (ticks == kStuckTicks) support.RenewFollowers(*group);
   }
   for (const GroupId id : next) shared.Tick(*shared.Find(id));
   replication.Retry();
@@ -220,6 +226,14 @@ bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
     }
   }
   return is_current;
+}
+
+void Engine::Parts::NoteCampaign(NodeId from, const raft::Message& message) {
+  if (!std::holds_alternative<raft::VoteRequest>(message.body)) return;
+  const Group* const group = shared.Find(message.group);
+  if (group == nullptr) return;
+  if (group->Leads()) return support.Renew(from);
+  support.Doubt(group->core.leader());
 }
 
 void Engine::Parts::Forget(Group& group) {

@@ -54,6 +54,10 @@ class WaitTest(MountTest):
         # Every call is to wait for the node, also one whose answer is known here for a moment.
         return super().mounted(name, options=f'delegation=off,{options}'.rstrip(','), **arguments)
 
+    def buffering(self, name='mnt', options=''):
+        """Only a mount with leases buffers writes."""
+        return super().mounted(name, options=options)
+
     def stopped(self):
         """For a with block: the node does not answer in it."""
         self.kvnode.freeze()
@@ -118,7 +122,9 @@ OPERATIONS = {
     'open': ('', 'os.open(p + "/file", os.O_RDWR)'),
     'create': ('', 'os.open(p + "/created", os.O_CREAT | os.O_RDWR)'),
     'read': ('f = os.open(p + "/file", os.O_RDONLY)', 'os.read(f, 100)'),
-    'fsync': ('f = os.open(p + "/file", os.O_WRONLY)\nos.write(f, b"x")', 'os.fsync(f)'),
+    'write': ('f = os.open(p + "/file", os.O_WRONLY)', 'os.write(f, b"x")'),
+    'fsync': ('f = os.open(p + "/log", os.O_CREAT | os.O_WRONLY)\nos.write(f, b"x")',
+              'os.fsync(f)'),
     'xattr': ('', 'os.setxattr(p + "/file", "user.x", b"y")'),
     'statfs': ('', 'os.statvfs(p)'),
 }
@@ -133,9 +139,11 @@ class KilledCallers(WaitTest):
         (mount.path / 'file').write_bytes(b'content')
         # With nothing cached each call needs the node.
         mount.remount(mount.options + ',attr_timeout=0,entry_timeout=0')
+        buffering = self.buffering('buffering', options)
         for name, (before, then) in OPERATIONS.items():
             code = f'p = sys.argv[1]\n{before}\n{prepare}\nready()\n{then}'
-            with self.subTest(operation=name), self.caller(code, mount.path) as process:
+            path = (buffering if name == 'fsync' else mount).path
+            with self.subTest(operation=name), self.caller(code, path) as process:
                 with self.stopped():
                     self.begin(process)
                     self.await_blocked(process)
@@ -145,6 +153,7 @@ class KilledCallers(WaitTest):
         names = set(os.listdir(mount.path))
         self.assertEqual(len(names & {'old', 'new'}), 1)
         self.assertIn('file', names)
+        buffering.end()
         mount.end()
 
     def test_kill_ends_a_caller_of_a_soft_mount_at_once(self):
@@ -179,7 +188,7 @@ class KilledCallers(WaitTest):
     def test_a_caller_with_unsaved_content_is_killed_and_its_content_is_stored_later(self):
         for options in (PATIENT, 'hard,' + PATIENT):
             with self.subTest(options=options):
-                mount = self.mounted(options=options)
+                mount = self.buffering(options=options)
                 with self.caller('f = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)\n'
                                  'os.write(f, b"unsaved")\nready()\nsignal.pause()',
                                  mount.path / 'f') as process:
@@ -195,7 +204,7 @@ class KilledCallers(WaitTest):
     def test_a_process_that_exits_by_itself_waits_until_its_content_is_stored(self):
         for name, options in (('soft', PATIENT), ('hard', 'hard,' + PATIENT)):
             with self.subTest(name):
-                mount = self.mounted(name=name, options=options)
+                mount = self.buffering(name, options)
                 # Written when the node has stopped: nothing can be stored before the exit.
                 with self.caller('f = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)\n'
                                  'ready()\nos.write(f, b"saved")\nos._exit(3)',
@@ -225,12 +234,11 @@ class InterruptedCalls(WaitTest):
     CATCH = 'signal.signal(signal.SIGALRM, lambda *_: None)\n'
 
     def test_a_caught_signal_ends_a_call_of_a_soft_mount_once(self):
-        mount = self.mounted(options=PATIENT)
-        (mount.path / 'f').touch()
+        mount = self.buffering(options=PATIENT)
         # An exit would wait for the content of its files.
         for code in ('ready()\nprint(call("mkdir", sys.argv[1] + "/d", 0o755), flush=True)',
-                     'f = os.open(sys.argv[1] + "/f", os.O_WRONLY)\nos.write(f, b"x")\nready()\n'
-                     'print(call("fsync", f), flush=True)'):
+                     'f = os.open(sys.argv[1] + "/f", os.O_CREAT | os.O_WRONLY)\n'
+                     'os.write(f, b"x")\nready()\nprint(call("fsync", f), flush=True)'):
             with self.caller(self.CATCH + code, mount.path) as process:
                 with self.stopped():
                     self.begin(process)
@@ -394,7 +402,7 @@ class Patience(WaitTest):
             process.wait(timeout=PROMPT_SECONDS)
 
     def test_what_cannot_be_stored_at_the_end_is_saved(self):
-        mount = self.mounted(options='op_timeout=4')
+        mount = self.buffering(options='op_timeout=4')
         file = patiently(os.open, mount.path / 'lost', os.O_CREAT | os.O_WRONLY)
         os.write(file, b'content')
         with self.stopped():

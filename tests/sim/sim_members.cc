@@ -91,6 +91,9 @@ void SimMembers::Step(SimNode& node) {
   for (const cluster::LivenessChange& change : actions.liveness) {
     node.engine().SetReachable(change.node, change.to == cluster::Liveness::kAlive);
   }
+  process.presence.SetSilent(actions.silent);
+  if (actions.suspects_all) node.engine().SuspectAll();
+  for (const NodeId peer : actions.suspected) node.engine().Suspect(peer);
   if (actions.fetch_map_from) Fetch(self, *actions.fetch_map_from);
   for (const NodeId peer : actions.beat) Beat(self, peer);
   if (actions.converge) Converge(node, *actions.converge);
@@ -296,9 +299,12 @@ void SimMembers::Beat(NodeId from, NodeId to) {
           peer.presence.Heard(from, parts_.cluster.At(to).clock().MonotonicNanos(), epoch);
           peer.presence.Reported(from, report);
           if (!founded.empty()) peer.presence.Founded(from, founded);
-          Carry(to, from, [this, from, to, answer = members_.at(to).view->epoch()](Process& own) {
-            own.presence.Heard(to, parts_.cluster.At(from).clock().MonotonicNanos(), answer);
-          });
+          Carry(to, from,
+                [this, from, to, answer = members_.at(to).view->epoch(),
+                 silent = peer.presence.silent()](Process& own) {
+                  if (silent) own.presence.ToldSilent(*silent);
+                  own.presence.Heard(to, parts_.cluster.At(from).clock().MonotonicNanos(), answer);
+                });
         });
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/logging.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/hedged_reads.h"
@@ -53,6 +54,31 @@ bool IsInconclusive(ErrorCode code) {
 Status Ended(const Result<Done>& outcome) {
   if (!outcome) return Fail(outcome.error());
   return {};
+}
+
+void WarnOfUnconfirmed(std::string_view what) {
+  LogWarn(
+      "client",
+      "the list of {} may lack recent changes: the node cannot reach the leader of the cluster map",
+      what);
+}
+
+Result<std::vector<KeyspaceInfo>> AskForKeyspaces(RemoteCluster& cluster,
+                                                  RemoteCluster::TimePoint deadline, bool warns) {
+  using List = std::vector<KeyspaceInfo>;
+  const auto ask = [&nodes = cluster.nodes(), deadline, warns](HedgedReads::Done<List> ended) {
+    return BeginCall(
+        nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways, deadline,
+        [warns](wire::KeyspaceListReply&& reply) {
+          if (warns && reply.unconfirmed) WarnOfUnconfirmed("keyspaces");
+          return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
+        },
+        std::move(ended));
+  };
+  return Await<List>(cluster.nodes(), [&](auto done) {
+    return std::make_shared<HedgedReads>(cluster.nodes(), kSeedHedgeDelay)
+        ->Start<List>(ask, std::move(done));
+  });
 }
 
 }  // namespace
@@ -113,19 +139,7 @@ Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
 }
 
 Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline) {
-  using List = std::vector<KeyspaceInfo>;
-  const auto ask = [&nodes = cluster_.nodes(), deadline](HedgedReads::Done<List> ended) {
-    return BeginCall(
-        nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways, deadline,
-        [](wire::KeyspaceListReply&& reply) {
-          return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
-        },
-        std::move(ended));
-  };
-  return Await<List>(cluster_.nodes(), [&](auto done) {
-    return std::make_shared<HedgedReads>(cluster_.nodes(), kSeedHedgeDelay)
-        ->Start<List>(ask, std::move(done));
-  });
+  return AskForKeyspaces(cluster_, deadline, /*warns=*/true);
 }
 
 Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
@@ -133,7 +147,8 @@ Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoin
   // the node confirm its absence.
   constexpr int kListsMax = 3;
   for (int lists = 1;; ++lists) {
-    ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all, ListKeyspaces(deadline));
+    ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all,
+                     AskForKeyspaces(cluster_, deadline, /*warns=*/false));
     const auto found = std::ranges::find(all, name, &KeyspaceInfo::name);
     if (found != all.end()) return std::move(*found);
     const Result<SlotStatus> slot = GetSlotStatus(name, "", deadline);
@@ -232,9 +247,11 @@ Status RemoteAdmin::SetGrant(const Grant& grant, TimePoint deadline) {
 Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, TimePoint deadline) {
   wire::GrantListRequest request;
   if (!client.empty()) request.__set_client(client);
-  return Ask<std::vector<Grant>>(
-      cluster_, kGrantList, std::move(request), Repeatable::kAlways, deadline,
-      [](wire::GrantListReply&& reply) { return ListFromWire<Grant>(std::move(reply.grants)); });
+  return Ask<std::vector<Grant>>(cluster_, kGrantList, std::move(request), Repeatable::kAlways,
+                                 deadline, [](wire::GrantListReply&& reply) {
+                                   if (reply.unconfirmed) WarnOfUnconfirmed("grants");
+                                   return ListFromWire<Grant>(std::move(reply.grants));
+                                 });
 }
 
 // --- nodes ---------------------------------------------------------------------------------------

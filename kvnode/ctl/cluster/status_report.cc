@@ -50,6 +50,67 @@ std::string StateOf(const NodeFacts& facts) {
   return std::string(placement::NodeStateName(facts.node));
 }
 
+constexpr size_t kNodeRowsMax = 16;
+
+std::string NodeHeadings() {
+  return fmt::format(fmt::runtime(kNodeRow), "NODE", "NAME", "RACK", "ADDRESS", "STATE", "SEEN AS",
+                     "LEADS", "REPLICAS", "UNDER", "LAG", "DISK", "CLOCK");
+}
+
+std::string FindingLines(const std::vector<Finding>& all, Severity severity) {
+  std::string text;
+  for (const Finding& each : all) {
+    if (each.severity == severity)
+      text += fmt::format("{}    {}\n", SeverityName(severity), each.text);
+  }
+  return text;
+}
+
+struct RackTotals {
+  uint64_t nodes = 0;
+  uint64_t up = 0;
+  uint64_t leaders = 0;
+  uint64_t replicas = 0;
+  uint64_t under_replicated = 0;
+  uint64_t bytes_used = 0;
+  uint64_t bytes_used_max = 0;
+
+  void Add(const NodeFacts& facts) {
+    ++nodes;
+    if (StateOf(facts) == "up") ++up;
+    if (!facts.status) return;
+    leaders += facts.status->leaders;
+    replicas += facts.status->replicas;
+    under_replicated += facts.status->under_replicated;
+    bytes_used += facts.status->bytes_used;
+    bytes_used_max = std::max(bytes_used_max, facts.status->bytes_used);
+  }
+};
+
+// Of very many racks it shows those that lack the most nodes.
+std::string RackLines(const std::vector<NodeFacts>& nodes) {
+  constexpr auto kRackRow = "{:<16} {:>6} {:>6} {:>8} {:>8} {:>6} {:>9} {:>12}\n";
+  std::map<std::string, RackTotals> by_name;
+  RackTotals all;
+  for (const NodeFacts& facts : nodes) {
+    by_name[facts.node.rack.empty() ? "-" : Escaped(facts.node.rack)].Add(facts);
+    all.Add(facts);
+  }
+  std::vector<std::pair<std::string, RackTotals>> racks(by_name.begin(), by_name.end());
+  std::ranges::stable_sort(racks, std::greater<>(),
+                           [](const auto& rack) { return rack.second.nodes - rack.second.up; });
+  racks.resize(by_name.size() == 1 ? 0 : std::min(racks.size(), kNodeRowsMax));
+  racks.emplace_back(by_name.size() == 1 ? "all" : fmt::format("all {}", by_name.size()), all);
+  std::string text = fmt::format(fmt::runtime(kRackRow), "RACK", "NODES", "UP", "LEADS", "REPLICAS",
+                                 "UNDER", "DISK", "MOST ON ONE");
+  for (const auto& [name, rack] : racks) {
+    text += fmt::format(fmt::runtime(kRackRow), name, rack.nodes, rack.up, rack.leaders,
+                        rack.replicas, rack.under_replicated, ShownBytes(rack.bytes_used),
+                        ShownBytes(rack.bytes_used_max));
+  }
+  return text;
+}
+
 }  // namespace
 
 std::vector<std::string> StatusReport::TextsWith(Severity severity) const {
@@ -111,20 +172,35 @@ std::string StatusReport::MovementLines() const {
   return text;
 }
 
-std::string StatusReport::Table() const {
+std::string StatusReport::Overview() const {
+  const std::vector<Finding> condensed = Condensed(findings_);
+  std::string text =
+      FindingLines(condensed, Severity::kProblem) + FindingLines(condensed, Severity::kWarning);
+  size_t troubled = 0;
+  for (const NodeFacts& facts : nodes_) {
+    const SeenBy seen = SeenAs(facts);
+    if (StateOf(facts) == "up" && seen.alive == seen.all()) continue;
+    if (++troubled == 1) text += NodeHeadings();
+    if (troubled <= kNodeRowsMax) text += Row(facts);
+  }
+  if (troubled > kNodeRowsMax) text += fmt::format("      and {} more\n", troubled - kNodeRowsMax);
+  return text + RackLines(nodes_) +
+         fmt::format("nodes      {} of {} are up; --all lists each one\n", nodes_.size() - troubled,
+                     nodes_.size());
+}
+
+std::string StatusReport::Table(bool shows_all) const {
   const NodeFacts* leader = MapLeaderOf(nodes_);
-  std::string text = fmt::format("cluster    {}\nmap        epoch {}, {} slots{}\n",
-                                 Escaped(map_.cluster_id), map_.epoch, map_.ring_size,
-                                 leader == nullptr ? "" : ", led by " + Escaped(leader->node.name));
-  text += fmt::format(fmt::runtime(kNodeRow), "NODE", "NAME", "RACK", "ADDRESS", "STATE", "SEEN AS",
-                      "LEADS", "REPLICAS", "UNDER", "LAG", "DISK", "CLOCK");
+  const std::string head = fmt::format(
+      "cluster    {}\nmap        epoch {}, {} slots{}\n", Escaped(map_.cluster_id), map_.epoch,
+      map_.ring_size, leader == nullptr ? "" : ", led by " + Escaped(leader->node.name));
+  const std::string details =
+      VersionLines(map_, nodes_) + MovementLines() + EventualLines(map_, nodes_);
+  if (!shows_all && nodes_.size() > kNodeRowsMax) return head + Overview() + details;
+  std::string text = head + NodeHeadings();
   for (const NodeFacts& facts : nodes_) text += Row(facts);
-  text += VersionLines(map_, nodes_);
-  text += MovementLines();
-  text += EventualLines(map_, nodes_);
-  for (const std::string& warning : Warnings()) text += fmt::format("warning    {}\n", warning);
-  for (const std::string& problem : Problems()) text += fmt::format("problem    {}\n", problem);
-  return text;
+  return text + details + FindingLines(findings_, Severity::kWarning) +
+         FindingLines(findings_, Severity::kProblem);
 }
 
 // --- JSON ----------------------------------------------------------------------------------------

@@ -41,11 +41,14 @@ class StatusReport {
   // What is well and should be looked at: certificates that expire, clocks that differ.
   std::vector<std::string> Warnings() const { return TextsWith(Severity::kWarning); }
 
-  std::string Table() const;
+  // Without `shows_all`, a large cluster gets its problems first, a row for each rack, and rows
+  // only for the nodes that need attention.
+  std::string Table(bool shows_all = true) const;
   nlohmann::json ToJson() const;  // an object; README.md names its parts
 
  private:
   std::string Row(const NodeFacts& facts) const;
+  std::string Overview() const;
   uint64_t Moving() const;
   std::string MovementLines() const;
   nlohmann::json NodeJson(const NodeFacts& facts) const;

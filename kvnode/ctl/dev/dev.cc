@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <span>
 
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/dev/dev_cluster.h"
@@ -47,11 +48,17 @@ Result<DevCluster> ClusterOf(const DevArguments& args) {
 std::string Introduction(const DevCluster& cluster, const std::vector<DevNode>& nodes) {
   std::string text;
   std::vector<std::string> endpoints;
-  for (const DevNode& node : nodes) {
+  constexpr size_t kAllShownMax = 16;
+  constexpr size_t kShownOfMore = 3;
+  const size_t shown = nodes.size() > kAllShownMax ? kShownOfMore : nodes.size();
+  for (const DevNode& node : std::span(nodes).first(shown)) {
     const std::string rack = node.rack.empty() ? "" : ", " + node.rack;
     text += fmt::format("{:<14} {}{}, process {}, log {}\n", node.name, node.endpoint, rack,
                         node.pid.value_or(0), node.log_file);
     endpoints.push_back(node.endpoint);
+  }
+  if (shown < nodes.size()) {
+    text += fmt::format("and {} more nodes; `kvctl dev status` lists them\n", nodes.size() - shown);
   }
   text += fmt::format(
       "CA             {0}\n"

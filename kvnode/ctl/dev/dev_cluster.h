@@ -29,7 +29,7 @@
 namespace metaring::ctl {
 
 inline constexpr uint32_t kDevRingSize = 64;
-inline constexpr unsigned kDevNodesMax = 64;
+inline constexpr unsigned kDevNodesMax = 256;
 
 struct DevNode {
   unsigned number = 0;        // also its node id

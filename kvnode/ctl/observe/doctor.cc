@@ -27,7 +27,7 @@ std::string Counted(size_t count, const std::string& what) {
   return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
 }
 
-Result<int> Diagnose(const StoreOptions& options) {
+Result<int> Diagnose(const StoreOptions& options, bool shows_all) {
   // What cannot be reached is told as a finding, not by the log as well.
   RETURN_IF_ERROR(InitLogging("", LogLevel::kError));
   ASSIGN_OR_RETURN(const client::RemoteOptions remote, ClusterOptionsOf(options));
@@ -36,19 +36,20 @@ Result<int> Diagnose(const StoreOptions& options) {
   if (options.json()) {
     RETURN_IF_ERROR(PrintJson(DoctorJson(checkup, findings)));
   } else {
-    Print(DoctorText(checkup, findings));
+    Print(DoctorText(checkup, findings, shows_all));
   }
   return CountOf(findings, Severity::kProblem) == 0 ? kExitOk : kExitFailure;
 }
 
 }  // namespace
 
-std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings) {
+std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings,
+                       bool shows_all) {
   const std::string cluster = checkup.map ? Shown(checkup.map->cluster_id) : "";
   const std::string nodes = Counted(checkup.nodes.size(), "node");
   if (findings.empty()) return fmt::format("healthy: {} of cluster {}\n", nodes, cluster);
   std::string text;
-  for (const Finding& finding : findings) {
+  for (const Finding& finding : shows_all ? findings : findings::Condensed(findings)) {
     text += fmt::format("{}  {}\n         {}:\n             {}\n",
                         findings::SeverityName(finding.severity), finding.text, finding.advice,
                         finding.command);
@@ -74,11 +75,13 @@ std::vector<Command> AddDoctorCommand(CLI::App& root) {
   CLI::App* app = AddCommand(root, "doctor", "Diagnose problems and suggest fixes");
   auto options = std::make_shared<StoreOptions>();
   DeclareClusterOptions(*app, *options);
+  auto shows_all = std::make_shared<bool>(false);
+  AddFlag(*app, "--all", *shows_all, "List every finding, also if there are many of one kind");
   app->footer(
       "Checks every node, the configured endpoints and certificates, and this machine's mounts.\n"
       "It changes nothing, and finishes within a minute even if nodes are down.\n"
       "Exit status 1 if it finds a problem; 0 if there are only warnings.");
-  return {{app, [options] { return ExitStatusOf(Diagnose(*options)); }}};
+  return {{app, [options, shows_all] { return ExitStatusOf(Diagnose(*options, *shows_all)); }}};
 }
 
 }  // namespace metaring::ctl

@@ -16,7 +16,8 @@ namespace metaring::ctl {
 std::vector<Command> AddDoctorCommand(CLI::App& root);
 
 // What it prints. One line when nothing was found.
-std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings);
+std::string DoctorText(const Checkup& checkup, const std::vector<Finding>& findings,
+                       bool shows_all = true);
 nlohmann::json DoctorJson(const Checkup& checkup, const std::vector<Finding>& findings);
 
 }  // namespace metaring::ctl

@@ -19,7 +19,8 @@ namespace {
 
 using nlohmann::json;
 
-Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& options) {
+Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& options,
+                       bool shows_all) {
   RETURN_IF_ERROR(RefuseWaiting(cluster));
   client::RemoteAdmin admin(cluster);
   const auto deadline = cluster.DefaultDeadline();
@@ -40,7 +41,7 @@ Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& optio
     all["keyspaces"] = std::move(names);
     RETURN_IF_ERROR(PrintJson(all));
   } else {
-    Print(report.Table());
+    Print(report.Table(shows_all));
     for (const client::KeyspaceInfo& info : keyspaces) {
       Print(fmt::format("keyspace   {}{}\n", info.name,
                         info.options.filled_from == 0 ? "" : ", unfinished"));
@@ -61,15 +62,17 @@ std::vector<Command> AddStatusCommand(CLI::App& root) {
   CLI::App* app = AddCommand(root, "status", "Show the nodes of a cluster and their health");
   auto options = std::make_shared<StoreOptions>();
   DeclareClusterOptions(*app, *options);
+  auto shows_all = std::make_shared<bool>(false);
+  AddFlag(*app, "--all", *shows_all, "List every node and problem, also in a large cluster");
   app->footer(
       "SEEN AS: its liveness according to the other nodes. LEADS: slots that it leads.\n"
       "UNDER: how many of those are under-replicated. LAG: the largest replica lag among them, in\n"
       "log entries. CLOCK: its clock minus this machine's. The figures need an admin certificate.\n"
       "Exit status 1 if a node is unreachable or damaged, a disk hangs, or slots are "
       "under-replicated.");
-  return {{app, [options] {
+  return {{app, [options, shows_all] {
              return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {
-               return ShowStatus(cluster, *options);
+               return ShowStatus(cluster, *options, *shows_all);
              });
            }}};
 }

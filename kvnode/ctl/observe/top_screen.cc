@@ -18,6 +18,7 @@ using nlohmann::json;
 constexpr std::array kAllBys = {By::kNode, By::kKeyspace, By::kClient, By::kMethod};
 constexpr size_t kFigureColumns = 54;  // what stands beside the name
 constexpr size_t kNameColumns = 25;
+constexpr size_t kNodesShownMax = 16;
 
 std::string ShownMillis(const std::optional<double>& millis) {
   if (!millis) return "-";
@@ -135,8 +136,11 @@ std::string TopTables(const Rates& rates, SortBy sort) {
   std::string text;
   for (const By by : kAllBys) {
     text += HeadRow(by, kNameColumns) + "\n";
-    for (const Rate& rate : Sorted(rates, {by, sort})) {
-      text += RateRow(by, rate, kNameColumns) + "\n";
+    const std::vector<Rate> sorted = Sorted(rates, {by, sort});
+    const size_t shown = by == By::kNode ? std::min(sorted.size(), kNodesShownMax) : sorted.size();
+    for (size_t i = 0; i < shown; ++i) text += RateRow(by, sorted[i], kNameColumns) + "\n";
+    if (shown < sorted.size()) {
+      text += fmt::format("and {} more nodes; -o json lists all\n", sorted.size() - shown);
     }
     text += "\n";
   }

@@ -228,10 +228,18 @@ Result<wire::ClusterUpgradeReply> Upgrade(const Exchange& exchange, Membership& 
   return reply;
 }
 
+template <typename Reply>
+Reply ListReplyFor(const Exchange& exchange) {
+  Reply reply;
+  if (exchange.caught_up && !*exchange.caught_up) reply.__set_unconfirmed(true);
+  return reply;
+}
+
 // Clients see what they have a grant for.
 wire::KeyspaceListReply List(const KeyspaceTable& keyspaces, const Grants& grants,
-                             const rpc::Identity& peer) {
-  wire::KeyspaceListReply reply;
+                             const Exchange& exchange) {
+  const rpc::Identity& peer = exchange.call.peer();
+  auto reply = ListReplyFor<wire::KeyspaceListReply>(exchange);
   reply.__isset.keyspaces = true;
   for (client::KeyspaceInfo& info : keyspaces.List()) {
     if (peer.role == rpc::Role::kClient && !grants.Of(peer.name, info.name)) continue;
@@ -240,10 +248,11 @@ wire::KeyspaceListReply List(const KeyspaceTable& keyspaces, const Grants& grant
   return reply;
 }
 
-wire::GrantListReply ListGrants(const Grants& grants, const wire::GrantListRequest& request) {
+wire::GrantListReply ListGrants(const Exchange& exchange, const Grants& grants,
+                                const wire::GrantListRequest& request) {
   std::optional<std::string> client;
   if (request.__isset.client) client = request.client;
-  wire::GrantListReply reply;
+  auto reply = ListReplyFor<wire::GrantListReply>(exchange);
   reply.__isset.grants = true;
   for (Grant& grant : grants.List(client)) reply.grants.push_back(ToWire(std::move(grant)));
   return reply;
@@ -261,7 +270,7 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
   front.Add<Rpc::kKeyspaceList>(
       dispatcher, Runs::kOnReadThread,
       [&keyspaces, &grants](const Exchange& exchange, wire::KeyspaceListRequest&) {
-        return Result<wire::KeyspaceListReply>(List(keyspaces, grants, exchange.call.peer()));
+        return Result<wire::KeyspaceListReply>(List(keyspaces, grants, exchange));
       });
   front.Add<Rpc::kKeyspaceDrop>(
       dispatcher, Runs::kOnAdminThread,
@@ -283,10 +292,11 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
       [&membership](const Exchange& exchange, wire::GrantSetRequest& request) {
         return SetGrant(exchange, membership, request);
       });
-  front.Add<Rpc::kGrantList>(dispatcher, Runs::kOnReadThread,
-                             [&grants](const Exchange&, wire::GrantListRequest& request) {
-                               return Result<wire::GrantListReply>(ListGrants(grants, request));
-                             });
+  front.Add<Rpc::kGrantList>(
+      dispatcher, Runs::kOnReadThread,
+      [&grants](const Exchange& exchange, wire::GrantListRequest& request) {
+        return Result<wire::GrantListReply>(ListGrants(exchange, grants, request));
+      });
   front.Add<Rpc::kClusterInit>(dispatcher, Runs::kOnAdminThread,
                                [&membership](const Exchange&, wire::ClusterInitRequest& request) {
                                  return Init(membership, request);

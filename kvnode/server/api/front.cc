@@ -38,6 +38,25 @@ std::string_view OutcomeOf(const Error* error) {
   return error == nullptr ? "done" : ErrorCodeName(error->code);
 }
 
+bool IsList(Rpc rpc) {
+  return rpc == Rpc::kKeyspaceList || rpc == Rpc::kGrantList;
+}
+
+bool NamesSnapshot(const Exchange& exchange) {
+  return exchange.checkpoint && state::IsSnapshot(*exchange.checkpoint);
+}
+
+// For a request that this node's map would turn away. Passes only if that map is confirmed.
+Status DoubtMap(Exchange& exchange, std::string_view missing) {
+  exchange.doubts_map = true;
+  if (!exchange.caught_up) return Fail(ErrorCode::kUnavailable, "the cluster map may be behind");
+  if (*exchange.caught_up) return {};
+  return Fail(ErrorCode::kUnavailable,
+              fmt::format("this node does not know {} \"{}\", and cannot confirm that its cluster "
+                          "map is current: {}",
+                          missing, Escaped(exchange.about), exchange.caught_up->error().message));
+}
+
 // Deleting keys is the usual remedy for kNoSpace, but it frees nothing in a keyspace with history.
 Error WithHistoryAdvice(Error error, const client::KeyspaceInfo& keyspace) {
   constexpr std::string_view kCommand = "kvctl keyspace alter";
@@ -134,53 +153,69 @@ bool Front::Forward(Exchange& exchange, const Error* local) {
 
 Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
   if (!claims) return Fail(std::move(claims).error());
-  const bool of_keyspace = claims->about.empty();
-  exchange.about = std::move(of_keyspace ? claims->keyspace : claims->about);
-  const std::string& keyspace = of_keyspace ? exchange.about : claims->keyspace;
+  exchange.about = std::move(claims->about.empty() ? claims->keyspace : claims->about);
   exchange.read_mode = claims->read_mode.value_or(limits_.read_mode);
   exchange.checkpoint = claims->checkpoint;
-  const AccessRow& row = RowOf(exchange.rpc);
-  const rpc::Identity& peer = exchange.call.peer();
+  exchange.keyspace_id = claims->keyspace_id;
+  exchange.consistency = claims->consistency;
+  exchange.needs_keyspace = claims->needs_keyspace;
+  exchange.expects_strong = claims->expects_strong;
   // What no grant would allow is denied whatever state the node is in.
-  if (!IsAllowed(row, peer.role, Access::kAdmin)) return Fail(Denied(exchange));
-  RETURN_IF_ERROR(parts_.readiness.CheckServes(exchange.rpc));
-  const bool lists = exchange.rpc == Rpc::kKeyspaceList || exchange.rpc == Rpc::kGrantList;
-  if (lists) RETURN_IF_ERROR(parts_.readiness.CheckMayList());
-  if (peer.role == rpc::Role::kClient && row.client == Right::kByGrant) {
-    exchange.granted = parts_.grants.Of(peer.name, keyspace);
-    if (!IsAllowed(row, peer.role, exchange.granted)) {
-      RETURN_IF_ERROR(parts_.readiness.CheckMapIsCurrent());
-      exchange.granted = parts_.grants.Of(peer.name, keyspace);  // that map may have just arrived
-    }
+  if (!IsAllowed(RowOf(exchange.rpc), exchange.call.peer().role, Access::kAdmin)) {
+    return Fail(Denied(exchange));
   }
-  if (!IsAllowed(row, peer.role, exchange.granted)) return Fail(Denied(exchange));
-  if (claims->checkpoint && row.grant != Access::kRead) {
+  RETURN_IF_ERROR(parts_.readiness.CheckServes(exchange.rpc));
+  if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
+  return AdmitByMap(exchange);
+}
+
+Status Front::AdmitByMap(Exchange& exchange) {
+  if (IsList(exchange.rpc)) {
+    if (!exchange.caught_up && parts_.readiness.HasMap()) return DoubtMap(exchange, "");
+    if (!exchange.caught_up || !*exchange.caught_up)
+      RETURN_IF_ERROR(parts_.readiness.CheckMayList());
+  }
+  RETURN_IF_ERROR(CheckGrant(exchange));
+  const AccessRow& row = RowOf(exchange.rpc);
+  if (exchange.checkpoint && row.grant != Access::kRead) {
     return Fail(ErrorCode::kReadOnly, "target.checkpoint: a checkpoint is read-only");
   }
-  const bool is_snapshot = claims->checkpoint && state::IsSnapshot(*claims->checkpoint);
-  if (is_snapshot && row.method.starts_with("watch")) {
+  if (NamesSnapshot(exchange) && row.method.starts_with("watch")) {
     return Fail(ErrorCode::kUnsupported, "a snapshot never changes and cannot be watched");
   }
-  if (claims->deadline) exchange.call.set_deadline(exchange.call.arrived() + *claims->deadline);
-  if (claims->needs_keyspace || exchange.rpc == Rpc::kKeyspaceRepair) {
-    auto found = parts_.keyspaces.Find(keyspace, claims->keyspace_id);
-    exchange.keyspace_id = claims->keyspace_id;
-    exchange.misses_keyspace = !found && parts_.readiness.MayExist(claims->keyspace_id);
-    // kNotFound would look like a missing file.
-    if (is_snapshot && (found ? (*found)->info().options.IsEventual()
-                              : found.error().code != ErrorCode::kUnavailable)) {
-      return Fail(ErrorCode::kTrimmed, "the snapshot no longer exists: its keyspace was dropped");
-    }
-    ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
-    exchange.consistency = claims->consistency;
-    if (claims->needs_keyspace && exchange.keyspace->info().options.IsEventual()) {
-      return AdmitEventual(exchange, claims->expects_strong);
-    }
+  if (!exchange.needs_keyspace && exchange.rpc != Rpc::kKeyspaceRepair) return {};
+  RETURN_IF_ERROR(FindKeyspace(exchange));
+  const bool is_eventual = exchange.keyspace->info().options.IsEventual();
+  return exchange.needs_keyspace && is_eventual ? AdmitEventual(exchange) : Status();
+}
+
+Status Front::CheckGrant(Exchange& exchange) {
+  const AccessRow& row = RowOf(exchange.rpc);
+  const rpc::Identity& peer = exchange.call.peer();
+  const bool needs_grant = peer.role == rpc::Role::kClient && row.client == Right::kByGrant;
+  if (needs_grant) exchange.granted = parts_.grants.Of(peer.name, exchange.about);
+  if (IsAllowed(row, peer.role, exchange.granted)) return {};
+  if (needs_grant && parts_.readiness.HasMap()) {
+    RETURN_IF_ERROR(DoubtMap(exchange, "a grant for keyspace"));
   }
+  return Fail(Denied(exchange));
+}
+
+Status Front::FindKeyspace(Exchange& exchange) const {
+  auto found = parts_.keyspaces.Find(exchange.about, exchange.keyspace_id);
+  if (!found && parts_.readiness.MayExist(exchange.keyspace_id)) {
+    RETURN_IF_ERROR(DoubtMap(exchange, "keyspace"));
+  }
+  // kNotFound would look like a missing file.
+  if (NamesSnapshot(exchange) && (found ? (*found)->info().options.IsEventual()
+                                        : found.error().code != ErrorCode::kUnavailable)) {
+    return Fail(ErrorCode::kTrimmed, "the snapshot no longer exists: its keyspace was dropped");
+  }
+  ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
   return {};
 }
 
-Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
+Status Front::AdmitEventual(Exchange& exchange) const {
   constexpr std::array kServed{Rpc::kGet,     Rpc::kMultiGet,      Rpc::kScan,
                                Rpc::kPut,     Rpc::kDeleteKey,     Rpc::kSlotStatus,
                                Rpc::kHistory, Rpc::kHistoryExport, Rpc::kHistoryImport};
@@ -198,7 +233,7 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
     if (method.starts_with("watch")) return Fail(client::NeedsStrong(name, "watches"));
     return Fail(client::NeedsStrong(name, fmt::format("{} requests", method)));
   }
-  if (expects_strong) {
+  if (exchange.expects_strong) {
     return Fail(ErrorCode::kStale,
                 fmt::format("keyspace \"{}\" is eventual; look it up again", name));
   }
@@ -207,30 +242,33 @@ Status Front::AdmitEventual(Exchange& exchange, bool expects_strong) const {
   return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
 }
 
-class Front::PendingMiss : public Job {
+class Front::PendingAdmission : public Job {
  public:
-  PendingMiss(Front& front, Exchange&& exchange, Error miss)
-      : front_(front), exchange_(std::move(exchange)), miss_(std::move(miss)) {}
+  PendingAdmission(Front& front, Exchange&& exchange, std::function<void(Exchange&&)> go_on)
+      : front_(front), exchange_(std::move(exchange)), go_on_(std::move(go_on)) {}
 
   Exchange& exchange() { return exchange_; }
   std::chrono::steady_clock::time_point deadline() const override {
     return exchange_.call.deadline();
   }
   void Run() override {
-    const Status absent =
-        front_.parts_.readiness.ConfirmAbsent(exchange_.about, exchange_.keyspace_id);
-    front_.Refuse(exchange_, absent ? miss_ : absent.error());
+    // A list is answered in any case, and clients wait for one before they open a keyspace.
+    const std::chrono::seconds wait_max(IsList(exchange_.rpc) ? 1 : 5);
+    const auto until = std::min(deadline(), std::chrono::steady_clock::now() + wait_max);
+    exchange_.caught_up = front_.parts_.readiness.CatchUp(until);
+    const Status admitted = front_.AdmitByMap(exchange_);
+    if (!admitted) return front_.Refuse(exchange_, admitted.error());
+    go_on_(std::move(exchange_));
   }
 
  private:
   Front& front_;
   Exchange exchange_;
-  const Error miss_;
+  std::function<void(Exchange&&)> go_on_;
 };
 
-void Front::TurnAway(Exchange&& exchange, const Error& error) {
-  if (!exchange.misses_keyspace) return Refuse(exchange, error);
-  auto pending = std::make_unique<PendingMiss>(*this, std::move(exchange), error);
+void Front::AdmitLater(Exchange&& exchange, std::function<void(Exchange&&)> go_on) {
+  auto pending = std::make_unique<PendingAdmission>(*this, std::move(exchange), std::move(go_on));
   Exchange& waiting = pending->exchange();
   std::unique_ptr<Job> job = std::move(pending);
   if (RunElsewhere(Runs::kOnFiber, job)) return;

@@ -80,7 +80,10 @@ struct Exchange {
   std::optional<placement::Consistency> consistency;
   std::optional<Access> granted;          // to a client in the keyspace; an admin needs none
   std::optional<KeyspaceId> keyspace_id;  // as the request names it
-  bool misses_keyspace = false;           // this node lacks it, but a newer map may have it
+  bool needs_keyspace = false;
+  bool expects_strong = false;
+  bool doubts_map = false;  // it was not admitted, and a newer cluster map could change that
+  std::optional<Status> caught_up;  // the outcome of Readiness::CatchUp, if that was needed
 };
 
 // Thread-safe, after all Add.
@@ -124,7 +127,7 @@ class Front {
  private:
   template <Rpc kRpc, typename Body>
   class Pending;
-  class PendingMiss;
+  class PendingAdmission;
   template <Rpc kRpc>
   friend class ForwardableRequest;
 
@@ -152,9 +155,17 @@ class Front {
   Status AcceptCaller(Exchange& exchange, const wire::Caller& caller);
   // Allowed, and its keyspace is there.
   Status Admit(Exchange& exchange, Result<Claims>&& claims);
-  Status AdmitEventual(Exchange& exchange, bool expects_strong) const;
-  // Refuses a request that was not admitted. A missing keyspace is confirmed first, on a fiber.
-  void TurnAway(Exchange&& exchange, const Error& error);
+  // The part of Admit that depends on the cluster map. It can be repeated.
+  Status AdmitByMap(Exchange& exchange);
+  Status CheckGrant(Exchange& exchange);
+  Status FindKeyspace(Exchange& exchange) const;
+  Status AdmitEventual(Exchange& exchange) const;
+  // For a request with `doubts_map`: catches up on a fiber, and then calls `go_on` or refuses it.
+  void AdmitLater(Exchange&& exchange, std::function<void(Exchange&&)> go_on);
+  // The same for any request that was not admitted, and would go on with GoOn.
+  template <Rpc kRpc, typename Body>
+  void TurnAway(const Error& error, Runs runs, Exchange&& exchange,
+                typename MethodOf<kRpc>::Request&& request, const Body& body);
   // Audits it too.
   Error Denied(const Exchange& exchange);
   // An error when nobody waits for the answer any more.
@@ -271,7 +282,10 @@ void Front::Add(rpc::Dispatcher& dispatcher, Runs runs, Body body) {
       [this, runs, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
         const Status admitted = Receive<kRpc>(exchange, arguments.request);
-        if (!admitted) return TurnAway(std::move(exchange), admitted.error());
+        if (!admitted) {
+          return TurnAway<kRpc>(admitted.error(), runs, std::move(exchange),
+                                std::move(arguments.request), body);
+        }
         if (runs == Runs::kHere) {
           return Finish<kRpc>(exchange, body(std::as_const(exchange), arguments.request));
         }
@@ -287,7 +301,10 @@ void Front::AddTried(rpc::Dispatcher& dispatcher, Tried tried, Body body) {
                                            rpc::Call&& call, Arguments& arguments) {
         Exchange exchange(kRpc, std::move(call));
         const Status admitted = Receive<kRpc>(exchange, arguments.request);
-        if (!admitted) return TurnAway(std::move(exchange), admitted.error());
+        if (!admitted) {
+          return TurnAway<kRpc>(admitted.error(), Runs::kOnFiber, std::move(exchange),
+                                std::move(arguments.request), body);
+        }
         if (auto reply = tried(std::as_const(exchange), arguments.request)) {
           return Finish<kRpc>(exchange, *reply);
         }
@@ -310,24 +327,42 @@ void Front::GoOn(Runs runs, Exchange&& exchange, typename MethodOf<kRpc>::Reques
 }
 
 template <Rpc kRpc, typename Body>
+void Front::TurnAway(const Error& error, Runs runs, Exchange&& exchange,
+                     typename MethodOf<kRpc>::Request&& request, const Body& body) {
+  if (!exchange.doubts_map) return Refuse(exchange, error);
+  AdmitLater(std::move(exchange),
+             [this, runs, kept = std::move(request), &body](Exchange&& admitted) mutable {
+               GoOn<kRpc>(runs, std::move(admitted), std::move(kept), body);
+             });
+}
+
+template <Rpc kRpc, typename Body>
 void Front::AddLongPoll(rpc::Dispatcher& dispatcher, Body body) {
-  using Arguments = typename MethodOf<kRpc>::Arguments;
-  dispatcher.Add<Arguments>(std::string(RowOf(kRpc).method),
-                            [this, body = std::move(body)](rpc::Call&& call, Arguments& arguments) {
-                              const auto exchange =
-                                  std::make_shared<Exchange>(kRpc, std::move(call));
-                              const Status admitted = Receive<kRpc>(*exchange, arguments.request);
-                              if (!admitted)
-                                return TurnAway(std::move(*exchange), admitted.error());
-                              NoteEnd(*exchange, nullptr);
-                              body(std::as_const(*exchange), arguments.request,
-                                   [exchange](const Result<typename MethodOf<kRpc>::Reply>& reply) {
-                                     if (!reply) return exchange->call.Refuse(reply.error());
-                                     Result<Bytes> frame = exchange->call.EncodeSuccess(*reply);
-                                     if (!frame) return exchange->call.Refuse(frame.error());
-                                     exchange->call.ReplyEncoded(*std::move(frame));
-                                   });
-                            });
+  using Method = MethodOf<kRpc>;
+  auto poll = [this, body = std::move(body)](Exchange&& admitted,
+                                             typename Method::Request& request) {
+    const auto exchange = std::make_shared<Exchange>(std::move(admitted));
+    NoteEnd(*exchange, nullptr);
+    body(std::as_const(*exchange), request,
+         [exchange](const Result<typename Method::Reply>& reply) {
+           if (!reply) return exchange->call.Refuse(reply.error());
+           Result<Bytes> frame = exchange->call.EncodeSuccess(*reply);
+           if (!frame) return exchange->call.Refuse(frame.error());
+           exchange->call.ReplyEncoded(*std::move(frame));
+         });
+  };
+  dispatcher.Add<typename Method::Arguments>(
+      std::string(RowOf(kRpc).method),
+      [this, poll = std::move(poll)](rpc::Call&& call, typename Method::Arguments& arguments) {
+        Exchange exchange(kRpc, std::move(call));
+        const Status admitted = Receive<kRpc>(exchange, arguments.request);
+        if (admitted) return poll(std::move(exchange), arguments.request);
+        if (!exchange.doubts_map) return Refuse(exchange, admitted.error());
+        AdmitLater(std::move(exchange),
+                   [&poll, kept = std::move(arguments.request)](Exchange&& later) mutable {
+                     poll(std::move(later), kept);
+                   });
+      });
 }
 
 template <Rpc kRpc>

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/api/readiness.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <vector>
 
@@ -65,21 +63,13 @@ bool Readiness::MayExist(std::optional<KeyspaceId> id) const {
          std::ranges::count(view->map().keyspaces, *id, &placement::KeyspaceInfo::id) > 0;
 }
 
-Status Readiness::ConfirmAbsent(std::string_view name, std::optional<KeyspaceId> id) const {
+bool Readiness::HasMap() const {
+  return membership_.Get() != nullptr;
+}
+
+Status Readiness::CatchUp(std::chrono::steady_clock::time_point deadline) const {
   ASSIGN_OR_RETURN(Member* const member, membership_.Need());
-  const auto state = member->keeper().ReadFromLeader();
-  if (!state) {
-    return Fail(ErrorCode::kUnavailable,
-                fmt::format("this node does not know keyspace \"{}\", and cannot confirm that its "
-                            "cluster map is current: {}",
-                            Escaped(name), state.error().message));
-  }
-  const auto is_wanted = [&](const placement::KeyspaceInfo& each) {
-    return each.name == name && id.value_or(each.id) == each.id;
-  };
-  if (std::ranges::none_of(state->map.keyspaces, is_wanted)) return {};
-  return Fail(ErrorCode::kUnavailable,
-              "the node is fetching the cluster map; retry, or use another node");
+  return member->keeper().CatchUp(deadline);
 }
 
 Readiness::Peers Readiness::CompareWithPeers() const {

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Readiness: whether the node knows enough to answer a request. It listens before it has opened its
-// data directory, and the cluster map that it finds there may be out of date. In both cases "no
-// such keyspace" or "no grant" could be wrong, so the node answers kUnavailable and the client
-// tries again or goes elsewhere. The map of a running node can be behind too, so only the leader of
-// the map can confirm that a keyspace does not exist.
+// data directory, and its cluster map can be behind at any time. "No such keyspace" or "no grant"
+// could then be wrong. So the node first catches up with the leader of the map. If it cannot, it
+// answers kUnavailable, and the client tries again or goes elsewhere.
 #ifndef METARING_KVNODE_SERVER_API_READINESS_H_
 #define METARING_KVNODE_SERVER_API_READINESS_H_
 
@@ -12,7 +11,6 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <string_view>
 
 #include "kvnode/base/clock.h"
 #include "kvnode/base/ids.h"
@@ -39,20 +37,20 @@ class Readiness {
   // kUnavailable before Opened, and for methods that need a cluster while the node is in none.
   Status CheckServes(Rpc rpc) const;
   // kUnavailable until a restarted node has compared its map with a majority of the map's replicas.
-  // Call it before answering that a client has no grant.
-  Status CheckMapIsCurrent() const;
-  // The same, but it passes after kMapWaitMax unless a live peer has a newer map. Clients open a
-  // keyspace by listing them all, which must work without a majority.
+  // It passes after kMapWaitMax unless a live peer has a newer map, because clients open a keyspace
+  // by listing them all, which must work without a majority.
   Status CheckMayList() const;
 
+  bool HasMap() const;
   // After this node did not find a keyspace: whether a newer map could have it.
   bool MayExist(std::optional<KeyspaceId> id) const;
-  // kUnavailable unless the leader of the map has no such keyspace either. Waits as a fiber does.
-  Status ConfirmAbsent(std::string_view name, std::optional<KeyspaceId> id) const;
+  // As MapKeeper::CatchUp.
+  Status CatchUp(std::chrono::steady_clock::time_point deadline) const;
 
  private:
   enum class Peers : uint8_t { kConfirm, kHaveNewer, kAreTooFew };
   Peers CompareWithPeers() const;
+  Status CheckMapIsCurrent() const;
 
   const Membership& membership_;
   const Clock& clock_;

@@ -52,6 +52,8 @@ void ClusterSight::LookAtNodes() {
     sight->silent = std::chrono::milliseconds(silent_ns / 1'000'000);
     if (peer.is_expected || peer.health.liveness == cluster::Liveness::kAlive) {
       sight->liveness = peer.health.liveness;
+    } else {
+      sight->liveness = peer.reported;
     }
   }
 }

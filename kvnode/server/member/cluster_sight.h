@@ -21,8 +21,7 @@ namespace metaring::server {
 
 struct NodeSight {
   const placement::ClusterNode* node = nullptr;  // of the map
-  // Nothing: this node does not listen for it. In a large cluster only those that have a replica of
-  // the map hear everybody.
+  // In a large cluster it comes from the control nodes. Nothing: they do not answer.
   std::optional<cluster::Liveness> liveness;
   std::chrono::milliseconds silent{0};  // since it was last heard of
   int64_t map_epoch = 0;                // of its map, as it has said last

@@ -9,6 +9,7 @@
 #include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/map_file.h"
 #include "kvnode/cluster/map_record.h"
+#include "kvnode/fiber/fiber.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::server {
@@ -18,7 +19,7 @@ using cluster::ClusterState;
 using cluster::kMapGroup;
 
 constexpr char kMapLog[] = "map";
-constexpr char kMapKey[] = "map";
+constexpr const char* kMapKey = LeaderMap::kKey;
 constexpr int kAttemptsMax = 16;
 // With its key and framing it is a transaction still.
 constexpr size_t kRecordBytesMax = state::kTransactionBytesMax - 4096;
@@ -52,7 +53,9 @@ bool HasSameReplicas(const placement::ClusterMap& one, const placement::ClusterM
 }  // namespace
 
 MapKeeper::MapKeeper(const Parts& parts)
-    : parts_(parts), system_(ReplicatedKv::System(parts.replicated)) {}
+    : parts_(parts),
+      system_(ReplicatedKv::System(parts.replicated)),
+      leader_map_(parts.replicated.steps) {}
 
 void MapKeeper::Begin(ClusterState&& state) {
   Publish(std::move(state));
@@ -166,9 +169,20 @@ Result<MapKeeper::Read> MapKeeper::ReadStateFromLeader() const {
   return Read{std::move(state), read.reads.front()->version};
 }
 
-Result<ClusterState> MapKeeper::ReadFromLeader() const {
-  ASSIGN_OR_RETURN(Read read, ReadStateFromLeader());
-  return std::move(read.state);
+Status MapKeeper::CatchUp(TimePoint deadline) {
+  constexpr std::chrono::milliseconds kLookEvery{2};
+  ASSIGN_OR_RETURN(const LeaderMap::Record record, leader_map_.Read(deadline));
+  if (record == nullptr || record->version == caught_up_version_) return {};
+  ASSIGN_OR_RETURN(ClusterState state, StateOf(*record));
+  const int64_t epoch = state.map.epoch;
+  if (published_epoch_ < epoch) parts_.on_fetched(std::move(state));
+  for (; published_epoch_ < epoch; fiber::SleepFor(kLookEvery)) {
+    if (std::chrono::steady_clock::now() >= deadline || fiber::Cancelled()) {
+      return Fail(ErrorCode::kUnavailable, "the node is still fetching the cluster map");
+    }
+  }
+  caught_up_version_ = record->version;
+  return {};
 }
 
 Status MapKeeper::Write(const Edit& edit) {

@@ -19,6 +19,7 @@
 #include "kvnode/base/mutex.h"
 #include "kvnode/cluster/current_map.h"
 #include "kvnode/server/access/grants.h"
+#include "kvnode/server/member/leader_map.h"
 #include "kvnode/server/replicated/keyspace_table.h"
 #include "kvnode/server/replicated/replicated_kv.h"
 
@@ -37,6 +38,7 @@ class MapKeeper {
     Grants& grants;
     ReplicatedParts& replicated;
     std::function<void()> on_change;  // durable, and not in force here yet: Follow is due
+    std::function<void(cluster::ClusterState&&)> on_fetched;  // for Take
   };
   explicit MapKeeper(const Parts& parts);
 
@@ -61,8 +63,9 @@ class MapKeeper {
   Status Change(const Edit& edit, TimePoint deadline);
   // Until `holds` does of the state in force. kDeadlineExceeded.
   Status Await(const std::function<bool(const cluster::ClusterState&)>& holds, TimePoint deadline);
-  // The newest committed state, from the leader of the map. Waits as a fiber or a thread does.
-  Result<cluster::ClusterState> ReadFromLeader() const;
+  // Until every change that was committed before this call is in force here. Waits as a fiber or a
+  // thread does. kUnavailable.
+  Status CatchUp(TimePoint deadline);
   // The keyspaces and grants of this epoch are published. The map itself is published before them.
   int64_t published_epoch() const { return published_epoch_; }
 
@@ -82,7 +85,9 @@ class MapKeeper {
 
   const Parts parts_;
   const std::unique_ptr<ReplicatedKv> system_;
+  const LeaderMap leader_map_;
   std::atomic<int64_t> published_epoch_{0};
+  std::atomic<uint64_t> caught_up_version_{0};  // of a record whose epoch is published
 
   // Of one caller.
   raft::LogIndex followed_;

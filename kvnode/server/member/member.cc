@@ -65,9 +65,9 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
   replicated_ = std::make_unique<ReplicatedParts>(
       ReplicatedParts::World{self, loop(), store_->store(), map_, parts_.fibers, parts_.clock,
                              StepsFunction(), seed, change_lists, has_grant, free_disk_bytes});
-  keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{self, store_->disk(), map_,
-                                                         parts_.keyspaces, parts_.grants,
-                                                         *replicated_, [this] { Wake(); }});
+  keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{
+      self, store_->disk(), map_, parts_.keyspaces, parts_.grants, *replicated_, [this] { Wake(); },
+      [this](ClusterState&& state) { NoteFetched(std::move(state)); }});
   keeper_->Begin(ClusterState(store_->state()));
   StartEventual();
   controller_ = std::make_unique<cluster::Controller>(self);

@@ -105,8 +105,8 @@ class Member : private cluster::PeerEvents {
   Status CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
                        const std::string& peer_address) const;
 
-  // Until every node that is alive goes by a map of that epoch at least, or the deadline: who has
-  // changed something may then ask any of them. In a large cluster only control nodes count.
+  // Waits until every node that is alive has a map of at least that epoch, or until the deadline.
+  // For the leader of the map, which hears all nodes.
   void AwaitPeers(int64_t epoch, TimePoint deadline);
 
   // Of a class of keyspaces that is new in that map (cluster::ChooseFounders).
@@ -150,6 +150,7 @@ class Member : private cluster::PeerEvents {
   void Tend();
   void TendOnce();
   void Wake();
+  void NoteFetched(cluster::ClusterState&& state);  // on any thread
   void TakeFetched();
   cluster::Observations Observe(int64_t now_ns);
   void Control(int64_t now_ns);

@@ -96,6 +96,14 @@ void Member::TendOnce() {
   spare_memory_.Look(now_ns);
 }
 
+void Member::NoteFetched(ClusterState&& state) {
+  const MutexLock lock(mutex_);
+  if (!news_.fetched || news_.fetched->map.epoch < state.map.epoch)
+    news_.fetched = std::move(state);
+  wake_ = true;
+  woken_.NotifyAll();
+}
+
 void Member::TakeFetched() {
   std::optional<ClusterState> fetched;
   {
@@ -182,6 +190,13 @@ void Member::Control(int64_t now_ns) {
   if (const std::set<NodeId>& missing = controller_->missing(); !missing.empty()) {
     finder_->Miss({missing.begin(), missing.end()}, now_ns, seen.leads_map);
   }
+  presence_.SetSilent(std::move(actions.silent));
+  if (actions.suspects_all || !actions.suspected.empty()) {
+    loop().Post([all = actions.suspects_all, nodes = actions.suspected](strong::Engine& engine) {
+      if (all) engine.SuspectAll();
+      for (const NodeId node : nodes) engine.Suspect(node);
+    });
+  }
   if (actions.fetch_map_from) FetchMap(*actions.fetch_map_from);
   if (!actions.beat.empty()) {
     loop().Post([this, asked = std::move(actions.beat)](strong::Engine&) {
@@ -203,11 +218,9 @@ void Member::FetchMap(NodeId from) {
   }
   loop().Post([this, from, epoch = map_.epoch()](strong::Engine&) {
     links_->FetchMap(from, epoch, [this](Result<std::optional<ClusterState>> fetched) {
+      if (fetched && *fetched) NoteFetched(**std::move(fetched));
       const MutexLock lock(mutex_);
       news_.fetching = false;
-      if (fetched && *fetched) news_.fetched = **std::move(fetched);
-      wake_ = true;
-      woken_.NotifyAll();
     });
   });
 }
@@ -281,17 +294,20 @@ std::vector<NodeId> Member::AskedNodes() const {
 
 void Member::AwaitPeers(int64_t epoch, TimePoint deadline) {
   while (std::chrono::steady_clock::now() < deadline) {
-    std::vector<NodeId> behind = AskedNodes();
+    std::set<NodeId> behind;
     {
       const MutexLock lock(mutex_);
       for (const MemberReport::Peer& peer : peers_) {
-        if (peer.health.liveness == Liveness::kAlive && peer.map_epoch < epoch) continue;
-        std::erase(behind, peer.node);
+        const bool is_alive = peer.is_expected && peer.health.liveness == Liveness::kAlive;
+        if (is_alive && peer.map_epoch < epoch) behind.insert(peer.node);
       }
     }
     if (behind.empty()) return;
-    loop().Post([this, behind = std::move(behind)](strong::Engine&) {
-      for (const NodeId node : behind) links_->Beat(node);
+    // The other nodes of a large cluster send a heartbeat when they have the map.
+    std::vector<NodeId> asked = AskedNodes();
+    std::erase_if(asked, [&](NodeId node) { return !behind.contains(node); });
+    loop().Post([this, asked = std::move(asked)](strong::Engine&) {
+      for (const NodeId node : asked) links_->Beat(node);
     });
     Wake();
     std::this_thread::sleep_for(kPeersLookEvery);

@@ -125,6 +125,10 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
     const auto view = map.Get();
     return view != nullptr && view->map().version >= placement::kClusterVersion3;
   };
+  options.sleep.is_allowed = [&map] {
+    const auto view = map.Get();
+    return view != nullptr && cluster::LetsGroupsSleep(*view);
+  };
   // Less than a rank, so that those who try again stay in that order.
   options.raft.jitter_ticks = 1;
   options.integrity = IntegrityOptionsOf(config_, map);

@@ -9,6 +9,7 @@
 #include "kvnode/base/random.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/placement/dedicated_class.h"
 
 namespace metaring::server {
 namespace {
@@ -32,6 +33,12 @@ std::string GroupReads::GuessHolder(const cluster::MapView& view, GroupId group)
   if (std::ranges::count(nodes, parts_.self) > 0) {
     if (parts_.loop.reads().Applied(group) != LogIndex()) return "";
     nodes = cluster::OtherNodes(view, parts_.self);
+    // A new class begins on its founders, and a cluster that has grown had it on its first nodes.
+    const auto* const of_class = FindClassById(view.map(), strong::ClassOf(group).value());
+    if (of_class != nullptr && nodes.size() > cluster::kAskAllMax && random.OneIn(2)) {
+      std::erase_if(nodes,
+                    [&](NodeId id) { return std::ranges::count(of_class->founders, id) == 0; });
+    }
   }
   return nodes.empty() ? "" : view.Find(nodes[random.Below(nodes.size())])->address;
 }
@@ -45,6 +52,10 @@ Error GroupReads::Elsewhere(GroupId group) const {
   if (node == nullptr) {
     return {ErrorCode::kUnavailable, fmt::format("this node knows no leader of {} yet", slot),
             view == nullptr || leader == parts_.self ? "" : GuessHolder(*view, group)};
+  }
+  // The client may have come here because it cannot reach the leader.
+  if (parts_.loop.reads().has_sleeping_leaders()) {
+    parts_.loop.Post([leader](strong::Engine& engine) { engine.Doubt(leader); });
   }
   return {ErrorCode::kUnavailable,
           fmt::format("{} is led by {} ({})", slot, node->name, node->address), node->address};

@@ -114,17 +114,19 @@ struct Group {
   std::unique_ptr<Waiting> waiting;
   std::unique_ptr<ApplyCache> cache;
   raft::WriteAck write_ack;
-  bool touched = false;       // it is in Shared::touched
-  bool ticking = false;       // it is in Shared::ticking
-  bool to_apply = false;      // it is in the applier's queue
-  bool record_due = false;    // its GroupRecord is to be written although nothing is applied
-  bool erasing = false;       // its data is nobody's state now
-  bool distrusted = false;    // its state has a damaged record, and is to be renewed (renewal.h)
-  bool stuck = false;         // the next entry cannot be applied before that
-  bool incomplete = false;    // GroupRecord::incomplete; also distrusted and stuck
-  bool diverged = false;      // GroupRecord::diverged; also stopped
-  bool unreadable = false;    // damage was met that no other replica can repair
-  uint8_t renewal_ticks = 0;  // until the leader is asked again
+  bool touched = false;        // it is in Shared::touched
+  bool ticking = false;        // it is in Shared::ticking
+  bool to_apply = false;       // it is in the applier's queue
+  bool record_due = false;     // its GroupRecord is to be written although nothing is applied
+  bool erasing = false;        // its data is nobody's state now
+  bool distrusted = false;     // its state has a damaged record, and is to be renewed (renewal.h)
+  bool stuck = false;          // the next entry cannot be applied before that
+  bool incomplete = false;     // GroupRecord::incomplete; also distrusted and stuck
+  bool diverged = false;       // GroupRecord::diverged; also stopped
+  bool unreadable = false;     // damage was met that no other replica can repair
+  uint8_t renewal_ticks = 0;   // until the leader is asked again
+  uint8_t ticks_in_a_row = 0;  // that it has needed; stops at a small number
+  bool unannounced = false;    // its log has grown since RollbackWatch last told its members
 };
 
 }  // namespace metaring::strong

@@ -31,6 +31,15 @@ struct IntegrityOptions {
   int64_t disk_probe_ns = 0;  // an idle log is written this often, to notice a hang; zero: never
 };
 
+// When a leader stops its heartbeats to a follower (reads/support_driver.h).
+struct SleepOptions {
+  // Whether the cluster has this, and somebody calls Engine::Suspect for silent nodes. Null: no.
+  std::function<bool()> is_allowed;
+  uint32_t busy_requests = 4;  // within one lease, they make a group busy
+  int64_t awake_leases = 3;    // that its followers then get heartbeats for
+  uint64_t sleep_leases = 90;  // of a promise; it is renewed after a third of that
+};
+
 // Bounds are of the whole engine, unless they say otherwise.
 struct EngineOptions {
   NodeId self;
@@ -70,6 +79,7 @@ struct EngineOptions {
   uint64_t install_bytes_max = 4 << 20;              // in one Txn of an installation
 
   IntegrityOptions integrity{};
+  SleepOptions sleep{};
 };
 
 struct MemberStatus {

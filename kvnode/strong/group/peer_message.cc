@@ -53,7 +53,7 @@ uint64_t GroupMessage::PayloadBytes() const {
 bool PeerMessage::Empty() const {
   return !heartbeat && !heartbeat_reply && groups.empty() && questions.empty() &&
          confirmations.empty() && chunks.empty() && snapshot_replies.empty() && !rollback &&
-         reports.empty() && !mark_query && !mark_accepted;
+         reports.empty() && !mark_query && !mark_accepted && !wants_heartbeat;
 }
 
 uint64_t PeerMessage::PayloadBytes() const {
@@ -64,6 +64,7 @@ uint64_t PeerMessage::PayloadBytes() const {
 }
 
 bool IsSane(const PeerMessage& message) {
+  if (message.heartbeat && message.heartbeat->sleep_leases > kSleepLeasesMax) return false;
   return AreSane(message.groups) && AreSane(message.questions) && AreSane(message.confirmations) &&
          AreSane(message.chunks) && AreSane(message.snapshot_replies) && AreSane(message.reports) &&
          message.PayloadBytes() <= kPeerMessageBytesMax;

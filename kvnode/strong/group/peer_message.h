@@ -59,7 +59,9 @@ struct GroupMessage {
 struct Heartbeat {
   uint64_t incarnation = 0;
   uint64_t sequence = 0;
+  uint64_t sleep_leases = 0;  // the promise is to stay for so long without heartbeats
 };
+inline constexpr uint64_t kSleepLeasesMax = 1'000;
 
 enum class DiskState : uint8_t {
   kWell = 0,
@@ -162,6 +164,7 @@ struct PeerMessage {
   // starts.
   bool mark_query = false;
   std::optional<uint64_t> mark_accepted;  // LogMark::process of the query
+  bool wants_heartbeat = false;           // from a receiver that has let the sender sleep
 
   bool Empty() const;
   // Of payloads and chunks, what kPeerMessageBytesMax bounds.

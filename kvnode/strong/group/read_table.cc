@@ -51,7 +51,16 @@ ReadVerdict ReadTable::Judge(const ReadTicket& ticket, LogIndex applied) const {
   if (ticket.mode == ReadMode::kReadIndex) {
     return published.gate->ByConfirmation(applied, ticket.confirmed);
   }
-  return published.gate->ByLease(applied, now_ns, *shard.support);
+  const ReadVerdict verdict = published.gate->ByLease(applied, now_ns, *shard.support);
+  if (verdict == ReadVerdict::kServe) ++published.lease_reads;
+  return verdict;
+}
+
+uint32_t ReadTable::TakeLeaseReads(GroupId group) {
+  Shard& shard = ShardOf(group);
+  const MutexLock lock(shard.mutex);
+  const auto at = shard.groups.find(group);
+  return at == shard.groups.end() ? 0 : std::exchange(at->second.lease_reads, 0);
 }
 
 void ReadTable::PublishGate(GroupId group, raft::ReadGate gate, NodeId leader) {

@@ -16,6 +16,7 @@
 #define METARING_KVNODE_STRONG_GROUP_READ_TABLE_H_
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -77,6 +78,10 @@ class ReadTable {
   // The replicas that are stopped (stop.h), each with the reason.
   std::map<GroupId, std::string> Stopped() const;
 
+  // Whether the leader of some group here sends no heartbeats, so that its death could go
+  // unnoticed.
+  bool has_sleeping_leaders() const { return has_sleeping_leaders_; }
+
   const SplitTable& splits() const { return splits_; }
   DueTable& dues() const { return dues_; }
 
@@ -90,6 +95,9 @@ class ReadTable {
   void Stop(GroupId group, std::string reason);
   void Forget(GroupId group);
   void PublishSupport(const raft::SupportReceived& received);
+  void PublishSleepingLeaders(bool any) { has_sleeping_leaders_ = any; }
+  // The reads that were served by lease since the last call.
+  uint32_t TakeLeaseReads(GroupId group);
 
  private:
   static constexpr size_t kShards = 64;
@@ -98,6 +106,7 @@ class ReadTable {
     std::shared_ptr<const raft::ReadGate> gate;  // null: closed
     raft::LogIndex applied;
     NodeId leader;
+    mutable uint32_t lease_reads = 0;
   };
   struct Shard {
     mutable Mutex mutex;
@@ -113,6 +122,7 @@ class ReadTable {
   std::array<Shard, kShards> shards_;
   SplitTable splits_;
   mutable DueTable dues_;
+  std::atomic<bool> has_sleeping_leaders_{false};
 };
 
 }  // namespace metaring::strong

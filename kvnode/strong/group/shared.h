@@ -38,6 +38,7 @@ struct Shared {
   Group* Find(GroupId group);
   // IntegrityOptions::peers_take_part. Once true it stays so.
   bool ChecksAllowed();
+  bool MaySleep() const { return options.sleep.is_allowed && options.sleep.is_allowed(); }
   // Copies IntegrityOptions::peers_accept_term_ids to `host`. Once true it stays so.
   void UpdateTermIds();
   // Enables the store's value files once EngineOptions::allows_value_files holds.

@@ -146,8 +146,32 @@ std::optional<int64_t> RollbackWatch::Announce() {
   if (now_ns < announce_at_ns_) return announce_at_ns_;
   announce_at_ns_ = now_ns + kAnnounceNanos;
   announced_ = own_.durable;
-  for (const NodeId peer : OtherMembers()) shared_.outbox.To(peer).mark_query = true;
+  for (const NodeId peer : shared_.MaySleep() ? TakeWitnesses() : OtherMembers()) {
+    shared_.outbox.To(peer).mark_query = true;
+  }
   return std::nullopt;
+}
+
+// In a large cluster one write must not cause a message to every peer. A leader and its followers
+// see each other's marks in their appends and replies.
+std::set<NodeId> RollbackWatch::TakeWitnesses() {
+  constexpr size_t kWitnessesOfSoleReplica = 2;
+  std::set<NodeId> peers;
+  bool has_sole_replica = false;
+  for (auto& [id, group] : shared_.groups) {
+    if (!std::exchange(group.unannounced, false)) continue;
+    const std::vector<raft::Member>& members = group.core.configuration().members();
+    has_sole_replica = has_sole_replica || members.size() == 1;
+    for (const raft::Member& member : members) {
+      if (!group.Leads() && member.node != group.core.leader()) peers.insert(member.node);
+    }
+  }
+  peers.erase(shared_.host.self);
+  if (!has_sole_replica) return peers;
+  std::set<NodeId> others = OtherMembers();
+  while (others.size() > kWitnessesOfSoleReplica) others.erase(std::prev(others.end()));
+  peers.merge(others);
+  return peers;
 }
 
 std::optional<int64_t> RollbackWatch::QueryPeers() {

@@ -60,6 +60,7 @@ class RollbackWatch {
   void RecordStart();
   void EndWait();
   std::set<NodeId> OtherMembers() const;
+  std::set<NodeId> TakeWitnesses();
   // These return when they want to run again.
   std::optional<int64_t> Announce();
   std::optional<int64_t> QueryPeers();

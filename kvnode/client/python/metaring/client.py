@@ -8,6 +8,7 @@
 
 import contextlib
 import dataclasses
+import logging
 import os
 import random
 import threading
@@ -47,6 +48,10 @@ _Value = TypeVar('_Value')
 
 VERSION = '0.2.0'
 _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
+_UNCONFIRMED = ('the list of %s may lack recent changes: the node cannot reach the leader of the '
+                'cluster map')
+
+_log = logging.getLogger('metaring')
 
 
 class Client(ClientSnapshots):
@@ -318,6 +323,8 @@ class Client(ClientSnapshots):
     def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:
         """By name; a client sees those that it has a grant for."""
         reply = self._read('keyspace_list', ttypes.KeyspaceListRequest(), timeout)
+        if reply.unconfirmed:
+            _log.warning(_UNCONFIRMED, 'keyspaces')
         return [admin.to_keyspace(each) for each in reply.keyspaces or []]
 
     def keyspace_drop(self, name: str, *, timeout: float | None = None) -> None:
@@ -339,6 +346,8 @@ class Client(ClientSnapshots):
                    ) -> list[admin.Grant]:
         """By client, then keyspace. None: of all clients."""
         reply = self._read('grant_list', ttypes.GrantListRequest(client=client), timeout)
+        if reply.unconfirmed:
+            _log.warning(_UNCONFIRMED, 'grants')
         return [admin.to_grant(each) for each in reply.grants or []]
 
     # --- what keyspaces need of their client ---
