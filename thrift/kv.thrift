@@ -656,10 +656,14 @@ struct NodeAddRequest {
   // The new node takes over the slots and the weight of this node, whose removal begins. Needs
   // cluster version 2.
   30: optional i64 replaces
+  // Up to 127 further nodes, which join in the same change of the map so that data moves once. Nodes
+  // before 0.3 ignore them.
+  31: optional list<string> more_peer_addresses
   140: optional Caller caller
 }
 struct NodeAddReply {
   1: optional NodeInfo node
+  31: optional list<NodeInfo> more_nodes  // those of more_peer_addresses
 }
 
 // Raises the cluster version. This cannot be undone: older nodes are refused from then on.
@@ -681,6 +685,7 @@ struct NodeRemoveRequest {
   2: optional bool force           // even if fewer nodes remain than a keyspace has replicas
   3: optional bool cancel          // keep a LEAVING node instead
   4: optional i32 deadline_ms
+  31: optional list<i64> more_nodes  // in the same change of the map; nodes before 0.3 ignore them
   140: optional Caller caller
 }
 struct NodeRemoveReply {}

@@ -87,6 +87,11 @@ DirectoryHeader RootHeader(const Volume& volume) {
 Result<Volume> FormatVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock) {
   RETURN_IF_ERROR(CheckOptions(options));
   RETURN_IF_ERROR(CheckEmpty(kv));
+  return FormatNewVolume(kv, options, clock);
+}
+
+Result<Volume> FormatNewVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock) {
+  RETURN_IF_ERROR(CheckOptions(options));
   ASSIGN_OR_RETURN(const Identity identity, RandomIdentity());
   Volume volume;
   volume.id = Hex(identity.id[0]) + Hex(identity.id[1]);

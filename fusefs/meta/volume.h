@@ -53,6 +53,9 @@ struct Volume {
 // Writes the volume record and the root directory. kExists when the keyspace holds a volume or
 // anything else.
 Result<Volume> FormatVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock);
+// The same for a keyspace that the caller has just created. It does not read every slot, which is
+// slow while the slots of a large cluster's first keyspace are still being placed.
+Result<Volume> FormatNewVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock);
 
 // kNotFound when the keyspace is not formatted; kFormatMismatch when it has features that this
 // version does not know; kCorrupt.

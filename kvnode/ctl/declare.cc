@@ -71,6 +71,11 @@ CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<s
   return WithHomeExpanded(command.add_option(name, value, what), name);
 }
 
+CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<uint64_t>& value,
+                       const std::string& what) {
+  return command.add_option(name, value, what)->transform(Unsigned());
+}
+
 CLI::Option* AddOption(CLI::App& command, const std::string& name, uint32_t& value,
                        const std::string& what) {
   return command.add_option(name, value, what)->transform(Unsigned());

@@ -34,6 +34,8 @@ CLI::Option* AddOption(CLI::App& command, const std::string& name, uint32_t& val
                        const std::string& what);
 CLI::Option* AddOption(CLI::App& command, const std::string& name, uint64_t& value,
                        const std::string& what);
+CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<uint64_t>& value,
+                       const std::string& what);
 
 // For Option::check: what a value must be, as the help shows it.
 CLI::Validator InRange(uint64_t min, uint64_t max);

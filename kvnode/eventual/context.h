@@ -44,6 +44,8 @@ struct Context {
     return stamp + static_cast<uint64_t>(options.replay_age_max_ms) * 1'000 >= Wall();
   }
   bool IsReachable(NodeId node) const { return node == self || host.IsReachable(node); }
+  // Background work is paced so that it does not grow with the number of peers.
+  bool HasManyPeers() const { return layout->members().size() > kFewNodesMax; }
   // Whether a former replica may still hold a copy of the slot.
   bool MayHaveStrays(Scope scope) const { return !no_strays_since && layout->MayHaveStrays(scope); }
   // The time to allow for a message that carries `bytes`.

@@ -24,6 +24,8 @@ namespace metaring::eventual {
 inline constexpr size_t kPacketBytesMax = (4 << 20) + 64;
 // Driver::Poll must be called at least this often.
 inline constexpr int64_t kPollIntervalMillis = 20;
+// Larger clusters pace their background work differently.
+inline constexpr size_t kFewNodesMax = 16;
 
 // Called on the driver's thread. No method may block or call the driver.
 class Host {

@@ -25,7 +25,8 @@ void PeerClocks::Tick() {
   if (context_.NowMillis() < next_probes_ms_ || context_.layout->keyspaces().empty()) return;
   next_probes_ms_ = context_.NowMillis() + 1'000;
   const std::map<NodeId, bool>& members = context_.layout->members();
-  for (size_t i = 0; i < std::min(kProbesPerSecond, members.size()); ++i) {
+  const size_t probes = context_.HasManyPeers() ? 1 : std::min(kProbesPerSecond, members.size());
+  for (size_t i = 0; i < probes; ++i) {
     const auto next = members.upper_bound(last_probed_);
     last_probed_ = (next == members.end() ? members.begin() : next)->first;
     Probe(last_probed_);

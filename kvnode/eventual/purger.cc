@@ -20,7 +20,8 @@ void Purger::OnLayout(bool epoch_changed) {
   context_.exchange.Cancel(std::exchange(census_calls_, {}));
   confirmed_.clear();
   context_.no_strays_since.reset();
-  next_census_ms_ = 0;
+  // It asks every node, and a large cluster's next map may follow at once.
+  next_census_ms_ = context_.HasManyPeers() ? context_.NowMillis() + 10 * kRetryMillis : 0;
 }
 
 void Purger::Abandon() {
@@ -44,7 +45,8 @@ void Purger::Tick() {
 }
 
 void Purger::TakeCensus() {
-  next_census_ms_ = context_.NowMillis() + kRetryMillis;
+  const int64_t every_ms = (context_.HasManyPeers() ? 10 : 1) * kRetryMillis;
+  next_census_ms_ = context_.NowMillis() + every_ms;
   context_.exchange.Cancel(std::exchange(census_calls_, {}));
   bool is_complete = true;
   for (const auto& member : context_.layout->members()) {
@@ -53,7 +55,7 @@ void Purger::TakeCensus() {
     is_complete = false;
     if (!context_.IsReachable(node)) continue;
     census_calls_.push_back(context_.exchange.Call<CensusReply>(
-        node, CensusRequest(), 0, kRetryMillis, [this, node](const CensusReply* reply) {
+        node, CensusRequest(), 0, every_ms, [this, node](const CensusReply* reply) {
           if (reply != nullptr && reply->epoch == context_.layout->epoch() &&
               !reply->holds_stray_data) {
             confirmed_.insert(node);

@@ -74,7 +74,7 @@ void RollbackWatch::Tick() {
   const int64_t now = context_.NowMillis();
   if (start_written_ == 0 && OwnMark()) RecordStart();  // the cluster was upgraded
   if (is_waiting_ && now >= next_call_ms_) {
-    next_call_ms_ = now + kCallAgainMillis;
+    next_call_ms_ = now + (context_.HasManyPeers() ? kRetryMillis : kCallAgainMillis);
     for (const NodeId node : awaited_) {
       context_.exchange.Call<CensusReply>(node, CensusRequest(), 0, wait_ends_ms_ - now,
                                           [this, node](const CensusReply* reply) {

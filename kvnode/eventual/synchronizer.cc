@@ -13,6 +13,8 @@ constexpr size_t kTransfersMax = 32;
 constexpr size_t kBytesInFlightMax = 8 << 20;
 constexpr size_t kStepsPerTurn = 8;  // that read records; they delay the clients' requests
 constexpr int64_t kPeriodicPerMilli = 2;
+// With many peers a round can be long, and it starts kTransfersMax transfers this often.
+constexpr int64_t kPeriodicBatchMillis = 500;
 constexpr int64_t kBurstMillis = 100;
 // Long enough for the retries that are needed while the nodes learn of a new map.
 constexpr int64_t kStalledAfterMillis = 3 * kRetryMillis;
@@ -75,6 +77,15 @@ void Synchronizer::PlanMove(const KeyspaceLayout& layout, Keyspace& keyspace) {
       keyspace.strays[slot] = send(slot, sets->all);  // with no receiver it stays
     }
   }
+  GroupByPeer(keyspace.passes[kMove].queued);
+}
+
+// Transfers that run together then share packets. Each node begins with another peer.
+void Synchronizer::GroupByPeer(std::deque<Pair>& pairs) const {
+  if (!context_.HasManyPeers()) return;
+  std::ranges::stable_sort(pairs, {}, [self = context_.self](const Pair& pair) {
+    return std::pair(pair.peer < self, pair.peer);
+  });
 }
 
 std::deque<Synchronizer::Pair> Synchronizer::AllPairs(KeyspaceId keyspace) const {
@@ -86,6 +97,7 @@ std::deque<Synchronizer::Pair> Synchronizer::AllPairs(KeyspaceId keyspace) const
       if (peer != context_.self) pairs.push_back({SlotId(static_cast<uint16_t>(index)), peer});
     }
   }
+  GroupByPeer(pairs);
   return pairs;
 }
 
@@ -107,7 +119,12 @@ void Synchronizer::Tick() {
   byte_budget_ = bytes_per_milli == 0 ? INT64_MAX / 2
                                       : std::min(byte_budget_ + elapsed * bytes_per_milli,
                                                  kBurstMillis * bytes_per_milli);
-  periodic_budget_ = elapsed * kPeriodicPerMilli;
+  if (!context_.HasManyPeers()) {
+    periodic_budget_ = elapsed * kPeriodicPerMilli;
+  } else if (now >= next_batch_ms_) {
+    next_batch_ms_ = now + kPeriodicBatchMillis;
+    periodic_budget_ = kTransfersMax;
+  }
   if (context_.options.anti_entropy) StartRound(now);
   if (now >= next_retry_ms_) {
     next_retry_ms_ = now + kRetryMillis;

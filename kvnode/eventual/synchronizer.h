@@ -68,6 +68,7 @@ class Synchronizer {
 
   void PlanMove(const KeyspaceLayout& layout, Keyspace& keyspace);
   std::deque<Pair> AllPairs(KeyspaceId keyspace) const;
+  void GroupByPeer(std::deque<Pair>& pairs) const;
   void StartRound(int64_t now);
   void QueueRetries(int64_t now);
   void StartTransfers();
@@ -91,6 +92,7 @@ class Synchronizer {
   int64_t progress_at_ms_ = 0;    // when a move was last planned, or a transfer of it succeeded
   int64_t last_tick_ms_ = 0;
   int64_t next_retry_ms_ = 0;
+  int64_t next_batch_ms_ = 0;
   int64_t periodic_budget_ = 0;  // transfers that may start before the next tick
   int64_t byte_budget_ = 0;      // ClusterPolicy::move_bytes_per_second
 };

@@ -103,6 +103,8 @@ metaring_cluster_test(soak_fsspec soak_fsspec.py soak)
 set_tests_properties(cluster_packages PROPERTIES LABELS full TIMEOUT 3600)  # builds release 0.2.0
 metaring_cluster_test(full_old_kernel old_kernel.py full)
 set_tests_properties(full_old_kernel PROPERTIES TIMEOUT 2400)
+metaring_cluster_test(full_hundred_nodes hundred_nodes.py full)
+set_tests_properties(full_hundred_nodes PROPERTIES TIMEOUT 3600 RUN_SERIAL ON)
 foreach(release 0.1.0 0.2.0)
   metaring_cluster_test(full_upgrade_from_${release} "soak_rolling_upgrade.py;${release}" full)
   # The first run builds that release.

@@ -111,8 +111,8 @@ class HundredNodes(ClusterTest):
         return said
 
     def remove(self, nodes):
-        for node in nodes:
-            self.kvctl('cluster', 'remove', node['name'].partition('-')[2], '--yes', '--force')
+        ids = [node['name'].partition('-')[2] for node in nodes]
+        self.kvctl('cluster', 'remove', *ids, '--yes', '--force')
         self.kvctl('cluster', 'wait')
 
     def assert_nothing_lost(self, mount):

@@ -83,7 +83,7 @@ if(NOT METARING_ANALYSIS_ONLY)
 endif()
 if(NOT METARING_ANALYSIS_ONLY AND NOT METARING_SANITIZE)
   add_test(NAME soak_thousand_nodes COMMAND thousand_nodes_test --gtest_also_run_disabled_tests
-           --gtest_filter=*AThousandNodesHealAndDrain)
+           --gtest_filter=*AThousandNodesHealJoinAndDrain)
   set_tests_properties(soak_thousand_nodes PROPERTIES LABELS soak TIMEOUT 3600 PROCESSORS 2)
 endif()
 

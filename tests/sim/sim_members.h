@@ -60,6 +60,11 @@ class SimMembers {
     return members_.at(node).view;
   }
 
+  // Of a running node.
+  const std::vector<cluster::PeerState>& PeersOf(NodeId node) const {
+    return members_.at(node).process->controller.peers();
+  }
+
   // The newest map that any node has.
   const cluster::CurrentMap& map() const { return newest_; }
   const Counts& counts() const { return counts_; }

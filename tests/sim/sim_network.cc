@@ -13,6 +13,7 @@ int64_t SimNetwork::Delay() {
 }
 
 void SimNetwork::Send(NodeId from, NodeId to, strong::PeerMessage&& message) {
+  ++sent_by[from];
   CHECK(IsSane(message));
   ++messages;
   if (filter && !filter(from, to, message)) return;
@@ -25,6 +26,7 @@ void SimNetwork::Send(NodeId from, NodeId to, strong::PeerMessage&& message) {
 }
 
 void SimNetwork::Carry(NodeId from, NodeId to, VirtualTime::Task arrives) {
+  ++sent_by[from];
   if (IsCut(from, to) || Happens(weather.lost_one_in)) return;
   time_.In(Delay(), std::move(arrives));
 }

@@ -50,6 +50,7 @@ class SimNetwork {
   // Sees each message as it leaves; false: it is lost.
   std::function<bool(NodeId from, NodeId to, strong::PeerMessage& message)> filter;
   uint64_t messages = 0;
+  std::map<NodeId, uint64_t> sent_by;  // with Send or Carry
 
  private:
   bool Happens(uint32_t one_in) { return one_in != 0 && random_.OneIn(one_in); }

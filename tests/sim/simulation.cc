@@ -58,11 +58,12 @@ class Simulation {
   const int64_t drift_ppm_;  // of clocks, at most
   const uint32_t flush_one_in_;
   const bool lmdb_;
-  const bool rots_;        // a log, once
-  const bool replaces_;    // disks by empty ones, one after the other
-  const bool checks_;      // the scrub runs, with all else of strong/integrity
-  const bool term_ids_;    // raft/term.h
-  const bool rolls_back_;  // nodes start from old copies
+  const bool rots_;               // a log, once
+  const bool replaces_;           // disks by empty ones, one after the other
+  const bool checks_;             // the scrub runs, with all else of strong/integrity
+  const bool term_ids_;           // raft/term.h
+  const uint32_t busy_requests_;  // strong::SleepOptions; 0: groups never sleep
+  const bool rolls_back_;         // nodes start from old copies
   const raft::WriteAck write_ack_;
   placement::KeyspaceOptions keyspace_;
   std::vector<GroupId> groups_;
@@ -116,6 +117,7 @@ Simulation::Simulation(uint64_t seed, LoadKind load, Nodes nodes)
       replaces_(!rots_ && !changes_ && seed % 2 == 0),
       checks_(seed > 500),
       term_ids_(checks_ ? seed % 3 != 0 : seed % 5 == 0),
+      busy_requests_(seed % 7 == 0 ? 1000 : (seed % 7 == 1 && checks_ ? 4 : 0)),
       rolls_back_(checks_ && !rots_ && !replaces_ && !changes_),
       write_ack_(random_.OneIn(4) ? raft::WriteAck::kAllInSync : raft::WriteAck::kMajority),
       keyspace_(KeyspaceOf(write_ack_, load, seed)),
@@ -211,6 +213,10 @@ NodeOptions Simulation::OptionsOf(Random& random) const {
   options.seed = random.Next();
   options.lmdb = lmdb_;
   if (term_ids_) engine.integrity.peers_accept_term_ids = [] { return true; };
+  if (busy_requests_ != 0) {
+    engine.sleep = {
+        .is_allowed = [] { return true; }, .busy_requests = busy_requests_, .sleep_leases = 6};
+  }
   if (checks_) {
     engine.integrity.peers_take_part = [] { return true; };
     engine.integrity.scrub_interval_ns = 3 * lease_ns_;

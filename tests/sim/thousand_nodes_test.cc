@@ -8,6 +8,7 @@
 #include <ctime>
 #include <iostream>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "kvnode/cluster/controller.h"
@@ -204,10 +205,25 @@ TEST_F(ThousandNodes, ANewMapSaysWhatToDo) {
 // More nodes than ask each other for heartbeats, so only control nodes can judge the others.
 class LargeCluster : public testing::Test {
  protected:
+  static constexpr int kSpares = 3;
+  static constexpr uint64_t kRacks = 8;
+
+  static void AddNodes(cluster::ClusterState& state, int first, int last) {
+    for (auto id = static_cast<uint64_t>(first); std::cmp_less_equal(id, last); ++id) {
+      state.map.nodes.push_back(SimMembers::NodeOf(NodeId(id), std::to_string(id % kRacks)));
+      if (!state.map.classes.empty()) state.map.nodes.back().state = placement::NodeState::kJoining;
+    }
+    state.map.tokens = AllocateTokens(state.map);
+  }
+
   void Found(int nodes, uint32_t ring_size) {
-    cluster_ = std::make_unique<SimCluster>(nodes, 1, [](NodeId) {
+    members_.reset();
+    nodes_ = nodes;
+    cluster_ = std::make_unique<SimCluster>(nodes + kSpares, 1, [](NodeId) {
       NodeOptions options;
       options.log = SmallLogOptions();
+      options.engine.raft.jitter_ticks = 1;
+      options.engine.sleep.is_allowed = [] { return true; };
       return options;
     });
     for (const auto& [id, node] : cluster_->nodes) node->Start();
@@ -217,13 +233,9 @@ class LargeCluster : public testing::Test {
                                      1);
     cluster_->time.Run(3 * kSecond);
     members_->Change([nodes](cluster::ClusterState& state) {
-      for (int id = 2; id <= nodes; ++id) {
-        state.map.nodes.push_back(
-            SimMembers::NodeOf(NodeId(static_cast<uint64_t>(id)), std::to_string(id % 8)));
-      }
       state.map.nodes[0].rack = "1";
-      state.map.tokens = AllocateTokens(state.map);
       state.map.policy.heal_after_ms = 10'000;
+      AddNodes(state, 2, nodes);
       return true;
     });
     Settle();
@@ -243,14 +255,57 @@ class LargeCluster : public testing::Test {
     EXPECT_EQ(invariants_.broken(), "");
   }
 
-  // Two control nodes and another node die for good, one after the other; then a node is removed.
-  void HealAndRemove() {
+  // Of a node that is no control node, per second. It counts heartbeats and Raft messages.
+  double IdleMessages() {
+    constexpr int64_t kSeconds = 30;  // in which every sleeping pair has one heartbeat
+    cluster_->time.Run(10 * kSecond);
+    const auto sent = [this] {
+      uint64_t sum = 0;
+      for (int id = cluster::kControlNodesMax + 1; id <= nodes_; ++id) {
+        sum += cluster_->network.sent_by[NodeId(static_cast<uint64_t>(id))];
+      }
+      return static_cast<double>(sum) / (nodes_ - static_cast<int>(cluster::kControlNodesMax));
+    };
+    const double before = sent();
+    cluster_->time.Run(kSeconds * kSecond);
+    return (sent() - before) / kSeconds;
+  }
+
+  bool IsLedByARunningNode(GroupId group) {
+    return std::ranges::any_of(members_->MembersOf(group), [&](const strong::MemberStatus& each) {
+      SimNode& node = cluster_->At(each.node);
+      return node.up() && node.engine().reads().Of(group).led_term != raft::Term();
+    });
+  }
+
+  // The simulated network reports no broken connection, as when a machine loses power.
+  double SecondsToFailOver(NodeId victim) {
+    cluster_->time.Run(10 * kSecond + Lag{0, kSecond}.Draw(random_));
+    const int64_t begin_ns = cluster_->time.now_ns();
+    cluster_->At(victim).Crash();
+    std::vector<GroupId> waiting = members_->Groups();
+    while (!waiting.empty() && cluster_->time.now_ns() < begin_ns + 100 * kSecond) {
+      cluster_->time.Run(20 * kMillisecond);
+      std::erase_if(waiting, [this](GroupId group) { return IsLedByARunningNode(group); });
+    }
+    return static_cast<double>(cluster_->time.now_ns() - begin_ns) / kSecond;
+  }
+
+  // Two control nodes and another node die for good, one after the other. Then new nodes join, and
+  // a node is removed.
+  void HealJoinAndRemove() {
     for (const uint64_t id : {1U, 2U, 19U}) {
-      cluster_->At(NodeId(id)).Crash();
+      EXPECT_LE(SecondsToFailOver(NodeId(id)), 3) << "node " << id;
       Settle();
     }
     EXPECT_EQ(members_->counts().marked_out, 3U);
     EXPECT_EQ(members_->MembersOf(cluster::kMapGroup).size(), cluster::kControlNodesMax);
+    members_->Change([this](cluster::ClusterState& state) {
+      AddNodes(state, nodes_ + 1, nodes_ + kSpares);
+      return true;
+    });
+    Settle();
+    EXPECT_FALSE(cluster_->At(NodeId(static_cast<uint64_t>(nodes_) + 1)).engine().Groups().empty());
     members_->Change([](cluster::ClusterState& state) {
       return BeginRemoval(state.map, NodeId(3), placement::Force::kNo);
     });
@@ -259,20 +314,52 @@ class LargeCluster : public testing::Test {
     EXPECT_EQ(members_->counts().marked_out, 3U) << "a running node was marked out";
   }
 
+  Random random_{1};
+  int nodes_ = 0;
   Invariants invariants_;
   std::unique_ptr<SimCluster> cluster_;
   std::unique_ptr<SimMembers> members_;
 };
 
-TEST_F(LargeCluster, TwentyFourNodesHealAndDrain) {
+TEST_F(LargeCluster, TwentyFourNodesHealJoinAndDrain) {
+  Found(24, 96);
+  HealJoinAndRemove();
+}
+
+TEST_F(LargeCluster, AnIdleNodeSendsLittleMoreThanItsHeartbeatsToTheControlNodes) {
+  Found(24, 256);
+  EXPECT_LE(IdleMessages(), cluster::kControlNodesMax + 2);
+}
+
+TEST_F(LargeCluster, IdleGroupsFailOverWithinThreeSeconds) {
+  Found(24, 96);
+  for (uint64_t id = 10; id < 20; ++id) {
+    EXPECT_LE(SecondsToFailOver(NodeId(id)), 3) << "node " << id;
+    cluster_->At(NodeId(id)).Start();
+    Settle();
+  }
+}
+
+TEST_F(LargeCluster, EveryNodeKnowsWhichNodesAreDown) {
   Found(24, 48);
-  HealAndRemove();
+  cluster_->At(NodeId(20)).Crash();
+  cluster_->time.Run(4 * kSecond);
+  for (const cluster::PeerState& peer : members_->PeersOf(NodeId(10))) {
+    const bool is_down = peer.node == NodeId(20);
+    EXPECT_EQ(peer.reported, is_down ? cluster::Liveness::kSuspect : cluster::Liveness::kAlive);
+  }
 }
 
 // The soak suite runs it.
-TEST_F(LargeCluster, DISABLED_AThousandNodesHealAndDrain) {
+TEST_F(LargeCluster, DISABLED_AThousandNodesHealJoinAndDrain) {
+  Found(100, 2048);
+  const double of_hundred = IdleMessages();
   Found(1000, 2048);
-  HealAndRemove();
+  const double of_thousand = IdleMessages();
+  std::cout << "messages of an idle node per second: " << of_hundred << " at 100 nodes, "
+            << of_thousand << " at 1,000\n";
+  EXPECT_LE(of_thousand, of_hundred);
+  HealJoinAndRemove();
 }
 
 }  // namespace

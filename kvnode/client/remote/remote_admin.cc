@@ -290,6 +290,32 @@ Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePo
       [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
 }
 
+Result<std::vector<ClusterNode>> RemoteAdmin::AddNodes(std::span<const std::string> peer_addresses,
+                                                       TimePoint deadline) {
+  wire::NodeAddRequest request;
+  request.__set_peer_address(peer_addresses.front());
+  request.__set_more_peer_addresses({peer_addresses.begin() + 1, peer_addresses.end()});
+  return Ask<std::vector<ClusterNode>>(
+      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      [](wire::NodeAddReply&& reply) {
+        reply.more_nodes.insert(reply.more_nodes.begin(), reply.node);
+        return ListFromWire<ClusterNode>(std::move(reply.more_nodes));
+      });
+}
+
+Status RemoteAdmin::RemoveNodes(std::span<const NodeId> nodes, placement::Force force,
+                                TimePoint deadline) {
+  wire::NodeRemoveRequest request;
+  request.__set_node(static_cast<int64_t>(nodes.front().value()));
+  for (const NodeId node : nodes.subspan(1)) {
+    request.more_nodes.push_back(static_cast<int64_t>(node.value()));
+    request.__isset.more_nodes = true;
+  }
+  request.__set_force(force == placement::Force::kYes);
+  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
+                         kNothing));
+}
+
 Result<ClusterNode> RemoteAdmin::ReplaceNode(NodeId node, const std::string& peer_address,
                                              TimePoint deadline) {
   wire::NodeAddRequest request;
@@ -301,11 +327,7 @@ Result<ClusterNode> RemoteAdmin::ReplaceNode(NodeId node, const std::string& pee
 }
 
 Status RemoteAdmin::RemoveNode(NodeId node, placement::Force force, TimePoint deadline) {
-  wire::NodeRemoveRequest request;
-  request.__set_node(static_cast<int64_t>(node.value()));
-  request.__set_force(force == placement::Force::kYes);
-  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
-                         kNothing));
+  return RemoveNodes({&node, 1}, force, deadline);
 }
 
 Status RemoteAdmin::CancelRemoval(NodeId node, TimePoint deadline) {

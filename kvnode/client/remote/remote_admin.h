@@ -13,6 +13,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,8 @@
 #include "kvnode/placement/node_changes.h"
 
 namespace metaring::client {
+
+inline constexpr size_t kNodesAddedAtOnceMax = 128;
 
 enum class WithSettings : bool { kNo, kYes };
 
@@ -83,6 +86,13 @@ class RemoteAdmin {
   // Takes the node whose nodes' listener is there into the cluster; of one that is in it, it only
   // makes sure.
   Result<ClusterNode> AddNode(const std::string& peer_address, TimePoint deadline);
+  // The same for 1 to kNodesAddedAtOnceMax nodes, in one change of the map. An older node adds only
+  // the first.
+  Result<std::vector<ClusterNode>> AddNodes(std::span<const std::string> peer_addresses,
+                                            TimePoint deadline);
+  // As RemoveNode for at least one node, in one change of the map.
+  // An older node removes only the first.
+  Status RemoveNodes(std::span<const NodeId> nodes, placement::Force force, TimePoint deadline);
   // These five apply the changes of placement/node_changes.h, and may be repeated. The caller
   // checks the cluster version first: an older node would take ReplaceNode for AddNode.
   Result<ClusterNode> ReplaceNode(NodeId node, const std::string& peer_address, TimePoint deadline);

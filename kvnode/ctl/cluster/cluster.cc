@@ -176,40 +176,49 @@ Command DeclareInit(CLI::App& group) {
 
 struct AddArguments {
   StoreOptions store;
-  std::string address;
+  std::vector<std::string> addresses;
 };
+
+Status PrintAdded(const client::ClusterMap& before, const client::ClusterNode& node, bool as_json) {
+  const bool was_in = placement::FindNode(before, node.id) != nullptr;
+  if (as_json) {
+    return PrintJson({{"id", node.id.value()},
+                      {"name", node.name},
+                      {"address", node.address},
+                      {"peer_address", node.peer_address},
+                      {"rack", node.rack},
+                      {"new", !was_in}});
+  }
+  Print(fmt::format("node {} {} is in cluster {}{}\n", node.id.value(), Shown(node.name),
+                    Shown(before.cluster_id), was_in ? " already" : ""));
+  return {};
+}
 
 Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
   RETURN_IF_ERROR(RefuseWaiting(cluster));
-  client::RemoteAdmin admin(cluster);
-  ASSIGN_OR_RETURN(const client::Endpoint endpoint,
-                   client::ParseEndpoint(args.address, client::kPeerPort));
-  ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
-  ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(cluster.options(), map));
-  ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, endpoint.ToString()));
-  const bool was_in = placement::FindNode(map, node.id) != nullptr;
-  if (args.store.json()) {
-    RETURN_IF_ERROR(PrintJson({{"id", node.id.value()},
-                               {"name", node.name},
-                               {"address", node.address},
-                               {"peer_address", node.peer_address},
-                               {"rack", node.rack},
-                               {"new", !was_in}}));
-  } else {
-    Print(fmt::format("node {} {} is in cluster {}{}\n", node.id.value(), Shown(node.name),
-                      Shown(map.cluster_id), was_in ? " already" : ""));
+  std::vector<std::string> addresses;
+  for (const std::string& each : args.addresses) {
+    ASSIGN_OR_RETURN(const client::Endpoint endpoint,
+                     client::ParseEndpoint(each, client::kPeerPort));
+    addresses.push_back(endpoint.ToString());
   }
-  const size_t nodes = NodesOf(map).size() + static_cast<size_t>(!was_in);
+  ASSIGN_OR_RETURN(const client::ClusterMap map,
+                   client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));
+  size_t nodes = NodesOf(map).size();
+  RETURN_IF_ERROR(TakeIn(cluster.options(), map, addresses, [&](const client::ClusterNode& node) {
+    if (placement::FindNode(map, node.id) == nullptr) ++nodes;
+    return PrintAdded(map, node, args.store.json());
+  }));
   if (const std::string note = NoteOnRing(map.ring_size, nodes); !note.empty()) PrintNote(note);
   return kExitOk;
 }
 
 Command DeclareAdd(CLI::App& group) {
-  CLI::App* app = AddCommand(group, "add", "Add a node to the cluster");
+  CLI::App* app = AddCommand(group, "add", "Add nodes to the cluster");
   auto args = std::make_shared<AddArguments>();
   DeclareClusterOptions(*app, args->store);
-  AddOption(*app, "ADDRESS", args->address,
-            "Peer address of the new node, HOST:PORT (listen.nodes, usually port 7401)")
+  AddOption(*app, "ADDRESS", args->addresses,
+            "Peer address of each new node, HOST:PORT (listen.nodes, usually port 7401)")
       ->required();
   return {app, [args] {
             return RunOnCluster(

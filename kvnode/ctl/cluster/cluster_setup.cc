@@ -99,31 +99,43 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
                                         const ClusterSetup& wanted, const Say& say) {
   ASSIGN_OR_RETURN(client::ClusterMap map, Found(options, wanted, say));
   const auto first = NodesOf(map);
-  for (const std::string& address : wanted.peer_addresses) {
-    // Alone in its cluster it is the founder, which needs nothing. Of others it is not known
-    // whether they were told that they are in.
-    if (first.size() == 1 && first[0].peer_address == address) continue;
-    const bool was_in = HasPeer(map, address);
-    ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
-    ASSIGN_OR_RETURN(const client::ClusterNode node, TakeIn(all, address));
-    if (!was_in) {
-      say(fmt::format("added node {} {} ({})", node.id.value(), Escaped(node.name),
-                      Escaped(address)));
-    }
-  }
+  // A node that is alone in its cluster is the founder, which needs nothing. Other members may not
+  // have been told that they are in.
+  std::vector<std::string> addresses = wanted.peer_addresses;
+  if (first.size() == 1) std::erase(addresses, first[0].peer_address);
+  RETURN_IF_ERROR(TakeIn(options, map, addresses, [&](const client::ClusterNode& node) -> Status {
+    if (HasPeer(map, node.peer_address)) return {};
+    say(fmt::format("added node {} {} ({})", node.id.value(), Escaped(node.name),
+                    Escaped(node.peer_address)));
+    return {};
+  }));
   if (wanted.peer_addresses.empty()) return map;
   ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
   ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
   return client::RemoteAdmin(*cluster).GetClusterMap(cluster->DefaultDeadline());
 }
 
-Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
-                                   const std::string& peer_address) {
-  ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(options));
-  auto node = client::RemoteAdmin(*cluster).AddNode(peer_address, cluster->DefaultDeadline());
-  if (node) return node;
-  return Fail(node.error().code,
-              fmt::format("node at {}: {}", Escaped(peer_address), node.error().message));
+Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& map,
+              std::span<const std::string> peer_addresses,
+              const std::function<Status(const client::ClusterNode&)>& added) {
+  ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
+  size_t at_once = client::kNodesAddedAtOnceMax;
+  while (!peer_addresses.empty()) {
+    const auto some = peer_addresses.first(std::min(at_once, peer_addresses.size()));
+    ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
+    const auto nodes = client::RemoteAdmin(*cluster).AddNodes(some, cluster->DefaultDeadline());
+    if (!nodes && some.size() == 1) {
+      return Fail(nodes.error().code,
+                  fmt::format("node at {}: {}", Escaped(some.front()), nodes.error().message));
+    }
+    if (!nodes) {
+      at_once = 1;  // that adds the nodes before the one at fault, and names it
+      continue;
+    }
+    for (const client::ClusterNode& node : *nodes) RETURN_IF_ERROR(added(node));
+    peer_addresses = peer_addresses.subspan(std::min(nodes->size(), some.size()));
+  }
+  return {};
 }
 
 Status RefuseWaiting(client::RemoteCluster& cluster) {

@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -34,9 +35,11 @@ using Say = std::function<void(const std::string& line)>;
 Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
                                         const ClusterSetup& wanted, const Say& say);
 
-// Takes a node into the cluster that `options` name.
-Result<client::ClusterNode> TakeIn(const client::RemoteOptions& options,
-                                   const std::string& peer_address);
+// Adds the nodes to the cluster of `map`, many in one change of the map, and calls `added` for
+// each. After an error, the nodes before the one at fault have been added.
+Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& map,
+              std::span<const std::string> peer_addresses,
+              const std::function<Status(const client::ClusterNode&)>& added);
 
 // kUnavailable when the node that has answered is in no cluster yet.
 Status RefuseWaiting(client::RemoteCluster& cluster);

@@ -27,16 +27,19 @@ constexpr std::chrono::seconds kStalledAfter{60};
 class MovementWait {
  public:
   MovementWait(const client::RemoteOptions& options, client::ClusterMap map,
-               std::optional<NodeId> leaving)
-      : options_(options), map_(std::move(map)), leaving_(leaving) {}
+               std::vector<NodeId> leaving)
+      : options_(options), map_(std::move(map)), leaving_(std::move(leaving)) {}
 
   Status Run() {
     for (;;) {
+      const auto began = WaitClock::now();
       const std::optional<uint64_t> left = Poll();
       const Result<bool> done = IsDone(left);
       if (done && !*done) {
         Report(left);
-        std::this_thread::sleep_for(kMovementPollEvery);
+        // Finding the leader takes a connection to every node, which a busy cluster feels.
+        const auto took = WaitClock::now() - began;
+        std::this_thread::sleep_for(std::max<WaitClock::duration>(kMovementPollEvery, took));
         continue;
       }
       if (done) bar_.Show(0);
@@ -77,17 +80,22 @@ class MovementWait {
                   "cannot follow the progress: no reachable node leads the cluster map; check "
                   "`kvctl status`, then continue with `kvctl cluster wait`");
     }
-    if (!leaving_) {
+    if (leaving_.empty()) {
       if (std::ranges::any_of(map_.classes, &placement::ReplicaClass::splitting)) return false;
       return left == 0 && std::ranges::none_of(map_.nodes, [](const client::ClusterNode& node) {
                return node.state == NodeState::kLeaving ||
                       (node.state == NodeState::kJoining && !node.out);
              });
     }
-    const NodeState state = FindNode(map_, *leaving_)->state;
-    if (state >= NodeState::kLeaving) return state == NodeState::kRemoved;
-    return Fail(ErrorCode::kConflict,
-                fmt::format("the removal of node {} was cancelled", leaving_->value()));
+    bool are_removed = true;
+    for (const NodeId node : leaving_) {
+      const NodeState state = FindNode(map_, node)->state;
+      are_removed = are_removed && state == NodeState::kRemoved;
+      if (state >= NodeState::kLeaving) continue;
+      return Fail(ErrorCode::kConflict,
+                  fmt::format("the removal of node {} was cancelled", node.value()));
+    }
+    return are_removed;
   }
 
   void Report(std::optional<uint64_t> left) {
@@ -107,7 +115,7 @@ class MovementWait {
 
   const client::RemoteOptions& options_;
   client::ClusterMap map_;
-  const std::optional<NodeId> leaving_;
+  const std::vector<NodeId> leaving_;
   std::optional<NodeId> leader_;
   ProgressBar bar_{"groups"};
   int64_t reported_epoch_ = 0;
@@ -120,8 +128,8 @@ class MovementWait {
 }  // namespace
 
 Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
-                     std::optional<NodeId> leaving) {
-  return MovementWait(options, std::move(map), leaving).Run();
+                     std::vector<NodeId> leaving) {
+  return MovementWait(options, std::move(map), std::move(leaving)).Run();
 }
 
 }  // namespace metaring::ctl

@@ -5,19 +5,19 @@
 #ifndef METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
 #define METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
 
-#include <optional>
+#include <vector>
 
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/client/remote/remote_cluster.h"
 
 namespace metaring::ctl {
 
-// Waits until the node `leaving` is removed or, without one, until every group matches the ring.
+// Waits until the nodes `leaving` are removed or, without any, until every group matches the ring.
 // Only a map at least as new as `map` counts. It follows the map to new nodes, so `options` may
 // name only a node that is about to stop.
 // kConflict: the removal was cancelled. kUnavailable: nobody has led the map for two minutes.
 Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
-                     std::optional<NodeId> leaving);
+                     std::vector<NodeId> leaving = {});
 
 }  // namespace metaring::ctl
 

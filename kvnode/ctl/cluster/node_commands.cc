@@ -30,6 +30,7 @@ namespace {
 struct NodeArguments {
   StoreOptions store;
   uint64_t id = 0;
+  std::vector<uint64_t> more_ids;
   bool dry_run = false;
   bool yes = false;
   bool wait = false;
@@ -42,6 +43,11 @@ struct NodeArguments {
   const CLI::Option* rack_option = nullptr;
 
   NodeId node() const { return NodeId(id); }
+  std::vector<NodeId> nodes() const {
+    std::vector<NodeId> all{node()};
+    for (const uint64_t each : more_ids) all.emplace_back(each);
+    return all;
+  }
   placement::Force force() const { return static_cast<placement::Force>(forced); }
 };
 
@@ -89,10 +95,10 @@ Result<client::ClusterMap> RequestNodeChange(const client::RemoteOptions& option
   return admin.GetClusterMap(cluster->DefaultDeadline());
 }
 
-Status PrintNodeOutcome(const NodeArguments& args, const MovementPlan& plan, bool changes,
-                        std::string_view state) {
+Status PrintNodeOutcome(const NodeArguments& args, uint64_t id, const MovementPlan& plan,
+                        bool changes, std::string_view state) {
   if (args.store.json()) {
-    return PrintJson({{"id", args.id},
+    return PrintJson({{"id", id},
                       {"state", state},
                       {"changed", changes && !args.dry_run},
                       {"dry_run", args.dry_run},
@@ -101,12 +107,12 @@ Status PrintNodeOutcome(const NodeArguments& args, const MovementPlan& plan, boo
   if (args.dry_run) {
     Print("Dry run: nothing was changed.\n");
   } else if (state == "removed") {
-    Print(fmt::format("Node {} is removed. Take it out of the clients' endpoints.\n", args.id));
+    Print(fmt::format("Node {} is removed. Take it out of the clients' endpoints.\n", id));
   } else if (changes && !args.wait) {
-    Print(fmt::format("Node {} is {}. Follow the movement with `kvctl cluster wait`.\n", args.id,
-                      state));
+    Print(
+        fmt::format("Node {} is {}. Follow the movement with `kvctl cluster wait`.\n", id, state));
   } else {
-    Print(fmt::format("Node {} is {}.\n", args.id, state));
+    Print(fmt::format("Node {} is {}.\n", id, state));
   }
   return {};
 }
@@ -120,8 +126,10 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
   ASSIGN_OR_RETURN(const bool changes, change.apply(planned));
   const MovementPlan plan(map, planned);
   if (changes && !args.store.json()) {
-    Print(fmt::format("{} node {} ({}).\n{}", change.action, args.id,
+    const size_t more = args.more_ids.size();
+    Print(fmt::format("{} node {} ({}){}.\n{}", change.action, args.id,
                       Shown(FindNode(map, args.node())->name),
+                      more == 0 ? "" : fmt::format(" and {} more", more),
                       plan.Table(MeanReplicaBytes(cluster, map))));
   }
   if (!args.dry_run) {
@@ -135,28 +143,54 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
       map.epoch = epoch + 1;
     }
   }
-  std::string_view state = NodeStateName(*FindNode(map, args.node()));
-  if (args.wait && !args.dry_run) {
-    const auto leaving = change.removes ? std::optional(args.node()) : std::nullopt;
-    RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map), leaving));
-    if (change.removes) state = "removed";
+  const bool waits = args.wait && !args.dry_run;
+  if (waits) {
+    RETURN_IF_ERROR(AwaitMovement(cluster.options(), map,
+                                  change.removes ? args.nodes() : std::vector<NodeId>()));
   }
-  RETURN_IF_ERROR(PrintNodeOutcome(args, plan, changes, state));
+  for (const NodeId node : args.nodes()) {
+    const std::string_view state =
+        waits && change.removes ? "removed" : NodeStateName(*FindNode(map, node));
+    RETURN_IF_ERROR(PrintNodeOutcome(args, node.value(), plan, changes, state));
+  }
   return kExitOk;
 }
 
-Result<NodeChange> RemovalOf(const NodeArguments& args) {
-  if (args.cancel) {
-    return NodeChange{
-        "Cancel the removal of", [&args](auto& map) { return CancelRemoval(map, args.node()); },
-        [&args](auto& admin, auto deadline) { return admin.CancelRemoval(args.node(), deadline); }};
+Result<bool> PlanRemovals(client::ClusterMap& map, const NodeArguments& args) {
+  bool any = false;
+  for (const NodeId node : args.nodes()) {
+    ASSIGN_OR_RETURN(const bool changed, args.cancel ? CancelRemoval(map, node)
+                                                     : BeginRemoval(map, node, args.force()));
+    any = any || changed;
   }
-  return NodeChange{"Remove",
-                    [&args](auto& map) { return BeginRemoval(map, args.node(), args.force()); },
-                    [&args](auto& admin, auto deadline) {
-                      return admin.RemoveNode(args.node(), args.force(), deadline);
-                    },
-                    true};
+  return any;
+}
+
+Status RequestRemovals(client::RemoteAdmin& admin, const NodeArguments& args,
+                       client::RemoteAdmin::TimePoint deadline) {
+  const std::vector<NodeId> nodes = args.nodes();
+  if (args.cancel) {
+    for (const NodeId node : nodes) RETURN_IF_ERROR(admin.CancelRemoval(node, deadline));
+    return {};
+  }
+  RETURN_IF_ERROR(admin.RemoveNodes(nodes, args.force(), deadline));
+  if (nodes.size() == 1) return {};
+  // An older leader has removed only the first.
+  ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(deadline));
+  for (const NodeId id : nodes) {
+    const client::ClusterNode* const node = FindNode(map, id);
+    if (node != nullptr && node->state >= placement::NodeState::kLeaving) continue;
+    RETURN_IF_ERROR(admin.RemoveNode(id, args.force(), deadline));
+  }
+  return {};
+}
+
+Result<NodeChange> RemovalOf(const NodeArguments& args) {
+  return NodeChange{
+      args.cancel ? "Cancel the removal of" : "Remove",
+      [&args](auto& map) { return PlanRemovals(map, args); },
+      [&args](auto& admin, auto deadline) { return RequestRemovals(admin, args, deadline); },
+      !args.cancel};
 }
 
 // The new node has not been asked yet, so the plan assumes the next free id and the same rack.
@@ -229,6 +263,8 @@ struct NodeCommand {
 
 Command DeclareRemoveNode(CLI::App& group) {
   const NodeCommand command(group, "remove", "Move a node's replicas to other nodes and remove it");
+  AddOption(*command.app, "MORE", command.args->more_ids,
+            "Further ids, whose data moves at the same time");
   command.AddForce();
   AddFlag(*command.app, "--cancel", command.args->cancel, "Keep a node that is still leaving");
   command.app->footer(
@@ -268,7 +304,7 @@ Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& 
       RequireClusterVersion(map, placement::kClusterVersion2, "following data movement"));
   // Fails at once for a caller who is not an admin.
   RETURN_IF_ERROR(admin.GetNodeStatus(cluster.DefaultDeadline()));
-  RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map), std::nullopt));
+  RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map)));
   Print(options.json() ? "{\"moving\":0}\n" : "All replicas are in place.\n");
   return kExitOk;
 }

@@ -89,7 +89,7 @@ Status AwaitAltered(client::RemoteCluster& cluster, const AlterArguments& args, 
     // The node that answered may not have the change yet.
     if (map.epoch <= epoch_before && keyspace->options.replicas != args.replicas) continue;
     const placement::KeyspaceOptions& options = keyspace->options;
-    if (options.IsEventual()) return AwaitMovement(cluster.options(), map, std::nullopt);
+    if (options.IsEventual()) return AwaitMovement(cluster.options(), map);
     const placement::ReplicaClass* of = placement::FindDedicatedClass(map, id);
     if (of == nullptr) of = placement::FindSharedClass(map, options);
     if (of == nullptr || options.replicas != args.replicas) {

@@ -87,7 +87,7 @@ Result<int> Create(Store& store, const VolumeArguments& args) {
   VolumeOptions options = args.options;
   options.root_uid = ::getuid();
   options.root_gid = ::getgid();
-  if (const auto made = fusefs::FormatVolume(*kv, options, clock); !made) {
+  if (const auto made = fusefs::FormatNewVolume(*kv, options, clock); !made) {
     (void)store.Drop(args.name);  // the first error is the one to tell
     return Fail(made.error());
   }

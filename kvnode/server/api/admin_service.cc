@@ -16,8 +16,8 @@
 #include "kvnode/client/wire/wire_history.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/dedicated_class.h"
-#include "kvnode/placement/node_changes.h"
 #include "kvnode/server/api/cluster_upgrade.h"
+#include "kvnode/server/api/node_addition.h"
 #include "kvnode/server/api/snapshot_service.h"
 
 namespace metaring::server {
@@ -153,65 +153,6 @@ Result<wire::ClusterInitReply> Init(Membership& membership,
   return reply;
 }
 
-// A node that has replicas to receive is joining until it has them.
-Result<bool> PutOrReplace(ClusterState& state, placement::ClusterNode node,
-                          const wire::NodeAddRequest& request) {
-  const bool stores_data = !state.map.classes.empty() || !state.map.keyspaces.empty();
-  if (state.map.version >= placement::kClusterVersion2 && stores_data) {
-    node.state = placement::NodeState::kJoining;
-  }
-  if (!request.__isset.replaces) return cluster::PutNode(state, node);
-  return ReplaceNode(state.map, NodeId(static_cast<uint64_t>(request.replaces)), std::move(node));
-}
-
-// In the map first and told then: who is in the map and was not told, waits, and can be added
-// again.
-Result<wire::NodeAddReply> AddNode(const Exchange& exchange, Membership& membership,
-                                   const wire::NodeAddRequest& request) {
-  ASSIGN_OR_RETURN(Member* const member, membership.Need());
-  ASSIGN_OR_RETURN(const client::Endpoint endpoint, client::ParseEndpoint(request.peer_address));
-  ASSIGN_OR_RETURN(const auto newcomer, member->NewcomerAt(endpoint));
-  const auto deadline = DeadlineOf(exchange);
-  ASSIGN_OR_RETURN(const cluster::NewcomerIdentity identity, newcomer->Identify(deadline));
-  const std::string& cluster_id = member->identity().cluster_id;
-  if (identity.cluster_id && *identity.cluster_id != cluster_id) {
-    return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("the node at {} belongs to cluster {}, not to cluster {}",
-                            request.peer_address, Escaped(*identity.cluster_id), cluster_id));
-  }
-  if (!identity.cluster_id) {
-    RETURN_IF_ERROR(member->CheckNewcomer(identity, endpoint.ToString()));
-  }
-  placement::ClusterNode node;
-  node.id = identity.node;
-  node.name = identity.name;
-  node.address = identity.address;
-  node.peer_address = endpoint.ToString();
-  node.rack = identity.rack;
-  node.directory = identity.directory;
-  const auto view = member->map().Get();
-  if (const placement::ClusterNode* const known = view->Find(node.id)) {
-    node.weight = known->weight;
-    if (node.rack.empty()) node.rack = known->rack;
-  }
-  if (request.__isset.weight) node.weight = static_cast<uint32_t>(request.weight);
-  const auto edit = [&](ClusterState& state) -> Result<bool> {
-    RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, Escaped(node.name)));
-    ASSIGN_OR_RETURN(const bool put, PutOrReplace(state, node, request));
-    if (identity.cluster_id) return put;
-    ASSIGN_OR_RETURN(const bool replaced,
-                     cluster::ReplaceDirectory(state, node.id, node.directory));
-    return put || replaced;
-  };
-  RETURN_IF_ERROR(member->keeper().Change(edit, deadline));
-  if (!identity.cluster_id) {
-    RETURN_IF_ERROR(newcomer->Adopt(identity.node, member->map().Get()->state(), deadline));
-  }
-  wire::NodeAddReply reply;
-  reply.__set_node(client::ToWire(*member->map().Get()->Find(node.id)));
-  return reply;
-}
-
 Result<wire::ClusterUpgradeReply> Upgrade(const Exchange& exchange, Membership& membership,
                                           const wire::ClusterUpgradeRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
@@ -308,7 +249,7 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
       });
   front.Add<Rpc::kNodeAdd>(dispatcher, Runs::kOnAdminThread,
                            [&membership](const Exchange& exchange, wire::NodeAddRequest& request) {
-                             return AddNode(exchange, membership, request);
+                             return AddNodes(membership, request, DeadlineOf(exchange));
                            });
 }
 

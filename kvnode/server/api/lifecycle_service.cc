@@ -31,11 +31,26 @@ Result<NodeId> RequestedNode(int64_t id) {
 
 Result<wire::NodeRemoveReply> ServeNodeRemove(const Exchange& exchange, Membership& membership,
                                               const wire::NodeRemoveRequest& request) {
-  ASSIGN_OR_RETURN(const NodeId node, RequestedNode(request.node));
+  if (request.more_nodes.size() >= placement::kNodesMax) {
+    return Fail(ErrorCode::kInvalidArgument, "more_nodes: more than a cluster can have");
+  }
+  std::vector<NodeId> nodes(1);
+  ASSIGN_OR_RETURN(nodes.front(), RequestedNode(request.node));
+  for (const int64_t id : request.more_nodes) {
+    ASSIGN_OR_RETURN(nodes.emplace_back(), RequestedNode(id));
+  }
   const auto force = static_cast<placement::Force>(request.force);
-  RETURN_IF_ERROR(ChangeNodes(exchange, membership, [&](cluster::ClusterState& state) {
-    return request.cancel ? CancelRemoval(state.map, node) : BeginRemoval(state.map, node, force);
-  }));
+  RETURN_IF_ERROR(
+      ChangeNodes(exchange, membership, [&](cluster::ClusterState& state) -> Result<bool> {
+        bool any = false;
+        for (const NodeId node : nodes) {
+          ASSIGN_OR_RETURN(const bool changed, request.cancel
+                                                   ? CancelRemoval(state.map, node)
+                                                   : BeginRemoval(state.map, node, force));
+          any = any || changed;
+        }
+        return any;
+      }));
   return wire::NodeRemoveReply();
 }
 

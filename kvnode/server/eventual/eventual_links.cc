@@ -12,6 +12,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/client/discovery/endpoint.h"
 #include "kvnode/cluster/peer_call.h"
+#include "kvnode/eventual/host.h"
 
 namespace metaring::server {
 namespace {
@@ -23,10 +24,17 @@ constexpr int64_t kAskEveryNanos = 100'000'000;
 constexpr uint64_t kAskEveryBytes = 256 << 10;
 constexpr std::chrono::seconds kAcknowledgedWithin{60};
 constexpr size_t kLinkQueueBytesMax = size_t{96} << 20;
+// A large cluster opens many connections at once, and most of its pairs exchange single packets.
+constexpr int64_t kPatienceWithManyPeers = 5;
+constexpr int64_t kAskManyPeersEveryNanos = 2'000'000'000;
 constexpr int64_t kProbePauseMinNanos = 20'000'000;
 constexpr int64_t kProbePauseMaxNanos = 500'000'000;
 
 }  // namespace
+
+int64_t EventualLinks::Patience() const {
+  return has_many_peers_ ? kPatienceWithManyPeers : 1;
+}
 
 bool EventualLinks::Connect(NodeId to, Link& link) const {
   const auto view = parts_.map.Get();
@@ -42,6 +50,7 @@ bool EventualLinks::Connect(NodeId to, Link& link) const {
   options.peer_name = node->name;
   options.server_name = "*";
   options.queue_bytes_max = kLinkQueueBytesMax;
+  options.connect_deadline *= Patience();
   link.outcomes = std::make_shared<Outcomes>();
   link.channel = std::make_unique<rpc::Channel>(
       parts_.threads, std::move(options),
@@ -73,7 +82,7 @@ void EventualLinks::Transmit(NodeId to, Link& link, Bytes packet) const {
   const bool asks = now_ns >= link.ask_at_ns || link.unasked_bytes >= kAskEveryBytes;
   if (!asks && link.channel->Tell(frame)) return;
   if (link.asked++ == link.answered) link.waits_since_ns = now_ns;
-  link.ask_at_ns = now_ns + kAskEveryNanos;
+  link.ask_at_ns = now_ns + (has_many_peers_ ? kAskManyPeersEveryNanos : kAskEveryNanos);
   link.unasked_bytes = 0;
   link.channel->CallEncoded(
       kDeliverMethod, std::move(frame), std::chrono::steady_clock::now() + kAcknowledgedWithin,
@@ -119,14 +128,15 @@ void EventualLinks::TickLink(NodeId node, Link& link, int64_t now_ns) const {
     link.reachable = true;
   }
   const bool is_silent =
-      link.asked > link.answered && now_ns - link.waits_since_ns > kSilenceMaxNanos;
+      link.asked > link.answered && now_ns - link.waits_since_ns > Patience() * kSilenceMaxNanos;
   if (!is_silent && !link.outcomes->failed && !link.outcomes->closed) return;
   link.channel.reset();
   // A connection that worked may have been closed as idle, so the next one decides.
   if (link.answered > 0 && !is_silent) return Transmit(node, link, {});
   if (link.reachable) LogWarn("eventual", "node {} is unreachable", node.value());
   link.reachable = false;
-  link.pause_ns = std::clamp(2 * link.pause_ns, kProbePauseMinNanos, kProbePauseMaxNanos);
+  link.pause_ns =
+      std::clamp(2 * link.pause_ns, kProbePauseMinNanos, Patience() * kProbePauseMaxNanos);
   link.probe_at_ns = now_ns + link.pause_ns;
 }
 
@@ -135,6 +145,7 @@ void EventualLinks::Tick() {
   const bool was_paused = now_ns - std::exchange(ticked_at_ns_, now_ns) > kSilenceMaxNanos / 3;
   const auto view = parts_.map.Get();
   if (std::exchange(map_epoch_, view->epoch()) != view->epoch()) {
+    has_many_peers_ = view->ring().node_count() > eventual::kFewNodesMax;
     std::erase_if(links_, [&](const auto& each) {
       const placement::ClusterNode* const node = view->Find(each.first);
       return node == nullptr || node->state == placement::NodeState::kRemoved;

@@ -71,6 +71,7 @@ class EventualLinks {
     int64_t pause_ns = 0;
   };
 
+  int64_t Patience() const;  // a factor of the timeouts
   bool Connect(NodeId to, Link& link) const;
   void Transmit(NodeId to, Link& link, Bytes packet) const;
   void TickLink(NodeId node, Link& link, int64_t now_ns) const;
@@ -79,6 +80,7 @@ class EventualLinks {
   std::unordered_map<NodeId, Link> links_;
   int64_t ticked_at_ns_ = 0;
   int64_t map_epoch_ = 0;
+  bool has_many_peers_ = false;
 };
 
 }  // namespace metaring::server

@@ -18,6 +18,7 @@ namespace {
 
 constexpr char kEventualLog[] = "eventual";
 constexpr std::chrono::milliseconds kPollEvery{eventual::kPollIntervalMillis};
+constexpr std::chrono::milliseconds kPollWhileIdleEvery{250};
 constexpr std::chrono::milliseconds kLookWhileClosedEvery{1'000};
 constexpr int64_t kTickEveryNanos = 5'000'000;
 constexpr int64_t kSummarizeEveryNanos = 250'000'000;
@@ -148,13 +149,19 @@ void EventualNode::Run() {
   ResumeWaiters();
 }
 
+// Only the timeouts of clients' requests need frequent polls.
+std::chrono::milliseconds EventualNode::PollInterval() const {
+  const bool has_many_peers = view_->ring().node_count() > eventual::kFewNodesMax;
+  return waiters_.empty() && has_many_peers ? kPollWhileIdleEvery : kPollEvery;
+}
+
 // False when the thread is to end.
 bool EventualNode::TakeTasks(std::vector<Task>& tasks, bool waits) {
   tasks.clear();
   const MutexLock lock(mutex_);
   if (waits && tasks_.empty() && !stopping_) {
     sleeping_ = true;
-    posted_.WaitFor(mutex_, is_open_ ? kPollEvery : kLookWhileClosedEvery);
+    posted_.WaitFor(mutex_, is_open_ ? PollInterval() : kLookWhileClosedEvery);
     sleeping_ = false;
   }
   tasks.swap(tasks_);

@@ -86,6 +86,7 @@ class EventualNode : private eventual::Host {
 
   // On the thread.
   void Run();
+  std::chrono::milliseconds PollInterval() const;
   bool TakeTasks(std::vector<Task>& tasks, bool waits) EXCLUDES(mutex_);
   bool Turn(const std::vector<Task>& tasks);
   void FollowMap();

@@ -127,6 +127,8 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   message.mark = strong::LogMark{91, 92, 93, 94, "starts"};
   message.rollback = strong::RollbackNotice{{95, 96, 97, 98}, 99, 103};
   message.mark_query = true;
+  message.wants_heartbeat = true;
+  message.heartbeat->sleep_leases = 90;
   message.mark_accepted = 100;
   message.reports.push_back({GroupId(101), strong::ReportKind::kDigest, raft::LogIndex(102),
                              0xFEDCBA9876543210, 0x8000000000000001});
@@ -167,6 +169,8 @@ std::string Text(const strong::PeerMessage& message) {
                        mark.starts);
   };
   if (message.mark) text += "mark " + mark_text(*message.mark);
+  if (message.wants_heartbeat) text += "wants heartbeat\n";
+  if (message.heartbeat) text += fmt::format("sleep {}\n", message.heartbeat->sleep_leases);
   if (message.mark_query) text += "mark query\n";
   if (message.mark_accepted) text += fmt::format("mark accepted {}\n", *message.mark_accepted);
   if (message.rollback) {

@@ -4,14 +4,15 @@
 A request for a key goes to the node that leads its slot, as far as the Router knows; all others go
 to one node as long as it is of use, then to the next one. The nodes are the seeds (or those of the
 program's function) and those of the cluster map. A connection serves one call at a time: a call
-takes an idle one or makes a new one, CONNECTIONS_MAX at most, so that any number of threads may
-share a client. On each new connection `hello` is asked first: a node of another cluster, or of a
-version that is too far away, gets nothing to do.
+takes an idle one or makes a new one. At most CONNECTIONS_MAX are in use at a time, so that any
+number of threads may share a client. On each new connection `hello` is asked first: a node of
+another cluster, or of a version that is too far away, gets nothing to do.
 """
 
 import dataclasses
 import logging
 import math
+import resource
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -99,6 +100,7 @@ class NodeSet:
         self._silent: set[Endpoint] = set()  # have let a time pass, and not answered since
         self._preferred = 0
         self._idle: list[Connection] = []
+        self._descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
         self._cluster_id = config.cluster_id
         self.own_name = ''  # who the nodes take this client for, once one has answered
         fork.register(self)
@@ -423,8 +425,9 @@ class NodeSet:
             keep = connection.usable and not self._closed.is_set()
             if keep:
                 self._idle.append(connection)
-            # Bounded: idle ones to former nodes make room.
-            surplus = self._idle.pop(0) if len(self._idle) > CONNECTIONS_MAX else None
+            # A large cluster needs one for each node. Those to former nodes make room.
+            idle_max = max(CONNECTIONS_MAX, min(2 * len(self._endpoints), self._descriptors_max))
+            surplus = self._idle.pop(0) if len(self._idle) > idle_max else None
         if not keep:
             connection.close()
         if surplus is not None:

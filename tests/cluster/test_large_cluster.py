@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes whose cluster map is behind, idle groups that sleep, and reports on many nodes.
+
+hundred_nodes.py has the full size.
+"""
+
+import signal
+
+from admin_harness import AdminTest
+from cluster_harness import LEADERS
+from harness import main, wait_until
+from kv_wire import NOT_FOUND, PERMISSION_DENIED, UNAVAILABLE, Refused, frame
+
+UNCONFIRMED = 2  # field of KeyspaceListReply and GrantListReply
+
+
+class StaleMaps(AdminTest):
+    def setUp(self):
+        super().setUp()
+        self.start()
+        self.create('old')
+        self.behind = next(node for node in self.nodes if not self.leads_map(node))
+
+    def leads_map(self, node):
+        nodes = self.kvctl_json('status')['nodes']
+        return nodes[self.nodes.index(node)]['leads_map']
+
+    def test_requests_that_arrive_before_the_map_are_served(self):
+        requests = [('app', 'put', {1: {1: 'old'}, 2: 'key', 3: 'value'}),
+                    ('root', 'put', {1: {1: 'new'}, 2: 'key', 3: 'value'}),
+                    ('root', 'snapshot_list', {1: {1: 'new'}}),
+                    ('app', 'keyspace_list', {}), ('root', 'grant_list', {})]
+        connections = [self.enterContext(self.behind.connect(name)) for name, _, _ in requests]
+        for connection in connections:
+            connection.health()
+        self.behind.freeze()
+        self.addCleanup(self.behind.send, signal.SIGCONT)
+        others = ','.join(node.address for node in self.nodes if node is not self.behind)
+        self.kvctl('keyspace', 'create', 'new', '-e', others)
+        self.kvctl('grant', 'set', 'app', '*', 'write', '-e', others)
+        for connection, (_, method, request) in zip(connections, requests):
+            connection.send(frame(method, {1: request}))
+        self.behind.thaw()
+        results = [connection.receive()[2] for connection in connections]
+        self.assertEqual([result.get(1) for result in results], [None] * len(requests))
+        keyspaces, grants = results[-2][0], results[-1][0]
+        self.assertEqual([each[1] for each in keyspaces[1]], [b'new', b'old'])
+        self.assertEqual([each[1] for each in grants[1]], [b'app'])
+
+    def test_a_node_without_a_majority_confirms_no_refusal(self):
+        def code_of(name, keyspace):
+            with self.behind.connect(name) as client, self.assertRaises(Refused) as refused:
+                client.get(keyspace, 'key')
+            return refused.exception.code
+        self.assertEqual((code_of('app', 'old'), code_of('root', 'new')),
+                         (PERMISSION_DENIED, NOT_FOUND))
+        with self.behind.connect() as client:
+            self.assertNotIn(UNCONFIRMED, client.call('keyspace_list', {}))
+            for node in self.nodes:
+                if node is not self.behind:
+                    node.kill()
+            self.assertEqual((code_of('app', 'old'), code_of('root', 'new')), (UNAVAILABLE,) * 2)
+            for method in 'keyspace_list', 'grant_list':
+                self.assertTrue(client.call(method, {})[UNCONFIRMED])
+
+
+class EighteenNodes(AdminTest):
+    def leaders(self, nodes):
+        return sum(self.cluster.status(node)[LEADERS] for node in nodes)
+
+    def test_idle_groups_fail_over_and_reports_stay_short(self):
+        self.start(18, ring_size=64)
+        self.create('ks', keys=200)
+        self.kvctl('cluster', 'wait')
+        self.assertIn('18 of 18 are up', self.kvctl('status').decode())
+        self.assertIn('node-18 ', self.kvctl('status', '--all').decode())
+
+        # A frozen node closes no connection, and no client uses its slots.
+        victim = max(self.nodes[5:], key=lambda node: self.leaders([node]))
+        others = [node for node in self.nodes if node is not victim]
+        victim.freeze()
+        self.addCleanup(victim.send, signal.SIGCONT)
+        wait_until(lambda: self.leaders(others) == 64 + 1, 'its slots have other leaders')
+        victim.thaw()
+        self.assert_keys('ks', 200)
+
+        for node in self.nodes[8:]:
+            node.kill()
+        lines = self.kvctl('status', status=1).decode().splitlines()
+        self.assertRegex(lines[2], '^problem +node-9 is unreachable')
+        self.assertIn('problem    and 7 more of the kind "answer"', lines)
+        self.assertFalse([line for line in lines if ' node-1 ' in line and ' up ' in line])
+        self.assertIn('and 7 more', self.kvctl('doctor', status=1).decode())
+        self.assertIn('node-18 is unreachable', self.kvctl('doctor', '--all', status=1).decode())
+
+
+if __name__ == '__main__':
+    main()
