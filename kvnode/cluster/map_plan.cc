@@ -37,7 +37,8 @@ class MapPlanner {
     PlanWeights();
     PlanRemoved();
     EventualPlan eventual = PlanEventual(input_.view, input_.nodes);
-    plan_.change.eventual = eventual.step;
+    const bool waits = eventual.step == EventualStep::kBeginMove && AreNodesStarting();
+    plan_.change.eventual = waits ? EventualStep::kNone : eventual.step;
     plan_.change.stuck = std::move(eventual.stuck);
     plan_.change.strays = std::move(eventual.strays);
     plan_.unplaced += eventual.unplaced;
@@ -54,6 +55,18 @@ class MapPlanner {
   // A node that is down may have reported on groups that others lead by now.
   bool HasReported(const PeerState& peer) const {
     return peer.health.liveness == Liveness::kAlive && peer.report.map_epoch == map_.epoch;
+  }
+
+  // During a move, requests need their level among the next replicas too. Several new nodes that do
+  // not serve yet could be the majority of those.
+  bool AreNodesStarting() const {
+    constexpr int64_t kStartNanosMax = 60'000'000'000;
+    return std::ranges::count_if(input_.nodes, [this](const PeerState& peer) {
+             const placement::ClusterNode& node = NodeOf(peer);
+             return node.IsActive() && node.state == placement::NodeState::kJoining &&
+                    peer.report.eventual.map_epoch == 0 &&
+                    input_.now_ns - peer.health.since_ns < kStartNanosMax;
+           }) > 1;
   }
 
   void PlanFounded() {

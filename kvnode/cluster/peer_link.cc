@@ -27,7 +27,7 @@ constexpr std::chrono::milliseconds kAnswerEvery{100};
 constexpr std::chrono::milliseconds kAnswerSparseEvery{5'000};
 constexpr uint64_t kSparseBytesMax = 16 << 10;
 // Many connections are opened at once there, and a handshake that is given up is wasted work.
-constexpr int kPatienceInLargeCluster = 3;
+constexpr int kPatienceInLargeCluster = 10;
 constexpr uint64_t kToldPart = 16;  // of queue_bytes_max
 // A tenth of a lease at 20 Mbit/s.
 constexpr uint64_t kBacklogBytes = 256 << 10;
@@ -282,7 +282,8 @@ void PeerLink::Send(strong::PeerMessage&& message) {
   const Clock::time_point now = Clock::now();
   if (!WantsAnswer(now) && channel_->Tell(frame)) return;
   answer_due_ = now + kAnswerEvery;
-  channel_->CallEncoded("deliver", std::move(frame), now + options_.answer_deadline,
+  channel_->CallEncoded("deliver", std::move(frame),
+                        now + std::max(options_.answer_deadline, Allowed(options_.probe_deadline)),
                         [flow = flow_, generation,
                          covered = std::exchange(told_bytes_, 0)](const Result<ByteView>& raw) {
                           flow->Ended(generation, covered, ReplyOf<wire::Node_deliver_result>(raw));

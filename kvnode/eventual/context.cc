@@ -156,7 +156,7 @@ CallId Context::Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
   head.purged = replica.purged;
   return exchange.Call<SlotReply>(peer, StoreRequest{head, std::move(records)},
                                   wait_for_disk ? replica.written : 0,
-                                  Allowing(options.request_timeout_ms, bytes),
+                                  Allowing(RequestTimeoutMillis(), bytes),
                                   [this, scope, callback = std::move(done)](SlotReply* reply) {
                                     if (reply == nullptr) return callback(nullptr);
                                     Adopt(scope, *reply);

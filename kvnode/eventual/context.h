@@ -46,6 +46,11 @@ struct Context {
   bool IsReachable(NodeId node) const { return node == self || host.IsReachable(node); }
   // Background work is paced so that it does not grow with the number of peers.
   bool HasManyPeers() const { return layout->members().size() > kFewNodesMax; }
+  // With many peers a request often has to open connections, and so do all other nodes after a
+  // move.
+  int64_t RequestTimeoutMillis() const {
+    return (HasManyPeers() ? 3 : 1) * options.request_timeout_ms;
+  }
   // Whether a former replica may still hold a copy of the slot.
   bool MayHaveStrays(Scope scope) const { return !no_strays_since && layout->MayHaveStrays(scope); }
   // The time to allow for a message that carries `bytes`.

@@ -89,6 +89,20 @@ bool Layout::IsUsed(Scope scope) const {
   return placement::UsedSlots(Find(scope.keyspace)->info, map_->ring_size).Contains(scope.slot);
 }
 
+std::set<NodeId> Layout::PartnersOf(NodeId node) const {
+  std::set<NodeId> partners;
+  std::set<const void*> tables;  // keyspaces share them
+  for (const auto& [id, keyspace] : keyspaces_) {
+    if (!tables.insert(keyspace.slots.get()).second) continue;
+    for (const SlotReplicas& sets : *keyspace.slots) {
+      if (partners.size() == members_.size()) break;
+      if (sets.Contains(node)) partners.insert(sets.all.begin(), sets.all.end());
+    }
+  }
+  partners.erase(node);
+  return partners;
+}
+
 bool Layout::MayHaveStrays(Scope scope) const {
   const auto& strays = map_->eventual.strays;
   return !strays || strays->Contains(scope.keyspace, scope.slot);

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "kvnode/placement/cluster_map.h"
@@ -65,6 +66,8 @@ class Layout {
 
   // The nodes that are not removed, and whether each is out.
   const std::map<NodeId, bool>& members() const { return members_; }
+  // The other replicas of the node's slots.
+  std::set<NodeId> PartnersOf(NodeId node) const;
   // False if the map says that only the slot's replicas have a copy of it.
   bool MayHaveStrays(Scope scope) const;
   // Whether it is neither out nor removed. Moves wait only for such nodes.

@@ -24,13 +24,25 @@ void PeerClocks::Tick() {
   }
   if (context_.NowMillis() < next_probes_ms_ || context_.layout->keyspaces().empty()) return;
   next_probes_ms_ = context_.NowMillis() + 1'000;
+  if (context_.HasManyPeers()) return ProbeNextPartner();
   const std::map<NodeId, bool>& members = context_.layout->members();
-  const size_t probes = context_.HasManyPeers() ? 1 : std::min(kProbesPerSecond, members.size());
-  for (size_t i = 0; i < probes; ++i) {
+  for (size_t i = 0; i < std::min(kProbesPerSecond, members.size()); ++i) {
     const auto next = members.upper_bound(last_probed_);
     last_probed_ = (next == members.end() ? members.begin() : next)->first;
     Probe(last_probed_);
   }
+}
+
+// Only the clocks of a slot's replicas are compared, and other nodes would each need a connection.
+void PeerClocks::ProbeNextPartner() {
+  if (unprobed_.empty()) {
+    unprobed_ = context_.layout->PartnersOf(context_.self);
+    last_probed_ = context_.self;
+  }
+  if (unprobed_.empty()) return;
+  const auto next = unprobed_.upper_bound(last_probed_);
+  last_probed_ = unprobed_.extract(next == unprobed_.end() ? unprobed_.begin() : next).value();
+  if (context_.layout->members().contains(last_probed_)) Probe(last_probed_);
 }
 
 void PeerClocks::Probe(NodeId node) {
@@ -40,7 +52,7 @@ void PeerClocks::Probe(NodeId node) {
   peers_[node].next_probe_ms = context_.NowMillis() + context_.options.resend_ms;
   const int64_t sent = context_.clock.MonotonicNanos() / 1'000;
   context_.exchange.Call<CensusReply>(
-      node, CensusRequest(), 0, context_.options.request_timeout_ms,
+      node, CensusRequest(), 0, context_.RequestTimeoutMillis(),
       [this, node, sent](const CensusReply* reply) {
         Peer& peer = peers_[node];
         if (peer.measured_ms > sent / 1'000) return;  // a later probe has overtaken it

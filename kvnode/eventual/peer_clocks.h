@@ -14,6 +14,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvnode/eventual/context.h"
@@ -61,6 +62,7 @@ class PeerClocks {
     std::function<void()> done{};
   };
 
+  void ProbeNextPartner();
   void Probe(NodeId node);
   // False if the waiter needs no further answer.
   bool ProbeFor(const Waiter& waiter);
@@ -75,6 +77,7 @@ class PeerClocks {
   std::map<NodeId, Peer> peers_;
   std::vector<Waiter> waiters_;  // bounded by Options::requests_max
   NodeId last_probed_;
+  std::set<NodeId> unprobed_;  // partners that this round has yet to probe
   int64_t next_probes_ms_ = 0;
 };
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/base/plant.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::eventual {
 namespace {
@@ -20,8 +21,7 @@ void Purger::OnLayout(bool epoch_changed) {
   context_.exchange.Cancel(std::exchange(census_calls_, {}));
   confirmed_.clear();
   context_.no_strays_since.reset();
-  // It asks every node, and a large cluster's next map may follow at once.
-  next_census_ms_ = context_.HasManyPeers() ? context_.NowMillis() + 10 * kRetryMillis : 0;
+  next_census_ms_ = 0;
 }
 
 void Purger::Abandon() {
@@ -45,8 +45,14 @@ void Purger::Tick() {
 }
 
 void Purger::TakeCensus() {
-  const int64_t every_ms = (context_.HasManyPeers() ? 10 : 1) * kRetryMillis;
-  next_census_ms_ = context_.NowMillis() + every_ms;
+  // It would take a connection between every two nodes. The leader of the map hears from all.
+  const placement::ClusterMap& map = context_.layout->map();
+  if (context_.HasManyPeers() && map.version >= placement::kClusterVersion3) {
+    const auto& strays = map.eventual.strays;
+    if (strays && strays->empty()) context_.no_strays_since = context_.Wall();
+    return;
+  }
+  next_census_ms_ = context_.NowMillis() + kRetryMillis;
   context_.exchange.Cancel(std::exchange(census_calls_, {}));
   bool is_complete = true;
   for (const auto& member : context_.layout->members()) {
@@ -55,7 +61,7 @@ void Purger::TakeCensus() {
     is_complete = false;
     if (!context_.IsReachable(node)) continue;
     census_calls_.push_back(context_.exchange.Call<CensusReply>(
-        node, CensusRequest(), 0, every_ms, [this, node](const CensusReply* reply) {
+        node, CensusRequest(), 0, kRetryMillis, [this, node](const CensusReply* reply) {
           if (reply != nullptr && reply->epoch == context_.layout->epoch() &&
               !reply->holds_stray_data) {
             confirmed_.insert(node);
@@ -148,7 +154,7 @@ void Purger::AskToConfirm(const std::vector<KeyedRecord>& records) {
   for (const NodeId node : batch_->replicas) {
     batch_->calls.push_back(context_.exchange.Call<SlotReply>(
         node, request, context_.replicas.Of(batch_->scope).written,
-        Context::Allowing(context_.options.request_timeout_ms, bytes),
+        Context::Allowing(context_.RequestTimeoutMillis(), bytes),
         [this](const SlotReply* reply) { OnConfirmed(reply); }));
   }
 }
@@ -175,7 +181,7 @@ void Purger::OnConfirmed(const SlotReply* reply) {
       StartNextBatch();
     };
     const CallId call = context_.exchange.Call<SlotReply>(
-        node, request, replica.written, context_.options.request_timeout_ms, on_purged);
+        node, request, replica.written, context_.RequestTimeoutMillis(), on_purged);
     if (node == context_.self) batch_->calls.push_back(call);
   }
 }

@@ -90,7 +90,7 @@ void LocatePut(Context& context, RecentPuts& recent, Scope scope, const WriteReq
   for (const NodeId node : replicas) {
     if (node == context.self) continue;
     context.exchange.Call<RecallReply>(
-        node, request, 0, context.options.request_timeout_ms,
+        node, request, 0, context.RequestTimeoutMillis(),
         [on_reply, node](const RecallReply* reply) { on_reply(node, reply); });
   }
   on_reply(context.self, &own);

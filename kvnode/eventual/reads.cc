@@ -124,7 +124,7 @@ void Reads::Ask(uint64_t id, Request& request) {
       for (const size_t key : request.parts[i].keys) read.keys.push_back(request.keys[key]);
     }
     request.calls.push_back(context_.exchange.Call<ReadReply>(
-        node, std::move(message), 0, context_.options.request_timeout_ms,
+        node, std::move(message), 0, context_.RequestTimeoutMillis(),
         [this, id, asked = node, indexes = std::move(parts)](ReadReply* reply) {
           if (reply != nullptr && reply->slots.size() == indexes.size()) {
             OnReply(id, asked, indexes, *reply);

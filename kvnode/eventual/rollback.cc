@@ -43,8 +43,26 @@ void RollbackWatch::Start() {
   for (const auto& [node, is_out] : context_.layout->members()) {
     if (node != context_.self && !is_out) awaited_.insert(node);
   }
+  if (context_.HasManyPeers()) KeepLikelyWitnesses();
   is_waiting_ = !awaited_.empty();
   wait_ends_ms_ = context_.NowMillis() + context_.options.request_timeout_ms / 2;
+}
+
+// When many nodes start together, connections between all of them would take longer than the wait.
+// Announce has told the next nodes by id of every change, and the partners have seen many.
+void RollbackWatch::KeepLikelyWitnesses() {
+  constexpr size_t kOfEachKind = 3 * kWitnesses;
+  std::set<NodeId> kept;
+  const auto keep_next = [&](const std::set<NodeId>& nodes) {
+    auto next = nodes.upper_bound(context_.self);
+    for (size_t left = std::min(kOfEachKind, nodes.size()); left > 0; --left, ++next) {
+      if (next == nodes.end()) next = nodes.begin();
+      if (awaited_.contains(*next)) kept.insert(*next);
+    }
+  };
+  keep_next(awaited_);
+  keep_next(context_.layout->PartnersOf(context_.self));
+  awaited_ = std::move(kept);
 }
 
 void RollbackWatch::RecordStart() {

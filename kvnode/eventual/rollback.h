@@ -49,6 +49,7 @@ class RollbackWatch {
   void EndWait(const std::function<void()>& prepare);
 
  private:
+  void KeepLikelyWitnesses();
   void RecordStart();
   void Announce();
   std::optional<log::HeardMark>& HeardFrom(NodeId node);

@@ -60,7 +60,7 @@ void Transfer::Compare() {
   Sent(0);
   call_ = context_.exchange.Call<CompareReply>(
       peer_, CompareRequest{Head(), replica.root, started_, peer_actor_}, replica.written,
-      context_.options.request_timeout_ms, [this](const CompareReply* reply) {
+      context_.RequestTimeoutMillis(), [this](const CompareReply* reply) {
         if (Accept(reply == nullptr ? nullptr : &reply->reply)) OnCompared(*reply);
       });
 }
@@ -122,7 +122,7 @@ void Transfer::OfferRanges() {
   }
   Sent(bytes);
   call_ = context_.exchange.Call<RangesReply>(
-      peer_, std::move(request), 0, Context::Allowing(context_.options.request_timeout_ms, bytes),
+      peer_, std::move(request), 0, Context::Allowing(context_.RequestTimeoutMillis(), bytes),
       [this](const RangesReply* reply) {
         if (Accept(reply == nullptr ? nullptr : &reply->reply)) OnRangesCompared(*reply);
       });

@@ -170,7 +170,7 @@ void WriteRouter::StartAfterProbes(Scope scope, Routed routed) {
   const Options& options = context_.options;
   ++waiting_;
   clocks_.AwaitProbes(*context_.layout->Find(scope),
-                      at_one ? 2 * options.resend_ms : options.request_timeout_ms,
+                      at_one ? 2 * options.resend_ms : context_.RequestTimeoutMillis(),
                       [this, scope, held = std::make_shared<Routed>(std::move(routed))] {
                         --waiting_;
                         Resume(scope, std::move(*held));
@@ -186,7 +186,7 @@ void WriteRouter::Forward(NodeId node, Routed routed) {
   const WriteRequest& write = routed.write;
   const Options& options = context_.options;
   const int64_t timeout_ms =
-      Context::Allowing(options.request_timeout_ms + kRetryMillis,
+      Context::Allowing(context_.RequestTimeoutMillis() + kRetryMillis,
                         2 * (write.key.size() + (write.value ? write.value->size() : 0)));
   const auto stamp_max =
       context_.Wall() + static_cast<uint64_t>(timeout_ms + options.skew_max_ms) * 1'000;

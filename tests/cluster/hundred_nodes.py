@@ -22,11 +22,13 @@ RING_SIZE = 256
 STEP_SECONDS = 1200
 # The writers must leave the two processors of a small machine to the nodes.
 PAUSE_SECONDS = 0.05
+# While data moves there, a node gets a fiftieth of a processor.
+CALL_SECONDS = 120
 
 
 class DevMount(Mount):
     def __init__(self, config, path):
-        super().__init__(f'{path}.none', path, f'config={config}')
+        super().__init__(f'{path}.none', path, f'config={config},op_timeout={CALL_SECONDS}')
 
     @property
     def source(self):
@@ -45,6 +47,13 @@ class HundredNodes(ClusterTest):
         self.began = time.monotonic()
         self.workers = []
         self.written = {}
+        self.longest = {}  # turn of each writer since the last step, in seconds
+
+    def tearDown(self):
+        if self.failed():
+            for log in sorted(self.home.glob('node-?/kvnode.log')):
+                print(f'--- {log}\n{log.read_text()[-3000:]}', flush=True)
+        super().tearDown()
 
     def command(self, *words):
         done = subprocess.run([KVCTL, *map(str, words)], capture_output=True, text=True,
@@ -62,23 +71,26 @@ class HundredNodes(ClusterTest):
     def reached(self, step):
         for worker in self.workers:
             worker.goes_on()
-        print(f'{time.monotonic() - self.began:6.0f} s  {step}; calls: '
-              f'{[worker.done for worker in self.workers]}', flush=True)
+        turns = ', '.join(f'{each.name} {each.done} (longest {self.longest.pop(each.name, 0):.1f} s)'
+                          for each in self.workers)
+        print(f'{time.monotonic() - self.began:6.0f} s  {step}; turns: {turns}', flush=True)
 
     def start_writer(self, name, write, read):
         """Each turn writes a new item, and reads an earlier one."""
         written = self.written[name] = {}
 
         def turn(number):
+            began = time.monotonic()
             written[f'item-{number}'] = value = f'{name} {number} '.encode() * (1 + number % 40)
             write(f'item-{number}', value)
             earlier = f'item-{number * 7919 % 10007 % (number + 1)}'
             self.assertEqual(read(earlier), written[earlier])
+            self.longest[name] = max(self.longest.get(name, 0), time.monotonic() - began)
             time.sleep(PAUSE_SECONDS)
         self.workers.append(Worker(self, name, turn))
 
     def start_keyspace_writer(self, name):
-        client = metaring.Client(config=self.config)
+        client = metaring.Client(config=self.config, timeout=CALL_SECONDS)
         self.addCleanup(client.close)
         keyspace = client.keyspace(name)
         self.start_writer(name, keyspace.put, keyspace.get)
@@ -97,13 +109,13 @@ class HundredNodes(ClusterTest):
 
     def await_out(self, count):
         def out():
-            said = run(KVCTL, 'status', '-o', 'json', '--config', self.config, status=None)
-            line = next(line for line in said.splitlines() if line.startswith('{'))
-            return sum(node['out'] for node in json.loads(line)['nodes'])
+            said = subprocess.run([KVCTL, 'status', '-o', 'json', '--config', self.config],
+                                  capture_output=True, timeout=STEP_SECONDS, check=False).stdout
+            return sum(node['out'] for node in json.loads(said or '{"nodes": []}')['nodes'])
         end = time.monotonic() + STEP_SECONDS
         while out() < count:
             self.assertLess(time.monotonic(), end, 'the dead nodes are not marked out')
-            time.sleep(1)
+            time.sleep(5)
 
     def assert_short(self, *words):
         said = run(KVCTL, *words, '--config', self.config, status=None)

@@ -128,6 +128,8 @@ Status WriteNodeConfig(const std::string& file, unsigned number, const DevNodeCo
                         "[node]\ndata_directory = \"data\"\nid = {0}\n{1}\n"
                         "[listen]\nclients = \"{2}\"\nnodes = \"{3}\"\nadvertise = \"{2}\"\n"
                         "http = \"{4}\"\n\n"
+                        "# Many nodes on one machine take long to connect to each other.\n"
+                        "[limits]\nhandshake_ms = 60000\n\n"
                         "[tls]\nca = \"../pki/ca.crt\"\ncertificate = \"../pki/node-{0}.crt\"\n"
                         "key = \"../pki/node-{0}.key\"\n",
                         number, rack, config.clients, config.nodes, config.http));

@@ -76,22 +76,17 @@ Result<bool> EnterApplicant(ClusterState& state, const Applicant& applicant,
   return put || replaced;
 }
 
-// Each node creates its data directory before it answers, so several are told at a time.
-Status TellApplicants(std::span<const Applicant> applicants, const ClusterState& state,
+// All at once: until the last one is told, the others keep connecting to it in vain.
+Status TellApplicants(const std::vector<Applicant>& applicants, const ClusterState& state,
                       MapKeeper::TimePoint deadline) {
-  constexpr size_t kAtOnceMax = 16;
-  while (!applicants.empty()) {
-    const auto some = applicants.first(std::min(applicants.size(), kAtOnceMax));
-    applicants = applicants.subspan(some.size());
-    std::vector<std::future<Status>> told;
-    for (const Applicant& each : some) {
-      if (each.identity.cluster_id) continue;
-      told.push_back(std::async(std::launch::async, [&each, &state, deadline] {
-        return each.link->Adopt(each.identity.node, state, deadline);
-      }));
-    }
-    for (std::future<Status>& each : told) RETURN_IF_ERROR(each.get());
+  std::vector<std::future<Status>> told;
+  for (const Applicant& each : applicants) {
+    if (each.identity.cluster_id) continue;
+    told.push_back(std::async(std::launch::async, [&each, &state, deadline] {
+      return each.link->Adopt(each.identity.node, state, deadline);
+    }));
   }
+  for (std::future<Status>& each : told) RETURN_IF_ERROR(each.get());
   return {};
 }
 

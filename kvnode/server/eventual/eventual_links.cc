@@ -50,7 +50,7 @@ bool EventualLinks::Connect(NodeId to, Link& link) const {
   options.peer_name = node->name;
   options.server_name = "*";
   options.queue_bytes_max = kLinkQueueBytesMax;
-  options.connect_deadline *= Patience();
+  options.connect_deadline *= has_many_peers_ ? 2 * kPatienceWithManyPeers : 1;
   link.outcomes = std::make_shared<Outcomes>();
   link.channel = std::make_unique<rpc::Channel>(
       parts_.threads, std::move(options),
@@ -127,8 +127,10 @@ void EventualLinks::TickLink(NodeId node, Link& link, int64_t now_ns) const {
     if (!link.reachable) LogInfo("eventual", "node {} is reachable again", node.value());
     link.reachable = true;
   }
+  const bool is_connecting = has_many_peers_ && link.answered == 0;
+  const int64_t silence_max_ns = (is_connecting ? 2 : 1) * Patience() * kSilenceMaxNanos;
   const bool is_silent =
-      link.asked > link.answered && now_ns - link.waits_since_ns > Patience() * kSilenceMaxNanos;
+      link.asked > link.answered && now_ns - link.waits_since_ns > silence_max_ns;
   if (!is_silent && !link.outcomes->failed && !link.outcomes->closed) return;
   link.channel.reset();
   // A connection that worked may have been closed as idle, so the next one decides.

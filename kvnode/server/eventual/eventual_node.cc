@@ -208,6 +208,8 @@ void EventualNode::OpenIfNeeded() {
   if (opened) {
     failure_.reset();
     is_open_ = true;
+    // In a large cluster these would all be the control nodes, which have no more need to know.
+    if (view_->ring().node_count() > eventual::kFewNodesMax) return;
     for (const NodeId node : cluster::AskedNodes(*view_, self_)) links_->Greet(node);
     return;
   }
@@ -269,6 +271,8 @@ void EventualNode::ExpireWaiters(TimePoint due) {
                        ? Error{ErrorCode::kUnknownOutcome,
                                "too few replicas answered in time; the write may have been applied"}
                        : Error{ErrorCode::kDeadlineExceeded, "too few replicas answered in time"};
+    // The deadline may have been that of one attempt.
+    waiter.error->retry_settles = waiter.effect == Effect::kWrites;
     ended_.push_back(&waiter);
     at = waiters_.erase(at);
   }
