@@ -30,6 +30,7 @@ class MapView {
     for (const placement::ClusterNode& node : state_.map.nodes) {
       nodes_.emplace(node.id, &node);
       replaced_epoch_ = std::max(replaced_epoch_, node.directory_since);
+      if (node.state != placement::NodeState::kRemoved) ++member_count_;
     }
   }
   MapView(const MapView&) = delete;
@@ -43,6 +44,8 @@ class MapView {
   int64_t epoch() const { return state_.map.epoch; }
   // The last in which a node's data directory was replaced; 0: none was.
   int64_t replaced_epoch() const { return replaced_epoch_; }
+  // The nodes that are not removed.
+  size_t member_count() const { return member_count_; }
   // Null when the map has no such node.
   const placement::ClusterNode* Find(NodeId id) const {
     const auto found = nodes_.find(id);
@@ -60,6 +63,7 @@ class MapView {
   const placement::EventualRing eventual_;
   std::unordered_map<NodeId, const placement::ClusterNode*> nodes_;
   int64_t replaced_epoch_ = 0;
+  size_t member_count_ = 0;
 };
 
 // Thread-safe.

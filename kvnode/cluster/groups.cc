@@ -89,7 +89,7 @@ std::vector<NodeId> AskedNodes(const MapView& view, NodeId self) {
 
 bool LetsGroupsSleep(const MapView& view) {
   return view.map().version >= placement::kClusterVersion3 &&
-         view.ring().node_count() > kControlNodesMax;
+         view.member_count() > kControlNodesMax;
 }
 
 std::vector<NodeId> ExpectedNodes(const MapView& view, NodeId self) {

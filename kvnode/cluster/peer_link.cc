@@ -221,7 +221,7 @@ void PeerLink::Open() {
 
 bool PeerLink::IsInLargeCluster() const {
   const auto view = parts_.map.Get();
-  return view != nullptr && view->map().nodes.size() > kAskAllMax && LetsGroupsSleep(*view);
+  return view != nullptr && view->member_count() > kAskAllMax && LetsGroupsSleep(*view);
 }
 
 std::chrono::milliseconds PeerLink::Allowed(std::chrono::milliseconds usual) const {

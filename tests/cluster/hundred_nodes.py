@@ -140,7 +140,7 @@ class HundredNodes(ClusterTest):
 
     def test_it_grows_heals_and_shrinks_under_load(self):
         self.dev_up(3)
-        self.kvctl('cluster', 'set', 'heal-after', '10s')
+        self.kvctl('cluster', 'set', 'heal-after', '30s')
         self.kvctl('volume', 'create', 'vol')
         self.kvctl('keyspace', 'create', 'strong')
         self.kvctl('keyspace', 'create', 'everywhere', '--mode', 'eventual')

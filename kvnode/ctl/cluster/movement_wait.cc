@@ -22,6 +22,7 @@ using WaitClock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kMovementPollEvery{300};
 constexpr std::chrono::seconds kLeaderlessMax{120};
+constexpr std::chrono::seconds kSlowLeaderMax{15};
 constexpr std::chrono::seconds kStalledAfter{60};
 
 class MovementWait {
@@ -55,14 +56,18 @@ class MovementWait {
     if (leader_) std::erase_if(nodes, [this](const auto& node) { return node.id != *leader_; });
     std::vector<client::NodeStatus> statuses(nodes.size());
     std::vector<std::optional<client::ClusterMap>> maps(nodes.size());
-    AskNodes(options_, map_, nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
-      client::RemoteAdmin admin(node);
-      ASSIGN_OR_RETURN(statuses[i], admin.GetNodeStatus(node.DefaultDeadline()));
-      if (!statuses[i].leads_map || statuses[i].map_epoch <= map_.epoch) return {};
-      ASSIGN_OR_RETURN(maps[i], admin.GetClusterMap(node.DefaultDeadline()));
-      return {};
-    });
-    leader_.reset();
+    const auto outcomes =
+        AskNodes(options_, map_, nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
+          client::RemoteAdmin admin(node);
+          ASSIGN_OR_RETURN(statuses[i], admin.GetNodeStatus(node.DefaultDeadline()));
+          if (!statuses[i].leads_map || statuses[i].map_epoch <= map_.epoch) return {};
+          ASSIGN_OR_RETURN(maps[i], admin.GetClusterMap(node.DefaultDeadline()));
+          return {};
+        });
+    // A leader that is only slow must not get a search of all nodes added to its load.
+    const bool is_slow = leader_ && outcomes.size() == 1 && !outcomes.front() &&
+                         outcomes.front().error().code == ErrorCode::kDeadlineExceeded;
+    if (!is_slow || WaitClock::now() > led_at_ + kSlowLeaderMax) leader_.reset();
     for (size_t i = 0; i < nodes.size(); ++i) {
       if (!statuses[i].leads_map) continue;
       leader_ = nodes[i].id;

@@ -147,7 +147,7 @@ void EventualLinks::Tick() {
   const bool was_paused = now_ns - std::exchange(ticked_at_ns_, now_ns) > kSilenceMaxNanos / 3;
   const auto view = parts_.map.Get();
   if (std::exchange(map_epoch_, view->epoch()) != view->epoch()) {
-    has_many_peers_ = view->ring().node_count() > eventual::kFewNodesMax;
+    has_many_peers_ = view->member_count() > eventual::kFewNodesMax;
     std::erase_if(links_, [&](const auto& each) {
       const placement::ClusterNode* const node = view->Find(each.first);
       return node == nullptr || node->state == placement::NodeState::kRemoved;

@@ -151,7 +151,7 @@ void EventualNode::Run() {
 
 // Only the timeouts of clients' requests need frequent polls.
 std::chrono::milliseconds EventualNode::PollInterval() const {
-  const bool has_many_peers = view_->ring().node_count() > eventual::kFewNodesMax;
+  const bool has_many_peers = view_->member_count() > eventual::kFewNodesMax;
   return waiters_.empty() && has_many_peers ? kPollWhileIdleEvery : kPollEvery;
 }
 
@@ -209,7 +209,7 @@ void EventualNode::OpenIfNeeded() {
     failure_.reset();
     is_open_ = true;
     // In a large cluster these would all be the control nodes, which have no more need to know.
-    if (view_->ring().node_count() > eventual::kFewNodesMax) return;
+    if (view_->member_count() > eventual::kFewNodesMax) return;
     for (const NodeId node : cluster::AskedNodes(*view_, self_)) links_->Greet(node);
     return;
   }
