@@ -213,6 +213,19 @@ class DirectoryQuotas(SnapshotTest):
                                  {errno.EDQUOT})
         embedded.end()
 
+    def test_a_cached_append_of_whole_pages_is_seen_by_snapshots_and_renames(self):
+        self.limit('top', '--max-bytes', 10_000)
+        plain = self.mount_with('plain', 'delegation=off').path
+        for root in plain, self.root, self.buffered:
+            with self.subTest(root.name), open(root / root.name, 'wb', 0) as log:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                log.write(b'x' * 65536)
+                self.assertRaises(metaring.NoSpace, self.volume.rename, root.name, 'top/log')
+                log.write(b'x' * 8192)
+                self.snap(root.name)
+                stored = self.kvctl('fs', 'cat', 'vol', f'/{root.name}', '--snapshot', root.name)
+                self.assertEqual(len(stored), 65536 + 8192)
+
     def test_a_ninth_quota_above_the_others_is_not_left_incomplete(self):
         (self.top / ('d/' * 8)).mkdir(parents=True)
         for depth in range(1, 9):

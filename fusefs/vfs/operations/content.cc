@@ -233,7 +233,7 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
     return synced || synced.error().code == ErrorCode::kNoSpace ? synced
                                                                 : AsUncertainAppend(synced.error());
   }
-  const bool may_be_continued = !is_direct && end % parts_.options.page_bytes == 0;
+  const bool may_be_continued = !is_direct && unflushed.MayBeFirstPart(offset, data.size());
   // A buffered append is stored even if this flush fails, so the failure is left to fsync or close.
   if (is_buffered && !may_be_continued) {
     static_cast<void>(unflushed.Publish(file, may_buffer));

@@ -58,10 +58,12 @@ class Unflushed final : private FileStore {
   // the change must be flushed before it is acknowledged.
   bool MayBuffer(OpenFile& file, size_t bytes, int64_t offset = 0);
   // The same for an append through the page cache. The kernel can split it at a page boundary into
-  // two requests, which only the buffer joins again. Without ample quota, what may be a first part
-  // is kFirstPart, and what may be a second part is kJoined (AppendMode).
+  // two requests, which only the buffer joins again. Without a write lease, what may be a first
+  // part is kUntilComplete, or kFirstPart if its quota is not ample. What may be a second part is
+  // kJoined (AppendMode).
   enum class Buffering { kRefused, kFirstPart, kJoined, kUntilComplete, kAllowed };
   Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes);
+  bool MayBeFirstPart(int64_t offset, size_t bytes) const;
   // Calls `buffer` for a kFirstPart that `thread` has written, unless a quota is full.
   Status BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
                          const std::function<Status()>& buffer);
