@@ -11,7 +11,6 @@
 // node to ask instead (KvError.ask). Before cluster version 2 every client is.
 //
 // Every field is optional, and README.md has the rules for changes.
-//
 // Limits, unless a field says otherwise: keys 0 B to 1 MiB, values 0 B to 16 MiB as stored (in the
 // codec) and as decoded, names of keyspaces 1 to 64 of a-z A-Z 0-9 . _ - and not a dot first. What
 // is over a limit is INVALID_ARGUMENT, naming the field and the limit, and nothing was done.
@@ -577,8 +576,7 @@ struct KeyspaceCreateReply {
 struct KeyspaceListRequest {}
 struct KeyspaceListReply {
   1: optional list<Keyspace> keyspaces   // by name; clients see those that they have a grant for
-  // The node cannot reach the leader of the cluster map, so the list can lack recent changes.
-  2: optional bool unconfirmed
+  2: optional bool unconfirmed  // it can lack recent changes: the map's leader is unreachable
 }
 struct KeyspaceDropRequest {
   1: optional string name
@@ -650,22 +648,17 @@ struct ClusterInitReply {
 // node that is in already, it tells that node so once more.
 struct NodeAddRequest {
   1: optional string peer_address  // HOST:PORT of its nodes' listener
-  2: optional i32 weight           // its share of the slots, as to the others'; absent: 100, or
-                                   // what it has
+  2: optional i32 weight           // its relative share of the slots; absent: 100, or what it has
   3: optional i32 deadline_ms
-  // The new node takes over the slots and the weight of this node, whose removal begins. Needs
-  // cluster version 2.
+  // The new node takes the slots and weight of this one, whose removal begins. Cluster version 2.
   30: optional i64 replaces
-  // Up to 127 further nodes, which join in the same change of the map so that data moves once. Nodes
-  // before 0.3 ignore them.
-  31: optional list<string> more_peer_addresses
   140: optional Caller caller
+  150: optional list<string> more_peer_addresses  // up to 127 that join together; 0.2 ignores them
 }
 struct NodeAddReply {
   1: optional NodeInfo node
-  31: optional list<NodeInfo> more_nodes  // those of more_peer_addresses
+  150: optional list<NodeInfo> more_nodes  // those of more_peer_addresses
 }
-
 // Raises the cluster version. This cannot be undone: older nodes are refused from then on.
 // CONFLICT, naming the nodes: some do not support the version or do not answer; nothing changed.
 struct ClusterUpgradeRequest {
@@ -677,7 +670,6 @@ struct ClusterUpgradeRequest {
 struct ClusterUpgradeReply {
   1: optional i32 cluster_version  // now in force
 }
-
 // Begins to remove a node: it is LEAVING until other nodes have its replicas, and then REMOVED. May
 // be repeated. This and the next two requests need cluster version 2.
 struct NodeRemoveRequest {
@@ -685,8 +677,8 @@ struct NodeRemoveRequest {
   2: optional bool force           // even if fewer nodes remain than a keyspace has replicas
   3: optional bool cancel          // keep a LEAVING node instead
   4: optional i32 deadline_ms
-  31: optional list<i64> more_nodes  // in the same change of the map; nodes before 0.3 ignore them
   140: optional Caller caller
+  150: optional list<i64> more_nodes  // that leave together; 0.2 ignores them
 }
 struct NodeRemoveReply {}
 // Changes the fields that are present.

@@ -131,7 +131,7 @@ def measure_files(setup: sides.Setup, cluster: Cluster, files: int) -> str:
         fs_steps.phase_rates(setup, sides.Side("files", mountpoint, process.pid), threads,
                              files // threads, "create")
     heap, stored, disk = (after - at for after, at in zip(used(), before))
-    return f"{files:,} empty files add {heap:.0f} MB of heap, {stored:.0f} stored, {disk:.0f} on disk"
+    return f"{files:,} empty files add, in MB: heap {heap:.0f}, store {stored:.0f}, disk {disk:.0f}"
 
 
 def main() -> None:

@@ -71,8 +71,9 @@ class HundredNodes(ClusterTest):
     def reached(self, step):
         for worker in self.workers:
             worker.goes_on()
-        turns = ', '.join(f'{each.name} {each.done} (longest {self.longest.pop(each.name, 0):.1f} s)'
-                          for each in self.workers)
+        turns = ', '.join(
+            f'{each.name} {each.done} (longest {self.longest.pop(each.name, 0):.1f} s)'
+            for each in self.workers)
         print(f'{time.monotonic() - self.began:6.0f} s  {step}; turns: {turns}', flush=True)
 
     def start_writer(self, name, write, read):
