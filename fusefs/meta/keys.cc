@@ -292,6 +292,9 @@ Bytes QuotaHoldPrefix(Ino directory) {
   AppendBase32Fixed(key, directory.value());
   return key;
 }
+bool IsQuotaHold(ByteView key) {
+  return key.starts_with(OfVolume('h'));
+}
 
 Bytes UsedInQuota(QuotaCounter counter, uint64_t shard) {
   Bytes key = shard == 0 ? OfVolume('u') : QuotaShardPrefix();

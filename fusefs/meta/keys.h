@@ -197,6 +197,7 @@ Bytes QuotaPrefix();
 std::optional<Ino> ParseQuota(ByteView key);
 Bytes QuotaHold(Ino directory, uint64_t holder);
 Bytes QuotaHoldPrefix(Ino directory);
+bool IsQuotaHold(ByteView key);
 
 struct QuotaCounter {
   Ino directory;

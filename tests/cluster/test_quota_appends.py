@@ -98,6 +98,19 @@ class QuotaAppends(QuotaTest):
         self.volume.write_bytes('top/rest', b'x' * (10_000 - 2 * 4096 - 1001))
         self.assert_exact('top')
 
+    def test_a_restored_volume_holds_no_space_for_a_buffered_append(self):
+        self.limit('top', '--max-bytes', 10_000)
+        plain = self.mount_with('plain', 'delegation=off').path
+        with open(plain / 'top/log', 'wb', 0) as log:
+            fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+            log.write(b'x')
+            log.write(b'x' * 4095)
+            self.kvctl('backup', '--volume', 'vol', self.directory / 'backup')
+        self.kvctl('restore', self.directory / 'backup', '--volume', 'copy')
+        copy = self.client.volume('copy')
+        copy.write_bytes('top/rest', b'x' * (10_000 - copy.stat('top/log').size))
+        self.assertRaises(metaring.NoSpace, copy.write_bytes, 'top/more', b'x' * 1000)
+
     def test_cached_appends_of_many_threads_stay_within_a_small_quota(self):
         def append(log):
             with allowing(errno.EDQUOT):

@@ -17,8 +17,8 @@ constexpr size_t kSinkItemsMax = 1000;
 }  // namespace
 
 bool IsClientKey(ByteView key) {
-  return key == fusefs::keys::Writers() || fusefs::keys::ParseSession(key) ||
-         fusefs::keys::ParseExpiredSession(key);
+  return key == fusefs::keys::Writers() || fusefs::keys::IsQuotaHold(key) ||
+         fusefs::keys::ParseSession(key) || fusefs::keys::ParseExpiredSession(key);
 }
 
 Status RecordSink::Write(client::Transaction& transaction) const {
