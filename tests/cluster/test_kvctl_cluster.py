@@ -360,7 +360,7 @@ class Dev(Kvctl, ClusterTest):
                 other.kill()
 
     def test_what_it_refuses(self):
-        self.kvctl('dev', 'up', '--dir', self.dev, '--nodes', '65', status=2)
+        self.kvctl('dev', 'up', '--dir', self.dev, '--nodes', '257', status=2)
         self.kvctl('dev', 'up', '--dir', self.dev, '--ring-size', '0', status=2)
         self.kvctl('dev', 'status', '--dir', self.dev, status=1)
         self.assertIn('create one with `kvctl dev up`', self.said)

@@ -90,7 +90,7 @@ class EighteenNodes(AdminTest):
         lines = self.kvctl('status', status=1).decode().splitlines()
         self.assertRegex(lines[2], '^problem +node-9 is unreachable')
         self.assertIn('problem    and 7 more of the kind "answer"', lines)
-        self.assertFalse([line for line in lines if ' node-1 ' in line and ' up ' in line])
+        self.assertFalse([line for line in lines if line.split()[:2] == ['1', 'node-1']])
         self.assertIn('and 7 more', self.kvctl('doctor', status=1).decode())
         self.assertIn('node-18 is unreachable', self.kvctl('doctor', '--all', status=1).decode())
 

@@ -52,15 +52,16 @@ ReadVerdict ReadTable::Judge(const ReadTicket& ticket, LogIndex applied) const {
     return published.gate->ByConfirmation(applied, ticket.confirmed);
   }
   const ReadVerdict verdict = published.gate->ByLease(applied, now_ns, *shard.support);
-  if (verdict == ReadVerdict::kServe) ++published.lease_reads;
+  if (verdict == ReadVerdict::kServe && counts_lease_reads_) ++shard.lease_reads[ticket.group];
   return verdict;
 }
 
 uint32_t ReadTable::TakeLeaseReads(GroupId group) {
+  counts_lease_reads_ = true;
   Shard& shard = ShardOf(group);
   const MutexLock lock(shard.mutex);
-  const auto at = shard.groups.find(group);
-  return at == shard.groups.end() ? 0 : std::exchange(at->second.lease_reads, 0);
+  const auto counted = shard.lease_reads.extract(group);
+  return counted ? counted.mapped() : 0;
 }
 
 void ReadTable::PublishGate(GroupId group, raft::ReadGate gate, NodeId leader) {
@@ -107,6 +108,7 @@ void ReadTable::Forget(GroupId group) {
   MutexLock lock(shard.mutex);
   shard.groups.erase(group);
   shard.stopped.erase(group);
+  shard.lease_reads.erase(group);
 }
 
 void ReadTable::PublishSupport(const raft::SupportReceived& received) {

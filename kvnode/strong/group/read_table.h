@@ -96,7 +96,7 @@ class ReadTable {
   void Forget(GroupId group);
   void PublishSupport(const raft::SupportReceived& received);
   void PublishSleepingLeaders(bool any) { has_sleeping_leaders_ = any; }
-  // The reads that were served by lease since the last call.
+  // The reads that were served by lease since the last call. The first call starts the counting.
   uint32_t TakeLeaseReads(GroupId group);
 
  private:
@@ -106,12 +106,12 @@ class ReadTable {
     std::shared_ptr<const raft::ReadGate> gate;  // null: closed
     raft::LogIndex applied;
     NodeId leader;
-    mutable uint32_t lease_reads = 0;
   };
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<GroupId, Published> groups GUARDED_BY(mutex);
     std::map<GroupId, std::string> stopped GUARDED_BY(mutex);
+    mutable std::unordered_map<GroupId, uint32_t> lease_reads GUARDED_BY(mutex);
     // The same in all shards. Replaced, never changed.
     std::shared_ptr<const raft::SupportReceived> support GUARDED_BY(mutex);
   };
@@ -123,6 +123,7 @@ class ReadTable {
   SplitTable splits_;
   mutable DueTable dues_;
   std::atomic<bool> has_sleeping_leaders_{false};
+  std::atomic<bool> counts_lease_reads_{false};
 };
 
 }  // namespace metaring::strong
