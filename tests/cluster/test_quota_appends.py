@@ -16,6 +16,11 @@ from quota_harness import MIB, QuotaTest, allowing, usage_of
 from test_mount_races import at_once
 
 
+def write_first_part(log, count):
+    """The mount cannot see the size of a writev, so it expects more after the end of a page."""
+    return os.writev(log.fileno(), [b'x' * count])
+
+
 class QuotaAppends(QuotaTest):
     def assert_cached_appends_stay_whole(self, records, outside_bytes):
         (self.top / 'log').touch()
@@ -70,12 +75,12 @@ class QuotaAppends(QuotaTest):
                 fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
                 log.write(b'x')
             for log in logs[:3]:
-                log.write(b'x' * 4095)
+                write_first_part(log, 4095)
             with self.assertRaises(metaring.NoSpace):
                 self.volume.write_bytes('top/rest', b'x' * (20_000 - 2 * 4096))
             self.volume.write_bytes('top/rest', b'x' * 7000)
             with self.assertRaises(OSError) as refused:
-                logs[3].write(b'x' * 4095)
+                write_first_part(logs[3], 4095)
             self.assertEqual(refused.exception.errno, errno.EDQUOT)
         self.assertEqual([self.volume.stat(f'top/{name}').size for name in 'abcd'],
                          [4096, 4096, 4096, 1])
@@ -89,8 +94,8 @@ class QuotaAppends(QuotaTest):
                 fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
                 log.write(b'x')
             for log in logs[:2]:
-                log.write(b'x' * 4095)
-            self.assert_errno(errno.EDQUOT, logs[2].write, b'x' * 4095)
+                write_first_part(log, 4095)
+            self.assert_errno(errno.EDQUOT, write_first_part, logs[2], 4095)
             with self.assertRaises(metaring.NoSpace):
                 self.volume.write_bytes('top/rest', b'x' * 3000)
             self.assertEqual(logs[1].write(b'x' * 1000), 1000)
@@ -104,7 +109,7 @@ class QuotaAppends(QuotaTest):
         with open(plain / 'top/log', 'wb', 0) as log:
             fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
             log.write(b'x')
-            log.write(b'x' * 4095)
+            write_first_part(log, 4095)
             self.kvctl('backup', '--volume', 'vol', self.directory / 'backup')
         self.kvctl('restore', self.directory / 'backup', '--volume', 'copy')
         copy = self.client.volume('copy')
@@ -137,7 +142,7 @@ class QuotaAppends(QuotaTest):
         root = self.mount_with('impatient', 'op_timeout=2').path
         with open(root / 'top/log', 'wb', 0) as file:
             fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
-            written = file.write(b'x' * 3000) + file.write(b'x' * 1096)
+            written = file.write(b'x' * 3000) + write_first_part(file, 1096)
             with contextlib.ExitStack() as outage:
                 for node in self.nodes:
                     node.process.send_signal(signal.SIGSTOP)
@@ -157,6 +162,22 @@ class QuotaAppends(QuotaTest):
                 self.snap(root.name)
                 stored = self.kvctl('fs', 'cat', 'vol', f'/{root.name}', '--snapshot', root.name)
                 self.assertEqual(len(stored), 65536 + 8192)
+
+    def test_a_cached_append_that_just_fills_a_page_is_seen_at_once(self):
+        self.limit('top', '--max-bytes', 50_000)
+        plain = self.mount_with('plain', 'delegation=off').path
+        for root, folder in itertools.product((plain, self.root, self.buffered), ('', 'top/')):
+            path, name = folder + root.name, folder[:-1] + root.name
+            with self.subTest(path), open(root / path, 'wb', 0) as log:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                log.write(b'x' * 96)
+                log.write(b'x' * 4000)
+                self.snap(name)
+                stored = self.kvctl('fs', 'cat', 'vol', f'/{path}', '--snapshot', name)
+                self.assertEqual(len(stored), 4096)
+                log.write(b'x' * 96)
+                os.pwrite(log.fileno(), b'x' * 4000, 0)
+                self.assertEqual(self.volume.stat(path).size, 8192)
 
 
 if __name__ == '__main__':

@@ -12,7 +12,7 @@ namespace metaring::fuzz {
 
 void RunInput(ByteView input) {
   namespace mount = fusefs::mount;
-  int kinds = 0;
+  int kinds = mount::WriteBytesOf(input) ? 1 : 0;
   for (const auto names : {mount::NamesDescriptorChange, mount::NamesRename, mount::NamesSeek}) {
     if (names(input)) ++kinds;
   }
@@ -22,7 +22,7 @@ void RunInput(ByteView input) {
 
 std::vector<Bytes> Seeds() {
   return {"8 0x3 0x0 0x2 0x0 0x0 0x0 0x7ffc1234 0x7f125678\n", "280 0x4 0x0 0x7ffc1234 0x0\n",
-          "-1 0x7ffc1234 0x7f125678\n", "running\n"};
+          "-1 0x7ffc1234 0x7f125678\n", "running\n", "1 0x3 0x7ffc1234 0xfff 0x0\n"};
 }
 
 }  // namespace metaring::fuzz

@@ -34,6 +34,11 @@ std::optional<long> SignedNumber(std::string_view word) {
   return value;
 }
 
+std::optional<long> NextArgument(std::string_view& line) {
+  const std::string_view word = NextWord(line);
+  return word.starts_with("0x") ? SignedNumber<16>(word.substr(2)) : std::nullopt;
+}
+
 }  // namespace
 
 bool NamesDescriptorChange(std::string_view line) {
@@ -60,10 +65,19 @@ bool NamesSeek(std::string_view line) {
 
 std::optional<int> FirstArgumentOf(std::string_view line) {
   NextWord(line);  // the call's number
-  const std::string_view word = NextWord(line);
-  const auto value = word.starts_with("0x") ? SignedNumber<16>(word.substr(2)) : std::nullopt;
+  const auto value = NextArgument(line);
   if (!value || *value < 0 || *value > INT_MAX) return std::nullopt;
   return static_cast<int>(*value);
+}
+
+std::optional<size_t> WriteBytesOf(std::string_view line) {
+  const auto number = SignedNumber<10>(NextWord(line));
+  if (number != SYS_write && number != SYS_pwrite64) return std::nullopt;
+  NextWord(line);  // the descriptor
+  NextWord(line);  // the buffer
+  const auto count = NextArgument(line);
+  if (!count || *count < 0) return std::nullopt;
+  return static_cast<size_t>(*count);
 }
 
 std::string SyscallLineOf(pid_t tid) {

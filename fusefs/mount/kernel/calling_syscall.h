@@ -31,6 +31,8 @@ bool NamesRename(std::string_view line);
 bool NamesSeek(std::string_view line);
 // Nothing unless it can be a descriptor.
 std::optional<int> FirstArgumentOf(std::string_view line);
+// The count of a write(2) or pwrite(2); nothing for other calls.
+std::optional<size_t> WriteBytesOf(std::string_view line);
 
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);

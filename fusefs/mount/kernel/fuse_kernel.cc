@@ -67,6 +67,11 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
   return NamesSeek(line);
 }
 
+bool FuseKernel::WritesExactly(const vfs::Request& request, size_t bytes) const {
+  return ProcUsesOwnPids() &&
+         WriteBytesOf(AwaitSyscallLineOf(static_cast<pid_t>(request.thread))) == bytes;
+}
+
 bool FuseKernel::MayWorkUnderAny(const vfs::Request& request,
                                  std::span<const LockHolder> locks) const {
   return mount::MayWorkUnderAny(static_cast<pid_t>(request.thread), locks, own_files_.device());

@@ -194,6 +194,15 @@ bool Content::MustBeDurable(const Access& access) const {
   return parts_.options.sync || access.handle.is_sync() || (access.flags & O_DSYNC) != 0;
 }
 
+// The kernel ends a request after a page that it has not cached and fills only in part
+// (fuse_fill_write_pages in fs/fuse/file.c). Only the caller's arguments show whether more follows.
+bool Content::MayBeFirstPart(const Request& request, int64_t offset, size_t bytes) const {
+  const int64_t page_bytes = parts_.options.page_bytes;
+  const int64_t in_page = offset % page_bytes;
+  return in_page != 0 && in_page + static_cast<int64_t>(bytes) == page_bytes &&
+         !parts_.kernel.WritesExactly(request, bytes);
+}
+
 // The kernel takes the offset of an append from its cached size, which other clients do not change.
 Status Content::Append(const Request& request, const Access& access, OpenFile& file, int64_t offset,
                        ByteView data) {
@@ -202,10 +211,13 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   const int64_t end = offset + std::ssize(data);
   const bool is_direct = access.handle.is_direct();
   const bool is_durable = MustBeDurable(access);
+  const bool may_be_continued =
+      !is_direct && !is_durable && MayBeFirstPart(request, offset, data.size());
   using enum Unflushed::Buffering;
   Unflushed::Buffering buffering = kRefused;
   if (!is_durable && !is_direct) {
-    ASSIGN_OR_RETURN(buffering, unflushed.AdmitCachedAppend(file, offset, data.size()));
+    ASSIGN_OR_RETURN(buffering,
+                     unflushed.AdmitCachedAppend(file, offset, data.size(), may_be_continued));
   } else if (!is_durable && unflushed.MayBuffer(file, data.size())) {
     buffering = kAllowed;
   }
@@ -233,7 +245,6 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
     return synced || synced.error().code == ErrorCode::kNoSpace ? synced
                                                                 : AsUncertainAppend(synced.error());
   }
-  const bool may_be_continued = !is_direct && unflushed.MayBeFirstPart(offset, data.size());
   // A buffered append is stored even if this flush fails, so the failure is left to fsync or close.
   if (is_buffered && !may_be_continued) {
     static_cast<void>(unflushed.Publish(file, may_buffer));

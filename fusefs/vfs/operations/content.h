@@ -55,6 +55,7 @@ class Content {
                                             int64_t offset, ByteView data);
   Status AdmitRead(const Access& access, bool fills_pages) const;
   bool MustBeDurable(const Access& access) const;
+  bool MayBeFirstPart(const Request& request, int64_t offset, size_t bytes) const;
   Status AdmitAndWrite(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,

@@ -84,16 +84,8 @@ Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
   return {};
 }
 
-// The kernel ends a request after a page that it has not cached and fills only in part
-// (fuse_fill_write_pages in fs/fuse/file.c). So a first part is smaller than a page.
-bool Unflushed::MayBeFirstPart(int64_t offset, size_t bytes) const {
-  const int64_t page_bytes = parts_.options.page_bytes;
-  const int64_t in_page = offset % page_bytes;
-  return in_page != 0 && in_page + static_cast<int64_t>(bytes) == page_bytes;
-}
-
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
-                                                          size_t bytes) {
+                                                          size_t bytes, bool may_be_first_part) {
   // Only the recall of a write lease says that the file has got a quota.
   if (!leases_.IsValid(file.ino())) RETURN_IF_ERROR(file.RefreshQuotas());
   const bool is_ample = HasAmpleQuota(file.Attributes(), bytes, 0);
@@ -104,7 +96,7 @@ Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_
   if (offset % parts_.options.page_bytes == 0) {
     return file.HasPendingAppend() ? Buffering::kJoined : Buffering::kRefused;
   }
-  if (!MayBeFirstPart(offset, bytes)) return Buffering::kRefused;
+  if (!may_be_first_part) return Buffering::kRefused;
   if (!is_ample) return Buffering::kFirstPart;
   file.has_quota_grant() = true;
   return Buffering::kUntilComplete;

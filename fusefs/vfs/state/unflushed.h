@@ -62,8 +62,8 @@ class Unflushed final : private FileStore {
   // part is kUntilComplete, or kFirstPart if its quota is not ample. What may be a second part is
   // kJoined (AppendMode).
   enum class Buffering { kRefused, kFirstPart, kJoined, kUntilComplete, kAllowed };
-  Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes);
-  bool MayBeFirstPart(int64_t offset, size_t bytes) const;
+  Result<Buffering> AdmitCachedAppend(OpenFile& file, int64_t offset, size_t bytes,
+                                      bool may_be_first_part);
   // Calls `buffer` for a kFirstPart that `thread` has written, unless a quota is full.
   Status BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
                          const std::function<Status()>& buffer);
