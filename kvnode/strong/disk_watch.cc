@@ -57,7 +57,11 @@ void DiskWatch::Probe(int64_t now_ns, bool stands_still) {
 void DiskWatch::Run() {
   space_is_known_ = false;
   const int64_t now_ns = shared_.Now();
-  if (now_ns < look_at_ns_) return;
+  if (now_ns < look_at_ns_) {
+    // All that a follower is sent until its leader knows must fit into the reserve.
+    if (shared_.world.store.usage().Full()) shared_.disks[shared_.host.self] = DiskState::kFull;
+    return;
+  }
   look_at_ns_ = now_ns + shared_.options.lease.lease_ns / 4;
   const bool stands_still = StandsStill();
   if (stands_still) {

@@ -2,8 +2,9 @@
 //
 // DiskWatch: a node whose disk is blocked, because it is full or hangs, lets others lead. It would
 // go on being heard, so nobody else would end its leadership, and one disk would stop what a
-// majority can do. Nodes tell their leaders of it in the answers to heartbeats. Where no majority
-// is better off the leader stays: it can still be read, and delete as long as its reserve lasts.
+// majority can do. Nodes tell their leaders of it at once, and with each heartbeat. Where no
+// majority is better off the leader stays: it can still be read, and delete as long as its reserve
+// lasts.
 #ifndef METARING_KVNODE_STRONG_DISK_WATCH_H_
 #define METARING_KVNODE_STRONG_DISK_WATCH_H_
 

@@ -186,16 +186,13 @@ class CopiesForACheckpoint(Filling, ClusterTest):
 
     def put_another(self):
         self.keys.append(f'key-{len(self.keys)}')
-        return self.can_put(self.keys[-1], VALUE)
-
-    def can_put(self, key, value):
         try:
-            return self.keyspace.put(key, value)
+            return self.keyspace.put(self.keys[-1], VALUE)
         except metaring.NoSpace:
             return False
 
-    def store(self, name, node=0):
-        with self.cluster.nodes[node].connect() as connection:
+    def store(self, name):
+        with self.cluster.nodes[0].connect() as connection:
             return connection.stats()[f'metaring_store_{name}']
 
     def delete_all(self):
@@ -227,16 +224,8 @@ class CopiesForACheckpoint(Filling, ClusterTest):
         wait_until(lambda: self.cluster.status(self.cluster.nodes[2])[LEADERS] > 0, 'it leads')
         for disk in self.disks[:2]:
             self.fill_with_ballast(disk)
-
-        # What a leader admits before it hears of that must fit into the followers' small reserves.
-        def are_full():
-            if self.store('full') and self.store('full', node=1):
-                return True
-            self.put_another()
-            return False
-        wait_until(are_full, 'a majority is full')
-        wait_until(lambda: not any([self.can_put(f'probe-{n}', b'') for n in range(20)]),
-                   'each leader knows that')
+        wait_until(lambda: not any([self.put_another() for _ in range(20)]) and self.store('full'),
+                   'each leader knows that a majority is full')
         self.assert_deletes_free_space()
 
 

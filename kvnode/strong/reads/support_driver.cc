@@ -87,7 +87,9 @@ void SupportDriver::Receive(NodeId from, const Heartbeat& heartbeat) {
 
 void SupportDriver::Receive(NodeId from, const HeartbeatReply& reply) {
   const auto at = followers_.find(from);
-  if (at == followers_.end() || reply.incarnation != shared_.node.incarnation) return;
+  if (at == followers_.end()) return;
+  if (reply.sequence == 0) shared_.disks[from] = reply.disk;
+  if (reply.incarnation != shared_.node.incarnation) return;
   Follower& follower = at->second;
   std::deque<Sent>& sent = follower.unanswered;
   const auto asked = std::ranges::find(sent, reply.sequence, &Sent::sequence);
@@ -113,12 +115,22 @@ void SupportDriver::Receive(NodeId from, const HeartbeatReply& reply) {
   Arm();
 }
 
-void SupportDriver::Refresh() {
-  // Leaders hear of this node's disk only in replies to heartbeats.
-  if (const DiskState disk = shared_.DiskOf(shared_.host.self); disk != told_disk_) {
-    told_disk_ = disk;
-    for (const NodeId leader : sleeping_leaders_) shared_.outbox.To(leader).wants_heartbeat = true;
+// A leader admits writes until it hears that its followers are full, so this cannot wait for its
+// next heartbeat.
+void SupportDriver::ReportDisk() {
+  const DiskState disk = shared_.DiskOf(shared_.host.self);
+  if (std::exchange(told_disk_, disk) == disk) return;
+  for (const auto& [id, group] : shared_.groups) {
+    const NodeId leader = group.core.leader();
+    if (leader == NodeId() || group.Leads()) continue;
+    std::optional<HeartbeatReply>& reply = shared_.outbox.To(leader).heartbeat_reply;
+    if (!reply) reply.emplace();
+    reply->disk = disk;
   }
+}
+
+void SupportDriver::Refresh() {
+  ReportDisk();
   if (!started_ || !std::exchange(shared_.heartbeats_stale, false)) return;
   may_sleep_ = shared_.host.backs_off = shared_.MaySleep();
   std::set<NodeId> members;

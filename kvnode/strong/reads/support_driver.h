@@ -35,7 +35,7 @@ class SupportDriver {
 
   void Receive(NodeId from, const Heartbeat& heartbeat);
   void Receive(NodeId from, const HeartbeatReply& reply);
-  // In each round: sends new followers their first heartbeat.
+  // In each round: sends new followers their first heartbeat, and leaders news of the disk.
   void Refresh();
 
   // Counts client requests to a group, and wakes its followers if it is busy.
@@ -77,6 +77,7 @@ class SupportDriver {
   };
 
   void Advance();
+  void ReportDisk();
   void RaiseEpoch(raft::SupportEpoch epoch);
   void BeatAll();
   void Beat(NodeId peer, Follower& follower);
@@ -106,7 +107,7 @@ class SupportDriver {
   std::deque<NodeId> suspects_;
   int64_t next_suspect_ns_ = INT64_MIN / 2;
   Congestion congestion_{lease_ns()};
-  DiskState told_disk_ = DiskState::kWell;  // as the sleeping leaders know it
+  DiskState told_disk_ = DiskState::kWell;  // as the leaders know it
   uint64_t sequence_ = 0;
   int64_t next_beat_ns_ = 0;
   std::optional<TimerId> timer_;

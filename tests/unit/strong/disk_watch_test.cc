@@ -59,6 +59,18 @@ TEST_F(DiskWatchTest, TheReservesOfAMajorityAreKeptForDeletes) {
   EXPECT_EQ(RefusalOfPut(1), std::nullopt);
 }
 
+TEST_F(DiskWatchTest, ALeaderHearsOfFullFollowersWithTheirNextAcknowledgement) {
+  Found(raft::WriteAck::kAllInSync);
+  for (int round = 0; round < 5; ++round) {
+    cluster_.node(2).store().full = cluster_.node(3).store().full = true;
+    static_cast<void>(RefusalOfPut(1));
+    EXPECT_EQ(RefusalOfPut(1), ErrorCode::kNoSpace);
+    cluster_.node(2).store().full = cluster_.node(3).store().full = false;
+    cluster_.Run(1'070);
+    EXPECT_EQ(RefusalOfPut(1), std::nullopt);
+  }
+}
+
 TEST(FullLog, ReusesItsSegmentsWhenTheDiskHasNoRoomForMore) {
   Cluster cluster(1);
   cluster.Create({1});
