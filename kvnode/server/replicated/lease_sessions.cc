@@ -12,6 +12,12 @@ using LeaseOutcome = lease::Answer::Outcome;
 // For joins and leaves to commit. The other slots of the request wait as long for their answers.
 constexpr int64_t kSessionCommitWaitNs = 500'000'000;
 
+Status ConfirmLeadership(const LeaseTables& tables, std::span<const GroupId> groups) {
+  RETURN_IF_ERROR(tables.parts().reads.Read<bool>(
+      groups, ReadMode::kLease, [](const store::View& /*view*/) { return true; }));
+  return {};
+}
+
 // A later leader starts its wait after this read, so it outlasts any renewal that is counted from
 // before it.
 Result<SharedLeaseSlot> ProvenTable(LeaseTables& tables, const ReplicatedKv& keyspace,
@@ -19,10 +25,26 @@ Result<SharedLeaseSlot> ProvenTable(LeaseTables& tables, const ReplicatedKv& key
   const GroupId group = keyspace.GroupOf(slot);
   const GroupReads& reads = tables.parts().reads;
   ASSIGN_OR_RETURN(SharedLeaseSlot table, tables.Await(group, keyspace.info().id));
-  RETURN_IF_ERROR(reads.Read<bool>(std::span(&group, 1), ReadMode::kLease,
-                                   [](const store::View& /*view*/) { return true; }));
+  RETURN_IF_ERROR(ConfirmLeadership(tables, std::span(&group, 1)));
   if (!tables.IsCurrent(*table)) return Fail(reads.Elsewhere(keyspace.GroupOf(slot)));
   return table;
+}
+
+// The same for the slots of `reports`. Sleeping groups need a round trip, which they then share.
+std::vector<Result<SharedLeaseSlot>> ProvenTables(LeaseTables& tables, const ReplicatedKv& keyspace,
+                                                  std::span<const lease::Report> reports) {
+  std::vector<Result<SharedLeaseSlot>> found;
+  std::vector<GroupId> groups;
+  for (const lease::Report& report : reports) {
+    const GroupId group = keyspace.GroupOf(report.slot);
+    if (found.emplace_back(tables.Await(group, keyspace.info().id))) groups.push_back(group);
+  }
+  const Status leads_all = ConfirmLeadership(tables, groups);
+  for (size_t i = 0; i < found.size(); ++i) {
+    if (!found[i] || (leads_all && tables.IsCurrent(**found[i]))) continue;
+    found[i] = ProvenTable(tables, keyspace, reports[i].slot);
+  }
+  return found;
 }
 
 // False: the time is over.
@@ -49,8 +71,9 @@ std::vector<lease::Answer> RenewLeases(LeaseTables& tables, const ReplicatedKv& 
     });
   };
   std::vector<std::pair<SharedLeaseSlot, size_t>> changing;
+  const std::vector<Result<SharedLeaseSlot>> proven = ProvenTables(tables, keyspace, reports);
   for (size_t i = 0; i < reports.size(); ++i) {
-    const Result<SharedLeaseSlot> slot = ProvenTable(tables, keyspace, reports[i].slot);
+    const Result<SharedLeaseSlot>& slot = proven[i];
     if (!slot) {
       answers[i].outcome = LeaseOutcome::kElsewhere;
       if (slot.error().code == ErrorCode::kUnavailable) answers[i].ask = slot.error().ask;
