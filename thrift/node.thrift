@@ -88,6 +88,7 @@ struct SupportRequest {
   2: optional i64 sequence        // grows within it
   3: optional i64 sleep_leases    // no further request comes for so long. Cluster version 3.
 }
+// With sequence 0 it answers no request, and only reports the disk. 0.2 ignores that.
 struct SupportReply {
   1: optional i64 incarnation     // of the request
   2: optional i64 sequence
@@ -259,11 +260,21 @@ struct FetchMapRequest {
   3: optional i64 epoch           // of the map that it has; absent: none
   20: optional i32 cluster_version_max  // as in DeliverRequest
 }
+// kvnode/cluster/pending_drop.h has the meaning of the fields.
+struct PendingDrop {
+  1: optional string name
+  2: optional i64 epoch
+  3: optional i32 class_id
+  4: optional i32 replicas
+  5: optional i32 quorum
+  6: optional list<i64> nodes
+}
 struct FetchMapReply {
   // All in full; absent: this node has none newer. They change together.
   1: optional kv.ClusterMapReply cluster_map
   2: optional list<kv.Grant> grants
   3: optional list<i32> snapshot_keyspaces  // cluster version 3: those that may have snapshots
+  4: optional list<PendingDrop> pending_drops  // cluster version 3
 }
 
 // To a node that waits: it is a node of this cluster from now on. It has no map to hold the sender
@@ -273,6 +284,7 @@ struct AdoptRequest {
   2: optional kv.ClusterMapReply cluster_map  // in which it is
   3: optional list<kv.Grant> grants
   4: optional list<i32> snapshot_keyspaces    // as in FetchMapReply
+  5: optional list<PendingDrop> pending_drops
 }
 struct AdoptReply {
 }

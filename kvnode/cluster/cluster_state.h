@@ -12,6 +12,7 @@
 
 #include "kvnode/base/result.h"
 #include "kvnode/client/cluster_info.h"
+#include "kvnode/cluster/pending_drop.h"
 
 namespace metaring::cluster {
 
@@ -20,6 +21,7 @@ struct ClusterState {
   std::vector<client::Grant> grants;  // by client, then keyspace; each pair once
   // Only these can have snapshots, so the others can be dropped without asking their slots.
   std::set<KeyspaceId> snapshot_keyspaces = {};
+  std::vector<PendingDrop> pending_drops = {};
 };
 
 wire::FetchMapReply ToWire(const ClusterState& state);

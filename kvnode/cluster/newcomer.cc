@@ -82,6 +82,7 @@ Status Newcomer::Adopt(NodeId node, const ClusterState& state, TimePoint deadlin
   if (whole.__isset.grants) arguments.request.__set_grants(whole.grants);
   if (whole.__isset.snapshot_keyspaces)
     arguments.request.__set_snapshot_keyspaces(whole.snapshot_keyspaces);
+  if (whole.__isset.pending_drops) arguments.request.__set_pending_drops(whole.pending_drops);
   arguments.__isset.request = true;
   RETURN_IF_ERROR(Ask<wire::Node_adopt_result>(channel_, "adopt", arguments, deadline));
   return {};

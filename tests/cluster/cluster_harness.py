@@ -32,20 +32,25 @@ class Cluster:
         self.classes = 1  # of keyspaces, by replicas and write_ack: each has a group for every slot
         self.options = options
         self.data = data
-        for number in range(1, count + 1):
-            host = network.hosts[number - 1] if network else None
-            node = Kvnode(test.directory / f'node-{number}', f'node-{number}',
-                          pki=self.nodes[0].pki if self.nodes else None, host=host)
-            test.addCleanup(node.kill)
-            self.nodes.append(node)
-            self.configure(number - 1, **node.own_ports())
-            node.start()
+        for at in range(count):
+            self.start_node(test, network.hosts[at] if network else None)
         test.addCleanup(self._print_logs, test)
         with self.nodes[0].connect() as first:
             first.call('cluster_init',
                        {1: I32(ring_size), **({20: I32(version)} if version else {})})
         for node in self.nodes[1:]:
             self.add(node)
+
+    def start_node(self, test, host=None):
+        """One more, which waits to be added."""
+        number = len(self.nodes) + 1
+        node = Kvnode(test.directory / f'node-{number}', f'node-{number}',
+                      pki=self.nodes[0].pki if self.nodes else None, host=host)
+        test.addCleanup(node.kill)
+        self.nodes.append(node)
+        self.configure(number - 1, **node.own_ports())
+        node.start()
+        return node
 
     def configure(self, at, clients, nodes):
         options = {section: dict(more) for section, more in self.options.items()}

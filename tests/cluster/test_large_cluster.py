@@ -65,6 +65,21 @@ class StaleMaps(AdminTest):
                 self.assertTrue(client.call(method, {})[UNCONFIRMED])
 
 
+class SeveralNodesAtOnce(AdminTest):
+    def test_they_join_and_leave_together(self):
+        self.start()
+        self.create('ks', keys=100)
+        addresses = [self.cluster.start_node(self).node_address for _ in range(4)]
+        self.assertEqual(len(self.kvctl('cluster', 'add', *addresses).splitlines()), 4)
+        self.kvctl('cluster', 'wait')
+        self.kvctl('cluster', 'remove', 1, 2, 99, '--yes', status=1)
+        self.assertEqual([node['state'] for node in self.kvctl_json('status')['nodes']], ['up'] * 7)
+        self.kvctl('cluster', 'remove', 1, 2, 3, '--yes', '--wait')
+        for node in self.nodes[:3]:
+            node.kill()
+        self.assert_keys('ks', 100)
+
+
 class EighteenNodes(AdminTest):
     def leaders(self, nodes):
         return sum(self.cluster.status(node)[LEADERS] for node in nodes)

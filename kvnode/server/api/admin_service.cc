@@ -17,8 +17,8 @@
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/server/api/cluster_upgrade.h"
+#include "kvnode/server/api/keyspace_drop.h"
 #include "kvnode/server/api/node_addition.h"
-#include "kvnode/server/api/snapshot_service.h"
 
 namespace metaring::server {
 namespace {
@@ -31,14 +31,8 @@ using cluster::ClusterState;
 // What an admin waits for, when the request names no deadline.
 constexpr std::chrono::seconds kAdminDeadline{30};
 
-// So long an answer waits for other nodes to go by what was changed, if they are alive.
-constexpr std::chrono::seconds kPeersWithin{10};
 // What is left of a request's time for its answer.
 constexpr std::chrono::seconds kAnswerWithin{1};
-
-void AwaitPeers(Member& member) {
-  member.AwaitPeers(member.map().epoch(), std::chrono::steady_clock::now() + kPeersWithin);
-}
 
 MapKeeper::TimePoint DeadlineOf(const Exchange& exchange) {
   return std::min(exchange.call.deadline(), exchange.call.arrived() + kAdminDeadline);
@@ -56,14 +50,14 @@ Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& m
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   client::KeyspaceInfo made;
   const auto deadline = DeadlineOf(exchange);
-  RETURN_IF_ERROR(member->keeper().Change(
-      [&](ClusterState& state) -> Result<bool> {
-        const auto founders = member->FoundersFor(state.map, wanted.options.replicas);
-        ASSIGN_OR_RETURN(made, cluster::AddKeyspace(state, wanted.name, wanted.options, founders));
-        return true;
-      },
-      deadline));
-  AwaitPeers(*member);
+  const MapKeeper::Edit add = [&](ClusterState& state) -> Result<bool> {
+    RETURN_IF_ERROR(ClaimKeyspaceName(*member, state, wanted.name));
+    const auto founders = member->FoundersFor(state.map, wanted.options.replicas);
+    ASSIGN_OR_RETURN(made, cluster::AddKeyspace(state, wanted.name, wanted.options, founders));
+    return true;
+  };
+  RETURN_IF_ERROR(member->keeper().Change(add, deadline));
+  member->AwaitPeers();
   RETURN_IF_ERROR(member->AwaitLeaders(wanted.options, deadline - kAnswerWithin));
   wire::KeyspaceCreateReply reply;
   reply.keyspace = client::ToWire(std::move(made));
@@ -74,13 +68,7 @@ Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& m
 Result<wire::KeyspaceDropReply> Drop(const Exchange& exchange, Membership& membership,
                                      const wire::KeyspaceDropRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
-  const MapKeeper::Edit drop = [&](ClusterState& state) -> Result<bool> {
-    RETURN_IF_ERROR(CloseToSnapshots(*member, state, request.name));
-    RETURN_IF_ERROR(cluster::DropKeyspace(state, request.name));
-    return true;
-  };
-  RETURN_IF_ERROR(member->keeper().Change(drop, DeadlineOf(exchange)));
-  AwaitPeers(*member);
+  RETURN_IF_ERROR(DropKeyspace(*member, request.name, DeadlineOf(exchange)));
   return wire::KeyspaceDropReply();
 }
 
@@ -125,7 +113,7 @@ Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& mem
     return first || second;
   };
   RETURN_IF_ERROR(member->keeper().Change(alter, DeadlineOf(exchange)));
-  AwaitPeers(*member);
+  member->AwaitPeers();
   return wire::KeyspaceAlterReply();
 }
 
@@ -135,7 +123,7 @@ Result<wire::GrantSetReply> SetGrant(const Exchange& exchange, Membership& membe
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   RETURN_IF_ERROR(member->keeper().Change(
       [&](ClusterState& state) { return cluster::SetGrant(state, grant); }, DeadlineOf(exchange)));
-  AwaitPeers(*member);
+  member->AwaitPeers();
   return wire::GrantSetReply();
 }
 
@@ -163,7 +151,7 @@ Result<wire::ClusterUpgradeReply> Upgrade(const Exchange& exchange, Membership& 
   std::set<NodeId> without;
   for (const int64_t node : request.without) without.emplace(static_cast<uint64_t>(node));
   RETURN_IF_ERROR(UpgradeCluster(*member, version, without, DeadlineOf(exchange) - kAnswerWithin));
-  AwaitPeers(*member);
+  member->AwaitPeers();
   wire::ClusterUpgradeReply reply;
   reply.__set_cluster_version(static_cast<int32_t>(member->map().Get()->map().version));
   return reply;

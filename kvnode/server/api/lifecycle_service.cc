@@ -19,8 +19,7 @@ Status ChangeNodes(const Exchange& exchange, Membership& membership, const MapKe
   const auto deadline = std::min(exchange.call.deadline(), exchange.call.arrived() + kChangeWithin);
   RETURN_IF_ERROR(member->keeper().Change(edit, deadline));
   // The admin's next command may go to another node.
-  member->AwaitPeers(member->map().epoch(),
-                     std::min(deadline, std::chrono::steady_clock::now() + kSpreadWithin));
+  member->AwaitPeers(std::min(deadline, std::chrono::steady_clock::now() + kSpreadWithin));
   return {};
 }
 

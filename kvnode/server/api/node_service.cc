@@ -126,6 +126,7 @@ Result<wire::AdoptReply> Adopt(const NodeFacts& facts, Membership& membership,
   whole.cluster_map = std::move(request.cluster_map);
   whole.grants = std::move(request.grants);
   whole.snapshot_keyspaces = std::move(request.snapshot_keyspaces);
+  whole.pending_drops = std::move(request.pending_drops);
   ASSIGN_OR_RETURN(const cluster::ClusterState state, cluster::FromWire(std::move(whole)));
   RETURN_IF_ERROR(membership.Adopt(state));
   return wire::AdoptReply();

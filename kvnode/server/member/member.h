@@ -105,9 +105,9 @@ class Member : private cluster::PeerEvents {
   Status CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
                        const std::string& peer_address) const;
 
-  // Waits until every node that is alive has a map of at least that epoch, or until the deadline.
-  // For the leader of the map, which hears all nodes.
-  void AwaitPeers(int64_t epoch, TimePoint deadline);
+  // Waits until every node that is alive has this node's map, until the deadline or for ten
+  // seconds. For the leader of the map, which hears all nodes.
+  void AwaitPeers(TimePoint deadline = TimePoint::max());
 
   // Of a class of keyspaces that is new in that map (cluster::ChooseFounders).
   std::vector<NodeId> FoundersFor(const placement::ClusterMap& map, uint32_t replicas) const;

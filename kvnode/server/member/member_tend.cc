@@ -292,7 +292,10 @@ std::vector<NodeId> Member::AskedNodes() const {
   return cluster::AskedNodes(*map_.Get(), NodeId(store_->identity().node_id));
 }
 
-void Member::AwaitPeers(int64_t epoch, TimePoint deadline) {
+void Member::AwaitPeers(TimePoint deadline) {
+  constexpr std::chrono::seconds kWaitMax{10};
+  deadline = std::min(deadline, std::chrono::steady_clock::now() + kWaitMax);
+  const int64_t epoch = map_.epoch();
   while (std::chrono::steady_clock::now() < deadline) {
     std::set<NodeId> behind;
     {

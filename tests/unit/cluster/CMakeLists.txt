@@ -3,7 +3,7 @@
 set_source_files_properties(messages.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 metaring_test(cluster_test
   SOURCES agreement_test.cc convergence_test.cc failure_detector_test.cc groups_test.cc
-          eventual_plan_test.cc
+          eventual_plan_test.cc pending_drop_test.cc
           link_node.cc map_edit_test.cc map_record_test.cc map_wire_test.cc maps.cc messages.cc
           peer_links_test.cc peer_wire_test.cc slot_step_test.cc ../rpc/held_port.cc ../rpc/pki.cc
   DEPS metaring_cluster metaring_sim)
