@@ -84,6 +84,13 @@ Status LoadOwnChain(SSL_CTX* context, const std::string& file) {
     taken = SSL_CTX_add1_chain_cert(context, own.certificates[i].get()) == 1;
   }
   if (!taken) return BadFile("certificate", file);
+  if (own.certificates.size() > 1) return {};
+  // Otherwise OpenSSL verifies this chain again in each handshake, and sends the root, which the
+  // peer has already and is slow to decode.
+  constexpr long kFlags = SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR;
+  if (SSL_CTX_build_cert_chain(context, kFlags) > 0)
+    SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
+  ERR_clear_error();
   return {};
 }
 

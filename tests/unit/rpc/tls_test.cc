@@ -252,7 +252,7 @@ TEST_F(Tls, ClientRefusesAServerOfAnotherCa) {
   ASSERT_TRUE(CreateCa("other", 1, pki_.FilesOf("other"), false));
   Channel channel(threads_, To(server.port(), pki_.ClientContext("alice", "other")));
   ExpectRejected(EchoCall(channel, "x").Await(),
-                 {"127.0.0.1 port ", pki_.PathOf("other.crt"), "self-signed certificate"});
+                 {"127.0.0.1 port ", pki_.PathOf("other.crt"), "unable to get local issuer"});
 }
 
 TEST_F(Tls, ClientRefusesAServerWhoseCertificateHasExpired) {
