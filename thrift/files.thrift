@@ -5,7 +5,7 @@
 //
 // Target     `target.keyspace` is the volume. Reads need a read grant for it and updates a write
 //            grant. File permissions are not checked. Reads are linearizable unless
-//            `target.read_mode` is STALE. `target.checkpoint` is UNSUPPORTED.
+//            `target.read_mode` is STALE. `target.checkpoint` can only be a snapshot's.
 // Paths      They start at the root of the volume, with or without a slash. Symbolic links are
 //            followed inside the volume. At most 4095 bytes (so 2048 levels), 255 bytes for a name
 //            and 40 symbolic links. As in Linux, an empty path is ENOENT, and a path that ends in a

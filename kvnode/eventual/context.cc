@@ -201,7 +201,9 @@ void Context::FillIfComplete(Replica& replica) {
 
 quorum::Stamp Context::AgreedAt(const Replica& replica) const {
   quorum::Stamp agreed = Wall();
-  for (const NodeId peer : layout->Find(replica.scope)->all) {
+  const std::vector<NodeId>& replicas_of_slot = layout->Find(replica.scope)->all;
+  if (replica.received.size() + 1 < replicas_of_slot.size()) return 0;
+  for (const NodeId peer : replicas_of_slot) {
     if (peer == self) continue;
     const auto received = replica.received.find(peer);
     agreed = std::min(agreed, received == replica.received.end() ? 0 : received->second);

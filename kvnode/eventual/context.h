@@ -47,9 +47,9 @@ struct Context {
   // Background work is paced so that it does not grow with the number of peers.
   bool HasManyPeers() const { return layout->members().size() > kFewNodesMax; }
   // With many peers a request often has to open connections, and so do all other nodes after a
-  // move.
+  // move. The timeout outlasts the time after which a silent peer counts as unreachable.
   int64_t RequestTimeoutMillis() const {
-    return (HasManyPeers() ? 3 : 1) * options.request_timeout_ms;
+    return (HasManyPeers() ? 7 : 1) * options.request_timeout_ms;
   }
   // Whether a former replica may still hold a copy of the slot.
   bool MayHaveStrays(Scope scope) const { return !no_strays_since && layout->MayHaveStrays(scope); }

@@ -13,7 +13,7 @@ import subprocess
 import time
 
 from cluster_harness import metaring
-from harness import FUSEFS, ClusterTest, Mount, Worker, main, run
+from harness import FUSEFS, ClusterTest, Mount, Worker, main, run, wait_until
 from node_harness import KVCTL
 
 NODES = int(os.environ.get('METARING_NODES', '100'))
@@ -157,7 +157,9 @@ class HundredNodes(ClusterTest):
         self.kvctl('keyspace', 'alter', 'everywhere', '--replicas', NODES, '--wait')
         self.kvctl('volume', 'create', 'late')
         self.reached('the eventual keyspace is on every node')
-        self.assertIn(f'{NODES} of {NODES} are up', self.assert_short('status'))
+        # A node that shares a busy processor with fifty others can miss the command's timeout.
+        wait_until(lambda: f'{NODES} of {NODES} are up' in self.assert_short('status'),
+                   'all nodes answer')
 
         rack = [node for node in nodes if node['rack'] == 'rack-2']
         for node in rack:

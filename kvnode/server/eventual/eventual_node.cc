@@ -296,8 +296,9 @@ void EventualNode::Tick(int64_t now_ns) {
   if (now_ns < summarize_at_ns_) return;
   Publish(EventualSummary::Of(driver_->status(), view_->map()));
   // With very many slots and keyspaces, this still takes only a small share of the thread.
+  const int64_t pace = view_->member_count() > eventual::kFewNodesMax ? 4 : 1;
   summarize_at_ns_ =
-      now_ns + std::max(kSummarizeEveryNanos, 50 * (clock_.MonotonicNanos() - now_ns));
+      now_ns + std::max(pace * kSummarizeEveryNanos, 50 * (clock_.MonotonicNanos() - now_ns));
 }
 
 void EventualNode::Publish(EventualSummary summary) {
