@@ -77,7 +77,10 @@ Result<std::unique_ptr<NodeSet>> NodeSet::Open(NodeSetOptions options) {
   nodes->threads_.Start("metaring-io", nodes->options_.io_threads);
   std::optional<rpc::TlsOptions> renewable = RenewableFiles(nodes->options_.tls);
   std::string stamp = renewable ? StampOfFiles(*renewable) : "";
-  ASSIGN_OR_RETURN(auto certificates, nodes->LoadCertificates());
+  std::shared_ptr<const rpc::TlsContext> certificates = nodes->options_.loaded_tls;
+  if (certificates == nullptr) {
+    ASSIGN_OR_RETURN(certificates, nodes->LoadCertificates());
+  }
   {
     const MutexLock lock(nodes->mutex_);
     nodes->renewable_ = std::move(renewable);

@@ -60,6 +60,8 @@ struct NodeSetOptions {
   RetryLimits retry;
   // Set when the client runs inside that node. Requests then carry it in `Caller` (kv.thrift).
   std::optional<NodeId> own_node = std::nullopt;
+  // `tls`, already loaded. That takes longer than a handshake, so short-lived clients can share it.
+  std::shared_ptr<const rpc::TlsContext> loaded_tls = nullptr;
 };
 
 // What a node has said of itself on its newest connection.

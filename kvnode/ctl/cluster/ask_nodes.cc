@@ -133,10 +133,15 @@ std::vector<Status> AskEach(const std::vector<Result<client::RemoteOptions>>& to
 
 std::vector<Status> AskNodes(const client::RemoteOptions& of_cluster, const client::ClusterMap& map,
                              const std::vector<client::ClusterNode>& nodes, const AskNode& ask) {
+  client::RemoteOptions shared = of_cluster;
+  // After an error, each node's client loads the files and reports it.
+  if (shared.nodes.tls) {
+    shared.nodes.loaded_tls = rpc::TlsContext::ForClient(*shared.nodes.tls).value_or(nullptr);
+  }
   std::vector<Result<client::RemoteOptions>> to;
   to.reserve(nodes.size());
   for (const client::ClusterNode& node : nodes) {
-    to.push_back(OptionsOfNode(of_cluster, map, node));
+    to.push_back(OptionsOfNode(shared, map, node));
   }
   return AskEach(to, ask);
 }
