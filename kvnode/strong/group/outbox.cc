@@ -60,7 +60,7 @@ void Outbox::SendTo(NodeId peer, PeerMessage&& message) {
 void Outbox::Send() {
   const WakeBatch together;
   for (auto& [peer, open] : open_) {
-    if (!open.message.Empty()) SendTo(peer, std::move(open.message));
+    if (open.is_due || !open.message.Empty()) SendTo(peer, std::move(open.message));
   }
   open_.clear();
 }

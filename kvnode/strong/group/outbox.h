@@ -27,6 +27,8 @@ class Outbox {
   void Add(NodeId peer, const ReplicaReport& report);
   // Every message carries it from now on.
   void SetMark(const LogMark& mark) { mark_ = mark; }
+  // The peer gets a message even if there is nothing but the mark.
+  void SendMark(NodeId peer) { open_[peer].is_due = true; }
   // The marks to a peer also carry these starts, until MarkAccepted names it.
   void SetStarts(Bytes starts) { starts_ = std::move(starts); }
   void MarkAccepted(NodeId peer) { accepted_.insert(peer); }
@@ -43,6 +45,7 @@ class Outbox {
     PeerMessage message;
     uint64_t bytes = 0;        // of its payloads
     uint64_t bytes_round = 0;  // with those that were sent before in this round
+    bool is_due = false;
   };
   // Makes room for so many more bytes of payload.
   Open& Fit(NodeId peer, uint64_t bytes);

@@ -146,8 +146,10 @@ std::optional<int64_t> RollbackWatch::Announce() {
   if (now_ns < announce_at_ns_) return announce_at_ns_;
   announce_at_ns_ = now_ns + kAnnounceNanos;
   announced_ = own_.durable;
-  for (const NodeId peer : shared_.MaySleep() ? TakeWitnesses() : OtherMembers()) {
-    shared_.outbox.To(peer).mark_query = true;
+  if (shared_.MaySleep()) {
+    for (const NodeId peer : TakeWitnesses()) shared_.outbox.SendMark(peer);
+  } else {
+    for (const NodeId peer : OtherMembers()) shared_.outbox.To(peer).mark_query = true;
   }
   return std::nullopt;
 }
