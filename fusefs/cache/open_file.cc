@@ -155,7 +155,11 @@ Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode, Ha
   if (data.empty()) return {};
   return InTurn([&]() -> Status {
     RETURN_IF_ERROR(AppendInTurn(data, clear_suid_sgid, mode, handle));
-    return mode == AppendMode::kJoined ? FlushJoined(data.size()) : Status{};
+    if (mode != AppendMode::kJoined) return {};
+    Status stored = FlushJoined(data.size());
+    // The caller's write now returns the size of its first part, so that is complete.
+    if (!stored && stored.error().code == ErrorCode::kNoSpace) static_cast<void>(WriteBackInTurn());
+    return stored;
   });
 }
 

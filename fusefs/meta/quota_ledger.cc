@@ -118,6 +118,12 @@ Result<client::TransactReply> QuotaLedger::Commit(client::Kv& kv, Batch& batch) 
 Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
   constexpr int64_t kLargeRefundBytes = 256 << 10;
   const uint64_t near_shard = ShardFor(batch);
+  const uint64_t holder = batch.quota_holder();
+  if (holder != 0) {
+    // They differ from the charged ones if the file has been renamed since.
+    const MutexLock lock(mutex_);
+    for (const Ino quota : held_) batch.Delete(keys::QuotaHold(quota, holder));
+  }
   for (const auto& [quota, change] : batch.charges()) {
     const Usage growth{std::max<int64_t>(change.inodes, 0), std::max<int64_t>(change.bytes, 0)};
     // Other clients should see the space of a large file at once.
@@ -126,10 +132,7 @@ Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
     if (growth != Usage{} || change == Usage{}) {
       ASSIGN_OR_RETURN(may_wait, AdmitGrowth(quota, growth, batch, admission));
     }
-    if (batch.quota_holder() != 0) {
-      batch.Delete(keys::QuotaHold(quota, batch.quota_holder()));
-      may_wait = false;  // others must see the charge when the hold goes
-    }
+    if (holder != 0) may_wait = false;  // others must see the charge when the hold goes
     const uint64_t shard = may_wait ? near_shard : 0;
     for (const Resource& resource : kResources) {
       if (change.*resource.amount == 0) continue;
@@ -251,7 +254,9 @@ Result<bool> QuotaLedger::MakeRoom(const QuotaTags& quotas, int64_t bytes, uint6
     static_cast<void>(undo.Commit(kv_));  // otherwise they expire
     return Fail(std::move(held).error());
   }
-  return !small.empty();
+  const MutexLock lock(mutex_);
+  held_ = std::move(small);
+  return !held_.empty();
 }
 
 // It writes first and checks afterwards, so that of two mounts at least one sees the other.

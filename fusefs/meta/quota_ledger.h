@@ -102,6 +102,7 @@ class QuotaLedger {
 
   mutable Mutex mutex_;
   std::map<Ino, Account> accounts_ GUARDED_BY(mutex_);
+  std::vector<Ino> held_ GUARDED_BY(mutex_);  // the quotas of the last hold
   std::map<Bytes, Shard> unsettled_ GUARDED_BY(mutex_);
   int64_t next_collection_ns_ GUARDED_BY(mutex_) = INT64_MIN;
   uint64_t changes_ GUARDED_BY(mutex_) = 0;

@@ -77,7 +77,7 @@ void NoteDirectories(const Context& ctx, const Batch& batch) {
 }
 
 Result<client::TransactReply> CommitUnderQuotas(const Context& ctx, Batch& batch) {
-  if (batch.charges().empty()) return batch.Commit(ctx.kv);
+  if (batch.charges().empty() && batch.quota_holder() == 0) return batch.Commit(ctx.kv);
   if (ctx.directory_quotas != nullptr) return ctx.directory_quotas->Commit(ctx.kv, batch);
   return QuotaLedger(ctx.kv, ctx.clock, Counting::kInVolume).Commit(ctx.kv, batch);
 }

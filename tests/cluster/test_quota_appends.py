@@ -22,6 +22,12 @@ def write_first_part(log, count):
 
 
 class QuotaAppends(QuotaTest):
+    def size_in_new_snapshot(self, path):
+        """Without kvctl: a child process closes its copies of open files, which flushes them."""
+        name = path.replace('/', '-')
+        self.client.snapshot_create('vol', name)
+        return self.client.volume('vol', snapshot=name).stat(path).size
+
     def assert_cached_appends_stay_whole(self, records, outside_bytes):
         (self.top / 'log').touch()
         size = 3001
@@ -110,7 +116,8 @@ class QuotaAppends(QuotaTest):
             fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
             log.write(b'x')
             write_first_part(log, 4095)
-            self.kvctl('backup', '--volume', 'vol', self.directory / 'backup')
+            self.client.snapshot_create('vol', 'held')
+        self.kvctl('backup', '--volume', 'vol', '--snapshot', 'held', self.directory / 'backup')
         self.kvctl('restore', self.directory / 'backup', '--volume', 'copy')
         copy = self.client.volume('copy')
         copy.write_bytes('top/rest', b'x' * (10_000 - copy.stat('top/log').size))
@@ -159,25 +166,42 @@ class QuotaAppends(QuotaTest):
                 log.write(b'x' * 65536)
                 self.assertRaises(metaring.NoSpace, self.volume.rename, root.name, 'top/log')
                 log.write(b'x' * 8192)
-                self.snap(root.name)
-                stored = self.kvctl('fs', 'cat', 'vol', f'/{root.name}', '--snapshot', root.name)
-                self.assertEqual(len(stored), 65536 + 8192)
+                self.assertEqual(self.size_in_new_snapshot(root.name), 65536 + 8192)
 
     def test_a_cached_append_that_just_fills_a_page_is_seen_at_once(self):
         self.limit('top', '--max-bytes', 50_000)
         plain = self.mount_with('plain', 'delegation=off').path
         for root, folder in itertools.product((plain, self.root, self.buffered), ('', 'top/')):
-            path, name = folder + root.name, folder[:-1] + root.name
+            path = folder + root.name
             with self.subTest(path), open(root / path, 'wb', 0) as log:
                 fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
                 log.write(b'x' * 96)
                 log.write(b'x' * 4000)
-                self.snap(name)
-                stored = self.kvctl('fs', 'cat', 'vol', f'/{path}', '--snapshot', name)
-                self.assertEqual(len(stored), 4096)
+                self.assertEqual(self.size_in_new_snapshot(path), 4096)
                 log.write(b'x' * 96)
                 os.pwrite(log.fileno(), b'x' * 4000, 0)
                 self.assertEqual(self.volume.stat(path).size, 8192)
+
+    def test_a_cached_append_that_a_quota_cuts_short_is_seen_at_once(self):
+        self.limit('top', '--max-bytes', 30_000)
+        for root in self.mount_with('plain', 'delegation=off').path, self.root, self.buffered:
+            with self.subTest(root.name), open(root / 'top' / root.name, 'wb', 0) as log:
+                fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+                written = log.write(b'x' * 5000)
+                # The kernel sends it whole if it has cached the last page.
+                with allowing(errno.EDQUOT):
+                    written += log.write(b'x' * 40_000)
+                self.assertEqual(self.size_in_new_snapshot(f'top/{root.name}'), written)
+
+    def test_a_hold_ends_although_its_file_has_left_the_quota(self):
+        self.limit('top', '--max-bytes', 10_000)
+        with open(self.mount_with('plain', 'delegation=off').path / 'top/log', 'wb', 0) as log:
+            fcntl.fcntl(log, fcntl.F_SETFL, os.O_APPEND)
+            log.write(b'x')
+            write_first_part(log, 4095)
+            self.volume.rename('top/log', 'log')
+        self.volume.write_bytes('top/rest', b'x' * 9999)
+        self.assertEqual(self.volume.stat('log').size, 4096)
 
 
 if __name__ == '__main__':

@@ -153,7 +153,10 @@ Result<Node> Unflushed::WriteBack(WriteBackRequest& request, PendingAppend& appe
     request.is_granted = true;
     return parts_.locator.WithRef(given.ino, store);
   };
-  return leases_.Fenced(request, !append.data.empty(), flush);
+  Result<Node> stored = leases_.Fenced(request, !append.data.empty(), flush);
+  if (Ino held_for = given.ino; stored && request.quota_holder != 0)
+    quota_held_for_.compare_exchange_strong(held_for, Ino{});
+  return stored;
 }
 
 // --- barriers ------------------------------------------------------------------------------------
