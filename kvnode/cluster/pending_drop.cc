@@ -12,7 +12,6 @@ namespace {
 // Whether a slot can have fewer replicas than the ring gives it.
 bool MayBeGrowing(const placement::KeyspaceInfo& keyspace, const DropFacts& facts) {
   if (facts.is_placed) return false;
-  if (keyspace.options.IsEventual()) return facts.map.eventual.next.has_value();
   const auto has_joined = [](const placement::ClusterNode& node) {
     return node.state == placement::NodeState::kUp || node.state == placement::NodeState::kLeaving;
   };
@@ -43,9 +42,8 @@ PendingDrop BeginDrop(const placement::KeyspaceInfo& keyspace, const DropFacts& 
   PendingDrop drop{
       .name = keyspace.name, .epoch = facts.map.epoch + 1, .replicas = options.replicas};
   if (!options.IsEventual()) drop.class_id = ClassIdOf(facts.map, keyspace).value();
-  const bool needs_one =
-      MayBeGrowing(keyspace, facts) ||
-      (options.IsEventual() && options.consistency == placement::Consistency::kOne);
+  // Any request to an eventual keyspace can choose the level `one`.
+  const bool needs_one = options.IsEventual() || MayBeGrowing(keyspace, facts);
   drop.quorum = needs_one ? 1 : std::min(options.replicas, facts.ring.node_count()) / 2 + 1;
   for (const placement::ClusterNode& node : facts.map.nodes) {
     if (node.state != placement::NodeState::kRemoved) drop.nodes.insert(node.id);

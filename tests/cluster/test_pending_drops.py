@@ -25,7 +25,7 @@ class PendingDrops(AdminTest):
 
     def test_a_name_is_reserved_until_the_node_returns(self):
         self.create('single', '--replicas', 1, keys=20)
-        self.create('loose', '--mode', 'eventual', '--consistency', 'one', keys=20)
+        self.create('loose', '--mode', 'eventual', keys=20)
         self.isolate_the_last_node()
         for name in 'single', 'loose':
             self.kvctl('keyspace', 'drop', name, '--volume')
@@ -40,13 +40,22 @@ class PendingDrops(AdminTest):
             wait_until(lambda: self.can_create(name), 'the node has heard of the drop')
             self.assertEqual(list(self.keyspace(name).scan()), [])
 
-    def test_a_minority_reserves_no_name(self):
-        self.create('strong')
-        self.create('quorum', '--mode', 'eventual')
+    def test_a_minority_reserves_no_name_and_misleads_no_new_client(self):
+        self.create('ks', keys=1)
         self.isolate_the_last_node()
-        for name in 'strong', 'quorum':
-            self.kvctl('keyspace', 'drop', name, '--volume')
+        self.kvctl('keyspace', 'drop', 'ks', '--volume')
+        for name in 'ks', 'new':
             self.kvctl('keyspace', 'create', name)
+        self.kvctl('grant', 'set', 'app', 'new', 'read')
+        self.kvctl('put', 'ks', 'key-0', 'new')
+        self.nodes.reverse()
+        self.environment['METARING_ENDPOINTS'] = self.cluster.endpoints
+        self.assertEqual(self.kvctl('get', 'ks', 'key-0').strip(), b'new')
+        for kind in 'keyspace', 'grant':
+            self.assertIn(b'new', self.kvctl(kind, 'list').split())
+        self.assertEqual(self.keyspace('ks').multi_get(['key-0', 'other']), [b'new', None])
+        with self.cluster.client() as client:
+            self.assertEqual([each.name for each in client.keyspace_list()], ['ks', 'new'])
 
 
 if __name__ == '__main__':

@@ -63,22 +63,44 @@ void WarnOfUnconfirmed(std::string_view what) {
       what);
 }
 
+// `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
+// the next nodes have no better one.
+template <typename AskOnce>
+auto AskForConfirmed(NodeSet& nodes, RemoteCluster::TimePoint deadline, const AskOnce& ask) {
+  constexpr size_t kNodesAskedMax = 4;
+  auto reply = ask(deadline);
+  const auto now = std::chrono::steady_clock::now();
+  for (size_t asked = 1; reply && reply->unconfirmed; ++asked) {
+    if (asked == kNodesAskedMax || asked >= nodes.size()) break;
+    nodes.Avoid(nodes.PickChannel().node);
+    auto other = ask(now + (deadline - now) / 3);
+    if (!other) break;
+    if (!other->unconfirmed) return other;
+  }
+  return reply;
+}
+
+constexpr auto kWholeReply = []<typename Reply>(Reply reply) {
+  return Result<Reply>(std::move(reply));
+};
+
 Result<std::vector<KeyspaceInfo>> AskForKeyspaces(RemoteCluster& cluster,
                                                   RemoteCluster::TimePoint deadline, bool warns) {
-  using List = std::vector<KeyspaceInfo>;
-  const auto ask = [&nodes = cluster.nodes(), deadline, warns](HedgedReads::Done<List> ended) {
-    return BeginCall(
-        nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways, deadline,
-        [warns](wire::KeyspaceListReply&& reply) {
-          if (warns && reply.unconfirmed) WarnOfUnconfirmed("keyspaces");
-          return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
-        },
-        std::move(ended));
+  using Reply = wire::KeyspaceListReply;
+  NodeSet& nodes = cluster.nodes();
+  const auto ask = [&nodes](RemoteCluster::TimePoint until) {
+    const auto begin = [&nodes, until](HedgedReads::Done<Reply> ended) {
+      return BeginCall(nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways,
+                       until, kWholeReply, std::move(ended));
+    };
+    return Await<Reply>(nodes, [&](auto done) {
+      return std::make_shared<HedgedReads>(nodes, kSeedHedgeDelay)
+          ->Start<Reply>(begin, std::move(done));
+    });
   };
-  return Await<List>(cluster.nodes(), [&](auto done) {
-    return std::make_shared<HedgedReads>(cluster.nodes(), kSeedHedgeDelay)
-        ->Start<List>(ask, std::move(done));
-  });
+  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(nodes, deadline, ask));
+  if (warns && reply.unconfirmed) WarnOfUnconfirmed("keyspaces");
+  return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
 }
 
 }  // namespace
@@ -247,11 +269,13 @@ Status RemoteAdmin::SetGrant(const Grant& grant, TimePoint deadline) {
 Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, TimePoint deadline) {
   wire::GrantListRequest request;
   if (!client.empty()) request.__set_client(client);
-  return Ask<std::vector<Grant>>(cluster_, kGrantList, std::move(request), Repeatable::kAlways,
-                                 deadline, [](wire::GrantListReply&& reply) {
-                                   if (reply.unconfirmed) WarnOfUnconfirmed("grants");
-                                   return ListFromWire<Grant>(std::move(reply.grants));
-                                 });
+  const auto ask = [&](TimePoint until) {
+    return Ask<wire::GrantListReply>(cluster_, kGrantList, request, Repeatable::kAlways, until,
+                                     kWholeReply);
+  };
+  ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_.nodes(), deadline, ask));
+  if (reply.unconfirmed) WarnOfUnconfirmed("grants");
+  return ListFromWire<Grant>(std::move(reply.grants));
 }
 
 // --- nodes ---------------------------------------------------------------------------------------

@@ -56,10 +56,9 @@ TEST_F(PendingDropTest, ALaterRingSaysNothingAboutARetiredClass) {
   EXPECT_TRUE(StaysPending({1, 4}));
 }
 
-TEST_F(PendingDropTest, OneNodeCanServeLevelOneUntilItIsRemoved) {
+TEST_F(PendingDropTest, OneNodeCanServeAnEventualKeyspaceUntilItIsRemoved) {
   placement::KeyspaceOptions options;
   options.mode = placement::Mode::kEventual;
-  options.consistency = placement::Consistency::kOne;
   Begin(options);
   EXPECT_TRUE(StaysPending({1}));
   state_.map.nodes[0].state = placement::NodeState::kRemoved;

@@ -322,7 +322,7 @@ class Client(ClientSnapshots):
 
     def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:
         """By name; a client sees those that it has a grant for."""
-        reply = self._read('keyspace_list', ttypes.KeyspaceListRequest(), timeout)
+        reply = self._list('keyspace_list', ttypes.KeyspaceListRequest(), timeout)
         if reply.unconfirmed:
             _log.warning(_UNCONFIRMED, 'keyspaces')
         return [admin.to_keyspace(each) for each in reply.keyspaces or []]
@@ -345,7 +345,7 @@ class Client(ClientSnapshots):
     def grant_list(self, client: str | None = None, *, timeout: float | None = None
                    ) -> list[admin.Grant]:
         """By client, then keyspace. None: of all clients."""
-        reply = self._read('grant_list', ttypes.GrantListRequest(client=client), timeout)
+        reply = self._list('grant_list', ttypes.GrantListRequest(client=client), timeout)
         if reply.unconfirmed:
             _log.warning(_UNCONFIRMED, 'grants')
         return [admin.to_grant(each) for each in reply.grants or []]
@@ -393,17 +393,18 @@ class Client(ClientSnapshots):
     def multi_get_records(self, request: Any, timeout: float | None) -> list[Any]:
         """The records of a MultiGetRequest, split by the nodes that lead its keys."""
         return self._by_placement(
-            lambda: multi_get(self._nodes, self._slot_reads(request, timeout), request))
+            lambda: multi_get(self._nodes, self._slot_reads(request, timeout), request), timeout)
 
     def scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
         """The next items of a scan, of all nodes that have some, and whether there are more."""
-        return self._by_placement(lambda: self._scan_page(request, scan, timeout))
+        return self._by_placement(lambda: self._scan_page(request, scan, timeout), timeout)
 
-    def _by_placement(self, read: Callable[[], _Value]) -> _Value:
+    def _by_placement(self, read: Callable[[], _Value], timeout: float | None) -> _Value:
         """Repeats a read with a new cluster map if its keyspace was dropped and created again."""
         try:
             return read()
         except Stale:
+            self.keyspace_list(timeout=timeout)  # turns to a node that has the current map
             self._nodes.router.want_map(now=True)
         return read()
 
@@ -455,6 +456,9 @@ class Client(ClientSnapshots):
     @staticmethod
     def _is_stale(request: Any) -> bool:
         return bool(request.target.read_mode == admin.ReadMode.STALE)
+
+    def _list(self, method: str, request: Any, timeout: float | None) -> Any:
+        return self._nodes.call_for_list(method, request, self.seconds(timeout), Route())
 
     def _read(self, method: str, request: Any, timeout: float | None) -> Any:
         return self.call(method, request, Repeatable.ALWAYS, timeout)

@@ -9,6 +9,7 @@ number of threads may share a client. On each new connection `hello` is asked fi
 another cluster, or of a version that is too far away, gets nothing to do.
 """
 
+import contextlib
 import dataclasses
 import logging
 import math
@@ -31,6 +32,7 @@ from .wire.kv import constants, ttypes
 
 CONNECTIONS_MAX = 16
 _NODES_MAX = 16_384
+_LIST_NODES_MAX = 4
 _FETCH_SECONDS = 2.0  # of one fetch of the map, which is tried once
 # How long others are asked first when nothing was heard of a node: doubling with each failure.
 _DOWN_SECONDS_MIN, _DOWN_SECONDS_MAX = 0.1, 3.0
@@ -159,6 +161,25 @@ class NodeSet:
                 self._note_failure(failure, route)
                 wait = self._judge(retry, failure, route)
             self._closed.wait(wait)
+
+    def call_for_list(self, method: str, request: Any, seconds: float, route: Route) -> Any:
+        """As call. The reply of a node that is cut off from the cluster map is used only if the
+        next nodes have no better one."""
+        def ask(end: float) -> Any:
+            return self.call(method, request, Repeatable.ALWAYS, max(end - time.monotonic(), 0.001),
+                             dataclasses.replace(route, tried=[]))
+        deadline = time.monotonic() + seconds
+        reply = ask(deadline)
+        if not reply.unconfirmed:
+            return reply
+        deadline -= (deadline - time.monotonic()) * 2 / 3
+        with contextlib.suppress(Error):
+            for _ in range(1, min(len(self._nodes()), _LIST_NODES_MAX)):
+                with self._lock:
+                    self._preferred = (self._preferred + 1) % len(self._endpoints)
+                if not (other := ask(deadline)).unconfirmed:
+                    return other
+        return reply
 
     def try_once(self, node: Endpoint | None, exchange: Exchange, deadline: float) -> None:
         """One attempt of writes with request ids, at `node` (None: any). A failure only affects
