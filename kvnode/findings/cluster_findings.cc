@@ -266,7 +266,7 @@ std::vector<Finding> ClusterFindings(const std::vector<NodeFacts>& nodes) {
   std::vector<Finding> damage_warnings;
   bool any_status = false;
   std::map<NodeId, SeenBy> seen = SeenOf(nodes);
-  for (const NodeFacts& facts : nodes) {
+  for (const NodeFacts& facts : MostMissedFirst(nodes)) {
     if (facts.error) continue;
     AddProblems(facts, seen[facts.node.id], findings);
     for (Finding& each : DamageFindings(facts)) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/findings/node_facts.h"
 
+#include <algorithm>
+
 namespace metaring::findings {
 
 std::map<NodeId, SeenBy> SeenOf(const std::vector<NodeFacts>& nodes) {
@@ -17,6 +19,16 @@ std::map<NodeId, SeenBy> SeenOf(const std::vector<NodeFacts>& nodes) {
     }
   }
   return seen;
+}
+
+std::vector<std::reference_wrapper<const NodeFacts>> MostMissedFirst(
+    const std::vector<NodeFacts>& nodes) {
+  std::map<NodeId, SeenBy> seen = SeenOf(nodes);
+  std::vector<std::reference_wrapper<const NodeFacts>> sorted(nodes.begin(), nodes.end());
+  std::ranges::stable_sort(sorted, std::greater<>(), [&](const NodeFacts& facts) {
+    return seen[facts.node.id].suspect + seen[facts.node.id].dead;
+  });
+  return sorted;
 }
 
 const NodeFacts* MapLeaderOf(const std::vector<NodeFacts>& nodes) {

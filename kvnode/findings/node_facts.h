@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -36,6 +37,9 @@ struct SeenBy {
 };
 // Of each node that any of them speaks of.
 std::map<NodeId, SeenBy> SeenOf(const std::vector<NodeFacts>& nodes);
+// A node that is cut off misses all others, so short reports must begin with those that most miss.
+std::vector<std::reference_wrapper<const NodeFacts>> MostMissedFirst(
+    const std::vector<NodeFacts>& nodes);
 
 // The first node that says of itself that it leads the map; else null.
 const NodeFacts* MapLeaderOf(const std::vector<NodeFacts>& nodes);

@@ -177,7 +177,7 @@ std::string StatusReport::Overview() const {
   std::string text =
       FindingLines(condensed, Severity::kProblem) + FindingLines(condensed, Severity::kWarning);
   size_t troubled = 0;
-  for (const NodeFacts& facts : nodes_) {
+  for (const NodeFacts& facts : MostMissedFirst(nodes_)) {
     const SeenBy seen = SeenAs(facts);
     if (StateOf(facts) == "up" && seen.alive == seen.all()) continue;
     if (++troubled == 1) text += NodeHeadings();
@@ -185,8 +185,8 @@ std::string StatusReport::Overview() const {
   }
   if (troubled > kNodeRowsMax) text += fmt::format("      and {} more\n", troubled - kNodeRowsMax);
   return text + RackLines(nodes_) +
-         fmt::format("nodes      {} of {} are up; --all lists each one\n", nodes_.size() - troubled,
-                     nodes_.size());
+         fmt::format("nodes      {} of {} are up; --all lists each one\n",
+                     std::ranges::count(nodes_, "up", StateOf), nodes_.size());
 }
 
 std::string StatusReport::Table(bool shows_all) const {

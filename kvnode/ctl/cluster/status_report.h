@@ -44,7 +44,7 @@ class StatusReport {
   // Without `shows_all`, a large cluster gets its problems first, a row for each rack, and rows
   // only for the nodes that need attention.
   std::string Table(bool shows_all = true) const;
-  nlohmann::json ToJson() const;  // an object; README.md names its parts
+  nlohmann::json ToJson() const;  // an object
 
  private:
   std::string Row(const NodeFacts& facts) const;
