@@ -149,6 +149,16 @@ void Controller::Beat(const Observations& seen, Actions& actions) {
   const bool has_news =
       news_beats_ > 0 || is_awaited_ || seen.has_moved || !converged_.founded.empty();
   news_beats_ = std::max(news_beats_ - 1, 0);
+  // The control nodes of an outdated map may all have been removed. Any other node has the new one.
+  const auto is_dead = [this](NodeId node) {
+    return detector_.Of(node).liveness == Liveness::kDead;
+  };
+  if (!hears_all_ && std::ranges::all_of(asked_, is_dead)) {
+    const auto beats = static_cast<uint64_t>(seen.now_ns / limits_.beat_every_ns);
+    actions.beat = asked_;
+    actions.beat.push_back(peers_[(self_.value() + beats) % peers_.size()].node);
+    return;
+  }
   if (takes_turns && !has_news) return;
   actions.beat = asked_;
   if (has_news || seen.now_ns >= beat_all_at_ns_) {

@@ -120,7 +120,7 @@ class ThousandNodes : public testing::Test {
   void Tend(uint64_t id) {
     time_.In(kTendEveryNs, [this, id] { Tend(id); });
     Member& member = members_[id];
-    if (!member.up) return;
+    if (!member.up || !member.controller) return;
     cluster::Observations seen;
     seen.view = member.view;
     seen.now_ns = time_.now_ns();
@@ -168,6 +168,24 @@ TEST_F(ThousandNodes, AllHaveANewMapWithinFiveSeconds) {
   std::cout << "all have a new map of " << map_bytes_ << " B after " << changed
             << " s, with two of "
             << "five control nodes dead after " << with_dead << " s\n";
+}
+
+TEST_F(ThousandNodes, ANodeFindsTheMapAfterAllItsControlNodesWereRemoved) {
+  placement::ClusterMap later = newest_->map();
+  for (const NodeId id : cluster::ControlNodes(later)) {
+    later.nodes[id.value() - 1].state = placement::NodeState::kRemoved;
+  }
+  ++later.epoch;
+  later.tokens = AllocateTokens(later);
+  Publish(later);
+  // The others only answer.
+  for (uint64_t id = 1; id <= kNodes; ++id) {
+    members_[id].up = id > cluster::kControlNodesMax;
+    if (id == 500) continue;
+    Take(id, newest_);
+    members_[id].controller.reset();
+  }
+  EXPECT_LE(SecondsUntilAllHaveIt(), 20);
 }
 
 TEST_F(ThousandNodes, WatchingCostsLittle) {
