@@ -38,6 +38,8 @@ class Host {
   // Whether the failure detector considers the node alive. It must be cheap, and true for a node
   // about which nothing is known yet.
   virtual bool IsReachable(NodeId node) const = 0;
+  // Whether other nodes have stopped hearing it. A large cluster knows that sooner.
+  virtual bool IsSuspect(NodeId /*node*/) const { return false; }
   // Asks for Log::Sync(end) on another thread, followed by a call of Driver::Poll.
   virtual void StartSync(log::Lsn end) = 0;
   // The error for a level that cannot be met: kUnknownOutcome if the write may have been applied,

@@ -127,9 +127,13 @@ void WriteRouter::Route(Routed routed) {
   for (const NodeId node : routed.full) refusals.Note(node, Verdict::kNoSpace);
   const auto tally = refusals.Count(context_, *write.target.level, quorum::Access::kWrite, sets);
   const bool is_unmet = tally.outcome == quorum::Tally::Outcome::kUnmet;
-  const auto next = std::ranges::find_if(sets.all, [&](NodeId node) {
+  const auto may_coordinate = [&](NodeId node) {
     return refusals.Awaits(context_, node) && !Lists(routed.misdirected, node);
+  };
+  auto next = std::ranges::find_if(sets.all, [&](NodeId node) {
+    return may_coordinate(node) && !context_.host.IsSuspect(node);
   });
+  if (next == sets.all.end()) next = std::ranges::find_if(sets.all, may_coordinate);
   if (!is_unmet && next != sets.all.end()) return Forward(*next, std::move(routed));
   if (is_unmet && !routed.full.empty())
     return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
@@ -185,8 +189,9 @@ void WriteRouter::Resume(Scope scope, Routed routed) {
 void WriteRouter::Forward(NodeId node, Routed routed) {
   const WriteRequest& write = routed.write;
   const Options& options = context_.options;
+  // Large clusters do not extend it, because the client's retry can go to another replica.
   const int64_t timeout_ms =
-      Context::Allowing(context_.RequestTimeoutMillis() + kRetryMillis,
+      Context::Allowing(options.request_timeout_ms + kRetryMillis,
                         2 * (write.key.size() + (write.value ? write.value->size() : 0)));
   const auto stamp_max =
       context_.Wall() + static_cast<uint64_t>(timeout_ms + options.skew_max_ms) * 1'000;

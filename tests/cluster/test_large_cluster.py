@@ -13,6 +13,7 @@ from harness import main, wait_until
 from kv_wire import NOT_FOUND, PERMISSION_DENIED, UNAVAILABLE, Refused, frame
 
 UNCONFIRMED = 2  # field of KeyspaceListReply and GrantListReply
+PEERS, SILENT_MS = 11, 3  # fields of NodeStatusReply and PeerView
 
 
 class StaleMaps(AdminTest):
@@ -84,9 +85,20 @@ class EighteenNodes(AdminTest):
     def leaders(self, nodes):
         return sum(self.cluster.status(node)[LEADERS] for node in nodes)
 
+    def assert_writes_avoid(self, frozen, coordinator):
+        """A generated client does not retry, so a write that is forwarded to `frozen` fails."""
+        def silent_ms():
+            peers = self.cluster.status(self.nodes[0])[PEERS]
+            return next(each[SILENT_MS] for each in peers if self.nodes[each[1] - 1] is frozen)
+        wait_until(lambda: silent_ms() > 6000, 'the control nodes have reported it for a while')
+        with coordinator.connect() as client:
+            for number in range(100):
+                client.put('loose', f'key-{number}', 'value')
+
     def test_idle_groups_fail_over_and_reports_stay_short(self):
         self.start(18, ring_size=64)
         self.create('ks', keys=200)
+        self.kvctl('keyspace', 'create', 'loose', '--mode', 'eventual')
         self.kvctl('cluster', 'wait')
         self.assertIn('18 of 18 are up', self.kvctl('status').decode())
         self.assertIn('node-18 ', self.kvctl('status', '--all').decode())
@@ -97,6 +109,8 @@ class EighteenNodes(AdminTest):
         victim.freeze()
         self.addCleanup(victim.send, signal.SIGCONT)
         wait_until(lambda: self.leaders(others) == 64 + 1, 'its slots have other leaders')
+        self.assert_writes_avoid(victim, others[-1])
+        self.kvctl('snapshot', 'create', 'ks', 'frozen', '-e', others[-1].address)
         victim.thaw()
         self.assert_keys('ks', 200)
 

@@ -36,6 +36,7 @@ class EventualLinks {
     rpc::IoThreads& threads;
     std::function<std::string(const placement::ClusterNode&)> address_of;  // of its nodes' listener
     std::shared_ptr<const rpc::TlsContext> tls;                            // null: plain text
+    std::function<bool(NodeId)> is_suspect;  // as eventual::Host::IsSuspect
   };
   explicit EventualLinks(Parts parts) : parts_(std::move(parts)) {}
 
@@ -44,6 +45,7 @@ class EventualLinks {
   void Send(NodeId to, Bytes packet);
   // True for a node that nothing was sent to yet.
   bool IsReachable(NodeId node) const;
+  bool IsSuspect(NodeId node) const { return parts_.is_suspect(node); }
   // A packet came from the node. If it is unreachable, it is probed without further delay.
   void HeardFrom(NodeId node);
   // Tells the node that this one runs.

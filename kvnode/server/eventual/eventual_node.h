@@ -77,6 +77,7 @@ class EventualNode : private eventual::Host {
 
   void Send(NodeId to, Bytes packet) override { links_->Send(to, std::move(packet)); }
   bool IsReachable(NodeId node) const override { return links_->IsReachable(node); }
+  bool IsSuspect(NodeId node) const override { return links_->IsSuspect(node); }
   void StartSync(log::Lsn end) override { log_threads_->StartSync(end); }
   Error LevelUnmet(placement::Consistency level, uint32_t needed, uint32_t alive,
                    bool maybe_applied) const override;

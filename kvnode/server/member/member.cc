@@ -62,9 +62,13 @@ Status Member::Start(const NodeIdentity& identity, const std::optional<ClusterSt
     std::error_code ignored;  // the result is then the largest number
     return std::filesystem::space(parts_.config.data_directory, ignored).available;
   };
-  replicated_ = std::make_unique<ReplicatedParts>(
-      ReplicatedParts::World{self, loop(), store_->store(), map_, parts_.fibers, parts_.clock,
-                             StepsFunction(), seed, change_lists, has_grant, free_disk_bytes});
+  // In a small cluster the links notice a silent node as soon.
+  const auto is_suspect = [this](NodeId node) {
+    return cluster::LetsGroupsSleep(*map_.Get()) && IsSuspect(node);
+  };
+  replicated_ = std::make_unique<ReplicatedParts>(ReplicatedParts::World{
+      self, loop(), store_->store(), map_, parts_.fibers, parts_.clock, StepsFunction(), seed,
+      change_lists, has_grant, free_disk_bytes, is_suspect});
   keeper_ = std::make_unique<MapKeeper>(MapKeeper::Parts{
       self, store_->disk(), map_, parts_.keyspaces, parts_.grants, *replicated_, [this] { Wake(); },
       [this](ClusterState&& state) { NoteFetched(std::move(state)); }});
@@ -139,7 +143,7 @@ void Member::StartEventual() {
       EventualLinks::Parts{
           NodeId(identity().node_id), identity().directory, parts_.clock, map_, peer_threads_,
           [this](const placement::ClusterNode& node) { return finder_->AddressOf(node); },
-          std::move(first_tls_)});
+          std::move(first_tls_), [this](NodeId node) { return IsSuspect(node); }});
 }
 
 SlotSteps::Send Member::StepsFunction() {
@@ -293,6 +297,14 @@ bool Member::IsAlive(NodeId node) const {
     if (peer.node == node) return peer.health.liveness == cluster::Liveness::kAlive;
   }
   return false;
+}
+
+bool Member::IsSuspect(NodeId node) const {
+  const MutexLock lock(mutex_);
+  const auto peer = std::ranges::find(peers_, node, &MemberReport::Peer::node);
+  if (peer == peers_.end()) return false;
+  if (peer->is_expected) return peer->IsMissing();
+  return peer->reported && peer->reported != cluster::Liveness::kAlive;
 }
 
 bool Member::IsMissing(NodeId node) const {

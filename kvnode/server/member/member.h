@@ -138,6 +138,7 @@ class Member : private cluster::PeerEvents {
   // It was heard of lately.
   bool IsAlive(NodeId node) const;
   bool IsMissing(NodeId node) const;
+  bool IsSuspect(NodeId node) const;  // missing here, or at the control nodes
   bool IsAlone() const;
   size_t CountLeaderless(const placement::KeyspaceOptions& options) const;
   // Who leads the map takes a node of it back that waits there, with an empty data directory. On

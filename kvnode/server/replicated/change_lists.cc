@@ -132,7 +132,22 @@ std::vector<cluster::SlotStep> ChangeLists::FindEdits() {
   return steps;
 }
 
+// A sleeping leader that was deposed would keep its watchers waiting until its next heartbeat.
+void ChangeLists::CheckLeadershipIfWatched() const {
+  constexpr int64_t kSleepLeasesMax = 2;
+  const auto map = parts_.map.Get();
+  if (map == nullptr || !cluster::LetsGroupsSleep(*map)) return;
+  const int64_t lately_ns =
+      parts_.clock.MonotonicNanos() - std::chrono::nanoseconds(4 * kWatchRecheck).count();
+  const auto is_watched = [&](const placement::KeyspaceInfo& each) {
+    return watched_->PolledAtNanos(each.id) > lately_ns;
+  };
+  if (std::ranges::none_of(map->map().keyspaces, is_watched)) return;
+  parts_.loop.Post([](strong::Engine& engine) { engine.RenewFollowers(kSleepLeasesMax); });
+}
+
 void ChangeLists::Sweep() {
+  CheckLeadershipIfWatched();
   if (editing_) return;
   watched_->ForgetBefore(parts_.clock.MonotonicNanos() - parts_.limits.age_ns);
   std::vector<cluster::SlotStep> found = FindEdits();

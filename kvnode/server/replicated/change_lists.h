@@ -75,6 +75,7 @@ class ChangeLists {
   };
   std::optional<state::EditChangeList> Judge(KeyspaceId keyspace, const state::ChangeList& list,
                                              bool leads, bool is_full, Seen& seen) const;
+  void CheckLeadershipIfWatched() const;
   bool UsesHashes() const;
   state::EditChangeList StartCommand(uint64_t bytes_max) const;
   bool StaysFull(int64_t now_ns);

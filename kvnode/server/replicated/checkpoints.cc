@@ -250,14 +250,15 @@ void Checkpoints::TellAll(KeyspaceId keyspace, CheckpointId id,
                           std::chrono::milliseconds hold) const {
   const auto view = parts_.map.Get();
   if (view == nullptr) return;
-  std::vector<NodeId> nodes;
-  for (const placement::ClusterNode& node : view->map().nodes) {
-    if (node.state != placement::NodeState::kRemoved) nodes.push_back(node.id);
-  }
   const auto step = std::make_shared<const SlotStep>(AboutCheckpoint(keyspace, id, hold));
-  if (hold.count() == 0) {
-    for (const NodeId node : nodes) parts_.steps.Tell(node, step, [](const auto& /*answer*/) {});
-    return;
+  std::vector<NodeId> nodes;  // whose answers are awaited
+  for (const placement::ClusterNode& node : view->map().nodes) {
+    if (node.state == placement::NodeState::kRemoved) continue;
+    if (hold.count() == 0 || parts_.steps.IsSuspect(node.id)) {
+      parts_.steps.Tell(node.id, step, [](const auto& /*answer*/) {});
+    } else {
+      nodes.push_back(node.id);
+    }
   }
   fiber::Baton told;
   std::atomic<size_t> left{nodes.size()};

@@ -21,7 +21,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       lease_tables({world.loop, world.store, world.map, reads, world.clock}),
       leases(lease_tables),
       steps({world.self, world.loop, world.map, reads, world.fibers, world.clock, world.send, gate,
-             checkpoint_uses, leases, copies}),
+             checkpoint_uses, leases, copies, world.is_suspect}),
       transactions({steps, world.fibers, world.clock, world.seed}),
       checkpoints({steps, world.map, world.store, checkpoint_uses, world.seed, world.has_grant,
                    world.clock}),

@@ -36,6 +36,7 @@ class ReplicatedParts {
     ChangeListLimits change_lists = {};
     HasGrant has_grant = {};
     FreeDiskBytes free_disk_bytes = {};
+    std::function<bool(NodeId)> is_suspect = {};
   };
   explicit ReplicatedParts(const World& world);
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/base/random.h"
+#include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/groups.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/replicated/checkpoints.h"
@@ -76,11 +77,28 @@ Result<Applied> AnswerFrom(const store::View& view, state::Scope scope,
 
 NodeId SlotSteps::LeaderOf(GroupId group) const {
   const NodeId leader = parts_.loop.reads().Leader(group);
-  return leader != NodeId() ? leader : AnyReplica(group);
+  if (leader != NodeId()) return leader;
+  // In a large cluster most groups have no replica here, and a wrong guess can cost a connection.
+  if (const auto view = parts_.map.Get(); view && view->member_count() > cluster::kAskAllMax) {
+    for (const NodeId node : cluster::TargetOf(*view, group)) {
+      if (node != parts_.self && !IsSuspect(node)) return node;
+    }
+  }
+  return AnyReplica(group);
 }
 
-// Not in turns: with wrong hints between them these could leave out the same one each time.
 NodeId SlotSteps::AnyReplica(GroupId group, const std::vector<NodeId>& except) const {
+  const NodeId first = RandomReplica(group, except);
+  std::vector<NodeId> avoided = except;
+  for (NodeId node = first; node != NodeId(); node = RandomReplica(group, avoided)) {
+    if (!IsSuspect(node)) return node;
+    avoided.push_back(node);
+  }
+  return first;
+}
+
+// A fixed order could skip the same replica each time, because of the hints between the attempts.
+NodeId SlotSteps::RandomReplica(GroupId group, const std::vector<NodeId>& except) const {
   const auto view = parts_.map.Get();
   if (view == nullptr) return {};
   Random random(turn_++);

@@ -47,8 +47,12 @@ class SlotSteps {
     CheckpointUses& uses;
     LeaseGate& leases;
     CopyBudget& copies;
+    std::function<bool(NodeId)> is_suspect = {};  // null: no node is
   };
   explicit SlotSteps(Parts parts) : parts_(std::move(parts)) {}
+
+  // Whether the node has fallen silent. In a large cluster its link notices that late.
+  bool IsSuspect(NodeId node) const { return parts_.is_suspect && parts_.is_suspect(node); }
 
   // At whoever leads the group, as far as is known. `done` comes once, on any thread, perhaps
   // inside the call, and is to be short. kUnavailable: nobody was found who leads it, or who does
@@ -111,6 +115,7 @@ class SlotSteps {
   NodeId LeaderOf(GroupId group) const;
   // Who has one by the map, mostly.
   NodeId AnyReplica(GroupId group, const std::vector<NodeId>& except = {}) const;
+  NodeId RandomReplica(GroupId group, const std::vector<NodeId>& except) const;
   NodeId AnyNode(const std::vector<NodeId>& except) const;
   NodeId NodeAt(const std::string& address) const;
 
