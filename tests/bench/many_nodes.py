@@ -78,11 +78,14 @@ class Cluster:
             keyspace = client.keyspace("data")
             for number in range(2000):  # opens the connections
                 keyspace.put(f"key-{number}", b"x" * 100)
-            began, count = time.monotonic(), 0
-            while time.monotonic() < began + seconds:
-                keyspace.put(f"key-{count % 10_000}", b"x" * 100)
-                count += 1
-            return count / (time.monotonic() - began)
+
+            def once() -> float:
+                began, count = time.monotonic(), 0
+                while time.monotonic() < began + seconds / 2:
+                    keyspace.put(f"key-{count % 10_000}", b"x" * 100)
+                    count += 1
+                return count / (time.monotonic() - began)
+            return statistics.median(once() for _ in range(3))
 
     def idle_failover_seconds(self) -> float:
         """Until the other nodes have won as many elections as the frozen one led groups."""

@@ -11,6 +11,7 @@ another cluster, or of a version that is too far away, gets nothing to do.
 
 import contextlib
 import dataclasses
+import itertools
 import logging
 import math
 import resource
@@ -78,6 +79,34 @@ class Elsewhere(Exception):
         self.asked = asked  # who can, says it
 
 
+class _IdleConnections:
+    """One caller at a time. Each operation takes constant time, however many nodes there are."""
+
+    def __init__(self) -> None:
+        self._by_node: dict[Endpoint, list[Connection]] = {}  # the least recently used comes first
+        self._count = 0
+
+    def take(self, node: Endpoint) -> Connection | None:
+        if node not in self._by_node:
+            return None
+        connection = self._by_node[node].pop(0)
+        if not self._by_node[node]:
+            del self._by_node[node]
+        self._count -= 1
+        return connection
+
+    def add(self, connection: Connection, count_max: int) -> Connection | None:
+        """Returns the connection that has to go, if there are too many."""
+        node = connection.endpoint
+        self._by_node[node] = [*self._by_node.pop(node, ()), connection]
+        self._count += 1
+        return self.take(next(iter(self._by_node))) if self._count > count_max else None
+
+    def take_all(self) -> list[Connection]:
+        by_node, self._by_node, self._count = self._by_node, {}, 0
+        return list(itertools.chain.from_iterable(by_node.values()))
+
+
 class NodeSet:
     """Thread-safe. No lock is held while it talks to a node or calls `source`."""
 
@@ -97,11 +126,11 @@ class NodeSet:
         self._looked_up = self._lasts or source is not None  # names are, by the first call
         self._members: tuple[Endpoint, ...] = ()
         self._endpoints = self._seeds  # and members
-        self._met: dict[int, Endpoint] = {}  # by the id of the node
+        self._met: dict[int, Endpoint] = {}  # by node id; no key is removed, as readers share it
         self._down: dict[Endpoint, tuple[float, float]] = {}  # until when, and for how long
         self._silent: set[Endpoint] = set()  # have let a time pass, and not answered since
         self._preferred = 0
-        self._idle: list[Connection] = []
+        self._idle = _IdleConnections()
         self._descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
         self._cluster_id = config.cluster_id
         self.own_name = ''  # who the nodes take this client for, once one has answered
@@ -115,8 +144,7 @@ class NodeSet:
         if was_closed:
             self._closed.set()
         # Closing the child's descriptor sends nothing, so the parent's session goes on.
-        inherited, self._idle = self._idle, []
-        for connection in inherited:
+        for connection in self._idle.take_all():
             connection.close()
 
     def _entries(self) -> tuple[Entry, ...]:
@@ -126,7 +154,7 @@ class NodeSet:
         """Calls in flight go on; waiting ones end with Cancelled."""
         self._closed.set()
         with self._lock:
-            idle, self._idle = self._idle, []
+            idle = self._idle.take_all()
         for connection in idle:
             connection.close()
 
@@ -135,7 +163,7 @@ class NodeSet:
         context = tls_context(self._config)
         with self._lock:
             self._context = context
-            idle, self._idle = self._idle, []
+            idle = self._idle.take_all()
         for connection in idle:
             connection.close()
 
@@ -300,10 +328,10 @@ class NodeSet:
         if route.place is None:
             return None, True
         with self._lock:
-            met = dict(self._met)
+            met = self._met
             endpoints = self._endpoints
         order = self.router.order_of(route.place, route.any_replica, met)
-        for each in (*self._silent_last(order), *endpoints):
+        for each in itertools.chain(self._silent_last(order), endpoints):
             if each not in route.tried and not self._is_down(each):
                 return each, order[:1] == [each]
         return None, False
@@ -311,7 +339,7 @@ class NodeSet:
     def first_of(self, place: Place, any_replica: bool) -> Endpoint | None:
         """Where a request for it would be sent to; None: to anybody."""
         with self._lock:
-            met = dict(self._met)
+            met = self._met
         order = self.router.order_of(place, any_replica, met)
         return next((each for each in self._silent_last(order) if not self._is_down(each)), None)
 
@@ -393,8 +421,7 @@ class NodeSet:
             with self._lock:
                 endpoint = wanted or self._endpoints[self._preferred]
                 # Those to other nodes stay: they were good, and may be again.
-                at = next((i for i, each in enumerate(self._idle) if each.endpoint == endpoint), -1)
-                connection = self._idle.pop(at) if at >= 0 else None
+                connection = self._idle.take(endpoint)
             if connection is None:
                 connect_by = min(end, time.monotonic() + (silence or math.inf))
                 return self._connect(endpoint, deadline, connect_by)
@@ -444,11 +471,9 @@ class NodeSet:
     def _give_back(self, connection: Connection) -> None:
         with self._lock:
             keep = connection.usable and not self._closed.is_set()
-            if keep:
-                self._idle.append(connection)
             # A large cluster needs one for each node. Those to former nodes make room.
             idle_max = max(CONNECTIONS_MAX, min(2 * len(self._endpoints), self._descriptors_max))
-            surplus = self._idle.pop(0) if len(self._idle) > idle_max else None
+            surplus = self._idle.add(connection, idle_max) if keep else None
         if not keep:
             connection.close()
         if surplus is not None:
