@@ -71,8 +71,10 @@ void DiskWatch::Run() {
   }
   LookAtSpace();
   Probe(now_ns, stands_still);
-  if (!stands_still || bad_looks_ < kLooksToYield) return;
-  if (std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
+  full_looks_ = shared_.DiskOf(shared_.host.self) == DiskState::kFull ? full_looks_ + 1 : 0;
+  const bool hangs = stands_still && bad_looks_ >= kLooksToYield;
+  if (!hangs && full_looks_ < kFullLooksToYield) return;
+  if (hangs && std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
     LogWarn("strong",
             "the disk is not completing writes; transferring leadership where a majority of "
             "replicas is healthy");

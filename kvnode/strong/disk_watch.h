@@ -32,6 +32,8 @@ class DiskWatch {
   static constexpr uint32_t kLooksToTell = 2;
   static constexpr uint32_t kLooksToYield = 6;
   static constexpr uint32_t kLooksToRecover = 40;  // after that
+  // Groups that get writes leave a full disk at once, and the others after so many looks.
+  static constexpr uint32_t kFullLooksToYield = 40;
 
   // Something waits for the log or the store, which is where it was at the last look.
   bool StandsStill();
@@ -46,8 +48,9 @@ class DiskWatch {
   bool space_is_known_ = false;  // since the last round
   int64_t look_at_ns_ = 0;
   uint32_t bad_looks_ = 0;
-  log::Lsn durable_;      // at the last look
-  uint64_t flushed_ = 0;  // too
+  uint32_t full_looks_ = 0;  // in a row
+  log::Lsn durable_;         // at the last look
+  uint64_t flushed_ = 0;     // too
   int64_t looked_at_ns_ = 0;
   int64_t probe_at_ns_ = 0;
 };

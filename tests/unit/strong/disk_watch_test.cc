@@ -39,6 +39,13 @@ TEST_F(DiskWatchTest, AFullLeaderSendsWritersToWhoHasRoom) {
   EXPECT_FALSE(At(2).members[0].disk_blocked);
 }
 
+TEST_F(DiskWatchTest, AGroupWithoutWritesAlsoLeavesAFullLeader) {
+  Found();
+  cluster_.node(1).store().full = true;
+  cluster_.Run(20'000);
+  EXPECT_EQ(cluster_.Leader(), 2u);
+}
+
 TEST_F(DiskWatchTest, WithoutAMajorityThatHasRoomItStaysAndSaysSo) {
   Found();
   const raft::Term term = At(1).term;
