@@ -50,6 +50,7 @@ Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& m
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   client::KeyspaceInfo made;
   const auto deadline = DeadlineOf(exchange);
+  AwaitFreeKeyspaceName(*member, wanted.name, deadline - kAnswerWithin);
   const MapKeeper::Edit add = [&](ClusterState& state) -> Result<bool> {
     RETURN_IF_ERROR(ClaimKeyspaceName(*member, state, wanted.name));
     const auto founders = member->FoundersFor(state.map, wanted.options.replicas);

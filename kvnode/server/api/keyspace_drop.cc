@@ -15,6 +15,8 @@
 namespace metaring::server {
 namespace {
 
+constexpr std::chrono::milliseconds kDropPollInterval{50};
+
 cluster::DropFacts DropFactsOf(const Member& member, const cluster::MapView& view) {
   const MemberReport report = member.LastReport();
   cluster::DropFacts facts{view.map(), view.ring(),
@@ -27,9 +29,8 @@ cluster::DropFacts DropFactsOf(const Member& member, const cluster::MapView& vie
 // After a change of the map, the nodes need a moment to report that their replicas are in place.
 // Without that, a node that is down has to count as a replica of every slot.
 void AwaitPlacementReports(const Member& member) {
-  constexpr std::chrono::milliseconds kLookEvery{50};
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(2);
-  for (; std::chrono::steady_clock::now() < end; std::this_thread::sleep_for(kLookEvery)) {
+  for (; std::chrono::steady_clock::now() < end; std::this_thread::sleep_for(kDropPollInterval)) {
     const MemberReport report = member.LastReport();
     if (!report.leads_map || report.unplaced == 0U) return;
     if (std::ranges::none_of(report.peers, &MemberReport::Peer::IsMissing)) return;
@@ -82,6 +83,15 @@ Status ClaimKeyspaceName(const Member& member, cluster::ClusterState& state,
                           "dropped keyspace; choose another name, start those nodes, or run "
                           "`kvctl cluster remove {}`",
                           name, fmt::join(ids, " ")));
+}
+
+void AwaitFreeKeyspaceName(const Member& member, const std::string& name,
+                           MapKeeper::TimePoint deadline) {
+  const auto end = std::min(deadline, std::chrono::steady_clock::now() + std::chrono::seconds(5));
+  for (; std::chrono::steady_clock::now() < end; std::this_thread::sleep_for(kDropPollInterval)) {
+    cluster::ClusterState state = member.map().Get()->state();
+    if (ClaimKeyspaceName(member, state, name) || !member.LastReport().leads_map) return;
+  }
 }
 
 }  // namespace metaring::server
