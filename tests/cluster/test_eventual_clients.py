@@ -340,6 +340,18 @@ class Faults(ClientsTest):
         for key in keyspaces:
             self.assertEqual(self.admin.get('lww', key, consistency='all'), b'later')
 
+    def test_a_first_write_passes_a_frozen_node(self):
+        self.eventual('sib', conflict='siblings')
+        key = self.key_at('sib', 1, 'first')
+        client = self.client('python')
+        for _ in range(2):  # it gets the map, and has not looked the keyspace up
+            client.get('strong', key)
+        self.nodes[0].freeze()
+        client.put('sib', key, 'once')
+        self.nodes[0].thaw()
+        siblings = self.admin.keyspace('sib').get_siblings(key, consistency='all')
+        self.assertEqual(list(siblings.values), [b'once'])
+
     def test_merged_siblings_beyond_the_limits_are_never_dropped(self):
         self.eventual('sib', conflict='siblings', consistency='one')
         large, many = {'a': 'a' * (8 << 20) + 'a', 'b': 'b' * (8 << 20)}, []

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from . import keyspace
 from .admin import Consistency, KeyspaceInfo, Mode, parse_choice
 from .bulk import BulkWriter, Write
-from .errors import InvalidArgument, NotFound, Stale, Unsupported
+from .errors import Error, ErrorCode, InvalidArgument, NotFound, Stale, UnknownOutcome, Unsupported
 from .eventual import EventualCall, EventualCaller, to_record
 from .history import Ask, Version, read_at_version, read_history
 from .keyspace import Item
@@ -227,7 +227,21 @@ class Keyspace(keyspace.Keyspace):
                 return attempt(known)
             except Stale:
                 pass
+            except UnknownOutcome as error:
+                # An eventual keyspace also refuses the attempt that a silent node has received.
+                was_refused = known is None and error.last_code is ErrorCode.STALE
+                if not was_refused or (found := self._find_eventual(timeout)) is None:
+                    raise
+                return attempt(found)
         return attempt(self._client.eventual.look_up(self.name, self._client.seconds(timeout)))
+
+    def _find_eventual(self, timeout: float | None) -> KeyspaceInfo | None:
+        """None if the keyspace is not eventual, or the cluster does not answer."""
+        try:
+            info = self._client.eventual.look_up(self.name, self._client.seconds(timeout))
+        except Error:
+            return None
+        return info if info is not None and info.mode is Mode.EVENTUAL else None
 
 
 def _checked(context: bytes | None) -> bytes | None:

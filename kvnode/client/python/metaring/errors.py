@@ -210,6 +210,7 @@ class UnknownOutcome(Error):
     """A write that may or may not be done."""
 
     code = ErrorCode.UNKNOWN_OUTCOME
+    last_code: ErrorCode | None = None  # internal: why the last attempt failed
 
 
 class Corrupt(Error):

@@ -124,7 +124,9 @@ class Retry:
             return Unavailable(error.message)
         if not self._maybe_done or code in (ErrorCode.INVALID_ARGUMENT, ErrorCode.UNKNOWN_OUTCOME):
             return error
-        return UnknownOutcome(f'the write may have been applied; last attempt: {error}')
+        unknown = UnknownOutcome(f'the write may have been applied; last attempt: {error}')
+        unknown.last_code = code
+        return unknown
 
     def _note_node(self, failure: AttemptFailed) -> None:
         comes_back = failure.maybe_done or failure.error.code in (ErrorCode.UNAVAILABLE,
