@@ -71,7 +71,10 @@ class SeveralNodesAtOnce(AdminTest):
         self.start()
         self.create('ks', keys=100)
         addresses = [self.cluster.start_node(self).node_address for _ in range(4)]
-        self.assertEqual(len(self.kvctl('cluster', 'add', *addresses).splitlines()), 4)
+        self.kvctl('cluster', 'add', self.nodes[-1].address, status=1)
+        self.assertIn('use the address of listen.nodes', self.said)
+        added = self.kvctl('cluster', 'add', *addresses, addresses[0])
+        self.assertEqual(len(added.splitlines()), 4)
         self.kvctl('cluster', 'wait')
         self.kvctl('cluster', 'remove', 1, 2, 99, '--yes', status=1)
         self.assertEqual([node['state'] for node in self.kvctl_json('status')['nodes']], ['up'] * 7)

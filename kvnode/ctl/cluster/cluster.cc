@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -200,7 +201,8 @@ Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
   for (const std::string& each : args.addresses) {
     ASSIGN_OR_RETURN(const client::Endpoint endpoint,
                      client::ParseEndpoint(each, client::kPeerPort));
-    addresses.push_back(endpoint.ToString());
+    std::string address = endpoint.ToString();
+    if (std::ranges::count(addresses, address) == 0) addresses.push_back(std::move(address));
   }
   ASSIGN_OR_RETURN(const client::ClusterMap map,
                    client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));

@@ -294,6 +294,8 @@ Error Front::Denied(const Exchange& exchange) {
     message += ": the client has no grant for this; see `kvctl grant set`";
   } else if (row.admin == Right::kAllowed && peer.role == rpc::Role::kClient) {
     message += ": this needs an admin certificate";
+  } else if (exchange.rpc == Rpc::kIdentify && peer.role == rpc::Role::kNode) {
+    message += " on the client port; use the address of listen.nodes";
   }
   return Error{ErrorCode::kPermissionDenied, std::move(message)};
 }
