@@ -217,7 +217,7 @@ bool OpenFile::ForgetUnsaved(const PendingAttributes& changes) {
   const Result<Node> node = context_.store.Load(ino_);
   if (!node || node->inode.size != 0 || node->inode.bytes_allocated != 0) return false;
   const fiber::PreemptibleLock lock(mutex_);
-  if (half_stored_ || turn_taken_ || epoch_ != epoch_before) return false;
+  if (half_stored_ || turn_.is_taken() || epoch_ != epoch_before) return false;
   dirty_.Clear();
   append_ = {};
   basis_ = {ContentStamp::Of(node->inode)};

@@ -25,6 +25,7 @@
 #include "fusefs/cache/file_store.h"
 #include "fusefs/cache/flush_marks.h"
 #include "fusefs/cache/pending_attributes.h"
+#include "fusefs/cache/turn.h"
 #include "kvnode/base/clock.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/fiber/fiber.h"
@@ -198,8 +199,7 @@ class OpenFile {
   std::atomic<bool> is_doomed_{false};  // changes under mutex_
 
   mutable Mutex mutex_;
-  fiber::CondVar turn_ended_;
-  bool turn_taken_ GUARDED_BY(mutex_) = false;
+  Turn turn_ GUARDED_BY(mutex_);
   Node node_ GUARDED_BY(mutex_);  // as last seen in the store; moves with each turn
   WriteBasis basis_ GUARDED_BY(mutex_);
   // The last turn has failed: the store may have a part of it, which node_ does not show.

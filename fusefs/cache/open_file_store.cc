@@ -15,23 +15,12 @@ namespace metaring::fusefs {
 Status OpenFile::TakeTurn() {
   const auto deadline = fiber::Now() + context_.turn_wait_max;
   const fiber::PreemptibleLock lock(mutex_);
-  while (turn_taken_) {
-    if (fiber::Cancelled())
-      return Fail(ErrorCode::kCancelled, "interrupted while waiting for another flush of the file");
-    const auto left = deadline - fiber::Now();
-    if (left <= left.zero()) {
-      return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for another flush of the file");
-    }
-    turn_ended_.WaitFor(mutex_, left);
-  }
-  turn_taken_ = true;
-  return {};
+  return turn_.Take(mutex_, deadline, "another flush of the file");
 }
 
 void OpenFile::EndTurn() {
   const fiber::PreemptibleLock lock(mutex_);
-  turn_taken_ = false;
-  turn_ended_.NotifyAll();
+  turn_.End();
 }
 
 Status OpenFile::InTurn(const std::function<Status()>& action) {

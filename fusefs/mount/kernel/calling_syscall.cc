@@ -71,7 +71,7 @@ std::optional<int> FirstArgumentOf(std::string_view line) {
 }
 
 std::optional<size_t> WriteBytesOf(std::string_view line) {
-  const auto number = SignedNumber<10>(NextWord(line));
+  const long number = SignedNumber<10>(NextWord(line)).value_or(-1);
   if (number != SYS_write && number != SYS_pwrite64) return std::nullopt;
   NextWord(line);  // the descriptor
   NextWord(line);  // the buffer

@@ -11,24 +11,13 @@ Status FirstParts::Replace(Ino ino, uint32_t thread, const std::function<Status(
   Status buffered = buffer();
   if (buffered) last_ = Part{ino, thread, fiber::Now()};
   const MutexLock lock(mutex_);
-  is_turn_taken_ = false;
-  turn_ended_.NotifyAll();
+  turn_.End();
   return buffered;
 }
 
 Status FirstParts::TakeTurn() {
-  const auto deadline = fiber::Now() + wait_max_;
   const MutexLock lock(mutex_);
-  while (is_turn_taken_) {
-    if (fiber::Cancelled())
-      return Fail(ErrorCode::kCancelled, "interrupted while waiting for another append");
-    const auto left = deadline - fiber::Now();
-    if (left <= left.zero())
-      return Fail(ErrorCode::kDeadlineExceeded, "timed out waiting for another append");
-    turn_ended_.WaitFor(mutex_, left);
-  }
-  is_turn_taken_ = true;
-  return {};
+  return turn_.Take(mutex_, fiber::Now() + wait_max_, "another append");
 }
 
 // The kernel does not say whether a second part follows, but it sends one at once.

@@ -13,8 +13,8 @@
 #include <optional>
 
 #include "fusefs/cache/open_files.h"
+#include "fusefs/cache/turn.h"
 #include "kvnode/base/mutex.h"
-#include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs::vfs {
 
@@ -43,8 +43,7 @@ class FirstParts {
   std::optional<Part> last_;  // belongs to the caller who has the turn
 
   Mutex mutex_;
-  fiber::CondVar turn_ended_;
-  bool is_turn_taken_ GUARDED_BY(mutex_) = false;
+  Turn turn_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs::vfs
