@@ -234,5 +234,9 @@ class Version2(Features, ClusterTest):
     version = 2
 
 
+class Version3(Features, ClusterTest):
+    version = 3
+
+
 if __name__ == '__main__':
     main()

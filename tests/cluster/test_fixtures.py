@@ -88,6 +88,18 @@ class Version3(RecordsAndFiles, ClusterTest):
                              self.expected['cluster']['snapshots'][name])
         self.assertEqual(kvctl_json('snapshot', 'schedule', 'packed', *target)[0]['keep'], 900)
 
+    def test_a_drop_stays_pending_until_the_third_node_returns(self):
+        nodes = self.prepare_nodes()
+        for node in nodes.all[:2]:
+            node.start()
+        self.await_new_addresses()
+        create = 'keyspace', 'create', 'dropped', '--mode', 'eventual'
+        self.assertIn('not free yet', nodes.kvctl(*create, status=1))
+        nodes[2].start()
+        self.await_new_addresses()
+        nodes.kvctl(*create)
+        self.assertEqual(records_of(nodes.target, 'dropped'), {})
+
 
 if __name__ == '__main__':
     main()

@@ -104,6 +104,8 @@ def create_cluster(work, stack):
                 '--keep-versions', 4)
     # It stays empty, because what it would retain depends on the date.
     nodes.kvctl('keyspace', 'create', 'aging', '--keep-versions', 2, '--keep-for', '30d')
+    nodes.kvctl('keyspace', 'create', 'dropped', '--mode', 'eventual')
+    nodes.kvctl('put', 'dropped', 'key', 'value', '--consistency', 'all')
     nodes.kvctl('grant', 'set', 'alice', 'plain', 'read')
     for command in (['set', 'heal-after', '45m'], ['set', 'move-rate', '32M'],
                     ['maintenance', 'on']):
@@ -181,6 +183,7 @@ def write_cluster(work, out, stack):
     backups = write_backups(nodes, out, 'keyspace', (*content.KEYSPACES, *content.EVENTUAL,
                                                      *content.EXPIRING, LWW_HISTORY))
     expected.update(write_hints(nodes, work))
+    nodes.kvctl('keyspace', 'drop', 'dropped')  # it stays pending, because node 3 is down
     expected.update(clients.hold_locks(nodes, work / 'locked', stack))
     expected['keyspaces'] = kvctl_json('keyspace', 'list', *nodes.target)
     expected['backups'] = backups | write_backups(nodes, out, 'volume', (VOLUME, CATALOG, LOCKED))
