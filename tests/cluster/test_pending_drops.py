@@ -40,6 +40,24 @@ class PendingDrops(AdminTest):
             wait_until(lambda: self.can_create(name), 'the node has heard of the drop')
             self.assertEqual(list(self.keyspace(name).scan()), [])
 
+    def assert_removed_only_after_a_stop(self, *options):
+        self.create('ks', *options, keys=20)
+        self.isolate_the_last_node()
+        self.kvctl('keyspace', 'drop', 'ks', '--volume')
+        self.assertFalse(self.can_create('ks'))
+        remove = 'cluster', 'remove', 3, '--yes', '--force', '--wait'
+        self.kvctl(*remove, status=1)
+        self.assertIn('node 3 is running but cut off', self.said)
+        self.nodes[2].kill()
+        self.kvctl(*remove)
+        self.assertTrue(self.can_create('ks'))
+
+    def test_a_node_that_serves_an_eventual_keyspace_is_not_removed(self):
+        self.assert_removed_only_after_a_stop('--mode', 'eventual')
+
+    def test_a_node_that_serves_a_dropped_strong_keyspace_is_not_removed(self):
+        self.assert_removed_only_after_a_stop('--replicas', 1)
+
     def test_a_minority_reserves_no_name_and_misleads_no_new_client(self):
         self.create('ks', keys=1)
         self.isolate_the_last_node()

@@ -19,6 +19,7 @@
 #include "kvnode/ctl/cluster/cluster_setup.h"
 #include "kvnode/ctl/cluster/movement_plan.h"
 #include "kvnode/ctl/cluster/movement_wait.h"
+#include "kvnode/ctl/cluster/removal_check.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
@@ -135,6 +136,8 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
   if (!args.dry_run) {
     if (changes && !args.cancel) RETURN_IF_ERROR(ConfirmNodeChange(args));
     (void)std::fflush(stdout);
+    if (changes && change.removes)
+      RETURN_IF_ERROR(RefuseCutOffNodes(cluster.options(), map, args.nodes()));
     // Also if nothing seems to change: the node that was asked may have an old map.
     const int64_t epoch = map.epoch;
     ASSIGN_OR_RETURN(map, RequestNodeChange(cluster.options(), map, change));
@@ -269,7 +272,8 @@ Command DeclareRemoveNode(CLI::App& group) {
   AddFlag(*command.app, "--cancel", command.args->cancel, "Keep a node that is still leaving");
   command.app->footer(
       "The node may be running or dead. The cluster continues the removal on its own, also after\n"
-      "restarts. A running node stops when it is removed. Its id can never be used again.");
+      "restarts. A running node stops when it is removed. Its id can never be used again.\n"
+      "If it is only cut off, stop it first: writes that it accepts would be lost.");
   return command.Runs(RemovalOf);
 }
 

@@ -80,8 +80,8 @@ Status ClaimKeyspaceName(const Member& member, cluster::ClusterState& state,
   for (const NodeId node : drop->nodes) ids.push_back(node.value());
   return Fail(ErrorCode::kConflict,
               fmt::format("the name \"{}\" is not free yet: unreachable nodes may still serve the "
-                          "dropped keyspace; choose another name, start those nodes, or run "
-                          "`kvctl cluster remove {}`",
+                          "dropped keyspace; choose another name, bring those nodes back, or stop "
+                          "them and let `kvctl cluster remove {}` finish",
                           name, fmt::join(ids, " ")));
 }
 
