@@ -22,6 +22,17 @@ class EighteenNodes(AdminTest):
             lines = self.kvctl('status', status=None).decode().splitlines()
             return 'node-5 ' in lines[2] and any('of the kind "network"' in each for each in lines)
         wait_until(names_the_node_first, 'status begins with the node that is cut off')
+        self.assert_lists_skip_the_first_four_endpoints()
+
+    def assert_lists_skip_the_first_four_endpoints(self):
+        self.network.heal()
+        for node in self.nodes[-4:]:
+            self.network.isolate(node.host)
+        self.kvctl('grant', 'set', 'late', 'ks', 'read')
+        self.nodes.reverse()
+        self.assertIn(b'late', self.kvctl('grant', 'list', '-e', self.cluster.endpoints).split())
+        with self.cluster.client() as client:
+            self.assertIn('late', [each.client for each in client.grant_list()])
 
     def key_away_from_control_nodes(self):
         """A key, its leader and its followers. A control node would notice the cut itself."""

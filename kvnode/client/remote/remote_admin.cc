@@ -64,15 +64,18 @@ void WarnOfUnconfirmed(std::string_view what) {
 }
 
 // `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
-// the next nodes have no better one.
+// a few other nodes have no better one.
 template <typename AskOnce>
 auto AskForConfirmed(NodeSet& nodes, RemoteCluster::TimePoint deadline, const AskOnce& ask) {
   constexpr size_t kNodesAskedMax = 4;
+  constexpr size_t kStrideMax = 16;
   auto reply = ask(deadline);
+  // Neighbours in the list often share a rack, and are cut off together.
+  const size_t stride = std::clamp<size_t>(nodes.size() / kNodesAskedMax, 1, kStrideMax);
   const auto now = std::chrono::steady_clock::now();
   for (size_t asked = 1; reply && reply->unconfirmed; ++asked) {
     if (asked == kNodesAskedMax || asked >= nodes.size()) break;
-    nodes.Avoid(nodes.PickChannel().node);
+    for (size_t step = 0; step < stride; ++step) nodes.Avoid(nodes.PickChannel().node);
     auto other = ask(now + (deadline - now) / 3);
     if (!other) break;
     if (!other->unconfirmed) return other;

@@ -191,8 +191,8 @@ class NodeSet:
             self._closed.wait(wait)
 
     def call_for_list(self, method: str, request: Any, seconds: float, route: Route) -> Any:
-        """As call. The reply of a node that is cut off from the cluster map is used only if the
-        next nodes have no better one."""
+        """As call. The reply of a node that is cut off from the cluster map is used only if a
+        few other nodes have no better one."""
         def ask(end: float) -> Any:
             return self.call(method, request, Repeatable.ALWAYS, max(end - time.monotonic(), 0.001),
                              dataclasses.replace(route, tried=[]))
@@ -204,7 +204,9 @@ class NodeSet:
         with contextlib.suppress(Error):
             for _ in range(1, min(len(self._nodes()), _LIST_NODES_MAX)):
                 with self._lock:
-                    self._preferred = (self._preferred + 1) % len(self._endpoints)
+                    # Neighbours in the list often share a rack, and are cut off together.
+                    stride = max(len(self._endpoints) // _LIST_NODES_MAX, 1)
+                    self._preferred = (self._preferred + stride) % len(self._endpoints)
                 if not (other := ask(deadline)).unconfirmed:
                     return other
         return reply
