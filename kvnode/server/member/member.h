@@ -199,6 +199,7 @@ class Member : private cluster::PeerEvents {
   std::unique_ptr<cluster::Controller> controller_;
   int64_t tended_epoch_ = 0;  // of the map that the peers are of
   int64_t check_disk_at_ns_ = 0;
+  int64_t compare_at_ns_ = 0;
   bool nearly_full_ = false;
   bool is_removed_ = false;
   std::map<NodeId, cluster::Whereabouts> moves_;  // that the map does not have yet

@@ -29,6 +29,8 @@ constexpr std::chrono::milliseconds kTendEvery{100};
 constexpr std::chrono::milliseconds kTendEveryUnsettled{20};
 constexpr std::chrono::milliseconds kPeersLookEvery{10};
 constexpr int64_t kCheckDiskEveryNs = 1'000'000'000;
+// Keeps the cost of comparing the peers' settings independent of the cluster's size.
+constexpr int64_t kComparePausePerPeerNs = 20'000'000;
 constexpr int64_t kEraseEveryNs = 30'000'000'000;
 // Nodes that are busy say who they are only with the rare heartbeats that go to all.
 constexpr int64_t kDoubleNs = 4 * cluster::ControllerLimits().beat_all_every_ns;
@@ -240,7 +242,7 @@ void Member::ChangeMap(const cluster::MapChange& change) {
   keeper_->Follow();
 }
 
-// What nodes say of themselves, against this one.
+// Takes the addresses that peers report, and compares their settings and clocks with this node's.
 void Member::Compare() {
   for (auto& [node, where] : presence_.TakeWhereabouts()) {
     finder_->IsAt(node, where);
@@ -255,6 +257,9 @@ void Member::Compare() {
     if (!said.clock_offset) said.clock_offset = statements_[node].clock_offset;
     statements_[node] = std::move(said);
   }
+  const int64_t now_ns = parts_.clock.MonotonicNanos();
+  if (now_ns < compare_at_ns_) return;
+  compare_at_ns_ = now_ns + std::ssize(statements_) * kComparePausePerPeerNs;
   const auto view = map_.Get();
   const auto name_of = [&](NodeId id) {
     const placement::ClusterNode* const node = view->Find(id);
@@ -265,7 +270,6 @@ void Member::Compare() {
     return node == nullptr || node->state == placement::NodeState::kRemoved;
   });
   auto now = Disagreements(statements_, parts_.settings.Get(), name_of);
-  const int64_t now_ns = parts_.clock.MonotonicNanos();
   for (const NodeId node : presence_.TakeDoubles()) doubles_[node] = now_ns;
   std::erase_if(doubles_, [&](const auto& each) { return each.second < now_ns - kDoubleNs; });
   for (const auto& [node, seen_ns] : doubles_) {
