@@ -157,17 +157,26 @@ class Eventual(Load):
         self.lww = self.client.keyspace('lww', session=old.metaring.Session())
         self.siblings = self.client.keyspace('siblings')
 
+    def put_sibling(self, key, value, context=None):
+        """If its coordinator stops during the call, only a read can tell (docs/consistency.md)."""
+        try:
+            self.siblings.put(key, value, context=context)
+        except self.old.metaring.UnknownOutcome as error:
+            self.test.assertIn('cannot be repeated safely', error.message)
+            if value.encode() not in self.siblings.get_siblings(key).values:
+                self.siblings.put(key, value, context=context)
+
     def step(self, number):
         key = f'key-{number}'
         self.lww.put(key, str(number))
         self.test.assertEqual(self.lww.get(key, consistency='one'), str(number).encode())
         if number % 2:
             self.lww.delete(key)
-        self.siblings.put(key, 'red')
-        self.siblings.put(key, 'blue')
+        self.put_sibling(key, 'red')
+        self.put_sibling(key, 'blue')
         values, context = self.siblings.get_siblings(key)
         self.test.assertEqual(sorted(values), [b'blue', b'red'])
-        self.siblings.put(key, 'merged', context=context)
+        self.put_sibling(key, 'merged', context)
 
     def verify(self, steps):
         self.test.assertEqual(
