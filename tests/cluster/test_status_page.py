@@ -81,6 +81,18 @@ class StatusPage(ClusterTest):
         browser.await_text('#sentence', WELL)
         self.assertEqual(browser.text('#findings'), '')
 
+    def test_a_larger_cluster_shows_no_figure_that_the_node_cannot_know(self):
+        for _ in range(3):
+            self.cluster.add(self.cluster.start_node(self))
+        self.browser.await_text('#nodes-summary', '6 nodes')
+        self.browser.await_text('#leads', 'Should lead')
+        leads = self.browser.run('[...document.querySelectorAll("#nodes td:nth-child(5)")]'
+                                 '.map((cell) => Number(cell.textContent))')
+        self.assertEqual(sum(leads), 64)
+        self.cluster.nodes[-1].kill()
+        self.browser.await_text('#nodes tbody', 'unreachable')
+        self.assertRegex(self.browser.text('#nodes td.bad'), 'unreachable$')
+
     def test_keyspaces_volumes_and_movement_are_shown(self):
         first = self.cluster.nodes[0]
         admin = ['-e', self.cluster.endpoints, '--ca', first.pki / 'ca.crt',

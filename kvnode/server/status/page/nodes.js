@@ -7,6 +7,7 @@ import {TONES} from './ring.js';
 
 const FEW = 20;  // so many are shown in their order, without a field to search in
 const ROWS_MAX = 25;
+const CONTROL_NODES = 5;  // in a larger cluster, some nodes hear each other rarely
 
 const body = document.querySelector('#nodes tbody');
 const filter = document.getElementById('filter');
@@ -15,9 +16,13 @@ const rows = new Map();  // by id
 const isMissing = (node) => node.liveness === 'suspect' || node.liveness === 'dead';
 const isOdd = (node) => isMissing(node) || node.state !== 'up' || node.out || node.nearly_full;
 
-function stateOf(node) {
+// A node knows the leaders of only those slots that it has a replica of.
+const knowsLeaders = ({nodes, self, slots}) =>
+  nodes.some((node) => node.id === self.id && node.replicas === slots.count);
+
+function stateOf(node, showsSilence) {
   const state = node.out && node.state !== 'leaving' ? 'out' : node.state;
-  const silence = `unreachable ${brief(node.silent_ms / 1000)}`;
+  const silence = showsSilence ? `unreachable ${brief(node.silent_ms / 1000)}` : 'unreachable';
   if (isMissing(node)) return state === 'up' ? silence : `${state}, ${silence}`;
   if (state !== 'up') return state;
   if (node.nearly_full) return 'nearly full';
@@ -63,7 +68,9 @@ function updateRow(node, tone, status, chosen, choose) {
   say(name, node.name);
   chip.className = tone < TONES ? `chip tone-${tone}` : 'chip';
   chip.hidden = tone >= TONES;
-  [node.rack || '–', stateOf(node), count(node.replicas), count(node.leaders)].forEach(
+  const state = stateOf(node, status.nodes.length <= CONTROL_NODES);
+  const leads = knowsLeaders(status) ? node.leaders : node.first_replicas;
+  [node.rack || '–', state, count(node.replicas), count(leads)].forEach(
     (text, i) => say(cells[i], text));
   cells[1].classList.toggle('bad', isMissing(node));
   button.setAttribute('aria-expanded', String(isChosen));
@@ -89,7 +96,7 @@ function movementOf({moving, heal_after_ms: delay, maintenance, move_bytes_per_s
 }
 
 function matches(node, words) {
-  const text = `${node.name} ${node.rack} ${stateOf(node)}`.toLowerCase();
+  const text = `${node.name} ${node.rack} ${stateOf(node, false)}`.toLowerCase();
   return words.every((word) => text.includes(word));
 }
 
@@ -111,6 +118,7 @@ export function showNodes(status, chosen, choose) {
     body.replaceChildren(...wanted);
     if (focused?.isConnected) focused.focus();
   }
+  say(document.getElementById('leads'), knowsLeaders(status) ? 'Leads' : 'Should lead');
   say(document.getElementById('nodes-summary'), summaryOf(nodes));
   say(document.getElementById('movement'), movementOf(status.movement));
   document.getElementById('search').hidden = !many;

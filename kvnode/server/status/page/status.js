@@ -113,7 +113,7 @@ function showOwn() {
     const state = self.under_replicated === 0 ? 'all up to date' :
       `of which ${count(self.under_replicated)} are under-replicated`;
     const damaged = self.damaged ? `; ${count(self.damaged)} damaged` : '';
-    showFact('Replicas', `${count(self.replicas)} including the cluster map; leads ${count(self.leaders)}, ` +
+    showFact('Replicas', `${count(self.replicas)}; leads ${count(self.leaders)}, ` +
       `${state}${damaged}`, null, self.under_replicated > 0 || self.damaged > 0);
   }
   showEventual(status);
