@@ -16,7 +16,7 @@ constexpr int64_t kDrainedBeats = 2;
 // A heartbeat may be a step late. This time, the report and the check add up to the failover time
 // of an idle group.
 int64_t SilentAfter(const ControllerLimits& limits) {
-  return limits.beat_every_ns * 7 / 5;
+  return limits.beat_every_ns * 5 / 4;
 }
 
 }  // namespace

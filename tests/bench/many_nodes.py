@@ -87,9 +87,20 @@ class Cluster:
                 return count / (time.monotonic() - began)
             return statistics.median(once() for _ in range(3))
 
+    def followers_of_last_node(self) -> list[dict[str, Any]]:
+        from metaring.retry import Repeatable
+        from metaring.ring import Ring
+        from metaring.wire.kv.ttypes import ClusterMapRequest
+        with self.open_client(config=self.config) as client:
+            ring = Ring(client.call("cluster_map", ClusterMapRequest(), Repeatable.ALWAYS, None))
+        slots = (ring.replicas_of(slot, 3) for slot in range(ring.ring_size))
+        ids = {each for leader, *rest in slots if leader == len(self.nodes) for each in rest}
+        return [self.nodes[each - 1] for each in ids]
+
     def idle_failover_seconds(self) -> float:
         """Until the other nodes have won as many elections as the frozen one led groups."""
-        *others, victim = self.nodes
+        # Polling all nodes would take a good part of the time that is measured.
+        others, victim = self.followers_of_last_node(), self.nodes[-1]
         with contextlib.ExitStack() as stack:
             clients = [stack.enter_context(self.open_client(node["endpoint"], config=self.config))
                        for node in others]

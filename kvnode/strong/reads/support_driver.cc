@@ -229,8 +229,8 @@ int64_t SupportDriver::RenewalOf(const Follower& follower) const {
 
 void SupportDriver::Doubt(NodeId peer) {
   RenewIfStale(peer);
-  // The leader gets as long to answer as a heartbeat may be late when the pair is awake.
-  const int64_t grace_ns = Stretched(lease_ns() * 2 / 3);
+  // That is enough to ask the leader twice.
+  const int64_t grace_ns = Stretched(lease_ns() / 2);
   if (const auto ask_at_ns = shared_.host.given.Doubt(peer, shared_.Now(), grace_ns)) {
     doubted_leaders_.try_emplace(peer, Question{*ask_at_ns});
     Arm();
