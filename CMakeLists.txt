@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 cmake_minimum_required(VERSION 3.25)
-project(metaring VERSION 0.2.0 LANGUAGES C CXX
+project(metaring VERSION 0.3.0 LANGUAGES C CXX
         DESCRIPTION "A replicated key-value store for file metadata that you can mount")
 
 set(CMAKE_CXX_STANDARD 20)
