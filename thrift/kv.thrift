@@ -181,7 +181,6 @@ struct Record {
 
 const i32 PROTOCOL_VERSION = 1
 const i32 PROTOCOL_VERSION_MIN = 1  // the oldest that this IDL's nodes still speak
-
 struct HelloRequest {
   1: optional i32 version_min     // the range that the client speaks; absent: 1
   2: optional i32 version_max
@@ -209,7 +208,6 @@ struct HelloReply {
 }
 
 // --- reads ---------------------------------------------------------------------------------------
-
 struct GetRequest {
   1: optional Target target
   2: optional binary key          // absent: the empty key
@@ -220,7 +218,6 @@ struct GetReply {
   100: optional Record tombstone
   120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
-
 struct MultiGetRequest {
   1: optional Target target
   2: optional list<binary> keys   // at most 4096; their values at most 16 MiB, else TOO_BIG
@@ -233,7 +230,6 @@ struct MultiGetReply {
   1: optional list<MaybeRecord> records  // one for each key, in order; one snapshot of each slot
   120: optional i64 lease_granted  // the id of one of target.lease.asks; absent: none
 }
-
 struct ScanRequest {
   1: optional Target target
   2: optional binary start_key    // keys in [start_key, end_key); absent: from the first key
@@ -294,7 +290,6 @@ struct PutReply {
   100: optional binary context    // siblings: covers this write and the context that it had
   101: optional Dot dot           // siblings: identifies this write
 }
-
 struct DeleteRequest {
   1: optional Target target
   2: optional binary key
@@ -573,7 +568,11 @@ struct KeyspaceCreateRequest {
 struct KeyspaceCreateReply {
   1: optional Keyspace keyspace          // with all defaults and the id
 }
-struct KeyspaceListRequest {}
+struct KeyspaceListRequest {
+  // Whether an `unconfirmed` list will do; otherwise UNAVAILABLE. Absent: only for a client that
+  // routes requests itself, because the libraries up to 0.2.0 need a list to open a keyspace.
+  1: optional bool accept_unconfirmed
+}
 struct KeyspaceListReply {
   1: optional list<Keyspace> keyspaces   // by name; clients see those that they have a grant for
   2: optional bool unconfirmed  // it can lack recent changes: the map's leader is unreachable
@@ -622,6 +621,7 @@ struct GrantSetRequest {
 struct GrantSetReply {}
 struct GrantListRequest {
   1: optional string client    // absent: all
+  2: optional bool accept_unconfirmed  // as in KeyspaceListRequest
 }
 struct GrantListReply {
   1: optional list<Grant> grants  // by client, then keyspace

@@ -8,7 +8,7 @@ hundred_nodes.py has the full size.
 import signal
 
 from admin_harness import AdminTest
-from cluster_harness import LEADERS
+from cluster_harness import LEADERS, metaring
 from harness import main, wait_until
 from kv_wire import NOT_FOUND, PERMISSION_DENIED, UNAVAILABLE, Refused, frame
 
@@ -26,6 +26,11 @@ class StaleMaps(AdminTest):
     def leads_map(self, node):
         nodes = self.kvctl_json('status')['nodes']
         return nodes[self.nodes.index(node)]['leads_map']
+
+    def leave_one_node(self):
+        for node in self.nodes:
+            if node is not self.behind:
+                node.kill()
 
     def test_requests_that_arrive_before_the_map_are_served(self):
         requests = [('app', 'put', {1: {1: 'old'}, 2: 'key', 3: 'value'}),
@@ -58,12 +63,32 @@ class StaleMaps(AdminTest):
                          (PERMISSION_DENIED, NOT_FOUND))
         with self.behind.connect() as client:
             self.assertNotIn(UNCONFIRMED, client.call('keyspace_list', {}))
-            for node in self.nodes:
-                if node is not self.behind:
-                    node.kill()
-            self.assertEqual((code_of('app', 'old'), code_of('root', 'new')), (UNAVAILABLE,) * 2)
-            for method in 'keyspace_list', 'grant_list':
+        self.leave_one_node()
+        self.assertEqual((code_of('app', 'old'), code_of('root', 'new')), (UNAVAILABLE,) * 2)
+
+    def test_an_unconfirmed_list_goes_only_to_callers_that_accept_it(self):
+        self.kvctl('keyspace', 'create', 'loose', '--mode', 'eventual')
+        self.kvctl('put', 'loose', 'key', 'value', '--consistency', 'all')
+        self.leave_one_node()
+        for method, accept in ('keyspace_list', 1), ('grant_list', 2):
+            with self.behind.connect() as client:
+                with self.assertRaises(Refused) as refused:
+                    client.call(method, {})
+                self.assertEqual(refused.exception.code, UNAVAILABLE)
+                self.assertTrue(client.call(method, {accept: True})[UNCONFIRMED])
+                client.call('hello', {})  # as the libraries of 0.2.0 do
                 self.assertTrue(client.call(method, {})[UNCONFIRMED])
+        for kind in 'keyspace', 'grant', 'volume':
+            self.assertEqual(self.kvctl(kind, 'list', '--timeout', 3, status=3), b'')
+        self.assertIn(b'loose', self.kvctl('status', status=1))
+        self.assertEqual(self.kvctl('get', 'loose', 'key', '--consistency', 'one').strip(),
+                         b'value')
+        with self.cluster.client() as client:
+            for call in client.keyspace_list, client.grant_list:
+                with self.assertRaises(metaring.Unavailable):
+                    call(timeout=3)
+            self.assertEqual([each.name for each in client.keyspace_list(accept_unconfirmed=True)],
+                             ['loose', 'old'])
 
 
 class SeveralNodesAtOnce(AdminTest):

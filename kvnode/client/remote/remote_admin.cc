@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "kvnode/base/bytes.h"
-#include "kvnode/base/logging.h"
 #include "kvnode/client/decoding_kv.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/hedged_reads.h"
@@ -56,13 +55,6 @@ Status Ended(const Result<Done>& outcome) {
   return {};
 }
 
-void WarnOfUnconfirmed(std::string_view what) {
-  LogWarn(
-      "client",
-      "the list of {} may lack recent changes: the node cannot reach the leader of the cluster map",
-      what);
-}
-
 // `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
 // a few other nodes have no better one.
 template <typename AskOnce>
@@ -86,25 +78,6 @@ auto AskForConfirmed(NodeSet& nodes, RemoteCluster::TimePoint deadline, const As
 constexpr auto kWholeReply = []<typename Reply>(Reply reply) {
   return Result<Reply>(std::move(reply));
 };
-
-Result<std::vector<KeyspaceInfo>> AskForKeyspaces(RemoteCluster& cluster,
-                                                  RemoteCluster::TimePoint deadline, bool warns) {
-  using Reply = wire::KeyspaceListReply;
-  NodeSet& nodes = cluster.nodes();
-  const auto ask = [&nodes](RemoteCluster::TimePoint until) {
-    const auto begin = [&nodes, until](HedgedReads::Done<Reply> ended) {
-      return BeginCall(nodes, kKeyspaceList, wire::KeyspaceListRequest(), Repeatable::kAlways,
-                       until, kWholeReply, std::move(ended));
-    };
-    return Await<Reply>(nodes, [&](auto done) {
-      return std::make_shared<HedgedReads>(nodes, kSeedHedgeDelay)
-          ->Start<Reply>(begin, std::move(done));
-    });
-  };
-  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(nodes, deadline, ask));
-  if (warns && reply.unconfirmed) WarnOfUnconfirmed("keyspaces");
-  return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
-}
 
 }  // namespace
 
@@ -163,8 +136,24 @@ Result<KeyspaceInfo> RemoteAdmin::CreateKeyspace(const std::string& name,
   return created;
 }
 
-Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline) {
-  return AskForKeyspaces(cluster_, deadline, /*warns=*/true);
+Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline,
+                                                             Unconfirmed unconfirmed) {
+  using Reply = wire::KeyspaceListReply;
+  NodeSet& nodes = cluster_.nodes();
+  wire::KeyspaceListRequest request;
+  request.__set_accept_unconfirmed(unconfirmed == Unconfirmed::kAccepted);
+  const auto ask = [&](TimePoint until) {
+    const auto begin = [&nodes, request, until](HedgedReads::Done<Reply> ended) {
+      return BeginCall(nodes, kKeyspaceList, request, Repeatable::kAlways, until, kWholeReply,
+                       std::move(ended));
+    };
+    return Await<Reply>(nodes, [&](auto done) {
+      return std::make_shared<HedgedReads>(nodes, kSeedHedgeDelay)
+          ->Start<Reply>(begin, std::move(done));
+    });
+  };
+  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(nodes, deadline, ask));
+  return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
 }
 
 Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
@@ -173,7 +162,7 @@ Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoin
   constexpr int kListsMax = 3;
   for (int lists = 1;; ++lists) {
     ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all,
-                     AskForKeyspaces(cluster_, deadline, /*warns=*/false));
+                     ListKeyspaces(deadline, Unconfirmed::kAccepted));
     const auto found = std::ranges::find(all, name, &KeyspaceInfo::name);
     if (found != all.end()) return std::move(*found);
     const Result<SlotStatus> slot = GetSlotStatus(name, "", deadline);
@@ -269,15 +258,16 @@ Status RemoteAdmin::SetGrant(const Grant& grant, TimePoint deadline) {
                          kNothing));
 }
 
-Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, TimePoint deadline) {
+Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, TimePoint deadline,
+                                                   Unconfirmed unconfirmed) {
   wire::GrantListRequest request;
+  request.__set_accept_unconfirmed(unconfirmed == Unconfirmed::kAccepted);
   if (!client.empty()) request.__set_client(client);
   const auto ask = [&](TimePoint until) {
     return Ask<wire::GrantListReply>(cluster_, kGrantList, request, Repeatable::kAlways, until,
                                      kWholeReply);
   };
   ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_.nodes(), deadline, ask));
-  if (reply.unconfirmed) WarnOfUnconfirmed("grants");
   return ListFromWire<Grant>(std::move(reply.grants));
 }
 

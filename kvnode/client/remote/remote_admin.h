@@ -31,6 +31,8 @@ namespace metaring::client {
 inline constexpr size_t kNodesAddedAtOnceMax = 128;
 
 enum class WithSettings : bool { kNo, kYes };
+// A list is unconfirmed, and can lack recent changes, if its node cannot reach the map's leader.
+enum class Unconfirmed : bool { kRefused, kAccepted };
 
 // Thread-safe. Its cluster outlives it.
 class RemoteAdmin {
@@ -50,7 +52,8 @@ class RemoteAdmin {
   Result<KeyspaceInfo> CreateKeyspace(const std::string& name, const KeyspaceOptions& options,
                                       TimePoint deadline);
   // By name; those that the caller may use.
-  Result<std::vector<KeyspaceInfo>> ListKeyspaces(TimePoint deadline);
+  Result<std::vector<KeyspaceInfo>> ListKeyspaces(TimePoint deadline,
+                                                  Unconfirmed unconfirmed = Unconfirmed::kRefused);
   Result<KeyspaceInfo> FindKeyspace(const std::string& name, TimePoint deadline);  // kNotFound
   Status DropKeyspace(const std::string& name, TimePoint deadline);                // kNotFound
   // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
@@ -73,7 +76,8 @@ class RemoteAdmin {
 
   Status SetGrant(const Grant& grant, TimePoint deadline);
   // Of one client, or with "" of all.
-  Result<std::vector<Grant>> ListGrants(const std::string& client, TimePoint deadline);
+  Result<std::vector<Grant>> ListGrants(const std::string& client, TimePoint deadline,
+                                        Unconfirmed unconfirmed = Unconfirmed::kRefused);
 
   // Of one node, which waits to be taken into a cluster: it founds one. The cluster's id. Nothing:
   // the default ring. kExists and kin when it is in a cluster.

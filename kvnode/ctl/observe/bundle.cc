@@ -94,7 +94,7 @@ class Names {
   size_t last_ = 0;
 };
 
-// Who has a grant may be named in logs.
+// Logs may name any client that has a grant. Bundles are also needed without a majority.
 void AddClients(const client::RemoteOptions& options, const Checkup& checkup, Names& to) {
   if (!checkup.map || checkup.Answering() == 0) return;
   const auto any = OptionsOfMap(options, *checkup.map);
@@ -102,7 +102,8 @@ void AddClients(const client::RemoteOptions& options, const Checkup& checkup, Na
   const auto cluster = client::RemoteCluster::Open(*any);
   if (!cluster) return;
   const auto end = std::chrono::steady_clock::now() + kAskNodeMax;
-  const auto grants = client::RemoteAdmin(**cluster).ListGrants("", end);
+  const auto grants =
+      client::RemoteAdmin(**cluster).ListGrants("", end, client::Unconfirmed::kAccepted);
   if (!grants) return;
   for (const client::Grant& grant : *grants) to.Add(grant.client, "client");
 }

@@ -26,7 +26,8 @@ Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& optio
   const auto deadline = cluster.DefaultDeadline();
   ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(deadline));
   ASSIGN_OR_RETURN(const auto health, admin.HealthCheck(deadline));
-  ASSIGN_OR_RETURN(const auto keyspaces, admin.ListKeyspaces(deadline));
+  ASSIGN_OR_RETURN(const auto keyspaces,
+                   admin.ListKeyspaces(deadline, client::Unconfirmed::kAccepted));
   const auto hello = cluster.nodes().hello();
   auto facts = FactsOf(cluster.options(), map);
   const StatusReport report(std::move(map), std::move(facts));

@@ -158,18 +158,27 @@ Result<wire::ClusterUpgradeReply> Upgrade(const Exchange& exchange, Membership& 
   return reply;
 }
 
-template <typename Reply>
-Reply ListReplyFor(const Exchange& exchange) {
+// An empty reply, or a refusal if the node's map may be behind and the caller does not accept that.
+template <typename Reply, typename Request>
+Result<Reply> ListReplyFor(const Exchange& exchange, const Request& request) {
   Reply reply;
-  if (exchange.caught_up && !*exchange.caught_up) reply.__set_unconfirmed(true);
+  if (!exchange.caught_up || *exchange.caught_up) return reply;
+  const bool accepted = request.__isset.accept_unconfirmed ? request.accept_unconfirmed
+                                                           : exchange.call.follows_redirects();
+  if (!accepted) {
+    return Fail(ErrorCode::kUnavailable, "this node cannot confirm that its list is current: " +
+                                             exchange.caught_up->error().message);
+  }
+  reply.__set_unconfirmed(true);
   return reply;
 }
 
 // Clients see what they have a grant for.
-wire::KeyspaceListReply List(const KeyspaceTable& keyspaces, const Grants& grants,
-                             const Exchange& exchange) {
+Result<wire::KeyspaceListReply> List(const KeyspaceTable& keyspaces, const Grants& grants,
+                                     const Exchange& exchange,
+                                     const wire::KeyspaceListRequest& request) {
   const rpc::Identity& peer = exchange.call.peer();
-  auto reply = ListReplyFor<wire::KeyspaceListReply>(exchange);
+  ASSIGN_OR_RETURN(auto reply, ListReplyFor<wire::KeyspaceListReply>(exchange, request));
   reply.__isset.keyspaces = true;
   for (client::KeyspaceInfo& info : keyspaces.List()) {
     if (peer.role == rpc::Role::kClient && !grants.Of(peer.name, info.name)) continue;
@@ -178,11 +187,11 @@ wire::KeyspaceListReply List(const KeyspaceTable& keyspaces, const Grants& grant
   return reply;
 }
 
-wire::GrantListReply ListGrants(const Exchange& exchange, const Grants& grants,
-                                const wire::GrantListRequest& request) {
+Result<wire::GrantListReply> ListGrants(const Exchange& exchange, const Grants& grants,
+                                        const wire::GrantListRequest& request) {
   std::optional<std::string> client;
   if (request.__isset.client) client = request.client;
-  auto reply = ListReplyFor<wire::GrantListReply>(exchange);
+  ASSIGN_OR_RETURN(auto reply, ListReplyFor<wire::GrantListReply>(exchange, request));
   reply.__isset.grants = true;
   for (Grant& grant : grants.List(client)) reply.grants.push_back(ToWire(std::move(grant)));
   return reply;
@@ -199,8 +208,8 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
       });
   front.Add<Rpc::kKeyspaceList>(
       dispatcher, Runs::kOnReadThread,
-      [&keyspaces, &grants](const Exchange& exchange, wire::KeyspaceListRequest&) {
-        return Result<wire::KeyspaceListReply>(List(keyspaces, grants, exchange));
+      [&keyspaces, &grants](const Exchange& exchange, wire::KeyspaceListRequest& request) {
+        return List(keyspaces, grants, exchange, request);
       });
   front.Add<Rpc::kKeyspaceDrop>(
       dispatcher, Runs::kOnAdminThread,
@@ -222,11 +231,10 @@ void AddAdminMethods(Front& front, rpc::Dispatcher& dispatcher, const KeyspaceTa
       [&membership](const Exchange& exchange, wire::GrantSetRequest& request) {
         return SetGrant(exchange, membership, request);
       });
-  front.Add<Rpc::kGrantList>(
-      dispatcher, Runs::kOnReadThread,
-      [&grants](const Exchange& exchange, wire::GrantListRequest& request) {
-        return Result<wire::GrantListReply>(ListGrants(exchange, grants, request));
-      });
+  front.Add<Rpc::kGrantList>(dispatcher, Runs::kOnReadThread,
+                             [&grants](const Exchange& exchange, wire::GrantListRequest& request) {
+                               return ListGrants(exchange, grants, request);
+                             });
   front.Add<Rpc::kClusterInit>(dispatcher, Runs::kOnAdminThread,
                                [&membership](const Exchange&, wire::ClusterInitRequest& request) {
                                  return Init(membership, request);

@@ -252,7 +252,7 @@ class Front::PendingAdmission : public Job {
     return exchange_.call.deadline();
   }
   void Run() override {
-    // A list is answered in any case, and clients wait for one before they open a keyspace.
+    // Clients wait for a list before they open a keyspace, and can ask another node for it.
     const std::chrono::seconds wait_max(IsList(exchange_.rpc) ? 1 : 5);
     const auto until = std::min(deadline(), std::chrono::steady_clock::now() + wait_max);
     exchange_.caught_up = front_.parts_.readiness.CatchUp(until);

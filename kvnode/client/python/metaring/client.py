@@ -8,7 +8,6 @@
 
 import contextlib
 import dataclasses
-import logging
 import os
 import random
 import threading
@@ -46,12 +45,8 @@ from .wire.kv import ttypes
 
 _Value = TypeVar('_Value')
 
-VERSION = '0.2.0'
+VERSION = '0.3.0'
 _NAME_BYTES_MAX = 128  # of thrift/kv.thrift, HelloRequest
-_UNCONFIRMED = ('the list of %s may lack recent changes: the node cannot reach the leader of the '
-                'cluster map')
-
-_log = logging.getLogger('metaring')
 
 
 class Client(ClientSnapshots):
@@ -320,11 +315,12 @@ class Client(ClientSnapshots):
             raise Unsupported(f'{feature} needs cluster version 2; upgrade all nodes, then '
                               'run `kvctl cluster upgrade`')
 
-    def keyspace_list(self, *, timeout: float | None = None) -> list[admin.KeyspaceInfo]:
-        """By name; a client sees those that it has a grant for."""
-        reply = self._list('keyspace_list', ttypes.KeyspaceListRequest(), timeout)
-        if reply.unconfirmed:
-            _log.warning(_UNCONFIRMED, 'keyspaces')
+    def keyspace_list(self, *, accept_unconfirmed: bool = False, timeout: float | None = None
+                      ) -> list[admin.KeyspaceInfo]:
+        """By name; a client sees those that it has a grant for. Unavailable while the cluster map
+        has no majority, unless `accept_unconfirmed` allows a list that may be out of date."""
+        request = ttypes.KeyspaceListRequest(accept_unconfirmed=accept_unconfirmed)
+        reply = self._nodes.call_for_list('keyspace_list', request, self.seconds(timeout), Route())
         return [admin.to_keyspace(each) for each in reply.keyspaces or []]
 
     def keyspace_drop(self, name: str, *, timeout: float | None = None) -> None:
@@ -345,9 +341,8 @@ class Client(ClientSnapshots):
     def grant_list(self, client: str | None = None, *, timeout: float | None = None
                    ) -> list[admin.Grant]:
         """By client, then keyspace. None: of all clients."""
-        reply = self._list('grant_list', ttypes.GrantListRequest(client=client), timeout)
-        if reply.unconfirmed:
-            _log.warning(_UNCONFIRMED, 'grants')
+        request = ttypes.GrantListRequest(client=client, accept_unconfirmed=False)
+        reply = self._read('grant_list', request, timeout)
         return [admin.to_grant(each) for each in reply.grants or []]
 
     # --- what keyspaces need of their client ---
@@ -404,7 +399,8 @@ class Client(ClientSnapshots):
         try:
             return read()
         except Stale:
-            self.keyspace_list(timeout=timeout)  # turns to a node that has the current map
+            # This turns to a node that has the current map.
+            self.keyspace_list(accept_unconfirmed=True, timeout=timeout)
             self._nodes.router.want_map(now=True)
         return read()
 
@@ -430,7 +426,7 @@ class Client(ClientSnapshots):
         with self._lock:
             if keyspace in self._compression:
                 return self._compression[keyspace]
-        for each in self.keyspace_list(timeout=timeout):
+        for each in self.keyspace_list(accept_unconfirmed=True, timeout=timeout):
             if each.name == keyspace:
                 zstd = each.compression is admin.Compression.ZSTD
                 bytes_min = each.compression_bytes_min if zstd else None
@@ -456,9 +452,6 @@ class Client(ClientSnapshots):
     @staticmethod
     def _is_stale(request: Any) -> bool:
         return bool(request.target.read_mode == admin.ReadMode.STALE)
-
-    def _list(self, method: str, request: Any, timeout: float | None) -> Any:
-        return self._nodes.call_for_list(method, request, self.seconds(timeout), Route())
 
     def _read(self, method: str, request: Any, timeout: float | None) -> Any:
         return self.call(method, request, Repeatable.ALWAYS, timeout)

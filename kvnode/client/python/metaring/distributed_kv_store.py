@@ -135,7 +135,7 @@ class DistributedKVStore:
 
     def _is_listed(self) -> bool:
         """InvalidArgument if the keyspace has another mode than the wanted one."""
-        for info in self._client.keyspace_list():
+        for info in self._client.keyspace_list(accept_unconfirmed=True):
             if info.name != self._keyspace.name:
                 continue
             if self._mode is not None and info.mode is not self._mode:

@@ -44,7 +44,8 @@ class EventualState:
 
     def look_up(self, name: str, seconds: float) -> KeyspaceInfo | None:
         """Asks the cluster. None if there is no such keyspace that this client may use."""
-        reply = self.nodes.call_for_list('keyspace_list', ttypes.KeyspaceListRequest(), seconds,
+        request = ttypes.KeyspaceListRequest(accept_unconfirmed=True)
+        reply = self.nodes.call_for_list('keyspace_list', request, seconds,
                                          Route(keyspace=True, patience=_LIST_PATIENCE_SECONDS))
         found = [to_keyspace(each) for each in reply.keyspaces or [] if each.name == name]
         with self._lock:
