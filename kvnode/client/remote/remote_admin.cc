@@ -144,8 +144,8 @@ Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline,
   request.__set_accept_unconfirmed(unconfirmed == Unconfirmed::kAccepted);
   const auto ask = [&](TimePoint until) {
     const auto begin = [&nodes, request, until](HedgedReads::Done<Reply> ended) {
-      return BeginCall(nodes, kKeyspaceList, request, Repeatable::kAlways, until, kWholeReply,
-                       std::move(ended));
+      return BeginCall(nodes, kKeyspaceList, wire::KeyspaceListRequest(request),
+                       Repeatable::kAlways, until, kWholeReply, std::move(ended));
     };
     return Await<Reply>(nodes, [&](auto done) {
       return std::make_shared<HedgedReads>(nodes, kSeedHedgeDelay)
