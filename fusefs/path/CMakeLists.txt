@@ -4,7 +4,7 @@ metaring_library(metaring_fs_path
           files_import.cc import_sender.cc local_tree.cc tree_import.cc
           exclude_rules.cc hard_links.cc import_pruner.cc last_name.cc tree_removal.cc
           import_overlap.cc link_forecast.cc file_compare.cc tree_copy.cc tree_diff.cc
-          tree_restore.cc
+          tree_restore.cc old_symbols.cc
   DEPS metaring_fs_session metaring_fs_ops metaring_api metaring_client metaring_base
        metaring_fs_events metaring_fs_search)
 if(METARING_ANALYSIS_ONLY)

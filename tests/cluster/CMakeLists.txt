@@ -12,6 +12,8 @@ metaring_binary(mirror_driver SOURCES mirror_driver.cc DEPS metaring_fs_path)
 if(METARING_ANALYSIS_ONLY)
   add_library(held_notifications OBJECT held_notifications.cc)
   add_library(shifted_clock OBJECT shifted_clock.cc)
+  add_library(released_program OBJECT released_program.cc)
+  target_link_libraries(released_program PRIVATE metaring_api)
   return()
 endif()
 # The programs that fusefs starts inherit LD_PRELOAD, and they have no sanitizer's runtime.
@@ -55,7 +57,8 @@ endfunction()
 file(GLOB files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS test_*.py)
 if(METARING_SANITIZE)
   # These test scripts and installed files, and link programs with the system's compiler.
-  list(REMOVE_ITEM files test_install.py test_library.py test_packages.py test_scripts.py)
+  list(REMOVE_ITEM files test_install.py test_library.py test_library_abi.py test_packages.py
+                         test_scripts.py)
 endif()
 foreach(file ${files})
   string(REGEX REPLACE "^test_(.*)\\.py$" "cluster_\\1" name ${file})

@@ -85,7 +85,7 @@ def _cache():
     return pathlib.Path(chosen).resolve()
 
 
-def _unpack(release, source):
+def unpack(release, source):
     git = ['git', '-C', ROOT]
     if not shutil.which('git') or subprocess.run(
             [*git, 'cat-file', '-e', release.commit], capture_output=True, check=False).returncode:
@@ -116,7 +116,7 @@ def _keep_packages(source, kept):
 def _build(release, result, keep):
     """An interrupted build continues in the next run. Only a complete one enters the cache."""
     source = _cache() / f'{release.commit}.source'
-    _unpack(release, source)
+    unpack(release, source)
     print(f'building release {release.name} in {source}', flush=True)
     # The release's own preset uses ccache, with the flags of any earlier build of that commit.
     subprocess.run(['cmake', '--preset', 'release'], cwd=source, check=True)

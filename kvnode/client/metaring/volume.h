@@ -183,8 +183,9 @@ class Volume {
 
   // These two walk the tree on the nodes. `take` gets a page of results about every 100 ms, even if
   // it is empty, and returns false to stop. Find returns a directory before its contents.
-  Status Find(std::string_view path, const FindOptions& options,
-              const std::function<bool(const std::vector<FoundFile>& page)>& take);
+  [[gnu::abi_tag("v3")]] Status Find(
+      std::string_view path, const FindOptions& options,
+      const std::function<bool(const std::vector<FoundFile>& page)>& take);
   // As `du --apparent-size`: the directories down to `depth_max` levels below `path`, each after
   // those below it. A file with several hard links is counted once.
   Status DiskUsage(std::string_view path, std::optional<uint32_t> depth_max,
@@ -219,8 +220,9 @@ class Volume {
 
   // Makes `path`, which is created if it is missing, a copy of a local directory. A second call
   // resumes and updates. Files that the source no longer has are kept, unless `deletes` is set.
-  Result<ImportSummary> Import(const std::string& local_directory, const std::string& path,
-                               const ImportOptions& options = {});
+  [[gnu::abi_tag("v3")]] Result<ImportSummary> Import(const std::string& local_directory,
+                                                      const std::string& path,
+                                                      const ImportOptions& options = {});
 
   // The changes below one directory. One caller.
   class Watcher {
