@@ -33,6 +33,13 @@ class Checks(RecoverTest):
         self.assert_keys('ks', 10)
         self.await_status()
 
+    def test_the_report_says_that_eventual_keyspaces_can_lose_old_writes(self):
+        self.start()
+        self.create('ks', '--mode', 'eventual')
+        self.await_status()
+        self.lose(3)
+        self.assertIn(b'any age', self.kvctl('cluster', 'recover', '--lost', '3', '--dry-run'))
+
     def test_a_transaction_whose_coordinator_is_lost_is_aborted(self):
         self.start()
         keyspace = self.create('ks', '--replicas', 1)

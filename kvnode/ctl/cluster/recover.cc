@@ -138,7 +138,9 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
         "\nThis report leaves out eventual keyspaces, losses that `kvctl cluster resolve` has\n"
         "accepted, and, if all nodes were restored, the writes after the newest copy.\n";
   }
-  if (plan.stranded > 0) {
+  const bool has_eventual = std::ranges::any_of(
+      survey.map.keyspaces, [](const auto& each) { return each.options.IsEventual(); });
+  if (plan.stranded > 0 || (has_eventual && !lost.empty())) {
     text +=
         "\nEventual keyspaces lose every write that only the lost nodes had, at any level and of\n"
         "any age. Overwritten values and deleted keys can then return.\n";
