@@ -180,7 +180,8 @@ std::vector<ConfigOption> LimitOptions() {
 std::vector<ConfigOption> StorageOptions() {
   return {
       {"store.quota_bytes", Kind::kBytes, &Config::quota_bytes,
-       "Size limit of the data file. Above it, writes fail with NO_SPACE, while reads and deletes "
+       "Size limit of the stored data. Above it, writes fail with NO_SPACE, while reads and "
+       "deletes "
        "still work. 0 means that only the disk limits it.",
        kFixed, 0, 64 * kTiB},
       {"store.reserve_bytes", Kind::kBytes, &Config::reserve_bytes,
