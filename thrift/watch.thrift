@@ -39,7 +39,7 @@ struct WatchEvent {
 
 // A long poll of the whole keyspace, which any node answers. Call it in a loop with the cursor of
 // the last reply. A retry with the same cursor, on any node, loses and repeats nothing.
-// TRIMMED: events after the cursor are no longer known; scan and watch again.
+// TRIMMED: events after the cursor are no longer known; take a new cursor, then scan again.
 struct WatchRequest {
   1: optional kv.Target target
   2: optional WatchFilter filter

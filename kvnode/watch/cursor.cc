@@ -234,7 +234,7 @@ Status Cursor::Check(const Batch& batch) {
   if (fits) return {};
   return Fail(ErrorCode::kTrimmed,
               "the cursor is from a history that the cluster has lost, as after `kvctl cluster "
-              "resolve` or a start from an old copy; scan the keys and start a new watch");
+              "resolve` or a start from an old copy; start a new watch, then scan again");
 }
 
 void Cursor::Pin(const Commit& commit) {

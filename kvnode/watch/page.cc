@@ -116,7 +116,7 @@ Result<SlotPage> ReadSlotPage(const store::View& view, state::Scope scope,
   if (position < list.dropped) {
     return Fail(ErrorCode::kTrimmed,
                 fmt::format("the cursor is too old: slot {} has dropped changes that follow it; "
-                            "scan the keys and start a new watch",
+                            "start a new watch, then scan again",
                             scope.slot.value()));
   }
   SlotPage page;

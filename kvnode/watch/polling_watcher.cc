@@ -455,7 +455,7 @@ Result<std::unique_ptr<Watcher>> OpenPollingWatcher(std::unique_ptr<PollLink> li
   const bool starts = !cursor;
   if (cursor && cursor->positions.size() != options.slots) {
     return Fail(ErrorCode::kTrimmed,
-                "the cursor belongs to another cluster; scan the keys and start a new watch");
+                "the cursor belongs to another cluster; start a new watch, then scan again");
   }
   auto watcher =
       std::make_unique<PollingWatcher>(std::move(link), options, filter, std::move(cursor));

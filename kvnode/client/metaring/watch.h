@@ -47,7 +47,7 @@ struct WatchEvent {
 class Watcher {
  public:
   // The next event, or nothing if there is none within `wait`. Errors:
-  //   kTrimmed      changes after the cursor are no longer known; scan and start a new watch
+  //   kTrimmed      changes after the cursor are no longer known; start a new watch, then scan
   //   kUnavailable  some slot has had no leader for the client's deadline; call Next again
   //   kNotFound, kStale, kPermissionDenied, kCancelled
   Result<std::optional<WatchEvent>> Next(std::chrono::milliseconds wait);

@@ -27,7 +27,7 @@ constexpr size_t kSkippedBytesMax = 256 << 10;
 constexpr size_t kPollReadBytesMax = 2 << 20;
 
 tl::unexpected<Error> CursorRejected(const char* why) {
-  return Fail(ErrorCode::kTrimmed, fmt::format("{}; scan the keys and start a new watch", why));
+  return Fail(ErrorCode::kTrimmed, fmt::format("{}; start a new watch, then scan again", why));
 }
 
 tl::unexpected<Error> ShuttingDown() {

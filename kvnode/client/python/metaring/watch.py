@@ -33,7 +33,7 @@ class Event(NamedTuple):
 class Watcher:
     """Made by Keyspace.watch. Iterating waits for each event, until close(). For one thread, but
     any thread may close it. After Unavailable or DeadlineExceeded it can be used again. Trimmed:
-    changes after the cursor are no longer known, so scan and start a new watch."""
+    changes after the cursor are no longer known, so start a new watch, then scan."""
 
     def __init__(self, call: Callable[[Any], Any], keyspace: str, wanted: Any, cursor: str | None
                  ) -> None:
