@@ -88,7 +88,7 @@ Result<wire::DeliverReply> PeerInbox::Deliver(const rpc::Identity& peer,
   if (waiting_bytes_.fetch_add(bytes) + bytes > options_.waiting_bytes_max) {
     waiting_bytes_.fetch_sub(bytes);
     busy_.fetch_add(1, std::memory_order_relaxed);
-    return Fail(ErrorCode::kBusy, "this node's replication queue is full");
+    return Fail(ErrorCode::kBusy, "the receiver's replication queue is full");
   }
   messages_.fetch_add(1, std::memory_order_relaxed);
   // A function must be copyable, a message is only moved.

@@ -56,7 +56,8 @@ Finding Unwell(const NodeFacts& facts) {
                   {},
                   {}};
   if (full) {
-    finding.advice = "delete data, enlarge the disk or raise store.quota_bytes on ";
+    finding.advice =
+        "delete data; if the node stays full, enlarge the disk or raise store.quota_bytes on ";
     finding.command = "df -h /var/lib/metaring";
   } else {
     finding.advice = "if it should run, start it again once it has stopped, on ";
@@ -94,12 +95,12 @@ void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding
   if (!facts.status) return;
   if (facts.status->stopped > 0) to.push_back(StoppedReplicas(facts));
   if (facts.status->under_replicated > 0) {
-    to.push_back(
-        {Severity::kProblem, "replicas",
-         fmt::format("{} leads {} whose replicas are not all up to date", name,
-                     SlotCount(facts.status->under_replicated)),
-         "replicas catch up automatically while their nodes run; check that UNDER and LAG decrease",
-         "kvctl status"});
+    to.push_back({Severity::kProblem, "replicas",
+                  fmt::format("{} leads {} whose replicas are not all up to date", name,
+                              SlotCount(facts.status->under_replicated)),
+                  "replicas catch up while their nodes run and have space; check that UNDER and "
+                  "LAG decrease",
+                  "kvctl status"});
   }
 }
 

@@ -82,7 +82,19 @@ Result<SegmentFiles::Found> SegmentFiles::Find() {
   return found;
 }
 
+// A full follower asks for every message that it gets, and each attempt blocks its Raft loop.
+// The free space alone does not decide, because root may use more than the disk reports.
 Result<std::string> SegmentFiles::AllocateSpare(bool for_large_records) {
+  constexpr std::chrono::milliseconds kRetryAfter{100};
+  if (std::chrono::steady_clock::now() < retry_at_.load() && FilesThatFit() == 0) {
+    return Fail(ErrorCode::kNoSpace, "the disk has no space for a log segment");
+  }
+  Result<std::string> spare = CreateSpare(for_large_records);
+  if (!spare) retry_at_ = std::chrono::steady_clock::now() + kRetryAfter;
+  return spare;
+}
+
+Result<std::string> SegmentFiles::CreateSpare(bool for_large_records) {
   const std::string unfinished = NewName(kNewSuffix);
   auto file = disk_.Create(unfinished);
   if (!file) return Fail(std::move(file).error());

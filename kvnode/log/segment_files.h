@@ -15,6 +15,7 @@
 #define METARING_KVNODE_LOG_SEGMENT_FILES_H_
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -67,11 +68,13 @@ class SegmentFiles {
  private:
   Result<Segment> ReadHeader(Lsn start) const;
   Status FindSpare(const std::string& name, Found& found);
+  Result<std::string> CreateSpare(bool for_large_records);
   std::string NewName(const char* suffix);
 
   Disk& disk_;
   const uint64_t file_bytes_;
   std::atomic<uint64_t> next_number_{0};  // above that of every spare there is
+  std::atomic<std::chrono::steady_clock::time_point> retry_at_{};  // after a failed allocation
 };
 
 }  // namespace metaring::log

@@ -200,7 +200,8 @@ Status DataFile::Write(const Overlay& overlay, uint64_t applied, bool uses_value
   if (cut && reserve_->DiskHasRoom()) written = WriteOnce(overlay, applied);
   if (written || !WasForWantOfSpace(written.error())) return written;
   is_stuck_ = use_.tight = use_.disk_full = true;
-  return Fail(ErrorCode::kNoSpace, written.error().message);
+  if (written.error().code == ErrorCode::kNoSpace) return written;
+  return Fail(ErrorCode::kNoSpace, "the disk is full; free some space in " + directory_);
 }
 
 Status DataFile::PlaceValues(const Overlay& overlay, bool uses_value_files) {

@@ -5,6 +5,7 @@ restart."""
 
 import itertools
 import os
+import shutil
 import subprocess
 
 from cluster_harness import LEADERS, Cluster, metaring
@@ -85,6 +86,20 @@ class OneFullDisk(SmallDisks):
         ballast.unlink()
         self.assert_heals()
         wait_until(lambda: self.cluster.status(full)[LEADERS] > 0, 'it leads again')
+
+    def test_a_node_that_cannot_reach_the_deletes_is_rebuilt_on_an_empty_directory(self):
+        full = self.cluster.nodes[0]
+        prefixes = [f'new{number}' for number in range(32)]  # more than its disk holds
+        for prefix in prefixes:
+            wait_until(lambda: self.put_all(prefix) == KEYS, 'the two others take everything')
+        full.await_said('cannot flush')
+        self.assertNotIn('Input/output error', full.said())
+        self.keyspace.delete_many(f'{prefix}-{key}' for prefix in prefixes for key in range(KEYS))
+        full.stop()
+        shutil.rmtree(self.disks[0] / 'data')
+        full.start()
+        self.cluster.await_whole()
+        self.assert_old_is_there()
 
 
 @needs_root

@@ -41,8 +41,10 @@ Status AskFacts(client::RemoteCluster& node, findings::NodeFacts& to) {
   if (!status) {
     return IsNotForCaller(status.error()) ? Status() : Status(Fail(status.error()));
   }
-  const std::chrono::nanoseconds here(before + (after - before) / 2);
-  to.clock_difference = status->clock - std::chrono::duration_cast<std::chrono::milliseconds>(here);
+  // The node read its clock at some time during the call, so a slow reply is no skew.
+  const auto there = std::chrono::milliseconds(status->clock).count();
+  to.clock_difference = std::chrono::milliseconds(
+      there - std::max(before / 1'000'000, std::min(there, after / 1'000'000)));
   to.status = *std::move(status);
   ASSIGN_OR_RETURN(to.counters, admin.Stats(deadline));
   return {};

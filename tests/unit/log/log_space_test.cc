@@ -37,6 +37,31 @@ TEST(LogSpace, FullDiskRefusesNormalUseAndLeavesTheReserve) {
   EXPECT_EQ(log->durable().value(), refused_at + reserve);
 }
 
+class CountingDisk : public sim::SimDisk {
+ public:
+  Result<std::unique_ptr<File>> Create(const std::string& name) override {
+    ++created;
+    return SimDisk::Create(name);
+  }
+  uint64_t FreeBytes() const override { return free_bytes; }
+
+  int created = 0;
+  uint64_t free_bytes = 0;
+};
+
+TEST(LogSpace, RefusalsOnAFullDiskDoNotEachCreateAFile) {
+  CountingDisk disk;
+  auto log = MustOpen(disk);
+  disk.SetCapacity(disk.used_bytes());
+  FillUp(*log, SpaceUse::kNormal);
+  disk.created = 0;
+  for (int i = 0; i < 1000; ++i) ASSERT_FALSE(log->CheckSpace(kPayloadBytes, SpaceUse::kNormal));
+  EXPECT_LT(disk.created, 500);
+  disk.free_bytes = 10 * disk.used_bytes();
+  disk.SetCapacity(disk.used_bytes() + disk.free_bytes);
+  EXPECT_TRUE(log->CheckSpace(kPayloadBytes, SpaceUse::kNormal));
+}
+
 TEST(LogSpace, NoSyncAllocatesWhereTheOwnerReplenishes) {
   sim::SimDisk disk;
   LogOptions options = SmallOptions();
