@@ -47,6 +47,7 @@ Layout::Layout(std::shared_ptr<const placement::ClusterMap> map)
     disks[node.id] = node.directory_since;
     epoch_ = std::max(epoch_, node.directory_since);
     if (node.state != placement::NodeState::kRemoved) members_[node.id] = node.out;
+    if (node.state == placement::NodeState::kLeaving) leaving_.insert(node.id);
   }
   const placement::EventualRing ring(*map_);
   std::map<placement::EventualRing::Shape, std::shared_ptr<const std::vector<SlotReplicas>>> tables;

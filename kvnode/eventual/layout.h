@@ -72,12 +72,14 @@ class Layout {
   bool MayHaveStrays(Scope scope) const;
   // Whether it is neither out nor removed. Moves wait only for such nodes.
   bool IsIn(NodeId node) const;
+  const std::set<NodeId>& leaving() const { return leaving_; }
 
  private:
   std::shared_ptr<const placement::ClusterMap> map_;
   int64_t epoch_ = 0;
   std::map<KeyspaceId, KeyspaceLayout> keyspaces_;
   std::map<NodeId, bool> members_;
+  std::set<NodeId> leaving_;
 };
 
 inline quorum::Level ToLevel(placement::Consistency level) {

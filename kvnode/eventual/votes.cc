@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -71,10 +72,25 @@ bool Votes::HasRefusal(Verdict verdict) const {
 
 quorum::Tally Votes::Count(const Context& context, placement::Consistency level,
                            quorum::Access access, const SlotReplicas& sets) const {
-  return quorum::Count(ToLevel(level), access, sets.current, sets.next, [&](NodeId node) {
+  const auto vote_of = [&](NodeId node) {
     if (HasAccepted(node)) return quorum::Vote::kAnswered;
     return Awaits(context, node) ? quorum::Vote::kAwaited : quorum::Vote::kUnavailable;
-  });
+  };
+  const quorum::Tally tally =
+      quorum::Count(ToLevel(level), access, sets.current, sets.next, vote_of);
+  const std::set<NodeId>& leaving = context.layout->leaving();
+  if (leaving.empty() || level != placement::Consistency::kOne ||
+      access != quorum::Access::kWrite || sets.current.size() == 1) {
+    return tally;
+  }
+  // A leaving node that is cut off is removed without a handover, unless it is the only replica.
+  std::vector<NodeId> staying = sets.all;
+  std::erase_if(staying, [&](NodeId node) { return leaving.contains(node); });
+  const quorum::Tally lasting =
+      staying.empty()
+          ? quorum::Count(quorum::Level::kQuorum, access, sets.current, sets.next, vote_of)
+          : quorum::Count(quorum::Level::kOne, access, staying, {}, vote_of);
+  return lasting.outcome > tally.outcome ? lasting : tally;
 }
 
 Error Votes::Explain(const Context& context, placement::Consistency level,
@@ -83,6 +99,9 @@ Error Votes::Explain(const Context& context, placement::Consistency level,
   Error error = context.host.LevelUnmet(
       level, tally.needed, timed_out ? tally.answered : tally.available, maybe_applied);
   if (timed_out) error.message += "; the other replicas did not answer in time";
+  if (level == placement::Consistency::kOne && context.layout->leaving().contains(context.self)) {
+    error.message += "; this node is being removed, and accepts no write alone";
+  }
   error.message += Reasons();
   return error;
 }

@@ -58,6 +58,12 @@ class PendingDrops(AdminTest):
     def test_a_node_that_serves_a_dropped_strong_keyspace_is_not_removed(self):
         self.assert_removed_only_after_a_stop('--replicas', 1)
 
+    def test_a_node_that_was_cut_off_just_now_is_not_removed(self):
+        self.create('ks', '--mode', 'eventual')
+        self.isolate_the_last_node()
+        self.kvctl('cluster', 'remove', 3, '--yes', '--force', status=1)
+        self.assertIn('node 3 is running but cut off', self.said)
+
     def test_a_minority_reserves_no_name_and_misleads_no_new_client(self):
         self.create('ks', keys=1)
         self.isolate_the_last_node()

@@ -118,6 +118,13 @@ Status PrintNodeOutcome(const NodeArguments& args, uint64_t id, const MovementPl
   return {};
 }
 
+Status CheckLeavingNodes(const client::RemoteCluster& cluster, const client::ClusterMap& map,
+                         const NodeArguments& args, std::string_view so_far) {
+  const Status checked = RefuseCutOffNodes(cluster.options(), map, args.nodes());
+  if (checked) return {};
+  return Fail(checked.error().code, fmt::format("{}: {}", so_far, checked.error().message));
+}
+
 Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args,
                        const NodeChange& change) {
   RETURN_IF_ERROR(RefuseWaiting(cluster));
@@ -136,8 +143,8 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
   if (!args.dry_run) {
     if (changes && !args.cancel) RETURN_IF_ERROR(ConfirmNodeChange(args));
     (void)std::fflush(stdout);
-    if (changes && change.removes)
-      RETURN_IF_ERROR(RefuseCutOffNodes(cluster.options(), map, args.nodes()));
+    const bool removes = changes && change.removes;
+    if (removes) RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "nothing was changed"));
     // Also if nothing seems to change: the node that was asked may have an old map.
     const int64_t epoch = map.epoch;
     ASSIGN_OR_RETURN(map, RequestNodeChange(cluster.options(), map, change));
@@ -145,6 +152,8 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
       map = std::move(planned);
       map.epoch = epoch + 1;
     }
+    // A node stops accepting writes alone only once it knows that it is leaving.
+    if (removes) RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "the removal has begun"));
   }
   const bool waits = args.wait && !args.dry_run;
   if (waits) {

@@ -12,10 +12,10 @@
 
 namespace metaring::ctl {
 
-// kConflict: one of `leaving` answers this program but not the leader of the map, and serves an
-// eventual or a dropped keyspace.
+// kConflict: one of `leaving` answers this program, serves an eventual or a dropped keyspace, and
+// cannot learn of its removal. The check makes the others fetch the current map.
 Status RefuseCutOffNodes(const client::RemoteOptions& options, const client::ClusterMap& map,
-                         std::vector<NodeId> leaving);
+                         const std::vector<NodeId>& leaving);
 
 }  // namespace metaring::ctl
 

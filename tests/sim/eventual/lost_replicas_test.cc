@@ -212,6 +212,22 @@ TEST(EventualLoss, AFullNewNodeHoldsUpOnlyItsOwnSlots) {
   EXPECT_EQ(world.Totals().records, 3U * kKeys);
 }
 
+TEST(EventualLoss, ALeavingNodeThatIsCutOffAcknowledgesNoWrite) {
+  World world({.nodes = 4});
+  const NodeId leaving = world.ReplicasOf("k").front();
+  const NodeId staying = world.ReplicasOf("k").back();
+  const NodeId slow = world.ReplicasOf("k")[1];
+  world.node(slow).Crash();  // so that the move does not end
+  BeginRemoval(world, leaving);
+  world.Run(1'000);
+  ASSERT_TRUE(world.Put(leaving, "k", "kept", Level::kOne));
+  world.Isolate(leaving);
+  EXPECT_FALSE(world.Put(leaving, "k", "lost", Level::kOne));
+  world.Run(1'000);
+  EXPECT_FALSE(world.Put(leaving, "k", "lost", Level::kOne));
+  EXPECT_EQ(world.Get(staying, "k", Level::kOne).value().value, "kept");
+}
+
 TEST(EventualLoss, TwoDeadNodesAreRemovedOnlyByARecovery) {
   World world({.nodes = 5, .ring_size = 16});
   PutKeys(world);
