@@ -569,8 +569,8 @@ struct KeyspaceCreateReply {
   1: optional Keyspace keyspace          // with all defaults and the id
 }
 struct KeyspaceListRequest {
-  // Whether an `unconfirmed` list will do; otherwise UNAVAILABLE. Absent: only for a client that
-  // routes requests itself, because the libraries up to 0.2.0 need a list to open a keyspace.
+  // Whether an `unconfirmed` list will do; otherwise UNAVAILABLE. Absent: false, except for
+  // Metaring's own clients up to 0.2.0, which need a list to open a keyspace without a majority.
   1: optional bool accept_unconfirmed
 }
 struct KeyspaceListReply {

@@ -92,12 +92,17 @@ class RemoteStore : public Store {
   Result<KeyspaceInfo> Find(const std::string& keyspace) override {
     return admin_.FindKeyspace(keyspace, cluster_->DefaultDeadline());
   }
+  Result<KeyspaceInfo> FindCurrent(const std::string& keyspace) override {
+    return admin_.FindKeyspace(keyspace, cluster_->DefaultDeadline(),
+                               UnconfirmedIfStale(cluster_->options()));
+  }
   Result<KeyspaceInfo> Create(const std::string& keyspace,
                               const KeyspaceOptions& options) override {
     return admin_.CreateKeyspace(keyspace, options, cluster_->DefaultDeadline());
   }
   Result<std::vector<KeyspaceInfo>> List() override {
-    return admin_.ListKeyspaces(cluster_->DefaultDeadline());
+    return admin_.ListKeyspaces(cluster_->DefaultDeadline(),
+                                UnconfirmedIfStale(cluster_->options()));
   }
   Status Finish(const std::string& keyspace) override {
     return admin_.FinishKeyspace(keyspace, cluster_->DefaultDeadline());

@@ -30,6 +30,10 @@ class Store {
   // Slots over which keys are spread (placement::SlotOf); 1 of a directory.
   virtual Result<uint32_t> RingSize() = 0;
   virtual Result<client::KeyspaceInfo> Find(const std::string& keyspace) = 0;
+  // Unlike Find, it does not use a cluster map that may be behind, unless the read mode is stale.
+  virtual Result<client::KeyspaceInfo> FindCurrent(const std::string& keyspace) {
+    return Find(keyspace);
+  }
   virtual Result<client::KeyspaceInfo> Create(const std::string& keyspace,
                                               const client::KeyspaceOptions& options) = 0;
   virtual Result<std::vector<client::KeyspaceInfo>> List() = 0;

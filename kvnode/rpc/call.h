@@ -37,9 +37,13 @@ class CallOrigin {
   // Whether the peer follows redirects. Only handlers set and read it.
   bool follows_redirects() const { return follows_redirects_.load(std::memory_order_relaxed); }
   void set_follows_redirects(bool follows) { follows_redirects_ = follows; }
+  // Whether the peer has introduced itself as one of this project's programs or libraries.
+  bool is_own_client() const { return is_own_client_.load(std::memory_order_relaxed); }
+  void set_is_own_client(bool is_own) { is_own_client_ = is_own; }
 
  private:
   std::atomic<bool> follows_redirects_{false};
+  std::atomic<bool> is_own_client_{false};
 };
 
 // One caller at a time; may outlive the server's Stop.
@@ -66,8 +70,10 @@ class Call {
   const Identity& peer() const { return acts_for_ ? *acts_for_ : origin_->peer(); }
   void ActFor(Identity caller) { acts_for_ = std::make_unique<Identity>(std::move(caller)); }
   bool follows_redirects() const { return acts_for_ || origin_->follows_redirects(); }
+  bool is_own_client() const { return origin_->is_own_client(); }
   // For this and all later calls of the connection.
   void SetFollowsRedirects(bool follows) const { origin_->set_follows_redirects(follows); }
+  void SetIsOwnClient(bool is_own) const { origin_->set_is_own_client(is_own); }
   const std::string& remote_address() const { return origin_->remote_address(); }
   // The connection is gone: nobody will read the answer.
   bool cancelled() const { return origin_->gone(); }

@@ -12,6 +12,7 @@ from cluster_harness import LEADERS, metaring
 from harness import main, wait_until
 from kv_wire import NOT_FOUND, PERMISSION_DENIED, UNAVAILABLE, Refused, frame
 
+CLIENT_NAME = 4  # field of HelloRequest
 UNCONFIRMED = 2  # field of KeyspaceListReply and GrantListReply
 PEERS, SILENT_MS = 11, 3  # fields of NodeStatusReply and PeerView
 
@@ -66,26 +67,38 @@ class StaleMaps(AdminTest):
         self.leave_one_node()
         self.assertEqual((code_of('app', 'old'), code_of('root', 'new')), (UNAVAILABLE,) * 2)
 
+    def test_a_list_of_a_generated_client_waits_for_an_election(self):
+        with self.behind.connect() as client:
+            next(filter(self.leads_map, self.nodes)).kill()
+            self.assertEqual([each[1] for each in client.call('keyspace_list', {})[1]], [b'old'])
+
     def test_an_unconfirmed_list_goes_only_to_callers_that_accept_it(self):
         self.kvctl('keyspace', 'create', 'loose', '--mode', 'eventual')
         self.kvctl('put', 'loose', 'key', 'value', '--consistency', 'all')
         self.leave_one_node()
         for method, accept in ('keyspace_list', 1), ('grant_list', 2):
             with self.behind.connect() as client:
+                client.call('hello', {CLIENT_NAME: 'generated'})
                 with self.assertRaises(Refused) as refused:
                     client.call(method, {})
                 self.assertEqual(refused.exception.code, UNAVAILABLE)
                 self.assertTrue(client.call(method, {accept: True})[UNCONFIRMED])
-                client.call('hello', {})  # as the libraries of 0.2.0 do
+                client.call('hello', {CLIENT_NAME: 'metaring-python 0.2.0'})
+                client.call('hello', {})
                 self.assertTrue(client.call(method, {})[UNCONFIRMED])
-        for kind in 'keyspace', 'grant', 'volume':
-            self.assertEqual(self.kvctl(kind, 'list', '--timeout', 3, status=3), b'')
+        hasty = self.directory / 'hasty.toml'
+        hasty.write_text('deadline_ms = 3000\n')
+        self.environment.update(METARING_CONFIG=str(hasty), METARING_ENDPOINTS=self.behind.address)
+        for command in 'keyspace list', 'grant list', 'keyspace show old', 'checkpoint list old':
+            self.assertEqual(self.kvctl(*command.split(), status=1), b'')
+            self.assertIn('cannot confirm', self.said)
+        self.kvctl('volume', 'list', '--read-mode', 'stale')
         self.assertIn(b'loose', self.kvctl('status', status=1))
         self.assertEqual(self.kvctl('get', 'loose', 'key', '--consistency', 'one').strip(),
                          b'value')
         with self.cluster.client() as client:
             for call in client.keyspace_list, client.grant_list:
-                with self.assertRaises(metaring.Unavailable):
+                with self.assertRaises((metaring.Unavailable, metaring.DeadlineExceeded)):
                     call(timeout=3)
             self.assertEqual([each.name for each in client.keyspace_list(accept_unconfirmed=True)],
                              ['loose', 'old'])

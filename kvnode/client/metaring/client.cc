@@ -137,7 +137,9 @@ Status Client::DropKeyspace(const std::string& name) {
 Result<std::vector<std::string>> Client::ListKeyspaces() {
   RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
-  ASSIGN_OR_RETURN(const auto all, RemoteAdmin(cluster).ListKeyspaces(cluster.DefaultDeadline()));
+  ASSIGN_OR_RETURN(const auto all,
+                   RemoteAdmin(cluster).ListKeyspaces(cluster.DefaultDeadline(),
+                                                      UnconfirmedIfStale(cluster.options())));
   std::vector<std::string> names;
   for (const client::KeyspaceInfo& info : all) names.push_back(info.name);
   return names;

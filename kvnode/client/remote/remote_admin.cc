@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "kvnode/base/bytes.h"
@@ -56,19 +57,21 @@ Status Ended(const Result<Done>& outcome) {
 }
 
 // `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
-// a few other nodes have no better one.
+// the other nodes have no better one within a few seconds.
 template <typename AskOnce>
 auto AskForConfirmed(NodeSet& nodes, RemoteCluster::TimePoint deadline, const AskOnce& ask) {
-  constexpr size_t kNodesAskedMax = 4;
+  constexpr std::chrono::nanoseconds kSearchMax = std::chrono::seconds(6);
   constexpr size_t kStrideMax = 16;
   auto reply = ask(deadline);
+  if (!reply || !reply->unconfirmed) return reply;
   // Neighbours in the list often share a rack, and are cut off together.
-  const size_t stride = std::clamp<size_t>(nodes.size() / kNodesAskedMax, 1, kStrideMax);
+  const size_t count = std::max<size_t>(nodes.size(), 1);
+  size_t stride = std::clamp<size_t>(count / 4, 1, kStrideMax);
+  while (std::gcd(stride, count) != 1) ++stride;
   const auto now = std::chrono::steady_clock::now();
-  for (size_t asked = 1; reply && reply->unconfirmed; ++asked) {
-    if (asked == kNodesAskedMax || asked >= nodes.size()) break;
+  for (size_t asked = 1; asked < count; ++asked) {
     for (size_t step = 0; step < stride; ++step) nodes.Avoid(nodes.PickChannel().node);
-    auto other = ask(now + (deadline - now) / 3);
+    auto other = ask(now + std::min(kSearchMax, (deadline - now) / 3));
     if (!other) break;
     if (!other->unconfirmed) return other;
   }
@@ -156,13 +159,13 @@ Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline,
   return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
 }
 
-Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline) {
+Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoint deadline,
+                                               Unconfirmed unconfirmed) {
   // A list comes from one node's map, which may be behind. A request that names the keyspace makes
   // the node confirm its absence.
   constexpr int kListsMax = 3;
   for (int lists = 1;; ++lists) {
-    ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all,
-                     ListKeyspaces(deadline, Unconfirmed::kAccepted));
+    ASSIGN_OR_RETURN(std::vector<KeyspaceInfo> all, ListKeyspaces(deadline, unconfirmed));
     const auto found = std::ranges::find(all, name, &KeyspaceInfo::name);
     if (found != all.end()) return std::move(*found);
     const Result<SlotStatus> slot = GetSlotStatus(name, "", deadline);

@@ -33,6 +33,9 @@ inline constexpr size_t kNodesAddedAtOnceMax = 128;
 enum class WithSettings : bool { kNo, kYes };
 // A list is unconfirmed, and can lack recent changes, if its node cannot reach the map's leader.
 enum class Unconfirmed : bool { kRefused, kAccepted };
+inline Unconfirmed UnconfirmedIfStale(const RemoteOptions& options) {
+  return options.read_mode == ReadMode::kStale ? Unconfirmed::kAccepted : Unconfirmed::kRefused;
+}
 
 // Thread-safe. Its cluster outlives it.
 class RemoteAdmin {
@@ -54,8 +57,10 @@ class RemoteAdmin {
   // By name; those that the caller may use.
   Result<std::vector<KeyspaceInfo>> ListKeyspaces(TimePoint deadline,
                                                   Unconfirmed unconfirmed = Unconfirmed::kRefused);
-  Result<KeyspaceInfo> FindKeyspace(const std::string& name, TimePoint deadline);  // kNotFound
-  Status DropKeyspace(const std::string& name, TimePoint deadline);                // kNotFound
+  // kNotFound, which is always confirmed.
+  Result<KeyspaceInfo> FindKeyspace(const std::string& name, TimePoint deadline,
+                                    Unconfirmed unconfirmed = Unconfirmed::kAccepted);
+  Status DropKeyspace(const std::string& name, TimePoint deadline);  // kNotFound
   // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
   Status FinishKeyspace(const std::string& name, TimePoint deadline);
   // Sets the replication factor; replicas follow in the background. Errors as

@@ -105,7 +105,8 @@ Result<int> ListCheckpoints(client::RemoteCluster& cluster, const CheckpointArgu
     ASSIGN_OR_RETURN(keyspaces, admin.ListKeyspaces(cluster.DefaultDeadline()));
   } else {
     ASSIGN_OR_RETURN(keyspaces.emplace_back(),
-                     admin.FindKeyspace(args.keyspace, cluster.DefaultDeadline()));
+                     admin.FindKeyspace(args.keyspace, cluster.DefaultDeadline(),
+                                        client::Unconfirmed::kRefused));
   }
   ASSIGN_OR_RETURN(const CheckpointTable all, CollectCheckpoints(cluster, keyspaces));
   RETURN_IF_ERROR(PrintCheckpoints(all, args.store.json()));
@@ -115,8 +116,9 @@ Result<int> ListCheckpoints(client::RemoteCluster& cluster, const CheckpointArgu
 Result<int> DropCheckpoint(client::RemoteCluster& cluster, const CheckpointArguments& args) {
   ASSIGN_OR_RETURN(const client::CheckpointId id, ParseCheckpointId(args.id));
   client::RemoteAdmin admin(cluster);
-  ASSIGN_OR_RETURN(const client::KeyspaceInfo keyspace,
-                   admin.FindKeyspace(args.keyspace, cluster.DefaultDeadline()));
+  ASSIGN_OR_RETURN(
+      const client::KeyspaceInfo keyspace,
+      admin.FindKeyspace(args.keyspace, cluster.DefaultDeadline(), client::Unconfirmed::kRefused));
   ASSIGN_OR_RETURN(const CheckpointTable all, CollectCheckpoints(cluster, {keyspace}));
   if (!all.contains({keyspace.name, id})) {
     return Fail(ErrorCode::kNotFound,

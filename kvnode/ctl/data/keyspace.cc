@@ -98,7 +98,7 @@ Result<int> List(Store& store, const KeyspaceArguments& args) {
 }
 
 Result<int> Show(Store& store, const KeyspaceArguments& args) {
-  ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name));
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.FindCurrent(args.name));
   const nlohmann::json properties = KeyspaceJson(info);
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(properties));

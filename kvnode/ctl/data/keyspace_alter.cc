@@ -117,8 +117,9 @@ Result<int> AlterReplicas(client::RemoteCluster& cluster, const AlterArguments& 
   ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
   RETURN_IF_ERROR(
       placement::RequireClusterVersion(map, placement::kClusterVersion2, "altering a keyspace"));
-  ASSIGN_OR_RETURN(client::KeyspaceInfo info,
-                   admin.FindKeyspace(args.name, cluster.DefaultDeadline()));
+  ASSIGN_OR_RETURN(
+      client::KeyspaceInfo info,
+      admin.FindKeyspace(args.name, cluster.DefaultDeadline(), client::Unconfirmed::kRefused));
   if (!info.options.IsEventual() && args.replicas > client::kReplicasMax) {
     PrintNote("--replicas: a strong keyspace has 1 to 9 replicas");
     return kExitUsage;
@@ -148,7 +149,7 @@ Result<int> AlterReplicas(client::RemoteCluster& cluster, const AlterArguments& 
 Result<int> AlterKeyspace(Store& store, const AlterArguments& args) {
   ASSIGN_OR_RETURN(const placement::HistoryChange history, HistoryChangeOf(args.history));
   if (args.replicas != 0) return AlterReplicas(*store.cluster(), args, history);
-  ASSIGN_OR_RETURN(client::KeyspaceInfo info, store.Find(args.name));
+  ASSIGN_OR_RETURN(client::KeyspaceInfo info, store.FindCurrent(args.name));
   RETURN_IF_ERROR(store.Alter(args.name, history));
   RETURN_IF_ERROR(placement::ChangeHistory(info.options, history));
   if (args.store.json()) {

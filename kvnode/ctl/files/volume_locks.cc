@@ -117,7 +117,8 @@ Result<fusefs::SessionId> ChooseSession(const fusefs::Sessions& sessions,
 Status EvictLeases(client::RemoteCluster& cluster, const std::string& volume, uint64_t session) {
   if (session == 0) return {};  // the mount takes no leases
   ASSIGN_OR_RETURN(const client::KeyspaceInfo keyspace,
-                   client::RemoteAdmin(cluster).FindKeyspace(volume, cluster.DefaultDeadline()));
+                   client::RemoteAdmin(cluster).FindKeyspace(volume, cluster.DefaultDeadline(),
+                                                             client::Unconfirmed::kRefused));
   RETURN_IF_ERROR(client::EvictLeaseSession(cluster, keyspace, session));
   return {};
 }

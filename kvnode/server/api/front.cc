@@ -11,6 +11,7 @@
 #include "kvnode/base/errno_table.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_eventual.h"
+#include "kvnode/fiber/fiber.h"
 
 namespace metaring::server {
 namespace {
@@ -252,10 +253,18 @@ class Front::PendingAdmission : public Job {
     return exchange_.call.deadline();
   }
   void Run() override {
-    // Clients wait for a list before they open a keyspace, and can ask another node for it.
-    const std::chrono::seconds wait_max(IsList(exchange_.rpc) ? 1 : 5);
+    constexpr std::chrono::milliseconds kRetryAfter{100};
+    // A client that routes requests asks another node. For the others, this one outwaits elections.
+    const bool routes = exchange_.call.follows_redirects();
+    const std::chrono::seconds wait_max(routes && IsList(exchange_.rpc) ? 1 : 5);
     const auto until = std::min(deadline(), std::chrono::steady_clock::now() + wait_max);
-    exchange_.caught_up = front_.parts_.readiness.CatchUp(until);
+    for (;; fiber::SleepFor(kRetryAfter)) {
+      exchange_.caught_up = front_.parts_.readiness.CatchUp(until);
+      if (*exchange_.caught_up || routes || fiber::Cancelled() ||
+          std::chrono::steady_clock::now() + kRetryAfter >= until) {
+        break;
+      }
+    }
     const Status admitted = front_.AdmitByMap(exchange_);
     if (!admitted) return front_.Refuse(exchange_, admitted.error());
     go_on_(std::move(exchange_));

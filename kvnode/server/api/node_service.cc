@@ -44,6 +44,12 @@ Status CheckCluster(const Request& request, const NodeFacts& facts) {
                           Escaped(request.cluster_id)));
 }
 
+bool IsOwnClient(std::string_view client_name) {
+  const std::string_view program = client_name.substr(0, client_name.find(' '));
+  return program == "fusefs" || program == "kvctl" || program == "kvnode" ||
+         program == "libmetaring" || program == "metaring-python";
+}
+
 Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& membership,
                                const Exchange& exchange, const wire::HelloRequest& request) {
   if (request.client_name.size() > kClientNameBytesMax) {
@@ -58,6 +64,8 @@ Result<wire::HelloReply> Hello(const NodeFacts& facts, const Membership& members
   LogDebug("server", "connection from {}: {} \"{}\" using {}", exchange.call.remote_address(),
            rpc::RoleName(peer.role), peer.name, Escaped(request.client_name));
   exchange.call.SetFollowsRedirects(!request.forward);
+  // The libraries later repeat `hello` without a name, to read the clock.
+  if (!request.client_name.empty()) exchange.call.SetIsOwnClient(IsOwnClient(request.client_name));
   reply.__set_version(version);
   if (const auto cluster_id = facts.cluster_id()) reply.__set_cluster_id(*cluster_id);
   reply.__set_node_id(static_cast<int64_t>(facts.node.value()));

@@ -317,7 +317,7 @@ class Client(ClientSnapshots):
 
     def keyspace_list(self, *, accept_unconfirmed: bool = False, timeout: float | None = None
                       ) -> list[admin.KeyspaceInfo]:
-        """By name; a client sees those that it has a grant for. Unavailable while the cluster map
+        """By name; a client sees those that it has a grant for. It fails while the cluster map
         has no majority, unless `accept_unconfirmed` allows a list that may be out of date."""
         request = ttypes.KeyspaceListRequest(accept_unconfirmed=accept_unconfirmed)
         reply = self._nodes.call_for_list('keyspace_list', request, self.seconds(timeout), Route())

@@ -33,7 +33,7 @@ from .wire.kv import constants, ttypes
 
 CONNECTIONS_MAX = 16
 _NODES_MAX = 16_384
-_LIST_NODES_MAX = 4
+_LIST_SEARCH_SECONDS_MAX = 6.0
 _FETCH_SECONDS = 2.0  # of one fetch of the map, which is tried once
 # How long others are asked first when nothing was heard of a node: doubling with each failure.
 _DOWN_SECONDS_MIN, _DOWN_SECONDS_MAX = 0.1, 3.0
@@ -191,8 +191,8 @@ class NodeSet:
             self._closed.wait(wait)
 
     def call_for_list(self, method: str, request: Any, seconds: float, route: Route) -> Any:
-        """As call. The reply of a node that is cut off from the cluster map is used only if a
-        few other nodes have no better one."""
+        """As call. The reply of a node that is cut off from the cluster map is used only if the
+        other nodes have no better one within a few seconds."""
         def ask(end: float) -> Any:
             return self.call(method, request, Repeatable.ALWAYS, max(end - time.monotonic(), 0.001),
                              dataclasses.replace(route, tried=[]))
@@ -200,12 +200,14 @@ class NodeSet:
         reply = ask(deadline)
         if not reply.unconfirmed:
             return reply
-        deadline -= (deadline - time.monotonic()) * 2 / 3
+        now = time.monotonic()
+        deadline = now + min((deadline - now) / 3, _LIST_SEARCH_SECONDS_MAX)
+        count = max(len(self._nodes()), 1)
+        # Neighbours in the list often share a rack, and are cut off together.
+        stride = next(each for each in itertools.count(count // 4) if math.gcd(each, count) == 1)
         with contextlib.suppress(Error):
-            for _ in range(1, min(len(self._nodes()), _LIST_NODES_MAX)):
+            for _ in range(1, count):
                 with self._lock:
-                    # Neighbours in the list often share a rack, and are cut off together.
-                    stride = max(len(self._endpoints) // _LIST_NODES_MAX, 1)
                     self._preferred = (self._preferred + stride) % len(self._endpoints)
                 if not (other := ask(deadline)).unconfirmed:
                     return other
