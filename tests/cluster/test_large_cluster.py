@@ -102,6 +102,8 @@ class StaleMaps(AdminTest):
                     call(timeout=3)
             self.assertEqual([each.name for each in client.keyspace_list(accept_unconfirmed=True)],
                              ['loose', 'old'])
+        with self.cluster.client(read_mode='stale') as client:
+            self.assertEqual(len(client.keyspace_list()), 2)
 
 
 class SeveralNodesAtOnce(AdminTest):

@@ -318,8 +318,9 @@ class Client(ClientSnapshots):
     def keyspace_list(self, *, accept_unconfirmed: bool = False, timeout: float | None = None
                       ) -> list[admin.KeyspaceInfo]:
         """By name; a client sees those that it has a grant for. It fails while the cluster map
-        has no majority, unless `accept_unconfirmed` allows a list that may be out of date."""
-        request = ttypes.KeyspaceListRequest(accept_unconfirmed=accept_unconfirmed)
+        has no majority, unless `accept_unconfirmed` or the read mode stale allows an old list."""
+        request = ttypes.KeyspaceListRequest(
+            accept_unconfirmed=accept_unconfirmed or self.read_mode == admin.ReadMode.STALE)
         reply = self._nodes.call_for_list('keyspace_list', request, self.seconds(timeout), Route())
         return [admin.to_keyspace(each) for each in reply.keyspaces or []]
 
