@@ -570,7 +570,7 @@ struct KeyspaceCreateReply {
 }
 struct KeyspaceListRequest {
   // Whether an `unconfirmed` list will do; otherwise UNAVAILABLE. Absent: false, except for
-  // Metaring's own clients up to 0.2.0, which need a list to open a keyspace without a majority.
+  // Metaring's own clients up to 0.2.0, and at a node that has seen no majority since its start.
   1: optional bool accept_unconfirmed
 }
 struct KeyspaceListReply {

@@ -96,6 +96,9 @@ class Starting(ClusterTest):
             node.kill()
         alone = nodes[2].start()
         self.assertEqual(when_available(alone, alone.context('root'), keyspace_names), [b'old'])
+        with alone.connect() as connection, self.assertRaises(Refused) as caught:
+            connection.call('keyspace_list', {1: False})  # accept_unconfirmed
+        self.assertEqual(caught.exception.code, UNAVAILABLE)
         for who in ('root', 'alice'):
             with alone.connect(who) as connection, self.assertRaises(Refused) as caught:
                 connection.get('ks', 'key')

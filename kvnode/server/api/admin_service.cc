@@ -164,7 +164,7 @@ Result<Reply> ListReplyFor(const Exchange& exchange, const Request& request) {
   Reply reply;
   if (!exchange.caught_up || *exchange.caught_up) return reply;
   const bool accepted = request.__isset.accept_unconfirmed ? request.accept_unconfirmed
-                                                           : exchange.call.is_own_client();
+                                                           : exchange.accepts_unconfirmed;
   if (!accepted) {
     return Fail(ErrorCode::kUnavailable, "this node cannot confirm that its list is current: " +
                                              exchange.caught_up->error().message);

@@ -173,8 +173,12 @@ Status Front::Admit(Exchange& exchange, Result<Claims>&& claims) {
 Status Front::AdmitByMap(Exchange& exchange) {
   if (IsList(exchange.rpc)) {
     if (!exchange.caught_up && parts_.readiness.HasMap()) return DoubtMap(exchange, "");
-    if (!exchange.caught_up || !*exchange.caught_up)
+    if (!exchange.caught_up || !*exchange.caught_up) {
       RETURN_IF_ERROR(parts_.readiness.CheckMayList());
+      // Programs written for 0.2.0 rely on a list in these two cases.
+      exchange.accepts_unconfirmed =
+          exchange.call.is_own_client() || parts_.readiness.HasStartedAlone();
+    }
   }
   RETURN_IF_ERROR(CheckGrant(exchange));
   const AccessRow& row = RowOf(exchange.rpc);

@@ -83,7 +83,8 @@ struct Exchange {
   bool needs_keyspace = false;
   bool expects_strong = false;
   bool doubts_map = false;  // it was not admitted, and a newer cluster map could change that
-  std::optional<Status> caught_up;  // the outcome of Readiness::CatchUp, if that was needed
+  std::optional<Status> caught_up;   // the outcome of Readiness::CatchUp, if that was needed
+  bool accepts_unconfirmed = false;  // for a list whose request does not say
 };
 
 // Thread-safe, after all Add.

@@ -67,9 +67,15 @@ bool Readiness::HasMap() const {
   return membership_.Get() != nullptr;
 }
 
+bool Readiness::HasStartedAlone() const {
+  return !map_is_current_ && CompareWithPeers() == Peers::kAreTooFew;
+}
+
 Status Readiness::CatchUp(std::chrono::steady_clock::time_point deadline) const {
   ASSIGN_OR_RETURN(Member* const member, membership_.Need());
-  return member->keeper().CatchUp(deadline);
+  RETURN_IF_ERROR(member->keeper().CatchUp(deadline));
+  map_is_current_ = true;
+  return {};
 }
 
 Readiness::Peers Readiness::CompareWithPeers() const {

@@ -44,6 +44,8 @@ class Readiness {
   bool HasMap() const;
   // After this node did not find a keyspace: whether a newer map could have it.
   bool MayExist(std::optional<KeyspaceId> id) const;
+  // Whether the node has had no contact with a majority of the map since it started.
+  bool HasStartedAlone() const;
   // As MapKeeper::CatchUp.
   Status CatchUp(std::chrono::steady_clock::time_point deadline) const;
 
