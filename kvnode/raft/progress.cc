@@ -7,6 +7,7 @@ namespace metaring::raft {
 
 bool Progress::MaySend(uint64_t bytes_in_flight_max) const {
   if (handed_out_ || !reachable || state_ == ProgressState::kSnapshot) return false;
+  if (pause_ticks_ > 0) return false;
   if (!flight_) return true;
   return state_ == ProgressState::kReplicate && flight_->appends.size() < kAppendsInFlightMax &&
          flight_->bytes < bytes_in_flight_max;
@@ -18,6 +19,11 @@ bool Progress::Sent(LogIndex base, LogIndex last, uint64_t bytes) {
   if (!flight_) flight_ = std::make_unique<Flight>();
   flight_->appends.push_back({last, bytes});
   flight_->bytes += bytes;
+  if (base == match_) {
+    attempts_ = static_cast<uint8_t>(std::min(attempts_ + 1, 255));
+    pause_ticks_ = static_cast<uint8_t>(
+        std::clamp(2 * (attempts_ - kAttemptsWithoutPause), 0, kResendPauseTicksMax));
+  }
   // While the common part is unknown the same entries may have to go again.
   if (state_ == ProgressState::kReplicate) next_ = Next(last);
   return true;
@@ -26,6 +32,7 @@ bool Progress::Sent(LogIndex base, LogIndex last, uint64_t bytes) {
 bool Progress::Acknowledged(LogIndex match) {
   waited_ticks_ = 0;
   const bool news = match > match_;
+  if (news) EndBackoff();
   match_ = std::max(match_, match);
   if (state_ == ProgressState::kProbe) {
     // An answer to the probe, whatever it says, or to something before it that says more.
@@ -71,12 +78,14 @@ void Progress::Probe() {
 
 void Progress::WayClosed() {
   handed_out_ = false;
+  EndBackoff();
   if (state_ != ProgressState::kSnapshot) Probe();
 }
 
 void Progress::ForgetMatch(RepairId damage) {
   const LogIndex next = next_;
   match_ = LogIndex(0);
+  EndBackoff();
   Probe();
   // Where it was is as good a guess as any, and better than the beginning.
   next_ = next;
@@ -97,6 +106,7 @@ void Progress::SnapshotSent(LogIndex index) {
 }
 
 bool Progress::Stalled(uint32_t ticks) {
+  if (pause_ticks_ > 0) --pause_ticks_;
   if (!flight_) {
     waited_ticks_ = 0;
     return false;

@@ -21,6 +21,10 @@ namespace metaring::raft {
 
 // Appends with entries under way to one member.
 inline constexpr size_t kAppendsInFlightMax = 64;
+// A member with a full disk answers heartbeats but drops entries. After this many attempts to send
+// it the same entry, the leader pauses between further ones, for longer each time.
+inline constexpr int kAttemptsWithoutPause = 5;
+inline constexpr int kResendPauseTicksMax = 20;
 
 enum class ProgressState : uint8_t { kProbe, kReplicate, kSnapshot };
 
@@ -90,10 +94,14 @@ class Progress {
     uint64_t bytes = 0;
   };
 
+  void EndBackoff() { attempts_ = pause_ticks_ = 0; }
+
   // Small ones beside the small ones above: it is kept for each member of each group.
   ProgressState state_ = ProgressState::kProbe;
   bool handed_out_ = false;
   uint8_t waited_ticks_ = 0;
+  uint8_t attempts_ = 0;     // to send the entry after match_
+  uint8_t pause_ticks_ = 0;  // until entries may be sent again
   NodeId node_;
   LogIndex match_;
   LogIndex next_;

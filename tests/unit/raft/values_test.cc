@@ -3,6 +3,9 @@
 // The small values: configurations, progress, persistence.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <vector>
+
 #include "kvnode/raft/configuration.h"
 #include "kvnode/raft/persistence.h"
 #include "kvnode/raft/progress.h"
@@ -187,6 +190,37 @@ TEST(Progress, WhatIsUnansweredForLongIsSentAgain) {
   progress.Sent(LogIndex(10), LogIndex(12), 1);
   EXPECT_FALSE(progress.Stalled(2));
   EXPECT_TRUE(progress.Stalled(2));
+}
+
+// Sends entry 11 to a member that drops it, and rejects the following heartbeat.
+void SendInVain(Progress& progress) {
+  EXPECT_TRUE(progress.Sent(LogIndex(10), LogIndex(11), 1));
+  EXPECT_TRUE(progress.Rejected(LogIndex(11), LogIndex(10)));
+  EXPECT_FALSE(progress.Acknowledged(LogIndex(10)));
+}
+
+TEST(Progress, BacksOffFromAMemberThatDropsEntries) {
+  Progress progress = Replicating();
+  std::vector<int> pauses(300);
+  for (int& ticks : pauses) {
+    SendInVain(progress);
+    for (; !progress.MaySend(kBytesMax) && ticks < 1000; ++ticks) progress.Stalled(2);
+  }
+  EXPECT_EQ(pauses[kAttemptsWithoutPause - 1], 0);
+  EXPECT_GT(pauses[kAttemptsWithoutPause], 0);
+  EXPECT_TRUE(std::is_sorted(pauses.begin(), pauses.end()));
+  EXPECT_EQ(pauses.back(), kResendPauseTicksMax);
+}
+
+TEST(Progress, AnAcceptedEntryOrANewConnectionEndsTheBackoff) {
+  for (const bool reconnects : {false, true}) {
+    Progress progress = Replicating();
+    for (int i = 0; i <= kAttemptsWithoutPause; ++i) SendInVain(progress);
+    ASSERT_FALSE(progress.MaySend(kBytesMax));
+    if (reconnects) progress.WayClosed();
+    if (!reconnects) progress.Acknowledged(LogIndex(11));
+    EXPECT_TRUE(progress.MaySend(kBytesMax));
+  }
 }
 
 TEST(Progress, ASnapshotEndsInAProbeBehindIt) {
