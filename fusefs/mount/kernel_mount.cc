@@ -8,6 +8,7 @@
 
 #include <array>
 #include <cerrno>
+#include <functional>
 #include <thread>
 
 #include "fusefs/mount/session.h"
@@ -99,13 +100,16 @@ bool MountBeneath(const MountPlan& plan, Connection& connection) {
   return false;
 }
 
-// Waits for other processes of root that replace the dead mount of `device`. Closing the result
-// lets the next one go on.
-Descriptor LockReplacement(uint64_t device) {
-  Descriptor file(::open("/run/metaring-mount.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+// Waits for this user's other processes that mount on `path`. Two that both found it free would
+// mount one volume on top of the other. Closing the result lets the next one go on.
+Descriptor LockMountpoint(const std::string& path) {
+  const uid_t user = ::geteuid();
+  const std::string name =
+      (user == 0 ? "/run" : fmt::format("/run/user/{}", user)) + "/metaring-mount.lock";
+  Descriptor file(::open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   struct flock range {};
   range.l_type = F_WRLCK;
-  range.l_start = static_cast<off_t>(device);
+  range.l_start = static_cast<off_t>(std::hash<std::string>()(path) >> 2);
   range.l_len = 1;
   while (file && ::fcntl(file.get(), F_OFD_SETLKW, &range) != 0 && errno == EINTR) {
   }
@@ -116,10 +120,10 @@ Descriptor LockReplacement(uint64_t device) {
 
 Status MountInKernel(const MountPlan& plan, Connection& connection) {
   const std::string& path = plan.mountpoint;
+  const Descriptor lock = LockMountpoint(path);
   while (FindDeadMount(path, plan.fsname)) {
     const std::optional<uint64_t> dead = DeviceAt(path);
-    const Descriptor lock = LockReplacement(dead.value_or(0));
-    if (!FindDeadMount(path, plan.fsname) || DeviceAt(path) != dead) continue;
+    if (!FindDeadMount(path, plan.fsname)) continue;  // `dead` may be the filesystem below
     const bool is_mounted = MountBeneath(plan, connection);
     // Somebody may have unmounted it meanwhile.
     if (DeviceAt(path) == dead && !RemoveDeadMount(path)) break;

@@ -105,7 +105,7 @@ metaring_cluster_test(soak_fsspec soak_fsspec.py soak)
 # Too slow for the default run. `packaging/test.sh full` runs them.
 set_tests_properties(cluster_packages PROPERTIES LABELS full TIMEOUT 3600)  # builds release 0.2.0
 metaring_cluster_test(full_old_kernel old_kernel.py full)
-set_tests_properties(full_old_kernel PROPERTIES TIMEOUT 2400)
+set_tests_properties(full_old_kernel PROPERTIES TIMEOUT 3600)
 metaring_cluster_test(full_hundred_nodes hundred_nodes.py full)
 set_tests_properties(full_hundred_nodes PROPERTIES TIMEOUT 3600 RUN_SERIAL ON)
 foreach(release 0.1.0 0.2.0)

@@ -21,7 +21,7 @@ import sys
 import tempfile
 
 SKIPPED = 77
-SECONDS_MAX = 2300
+SECONDS_MAX = 3500
 HERE = pathlib.Path(__file__).resolve()
 # Files test_mount_NAME.py, with their cases if not all. System calls are slow in the guest.
 TESTS = {

@@ -277,13 +277,19 @@ class MountRestart(HandoverTest):
 
     @unittest.skipIf(os.geteuid() != 0, 'needs root')
     def test_only_one_of_two_commands_replaces_a_dead_mount(self):
+        self.race_for_a_mountpoint(signal.SIGKILL)
+
+    def test_only_one_of_two_commands_mounts_on_a_free_directory(self):
+        self.race_for_a_mountpoint(signal.SIGTERM)
+
+    def race_for_a_mountpoint(self, end_of_the_previous):
         path = self.directory / 'contested'
         mounts = [Mount(self.directory / name, path) for name in ('first', 'second')]
         for mount in mounts:
             self.addCleanup(mount.destroy)
         survivor = mounts[0].start()
         for _ in range(10):
-            survivor.process.kill()
+            survivor.process.send_signal(end_of_the_previous)
             survivor.process.wait()
             for mount in mounts:
                 mount.log.write_text('')
