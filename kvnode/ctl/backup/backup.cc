@@ -336,7 +336,10 @@ Result<int> Verify(const BackupArguments& args) {
                       head.is_volume ? "volume" : "keyspace", Shown(head.keyspace.name), created,
                       source.records(), source.bytes()));
     if (head.keyspace.options.IsEventual()) Print("eventual keyspace: not one instant\n");
-    if (IsOfSnapshot(head)) Print(fmt::format("of snapshot {:016x}\n", head.checkpoint));
+    if (IsOfSnapshot(head)) {
+      Print(fmt::format("of snapshot {:016x}\n", head.checkpoint));
+      Print("the time above is the backup's; its content is as old as the snapshot\n");
+    }
     if (head.since != 0) Print(fmt::format("increment since snapshot {:016x}\n", head.since));
   }
   return kExitOk;
