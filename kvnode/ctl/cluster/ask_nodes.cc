@@ -41,10 +41,7 @@ Status AskFacts(client::RemoteCluster& node, findings::NodeFacts& to) {
   if (!status) {
     return IsNotForCaller(status.error()) ? Status() : Status(Fail(status.error()));
   }
-  // The node read its clock at some time during the call, so a slow reply is no skew.
-  const auto there = std::chrono::milliseconds(status->clock).count();
-  to.clock_difference = std::chrono::milliseconds(
-      there - std::max(before / 1'000'000, std::min(there, after / 1'000'000)));
+  to.clock_difference = ClockDifference(status->clock, before, after);
   to.status = *std::move(status);
   ASSIGN_OR_RETURN(to.counters, admin.Stats(deadline));
   return {};
@@ -70,6 +67,13 @@ std::vector<findings::NodeFacts> GatherFacts(const client::RemoteOptions& option
 }
 
 }  // namespace
+
+std::chrono::milliseconds ClockDifference(std::chrono::milliseconds there, int64_t before_ns,
+                                          int64_t after_ns) {
+  const std::chrono::milliseconds before(before_ns / 1'000'000);
+  const std::chrono::milliseconds after(after_ns / 1'000'000);
+  return there - std::max(before, std::min(there, after));
+}
 
 client::RemoteOptions OptionsOfEndpoint(client::RemoteOptions of_cluster,
                                         client::Endpoint endpoint) {

@@ -24,6 +24,11 @@ inline constexpr size_t kAskedAtOnceMax = 64;
 // All of them together; who was not asked by then is told as one that does not answer.
 inline constexpr std::chrono::milliseconds kAskAllMax{15'000};
 
+// How far a node's clock is at least from this machine's. The node read `there` at some time
+// between the local times `before_ns` and `after_ns`, so a slow reply is no skew.
+std::chrono::milliseconds ClockDifference(std::chrono::milliseconds there, int64_t before_ns,
+                                          int64_t after_ns);
+
 // To reach a node there and no other, with calls of kAskNodeMax at most.
 client::RemoteOptions OptionsOfEndpoint(client::RemoteOptions of_cluster,
                                         client::Endpoint endpoint);

@@ -5,6 +5,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "kvnode/ctl/cluster/ask_nodes.h"
+
 namespace metaring::ctl {
 namespace {
 
@@ -94,6 +96,16 @@ TEST_F(StatusReportTest, ClocksAndCertificatesAreWarnedOf) {
             (std::vector<std::string>{"node-2: its clock differs from this machine's by -3600 s",
                                       "node-3: the certificate expires in 3 days"}));
   EXPECT_TRUE(Problems().empty());
+}
+
+TEST(ClockDifference, ExcludesTheDurationOfTheCall) {
+  const auto difference = [](int64_t there_ms) {
+    return ClockDifference(milliseconds(there_ms), 10'000'000'000, 13'000'000'000).count();
+  };
+  EXPECT_EQ(difference(10'000), 0);
+  EXPECT_EQ(difference(13'000), 0);
+  EXPECT_EQ(difference(9'000), -1'000);
+  EXPECT_EQ(difference(15'000), 2'000);
 }
 
 TEST_F(StatusReportTest, JsonHasTheFigures) {
