@@ -150,11 +150,12 @@ class EighteenNodes(AdminTest):
         victim = max(self.nodes[5:], key=lambda node: self.leaders([node]))
         others = [node for node in self.nodes if node is not victim]
         victim.freeze()
-        self.addCleanup(victim.send, signal.SIGCONT)
-        wait_until(lambda: self.leaders(others) == 64 + 1, 'its slots have other leaders')
-        self.assert_writes_avoid(victim, others[-1])
-        self.kvctl('snapshot', 'create', 'ks', 'frozen', '-e', others[-1].address)
-        victim.thaw()
+        try:
+            wait_until(lambda: self.leaders(others) == 64 + 1, 'its slots have other leaders')
+            self.assert_writes_avoid(victim, others[-1])
+            self.kvctl('snapshot', 'create', 'ks', 'frozen', '-e', others[-1].address)
+        finally:
+            victim.thaw()
         self.assert_keys('ks', 200)
 
         for node in self.nodes[8:]:
