@@ -5,9 +5,11 @@
 #include <fmt/format.h>
 #include <sched.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 
 #include <array>
 #include <cerrno>
+#include <filesystem>
 #include <functional>
 #include <thread>
 
@@ -100,6 +102,16 @@ bool MountBeneath(const MountPlan& plan, Connection& connection) {
   return false;
 }
 
+// The same for every path to that directory, also through a bind mount. It uses the parent, because
+// the directory's own inode changes with each mount.
+off_t LockOffsetOf(const std::filesystem::path& mountpoint) {
+  struct stat parent {};
+  (void)::stat(mountpoint.parent_path().c_str(), &parent);
+  const std::string identity =
+      fmt::format("{}:{}/{}", parent.st_dev, parent.st_ino, mountpoint.filename().native());
+  return static_cast<off_t>(std::hash<std::string>()(identity) >> 2);
+}
+
 // Waits for this user's other processes that mount on `path`. Two that both found it free would
 // mount one volume on top of the other. Closing the result lets the next one go on.
 Descriptor LockMountpoint(const std::string& path) {
@@ -109,7 +121,7 @@ Descriptor LockMountpoint(const std::string& path) {
   Descriptor file(::open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   struct flock range {};
   range.l_type = F_WRLCK;
-  range.l_start = static_cast<off_t>(std::hash<std::string>()(path) >> 2);
+  range.l_start = LockOffsetOf(path);
   range.l_len = 1;
   while (file && ::fcntl(file.get(), F_OFD_SETLKW, &range) != 0 && errno == EINTR) {
   }
