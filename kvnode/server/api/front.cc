@@ -264,7 +264,7 @@ class Front::PendingAdmission : public Job {
     const auto until = std::min(deadline(), std::chrono::steady_clock::now() + wait_max);
     for (;; fiber::SleepFor(kRetryAfter)) {
       exchange_.caught_up = front_.parts_.readiness.CatchUp(until);
-      if (*exchange_.caught_up || routes || fiber::Cancelled() ||
+      if (*exchange_.caught_up || routes || fiber::Cancelled() || ListsAlone() ||
           std::chrono::steady_clock::now() + kRetryAfter >= until) {
         break;
       }
@@ -275,6 +275,12 @@ class Front::PendingAdmission : public Job {
   }
 
  private:
+  // No election can end without a majority, and programs written for 0.2.0 expect a prompt list.
+  bool ListsAlone() const {
+    const Readiness& readiness = front_.parts_.readiness;
+    return IsList(exchange_.rpc) && readiness.HasStartedAlone() && readiness.CheckMayList();
+  }
+
   Front& front_;
   Exchange exchange_;
   std::function<void(Exchange&&)> go_on_;
