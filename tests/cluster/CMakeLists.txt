@@ -88,6 +88,8 @@ metaring_cluster_test(mixed_workload "../mixed/mixed.py;--seed;1;--seconds;300" 
 # It saturates two processors and fails if a call times out, so no other busy job runs beside it.
 set_tests_properties(mixed_workload PROPERTIES PROCESSORS 3)
 if(METARING_SANITIZE)
+  # Even one other sanitized cluster would take half of the processors from it.
+  set_tests_properties(mixed_workload PROPERTIES PROCESSORS 4)
   return()
 endif()
 

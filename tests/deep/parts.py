@@ -41,6 +41,9 @@ def _is_mixed(job: Job) -> bool:
 
 
 SUITES = (
+    # These two fill a small machine. If they started later, it would idle until all jobs had ended.
+    Suite('mixed', 'mixed workload, ASan and UBSan', 'asan', 2.5, _is_mixed),
+    Suite('mixed', 'mixed workload, TSan', 'tsan', 2.5, _is_mixed),
     Suite('asan', 'unit tests, ASan and UBSan', 'asan', 6, _is_unit),
     Suite('asan', 'simulator, ASan and UBSan', 'asan', 2.5, _is_load),
     Suite('tsan', 'unit tests, TSan', 'tsan', 5, _is_unit),
@@ -51,7 +54,5 @@ SUITES = (
     Suite('sim', 'simulator', 'release', 5, _is_load),
     Suite('soak', 'soak tests', 'release', 11, _is_soak),
     Suite('mixed', 'mixed workload', 'release', 3.5, _is_mixed),
-    Suite('mixed', 'mixed workload, ASan and UBSan', 'asan', 2.5, _is_mixed),
-    Suite('mixed', 'mixed workload, TSan', 'tsan', 2.5, _is_mixed),
 )
 PARTS = tuple(dict.fromkeys(suite.part for suite in SUITES))
