@@ -74,9 +74,9 @@ class Progress {
   LogIndex commit;           // what the member said that it knows to be committed
   uint8_t silent_ticks = 0;  // since it was heard from or its support stood; up to 255
   uint8_t behind_ticks = 0;  // since it last got further, while entries wait for it; up to 255
-  bool reachable = true;     // as the driver says; nothing is sent while it is not
-  bool notify = true;        // an append is due although there may be no entries for it
   // Bits, since this is kept for each member of each group.
+  bool reachable : 1 = true;     // as the driver says; nothing is sent while it is not
+  bool notify : 1 = true;        // an append is due although there may be no entries for it
   bool told_commit : 1 = false;  // the commit index, as it is now, was sent once
   bool forgot : 1 = false;       // votes, and nothing younger was committed without it yet
   bool unrepaired : 1 = false;   // it is damaged, and has not reported a durable repair yet
