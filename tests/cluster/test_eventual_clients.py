@@ -7,11 +7,15 @@ import itertools
 import json
 import pathlib
 import random
+import time
+import unittest.mock
 
 from admin_harness import AdminTest
 from cluster_harness import metaring
 from harness import FUSEFS, main, run, wait_until
 from library_client import LibraryClient, joined
+from metaring.eventual_writes import EventualWrites
+from metaring.wire.kv import ttypes
 from mount_harness import ClusterMount
 from reply_trap import ReplyTrap
 
@@ -484,6 +488,17 @@ class Faults(ClientsTest):
         _, lww, sib = self.in_session(language, token)
         self.assertEqual(lww.multi_get([key, 'deleted']), [b'new', None])
         self.assertEqual(sib.get(key), b'new+old')
+
+
+class RefusedBounds(unittest.TestCase):
+    def test_a_refusal_at_the_deadline_is_a_timeout(self):
+        for refusal in metaring.Conflict, metaring.InvalidArgument:
+            nodes = unittest.mock.Mock()
+            nodes.call.side_effect = [ttypes.HelloReply(stamp=1), refusal('bad bounds')]
+            request = ttypes.PutRequest(target=ttypes.Target(keyspace='lww'), key=b'key',
+                                        order=ttypes.WriteOrder())
+            with self.assertRaisesRegex(metaring.DeadlineExceeded, 'bad bounds'):
+                EventualWrites(nodes).write('put', request, None, 0, deadline=time.monotonic())
 
 
 if __name__ == '__main__':

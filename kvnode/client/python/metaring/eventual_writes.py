@@ -10,7 +10,8 @@ import time
 from typing import Any
 
 from . import fork
-from .errors import Conflict, Corrupt, Error, InvalidArgument, UnknownOutcome, Unsupported
+from .errors import (Conflict, Corrupt, DeadlineExceeded, Error, InvalidArgument, UnknownOutcome,
+                     Unsupported)
 from .node_set import Elsewhere, NodeSet, Route
 from .retry import Repeatable, Retry
 from .router import Place
@@ -123,10 +124,10 @@ def _next_window(error: Error, order: Any, window: int | None, deadline: float) 
     """The window of another attempt if the bounds were refused. Else it raises the outcome."""
     if order.replay and not isinstance(error, UnknownOutcome):
         raise UnknownOutcome(f'the write may have been applied; last attempt: {error}') from None
-    if window is None or time.monotonic() >= deadline:
+    if window is None or not isinstance(error, (Conflict, InvalidArgument)):
         raise error
+    if time.monotonic() >= deadline:
+        raise DeadlineExceeded(f'the write timed out; last attempt: {error}') from None
     if isinstance(error, Conflict):  # the request was delayed, or the coordinator's clock is ahead
         return min(window * 4, _WINDOW_US_MAX)
-    if isinstance(error, InvalidArgument):  # one wrong clock must not stop the writes to all keys
-        return None
-    raise error
+    return None  # one wrong clock must not stop the writes to all keys
