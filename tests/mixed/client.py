@@ -96,7 +96,7 @@ class Client:
             with self.judging_errors():
                 if self.step() is not False:
                     self.progress.operations += 1
-                    self.progress.succeeded_at = began
+                    self.progress.succeeded_at = max(self.progress.succeeded_at, began)
             # Pausing as long as the step took lowers the load on slow programs.
             time.sleep(min(time.monotonic() - began, 0.5) + self.chance.uniform(0, _PAUSE_SECONDS))
         with self.judging_errors():

@@ -97,9 +97,15 @@ class IncrementClient(Client):
             return {f'{item.key!r} {item.value!r}'
                     for item in self._client.keyspace(keyspace, snapshot=snapshot).scan()}
         volume = self._client.volume(keyspace, snapshot=snapshot)
-        return {f'{path} {stat.ino} {stat.mode:o} {stat.nlink} {stat.uid}:{stat.gid} {stat.size} '
-                f'{stat.mtime_ns} {zlib.crc32(volume.read_bytes(path)) if stat.is_file() else ""}'
-                for path, stat in volume.find(attributes=True)}
+        lines = set()
+        for path, stat in volume.find(attributes=True):
+            began = time.monotonic()
+            checksum = zlib.crc32(volume.read_bytes(path)) if stat.is_file() else ''
+            lines.add(f'{path} {stat.ino} {stat.mode:o} {stat.nlink} {stat.uid}:{stat.gid} '
+                      f'{stat.size} {stat.mtime_ns} {checksum}')
+            # This step makes hundreds of requests, which take over a minute under a sanitizer.
+            self.progress.succeeded_at = began
+        return lines
 
     def _kvctl(self, command: str, *arguments: object) -> None:
         try:
