@@ -88,7 +88,7 @@ Readiness::Peers Readiness::CompareWithPeers() const {
   for (const MemberReport::Peer& peer : report.peers) {
     if (peer.map_epoch > epoch) {
       return peer.health.liveness == cluster::Liveness::kAlive ? Peers::kHaveNewer
-                                                               : Peers::kAreTooFew;
+                                                               : Peers::kHadNewer;
     }
     if (peer.map_epoch > 0) heard += std::count(control.begin(), control.end(), peer.node);
   }

@@ -50,7 +50,7 @@ class Readiness {
   Status CatchUp(std::chrono::steady_clock::time_point deadline) const;
 
  private:
-  enum class Peers : uint8_t { kConfirm, kHaveNewer, kAreTooFew };
+  enum class Peers : uint8_t { kConfirm, kHaveNewer, kHadNewer, kAreTooFew };
   Peers CompareWithPeers() const;
   Status CheckMapIsCurrent() const;
 
