@@ -9,7 +9,7 @@ metaring_library(metaring_replicated
           replicated/transaction_budget.cc replicated/write_gate.cc
           replicated/expirer.cc replicated/replicated_kv_history.cc
           replicated/change_lists.cc replicated/watch_poll.cc replicated/watched_keyspaces.cc
-          replicated/copy_budget.cc replicated/staging_gate.cc
+          replicated/copy_budget.cc replicated/staging_gate.cc replicated/swap_queue.cc
           replicated/snapshots.cc replicated/snapshot_jobs.cc
   DEPS metaring_watch metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 

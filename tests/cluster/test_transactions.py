@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import sys
+import time
 
 from harness import ROOT, ClusterTest, Worker, main
 from test_kvctl_cluster import Kvctl
@@ -86,6 +87,46 @@ class Transactions(Kvctl, ClusterTest):
             expected[end] += 1
         self.assertEqual([int.from_bytes(bank.get(account), 'little', signed=True)
                           for account in ACCOUNTS], expected)
+
+    def check_that_a_distant_client_wins(self, other_keys):
+        near, distant = self.client(), self.client()
+        near.put('counter', '0')
+        wins = []
+
+        def increment(keyspace, latency):
+            record = keyspace.get_record('counter')
+            time.sleep(latency)
+            transaction = Transaction().require_version('counter', record.version)
+            for key in ['counter', *other_keys]:
+                transaction.put(key, str(int(record.value) + 1))
+            has_won = bool(keyspace.transact(transaction))
+            wins.append(has_won)
+            return has_won
+
+        worker = Worker(self, 'the near client', lambda _: increment(near, 0))
+        for _ in range(3):
+            worker.goes_on()
+            self.assertTrue(any(increment(distant, 0.2) for _ in range(15)))
+        worker.join()
+        for key in ['counter', *other_keys]:
+            self.assertEqual(int(near.get(key)), sum(wins))
+
+    def test_a_distant_client_gets_its_turn_at_a_busy_key(self):
+        self.check_that_a_distant_client_wins([])
+        self.check_that_a_distant_client_wins(ACCOUNTS[:2])
+
+    def test_a_lost_compare_and_swap_is_not_prepared_in_other_slots(self):
+        bank = self.client()
+        old = bank.put('counter', '0')
+        bank.put('counter', '1')
+        before = bank.put(ACCOUNTS[0], 'kept')
+        attempts = 30
+        for _ in range(attempts):
+            self.assertFalse(bank.transact(Transaction().require_version('counter', old)
+                                           .put('counter', '2').put(ACCOUNTS[0], 'lost')))
+        self.assertEqual((bank.get('counter'), bank.get(ACCOUNTS[0])), (b'1', b'kept'))
+        # A version counts the entries in the log of its slot.
+        self.assertLess(bank.put(ACCOUNTS[0], 'next') - before, attempts)
 
     def test_compares_that_cannot_both_hold(self):
         with self.assertRaisesRegex(metaring.InvalidArgument, 'compares 0 and 2 .* both hold'):

@@ -395,12 +395,35 @@ Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
   const SlotId home = slot ? *slot : parts.front().slot;
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(home)));
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(home, transaction, parts, claim));
+  // After the leases: a swap that held its turn during a recall would delay the holder's flush.
+  const std::optional<Swap> swap = EnterSwap(transaction, parts);
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   Result<TransactReply> reply = slot ? TransactIn(*slot, transaction, leases.proof())
                                      : TransactAcross(std::move(parts), transaction.else_reads);
+  if (swap) parts_.swaps.Leave(*swap, reply && !reply->succeeded && reply->failed_compare == 0);
   if (claim != nullptr && reply && reply->succeeded)
     claim->granted = parts_.leases.LoggedGrant(leases);
   return reply;
+}
+
+std::optional<Swap> ReplicatedKv::EnterSwap(const Transaction& transaction,
+                                            std::vector<TransactionPart>& parts) const {
+  std::optional<Swap> swap = SwapOf(info_.id, transaction);
+  if (!swap) return swap;
+  swap->is_exclusive = parts.size() > 1;
+  parts_.swaps.Enter(*swap);
+  if (!swap->is_exclusive) return swap;
+  // Versions only grow, so even a stale read can prove that the compare fails.
+  const auto stored = TryGetStored(transaction.compares.front().key, ReadMode::kStale);
+  if (!stored || !*stored || !**stored || (**stored)->version <= swap->version) return swap;
+  parts_.swaps.Share(*swap);
+  // It still goes to the log, because it may be the retry of the request that has won.
+  parts.resize(1);
+  Transaction& home = parts.front().part;
+  home.then_ops.clear();
+  home.compares.resize(1);
+  home.compares.front().version = INT64_MAX;
+  return swap;
 }
 
 Result<TransactReply> ReplicatedKv::TransactAcross(std::vector<TransactionPart> parts,

@@ -130,6 +130,10 @@ class ReplicatedKv {
   Result<LeasePass> PassLeases(SlotId slot, const state::Transaction& transaction,
                                std::vector<TransactionPart>& parts, lease::Claim* claim) const;
 
+  // Waits for its turn if the transaction is a Swap, which must then leave the queue. If it has
+  // lost by then, `parts` become a single part that fails without taking locks.
+  std::optional<Swap> EnterSwap(const state::Transaction& transaction,
+                                std::vector<TransactionPart>& parts) const;
   Result<state::TransactReply> TransactIn(SlotId slot, const state::Transaction& transaction,
                                           const LeaseProof& proof) const;
   Result<state::TransactReply> TransactAcross(std::vector<TransactionPart> parts,

@@ -16,6 +16,7 @@ ReplicatedParts::ReplicatedParts(const World& world)
       reads({world.self, world.loop, world.store, world.map}),
       gate(world.clock),
       staging(world.clock),
+      swaps(world.clock),
       checkpoint_uses(world.clock),
       copies(world.store, world.clock, checkpoint_uses, world.free_disk_bytes),
       lease_tables({world.loop, world.store, world.map, reads, world.clock}),
@@ -48,6 +49,7 @@ void ReplicatedParts::Tend() {
   if (now_ns < tend_at_ns_ || steps.closed()) return;
   tend_at_ns_ = now_ns + kTendEveryNs;
   transactions.FlushForgotten();
+  swaps.Sweep();
   leftovers.Look();
   change_lists.Sweep();
   snapshot_jobs.Tend();

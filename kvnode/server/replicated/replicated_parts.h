@@ -17,6 +17,7 @@
 #include "kvnode/server/replicated/leftovers.h"
 #include "kvnode/server/replicated/snapshot_jobs.h"
 #include "kvnode/server/replicated/staging_gate.h"
+#include "kvnode/server/replicated/swap_queue.h"
 
 namespace metaring::server {
 
@@ -54,6 +55,7 @@ class ReplicatedParts {
   const GroupReads reads;
   WriteGate gate;  // through which clients' writes come
   StagingGate staging;
+  SwapQueue swaps;
   CheckpointUses checkpoint_uses;
   CopyBudget copies;
   LeaseTables lease_tables;

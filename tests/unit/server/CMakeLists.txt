@@ -11,7 +11,7 @@ metaring_test(server_test
           replicated/batch_view_test.cc replicated/checkpoints_test.cc
           replicated/engine_loop_test.cc replicated/keyspace_table_test.cc
           replicated/replicated_kv_test.cc replicated/timer_queue_test.cc
-          status/operators_test.cc replicated/staging_gate_test.cc
+          status/operators_test.cc replicated/staging_gate_test.cc replicated/swap_queue_test.cc
   DEPS metaring_server metaring_sim metaring_echo)
 if(TARGET server_test)
   target_compile_definitions(server_test PRIVATE METARING_SOURCE_DIR="${CMAKE_SOURCE_DIR}")

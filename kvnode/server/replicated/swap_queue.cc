@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/swap_queue.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+namespace metaring::server {
+namespace {
+
+constexpr size_t kContestsMax = 16'384;
+constexpr size_t kLosersOfKeyMax = 256;
+constexpr int64_t kLoserKeptNanos = 5'000'000'000;
+
+// Clients back off, so the next pause can be longer than the last one.
+int64_t PatienceFor(int64_t pause_ns) {
+  constexpr int64_t kPatienceNanosMin = 20'000'000;
+  return std::min(kPatienceNanosMin + 4 * pause_ns, SwapQueue::kWaitNanosMax);
+}
+
+}  // namespace
+
+std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transaction) {
+  if (transaction.compares.empty()) return std::nullopt;
+  const state::Compare& first = transaction.compares.front();
+  const auto replaces = [&](const state::Op& op) {
+    return op.key == first.key &&
+           (op.kind == state::Op::Kind::kPut || op.kind == state::Op::Kind::kDelete);
+  };
+  if (first.kind != state::Compare::Kind::kVersion ||
+      std::ranges::none_of(transaction.then_ops, replaces)) {
+    return std::nullopt;
+  }
+  return Swap{Xxh3(first.key, keyspace.value()), first.version,
+              transaction.request_id ? transaction.request_id->client : 0};
+}
+
+void SwapQueue::Enter(const Swap& swap) {
+  const int64_t now_ns = clock_.MonotonicNanos();
+  const int64_t until_ns = now_ns + kWaitNanosMax;
+  const MutexLock lock(mutex_);
+  Contest& contest = contests_[swap.key_hash];
+  ++contest.swaps;
+  const auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
+  if (loser != contest.losers.end() && swap.version > loser->version) {
+    loser->pause_ns = now_ns - loser->lost_at_ns;
+    if (loser->losses >= kLossesForPriority) loser->has_priority_until_ns = until_ns;
+  }
+  while (!fiber::Cancelled()) {
+    const int64_t wait_ns = std::min(DelayNanos(contest, swap), until_ns - clock_.MonotonicNanos());
+    if (wait_ns <= 0) break;
+    if (!contest.changed) contest.changed.emplace();
+    contest.changed->WaitFor(mutex_, std::chrono::nanoseconds(wait_ns));
+  }
+  if (swap.is_exclusive) ++contest.exclusive;
+}
+
+void SwapQueue::Share(Swap& swap) {
+  const MutexLock lock(mutex_);
+  Contest& contest = contests_.at(swap.key_hash);
+  if (std::exchange(swap.is_exclusive, false)) --contest.exclusive;
+  if (contest.changed) contest.changed->NotifyAll();
+}
+
+void SwapQueue::Leave(const Swap& swap, bool has_lost) {
+  const MutexLock lock(mutex_);
+  Contest& contest = contests_.at(swap.key_hash);
+  if (swap.is_exclusive) --contest.exclusive;
+  if (has_lost) {
+    NoteLoss(contest, swap);
+  } else {
+    std::erase_if(contest.losers, [&](const Loser& each) { return each.client == swap.client; });
+  }
+  if (contest.changed) contest.changed->NotifyAll();
+  if (--contest.swaps == 0 && contest.losers.empty()) contests_.erase(swap.key_hash);
+}
+
+void SwapQueue::NoteLoss(Contest& contest, const Swap& swap) {
+  auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
+  if (loser == contest.losers.end()) {
+    if (contests_.size() > kContestsMax || contest.losers.size() == kLosersOfKeyMax) return;
+    loser = contest.losers.insert(loser, {.client = swap.client});
+  }
+  // A client that does not read the key again cannot win, however long the others wait.
+  if (swap.version <= loser->version) return;
+  loser->version = swap.version;
+  loser->lost_at_ns = clock_.MonotonicNanos();
+  loser->losses = std::min(loser->losses + 1, kLossesForPriority);
+  const bool is_awaited = loser->losses == kLossesForPriority && loser->pause_ns < kWaitNanosMax;
+  loser->has_priority_until_ns = is_awaited ? loser->lost_at_ns + PatienceFor(loser->pause_ns) : 0;
+}
+
+int64_t SwapQueue::DelayNanos(const Swap& swap) const {
+  const MutexLock lock(mutex_);
+  const auto contest = contests_.find(swap.key_hash);
+  return contest == contests_.end() ? 0 : DelayNanos(contest->second, swap);
+}
+
+int64_t SwapQueue::DelayNanos(const Contest& contest, const Swap& swap) const {
+  if (swap.is_exclusive && contest.exclusive > 0) return kWaitNanosMax;
+  const int64_t now_ns = clock_.MonotonicNanos();
+  for (const Loser& loser : contest.losers) {
+    if (loser.has_priority_until_ns <= now_ns) continue;
+    return loser.client == swap.client ? 0 : loser.has_priority_until_ns - now_ns;
+  }
+  return 0;
+}
+
+void SwapQueue::Sweep() {
+  const int64_t oldest_ns = clock_.MonotonicNanos() - kLoserKeptNanos;
+  const MutexLock lock(mutex_);
+  for (auto at = contests_.begin(); at != contests_.end();) {
+    Contest& contest = at->second;
+    std::erase_if(contest.losers, [&](const Loser& each) { return each.lost_at_ns < oldest_ns; });
+    at = contest.swaps == 0 && contest.losers.empty() ? contests_.erase(at) : std::next(at);
+  }
+}
+
+}  // namespace metaring::server

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "kvnode/server/replicated/swap_queue.h"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <thread>
+
+namespace metaring::server {
+namespace {
+
+constexpr uint64_t kKey = 7;
+constexpr int64_t kPauseNanos = 1'000'000;
+
+class SwapQueueTest : public testing::Test {
+ protected:
+  void Try(uint64_t client, uint64_t version, bool loses) {
+    const Swap swap{kKey, version, client};
+    queue_.Enter(swap);
+    queue_.Leave(swap, loses);
+  }
+  void Lose(uint64_t client, int times, int64_t pause_ns = kPauseNanos) {
+    for (int i = 0; i < times; ++i) {
+      clock_.Advance(pause_ns);
+      Try(client, ++version_, true);
+    }
+  }
+  int64_t DelayOf(uint64_t client) const { return queue_.DelayNanos({kKey, version_, client}); }
+
+  ManualClock clock_;
+  SwapQueue queue_{clock_};
+  uint64_t version_ = 0;
+};
+
+TEST_F(SwapQueueTest, OthersWaitForAClientThatKeepsLosingUntilItWins) {
+  Lose(1, SwapQueue::kLossesForPriority - 1);
+  EXPECT_EQ(DelayOf(2), 0);
+  Lose(1, 1);
+  EXPECT_GT(DelayOf(2), kPauseNanos);
+  EXPECT_EQ(DelayOf(1), 0);
+  EXPECT_EQ(queue_.DelayNanos({kKey + 1, 1, 2}), 0);
+  Try(1, ++version_, false);
+  EXPECT_EQ(DelayOf(2), 0);
+}
+
+TEST_F(SwapQueueTest, AClientThatGivesUpIsAwaitedBrieflyAndThenForgotten) {
+  Lose(1, SwapQueue::kLossesForPriority);
+  clock_.Advance(30 * kPauseNanos);
+  EXPECT_EQ(DelayOf(2), 0);
+  clock_.Advance(6 * SwapQueue::kWaitNanosMax);
+  queue_.Sweep();
+  Lose(1, 2);
+  EXPECT_EQ(DelayOf(2), 0);
+}
+
+TEST_F(SwapQueueTest, NobodyWaitsForAClientThatCannotWin) {
+  for (int i = 0; i < 10; ++i) Try(1, 1, true);
+  EXPECT_EQ(DelayOf(3), 0);
+  Lose(2, 10, SwapQueue::kWaitNanosMax);
+  EXPECT_EQ(DelayOf(3), 0);
+}
+
+TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
+  Swap first{kKey, 1, 1, true};
+  const Swap second{kKey, 1, 2, true};
+  queue_.Enter(first);
+  queue_.Sweep();
+  EXPECT_EQ(queue_.DelayNanos(second), SwapQueue::kWaitNanosMax);
+  std::atomic<bool> is_shared = false;
+  std::jthread next([&] {
+    queue_.Enter(second);
+    EXPECT_TRUE(is_shared);
+  });
+  is_shared = true;
+  queue_.Share(first);
+  next.join();
+  queue_.Leave(first, true);
+  EXPECT_EQ(queue_.DelayNanos({kKey, 2, 3, true}), SwapQueue::kWaitNanosMax);
+  queue_.Leave(second, false);
+  EXPECT_EQ(queue_.DelayNanos({kKey, 2, 3, true}), 0);
+}
+
+TEST(SwapOfTest, TransactionsThatOnlyCompareAKeyDoNotQueue) {
+  state::Transaction transaction;
+  transaction.compares.push_back({state::Compare::Kind::kVersion, "directory", 3, "", ""});
+  transaction.then_ops.emplace_back().key = "directory/name";
+  EXPECT_FALSE(SwapOf(KeyspaceId(1), transaction));
+  transaction.then_ops.emplace_back().key = "directory";
+  EXPECT_TRUE(SwapOf(KeyspaceId(1), transaction));
+}
+
+}  // namespace
+}  // namespace metaring::server
