@@ -29,6 +29,19 @@ Bytes AnchorKey(const client::RequestId& id) {
   return key;
 }
 
+// Attempts have their home at the anchor, so they bypass the queue in which writers of one record
+// take turns (kvnode/server/replicated/swap_queue.h). A probe waits in it. One now and then is
+// enough to keep a loop of updates from starving a slower writer.
+bool GivesWay(const client::Transaction& transaction, const client::RequestId& id) {
+  constexpr uint64_t kUpdatesPerProbe = 16;
+  if (MixBits(id.client, id.sequence) % kUpdatesPerProbe != 0 || transaction.compares.empty()) {
+    return false;
+  }
+  const client::Compare& first = transaction.compares.front();
+  return first.kind == client::Compare::Kind::kVersion &&
+         std::ranges::count(transaction.then_ops, first.key, &client::Op::key) > 0;
+}
+
 }  // namespace
 
 Error UpdateKv::ConditionFailed() {
@@ -77,6 +90,9 @@ Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& tran
 Result<client::TransactReply> UpdateKv::TransactOnce(const client::Transaction& transaction) {
   client::Transaction probe;
   probe.compares = transaction.compares;
+  if (attempt_ == 0 && GivesWay(transaction, *options_.request_id)) {
+    static_cast<void>(PassingKv::Transact(probe));  // the attempt finds out the same
+  }
   for (;;) {
     ASSIGN_OR_RETURN(client::TransactReply reply, SendAttempt(transaction, /*closes=*/false));
     if (reply.succeeded) return reply;

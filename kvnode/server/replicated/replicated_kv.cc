@@ -410,7 +410,7 @@ std::optional<Swap> ReplicatedKv::EnterSwap(const Transaction& transaction,
                                             std::vector<TransactionPart>& parts) const {
   std::optional<Swap> swap = SwapOf(info_.id, transaction);
   if (!swap) return swap;
-  swap->is_exclusive = parts.size() > 1;
+  swap->is_exclusive = parts.size() > 1 && !swap->is_probe;
   parts_.swaps.Enter(*swap);
   if (!swap->is_exclusive) return swap;
   // Versions only grow, so even a stale read can prove that the compare fails.

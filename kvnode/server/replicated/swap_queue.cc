@@ -27,12 +27,13 @@ std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transa
     return op.key == first.key &&
            (op.kind == state::Op::Kind::kPut || op.kind == state::Op::Kind::kDelete);
   };
-  if (first.kind != state::Compare::Kind::kVersion ||
-      std::ranges::none_of(transaction.then_ops, replaces)) {
-    return std::nullopt;
-  }
-  return Swap{Xxh3(first.key, keyspace.value()), first.version,
-              transaction.request_id ? transaction.request_id->client : 0};
+  if (first.kind != state::Compare::Kind::kVersion) return std::nullopt;
+  const bool is_probe = transaction.then_ops.empty();
+  if (!is_probe && std::ranges::none_of(transaction.then_ops, replaces)) return std::nullopt;
+  return Swap{.key_hash = Xxh3(first.key, keyspace.value()),
+              .version = first.version,
+              .client = transaction.request_id ? transaction.request_id->client : 0,
+              .is_probe = is_probe};
 }
 
 void SwapQueue::Enter(const Swap& swap) {
@@ -44,7 +45,9 @@ void SwapQueue::Enter(const Swap& swap) {
   const auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
   if (loser != contest.losers.end() && swap.version > loser->version) {
     loser->pause_ns = now_ns - loser->lost_at_ns;
-    if (loser->losses >= kLossesForPriority) loser->has_priority_until_ns = until_ns;
+    if (loser->losses == kLossesForPriority && !swap.is_probe) {
+      loser->has_priority_until_ns = until_ns;
+    }
   }
   while (!fiber::Cancelled()) {
     const int64_t wait_ns = std::min(DelayNanos(contest, swap), until_ns - clock_.MonotonicNanos());
@@ -77,6 +80,12 @@ void SwapQueue::Leave(const Swap& swap, bool has_lost) {
 
 void SwapQueue::NoteLoss(Contest& contest, const Swap& swap) {
   auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
+  // A client that probes does not report its wins. It gets one period of priority, and starts anew.
+  if (swap.is_probe && loser != contest.losers.end() && loser->has_priority_until_ns != 0) {
+    if (clock_.MonotonicNanos() < loser->has_priority_until_ns) return;
+    contest.losers.erase(loser);
+    loser = contest.losers.end();
+  }
   if (loser == contest.losers.end()) {
     if (contests_.size() > kContestsMax || contest.losers.size() == kLosersOfKeyMax) return;
     loser = contest.losers.insert(loser, {.client = swap.client});

@@ -24,12 +24,15 @@
 
 namespace metaring::server {
 
-// A transaction whose first compare is the version of a key that it puts or deletes.
+// A transaction whose first compare is the version of a key that it puts or deletes. One that
+// writes nothing counts too: the file service swaps keys outside the transaction's home, and sends
+// such a probe after each loss.
 struct Swap {
   uint64_t key_hash = 0;
   uint64_t version = 0;
   uint64_t client = 0;        // requests without an id count as one client
   bool is_exclusive = false;  // it will lock keys in other slots
+  bool is_probe = false;
 };
 std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transaction);
 

@@ -60,6 +60,25 @@ TEST_F(SwapQueueTest, NobodyWaitsForAClientThatCannotWin) {
   EXPECT_EQ(DelayOf(3), 0);
 }
 
+TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnew) {
+  const auto lose = [&] {
+    const Swap probe{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
+    queue_.Enter(probe);
+    queue_.Leave(probe, true);
+  };
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < SwapQueue::kLossesForPriority; ++i) {
+      EXPECT_EQ(DelayOf(2), 0);
+      lose();
+    }
+    ASSERT_GT(DelayOf(2), 1);
+    clock_.Advance(DelayOf(2) - 1);
+    lose();
+    EXPECT_EQ(DelayOf(2), 1);
+    clock_.Advance(1);
+  }
+}
+
 TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
   Swap first{kKey, 1, 1, true};
   const Swap second{kKey, 1, 2, true};
@@ -80,9 +99,10 @@ TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
   EXPECT_EQ(queue_.DelayNanos({kKey, 2, 3, true}), 0);
 }
 
-TEST(SwapOfTest, TransactionsThatOnlyCompareAKeyDoNotQueue) {
+TEST(SwapOfTest, WritersOfOtherKeysDoNotQueue) {
   state::Transaction transaction;
   transaction.compares.push_back({state::Compare::Kind::kVersion, "directory", 3, "", ""});
+  EXPECT_TRUE(SwapOf(KeyspaceId(1), transaction).value_or(Swap()).is_probe);
   transaction.then_ops.emplace_back().key = "directory/name";
   EXPECT_FALSE(SwapOf(KeyspaceId(1), transaction));
   transaction.then_ops.emplace_back().key = "directory";
