@@ -18,7 +18,8 @@ Result<int64_t> DecodeQuotaCounter(const std::optional<client::Record>& record) 
 Result<DirectoryQuota> LoadQuota(client::Kv& kv, Ino directory) {
   const std::array wanted{keys::UsedInQuota({directory, kResources[0].counter}),
                           keys::UsedInQuota({directory, kResources[1].counter}),
-                          keys::QuotaOf(directory), keys::Writers()};
+                          keys::QuotaOf(directory), keys::Writers(),
+                          keys::QuotaHold(directory, kHoldMarker)};
   ASSIGN_OR_RETURN(const auto records, kv.MultiGet(wanted));
   DirectoryQuota quota;
   for (size_t i = 0; i < std::size(kResources); ++i) {
@@ -33,6 +34,7 @@ Result<DirectoryQuota> LoadQuota(client::Kv& kv, Ino directory) {
     ASSIGN_OR_RETURN(const WritersRecord writers, DecodeWriters(record->value));
     quota.writers = std::ssize(writers.writers);
   }
+  quota.may_have_holds = records[4].has_value();
   return quota;
 }
 
@@ -41,6 +43,7 @@ Result<int64_t> LoadHeldBytes(client::Kv& kv, Ino directory, uint64_t except_hol
   int64_t sum = 0;
   client::ScanRequest scan;
   scan.begin = keys::QuotaHoldPrefix(directory);
+  scan.one_place = true;
   do {
     ASSIGN_OR_RETURN(client::ScanPage page, kv.Scan(scan));
     for (const client::ScanItem& item : page.items) {

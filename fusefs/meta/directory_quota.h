@@ -40,7 +40,8 @@ struct DirectoryQuota {
   Usage used;                         // by the main counters
   Usage versions;                     // of those counters; 0: absent
   int64_t writers = 0;                // clients that change the volume
-  int64_t held_bytes = 0;             // LoadQuota leaves it to LoadHeldBytes
+  bool may_have_holds = false;
+  int64_t held_bytes = 0;  // LoadQuota leaves it to LoadHeldBytes
 
   // 0: none.
   Usage limits() const { return record ? Usage{record->inodes_max, record->bytes_max} : Usage{}; }
@@ -49,7 +50,10 @@ struct DirectoryQuota {
 // One read.
 Result<DirectoryQuota> LoadQuota(client::Kv& kv, Ino directory);
 
-// The space that mounts other than `except_holder` hold for buffered appends.
+// Each hold renews an empty one of this holder, so that a read can tell when there are none.
+inline constexpr uint64_t kHoldMarker = 0;
+
+// The space that holders other than `except_holder` have reserved.
 Result<int64_t> LoadHeldBytes(client::Kv& kv, Ino directory, uint64_t except_holder);
 
 Result<int64_t> DecodeQuotaCounter(const std::optional<client::Record>& record);

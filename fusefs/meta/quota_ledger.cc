@@ -67,16 +67,25 @@ bool TakeCredit(Usage& taken, Usage ceiling, Usage growth) {
 }
 
 // Far from the limit, concurrent changes cannot reach it together, and need not conflict.
+bool NeedsGuard(const DirectoryQuota& quota, Usage growth, const Resource& resource) {
+  constexpr int64_t kConcurrentChangesPerClient = 64;
+  const int64_t wanted = growth.*resource.amount;
+  return quota.limits().*resource.amount != 0 && wanted != 0 &&
+         wanted >= RoomOf(quota, resource) / SharersOf(quota) / kConcurrentChangesPerClient;
+}
+
+// Large holds that do not fit together would get smaller changes refused, which do fit.
+bool MayHold(const DirectoryQuota& quota, Usage growth) {
+  const Resource& bytes = kResources[1];
+  return NeedsGuard(quota, growth, bytes) &&
+         growth.bytes <= std::max(quota.limits().bytes / 50, RoomOf(quota, bytes) / 8);
+}
+
 Status CheckAndGuard(Ino directory, const DirectoryQuota& quota, Usage growth, Batch& batch,
                      size_t& guards) {
-  constexpr int64_t kConcurrentChangesPerClient = 64;
   RETURN_IF_ERROR(CheckFits(quota, growth));
   for (const Resource& resource : kResources) {
-    const int64_t limit = quota.limits().*resource.amount;
-    const int64_t wanted = growth.*resource.amount;
-    const int64_t room = RoomOf(quota, resource);
-    if (limit == 0 || wanted == 0) continue;
-    if (wanted < room / SharersOf(quota) / kConcurrentChangesPerClient) continue;
+    if (!NeedsGuard(quota, growth, resource)) continue;
     // A request of the file service has room for only so many compares (path/update_kv.h).
     if (++guards > kQuotaDepthMax) continue;
     Bytes key = keys::UsedInQuota({directory, resource.counter});
@@ -112,7 +121,21 @@ Result<client::TransactReply> QuotaLedger::Commit(client::Kv& kv, Batch& batch) 
   }
   auto reply = admitted ? batch.Commit(kv) : FailedCompareOr(admitted.error(), kv, batch);
   Finish(admission);
+  const bool has_lost = reply && !reply->succeeded;
+  if (has_lost) NoteLoss(batch, reply->failed_compare);
+  // After other errors the cluster may not answer, and the holds are left to expire.
+  if (has_lost || (!reply && reply.error().code == ErrorCode::kNoSpace)) DropHolds(admission.holds);
   return reply;
+}
+
+void QuotaLedger::NoteLoss(const Batch& batch, size_t failed_compare) {
+  constexpr int64_t kContendedNanos = 5'000'000'000;
+  const std::vector<client::Compare>& compares = batch.transaction().compares;
+  if (failed_compare >= compares.size()) return;
+  const auto counter = keys::ParseUsedInQuota(compares[failed_compare].key);
+  if (!counter) return;
+  const MutexLock lock(mutex_);
+  accounts_[counter->directory].contended_until_ns = clock_.MonotonicNanos() + kContendedNanos;
 }
 
 Status QuotaLedger::Admit(Batch& batch, Admission& admission) {
@@ -159,36 +182,71 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
     finished = account.finished;
   }
   const int64_t asked_ns = clock_.MonotonicNanos();
-  ASSIGN_OR_RETURN(const DirectoryQuota read, LoadFor(quota, growth, batch.quota_holder()));
-  const MutexLock lock(mutex_);
-  Account& account = accounts_[quota];
-  // Until its first change a client is not among the writers who share the credit.
-  const bool gives_credit = std::exchange(account.read_ns, asked_ns).has_value();
-  account.quota = read;
-  account.ceiling = CeilingOf(read, finished, gives_credit);
-  if (take(account)) return true;
-  if (!batch.passes_quotas()) {
-    RETURN_IF_ERROR(CheckAndGuard(quota, read, growth, batch, admission.guards));
+  ASSIGN_OR_RETURN(DirectoryQuota read, LoadFor(quota, growth, batch.quota_holder()));
+  bool is_contended = read.held_bytes > 0;
+  {
+    const MutexLock lock(mutex_);
+    Account& account = accounts_[quota];
+    // Until its first change a client is not among the writers who share the credit.
+    const bool gives_credit = std::exchange(account.read_ns, asked_ns).has_value();
+    account.quota = read;
+    account.ceiling = CeilingOf(read, finished, gives_credit);
+    if (take(account)) return true;
+    if (!batch.passes_quotas()) RETURN_IF_ERROR(CheckFits(read, growth));
+    account.quota.used += growth;
+    account.ceiling = CeilingOf(account.quota, finished, gives_credit);
+    is_contended = is_contended || asked_ns < account.contended_until_ns;
   }
-  account.quota.used += growth;
-  account.ceiling = CeilingOf(account.quota, finished, gives_credit);
+  if (batch.passes_quotas()) return false;
+  if (is_contended && batch.quota_holder() == 0 && MayHold(read, growth)) {
+    ASSIGN_OR_RETURN(const bool is_held, HoldForBatch(quota, growth.bytes, batch, admission));
+    if (is_held) {
+      growth.bytes = 0;
+    } else {
+      // The attempt has changed the counter's version.
+      ASSIGN_OR_RETURN(read, LoadFor(quota, growth, 0));
+    }
+  }
+  RETURN_IF_ERROR(CheckAndGuard(quota, read, growth, batch, admission.guards));
   return false;
 }
 
-// Holds cost a second read, and matter only near the limit of a small quota.
-Result<DirectoryQuota> QuotaLedger::LoadWithHolds(Ino quota, Usage growth, uint64_t holder) {
-  constexpr int64_t kHoldBytesMax = kBlockBytesMax + (64 << 10);  // padding and a page
+Result<bool> QuotaLedger::HoldForBatch(Ino quota, int64_t bytes, Batch& batch,
+                                       Admission& admission) {
+  // The compare below lets only one batch use a hold, even if two clients pick the same holder.
+  auto holder = static_cast<uint64_t>(clock_.WallNanos());
+  for (const client::Op& op : batch.transaction().then_ops) holder = Xxh3(op.key, holder) | 1;
+  const Bytes key = keys::QuotaHold(quota, holder);
+  if (Status held = Hold(quota, bytes, holder); !held) {
+    if (held.error().code != ErrorCode::kNoSpace) return Fail(std::move(held).error());
+    DropHolds({key});
+    return false;
+  }
+  if (++admission.guards <= kQuotaDepthMax) batch.RequireExists(key);
+  batch.Delete(key);
+  admission.holds.push_back(key);
+  return true;
+}
+
+void QuotaLedger::DropHolds(const std::vector<Bytes>& holds) {
+  if (holds.empty()) return;
+  Batch batch;
+  batch.FreesSpace();
+  batch.RequireExists(keys::Volume());  // as in Hold
+  for (const Bytes& key : holds) batch.Delete(key);
+  static_cast<void>(batch.Commit(kv_));  // otherwise they expire
+}
+
+Result<DirectoryQuota> QuotaLedger::LoadWithHolds(Ino quota, uint64_t holder) {
   ASSIGN_OR_RETURN(DirectoryQuota read, Load(quota));
-  const int64_t left = read.limits().bytes - read.used.bytes - growth.bytes;
-  if (growth.bytes > 0 && read.limits().bytes > 0 && read.writers > 0 && left >= 0 &&
-      left < SharersOf(read) * kHoldBytesMax && ShareOf(read) < kHoldBytesMax) {
+  if (read.may_have_holds) {
     ASSIGN_OR_RETURN(read.held_bytes, LoadHeldBytes(kv_, quota, holder));
   }
   return read;
 }
 
 Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth, uint64_t holder) {
-  ASSIGN_OR_RETURN(DirectoryQuota read, LoadWithHolds(quota, growth, holder));
+  ASSIGN_OR_RETURN(DirectoryQuota read, LoadWithHolds(quota, holder));
   if (CheckFits(read, growth)) return read;
   {
     const MutexLock lock(mutex_);
@@ -197,7 +255,7 @@ Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth, uint64_t ho
     next_collection_ns_ = now_ns + std::chrono::nanoseconds(kCreditTerm).count();
   }
   if (!SettleAll()) return read;
-  return LoadWithHolds(quota, growth, holder);
+  return LoadWithHolds(quota, holder);
 }
 
 bool QuotaLedger::IsCurrent(const Account& account) const {
@@ -244,14 +302,13 @@ Result<bool> QuotaLedger::MakeRoom(const QuotaTags& quotas, int64_t bytes, uint6
     RETURN_IF_ERROR(CheckFits(quota, growth));
     if (quota.limits().bytes > 0 && bytes > ShareOf(quota)) small.push_back(each);
   }
+  std::vector<Bytes> holds;
+  holds.reserve(small.size());
+  for (const Ino each : small) holds.push_back(keys::QuotaHold(each, holder));
   for (const Ino each : small) {
     Status held = Hold(each, bytes, holder);
     if (held) continue;
-    Batch undo;
-    undo.FreesSpace();
-    undo.RequireExists(keys::Volume());  // as in Hold
-    for (const Ino taken : small) undo.Delete(keys::QuotaHold(taken, holder));
-    static_cast<void>(undo.Commit(kv_));  // otherwise they expire
+    DropHolds(holds);
     return Fail(std::move(held).error());
   }
   const MutexLock lock(mutex_);
@@ -266,6 +323,7 @@ Status QuotaLedger::Hold(Ino quota, int64_t bytes, uint64_t holder) {
   // The compare also keeps the batch out of a write-back buffer.
   batch.RequireExists(keys::QuotaOf(quota));
   batch.PutExpiring(keys::QuotaHold(quota, holder), state::EncodeI64(bytes), kHoldMillis);
+  batch.PutExpiring(keys::QuotaHold(quota, kHoldMarker), state::EncodeI64(0), kHoldMillis);
   // A new version fails the guards of changes that were checked without this hold.
   for (const int64_t delta : {1, -1})
     batch.Add(keys::UsedInQuota({quota, keys::Used::kBytes}), delta);
@@ -336,7 +394,7 @@ Status QuotaLedger::SettleShards(std::optional<Ino> quota) {
     if (!deleted) {
       // Two clients can both subtract a value. That keeps the sum, and the next round corrects it.
       const Result<bool> moved = MoveShards(some, /*deletes=*/false);
-      Finish({.credit = {}, .shards = {some.begin(), some.end()}});
+      Finish({.credit = {}, .shards = {some.begin(), some.end()}, .holds = {}});
       RETURN_IF_ERROR(moved);
       continue;
     }

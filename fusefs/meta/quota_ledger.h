@@ -5,7 +5,8 @@
 // A read of a quota gives the client *credit* for a second: its part of 1 % of the limit, at most
 // what is left. A change within the credit is counted in a shard of the counter that is in the
 // change's own slot. The client moves its shards to the main counter before it reads again. A
-// larger change goes to the main counter, under a compare if the limit is near.
+// larger change goes to the main counter, under a compare if the limit is near. A slow client
+// could lose that compare every time, so after a loss it reserves its bytes with a *hold* instead.
 #ifndef METARING_FUSEFS_META_QUOTA_LEDGER_H_
 #define METARING_FUSEFS_META_QUOTA_LEDGER_H_
 
@@ -64,6 +65,7 @@ class QuotaLedger {
   struct Account {
     DirectoryQuota quota;  // as last read, with the changes since that took no credit
     std::optional<int64_t> read_ns;
+    int64_t contended_until_ns = INT64_MIN;
     // Sums of all growth on credit.
     Usage taken;
     Usage finished;  // its transactions have returned
@@ -79,6 +81,7 @@ class QuotaLedger {
     std::vector<std::pair<Ino, Usage>> credit;
     std::vector<NamedShard> shards;
     size_t guards = 0;
+    std::vector<Bytes> holds;
   };
 
   Status Admit(Batch& batch, Admission& admission);
@@ -86,8 +89,12 @@ class QuotaLedger {
   Result<bool> AdmitGrowth(Ino quota, Usage growth, Batch& batch, Admission& admission);
   // Before a refusal it collects all shards, where other clients may have freed space.
   Result<DirectoryQuota> LoadFor(Ino quota, Usage growth, uint64_t holder);
-  Result<DirectoryQuota> LoadWithHolds(Ino quota, Usage growth, uint64_t holder);
+  Result<DirectoryQuota> LoadWithHolds(Ino quota, uint64_t holder);
   Status Hold(Ino quota, int64_t bytes, uint64_t holder);
+  // False: the bytes are not reserved, and need a compare.
+  Result<bool> HoldForBatch(Ino quota, int64_t bytes, Batch& batch, Admission& admission);
+  void DropHolds(const std::vector<Bytes>& holds);
+  void NoteLoss(const Batch& batch, size_t failed_compare);
   bool IsCurrent(const Account& account) const;
   void Finish(const Admission& admission);
   uint64_t ShardFor(const Batch& batch);

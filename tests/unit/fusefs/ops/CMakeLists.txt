@@ -10,7 +10,7 @@ metaring_test(fs_ops_test
     directory_slots_test.cc interleaving_test.cc namespace_test.cc posix_acl_test.cc
     read_dir_test.cc recent_records_test.cc rename_test.cc shared_writes_test.cc usage_test.cc
     volume_test.cc xattr_test.cc large_writes_test.cc space_test.cc read_races_test.cc
-          stale_reads_test.cc
+    stale_reads_test.cc quota_contention_test.cc
   DEPS metaring_fs_test_volume)
 metaring_test(fs_ops_model_test
   SOURCES model_compare.cc model_test.cc
