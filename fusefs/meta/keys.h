@@ -36,7 +36,7 @@
 //   /~/0/q<ino13>          the quota of a directory, QuotaRecord
 //   /~/0/u<ino13>n  s      inodes and bytes that it counts (kAdd; directory_quota.h)
 //   /~/u<N>/u<ino13>n  s   more of them, in shard N, which is in another slot (kAdd)
-//   /~/0/h<ino13><holder13>  bytes of it that a mount holds for a buffered append, i64; expires
+//   /~/0/h<ino13><holder13>  bytes of it that a client has reserved for a write, i64; expires
 //   /~/k<ino13>/l          the flock and fcntl locks of a file, LocksRecord; in a place of its own
 //   /~/k<ino13>/s<session13>  the session holds one of them; empty
 //
