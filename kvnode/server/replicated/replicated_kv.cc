@@ -409,7 +409,8 @@ Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
 std::optional<Swap> ReplicatedKv::EnterSwap(const Transaction& transaction,
                                             std::vector<TransactionPart>& parts) const {
   std::optional<Swap> swap = SwapOf(info_.id, transaction);
-  if (!swap) return swap;
+  // Only volumes have a file service. Elsewhere a probe is a reader, for whom no writer waits.
+  if (!swap || (swap->is_probe && !can_have_leases_)) return std::nullopt;
   swap->is_exclusive = parts.size() > 1 && !swap->is_probe;
   parts_.swaps.Enter(*swap);
   if (!swap->is_exclusive) return swap;

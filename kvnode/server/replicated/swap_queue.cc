@@ -10,6 +10,8 @@ namespace {
 
 constexpr size_t kContestsMax = 16'384;
 constexpr size_t kLosersOfKeyMax = 256;
+// One with a version from before its turn, one to a swap that was in flight, and one more.
+constexpr int kLossesInTurnMax = 3;
 constexpr int64_t kLoserKeptNanos = 5'000'000'000;
 
 // Clients back off, so the next pause can be longer than the last one.
@@ -45,7 +47,7 @@ void SwapQueue::Enter(const Swap& swap) {
   const auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
   if (loser != contest.losers.end() && swap.version > loser->version) {
     loser->pause_ns = now_ns - loser->lost_at_ns;
-    if (loser->losses == kLossesForPriority && !swap.is_probe) {
+    if (loser->losses >= kLossesForPriority && !swap.is_probe) {
       loser->has_priority_until_ns = until_ns;
     }
   }
@@ -94,8 +96,12 @@ void SwapQueue::NoteLoss(Contest& contest, const Swap& swap) {
   if (swap.version <= loser->version) return;
   loser->version = swap.version;
   loser->lost_at_ns = clock_.MonotonicNanos();
-  loser->losses = std::min(loser->losses + 1, kLossesForPriority);
-  const bool is_awaited = loser->losses == kLossesForPriority && loser->pause_ns < kWaitNanosMax;
+  const bool had_turn = loser->has_priority_until_ns > loser->lost_at_ns &&
+                        DelayNanos(contest, {.client = swap.client}) == 0;
+  if (loser->losses < kLossesForPriority || had_turn) ++loser->losses;
+  // It loses to writes that do not queue, such as plain puts, so waiting for it helps nobody.
+  if (loser->losses == kLossesForPriority + kLossesInTurnMax) return contest.losers.clear();
+  const bool is_awaited = loser->losses >= kLossesForPriority && loser->pause_ns < kWaitNanosMax;
   loser->has_priority_until_ns = is_awaited ? loser->lost_at_ns + PatienceFor(loser->pause_ns) : 0;
 }
 

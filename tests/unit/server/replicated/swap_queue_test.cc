@@ -60,6 +60,15 @@ TEST_F(SwapQueueTest, NobodyWaitsForAClientThatCannotWin) {
   EXPECT_EQ(DelayOf(3), 0);
 }
 
+TEST_F(SwapQueueTest, AClientThatKeepsLosingInItsTurnGivesItUp) {
+  Lose(1, SwapQueue::kLossesForPriority + 2);
+  EXPECT_GT(DelayOf(2), 0);
+  for (int i = 0; i < SwapQueue::kLossesForPriority; ++i) {
+    Lose(1, 1);
+    EXPECT_EQ(DelayOf(2), 0);
+  }
+}
+
 TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnew) {
   const auto lose = [&] {
     const Swap probe{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
