@@ -30,8 +30,8 @@
 //   /~/0/x<session13>      the same after it has expired (ops/sessions.h)
 //   /~/0/e<session13>      the session was evicted; when, in wall-clock nanoseconds, i64
 //   /~/0/w                 who may change the volume now, WritersRecord
-//   /~/0/o<session13><epoch13><P13>  something was left beside P in that epoch of the session;
-//   empty
+//   /~/0/o<session13><epoch13><P13>  the session left something beside P in that epoch; empty
+//   /~/0/g<hash13>         the ticket of a counter that is being moved (counter_moves.h); empty
 //   /~/0/r<ino13><gen13>   content to erase in the background; empty
 //   /~/0/q<ino13>          the quota of a directory, QuotaRecord
 //   /~/0/u<ino13>n  s      inodes and bytes that it counts (kAdd; directory_quota.h)

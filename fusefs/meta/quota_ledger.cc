@@ -6,8 +6,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/meta/counter_moves.h"
 #include "fusefs/meta/volume.h"
 #include "kvnode/base/errno_table.h"
+#include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -74,11 +76,12 @@ bool NeedsGuard(const DirectoryQuota& quota, Usage growth, const Resource& resou
          wanted >= RoomOf(quota, resource) / SharersOf(quota) / kConcurrentChangesPerClient;
 }
 
-// Large holds that do not fit together would get smaller changes refused, which do fit.
-bool MayHold(const DirectoryQuota& quota, Usage growth) {
-  const Resource& bytes = kResources[1];
-  return NeedsGuard(quota, growth, bytes) &&
-         growth.bytes <= std::max(quota.limits().bytes / 50, RoomOf(quota, bytes) / 8);
+// Holds that do not fit together are taken back within moments.
+bool IsWorthAwaitingHolds(DirectoryQuota quota, Usage growth) {
+  if (CheckFits(quota, growth)) return false;
+  constexpr int64_t kLimitPerTolerance = 50;
+  quota.held_bytes = quota.limits().bytes / kLimitPerTolerance;
+  return CheckFits(quota, growth).has_value();
 }
 
 Status CheckAndGuard(Ino directory, const DirectoryQuota& quota, Usage growth, Batch& batch,
@@ -121,10 +124,13 @@ Result<client::TransactReply> QuotaLedger::Commit(client::Kv& kv, Batch& batch) 
   }
   auto reply = admitted ? batch.Commit(kv) : FailedCompareOr(admitted.error(), kv, batch);
   Finish(admission);
-  const bool has_lost = reply && !reply->succeeded;
-  if (has_lost) NoteLoss(batch, reply->failed_compare);
-  // After other errors the cluster may not answer, and the holds are left to expire.
-  if (has_lost || (!reply && reply.error().code == ErrorCode::kNoSpace)) DropHolds(admission.holds);
+  if (reply && !reply->succeeded) NoteLoss(batch, reply->failed_compare);
+  // Even a success leaves them if it is the remembered outcome of a repeated request. After other
+  // errors the cluster may not answer, and they are left to expire.
+  if (!admission.holds.empty() && (reply || reply.error().code == ErrorCode::kNoSpace) &&
+      kv_.Get(admission.holds.back()).value_or(std::nullopt)) {
+    DropHolds(admission.holds);
+  }
   return reply;
 }
 
@@ -198,7 +204,7 @@ Result<bool> QuotaLedger::AdmitGrowth(Ino quota, Usage growth, Batch& batch, Adm
     is_contended = is_contended || asked_ns < account.contended_until_ns;
   }
   if (batch.passes_quotas()) return false;
-  if (is_contended && batch.quota_holder() == 0 && MayHold(read, growth)) {
+  if (is_contended && batch.quota_holder() == 0 && NeedsGuard(read, growth, kResources[1])) {
     ASSIGN_OR_RETURN(const bool is_held, HoldForBatch(quota, growth.bytes, batch, admission));
     if (is_held) {
       growth.bytes = 0;
@@ -247,6 +253,12 @@ Result<DirectoryQuota> QuotaLedger::LoadWithHolds(Ino quota, uint64_t holder) {
 
 Result<DirectoryQuota> QuotaLedger::LoadFor(Ino quota, Usage growth, uint64_t holder) {
   ASSIGN_OR_RETURN(DirectoryQuota read, LoadWithHolds(quota, holder));
+  constexpr std::chrono::milliseconds kPauseMax{160};
+  for (auto pause = kPauseMax / 16; pause <= kPauseMax; pause *= 2) {
+    if (!IsWorthAwaitingHolds(read, growth)) break;
+    fiber::SleepFor(pause);
+    ASSIGN_OR_RETURN(read, LoadWithHolds(quota, holder));
+  }
   if (CheckFits(read, growth)) return read;
   {
     const MutexLock lock(mutex_);
@@ -390,12 +402,11 @@ Status QuotaLedger::SettleShards(std::optional<Ino> quota) {
   for (std::span<const NamedShard> rest = all; !rest.empty();) {
     const auto some = rest.first(std::min(rest.size(), kBatchPlacesMax - 1));
     rest = rest.subspan(some.size());
-    ASSIGN_OR_RETURN(const bool deleted, MoveShards(some, /*deletes=*/true));
-    if (!deleted) {
-      // Two clients can both subtract a value. That keeps the sum, and the next round corrects it.
-      const Result<bool> moved = MoveShards(some, /*deletes=*/false);
+    std::vector<CounterMove> moves;
+    for (const auto& [key, shard] : some) moves.push_back({key, keys::UsedInQuota(shard.counter)});
+    ASSIGN_OR_RETURN(const bool are_gone, MoveCounters(kv_, std::move(moves)));
+    if (!are_gone) {
       Finish({.credit = {}, .shards = {some.begin(), some.end()}, .holds = {}});
-      RETURN_IF_ERROR(moved);
       continue;
     }
     const MutexLock lock(mutex_);
@@ -406,29 +417,6 @@ Status QuotaLedger::SettleShards(std::optional<Ino> quota) {
     }
   }
   return {};
-}
-
-Result<bool> QuotaLedger::MoveShards(std::span<const NamedShard> shards, bool deletes) {
-  std::vector<Bytes> wanted;
-  for (const auto& [key, shard] : shards) wanted.push_back(key);
-  ASSIGN_OR_RETURN(const auto records, kv_.MultiGet(wanted));
-  Batch batch;
-  batch.FreesSpace();
-  for (size_t i = 0; i < shards.size(); ++i) {
-    const std::optional<client::Record>& record = records[i];
-    if (!record) continue;
-    ASSIGN_OR_RETURN(const int64_t value, DecodeQuotaCounter(record));
-    if (deletes) {
-      batch.RequireVersion(wanted[i], record->version);
-      batch.Delete(wanted[i]);
-    } else {
-      batch.Add(wanted[i], -value);
-    }
-    batch.Add(keys::UsedInQuota(shards[i].second.counter), value);
-  }
-  if (batch.items() == 0) return true;
-  ASSIGN_OR_RETURN(const auto reply, batch.Commit(kv_));
-  return reply.succeeded;
 }
 
 }  // namespace metaring::fusefs

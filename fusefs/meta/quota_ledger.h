@@ -99,8 +99,6 @@ class QuotaLedger {
   void Finish(const Admission& admission);
   uint64_t ShardFor(const Batch& batch);
   Status SettleShards(std::optional<Ino> quota);
-  // False: a shard has changed since it was read, and nothing was moved.
-  Result<bool> MoveShards(std::span<const NamedShard> shards, bool deletes);
 
   client::Kv& kv_;
   const Clock& clock_;

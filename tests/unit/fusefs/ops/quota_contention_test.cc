@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A slow client under a directory quota: another one commits between its check and its commit.
+// A slow client at quota and usage counters: another one commits between its read and its commit.
 #include <gtest/gtest.h>
 
 #include <functional>
@@ -84,6 +84,50 @@ TEST_F(QuotaContentionTest, AWriteWhoseHoldHasExpiredIsNotStored) {
     EXPECT_EQ(Fill(), kLimit);
   }));
   EXPECT_EQ(Used(), kLimit);
+}
+
+TEST_F(QuotaContentionTest, ARepeatedRequestReturnsItsHold) {
+  struct RememberingKv : client::PassingKv {
+    using PassingKv::PassingKv;
+    Result<client::TransactReply> Transact(const client::Transaction& /*unused*/) override {
+      return client::TransactReply{true, 1, 0, {}};
+    }
+  } remembering(volume_.kv());
+  EXPECT_TRUE(Write(slow_, remembering));
+  EXPECT_EQ(Fill(), kLimit);
+}
+
+// Before each of a client's commits the counter grows, and before the `nth` another client settles.
+TEST(UsageContentionTest, ClientsThatSettleTogetherMoveEachValueOnce) {
+  for (int nth = 1; nth <= 4; ++nth) {
+    TestVolume volume;
+    const auto total = [&] {
+      return *DecodeQuotaCounter(*volume.kv().Get(keys::UsedInVolume(keys::Used::kBytes)));
+    };
+    int64_t added = total();
+    const auto add = [&](int64_t bytes) {
+      Batch batch;
+      batch.Add(keys::UsedInDirectory(kRootIno, keys::Used::kBytes), bytes);
+      EXPECT_TRUE(batch.Commit(volume.kv()));
+      added += bytes;
+    };
+    const std::function<void(int)> settle = [&](int others) {
+      int commits = 0;
+      OvertakenKv kv(volume.kv(), [&] {
+        if (++commits == nth && others > 0) settle(others - 1);
+        add(1);
+      });
+      const int64_t before = added;
+      UsageLedger ledger(Counting::kBesideDirectories);
+      ledger.Note(kRootIno, {});
+      EXPECT_TRUE(ledger.Settle(kv));
+      EXPECT_GE(total(), before);
+      EXPECT_LE(total(), added);
+    };
+    add(1000);
+    settle(3);
+    EXPECT_EQ(volume.CountKeys("/~/0/g"), 0U);
+  }
 }
 
 }  // namespace
