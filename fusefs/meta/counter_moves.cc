@@ -58,6 +58,7 @@ Result<bool> ProvideTickets(client::Kv& kv, PendingMoves& moves) {
   for (const PendingMove& move : moves) {
     if (move.ticket_version != 0) continue;
     batch.RequireAbsent(move.ticket);
+    batch.Delete(move.ticket);  // a put alone would overtake the batches of a write-back buffer
     batch.Put(move.ticket, {});
   }
   if (batch.items() == 0) return true;
