@@ -117,3 +117,5 @@ class IncrementClient(Client):
             code = re.search(r'\((\w+)\)$', said)
             raise Failed(command, code[1].title().replace('_', '') if code else 'exit',
                          Outcome.UNKNOWN, said) from error
+        # The command began long ago, but its last requests have just succeeded.
+        self.progress.succeeded_at = time.monotonic()
