@@ -3,11 +3,14 @@
 workload that is recorded and judged (root only). Clients reach all nodes all the time, also those
 that nobody else reaches: that is where something old could be read."""
 
-from cluster_harness import Cluster
+import functools
+
+from cluster_harness import Cluster, metaring
 from harness import ClusterTest, main, needs_root
 from history import Workload, clients_of
 from network import Network, enter_own_network
 from rounds import rounds
+from test_mount_races import at_once
 
 
 @needs_root
@@ -65,6 +68,37 @@ class NetworkFaults(ClusterTest):
             self.network.speed_up()
             self.heal()
         self.check()
+
+
+@needs_root
+class DistantNodes(ClusterTest):
+    def test_transactions_that_lock_in_opposite_orders_all_finish(self):
+        network = Network(self, 3)
+        cluster = Cluster(self, network=network)
+        client = cluster.client(timeout=60)
+        self.addCleanup(client.close)
+        client.keyspace_create('bank')
+        bank = client.keyspace('bank')
+        keys = [f'account/{number}' for number in range(4)]
+
+        def write(first):
+            transaction = metaring.Transaction()
+            for key in keys[first:] + keys[:first]:
+                transaction.put(key, str(first))
+            self.assertTrue(bank.transact(transaction))
+
+        def keep_writing(first):
+            while waiting:
+                try:
+                    write(first)
+                finally:
+                    waiting.discard(first)
+
+        write(0)
+        waiting = set(range(len(keys)))
+        network.slow_down(80, jitter=2)
+        at_once(*(functools.partial(keep_writing, first) for first in range(len(keys))))
+        self.assertEqual(len({bank.get(key) for key in keys}), 1)
 
 
 if __name__ == '__main__':

@@ -21,9 +21,7 @@ using txn::Message;
 
 namespace {
 
-// Of all attempts of one transaction together.
-constexpr int64_t kAttemptsNanosMax = 5'000'000'000;
-// Between two of them; doubles.
+// Between two attempts of a transaction; doubles.
 constexpr uint64_t kLostPauseNanosMin = 1'000'000;
 constexpr uint64_t kLostPauseNanosMax = 32'000'000;
 
@@ -52,11 +50,11 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   }
 
   void Go() {
-    const int64_t end_ns = Now() + kAttemptsNanosMax;
+    const int64_t began_ns = Now();
     const auto born = static_cast<uint64_t>(all_.parts_.clock.WallNanos());
     id_ = all_.NewId(born);
     while (const std::optional<TxnId> floor = Try()) {
-      if (Now() >= end_ns) {
+      if (Now() - began_ns >= all_.Limits().patience_ns) {
         return Answer(Fail(ErrorCode::kBusy,
                            "the transaction kept conflicting with other transactions and was not "
                            "applied; try again"));
@@ -72,14 +70,16 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
     size_t lane = 0;
     SlotId from;
     Result<Applied> answer;
+    std::optional<int64_t> logged_since_ns;
   };
 
   int64_t Now() const { return all_.parts_.clock.MonotonicNanos(); }
 
-  // Whoever has aborted it is older and wants the same. It would find it locked again, and nobody
-  // would come to an end.
+  // The older transaction that aborted this one needs a few steps to take the locks and decide.
   void LetOthersPass() {
-    pause_ns_ = std::clamp(2 * pause_ns_, kLostPauseNanosMin, kLostPauseNanosMax);
+    const auto step_ns = static_cast<uint64_t>(all_.step_nanos_.load());
+    pause_ns_ = std::clamp(2 * pause_ns_, std::max(kLostPauseNanosMin, 4 * step_ns),
+                           std::max(kLostPauseNanosMax, 8 * step_ns));
     fiber::SleepFor(std::chrono::nanoseconds(pause_ns_ / 2 + id_.unique % (pause_ns_ / 2)));
   }
 
@@ -87,7 +87,8 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   std::optional<TxnId> Try() {
     std::vector<Coordinator::Participant> others;
     for (size_t i = 1; i < parts_.size(); ++i) others.push_back({parts_[i].slot, parts_[i].places});
-    Coordinator coordinator({id_, parts_.front().slot}, std::move(others), Now(), {}, met_);
+    Coordinator coordinator({id_, parts_.front().slot}, std::move(others), Now(), all_.Limits(),
+                            met_);
     bool told = false;
     const auto tell = [&] {
       const auto& outcome = coordinator.outcome();
@@ -106,6 +107,7 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
       }
       for (Arrived& each : TakeArrived()) {
         --in_flight_;
+        if (each.answer && each.logged_since_ns) all_.NoteStep(Now() - *each.logged_since_ns);
         if (!each.answer && each.answer.error().code == ErrorCode::kUnavailable) {
           all_.budget_.NoteStalled(share_, ground_.GroupOf(each.from));
         }
@@ -124,12 +126,19 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   }
 
   void Send(const txn::Task& task) {
-    const auto done = [self = shared_from_this(), lane = task.lane,
-                       slot = task.message.to](Result<Applied> answer) {
-      self->Arrive({lane, slot, std::move(answer)});
+    const bool is_logged = task.message.kind == Message::Kind::kOwn &&
+                           task.command.kind != txn::Command::Kind::kForget;
+    const auto since_ns = is_logged ? std::optional(Now()) : std::nullopt;
+    const auto done = [self = shared_from_this(), lane = task.lane, slot = task.message.to,
+                       since_ns](Result<Applied> answer) {
+      self->Arrive({lane, slot, std::move(answer), since_ns});
     };
     const SlotSteps& steps = all_.parts_.steps;
     if (task.message.kind != Message::Kind::kOwn) {
+      if (IsFollowedAtOnce(task)) {
+        steps.Do(all_.StepOf(ground_, task.message), [](const Result<Applied>& /*answer*/) {});
+        return done(Applied());
+      }
       return steps.Do(all_.StepOf(ground_, task.message), done);
     }
     const int64_t log_time_nanos = steps.WallNanos();
@@ -157,6 +166,19 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
         all_.ForgetSoon(ground_, part.slot, id_);
         return done(Applied());
     }
+  }
+
+  // The lane's own command directly follows the Settle of a transaction that it has aborted. If it
+  // waited for the reply, a younger transaction would take the freed locks each time. Should that
+  // Settle fail, the locks are met again, and the next one is awaited.
+  bool IsFollowedAtOnce(const txn::Task& task) {
+    const std::pair victim(task.lane, task.message.txn);
+    if (task.message.kind == Message::Kind::kInquire) {
+      if (task.message.flag) settles_of_victims_.try_emplace(victim, 0);
+      return false;
+    }
+    const auto settles = settles_of_victims_.find(victim);
+    return settles != settles_of_victims_.end() && ++settles->second == 1;
   }
 
   state::Decide DecideOf(const txn::Command& command) const {
@@ -200,6 +222,7 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
   TransactionBudget::Share share_;
   TxnId id_;  // of this attempt
   txn::Meetings met_;
+  std::map<std::pair<size_t, TxnId>, int> settles_of_victims_;  // by lane and victim
   uint64_t pause_ns_ = 0;
   size_t in_flight_ = 0;
   Result<TransactReply> reply_;  // before answered_
@@ -212,6 +235,26 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
 
 // -------------------------------------------------------------------------------------------------
 // Transactions
+
+// It rises slowly and falls quickly, so that a failover, which does leave abandoned locks, hardly
+// delays their removal. A sample that a race loses does not matter.
+void Transactions::NoteStep(int64_t nanos) {
+  constexpr int64_t kStepNanosMax = 250'000'000;
+  const int64_t before = step_nanos_.load();
+  const int64_t change = std::min(nanos, kStepNanosMax) - before;
+  step_nanos_.store(before + change / (change > 0 ? 8 : 2));
+}
+
+// A transaction needs several steps to clear its way. If younger ones took it for abandoned
+// meanwhile, they would all abort each other for ever.
+txn::ErrandLimits Transactions::Limits() const {
+  constexpr int64_t kStepsUntilOrphan = 20;
+  constexpr int64_t kStepsUntilBusy = 100;  // a client's retry loses the transaction's age
+  txn::ErrandLimits limits;
+  limits.orphan_ns = std::max(limits.orphan_ns, kStepsUntilOrphan * step_nanos_);
+  limits.patience_ns = std::max(limits.patience_ns, kStepsUntilBusy * step_nanos_);
+  return limits;
+}
 
 TxnId Transactions::NewId(uint64_t born) {
   return {born, Random(parts_.seed + ++ids_).Next()};
@@ -281,7 +324,7 @@ Result<TransactReply> Transactions::Coordinate(const TransactionGround& ground,
 
 Result<Applied> Transactions::Clear(const TransactionGround& ground, SlotId slot,
                                     Result<Applied> first, const CommandFunction& command) const {
-  txn::ErrandLimits limits;
+  txn::ErrandLimits limits = Limits();
   limits.repeats = false;  // who asks for it knows whether it may be
   txn::Meetings met;
   txn::Errand errand(slot, std::nullopt, parts_.clock.MonotonicNanos(), limits, met);

@@ -96,12 +96,15 @@ class Transactions {
 
   Result<state::TransactReply> Coordinate(const TransactionGround& ground,
                                           std::vector<TransactionPart> parts);
+  void NoteStep(int64_t nanos);
+  txn::ErrandLimits Limits() const;
   state::TxnId NewId(uint64_t born);
   cluster::SlotStep StepOf(const TransactionGround& ground, const txn::Message& message) const;
   void Forget(const TransactionGround& ground, SlotId home, std::vector<state::TxnId> ids) const;
 
   const Parts parts_;
   std::atomic<uint64_t> ids_{0};
+  std::atomic<int64_t> step_nanos_{0};  // how long a logged step takes at present
   TransactionBudget budget_;
   Mutex mutex_;
   std::map<RequestKey, std::vector<Repeated*>> under_way_ GUARDED_BY(mutex_);
