@@ -95,7 +95,7 @@ class Transactions(Kvctl, ClusterTest):
 
         def increment(keyspace, latency):
             record = keyspace.get_record('counter')
-            time.sleep(latency)
+            time.sleep(latency)  # the injected network delay; it waits for no condition
             transaction = Transaction().require_version('counter', record.version)
             for key in ['counter', *other_keys]:
                 transaction.put(key, str(int(record.value) + 1))
