@@ -89,9 +89,9 @@ Result<Checkpoints::Cut> Checkpoints::BeginSnapshot(const TransactionGround& gro
                                                     bool has_leases, int64_t until_ns) {
   constexpr uint32_t kUnpinnedSecondsMax = 20;
   for (int attempt = 0;; ++attempt) {
-    if (has_leases) RETURN_IF_ERROR(RecallWriteLeases(ground, slots, until_ns));
     CheckpointId id;
     while (!state::IsSnapshot(id)) id = state::SnapshotIdFrom(NextRandom());
+    if (has_leases) RETURN_IF_ERROR(RecallWriteLeases(ground, slots, id, until_ns));
     const Result<Cut> begun = Attempt(ground, slots, {id, kUnpinnedSecondsMax}, attempt,
                                       has_leases ? Ask::kFlushed : Ask::kStill);
     if (begun) return *begun;
@@ -106,11 +106,12 @@ Result<Checkpoints::Cut> Checkpoints::BeginSnapshot(const TransactionGround& gro
 // The other slots grant write leases again while it waits for a dead mount, so it ends with a round
 // over all of them.
 Status Checkpoints::RecallWriteLeases(const TransactionGround& ground,
-                                      const std::vector<SlotId>& slots, int64_t until_ns) const {
+                                      const std::vector<SlotId>& slots, CheckpointId id,
+                                      int64_t until_ns) const {
   constexpr std::chrono::milliseconds kRoundPause{20};
   for (std::vector<SlotId> asked = slots;;) {
     const auto answers =
-        InAll(asked, [&](SlotId slot) { return QuestionOf(ground, slot, Ask::kRecall); });
+        InAll(asked, [&](SlotId slot) { return QuestionOf(ground, slot, Ask::kRecall, id); });
     std::vector<SlotId> busy;
     for (size_t i = 0; i < asked.size(); ++i) {
       if (answers[i]) continue;
@@ -131,15 +132,28 @@ uint64_t Checkpoints::NextRandom() {
   return Random(parts_.seed + ++ids_).Next();
 }
 
+// Writes in progress get half of the hold. A cross-slot transaction takes about twice as long as
+// the cut, and longer if it has to wait for another.
+std::chrono::milliseconds Checkpoints::HoldFor(int attempt) const {
+  const auto needed =
+      std::chrono::ceil<std::chrono::milliseconds>(std::chrono::nanoseconds(8 * cut_ns_));
+  return std::min(std::max(kHoldMin, needed) * (1 << attempt), cluster::kHoldMax);
+}
+
 Result<Checkpoints::Cut> Checkpoints::Attempt(const TransactionGround& ground,
                                               const std::vector<SlotId>& slots,
                                               const state::BeginCheckpoint& begin, int attempt,
-                                              Ask check) const {
+                                              Ask check) {
   // The log of a single slot orders the checkpoint among all its writes.
   if (slots.size() > 1 || check != Ask::kStill) {
-    TellAll(ground.keyspace, begin.id, std::min(kFirstHold * (1 << attempt), cluster::kHoldMax));
+    TellAll(ground.keyspace, begin.id, HoldFor(attempt));
   }
+  const int64_t began_ns = parts_.clock.MonotonicNanos();
   Result<Cut> begun = TryBegin(ground, slots, begin, check);
+  // A slot without a leader is no reason to pause writes for longer.
+  if (begun || begun.error().code == ErrorCode::kBusy) {
+    cut_ns_ = parts_.clock.MonotonicNanos() - began_ns;
+  }
   TellAll(ground.keyspace, begin.id, std::chrono::milliseconds(0));
   if (!begun) End(ground, slots, begin.id);
   return begun;

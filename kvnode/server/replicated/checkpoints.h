@@ -139,26 +139,28 @@ class Checkpoints {
  private:
   static constexpr int kAttemptsMax = 6;
   static constexpr int kEndRoundsMax = 1000;
-  static constexpr std::chrono::milliseconds kFirstHold{250};  // doubles
+  static constexpr std::chrono::milliseconds kHoldMin{250};
   static constexpr size_t kSlotsAtATime = 1024;
   // The idle limit without a grant. A node may learn of a new grant after its first checkpoint.
   static constexpr std::chrono::seconds kIdleWithoutGrant{3};
 
   using Ask = cluster::CheckpointStep::Ask;
   uint64_t NextRandom();
+  std::chrono::milliseconds HoldFor(int attempt) const;
   // Steps 1 to 4. On error the checkpoint is ended.
   Result<Cut> Attempt(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                      const state::BeginCheckpoint& begin, int attempt, Ask check) const;
+                      const state::BeginCheckpoint& begin, int attempt, Ask check);
   Result<Cut> TryBegin(const TransactionGround& ground, const std::vector<SlotId>& slots,
                        const state::BeginCheckpoint& begin, Ask check) const;
   Status RecallWriteLeases(const TransactionGround& ground, const std::vector<SlotId>& slots,
-                           int64_t until_ns) const;
+                           state::CheckpointId id, int64_t until_ns) const;
   // Tells all nodes that it is used, and for how long writes are to wait. Waits for the answers of
   // those that can be reached, if it is any time.
   void TellAll(KeyspaceId keyspace, state::CheckpointId id, std::chrono::milliseconds hold) const;
 
   const Parts parts_;
   std::atomic<uint64_t> ids_{0};
+  std::atomic<int64_t> cut_ns_{0};  // how long steps 2 and 3 took the last time
 };
 
 }  // namespace metaring::server

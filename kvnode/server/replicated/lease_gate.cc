@@ -81,7 +81,7 @@ LeaseVerdict LeaseGate::Try(const SharedLeaseSlot& slot, lease::Access& access,
   {
     const MutexLock lock(slot->mutex);
     const int64_t now_ns = tables_.parts().clock.MonotonicNanos();
-    if (now_ns < slot->write_leases_from_ns) std::erase_if(access.claim.asks, IsWriteAsk);
+    if (slot->write_lease_pauses.IsPaused(now_ns)) std::erase_if(access.claim.asks, IsWriteAsk);
     verdict = slot->table.Check(access, now_ns);
     if (verdict == LeaseVerdict::kGo && !access.claim.asks.empty()) {
       access.claim.granted = slot->table.Grant(
@@ -189,12 +189,13 @@ Result<SharedLeaseSlot> LeaseGate::AwaitRead(GroupId group, KeyspaceId keyspace,
 }
 
 Result<SharedLeaseSlot> LeaseGate::RecallWriteLeases(GroupId group, KeyspaceId keyspace,
+                                                     state::CheckpointId snapshot,
                                                      std::chrono::milliseconds patience,
                                                      std::chrono::nanoseconds pause) {
   ASSIGN_OR_RETURN(const SharedLeaseSlot slot, tables_.Await(group, keyspace));
   const auto pause_for = [&](std::chrono::nanoseconds time) {
     const MutexLock lock(slot->mutex);
-    slot->write_leases_from_ns = tables_.parts().clock.MonotonicNanos() + time.count();
+    slot->write_lease_pauses.Set(snapshot, tables_.parts().clock.MonotonicNanos(), time);
   };
   pause_for(pause + kPatience);
   const Result<LeasePass> pass =

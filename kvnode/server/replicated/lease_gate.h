@@ -71,9 +71,10 @@ class LeaseGate {
   // `granted` is set.
   Result<SharedLeaseSlot> AwaitRead(GroupId group, KeyspaceId keyspace,
                                     std::vector<lease::Span> spans, lease::Claim* claim);
-  // For a snapshot: waits until the slot has no write lease, and grants none for `pause`. Errors as
-  // Enter.
+  // Waits until the slot has no write lease, and grants none for `pause`, which replaces this
+  // snapshot's earlier pause. Errors as Enter.
   Result<SharedLeaseSlot> RecallWriteLeases(GroupId group, KeyspaceId keyspace,
+                                            state::CheckpointId snapshot,
                                             std::chrono::milliseconds patience,
                                             std::chrono::nanoseconds pause);
   // Null: it would have to wait.

@@ -17,6 +17,7 @@
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/lease/space_grants.h"
 #include "kvnode/lease/table.h"
+#include "kvnode/server/replicated/checkpoint_pauses.h"
 #include "kvnode/server/replicated/group_reads.h"
 #include "kvnode/server/replicated/lease_mailboxes.h"
 
@@ -51,7 +52,7 @@ struct LeaseSlot {
   Mutex mutex;
   fiber::CondVar changed;
   lease::Table table GUARDED_BY(mutex);
-  int64_t write_leases_from_ns GUARDED_BY(mutex) = INT64_MIN;  // a snapshot is being taken before
+  CheckpointPauses write_lease_pauses GUARDED_BY(mutex);
 };
 using SharedLeaseSlot = std::shared_ptr<LeaseSlot>;
 

@@ -332,21 +332,21 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
   Applied answer;
   if (step.checkpoint->hold) {
     parts_.uses.Note(id);
-    parts_.gate.Hold(step.keyspace, *step.checkpoint->hold);
+    parts_.gate.Hold(step.keyspace, id, *step.checkpoint->hold);
     return answer;
   }
   const state::Scope scope{strong::SlotOf(step.group), step.keyspace};
   const GroupId group = OwnerOf(step);
   using Ask = cluster::CheckpointStep::Ask;
   if (step.checkpoint->ask == Ask::kRecall) {
-    RETURN_IF_ERROR(parts_.leases.RecallWriteLeases(group, step.keyspace, kStepLeasePatience,
+    RETURN_IF_ERROR(parts_.leases.RecallWriteLeases(group, step.keyspace, id, kStepLeasePatience,
                                                     cluster::kHoldMax));
     return answer;
   }
   // The leases come first: a holder that has returned its lease since has made the slot change.
   SharedLeaseSlot leases;
   if (step.checkpoint->ask == Ask::kFlushed) {
-    ASSIGN_OR_RETURN(leases, parts_.leases.RecallWriteLeases(group, step.keyspace, {}, {}));
+    ASSIGN_OR_RETURN(leases, parts_.leases.RecallWriteLeases(group, step.keyspace, id, {}, {}));
   }
   Result<Applied> read = parts_.reads.Read<Applied>(
       std::span(&group, 1), ReadMode::kReadIndex,

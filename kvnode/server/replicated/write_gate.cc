@@ -3,36 +3,25 @@
 
 namespace metaring::server {
 
-// Each side says first what it does and looks then what the other one does (all in one order), so
-// that not both overlook each other.
+// Enter counts itself before it reads held_, and Hold sets held_ before it reads the count. So at
+// least one of them sees the other.
 WriteGate::Pass WriteGate::Enter(KeyspaceId keyspace) {
-  for (;;) {
-    {
-      Pass pass(*this, keyspace);
-      if (held_.load() == 0 || !IsHeld(keyspace) || fiber::Cancelled()) return pass;
-    }
-    AwaitOpen(keyspace);  // who waits is not under way
-  }
-}
-
-bool WriteGate::IsHeld(KeyspaceId keyspace) {
+  if (Pass pass(*this, keyspace); held_.load() == 0) return pass;
   const MutexLock lock(mutex_);
-  return held_until_ns_.contains(keyspace);
-}
-
-void WriteGate::AwaitOpen(KeyspaceId keyspace) {
-  const MutexLock lock(mutex_);
-  while (!fiber::Cancelled()) {
-    const auto held = held_until_ns_.find(keyspace);
-    if (held == held_until_ns_.end()) return;
-    const int64_t left_ns = held->second - clock_.MonotonicNanos();
-    if (left_ns <= 0) {
-      held_until_ns_.erase(held);
-      held_ = held_until_ns_.size();
-      return;
-    }
+  const int64_t since_ns = clock_.MonotonicNanos();
+  while (holds_.contains(keyspace) && !fiber::Cancelled()) {
+    const int64_t left_ns = holds_.at(keyspace).EndFor(since_ns) - clock_.MonotonicNanos();
+    if (left_ns <= 0) break;
     changed_.WaitFor(mutex_, std::chrono::nanoseconds(left_ns));
   }
+  ForgetEndedHolds();
+  return {*this, keyspace};
+}
+
+void WriteGate::ForgetEndedHolds() {
+  const int64_t now_ns = clock_.MonotonicNanos();
+  std::erase_if(holds_, [&](const auto& each) { return !each.second.IsPaused(now_ns); });
+  held_ = holds_.size();
 }
 
 void WriteGate::Leave(KeyspaceId keyspace) {
@@ -41,19 +30,14 @@ void WriteGate::Leave(KeyspaceId keyspace) {
   changed_.NotifyAll();
 }
 
-void WriteGate::Hold(KeyspaceId keyspace, std::chrono::nanoseconds time) {
+void WriteGate::Hold(KeyspaceId keyspace, state::CheckpointId id, std::chrono::nanoseconds time) {
   const MutexLock lock(mutex_);
-  if (time.count() == 0) {
-    held_until_ns_.erase(keyspace);
-    held_ = held_until_ns_.size();
-    changed_.NotifyAll();
-    return;
-  }
   const int64_t now_ns = clock_.MonotonicNanos();
-  held_until_ns_[keyspace] = now_ns + time.count();
-  held_ = held_until_ns_.size();
+  holds_[keyspace].Set(id, now_ns, time);
+  ForgetEndedHolds();
+  if (time.count() == 0) return changed_.NotifyAll();
   const int64_t wait_until_ns = now_ns + time.count() / 2;
-  while (LaneOf(keyspace).load() != 0 && held_until_ns_.contains(keyspace)) {
+  while (LaneOf(keyspace).load() != 0 && holds_.contains(keyspace)) {
     const int64_t left_ns = wait_until_ns - clock_.MonotonicNanos();
     if (left_ns <= 0 || fiber::Cancelled()) return;
     changed_.WaitFor(mutex_, std::chrono::nanoseconds(left_ns));

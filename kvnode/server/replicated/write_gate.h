@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// WriteGate: lets clients' new writes of a keyspace wait for a moment, so that those which have
-// begun come to an end and the keyspace stands still (checkpoints.h). Who waits here has begun
-// nothing and holds no lock, so nobody waits for him. Nothing depends on it but how soon a
-// checkpoint is made: it opens by itself.
+// WriteGate: pauses new writes to a keyspace, so that those in progress finish and a checkpoint can
+// be created (checkpoints.h). A write that waits here holds no transaction lock. The gate only
+// helps a checkpoint to succeed: correctness does not depend on it, and it opens by itself.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_WRITE_GATE_H_
 #define METARING_KVNODE_SERVER_REPLICATED_WRITE_GATE_H_
 
@@ -18,6 +17,7 @@
 #include "kvnode/base/ids.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/server/replicated/checkpoint_pauses.h"
 
 namespace metaring::server {
 
@@ -49,9 +49,9 @@ class WriteGate {
   // Waits while the keyspace is held.
   Pass Enter(KeyspaceId keyspace);
 
-  // Holds it from now on, for no longer than that, and waits until those that have entered are out,
-  // but half of the time at most. Zero: lets go.
-  void Hold(KeyspaceId keyspace, std::chrono::nanoseconds time);
+  // Holds the keyspace for `time`, and waits up to half of it for the writes in progress. A time of
+  // zero ends this checkpoint's hold.
+  void Hold(KeyspaceId keyspace, state::CheckpointId id, std::chrono::nanoseconds time);
 
  private:
   // Keyspaces that share a lane wait for each other's writes when they are held; that is all.
@@ -64,16 +64,15 @@ class WriteGate {
     return lanes_[keyspace.value() % kLanes].under_way;
   }
   void Leave(KeyspaceId keyspace);
-  bool IsHeld(KeyspaceId keyspace);
-  void AwaitOpen(KeyspaceId keyspace);
+  void ForgetEndedHolds() REQUIRES(mutex_);
 
   const Clock& clock_;
   std::array<Lane, kLanes> lanes_;
-  std::atomic<size_t> held_{0};  // held_until_ns_.size()
+  std::atomic<size_t> held_{0};  // holds_.size()
 
   Mutex mutex_;
   fiber::CondVar changed_;
-  std::map<KeyspaceId, int64_t> held_until_ns_ GUARDED_BY(mutex_);
+  std::map<KeyspaceId, CheckpointPauses> holds_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::server

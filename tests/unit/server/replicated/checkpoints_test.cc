@@ -147,7 +147,7 @@ TEST(WriteGate, HoldsAKeyspaceAndLetsItGo) {
   std::atomic<bool> is_held{false};
   std::atomic<bool> is_in{false};
   std::jthread holder([&] {
-    gate.Hold(keyspace, std::chrono::hours(1));  // returns when who was in is out
+    gate.Hold(keyspace, CheckpointId(1), std::chrono::hours(1));  // waits for `pass`
     is_held = true;
   });
   (void)gate.Enter(KeyspaceId(2));  // of another one nobody waits
@@ -159,15 +159,38 @@ TEST(WriteGate, HoldsAKeyspaceAndLetsItGo) {
     is_in = true;
   });
   EXPECT_FALSE(is_in);
-  gate.Hold(keyspace, std::chrono::nanoseconds(0));
+  gate.Hold(keyspace, CheckpointId(1), std::chrono::nanoseconds(0));
   writer.join();
   EXPECT_TRUE(is_in);
+}
+
+TEST(WriteGate, ACheckpointEndsOnlyItsOwnHold) {
+  constexpr std::chrono::nanoseconds kTime = std::chrono::milliseconds(50);
+  const SystemClock clock;
+  WriteGate gate(clock);
+  const int64_t began_ns = clock.MonotonicNanos();
+  gate.Hold(KeyspaceId(1), CheckpointId(1), kTime);
+  gate.Hold(KeyspaceId(1), CheckpointId(2), std::chrono::hours(1));
+  gate.Hold(KeyspaceId(1), CheckpointId(2), {});
+  (void)gate.Enter(KeyspaceId(1));
+  EXPECT_GE(clock.MonotonicNanos() - began_ns, kTime.count());
+}
+
+TEST(CheckpointPauses, OverlappingPausesDelayAWriteByTheLongestAtMost) {
+  CheckpointPauses pauses;
+  pauses.Set(CheckpointId(1), 100, std::chrono::nanoseconds(10));
+  EXPECT_EQ(pauses.EndFor(102), 110);
+  pauses.Set(CheckpointId(2), 108, std::chrono::nanoseconds(40));
+  pauses.Set(CheckpointId(3), 140, std::chrono::nanoseconds(20));
+  EXPECT_EQ(pauses.EndFor(102), 142);
+  EXPECT_TRUE(pauses.IsPaused(159));
+  EXPECT_FALSE(pauses.IsPaused(160));
 }
 
 TEST(WriteGate, OpensByItself) {
   const SystemClock clock;
   WriteGate gate(clock);
-  gate.Hold(KeyspaceId(1), std::chrono::milliseconds(1));
+  gate.Hold(KeyspaceId(1), CheckpointId(1), std::chrono::milliseconds(1));
   (void)gate.Enter(KeyspaceId(1));
 }
 
