@@ -4,6 +4,7 @@ workload that is recorded and judged (root only). Clients reach all nodes all th
 that nobody else reaches: that is where something old could be read."""
 
 import functools
+import threading
 
 from cluster_harness import Cluster, metaring
 from harness import ClusterTest, main, needs_root
@@ -72,20 +73,40 @@ class NetworkFaults(ClusterTest):
 
 @needs_root
 class DistantNodes(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.network = Network(self, 3)
+        self.client = self.enterContext(Cluster(self, network=self.network).client(timeout=60))
+        self.client.keyspace_create('bank')
+        self.bank = self.client.keyspace('bank')
+
+    def test_a_checkpoint_that_is_renewed_does_not_make_snapshots_fail(self):
+        done = threading.Event()
+
+        def repeat(function, *arguments):
+            while not done.is_set():
+                function(*arguments)
+
+        def create():
+            try:
+                self.client.snapshot_create('bank', 'now')
+            finally:
+                done.set()
+
+        with self.bank.checkpoint() as backup:
+            self.network.slow_down(30, jitter=2)
+            at_once(create, functools.partial(repeat, backup.renew),
+                    *(functools.partial(repeat, self.bank.put, str(key), 'x') for key in range(8)))
+        self.assertEqual([each.name for each in self.client.snapshot_list('bank')], ['now'])
+
     def test_transactions_that_lock_in_opposite_orders_all_finish(self):
-        network = Network(self, 3)
-        cluster = Cluster(self, network=network)
-        client = cluster.client(timeout=60)
-        self.addCleanup(client.close)
-        client.keyspace_create('bank')
-        bank = client.keyspace('bank')
         keys = [f'account/{number}' for number in range(4)]
 
         def write(first):
             transaction = metaring.Transaction()
             for key in keys[first:] + keys[:first]:
                 transaction.put(key, str(first))
-            self.assertTrue(bank.transact(transaction))
+            self.assertTrue(self.bank.transact(transaction))
 
         def keep_writing(first):
             while waiting:
@@ -96,9 +117,9 @@ class DistantNodes(ClusterTest):
 
         write(0)
         waiting = set(range(len(keys)))
-        network.slow_down(80, jitter=2)
+        self.network.slow_down(80, jitter=2)
         at_once(*(functools.partial(keep_writing, first) for first in range(len(keys))))
-        self.assertEqual(len({bank.get(key) for key in keys}), 1)
+        self.assertEqual(len({self.bank.get(key) for key in keys}), 1)
 
 
 if __name__ == '__main__':
