@@ -74,6 +74,7 @@ Result<CheckpointId> Checkpoints::Begin(const TransactionGround& ground,
   const auto map = parts_.map.Get();
   if (map == nullptr || map->map().version < placement::kClusterVersion3) owner = {};
   for (int attempt = 0;; ++attempt) {
+    parts_.steps.gate().AwaitTurn(ground.keyspace);
     const CheckpointId id(NextRandom() | 1);
     const Result<Cut> begun = Attempt(
         ground, slots, {id, static_cast<uint32_t>(idle.count()), owner}, attempt, Ask::kStill);
@@ -89,6 +90,7 @@ Result<Checkpoints::Cut> Checkpoints::BeginSnapshot(const TransactionGround& gro
                                                     bool has_leases, int64_t until_ns) {
   constexpr uint32_t kUnpinnedSecondsMax = 20;
   for (int attempt = 0;; ++attempt) {
+    parts_.steps.gate().AwaitTurn(ground.keyspace);
     CheckpointId id;
     while (!state::IsSnapshot(id)) id = state::SnapshotIdFrom(NextRandom());
     if (has_leases) RETURN_IF_ERROR(RecallWriteLeases(ground, slots, id, until_ns));

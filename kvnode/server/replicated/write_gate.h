@@ -53,6 +53,10 @@ class WriteGate {
   // zero ends this checkpoint's hold.
   void Hold(KeyspaceId keyspace, state::CheckpointId id, std::chrono::nanoseconds time);
 
+  // Called before a new hold. Waits until the keyspace has been open for as long as it was last
+  // held, which leaves about half of the time to writers. Waiting callers then begin together.
+  void AwaitTurn(KeyspaceId keyspace);
+
  private:
   // Keyspaces that share a lane wait for each other's writes when they are held; that is all.
   static constexpr size_t kLanes = 64;
@@ -60,10 +64,18 @@ class WriteGate {
     std::atomic<int64_t> under_way{0};
   };
 
+  // Holds that overlap.
+  struct Holds {
+    CheckpointPauses pauses;
+    int64_t from_ns = INT64_MAX;
+    int64_t expiry_ns = INT64_MIN;
+  };
+
   std::atomic<int64_t>& LaneOf(KeyspaceId keyspace) {
     return lanes_[keyspace.value() % kLanes].under_way;
   }
   void Leave(KeyspaceId keyspace);
+  void AwaitOpen(KeyspaceId keyspace) REQUIRES(mutex_);
   void ForgetEndedHolds() REQUIRES(mutex_);
 
   const Clock& clock_;
@@ -72,7 +84,8 @@ class WriteGate {
 
   Mutex mutex_;
   fiber::CondVar changed_;
-  std::map<KeyspaceId, CheckpointPauses> holds_ GUARDED_BY(mutex_);
+  std::map<KeyspaceId, Holds> holds_ GUARDED_BY(mutex_);
+  std::map<KeyspaceId, int64_t> next_turn_ns_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::server

@@ -176,6 +176,17 @@ TEST(WriteGate, ACheckpointEndsOnlyItsOwnHold) {
   EXPECT_GE(clock.MonotonicNanos() - began_ns, kTime.count());
 }
 
+TEST(WriteGate, StaysOpenForAsLongAsItWasHeld) {
+  constexpr std::chrono::nanoseconds kTime = std::chrono::milliseconds(50);
+  const SystemClock clock;
+  WriteGate gate(clock);
+  const int64_t began_ns = clock.MonotonicNanos();
+  gate.Hold(KeyspaceId(1), CheckpointId(1), kTime);
+  gate.Hold(KeyspaceId(2), CheckpointId(2), std::chrono::hours(1));
+  gate.AwaitTurn(KeyspaceId(1));
+  EXPECT_GE(clock.MonotonicNanos() - began_ns, 2 * kTime.count());
+}
+
 TEST(CheckpointPauses, OverlappingPausesDelayAWriteByTheLongestAtMost) {
   CheckpointPauses pauses;
   pauses.Set(CheckpointId(1), 100, std::chrono::nanoseconds(10));
