@@ -139,6 +139,8 @@ class OpenFile {
   std::atomic<uint32_t>& mappable_handles() { return mappable_handles_; }
   // Its next transaction asks for a write lease.
   std::atomic<bool>& wants_lease() { return wants_lease_; }
+  // This mount had removed it at its latest close.
+  std::atomic<bool>& is_removed() { return is_removed_; }
   // It has buffered writes under a grant of space.
   std::atomic<bool>& has_grant() { return has_grant_; }
   // Its directory quotas had ample room for all of its buffered writes.
@@ -196,6 +198,7 @@ class OpenFile {
   std::atomic<bool> wants_lease_{false};
   std::atomic<bool> has_quota_grant_{false};
   std::atomic<bool> has_grant_{false};
+  std::atomic<bool> is_removed_{false};
   std::atomic<bool> is_doomed_{false};  // changes under mutex_
 
   mutable Mutex mutex_;

@@ -40,8 +40,13 @@ void Orphans::EndRemoval(Ino ino, const Removed* removed) {
 }
 
 void Orphans::Close(Ino ino) {
-  if (!parts_.opens.Close(ino)) return;
-  if (const auto file = parts_.files.Find(ino)) file->Discard();
+  const bool ends_orphan = parts_.opens.Close(ino);
+  const auto file = parts_.files.Find(ino);
+  // On a shared volume its changes stay pending, because another mount may have it open. They can
+  // outlive its entry in the inode table.
+  if (file) file->is_removed() = parts_.inodes.FindErased(ino).has_value();
+  if (!ends_orphan) return;
+  if (file) file->Discard();
   parts_.background.Reclaim(ino);
 }
 

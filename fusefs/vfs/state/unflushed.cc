@@ -247,6 +247,12 @@ Status Unflushed::CheckComplete(Ino ino) {
 
 // --- losses --------------------------------------------------------------------------------------
 
+bool Unflushed::IsDiscarded(Ino ino) const {
+  if (parts_.locator.FindDiscarded(ino)) return true;
+  const auto file = files_.Find(ino);
+  return file && file->is_removed() && parts_.opens.handles(ino) == 0;
+}
+
 // The directories above are marked too, because `sync DIRECTORY` stands for all that is below.
 void Unflushed::MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why) {
   std::vector<Ino> next(inodes.begin(), inodes.end());
@@ -271,8 +277,7 @@ void Unflushed::Rescue(LostChanges changes, const Error& why) {
   const Ino ino = changes.node.inode.ino;
   // The kernel's pages and size include the changes.
   parts_.invalidator.Queue(ino, Stale::kContent);
-  // This mount has removed and closed the file, so nothing is lost.
-  if (parts_.locator.FindDiscarded(ino) || parts_.opens.IsOrphan(ino)) return;
+  if (IsDiscarded(ino) || parts_.opens.IsOrphan(ino)) return;
   ++files_lost_;
   if (is_writeback()) MarkWithAncestors({ino}, why);
   parts_.rescuer.Save(std::move(changes), why);
@@ -328,7 +333,7 @@ size_t Unflushed::StoreOrRescueFiles() {
     const Status stored = file->WriteBack();
     if (stored) continue;
     // The writes, fsyncs and closes of a full volume have said so.
-    if (stored.error().code != ErrorCode::kNoSpace) ++untold;
+    if (stored.error().code != ErrorCode::kNoSpace && !IsDiscarded(file->ino())) ++untold;
     // This fails only while another flush of the file runs, and the mount's end cuts that short.
     const Error why{stored.error().code, "the mount ended first: " + stored.error().message};
     while (!file->Abandon(why) && !fiber::Cancelled()) {

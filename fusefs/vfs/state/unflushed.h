@@ -132,6 +132,8 @@ class Unflushed final : private FileStore {
   }
 
   Status StoreFiles();
+  // This mount has removed and closed the file, so dropping its changes loses nothing.
+  bool IsDiscarded(Ino ino) const;
   void MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why);
 
   const Parts parts_;

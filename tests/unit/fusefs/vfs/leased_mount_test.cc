@@ -94,6 +94,19 @@ TEST_F(LeasedMount, AWriteThatIsPendingWithoutALeaseDoesNotHideAnotherClientsWri
   EXPECT_EQ(reopen(), std::pair(false, Bytes("OLD new")));
 }
 
+TEST_F(LeasedMount, PendingWritesOfAFileThatItRemovedAndClosedAreNoLoss) {
+  const Access file = WithBufferedWrite(O_WRONLY);
+  const auto is_full = [](const TestLeaseKv::Send&) { return Fail(ErrorCode::kNoSpace, "full"); };
+  session_->SetFault(is_full, /*times=*/kAttemptsMax);
+  EXPECT_CODE(Fsync(file), ErrorCode::kNoSpace);
+  ASSERT_OK(core_.removals().Unlink({}, {kRootIno, "f"}));
+  session_->RefuseAll(ErrorCode::kNoSpace);
+  core_.handles().Release(file.ino, file.handle);
+  core_.names().Forget(file.ino, 1);
+  session_->RefuseAll(ErrorCode::kIo);
+  EXPECT_OK(core_.Store({}));
+}
+
 // The parameters: whether the write is an append, and whether its first flush was applied.
 class FlushInDoubt : public LeasedMount,
                      public testing::WithParamInterface<std::tuple<bool, bool>> {};

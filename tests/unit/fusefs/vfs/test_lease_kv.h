@@ -38,6 +38,8 @@ class TestLeaseKv final : public client::LeaseKv, private lease::Routes {
     fault_ = std::move(fault);
     faults_left_ = times;
   }
+  // All later transactions fail, fenced or not.
+  void RefuseAll(ErrorCode code) { refusal_ = code; }
   bool has_fault() const { return faults_left_ > 0; }
 
   Result<MaybeRecord> Get(ByteView key) override { return kv_.Get(key); }
@@ -50,6 +52,7 @@ class TestLeaseKv final : public client::LeaseKv, private lease::Routes {
   Result<uint64_t> Put(ByteView key, ByteView value) override { return kv_.Put(key, value); }
   Result<bool> Delete(ByteView key) override { return kv_.Delete(key); }
   Reply Transact(const client::Transaction& transaction) override {
+    if (refusal_) return Fail(*refusal_, "refused");
     return kv_.Transact(transaction);
   }
   client::KeySlots slots() override { return kv_.slots(); }
@@ -68,7 +71,7 @@ class TestLeaseKv final : public client::LeaseKv, private lease::Routes {
       if (fence->state() >= lease::Lease::State::kReleased)
         return Fail(ErrorCode::kStale, "fenced");
     }
-    const Send send = [&] { return kv_.Transact(transaction); };
+    const Send send = [&] { return Transact(transaction); };
     if (!use.fences.empty() && has_fault()) {
       --faults_left_;
       return fault_(send);
@@ -104,6 +107,7 @@ class TestLeaseKv final : public client::LeaseKv, private lease::Routes {
   lease::Holder holder_;
   lease::Holder::Renewal renewal_;
   std::function<Reply(const Send&)> fault_;
+  std::optional<ErrorCode> refusal_;
   int faults_left_ = 0;
 };
 
