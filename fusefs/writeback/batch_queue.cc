@@ -109,7 +109,9 @@ void BatchQueue::AddStep(Step step, std::span<const Position> positions) {
   if (positions.size() == 1 && positions.front().batch == batch.number &&
       std::ranges::any_of(step.writes, puts_its_condition)) {
     const auto earlier = batch.steps_of_writes[positions.front().index];
-    if (earlier && !ChangesCounterOf(step, std::span(batch.steps).subspan(*earlier + 1))) {
+    // A background step covers many files, and a conflict on any of them rejects it.
+    if (earlier && (step.is_background || !batch.steps[*earlier].is_background) &&
+        !ChangesCounterOf(step, std::span(batch.steps).subspan(*earlier + 1))) {
       current_step_ = *earlier;
       return MergeStep(std::move(step));
     }
@@ -142,7 +144,6 @@ void BatchQueue::AddStep(Step step, std::span<const Position> positions) {
 void BatchQueue::MergeStep(Step step) {
   Step& earlier = batches_.back().steps[current_step_];
   earlier.transactions += step.transactions;
-  earlier.is_background = earlier.is_background && step.is_background;
   for (Write& write : step.writes) {
     const auto same = std::find_if(earlier.writes.rbegin(), earlier.writes.rend(),
                                    [&write](const Write& each) { return each.key == write.key; });

@@ -71,6 +71,20 @@ TEST_F(WritebackReplay, WithoutAConflictAllBatchesAreStored) {
   EXPECT_TRUE(test().StoredOnlyPrefixes());
 }
 
+TEST_F(WritebackReplay, AWriteSurvivesAConflictOnAFileThatWasOnlyRead) {
+  fs().Write(fs().MakeFile("read", a()), 0, "read");
+  ASSERT_OK(buffer().AwaitDurable());
+  const Node other = Lookup(fs().ctx(), a(), "read").value();
+  BufferedKv background(buffer(), Role::kBackground);
+  const std::vector<Accessed> reads{{old_.ref(), fs().Tick(), /*strict=*/true},
+                                    {other.ref(), fs().Tick(), /*strict=*/true}};
+  ASSERT_OK(StoreAtimes(fs().ctx().Over(background), reads));
+  fs().Write(old_, 0, "new");
+  ASSERT_OK(Unlink(Expire(), {a(), "read", IfLast::kErase, {}}));
+  Replay();
+  EXPECT_EQ(Content(a(), "old"), "new");
+}
+
 TEST_F(WritebackReplay, ALinkAcrossNewQuotasCountsInBoth) {
   ASSERT_OK(Link(fs().ctx(), {old_.ref(), b(), "link"}));
   for (const Ino each : {a(), b()}) ASSERT_OK(SetQuota(Expire(), each, {}, {}));
