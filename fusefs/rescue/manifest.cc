@@ -120,6 +120,13 @@ Item ItemOf(const Json& line, Fields& fields) {
       fields.Require(StaysInside(item.notes.links.back()));
     }
   }
+  if (line.contains("zeroed")) {
+    for (const Json& each : fields.Array(line["zeroed"])) {
+      const Json& span = fields.Array(each, 2);
+      item.notes.zeroed.push_back({fields.Offset(span[0]), fields.Offset(span[1])});
+      fields.Require(item.notes.zeroed.back().begin < item.notes.zeroed.back().end);
+    }
+  }
   return item;
 }
 
@@ -159,6 +166,7 @@ std::string FormatItem(const Item& item) {
   if (item.notes.base_bytes < kFileBytesMax) line["base_bytes"] = item.notes.base_bytes;
   if (item.notes.was_under_locks) line["under_locks"] = true;
   for (const std::string& link : item.notes.links) line["links"].push_back(PercentEncoded(link));
+  for (const auto& [begin, end] : item.notes.zeroed) line["zeroed"].push_back({begin, end});
   for (const auto& [name, value] : inode.xattrs)
     line["xattrs"][PercentEncoded(name)] = PercentEncoded(value);
   for (const Item::Range& range : item.ranges) {

@@ -59,10 +59,33 @@ void SetAttributes(const Descriptor& file, const Inode& inode) {
   ::futimens(file.get(), times.data());
 }
 
-struct Span {
-  int64_t begin = 0;
-  int64_t end = 0;
-};
+// Does not extend the file.
+Status ZeroBytes(const Descriptor& file, vfs::ByteSpan span) {
+  const int64_t end = std::min<int64_t>(span.end, ::lseek(file.get(), 0, SEEK_END));
+  constexpr int kPunch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+  if (span.begin >= end || ::fallocate(file.get(), kPunch, span.begin, end - span.begin) == 0)
+    return {};
+  if (errno != EOPNOTSUPP) return Fail(ErrnoError(errno, "punch a hole"));
+  for (int64_t at = span.begin; at < end; at += kCopyStepBytes) {
+    const Bytes zeros(static_cast<size_t>(std::min(end - at, kCopyStepBytes)), '\0');
+    RETURN_IF_ERROR(WriteAll(file, zeros, at));
+  }
+  return {};
+}
+
+// Opens a file that this recovery has created, whatever mode it was given.
+Result<Descriptor> Reopen(const Descriptor& parent, const char* name) {
+  constexpr int kFlags = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
+  Descriptor file(::openat(parent.get(), name, kFlags));
+  struct stat found {};
+  if (!file && errno == EACCES && ::fstatat(parent.get(), name, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+      ::fchmodat(parent.get(), name, 0600, AT_SYMLINK_NOFOLLOW) == 0) {
+    file = Descriptor(::openat(parent.get(), name, kFlags));
+    if (file) ::fchmod(file.get(), found.st_mode & 07777);
+  }
+  if (!file) return Fail(ErrnoError(errno, "open"));
+  return file;
+}
 
 Status CopyWholeFile(const Descriptor& from, const Descriptor& to) {
   const int64_t size = ::lseek(from.get(), 0, SEEK_END);
@@ -110,7 +133,7 @@ class Recovery {
   struct Written {
     std::string item_path;
     Recovered recovered;
-    std::vector<Span> changed = {};  // the bytes that exist nowhere else
+    std::vector<vfs::ByteSpan> changed = {};  // the bytes that exist nowhere else
   };
 
   // Creates missing parents for the owner of `created`, if that is given.
@@ -223,14 +246,18 @@ bool Recovery::Destroys(const Item& item, const Descriptor& file, const Written&
       size = std::max(size, range.offset + range.piece.length);
     kept_bytes = std::min(kept_bytes, size);
   }
-  return std::ranges::any_of(earlier.changed, [&](const Span& span) {
+  return std::ranges::any_of(earlier.changed, [&](const vfs::ByteSpan& span) {
     const auto replaces = [&](const Item::Range& range) {
       const int64_t begin = std::max(span.begin, range.offset);
       const int64_t end = std::min(span.end, range.offset + range.piece.length);
       const Piece common{range.piece.data_offset + begin - range.offset, end - begin};
       return !AreEqual(data_, common, file, begin);
     };
-    return span.end > kept_bytes || std::ranges::any_of(item.ranges, replaces);
+    const auto overlaps = [&span](const vfs::ByteSpan& zeroed) {
+      return zeroed.begin < span.end && span.begin < zeroed.end;
+    };
+    return span.end > kept_bytes || std::ranges::any_of(item.ranges, replaces) ||
+           std::ranges::any_of(item.notes.zeroed, overlaps);
   });
 }
 
@@ -245,6 +272,7 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file, Written&
   const int64_t base_bytes = item.notes.base_bytes;
   if (::lseek(file.get(), 0, SEEK_END) > base_bytes && ::ftruncate(file.get(), base_bytes) != 0)
     return Fail(ErrnoError(errno, "truncate"));
+  for (const vfs::ByteSpan& span : item.notes.zeroed) RETURN_IF_ERROR(ZeroBytes(file, span));
   int64_t size = item.inode.size;
   for (const Item::Range& range : item.ranges) {
     RETURN_IF_ERROR(CopyBytes(data_, range.piece, file, range.offset, /*is_sparse=*/false));
@@ -266,8 +294,9 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file, Written&
 Result<Recovered> Recovery::Continue(const Item& item, Written& earlier) {
   Recovered& recovered = earlier.recovered;
   ASSIGN_OR_RETURN(Name name, Resolve(recovered.path));
-  Descriptor file(::openat(name.parent.get(), name.last.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
-  if (!file) return Fail(ErrnoError(errno, "open"));
+  ASSIGN_OR_RETURN(Descriptor file, Reopen(name.parent, name.last.c_str()));
+  // The item does not say whether those bytes were a hole, or were stored between the two losses.
+  if (!IsWhole(item, ::lseek(file.get(), 0, SEEK_END))) recovered.may_lack_stored_bytes = true;
   if (Destroys(item, file, earlier)) {
     name.last = std::filesystem::path(earlier.item_path).filename();
     ASSIGN_OR_RETURN(NewFile copy, CreateFile(name, /*skips_own_name=*/true));
@@ -386,9 +415,11 @@ Status Recover(const std::string& entry, const std::string& tree,
   if (!root) return Fail(ErrnoError(errno, "open directory " + Escaped(tree, 4096)));
   const Descriptor synced(::dup(root.get()));
   Recovery recovery(std::move(data), std::move(root));
-  for (const Item& item : manifest.items) report(item, recovery.Write(item));
-  // Only a write-back mount needs this. Its error may be that of the loss itself.
+  // On a write-back mount, this one may report the loss that is being recovered.
   ::fsync(synced.get());
+  for (const Item& item : manifest.items) report(item, recovery.Write(item));
+  if (::fsync(synced.get()) != 0 && errno != EINVAL)
+    return Fail(ErrnoError(errno, "store the recovered files"));
   return {};
 }
 

@@ -28,11 +28,12 @@ struct Recovered {
   std::string path;  // that was written, relative to the tree
   Outcome outcome = Outcome::kWhole;
   bool has_gap = false;  // kCopy: the existing file was too short, so some bytes read as zeros
+  bool may_lack_stored_bytes = false;   // the file has grown between two of its items
   std::vector<std::string> links = {};  // further hard links that were created
 };
 
 // Reports each item, and goes on after an error. Follows no symbolic link below `tree`. Fails only
-// if it cannot start.
+// if it cannot start, or cannot make its results durable.
 Status Recover(const std::string& entry, const std::string& tree,
                const std::function<void(const Item&, const Result<Recovered>&)>& report);
 

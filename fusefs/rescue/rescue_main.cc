@@ -84,9 +84,11 @@ std::string DescribeItem(const Item& item) {
     spans.back().second += range.piece.length;
   }
   std::vector<std::string> parts;
-  parts.reserve(spans.size() + 1);
+  parts.reserve(spans.size() + item.notes.zeroed.size() + 1);
   for (const auto& [begin, end] : spans)
     parts.push_back(fmt::format("bytes {}-{}", begin, end - 1));
+  for (const auto& [begin, end] : item.notes.zeroed)
+    parts.push_back(fmt::format("bytes {}-{} zeroed", begin, end - 1));
   if (item.appended.length > 0)
     parts.push_back(fmt::format("{} bytes appended", item.appended.length));
   return parts.empty() ? "name or attributes" : fmt::format("{}", fmt::join(parts, ", "));
@@ -128,7 +130,10 @@ int RecoverEntry(const RescueArguments& arguments) {
   int status = 0;
   const auto report = [&](const Item& item, const Result<Recovered>& recovered) {
     if (recovered) {
-      fmt::print("{}: {}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered));
+      fmt::print("{}: {}{}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered),
+                 recovered->may_lack_stored_bytes
+                     ? "; it may lack bytes that were stored between two losses"
+                     : "");
       PrintLinks(recovered->links, recovered->path);
     } else {
       fmt::print(stderr, "fusefs: cannot recover {}: {}\n", ShownText(item.path),
@@ -136,8 +141,8 @@ int RecoverEntry(const RescueArguments& arguments) {
       status = 1;
     }
   };
-  const Status begun = Recover(arguments.entry_path(), arguments.tree, report);
-  return begun ? status : ComplainOfEntry(arguments.entry_path(), begun.error());
+  const Status done = Recover(arguments.entry_path(), arguments.tree, report);
+  return done ? status : ComplainOfEntry(arguments.entry_path(), done.error());
 }
 
 // Removes only what an entry consists of, so a wrong path loses nothing else.

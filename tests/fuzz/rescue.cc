@@ -29,6 +29,7 @@ Manifest ManifestWith(const std::string& bytes) {
   Item item{"a/log", {}, {{4096, {0, 5}}}, {5, 3}};
   item.inode.symlink_target = bytes;
   item.inode.xattrs[bytes] = bytes;
+  item.notes.zeroed = {{1, 3}};
   return {{"node1:7400/home", "/mnt", bytes, 1}, {item}};
 }
 

@@ -14,6 +14,11 @@
 
 namespace metaring::fusefs::vfs {
 
+struct ByteSpan {
+  int64_t begin = 0;
+  int64_t end = 0;
+};
+
 // What a recovery needs to know besides the changes.
 struct RescueNotes {
   std::string old_path = {};  // where the stored file is, if a rename of it was lost
@@ -22,6 +27,7 @@ struct RescueNotes {
   // The mount used locks. A file such as a database's journal must not appear without them.
   bool was_under_locks = false;
   std::vector<std::string> links = {};  // the paths of further hard links that were lost
+  std::vector<ByteSpan> zeroed = {};    // stored bytes that were punched out, zeroed or cut off
 };
 
 struct RescuedFile {

@@ -34,6 +34,8 @@ class LossDecoder {
   void NoteStoredStates(const Step& step);
   void AddEntry(const Step& step, const Write& write, Place place);
   void AddRecord(const Step& step, const Write& write, const keys::Under& under);
+  // The blocks that were written or deleted, by index. Small content counts as block 0.
+  std::map<uint64_t, Value> ChangedBlocks(Ino ino, const Inode& inode) const;
   void AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes);
 
   // How much of a file's stored content its changes build on.
@@ -163,21 +165,33 @@ void LossDecoder::Add(const Step& step) {
   }
 }
 
+std::map<uint64_t, Value> LossDecoder::ChangedBlocks(Ino ino, const Inode& inode) const {
+  std::map<uint64_t, Value> blocks;
+  const auto small_end = small_content_.lower_bound({Ino{ino.value() + 1}, Ino{}});
+  for (auto at = small_content_.lower_bound({ino, Ino{}}); at != small_end; ++at) {
+    if (!blocks[0]) blocks[0] = at->second;
+  }
+  if (inode.small_content) return blocks;
+  const auto end = blocks_.lower_bound({ino, inode.generation + 1, 0});
+  for (auto at = blocks_.lower_bound({ino, inode.generation, 0}); at != end; ++at)
+    blocks[std::get<2>(at->first)] = at->second;
+  return blocks;
+}
+
 void LossDecoder::AddContent(Ino ino, RescuedFile& file, uint32_t block_bytes) {
   if (const auto base = bases_.find(ino); base != bases_.end())
     file.notes.base_bytes = base->second.bytes;
   for (const auto& [name, value] : large_xattrs_[ino]) file.inode.xattrs[name] = *value;
-  if (file.inode.small_content) {
-    const auto end = small_content_.lower_bound({Ino{ino.value() + 1}, Ino{}});
-    for (auto at = small_content_.lower_bound({ino, Ino{}}); at != end; ++at) {
-      if (at->second) file.ranges = {{0, *at->second}};
-    }
-    return;
-  }
-  const auto end = blocks_.lower_bound({ino, file.inode.generation + 1, 0});
-  for (auto at = blocks_.lower_bound({ino, file.inode.generation, 0}); at != end; ++at) {
-    const auto offset = static_cast<int64_t>(std::get<2>(at->first) * block_bytes);
-    if (at->second && !at->second->empty()) file.ranges.push_back({offset, *at->second});
+  // Each value replaces a whole block, so the rest of that block reads as zeros.
+  for (const auto& [index, value] : ChangedBlocks(ino, file.inode)) {
+    const auto offset = static_cast<int64_t>(index * block_bytes);
+    const int64_t length = value ? std::ssize(*value) : 0;
+    if (length > 0) file.ranges.push_back({offset, *value});
+    const ByteSpan rest{offset + length, std::min(offset + block_bytes, file.notes.base_bytes)};
+    if (rest.begin >= rest.end) continue;
+    std::vector<ByteSpan>& zeroed = file.notes.zeroed;
+    if (zeroed.empty() || zeroed.back().end != rest.begin) zeroed.push_back(rest);
+    zeroed.back().end = rest.end;
   }
 }
 

@@ -3,6 +3,7 @@
 // Saves files in a rescue directory and recovers them into a tree. The entry in format_1/ stands
 // for those on users' disks, so it never changes.
 #include <gtest/gtest.h>
+#include <sys/fsuid.h>
 
 #include <filesystem>
 #include <fstream>
@@ -59,6 +60,7 @@ class RescueTest : public testing::Test {
     EXPECT_OK(Recover(entry, tree_, [&](const Item& item, const Result<Recovered>& done) {
       lines.push_back(done ? kOutcomes[static_cast<int>(done->outcome)] + done->path
                            : "failed " + item.path);
+      if (done && done->may_lack_stored_bytes) lines.back() += ", with a warning";
     }));
     return lines;
   }
@@ -80,11 +82,12 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   };
   renumber("\"inode\":11,", Existing("was 100%", "abcdef"));
   renumber("\"inode\":10,", Existing("log", "old old"));
+  renumber("\"inode\":15,", Existing("punched", "abcd"));
   std::ofstream(entry / kManifestName) << manifest;
   EXPECT_EQ(RecoverAll(entry),
             (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link", "skipped gone",
                    "copy log.rescued", "copy moved", "whole db-journal.rescued", "whole twice",
-                   "whole twice", "whole first"}));
+                   "whole twice", "whole first", "copy punched.rescued"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -97,6 +100,7 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   EXPECT_EQ(ContentOf(tree_ / "db-journal.rescued"), "pages");            // under_locks
   EXPECT_EQ(ContentOf(tree_ / "twice"), "one two");                       // changed
   EXPECT_TRUE(fs::equivalent(tree_ / "first", tree_ / "d/second 100%"));  // links
+  EXPECT_EQ(ContentOf(tree_ / "punched.rescued"), Bytes("a\0\0d", 4));    // zeroed
 }
 
 TEST_F(RescueTest, EveryByteSurvivesInNamesAndValues) {
@@ -270,6 +274,40 @@ TEST_F(RescueTest, ALaterLossOfTheSameFileNeverDestroysAnEarlierOne) {
   EXPECT_EQ(ContentOf(tree_ / "f.rescued3"), "ol");
 }
 
+TEST_F(RescueTest, BytesThatWereStoredBetweenTwoLossesAreNotLeftOutSilently) {
+  RescuedFile first = FileOf("f", "AAAA");
+  RescuedFile second = FileOf("f", "CC", 8);
+  first.inode.ino = second.inode.ino = Existing("f", "aaaabbbb");
+  EXPECT_EQ(RecoverAll(Save({first, second})),
+            (Lines{"whole f.rescued", "whole f.rescued, with a warning"}));
+}
+
+TEST_F(RescueTest, ZeroedBytesDoNotDestroyAnEarlierLoss) {
+  RescuedFile punched = FileOf("f", "", 4);
+  punched.notes.zeroed = {{1, 3}};
+  EXPECT_EQ(RecoverAll(Save({FileOf("f", "data"), punched})),
+            (Lines{"whole f", "whole f.rescued"}));
+  EXPECT_EQ(ContentOf(tree_ / "f"), "data");
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued"), Bytes("d\0\0a", 4));
+}
+
+TEST_F(RescueTest, AUserRecoversAllItemsOfAReadOnlyFile) {
+  constexpr uid_t kNobody = 65534;
+  RescuedFile first = FileOf("f", "one ");
+  RescuedFile second = FileOf("f", "two", 4);
+  first.inode.mode = second.inode.mode = S_IFREG | 0444;
+  const std::string entry = Save({first, second});
+  fs::permissions(root_, fs::perms::all);
+  for (const auto& each : fs::recursive_directory_iterator(root_))
+    fs::permissions(each, fs::perms::all);
+  ::setfsuid(kNobody);  // has an effect only on root
+  const Lines lines = RecoverAll(entry);
+  ::setfsuid(::geteuid());
+  EXPECT_EQ(lines, (Lines{"whole f", "whole f"}));
+  EXPECT_EQ(ContentOf(tree_ / "f"), "one two");
+  EXPECT_EQ(fs::status(tree_ / "f").permissions(), static_cast<fs::perms>(0444));
+}
+
 TEST_F(RescueTest, DataThatIsCutFailsOnlyItsItem) {
   const std::string entry = Save({FileOf("a", "first"), FileOf("b", "second")});
   fs::resize_file(fs::path(entry) / kDataName, 7);
@@ -284,7 +322,7 @@ TEST(RescueManifest, ACutAnywhereKeepsTheWholeLines) {
     const auto manifest = ParseManifest(text.substr(0, size));
     ASSERT_EQ(manifest ? 1 + manifest->items.size() : 0, lines) << size;
   }
-  EXPECT_EQ(lines, 11U);
+  EXPECT_EQ(lines, 12U);
 }
 
 TEST(RescueManifest, Format1IsWrittenAsItIsRead) {
