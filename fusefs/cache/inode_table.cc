@@ -29,6 +29,8 @@ void InodeTable::Remember(const InodeRef& ref) {
   entry.directory = ref.directory;
   if (fresh) {
     entry.place = ref.place;
+    if (auto kept = s.forgotten.extract(ref.ino); kept && ref.place.own() && !ref.directory)
+      s.names[ref.ino] = std::move(kept.mapped().names);
   } else if (std::exchange(entry.is_distrusted, false)) {
     entry.place = ref.place;
     if (s.erased.erase(ref.ino) > 0 && ref.directory) ++s.revivals[ref.ino];
@@ -50,6 +52,10 @@ void InodeTable::Forget(Ino ino, uint64_t count, bool is_open) {
     return;
   }
   if (is_open) return;
+  if (keeps_names_ && !s.erased.contains(ino)) {
+    const std::span<const Place> names = NamesIn(s, ino);
+    if (IsName(names.front())) s.forgotten[ino] = {{names.begin(), names.end()}, round_};
+  }
   s.entries.erase(it);
   s.purged.erase(ino);
   s.erased.erase(ino);
@@ -109,9 +115,7 @@ void InodeTable::Distrust(Ino ino) {
 void InodeTable::AddName(Shard& s, Ino ino, const Place& name) {
   if (!IsName(name)) return;
   std::vector<Place>& names = s.names[ino];
-  if (std::ranges::find(names, name) != names.end()) return;
-  if (names.size() == kNamesMax) names.pop_back();
-  names.push_back(name);
+  if (std::ranges::find(names, name) == names.end()) names.push_back(name);
 }
 
 void InodeTable::NoteName(Ino ino, const Place& name) {
@@ -126,19 +130,49 @@ void InodeTable::DropName(Ino ino, const Place& name) {
   if (const auto names = s.names.find(ino); names != s.names.end()) std::erase(names->second, name);
 }
 
+std::span<const Place> InodeTable::NamesIn(const Shard& s, Ino ino) {
+  const auto entry = s.entries.find(ino);
+  if (entry == s.entries.end()) {
+    const auto kept = s.forgotten.find(ino);
+    if (kept == s.forgotten.end()) return {};
+    return kept->second.names;
+  }
+  const Place& place = entry->second.place;
+  const auto names = s.names.find(ino);
+  if (place.own() && names != s.names.end() && !names->second.empty()) return names->second;
+  return {&place, 1};
+}
+
 Place InodeTable::NameOf(Ino ino) const {
-  std::vector<Place> names = NamesOf(ino);
-  return names.empty() ? Place{} : std::move(names.front());
+  const Shard& s = shard(ino);
+  const MutexLock lock(s.mutex);
+  const std::span<const Place> names = NamesIn(s, ino);
+  return names.empty() ? Place{} : names.front();
 }
 
 std::vector<Place> InodeTable::NamesOf(Ino ino) const {
   const Shard& s = shard(ino);
   const MutexLock lock(s.mutex);
-  const auto entry = s.entries.find(ino);
-  if (entry == s.entries.end()) return {};
-  const auto names = s.names.find(ino);
-  const bool has_name = names != s.names.end() && !names->second.empty();
-  return entry->second.place.own() && has_name ? names->second : std::vector{entry->second.place};
+  const std::span<const Place> names = NamesIn(s, ino);
+  return {names.begin(), names.end()};
+}
+
+size_t InodeTable::CountKeptNames() const {
+  size_t count = 0;
+  for (const Shard& s : shards_) {
+    const MutexLock lock(s.mutex);
+    count += s.forgotten.size();
+  }
+  return count;
+}
+
+void InodeTable::DropKeptNamesAfter(const std::function<bool()>& flush) {
+  const uint64_t round = ++round_;
+  if (!flush()) return;
+  for (Shard& s : shards_) {
+    const MutexLock lock(s.mutex);
+    std::erase_if(s.forgotten, [round](const auto& each) { return each.second.round < round; });
+  }
 }
 
 void InodeTable::Retire(Ino ino) {

@@ -16,9 +16,12 @@
 #define METARING_FUSEFS_CACHE_INODE_TABLE_H_
 
 #include <array>
+#include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
@@ -56,14 +59,20 @@ class InodeTable {
   // A move or removal of this mount may have been lost. The next lookup says where it is.
   void Distrust(Ino ino);
 
-  // The record of a file with several links lies under none of its names. A few of the names that
-  // the kernel has used are kept, so that its lost changes can be saved under one.
+  // The record of a file with several links lies under none of its names. The names that the
+  // kernel has used are kept, so that a loss is reported in their directories and saved under one.
   void NoteName(Ino ino, const Place& name);
   void DropName(Ino ino, const Place& name);
   // Where an inode is, or the oldest of those names. Another client may have removed it.
   Place NameOf(Ino ino) const;
   // The same, with all of those names.
   std::vector<Place> NamesOf(Ino ino) const;
+  // From now on, NameOf and NamesOf also know inodes that the kernel has forgotten: a write-back
+  // mount can still lose their changes.
+  void KeepForgottenNames() { keeps_names_ = true; }
+  size_t CountKeptNames() const;
+  // If `flush` returns true, drops those that were forgotten before it began. For one caller.
+  void DropKeptNamesAfter(const std::function<bool()>& flush);
 
   // The kernel's inode must not be used any more, because its pages and size belong to handles that
   // have failed. That ends with Replace, or with Unretire when those handles are closed.
@@ -114,8 +123,11 @@ class InodeTable {
 
  private:
   static constexpr size_t kShards = 64;
-  static constexpr size_t kNamesMax = 4;
   using Entry = KnownInode;
+  struct KeptNames {
+    std::vector<Place> names;
+    uint64_t round = 0;  // of DropKeptNamesAfter
+  };
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<Ino, Entry> entries GUARDED_BY(mutex);
@@ -132,7 +144,9 @@ class InodeTable {
     std::unordered_set<Ino> purged GUARDED_BY(mutex);  // such a subset too
     // Never forgotten, so that it agrees with the crash journal.
     std::unordered_map<Ino, uint32_t> revivals GUARDED_BY(mutex);
+    std::unordered_map<Ino, KeptNames> forgotten GUARDED_BY(mutex);  // none is in `entries`
   };
+  static std::span<const Place> NamesIn(const Shard& s, Ino ino) REQUIRES(s.mutex);
   static void AddName(Shard& s, Ino ino, const Place& name) REQUIRES(s.mutex);
   static void SetPlace(Shard& s, Ino ino, Entry& entry, const Place& place) REQUIRES(s.mutex);
   Shard& shard(Ino ino) { return shards_[ShardIndex(ino)]; }
@@ -140,6 +154,8 @@ class InodeTable {
   static size_t ShardIndex(Ino ino) { return (ino.value() * 0x9E3779B97F4A7C15) >> 58; }
 
   std::array<Shard, kShards> shards_;
+  std::atomic<bool> keeps_names_{false};
+  std::atomic<uint64_t> round_{0};
   NodeAliases aliases_;  // changed under the mutex of the inode's shard
 };
 

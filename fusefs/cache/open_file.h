@@ -139,6 +139,8 @@ class OpenFile {
   std::atomic<uint32_t>& mappable_handles() { return mappable_handles_; }
   // Its next transaction asks for a write lease.
   std::atomic<bool>& wants_lease() { return wants_lease_; }
+  // The kernel has written pages of a mapping to it.
+  std::atomic<bool>& was_mapped() { return was_mapped_; }
   // This mount had removed it at its latest close.
   std::atomic<bool>& is_removed() { return is_removed_; }
   // It has buffered writes under a grant of space.
@@ -199,6 +201,7 @@ class OpenFile {
   std::atomic<bool> has_quota_grant_{false};
   std::atomic<bool> has_grant_{false};
   std::atomic<bool> is_removed_{false};
+  std::atomic<bool> was_mapped_{false};
   std::atomic<bool> is_doomed_{false};  // changes under mutex_
 
   mutable Mutex mutex_;

@@ -240,9 +240,17 @@ void OpenFile::AbandonInTurn(const Error& why) {
     const fiber::PreemptibleLock lock(mutex_);
     lost = {node_, dirty_.Take(), std::move(append_.data)};
     pending_.ApplyTo(lost.node.inode);
+    // An empty flush stands in for the changes, so that barriers wait until the loss is recorded.
+    leaving_ = std::make_shared<WriteBackRequest>();
+    is_leaving_accepted_ = true;
     Clear();
   }
+  // A handle that was opened since the first call may have added to the changes.
+  context_.store.FenceHandles(ino_, why);
   context_.store.Rescue(std::move(lost), why);
+  const fiber::PreemptibleLock lock(mutex_);
+  leaving_.reset();
+  if (!HasWaitingChanges()) is_doomed_ = false;
 }
 
 Status OpenFile::Abandon(const Error& why) {

@@ -420,6 +420,27 @@ class Rescue(LossTest):
         self.assertIsNone(successor.do('flock(fd, LOCK_EX)'))
         self.assert_rescued(one, directory, holders, BEFORE, maps=True)
 
+    def test_rescued_pages_keep_what_another_mount_added_after_the_open(self):
+        one, two = self.victim(SHORT_LEASE), self.sharing('two')
+
+        def change(directory):
+            (directory / 'file').write_bytes(BEFORE[:4096])
+            holder = self.holder(directory / 'file')
+            with open(two.path / directory.name / 'file', 'ab') as file:
+                file.write(BEFORE[4096:])
+            self.assertIsNone(holder.do('flock(fd, LOCK_EX); import mmap; '
+                                        'pages = mmap.mmap(fd, 0); pages[:4] = b"mine"'))
+            return holder
+        directory, holder = self.pause_after(one, change, self.is_unflushed)
+        self.assertIsNone(self.holder(two.path / directory.name / 'file').do('flock(fd, LOCK_EX)'))
+        one.resume()
+        self.assertEqual(holder.do('os.fsync(fd)'), 'EIO')
+        self.end_holders()
+        wait_until(lambda: one.rescued() > 0, 'the page is saved')
+        self.consume_loss(one)
+        self.recover(one, one.path)
+        self.assertTrue((directory / 'file.rescued').read_bytes() == edited(BEFORE, 0, b'mine'))
+
     def test_a_lost_lock_stays_fenced_until_a_large_mapping_is_rescued(self):
         """The kernel sends the pages one by one, which takes longer than an unlock waits."""
         size = 24 << 20
@@ -463,6 +484,31 @@ class Rescue(LossTest):
 
 class WritebackRescue(Rescue):
     mode = 'writeback'
+
+    def assert_recovers(self, statement, expected):
+        one = self.victim(LONG_LEASE)
+
+        def change(directory):
+            writer, _ = self.open_file(directory, 'import ctypes')
+            self.assertIsNone(writer.do(statement))
+            return writer
+        directory, writer = self.evict_after(one, change)
+        one.resume()
+        self.assertEqual(writer.do('os.fsync(fd)'), 'EIO')
+        self.end_holders()
+        self.consume_loss(one)
+        self.recover(one, one.path)
+        self.assertTrue((directory / 'file.rescued').read_bytes() == expected)
+
+    def test_bytes_that_were_cut_off_do_not_come_back(self):
+        self.assert_recovers(f'os.ftruncate(fd, 10); os.ftruncate(fd, {len(BEFORE)})',
+                             BEFORE[:10].ljust(len(BEFORE), b'\0'))
+
+    def test_a_punched_hole_is_recovered(self):
+        punch_hole, length = 3, 150_000
+        self.assert_recovers(f'assert ctypes.CDLL(None).fallocate(fd, {punch_hole}, '
+                             f'ctypes.c_long(10), ctypes.c_long({length})) == 0',
+                             edited(BEFORE, 10, bytes(length)))
 
 
 class Outage(LossTest):

@@ -117,9 +117,16 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
   if (!ChangesVolume(request.opcode)) return;
   const auto note = [this](uint64_t node_id) {
     const Ino changed = filesystem_.aliases().InoOf(node_id);
-    filesystem_.succession().LearnAncestors(changed);
-    journal_.NoteChange(changed,
-                        [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
+    const auto note_with_ancestors = [this](Ino first) {
+      filesystem_.succession().LearnAncestors(first);
+      journal_.NoteChange(first,
+                          [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
+    };
+    note_with_ancestors(changed);
+    const std::vector<Place> links = filesystem_.inodes().NamesOf(changed);
+    for (size_t i = 1; i < links.size(); ++i) {
+      if (links[i].parent != links[i - 1].parent) note_with_ancestors(links[i].parent);
+    }
   };
   if (request.opcode != FUSE_COPY_FILE_RANGE) note(request.inode);
   if (request.other_inode != 0) note(request.other_inode);

@@ -263,6 +263,7 @@ Status Content::KeepPages(const Access& access, OpenFile& file, TailGuards::Part
 
 // Nobody would repeat the write of a mapped page, so it is kept even if its flush fails.
 Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset, ByteView data) {
+  file.was_mapped() = true;
   const bool is_durable = MustBeDurable(access);
   const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size(), offset);
   for (const TailGuards::Part& part : parts_.pages.FilterPages(access.ino, {offset, data})) {

@@ -90,10 +90,17 @@ bool Removals::NeedsFreshLookup(const Request& request, const Place& from, const
 
 Status Removals::PrepareRename(const Place& from, const Place& to, bool exchange) {
   Unflushed& unflushed = parts_.unflushed;
+  const bool crosses = unflushed.is_writeback() && from.parent != to.parent;
   for (const Place* const name : {&from, &to}) {
-    if (!unflushed.MayBeIncomplete() || (name == &to && !exchange)) continue;
+    if ((!crosses && !unflushed.MayBeIncomplete()) || (name == &to && !exchange)) continue;
     ASSIGN_OR_RETURN(const auto ino, Recall(parts_.context, name->parent, name->name));
-    if (ino) RETURN_IF_ERROR(unflushed.MakeComplete(*ino));
+    if (!ino) continue;
+    // Such a move waits for the buffer anyway, and has to see what that flush loses.
+    if (const auto moved = parts_.inodes.Find(*ino); crosses && moved && moved->directory) {
+      unflushed.StoreLeasedData();
+      RETURN_IF_ERROR(unflushed.AwaitBuffer());
+    }
+    RETURN_IF_ERROR(unflushed.MakeComplete(*ino));
   }
   unflushed.StoreLeasedData();
   // A quota of the new directory must count what is buffered.

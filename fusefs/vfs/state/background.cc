@@ -106,6 +106,7 @@ void Background::Do(const Work& work) {
     StoreAtimes(kAtimesPerStep);
     atimes_stored_at_ = now;
   }
+  parts_.unflushed.DropUnneededNames();
   spare_memory_.Look(now);
 }
 

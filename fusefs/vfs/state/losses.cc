@@ -32,7 +32,6 @@ bool Losses::NoteClosed(Ino ino, HandleId opened_later) {
 void Losses::Mark(const std::unordered_set<Ino>& inodes, Ino root, const Error& why) {
   if (IsPlanted(Plant::kLossNotReported)) return;
   const MutexLock lock(mutex_);
-  if (marks_.size() > kMarksMax) marks_.clear();
   marks_.insert(inodes.begin(), inodes.end());
   marks_.insert(root);
   last_loss_ = why;

@@ -44,7 +44,7 @@ class Losses {
   bool NoteClosed(Ino ino, HandleId opened_later);
   bool has_fences() const { return has_fences_; }
 
-  // `root` is always kept, even if there are too many marks.
+  // Marks `inodes` and `root`. A mark stays until it is consumed.
   void Mark(const std::unordered_set<Ino>& inodes, Ino root, const Error& why);
   bool has_marks() const { return has_marks_; }
   // The error of a marked inode. Consume also removes the mark.
@@ -55,8 +55,6 @@ class Losses {
   void Restore(const Saved& saved);
 
  private:
-  static constexpr size_t kMarksMax = 1'000'000;
-
   std::atomic<uint64_t> next_handle_{0};
   std::atomic<bool> has_fences_{false};
   std::atomic<bool> has_marks_{false};

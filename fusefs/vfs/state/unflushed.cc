@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/vfs/state/unflushed.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -30,7 +31,9 @@ Unflushed::Unflushed(const Parts& parts)
       files_(*this, parts.context.clock, parts.context.volume.options.block_bytes,
              parts.options.wait_max),
       leases_({parts.context, parts.leases, parts.inodes, files_, parts.evictions}),
-      first_parts_(files_, parts.options.wait_max) {}
+      first_parts_(files_, parts.options.wait_max) {
+  if (is_writeback()) parts.inodes.KeepForgottenNames();
+}
 
 // --- writing -------------------------------------------------------------------------------------
 
@@ -222,15 +225,16 @@ Status Unflushed::StoreAll() {
 // --- order ---------------------------------------------------------------------------------------
 
 void Unflushed::StoreLeasedData() {
-  if (!is_writeback() || files_.dirty_bytes() == 0) return;
+  if (!is_writeback() || leases_.empty()) return;
   for (const auto& file : files_.WithAcceptedChanges()) {
     // Without a lease, the write has either not returned yet or its flush has failed.
     if (leases_.HasLease(file->ino())) static_cast<void>(file->WriteBack());
   }
 }
 
+// A file stays known until its loss is marked, so the marks are read last.
 bool Unflushed::MayBeIncomplete() const {
-  return is_writeback() && (parts_.losses.has_marks() || files_.dirty_bytes() > 0);
+  return is_writeback() && (files_.AnyKnown() || parts_.losses.has_marks());
 }
 
 Status Unflushed::MakeComplete(Ino ino) {
@@ -242,7 +246,15 @@ Status Unflushed::MakeComplete(Ino ino) {
 }
 
 Status Unflushed::CheckComplete(Ino ino) {
-  return IsPlanted(Plant::kLostFileRenamed) ? Status{} : parts_.losses.Consume(ino);
+  if (IsPlanted(Plant::kLostFileRenamed)) return {};
+  Status complete = parts_.losses.Consume(ino);
+  // A file of O_TMPFILE has no descriptors other than the fenced ones.
+  if (complete && parts_.losses.has_fences() && parts_.opens.IsUnnamed(ino))
+    complete = CheckHandle(ino, HandleId{0});
+  // After kStale the call would be repeated, and succeed.
+  if (!complete && complete.error().code == ErrorCode::kStale)
+    return Fail(ErrorCode::kIo, complete.error().message);
+  return complete;
 }
 
 // --- losses --------------------------------------------------------------------------------------
@@ -279,8 +291,22 @@ void Unflushed::Rescue(LostChanges changes, const Error& why) {
   parts_.invalidator.Queue(ino, Stale::kContent);
   if (IsDiscarded(ino) || parts_.opens.IsOrphan(ino)) return;
   ++files_lost_;
+  MarkAndSave(std::move(changes), why);
+}
+
+void Unflushed::MarkAndSave(LostChanges changes, const Error& why) {
+  Inode& inode = changes.node.inode;
+  const Ino ino = inode.ino;
+  // A mapping can cover what another client has added since this mount's open or last flush.
+  const auto extend = [&](PageState& pages) { inode.size = std::max(inode.size, pages.size()); };
+  if (const auto file = files_.Find(ino); file && file->was_mapped())
+    parts_.inodes.WithPages(ino, extend);
   if (is_writeback()) MarkWithAncestors({ino}, why);
+  const uint64_t unsaved = parts_.rescuer.counts().unsaved;
   parts_.rescuer.Save(std::move(changes), why);
+  // No descriptor is left to report it, so the root or the unmount does.
+  if (!is_writeback() && files_.writers(ino) == 0 && parts_.rescuer.counts().unsaved > unsaved)
+    MarkWithAncestors({}, why);
 }
 
 void Unflushed::RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView data,
@@ -291,11 +317,20 @@ void Unflushed::RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView d
   }
   const auto file = files_.Find(ino);
   if (!file || parts_.locator.FindDiscarded(ino)) return;
+  file->was_mapped() = true;
   LostChanges changes{{file->Attributes(), {}},
                       RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
   changes.node.inode.ctime = TimeFromNanos(parts_.context.clock.WallNanos());
-  if (is_writeback()) MarkWithAncestors({ino}, why);
-  parts_.rescuer.Save(std::move(changes), why);
+  MarkAndSave(std::move(changes), why);
+}
+
+void Unflushed::DropUnneededNames() {
+  constexpr size_t kKeptMax = 4096;
+  if (!is_writeback() || parts_.inodes.CountKeptNames() < kKeptMax) return;
+  parts_.inodes.DropKeptNamesAfter([this] {
+    const auto is_stored = [](const auto& file) { return file->WriteBack().has_value(); };
+    return std::ranges::all_of(files_.Pending(), is_stored) && AwaitBuffer().has_value();
+  });
 }
 
 void Unflushed::NoteBufferLoss(const writeback::Loss& loss) {
@@ -330,10 +365,11 @@ size_t Unflushed::StoreOrRescueFiles() {
   for (const auto& file : files_.Pending()) {
     // A file without a name ends with the mount.
     if (parts_.opens.IsOrphan(file->ino())) continue;
+    const bool is_discarded = IsDiscarded(file->ino());
     const Status stored = file->WriteBack();
     if (stored) continue;
     // The writes, fsyncs and closes of a full volume have said so.
-    if (stored.error().code != ErrorCode::kNoSpace && !IsDiscarded(file->ino())) ++untold;
+    if (stored.error().code != ErrorCode::kNoSpace && !is_discarded) ++untold;
     // This fails only while another flush of the file runs, and the mount's end cuts that short.
     const Error why{stored.error().code, "the mount ended first: " + stored.error().message};
     while (!file->Abandon(why) && !fiber::Cancelled()) {

@@ -105,6 +105,8 @@ class Unflushed final : private FileStore {
   // --- Losses ---
   // As BufferEvents::lost.
   void NoteBufferLoss(const writeback::Loss& loss);
+  // Frees the memory of InodeTable::KeepForgottenNames. It may wait for a flush.
+  void DropUnneededNames();
   // Before a request reports that the file has lost changes: waits for a limited time until reads
   // no longer return them. A request that holds locked pages passes Stale::kAttributes.
   void AwaitLossVisible(Ino ino, Stale what);
@@ -135,6 +137,7 @@ class Unflushed final : private FileStore {
   // This mount has removed and closed the file, so dropping its changes loses nothing.
   bool IsDiscarded(Ino ino) const;
   void MarkWithAncestors(std::unordered_set<Ino> inodes, const Error& why);
+  void MarkAndSave(LostChanges changes, const Error& why);
 
   const Parts parts_;
   OpenFiles files_;

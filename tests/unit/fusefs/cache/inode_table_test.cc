@@ -164,5 +164,20 @@ TEST(InodeTable, ASymlinkIsKeptOnlyWhileTheKernelRefersToIt) {
   EXPECT_FALSE(table.FindSymlink(link.ino));
 }
 
+TEST(InodeTable, KeepsForgottenNamesUntilALaterFlushHasSucceeded) {
+  InodeTable table;
+  table.KeepForgottenNames();
+  for (const Ino ino : {Ino{5}, Ino{6}}) table.Remember({ino, kThere, false});
+  table.Forget(Ino{5}, 1);
+  table.DropKeptNamesAfter([] { return false; });
+  EXPECT_EQ(table.NameOf(Ino{5}), kThere);
+  table.DropKeptNamesAfter([&table] {
+    table.Forget(Ino{6}, 1);
+    return true;
+  });
+  EXPECT_EQ(table.CountKeptNames(), 1U);
+  EXPECT_EQ(table.NameOf(Ino{6}), kThere);
+}
+
 }  // namespace
 }  // namespace metaring::fusefs

@@ -64,8 +64,14 @@ class MemoryFileStore : public FileStore {
     return node;
   }
 
-  void FenceHandles(Ino, const Error& why) override { fence = why; }
-  void Rescue(LostChanges changes, const Error&) override { rescued.push_back(std::move(changes)); }
+  void FenceHandles(Ino, const Error& why) override {
+    fence = why;
+    if (after_fence) std::exchange(after_fence, nullptr)();
+  }
+  void Rescue(LostChanges changes, const Error&) override {
+    if (during_rescue) during_rescue();
+    rescued.push_back(std::move(changes));
+  }
   Status CheckHandle(Ino, HandleId handle) override {
     return handle != kNoHandle && fence ? Fail(*fence) : Status{};
   }
@@ -88,7 +94,9 @@ class MemoryFileStore : public FileStore {
   std::optional<Error> fence;   // of all handles
   std::vector<LostChanges> rescued;
   std::function<void()> during_store;
-  std::function<void()> after_read;  // once: what happens before the reader goes on
+  std::function<void()> during_rescue;
+  std::function<void()> after_fence;  // once
+  std::function<void()> after_read;   // once: what happens before the reader goes on
 };
 
 }  // namespace metaring::fusefs

@@ -185,6 +185,31 @@ TEST_F(OpenFileTest, AHandleThatHasLostChangesMakesNoMore) {
   EXPECT_EQ(ReadAll(), "");
 }
 
+// Otherwise an fsync or rename would find neither the changes nor their loss, and succeed.
+TEST_F(OpenFileTest, LostChangesArePendingUntilTheLossIsRecorded) {
+  ASSERT_TRUE(file_.Write(0, "data", false));
+  store_.during_rescue = [&] {
+    EXPECT_TRUE(file_.HasPending());
+    EXPECT_TRUE(file_.HasAcceptedChanges());
+    EXPECT_EQ(ReadAll(), "");
+  };
+  ASSERT_TRUE(file_.Abandon({ErrorCode::kIo, "evicted"}));
+  EXPECT_EQ(store_.rescued.size(), 1U);
+  EXPECT_FALSE(file_.HasPending());
+  EXPECT_EQ(context_.dirty_bytes, 0U);
+}
+
+TEST_F(OpenFileTest, AHandleThatIsOpenedDuringALossHearsOfItsLostWrite) {
+  ASSERT_TRUE(file_.Write(0, "old", false, HandleId{1}));
+  store_.after_fence = [&] {
+    store_.fence.reset();  // it does not apply to the new handle
+    EXPECT_TRUE(file_.Write(3, "new", false, HandleId{2}));
+  };
+  ASSERT_TRUE(file_.Abandon({ErrorCode::kIo, "evicted"}));
+  EXPECT_EQ(store_.rescued.at(0).ranges.at(0).data, "oldnew");
+  EXPECT_FALSE(store_.CheckHandle(file_.ino(), HandleId{2}));
+}
+
 TEST_F(OpenFileTest, AFileWithoutChangesLosesNothing) {
   file_.Doom({ErrorCode::kIo, "evicted"});
   ASSERT_TRUE(file_.Abandon({ErrorCode::kIo, "evicted"}));

@@ -11,6 +11,7 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "fusefs/mount/kernel/thread_scheduler.h"
 #include "kvnode/client/passing_kv.h"
@@ -31,12 +32,17 @@ class HookedKv : public client::PassingKv {
     return record;
   }
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
-    if (is_broken) return Fail(ErrorCode::kIo, "the disk is broken");
+    if (is_broken) return Fail(failure, "the disk is broken");
+    for (const client::Op& op : transaction.then_ops) {
+      if (refuses_bad_content && op.value == "bad") return Fail(failure, "bad content");
+    }
     return PassingKv::Transact(transaction);
   }
 
   std::function<void()> after_get;  // runs once, when a read has its answer
   std::atomic<bool> is_broken{false};
+  std::atomic<bool> refuses_bad_content{false};
+  std::atomic<ErrorCode> failure{ErrorCode::kIo};
 };
 
 class CoreTest : public testing::Test, private Rescue {
@@ -59,16 +65,41 @@ class CoreTest : public testing::Test, private Rescue {
   TestKernel kernel_;
   mount::ThreadScheduler scheduler_;
   std::map<std::string, Bytes> rescued_;  // by path
+  bool is_rescue_full_ = false;
   Filesystem core_;
 
  private:
   Result<std::string> Save(std::span<const RescuedFile> files, const std::string&) override {
+    if (is_rescue_full_) return Fail(ErrorCode::kNoSpace, "full");
     for (const RescuedFile& file : files) {
       rescued_[file.path] = file.ranges.empty() ? "" : file.ranges[0].data;
     }
     return "memory";
   }
 };
+
+TEST_F(CoreTest, AnUnsavedLossAfterTheLastCloseFailsTheUnmount) {
+  const Access file = Written({kRootIno, "f"}, "data");
+  kv_.is_broken = true;
+  core_.handles().Release(file.ino, file.handle);
+  kv_.failure = ErrorCode::kStale;
+  is_rescue_full_ = true;
+  ASSERT_OK(core_.Sync({}));
+  ASSERT_EQ(core_.statistics().rescued.unsaved, 1U);
+  kv_.is_broken = false;
+  EXPECT_CODE(core_.Store({}), ErrorCode::kIo);
+}
+
+TEST_F(CoreTest, AnUnnamedFileThatHasLostChangesGetsNoName) {
+  const CreateReply made = core_.handles().CreateUnnamed({}, kRootIno, 0644, O_WRONLY).value();
+  const Access file{made.entry.attributes.inode.ino, made.file.handle};
+  ASSERT_OK(core_.content().Write({}, file, 0, "data"));
+  kv_.failure = ErrorCode::kStale;
+  kv_.is_broken = true;
+  ASSERT_FALSE(core_.names().Link({}, file.ino, {kRootIno, "f"}));
+  kv_.is_broken = false;
+  EXPECT_CODE(core_.names().Link({}, file.ino, {kRootIno, "f"}), ErrorCode::kIo);
+}
 
 // A flush ends between the read of a record and the overlay of pending changes. The parameter: the
 // writer also closes the file, so that nothing of it stays in memory.
@@ -103,14 +134,20 @@ class WritebackLoss : public CoreTest {
   void SetUp() override {
     ASSERT_OK(core_.Open());
     core_.Start();
-    const auto made = core_.names().Make({}, {kRootIno, "d", S_IFDIR | 0755, 0, "", {}});
-    directory_ = made.value().attributes.inode.ino;
+    directory_ = MakeDirectory(kRootIno, "d");
     lost_ = Written({directory_, "lost"}, "old");
     kept_ = Written({kRootIno, "kept"}, "kept");
     ASSERT_OK(core_.Sync(std::chrono::seconds(10)));
-    ASSERT_OK(core_.content().Write({}, lost_, 0, "new"));
     kv_.is_broken = true;
-    ASSERT_OK(core_.Sync(std::chrono::seconds(10)));
+    ASSERT_OK(core_.content().Write({}, lost_, 0, "new"));
+    AwaitLossAndRepair();
+  }
+  Ino MakeDirectory(Ino parent, const std::string& name) {
+    const auto made = core_.names().Make({}, {parent, name, S_IFDIR | 0755, 0, "", {}});
+    return made.value().attributes.inode.ino;
+  }
+  void AwaitLossAndRepair() {
+    EXPECT_OK(core_.Sync(std::chrono::seconds(10)));
     kv_.is_broken = false;
   }
   void TearDown() override {
@@ -170,6 +207,59 @@ TEST_F(WritebackLoss, FailsOneLinkOfTheFileAndOneFsyncOfEachAncestor) {
     EXPECT_OK(core_.names().SyncDirectory(ancestor));
   }
   EXPECT_OK(End());
+}
+
+// The mount and the kernel repeat a rename that fails with ESTALE.
+TEST_F(WritebackLoss, FailsTheRenameEvenIfAnotherFileWasStale) {
+  core_.handles().Release(lost_.ino, lost_.handle);
+  SavedCore later;
+  later.root = kRootIno;
+  later.losses = core_.succession().Save().losses;
+  later.losses.last_loss.code = ErrorCode::kStale;
+  core_.succession().Restore(std::move(later));
+  EXPECT_CODE(core_.removals().Rename({}, {directory_, "lost"}, {directory_, "good"}, {}),
+              ErrorCode::kIo);
+}
+
+TEST_F(WritebackLoss, ReachesAncestorsThroughInodesThatTheKernelHasForgotten) {
+  const Ino top = MakeDirectory(kRootIno, "a");
+  const Ino below = MakeDirectory(top, "b");
+  const Access file = Written({below, "f"}, "old");
+  ASSERT_OK(Fsync(file));
+  kv_.is_broken = true;
+  ASSERT_OK(core_.content().Write({}, file, 0, "new"));
+  core_.handles().Release(file.ino, file.handle);
+  for (const Ino ino : {file.ino, below}) core_.names().Forget(ino, UINT64_MAX);
+  AwaitLossAndRepair();
+  EXPECT_CODE(core_.names().SyncDirectory(top), ErrorCode::kIo);
+  EXPECT_EQ(rescued_["a/b/f"], "new");
+}
+
+TEST_F(WritebackLoss, ReachesTheDirectoryOfEachLink) {
+  std::vector<Ino> directories;
+  for (const char* const name : {"1", "2", "3", "4", "5", "6"}) {
+    directories.push_back(MakeDirectory(kRootIno, name));
+    ASSERT_OK(core_.names().Link({}, kept_.ino, {directories.back(), "link"}));
+  }
+  ASSERT_OK(Fsync(kept_));
+  kv_.is_broken = true;
+  ASSERT_OK(core_.content().Write({}, kept_, 0, "new"));
+  AwaitLossAndRepair();
+  for (const Ino each : directories) EXPECT_CODE(core_.names().SyncDirectory(each), ErrorCode::kIo);
+}
+
+TEST_F(WritebackLoss, FailsTheDirectoryMoveThatWaitsForIt) {
+  const Ino top = volume_.MakeDirectory("a").inode.ino;
+  const Ino below = volume_.MakeDirectory("b", top).inode.ino;
+  const Ino moved = volume_.MakeDirectory("c", below).inode.ino;
+  const Ino inner = volume_.MakeDirectory("d", moved).inode.ino;
+  ASSERT_OK(core_.names().Lookup({}, below, "c"));
+  ASSERT_OK(core_.names().Lookup({}, moved, "d"));
+  const Access file = Written({inner, "f"}, "old");
+  ASSERT_OK(Fsync(file));
+  kv_.refuses_bad_content = true;
+  ASSERT_OK(core_.content().Write({}, file, 0, "bad"));
+  EXPECT_CODE(core_.removals().Rename({}, {below, "c"}, {top, "c"}, {}), ErrorCode::kIo);
 }
 
 TEST_F(WritebackLoss, FailsTheUnmountUnlessTheRootHasReportedIt) {

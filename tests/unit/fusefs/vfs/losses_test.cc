@@ -46,5 +46,13 @@ TEST_F(LossesTest, EachMarkedInodeAndTheRootFailOnce) {
   EXPECT_FALSE(losses_.has_marks());
 }
 
+TEST_F(LossesTest, AMarkOutlastsAMillionOthers) {
+  std::unordered_set<Ino> inodes{file_};
+  for (uint64_t ino = 1'000'000; ino < 2'000'000; ++ino) inodes.insert(Ino{ino});
+  losses_.Mark(inodes, kRootIno, why_);
+  losses_.Mark({other_}, kRootIno, why_);
+  EXPECT_CODE(losses_.Consume(file_), why_.code);
+}
+
 }  // namespace
 }  // namespace metaring::fusefs::vfs
