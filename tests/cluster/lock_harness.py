@@ -16,7 +16,7 @@ from mount_harness import ClusterMount
 from node_harness import KVCTL
 from shared_cluster import SharedClusterTest
 
-# Runs one statement per line, and prints its value or the name of its errno.
+# Runs the JSON string on each line as code, and prints its value or the name of its errno.
 PROGRAM = '''
 import errno, fcntl, json, os, signal, struct, sys
 from fcntl import *
@@ -36,7 +36,7 @@ signal.signal(signal.SIGUSR2, lambda *_: None)
 for line in sys.stdin:
     result = None
     try:
-        exec(line)
+        exec(json.loads(line))
     except OSError as error:
         result = errno.errorcode[error.errno].replace('EDEADLOCK', 'EDEADLK')
     print(json.dumps(result), flush=True)
@@ -54,7 +54,7 @@ class Locker:
         test.assertIsNone(self.do(f'path = {str(path)!r}; fd = os.open(path, {flags})'))
 
     def begin(self, statement):
-        self.process.stdin.write(statement + '\n')
+        self.process.stdin.write(json.dumps(statement) + '\n')
         self.process.stdin.flush()
 
     def has_answered(self, seconds=0):
