@@ -115,7 +115,7 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
   if (!filesystem_.options().writeback) return;
   if (request.opcode == FUSE_FSYNC || request.opcode == FUSE_FSYNCDIR) ForgetStoredChanges();
   if (!ChangesVolume(request.opcode)) return;
-  const auto note = [this](uint64_t node_id) {
+  const auto note = [this, &request](uint64_t node_id) {
     const Ino changed = filesystem_.aliases().InoOf(node_id);
     const auto note_with_ancestors = [this](Ino first) {
       filesystem_.succession().LearnAncestors(first);
@@ -123,6 +123,8 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
                           [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
     };
     note_with_ancestors(changed);
+    // A lost link takes nothing from the directories of the other links.
+    if (request.opcode == FUSE_LINK) return;
     const std::vector<Place> links = filesystem_.inodes().NamesOf(changed);
     for (size_t i = 1; i < links.size(); ++i) {
       if (links[i].parent != links[i - 1].parent) note_with_ancestors(links[i].parent);
