@@ -21,6 +21,7 @@ struct LostChanges {
   Node node;  // with the changed attributes
   std::vector<BlockRange> ranges = {};
   Bytes appended = {};
+  bool is_pages_only = false;  // see vfs::RescueNotes
 };
 
 // Thread-safe.

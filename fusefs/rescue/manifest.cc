@@ -113,7 +113,10 @@ Item ItemOf(const Json& line, Fields& fields) {
     fields.Require(StaysInside(item.notes.old_path));
   }
   if (line.contains("base_bytes")) item.notes.base_bytes = fields.Offset(line["base_bytes"]);
-  item.notes.was_under_locks = line.contains("under_locks") && line["under_locks"] != false;
+  const auto is_set = [&line](const char* key) { return line.contains(key) && line[key] != false; };
+  item.notes.was_under_locks = is_set("under_locks");
+  item.notes.is_pages_only = is_set("pages_only");
+  inode.has_large_xattrs = is_set("large_xattrs");
   if (line.contains("links")) {
     for (const Json& link : fields.Array(line["links"])) {
       item.notes.links.push_back(fields.Text(link));
@@ -165,6 +168,8 @@ std::string FormatItem(const Item& item) {
   if (!item.notes.old_path.empty()) line["old_path"] = PercentEncoded(item.notes.old_path);
   if (item.notes.base_bytes < kFileBytesMax) line["base_bytes"] = item.notes.base_bytes;
   if (item.notes.was_under_locks) line["under_locks"] = true;
+  if (item.notes.is_pages_only) line["pages_only"] = true;
+  if (inode.has_large_xattrs) line["large_xattrs"] = true;
   for (const std::string& link : item.notes.links) line["links"].push_back(PercentEncoded(link));
   for (const auto& [begin, end] : item.notes.zeroed) line["zeroed"].push_back({begin, end});
   for (const auto& [name, value] : inode.xattrs)

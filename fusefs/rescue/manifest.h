@@ -8,8 +8,9 @@
 //
 // A range is its offset in the file, its offset in the entry's `data`, and its length. `appended`
 // has only the last two. In strings, '%' and all bytes outside printable ASCII are written as %XX.
-// "old_path", "base_bytes", "under_locks", "links" and "zeroed" (vfs::RescueNotes) are optional.
-// "zeroed" lists pairs of a start and an end offset.
+// "old_path", "base_bytes", "under_locks", "links", "zeroed" and "pages_only" (vfs::RescueNotes)
+// are optional. "zeroed" lists pairs of a start and an end offset. With "large_xattrs", the stored
+// file has further xattrs.
 // "changed" is the ctime in nanoseconds. It orders the lines of one file.
 #ifndef METARING_FUSEFS_RESCUE_MANIFEST_H_
 #define METARING_FUSEFS_RESCUE_MANIFEST_H_

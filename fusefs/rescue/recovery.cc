@@ -4,41 +4,23 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <map>
 #include <tuple>
+#include <utility>
 
-#include "fusefs/rescue/rescue_directory.h"
+#include "fusefs/rescue/file_copy.h"
 
 namespace metaring::fusefs::rescue {
 namespace {
 
 constexpr int kDirectoryFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-constexpr int64_t kCopyStepBytes = 1 << 20;
 constexpr int kCopiesMax = 1000;
-
-// `is_sparse`: the target reads as zeros there, so zeros need not be written.
-Status CopyBytes(const Descriptor& from, Piece piece, const Descriptor& to, int64_t offset,
-                 bool is_sparse) {
-  for (int64_t done = 0; done < piece.length;) {
-    Bytes step(static_cast<size_t>(std::min(piece.length - done, kCopyStepBytes)), '\0');
-    const ssize_t got = ::pread(from.get(), step.data(), step.size(), piece.data_offset + done);
-    if (got < 0) return Fail(ErrnoError(errno, "read"));
-    if (got == 0) return Fail(ErrorCode::kCorrupt, "the data ends too early");
-    step.resize(static_cast<size_t>(got));
-    if (!is_sparse || step.find_first_not_of('\0') != Bytes::npos)
-      RETURN_IF_ERROR(WriteAll(to, step, offset + done));
-    done += got;
-  }
-  return {};
-}
 
 // Whether the ranges replace all that is left of the stored content, from `begin` on.
 bool IsWhole(const Item& item, int64_t begin = 0) {
@@ -47,67 +29,6 @@ bool IsWhole(const Item& item, int64_t begin = 0) {
     if (range.offset <= end) end = std::max(end, range.offset + range.piece.length);
   }
   return end >= std::min(item.inode.size, item.notes.base_bytes);
-}
-
-// As far as this user may. Privileges are kept only together with the owner.
-void SetAttributes(const Descriptor& file, const Inode& inode) {
-  const bool has_owner = ::fchown(file.get(), inode.uid, inode.gid) == 0;
-  ::fchmod(file.get(), inode.mode & (has_owner ? 07777 : 0777));
-  for (const auto& [name, value] : inode.xattrs)
-    ::fsetxattr(file.get(), name.c_str(), value.data(), value.size(), 0);
-  const std::array<timespec, 2> times{{{0, UTIME_OMIT}, {inode.mtime.seconds, inode.mtime.nanos}}};
-  ::futimens(file.get(), times.data());
-}
-
-// Does not extend the file.
-Status ZeroBytes(const Descriptor& file, vfs::ByteSpan span) {
-  const int64_t end = std::min<int64_t>(span.end, ::lseek(file.get(), 0, SEEK_END));
-  constexpr int kPunch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
-  if (span.begin >= end || ::fallocate(file.get(), kPunch, span.begin, end - span.begin) == 0)
-    return {};
-  if (errno != EOPNOTSUPP) return Fail(ErrnoError(errno, "punch a hole"));
-  for (int64_t at = span.begin; at < end; at += kCopyStepBytes) {
-    const Bytes zeros(static_cast<size_t>(std::min(end - at, kCopyStepBytes)), '\0');
-    RETURN_IF_ERROR(WriteAll(file, zeros, at));
-  }
-  return {};
-}
-
-// Opens a file that this recovery has created, whatever mode it was given.
-Result<Descriptor> Reopen(const Descriptor& parent, const char* name) {
-  constexpr int kFlags = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
-  Descriptor file(::openat(parent.get(), name, kFlags));
-  struct stat found {};
-  if (!file && errno == EACCES && ::fstatat(parent.get(), name, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
-      ::fchmodat(parent.get(), name, 0600, AT_SYMLINK_NOFOLLOW) == 0) {
-    file = Descriptor(::openat(parent.get(), name, kFlags));
-    if (file) ::fchmod(file.get(), found.st_mode & 07777);
-  }
-  if (!file) return Fail(ErrnoError(errno, "open"));
-  return file;
-}
-
-Status CopyWholeFile(const Descriptor& from, const Descriptor& to) {
-  const int64_t size = ::lseek(from.get(), 0, SEEK_END);
-  if (size < 0) return Fail(ErrnoError(errno, "seek"));
-  RETURN_IF_ERROR(CopyBytes(from, {0, size}, to, 0, /*is_sparse=*/true));
-  if (::ftruncate(to.get(), size) != 0) return Fail(ErrnoError(errno, "truncate"));
-  return {};
-}
-
-// A part that cannot be read counts as different.
-bool AreEqual(const Descriptor& one, Piece piece, const Descriptor& other, int64_t offset) {
-  for (int64_t done = 0; done < piece.length; done += kCopyStepBytes) {
-    const int64_t length = std::min(piece.length - done, kCopyStepBytes);
-    Bytes first(static_cast<size_t>(length), '\0');
-    Bytes second = first;
-    if (::pread(one.get(), first.data(), first.size(), piece.data_offset + done) != length ||
-        ::pread(other.get(), second.data(), second.size(), offset + done) != length ||
-        first != second) {
-      return false;
-    }
-  }
-  return true;
 }
 
 class Recovery {
@@ -134,6 +55,7 @@ class Recovery {
     std::string item_path;
     Recovered recovered;
     std::vector<vfs::ByteSpan> changed = {};  // the bytes that exist nowhere else
+    Inode inode = {};                         // of the latest item
   };
 
   // Creates missing parents for the owner of `created`, if that is given.
@@ -148,7 +70,9 @@ class Recovery {
   static Result<Directory> FindOrCreateDirectory(const Name& name);
   Result<Recovered> Create(const Item& item);
   Result<Recovered> WriteFile(const Item& item);
-  Result<Recovered> Continue(const Item& item, Written& earlier);
+  Result<Recovered> Continue(Item item, Written& earlier);
+  // All zeros if OpenBase finds no file.
+  struct stat StatBase(const Item& item) const;
   // Whether writing the item into `file` would replace or cut off bytes that `earlier` has there.
   bool Destroys(const Item& item, const Descriptor& file, const Written& earlier) const;
   Status WriteChanges(const Item& item, const Descriptor& file, Written& written) const;
@@ -286,21 +210,45 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file, Written&
   } else if (::ftruncate(file.get(), size) != 0) {
     return Fail(ErrnoError(errno, "truncate"));
   }
+  if (item.inode.has_large_xattrs && written.inode.ino != item.inode.ino) {
+    ASSIGN_OR_RETURN(const Descriptor base, OpenBase(item));
+    if (base) CopyXattrs(base, file);
+  }
   SetAttributes(file, item.inode);
+  written.inode = item.inode;
   if (::fsync(file.get()) != 0) return Fail(ErrnoError(errno, "fsync"));
   return {};
 }
 
-Result<Recovered> Recovery::Continue(const Item& item, Written& earlier) {
+struct stat Recovery::StatBase(const Item& item) const {
+  const Result<Descriptor> base = OpenBase(item);
+  struct stat found {};
+  if (base && *base) ::fstat(base->get(), &found);
+  return found;
+}
+
+Result<Recovered> Recovery::Continue(Item item, Written& earlier) {
   Recovered& recovered = earlier.recovered;
   ASSIGN_OR_RETURN(Name name, Resolve(recovered.path));
   ASSIGN_OR_RETURN(Descriptor file, Reopen(name.parent, name.last.c_str()));
-  // The item does not say whether those bytes were a hole, or were stored between the two losses.
-  if (!IsWhole(item, ::lseek(file.get(), 0, SEEK_END))) recovered.may_lack_stored_bytes = true;
+  const int64_t size = ::lseek(file.get(), 0, SEEK_END);
+  const struct stat base = StatBase(item);
+  const Time base_ctime{base.st_ctim.tv_sec, static_cast<int32_t>(base.st_ctim.tv_nsec)};
+  const bool is_base_newer = earlier.inode.ctime.seconds > 0 && base_ctime > earlier.inode.ctime;
+  // The path of another hard link is no rename.
+  if (base.st_nlink > 1 && item.notes.old_path.empty()) item.path = earlier.item_path;
+  if (item.notes.is_pages_only) {
+    item.path = earlier.item_path;
+    item.inode = earlier.inode;
+    item.inode.size = item.ranges.empty() ? size : std::max(size, item.ranges.back().offset);
+  }
+  // An item does not say whether it builds on the previous one, or on what was stored since.
+  if (!IsWhole(item, is_base_newer ? 0 : size)) recovered.may_lack_stored_bytes = true;
   if (Destroys(item, file, earlier)) {
     name.last = std::filesystem::path(earlier.item_path).filename();
     ASSIGN_OR_RETURN(NewFile copy, CreateFile(name, /*skips_own_name=*/true));
     RETURN_IF_ERROR(CopyWholeFile(file, copy.file));
+    if (item.inode.has_large_xattrs) CopyXattrs(file, copy.file);
     file = std::move(copy.file);
     name.last = copy.name;
     recovered.path = name.parent_path / name.last;

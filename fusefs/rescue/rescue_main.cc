@@ -132,7 +132,7 @@ int RecoverEntry(const RescueArguments& arguments) {
     if (recovered) {
       fmt::print("{}: {}{}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered),
                  recovered->may_lack_stored_bytes
-                     ? "; it may lack bytes that were stored between two losses"
+                     ? "; it may lack bytes that were stored in the meantime"
                      : "");
       PrintLinks(recovered->links, recovered->path);
     } else {

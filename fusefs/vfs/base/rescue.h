@@ -28,6 +28,8 @@ struct RescueNotes {
   bool was_under_locks = false;
   std::vector<std::string> links = {};  // the paths of further hard links that were lost
   std::vector<ByteSpan> zeroed = {};    // stored bytes that were punched out, zeroed or cut off
+  // Refused pages of a mapping. Their path and attributes lack the changes that were lost before.
+  bool is_pages_only = false;
 };
 
 struct RescuedFile {

@@ -36,6 +36,7 @@ void Rescuer::Save(LostChanges changes, const Error& why) {
     file.ranges.push_back({offset, std::move(range.data)});
   }
   file.appended = std::move(changes.appended);
+  file.notes.is_pages_only = changes.is_pages_only;
   SaveAll(files, why);
 }
 

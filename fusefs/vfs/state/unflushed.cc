@@ -320,6 +320,7 @@ void Unflushed::RescuePages(Ino ino, HandleId handle, int64_t offset, ByteView d
   file->was_mapped() = true;
   LostChanges changes{{file->Attributes(), {}},
                       RangesOf(offset, data, parts_.context.volume.options.block_bytes)};
+  changes.is_pages_only = true;
   changes.node.inode.ctime = TimeFromNanos(parts_.context.clock.WallNanos());
   MarkAndSave(std::move(changes), why);
 }

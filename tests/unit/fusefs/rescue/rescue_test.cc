@@ -4,6 +4,7 @@
 // for those on users' disks, so it never changes.
 #include <gtest/gtest.h>
 #include <sys/fsuid.h>
+#include <sys/xattr.h>
 
 #include <filesystem>
 #include <fstream>
@@ -87,7 +88,7 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   EXPECT_EQ(RecoverAll(entry),
             (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link", "skipped gone",
                    "copy log.rescued", "copy moved", "whole db-journal.rescued", "whole twice",
-                   "whole twice", "whole first", "copy punched.rescued"}));
+                   "whole twice", "whole first", "copy punched.rescued", "whole first"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -282,6 +283,46 @@ TEST_F(RescueTest, BytesThatWereStoredBetweenTwoLossesAreNotLeftOutSilently) {
             (Lines{"whole f.rescued", "whole f.rescued, with a warning"}));
 }
 
+TEST_F(RescueTest, AnOverwriteBetweenTwoLossesIsNotLeftOutSilently) {
+  RescuedFile first = FileOf("f", "AAAA");
+  RescuedFile second = FileOf("f", "B", 3);
+  first.inode.ino = second.inode.ino = Existing("f", "new.");
+  first.inode.ctime = {100, 0};
+  second.inode.ctime = {200, 0};
+  EXPECT_EQ(RecoverAll(Save({first, second})).back(), "whole f.rescued2, with a warning");
+}
+
+TEST_F(RescueTest, LatePagesChangeNeitherSizeNorModeNorName) {
+  const RescuedFile first = FileOf("f", "page, tail");
+  RescuedFile pages = FileOf("link", "PAGE");
+  pages.inode.ino = first.inode.ino;
+  pages.inode.mode = S_IFREG | 0666;
+  pages.notes.is_pages_only = true;
+  EXPECT_EQ(RecoverAll(Save({first, pages})), (Lines{"whole f", "whole f.rescued"}));
+  EXPECT_EQ(ContentOf(tree_ / "f.rescued"), "PAGE, tail");
+  EXPECT_EQ(fs::status(tree_ / "f.rescued").permissions(), static_cast<fs::perms>(0640));
+}
+
+TEST_F(RescueTest, ALossThroughAnotherHardLinkIsNoRename) {
+  RescuedFile first = FileOf("new", "one ");
+  RescuedFile second = FileOf("link", "two", 4);
+  first.inode.ino = second.inode.ino = Existing("old", "");
+  fs::create_hard_link(tree_ / "old", tree_ / "link");
+  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole new", "whole new"}));
+  EXPECT_EQ(ContentOf(tree_ / "new"), "one two");
+}
+
+TEST_F(RescueTest, LargeXattrsComeFromTheStoredFile) {
+  RescuedFile file = FileOf("f", "new");
+  file.inode.ino = Existing("f", "old");
+  file.inode.has_large_xattrs = true;
+  const Bytes value(500, 'x');
+  if (::setxattr((tree_ / "f").c_str(), "user.large", value.data(), value.size(), 0) != 0)
+    GTEST_SKIP() << "the temporary directory has no xattrs";
+  EXPECT_EQ(RecoverAll(Save({file})), Lines{"whole f.rescued"});
+  EXPECT_EQ(::getxattr((tree_ / "f.rescued").c_str(), "user.large", nullptr, 0), 500);
+}
+
 TEST_F(RescueTest, ZeroedBytesDoNotDestroyAnEarlierLoss) {
   RescuedFile punched = FileOf("f", "", 4);
   punched.notes.zeroed = {{1, 3}};
@@ -322,7 +363,7 @@ TEST(RescueManifest, ACutAnywhereKeepsTheWholeLines) {
     const auto manifest = ParseManifest(text.substr(0, size));
     ASSERT_EQ(manifest ? 1 + manifest->items.size() : 0, lines) << size;
   }
-  EXPECT_EQ(lines, 12U);
+  EXPECT_EQ(lines, 13U);
 }
 
 TEST(RescueManifest, Format1IsWrittenAsItIsRead) {
