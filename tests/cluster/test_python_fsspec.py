@@ -420,7 +420,7 @@ class Fsspec(FilesTest):
         self.volume.write_bytes('f', content, if_version=self.volume.stat('f').version)
         self.assertTrue(self.volume.read_bytes('f') == content)
         with mock.patch.object(VolumeCalls, 'write', write_and_interfere):
-            self.assertRaises(metaring.Stale, self.volume.write_bytes, 'f', content,
+            self.assertRaises(metaring.UnknownOutcome, self.volume.write_bytes, 'f', content,
                               if_version=self.volume.stat('f').version)
         self.assertEqual(self.volume.read_text('f'), 'other')
 

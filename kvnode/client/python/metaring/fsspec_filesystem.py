@@ -9,39 +9,49 @@ protocol; importing this module does so too.
 """
 
 import datetime
-import errno
+import functools
 import os
 import posixpath
 import shutil
 import stat
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from glob import has_magic
-from typing import Any
+from typing import Any, TypeVar, cast
 
 import fsspec
+from fsspec.core import get_compression
 from fsspec.implementations.local import LocalFileSystem
-from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
+from fsspec.spec import AbstractFileSystem, make_instance
 
+from .admin import ReadMode
 from .client import Client
-from .errors import (Error, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
-                     NotFound, Stale, TooManyLinks, Unsupported)
+from .errors import Error, InvalidArgument, IsDirectory, NotDirectory, NotFound, Stale, TooManyLinks
 from .fsspec_copy import (Targets, copy_pairs, download_to, exact_pairs, link_locally, named_paths,
                           require_readable, require_sources)
+from .fsspec_file import MetaringFile
 from .fsspec_mapper import register_mapper
-from .fsspec_move import COPY_BYTES, Mover, temporary_beside
+from .fsspec_move import Mover
 from .fsspec_move_plan import MovePlanner, Name
 from .fsspec_snapshot import FreshSnapshots, SnapshotVolumes
+from .fsspec_transaction import Deferred, MetaringTransaction
 from .volume import Volume
-from .volume_calls import encoded
+from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, encoded
 from .volume_errors import about_path
-from .volume_file import behind_links
+from .volume_file import NO_FILE
 from .volume_stat import NANOS, Stat
 
-# The errors that say that a path leads to no file. After any other, the file may exist.
-_MISSING = (NotFound, NotDirectory, TooManyLinks, NameTooLong)
 # A walk can reach an existing directory whose path is too long.
 _NO_DIRECTORY = (NotFound, NotDirectory, TooManyLinks)
 _LOCAL = LocalFileSystem()
+_Method = TypeVar('_Method', bound=Callable[..., None])
+
+
+def _linearizable(method: _Method) -> _Method:
+    """For an update that depends on reads, including those of the base class."""
+    @functools.wraps(method)
+    def on_view(self: 'MetaringFileSystem', *arguments: Any, **options: Any) -> None:
+        method(self.linearizable(), *arguments, **options)
+    return cast(_Method, on_view)
 
 
 class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type: ignore[misc]
@@ -50,6 +60,8 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
     protocol = 'metaring'
     root_marker = ''
     snapshot_volumes: SnapshotVolumes | None = None  # None: it reads the live volumes
+    _allows_stale_reads = True
+    _transaction: MetaringTransaction | None
 
     def __init__(self, auto_mkdir: bool = False, client: Client | None = None, *,
                  snapshot: str | None = None, **options: Any) -> None:
@@ -82,7 +94,28 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
             raise InvalidArgument(f'{path!r} names no volume; use metaring://VOLUME/path')
         if self.snapshot_volumes is not None:
             return self.snapshot_volumes.volume(self.client, name), '/' + rest
-        return self.client.volume(name), '/' + rest
+        volume = self.client.volume(name)
+        return volume if self._allows_stale_reads else volume.linearizable(), '/' + rest
+
+    def linearizable(self) -> 'MetaringFileSystem':
+        """Internal: as Volume.linearizable. It shares the current transaction, so use it for one
+        call only."""
+        if not self._allows_stale_reads or self.client.read_mode != ReadMode.STALE:
+            return self
+        view: MetaringFileSystem = object.__new__(type(self))
+        view.__dict__.update(vars(self), _allows_stale_reads=False, _transaction=self.transaction)
+        return view
+
+    @property
+    def transaction(self) -> MetaringTransaction:
+        """Older versions of fsspec have no `transaction_type`."""
+        if self._transaction is None:
+            self._transaction = MetaringTransaction(self)
+        return self._transaction
+
+    def start_transaction(self) -> MetaringTransaction:
+        self.transaction.start()
+        return self.transaction
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:
         volume, inside = self.locate(path)
@@ -104,7 +137,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         """Raises when the cluster cannot tell, as `exists` does."""
         try:
             return self.info(path)['type'] if self._strip_protocol(path) else None
-        except _MISSING:
+        except NO_FILE:
             return None
 
     def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
@@ -197,6 +230,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         volume, inside = self.locate(path)
         volume.unlink(inside)
 
+    @_linearizable
     def rm(self, path: str | list[str], recursive: bool = False,
            maxdepth: int | None = None) -> None:
         """Never follows symbolic links."""
@@ -211,6 +245,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
             else:
                 self.empty_directory(each)
 
+    @_linearizable
     def empty_directory(self, path: str) -> None:
         volume, inside = self.locate(path)
         for entry in volume.list(inside):
@@ -220,6 +255,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
             else:
                 volume.unlink(below, missing_ok=True)
 
+    @_linearizable
     def mv(self, path1: Name | Iterable[Name], path2: Name | Iterable[Name],
            recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
         """Within a volume each source is renamed. As with mv(1), an existing directory as the
@@ -240,6 +276,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         volume, inside = self.locate(path)
         return volume.exists(inside, follow_symlinks=False)
 
+    @_linearizable
     def copy(self, path1: Any, path2: Any, recursive: bool = False, *arguments: Any,
              on_error: str | None = None, **options: Any) -> None:
         """A link to a directory is followed if it is one of the sources. Below them it is copied
@@ -275,6 +312,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         else:
             copy_pairs(self.get_file, pairs, **options)
 
+    @_linearizable
     def put(self, lpath: Any, rpath: Any, recursive: bool = False, *arguments: Any,
             **options: Any) -> None:
         options.update(zip(('callback', 'maxdepth'), arguments),
@@ -326,6 +364,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
                 file.write(data)
                 progress.relative_update(len(data))
 
+    @_linearizable
     def put_file(self, lpath: str, rpath: str, *arguments: Any, targets: Targets | None = None,
                  followed: Container[str] | None = None, **options: Any) -> None:
         """With mode 'create', only one of several concurrent callers succeeds."""
@@ -342,6 +381,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         exclusive = options.pop('mode', None) == 'create'
         super().put_file(lpath, rpath, *arguments, exclusive=exclusive, **options)
 
+    @_linearizable
     def cp_file(self, path1: str, path2: str, followed: Container[str] = (),
                 missing_ok: bool = False, targets: Targets | None = None, **_: Any) -> None:
         source, old = self.locate(path1)
@@ -360,18 +400,20 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         is_link = status.is_symlink() and not source.is_file(old)
         if targets:
             targets.claim(path1, path2, is_link)
-        self.prepare_parent(path2)
         if is_link:
+            self.prepare_parent(path2)
             self._link(status.symlink_target, path2)
             return
         if (source.name == destination.name and source.exists(new)
                 and source.stat(new).ino == source.stat(old).ino):
             raise InvalidArgument(f'{path1!r} and {path2!r} are the same file')
-        with source.open(old, 'rb') as reader:
-            first = reader.read(1)  # a source that cannot be read must not empty the destination
-            with destination.open(new, 'wb') as writer:
+        with source.open(old, 'rb', buffering=0) as reader:
+            # A source that cannot be read must not empty the destination.
+            first = reader.read(READ_BYTES_MAX)
+            with self.open(path2, 'wb') as writer:
                 writer.write(first)
-                shutil.copyfileobj(reader, writer, COPY_BYTES)
+                if len(first) == READ_BYTES_MAX:
+                    shutil.copyfileobj(reader, writer, READ_BYTES_MAX)
 
     def _is_link(self, path: str) -> bool:
         volume, inside = self.locate(path)
@@ -386,6 +428,12 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         return None if self._strip_protocol(path) in followed and volume.is_dir(inside) else link
 
     def _link(self, link: str, path: str) -> None:
+        if self._intrans:
+            self.transaction.files.append(Deferred(lambda: self._link_now(link, path)))
+        else:
+            self._link_now(link, path)
+
+    def _link_now(self, link: str, path: str) -> None:
         """Replaces an existing link, but no file."""
         volume, inside = self.locate(path)
         if volume.is_symlink(inside):
@@ -404,7 +452,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         for each in paths:
             try:
                 found[each] = self.cat_file(each, **options)
-            except (*_MISSING, IsDirectory) as error:
+            except (*NO_FILE, IsDirectory) as error:
                 if on_error == 'raise':
                     raise
                 if on_error == 'return':
@@ -424,7 +472,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         for path, start, end in zip(paths, starts, ends, strict=True):
             try:
                 found.append(self.cat_file(path, start, end))
-            except (*_MISSING, IsDirectory) as error:
+            except (*NO_FILE, IsDirectory) as error:
                 if on_error != 'return':
                     raise
                 found.append(error)
@@ -446,7 +494,10 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         volume, inside = self.locate(path)
         if (start or 0) < 0 or (end or 0) < 0:
             status = volume.stat(inside)
-            data = self.cat_file(path, *slice(start, end).indices(status.size)[:2])
+            if status.size <= WRITE_BYTES_MAX:  # an atomic replacement may change the size
+                data = volume.read_bytes(inside)[start:end]
+            else:
+                data = self.cat_file(path, *slice(start, end).indices(status.size)[:2])
             if volume.stat(inside).ino != status.ino:
                 raise about_path(Stale('the file was replaced during the read'), encoded(inside))
             return data
@@ -465,102 +516,27 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         if self.auto_mkdir:
             self.makedirs(self._parent(path), exist_ok=True)
 
+    def open(self, path: str, mode: str = 'rb', block_size: int | None = None,
+             cache_options: Any = None, compression: str | None = None, **options: Any) -> Any:
+        """As in the base class, whose compressors do not close their file, and whose transactions
+        do not close compressors or text files."""
+        if 'r' in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **options)
+        compression = get_compression(self._strip_protocol(path), compression)
+        text_options = None
+        if 'b' not in mode:
+            mode = mode.replace('t', '') + 'b'
+            text_options = {name: options.pop(name, None)
+                            for name in ('encoding', 'errors', 'newline')}
+        file = super().open(path, mode, block_size, cache_options, **options)
+        return file.wrapped(compression, text_options)
+
     def _open(self, path: str, mode: str = 'rb', block_size: int | None = None,
               autocommit: bool = True, cache_options: Any = None, exclusive: bool = False,
               **options: Any) -> Any:
         mode = 'xb' if exclusive else mode
         return MetaringFile(self, path, mode, block_size, autocommit, cache_options=cache_options,
                             **options)
-
-
-class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
-    """In a transaction it writes a temporary file, which the commit renames."""
-
-    def __init__(self, fs: MetaringFileSystem, path: str, mode: str, block_size: int | None,
-                 autocommit: bool, ino: int | None = None, **options: Any) -> None:
-        """`ino` is set when fsspec unpickles a file, which it opens with the same options."""
-        self._volume, self._final = fs.locate(path)
-        self._inside = self._final
-        if mode not in ('rb', 'wb', 'xb', 'ab') or (mode == 'ab' and not autocommit):
-            raise InvalidArgument(f'mode {mode!r} is not supported here; use Volume.open')
-        self._is_exclusive = mode == 'xb'
-        if mode != 'rb':
-            fs.prepare_parent(path)
-            if not autocommit:
-                if self._is_exclusive and fs.lexists(path):
-                    error = Exists('file exists')
-                    error.errno = errno.EEXIST
-                    raise about_path(error, encoded(self._final))
-                self._final = behind_links(self._volume.lstat, self._final)
-                self._inside = temporary_beside(self._final)
-        self._file: Any = self._volume.open(self._inside, mode, buffering=0)
-        self._write_error: BaseException | None = None
-        if ino not in (None, self._file.ino):
-            raise about_path(Stale('the file was replaced after it was opened'),
-                             encoded(self._final))
-        if self._inside != self._final:
-            self._inherit_attributes()
-        # Older versions of fsspec do not know 'xb'.
-        super().__init__(fs, path, mode.replace('x', 'w'), block_size, autocommit,
-                         ino=self._file.ino, **options)
-        self.loc = self._file.tell()
-
-    def _inherit_attributes(self) -> None:
-        volume = self._volume
-        if not volume.is_file(self._final):
-            return
-        old = volume.stat(self._final)
-        volume.chown(self._inside, old.uid, old.gid)
-        volume.chmod(self._inside, old.mode & 0o777)
-        for name in volume.list_xattr(self._final):
-            if name.startswith('user.'):
-                volume.set_xattr(self._inside, name, volume.get_xattr(self._final, name))
-        if _acl_of(volume, self._final) != _acl_of(volume, self._inside):
-            self.discard()
-            raise Unsupported(f'a transaction cannot keep the ACL of {self._final!r}; write the '
-                              'file outside one')
-
-    def _fetch_range(self, start: int, end: int) -> bytes:
-        self._file.seek(start)
-        data = bytearray()
-        while len(data) < end - start and (piece := self._file.read(end - start - len(data))):
-            data += piece
-        return bytes(data)
-
-    def _upload_chunk(self, final: bool = False) -> bool:
-        """fsspec offers a failed buffer again, although a part of it may have been written."""
-        if self._write_error:
-            raise self._write_error
-        try:
-            self._file.write(self.buffer.getvalue())
-        except BaseException as error:
-            self._write_error = error
-            raise
-        return True
-
-    def commit(self) -> None:
-        if self._inside == self._final:
-            return
-        try:
-            self.close()
-        finally:
-            if self._write_error:
-                self.discard()
-                raise self._write_error
-        try:
-            self._volume.rename(self._inside, self._final, no_replace=self._is_exclusive)
-        except Exists:
-            self.discard()
-            raise
-
-    def discard(self) -> None:
-        if self._inside != self._final:
-            self._volume.unlink(self._inside, missing_ok=True)
-
-
-def _acl_of(volume: Volume, path: str) -> bytes | None:
-    name = 'system.posix_acl_access'
-    return volume.get_xattr(path, name) if name in volume.list_xattr(path) else None
 
 
 def _details(name: str, status: Stat, volume: Volume, inside: str,
@@ -574,7 +550,7 @@ def _details(name: str, status: Stat, volume: Volume, inside: str,
         try:
             target = volume.stat(inside)
             status = target if target.is_file() or target.is_dir() else status
-        except _MISSING:
+        except NO_FILE:
             pass
     kinds = {stat.S_IFREG: 'file', stat.S_IFDIR: 'directory', stat.S_IFLNK: 'link'}
     if is_listed and details['islink']:

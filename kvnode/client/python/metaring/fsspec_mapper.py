@@ -20,10 +20,13 @@ class MetaringMap(FSMap):  # type: ignore[misc]
     def __init__(self, root: str, fs: Any, check: bool = False, create: bool = False,
                  missing_exceptions: Any = None) -> None:
         # The check of older versions overwrites and deletes the key 'a'.
-        super().__init__(root, fs, False, create, missing_exceptions)
-        self.check = check
+        super().__init__(root, fs, False, False, missing_exceptions)
+        self.check, self.create = check, create
+        current = self._linearizable() if check or create else self
+        if create and not current.fs.exists(current.root):
+            fs.mkdir(root)
         if check:
-            if not fs.exists(root):
+            if not current.fs.exists(current.root):
                 raise ValueError(f'{root!r} does not exist; pass create=True to create it')
             probe = f'{self.root}/.fsspec-{secrets.token_hex(8)}'
             fs.touch(probe)
@@ -71,8 +74,24 @@ class MetaringMap(FSMap):  # type: ignore[misc]
     def clear(self) -> None:
         """The directory itself stays, with its attributes."""
         fs, root = _unwrapped(self.fs, self.root)
-        if fs.exists(root):
+        if fs.linearizable().exists(root):
             fs.empty_directory(root)
+
+    def pop(self, key: str, default: Any = None) -> Any:
+        return FSMap.pop(self._linearizable(), key, default)
+
+    def popitem(self) -> Any:
+        return FSMap.popitem(self._linearizable())
+
+    def setdefault(self, key: str, default: Any = None) -> Any:
+        return FSMap.setdefault(self._linearizable(), key, default)
+
+    def _linearizable(self) -> 'MetaringMap':
+        fs, root = _unwrapped(self.fs, self.root)
+        view = fs.linearizable()
+        if view is fs:
+            return self
+        return MetaringMap(root, view, missing_exceptions=self.missing_exceptions)
 
 
 def _unwrapped(fs: Any, path: str) -> tuple[Any, str]:

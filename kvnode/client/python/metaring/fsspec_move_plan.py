@@ -122,7 +122,7 @@ class MovePlanner:
 
     def _resolve(self, parts: Parts) -> Parts:
         """As os.path.realpath: components that do not exist stay as they are."""
-        volume = self._fs.client.volume(parts[0])
+        volume, _ = self._fs.locate(parts[0])
         done: list[str] = []
         pending, links = list(parts[:0:-1]), 0
         while pending:

@@ -5,6 +5,7 @@ Method names follow pathlib and os. File permissions are not checked: a grant on
 all its files. No umask is applied.
 """
 
+import copy
 import io
 import logging
 import os
@@ -23,6 +24,7 @@ from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, Path, VolumeCalls, en
 from .volume_errors import about_path
 from .volume_file import VolumeFile, check_fits_in_memory, write_or_create
 from .volume_import import ImportOptions, ImportSummary, OnChange, OnError, OnProgress, TreeImport
+from .volume_replace import replace_in_pieces
 from .volume_search import VolumeSearch
 from .volume_stat import NANOS, DirectoryEntry, Stat, entry_of, text
 from .volume_watch import DirectoryWatcher
@@ -57,6 +59,13 @@ class Volume(VolumeSearch):
     @property
     def name(self) -> str:
         return self._calls.name
+
+    def linearizable(self) -> 'Volume':
+        """The same volume, whose reads see every earlier update even if the client's read mode is
+        stale. Use it for the reads that an update depends on."""
+        view = copy.copy(self)
+        view._calls = self._calls.linearizable()
+        return view
 
     # --- attributes ---
 
@@ -150,12 +159,12 @@ class Volume(VolumeSearch):
 
     def mkdir(self, path: Path, mode: int = 0o755, parents: bool = False,
               exist_ok: bool = False) -> None:
-        wanted = encoded(path)
-        if exist_ok and self.is_dir(wanted):
+        wanted, current = encoded(path), self.linearizable()
+        if exist_ok and current.is_dir(wanted):
             return
         missing = []
         parent = posixpath.dirname(wanted.rstrip(b'/'))
-        while parents and parent.strip(b'/') and not self.exists(parent):
+        while parents and parent.strip(b'/') and not current.exists(parent):
             missing.append(parent)
             parent = posixpath.dirname(parent)
         for each in reversed(missing):
@@ -176,15 +185,16 @@ class Volume(VolumeSearch):
         top = encoded(path).rstrip(b'/') or encoded(path)
         if top and posixpath.basename(top) in (b'', b'.', b'..'):
             raise about_path(InvalidArgument('the path does not end in a name'), top)
+        calls = self._calls.linearizable()
         try:
-            status = self._calls.stat(top, follow_symlinks=False)
+            status = calls.stat(top, follow_symlinks=False)
         except NotFound:
             if missing_ok:
                 return
             raise
         if not status.is_dir():
             raise about_path(NotDirectory('not a directory'), top)
-        volume_tree.remove_tree(self._calls, top, status)
+        volume_tree.remove_tree(calls, top, status)
 
     # --- names ---
 
@@ -266,19 +276,14 @@ class Volume(VolumeSearch):
 
     def write_bytes(self, path: Path, data: Buffer, *, if_version: int | None = None) -> int:
         """Replaces the content, and creates the file if it is missing. Up to 512 KiB are replaced
-        atomically. Returns the number of bytes, as pathlib does."""
+        atomically. A larger write can stop halfway, with UnknownOutcome or an error such as
+        NoSpace, but never with Stale. Returns the number of bytes, as pathlib does."""
         name, view = encoded(path), memoryview(data).cast('B')
-        status = write_or_create(self._calls, name, bytes(view[:WRITE_BYTES_MAX]), replace=True,
-                                 if_version=if_version)
-        if if_version is not None:  # no other update may come between the pieces
-            for offset in range(WRITE_BYTES_MAX, len(view), WRITE_BYTES_MAX):
-                version = (status or self._calls.stat(name)).version
-                status = self._calls.write(name, bytes(view[offset:offset + WRITE_BYTES_MAX]),
-                                           offset=offset, if_version=version)
-        elif len(view) > WRITE_BYTES_MAX:
-            with VolumeFile(self._calls, name, 'r+', status) as file:
-                file.seek(WRITE_BYTES_MAX)
-                file.write(view[WRITE_BYTES_MAX:])
+        if len(view) > WRITE_BYTES_MAX:
+            self._keyspace.check_writable()
+            replace_in_pieces(self._calls.linearizable(), name, view, if_version)
+        else:
+            write_or_create(self._calls, name, bytes(view), replace=True, if_version=if_version)
         return len(view)
 
     def write_text(self, path: Path, data: str, encoding: str = 'utf-8', errors: str = 'strict', *,
@@ -309,7 +314,7 @@ class Volume(VolumeSearch):
             raise InvalidArgument('a text file cannot be unbuffered')
         if access != 'r':
             self._keyspace.check_writable()
-        file: Any = VolumeFile(self._calls, encoded(path), access)
+        file: Any = VolumeFile(self._calls, encoded(path), access, is_buffered=buffering != 0)
         if buffering != 0:
             kind: Any = io.BufferedReader if access == 'r' else io.BufferedWriter
             kind = io.BufferedRandom if '+' in access else kind
@@ -337,8 +342,8 @@ class Volume(VolumeSearch):
         os.scandir(source).close()
         patterns = [exclude] if isinstance(exclude, (str, bytes)) else exclude
         options = ImportOptions(delete, tuple(map(encoded, patterns)), dry_run, on_change)
-        tree = TreeImport(self._calls, source, encoded(path), on_error or _log_import_error,
-                          on_progress, options)
+        tree = TreeImport(self._calls.linearizable(), source, encoded(path),
+                          on_error or _log_import_error, on_progress, options)
         if not dry_run:
             self.makedirs(path, exist_ok=True)
         return tree.run(metadata_only)
@@ -404,7 +409,7 @@ class Volume(VolumeSearch):
             self._calls.update('file_mkdir',
                                ttypes.FileCreateRequest(path=path, mode=mode, owner=owner()))
         except Exists:
-            if not exist_ok or not self.is_dir(path):
+            if not exist_ok or not self.linearizable().is_dir(path):
                 raise
 
     def _setattr(self, path: Path, follow_symlinks: bool, if_version: int | None,

@@ -13,13 +13,15 @@ import posixpath
 from collections.abc import Callable
 from typing import Any
 
-from .errors import (Conflict, Exists, InvalidArgument, IsDirectory, NameTooLong, NotDirectory,
-                     NotFound, Stale, TooBig, TooManyLinks)
+from .errors import (Conflict, Error, Exists, InvalidArgument, IsDirectory, NameTooLong,
+                     NotDirectory, NotFound, Stale, TooBig, TooManyLinks, UnknownOutcome)
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, VolumeCalls, encoded
 from .volume_errors import about_path
 from .volume_stat import Stat, text
 from .wire.files import ttypes
 
+# The errors that say that a path leads to no file. After any other, the file may exist.
+NO_FILE = (NotFound, NotDirectory, TooManyLinks, NameTooLong)
 _ATTEMPTS_MAX = 64
 _SYMLINKS_MAX = 40
 
@@ -28,10 +30,10 @@ def write_or_create(calls: VolumeCalls, path: bytes, data: bytes, **how: Any) ->
     """One write. A missing file is created first, unless the write is conditional."""
     try:
         return calls.write(path, data, **how)
-    except (NotFound, NotDirectory, TooManyLinks, NameTooLong):
+    except NO_FILE:
         if how.get('if_version') is not None:
             raise
-    _create_through_links(calls, path)
+    create_through_links(calls, path)
     return calls.write(path, data, **how)
 
 
@@ -42,13 +44,13 @@ def check_fits_in_memory(path: bytes, size: int) -> None:
                          path)
 
 
-def _create_through_links(calls: VolumeCalls, path: bytes) -> None:
+def create_through_links(calls: VolumeCalls, path: bytes) -> None:
     """As open(2) with O_CREAT, which creates the target of a dangling link."""
     for _ in range(_SYMLINKS_MAX + 1):
         with contextlib.suppress(Exists):
             calls.create(path)
             return
-        found = calls.stat(path, follow_symlinks=False)
+        found = calls.linearizable().stat(path, follow_symlinks=False)
         if not found.is_symlink():
             return
         path = posixpath.join(posixpath.dirname(path), encoded(found.symlink_target or ''))
@@ -71,23 +73,37 @@ class VolumeFile(io.RawIOBase):
     """One caller. `mode` is one of r, w, x and a, with or without +."""
 
     def __init__(self, calls: VolumeCalls, path: bytes, mode: str,
-                 opened: Stat | None = None) -> None:
-        """`opened`: the attributes of the file, if the caller has them."""
+                 opened: Stat | None = None, is_buffered: bool = False) -> None:
+        """`opened`: the attributes of the file, if the caller has them. `is_buffered`: the caller
+        repeats failed writes, so all appends fail after a failed one that may have stored data."""
         super().__init__()
         self.name = text(path)
         self.mode = mode + 'b'
-        self._calls = calls
+        self._calls = calls if mode == 'r' else calls.linearizable()
         self._path = path
+        self._is_buffered = is_buffered
+        self._append_error: BaseException | None = None
         if 'w' in mode:
             opened = write_or_create(calls, path, b'', replace=True)
         elif 'x' in mode:
             opened = calls.create(path)
         elif 'a' in mode:
             opened = write_or_create(calls, path, b'', append=True)
-        self._known = opened or calls.stat(path)
+        self._known = opened or self._calls.stat(path)
         if self._known.is_dir():
             raise about_path(IsDirectory('is a directory'), path)
         self._position = self._known.size if 'a' in mode else 0
+        # After a reply without attributes, the stat may have found another client's file.
+        if self._known.size and 'w' in mode:
+            self.truncate(0)
+        elif self._known.size and 'x' in mode:
+            raise about_path(UnknownOutcome('another client has written or replaced the new file'),
+                             path)
+
+    @property
+    def status(self) -> Stat:
+        """The attributes as they were last seen."""
+        return self._known
 
     @property
     def ino(self) -> int:
@@ -135,9 +151,7 @@ class VolumeFile(io.RawIOBase):
         for begin in range(0, len(view), WRITE_BYTES_MAX):
             piece = bytes(view[begin:begin + WRITE_BYTES_MAX])
             if 'a' in self.mode:
-                after = self._calls.write(self._path, piece, append=True)
-                self._known = after or self._known
-                self._position = after.size if after else self._position + len(piece)
+                self._append(piece, is_first=begin == 0)
             else:
                 self._update('file_write',
                              ttypes.FileWriteRequest(data=piece, offset=self._position))
@@ -168,6 +182,19 @@ class VolumeFile(io.RawIOBase):
         self._note(status or self._calls.stat(self._path))
         self._position += len(data)
         return data
+
+    def _append(self, piece: bytes, is_first: bool) -> None:
+        if self._append_error:
+            raise self._append_error
+        try:
+            after = self._calls.write(self._path, piece, append=True)
+        except BaseException as error:
+            is_refused = isinstance(error, Error) and not isinstance(error, UnknownOutcome)
+            if self._is_buffered and not (is_first and is_refused):
+                self._append_error = error
+            raise
+        self._known = after or self._known
+        self._position = after.size if after else self._position + len(piece)
 
     def _update(self, method: str, request: Any) -> None:
         request.path = self._path
