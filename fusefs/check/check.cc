@@ -1,21 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/check/check.h"
 
+#include <algorithm>
+
 #include "fusefs/check/quota_problems.h"
 #include "fusefs/check/survey.h"
 #include "fusefs/locks/lock_admin.h"
+#include "fusefs/ops/leftovers.h"
 
 namespace metaring::fusefs {
 namespace {
 
 // What is mended can show the next thing (a name removed changes a count), so rounds follow until
 // nothing is left that can be mended.
-constexpr int kRepairRoundsMax = 8;
+constexpr int kRepairRoundsMax = 10;
 
 // Mends what can be mended, if it is as it was read. False: there was nothing to try.
-Result<bool> Mend(const Context& ctx, const std::vector<Problem>& problems) {
+Result<bool> Mend(const Context& ctx, const CheckOptions& options,
+                  const std::vector<Problem>& problems) {
   bool tried = false;
   for (const Problem& problem : problems) {
+    if (options.announce && !problem.paths.empty() && (problem.repair || !problem.mend.empty()))
+      RETURN_IF_ERROR(options.announce({problem.what, problem.paths}));
     for (Batch batch : problem.mend) {
       batch.FreesSpace();
       RETURN_IF_ERROR(batch.Commit(ctx.kv));
@@ -60,30 +66,53 @@ Result<CheckReport> Look(const Context& ctx, const CheckOptions& options,
   return report;
 }
 
+// Returns whether it has erased anything.
+Result<bool> SweepIfSafe(const Context& ctx, const std::vector<Problem>& problems) {
+  if (std::ranges::any_of(problems, &Problem::forbids_sweep)) return false;
+  ASSIGN_OR_RETURN(const auto notes, ctx.shared ? std::vector<keys::Note>() : LoadNotes(ctx));
+  ASSIGN_OR_RETURN(const uint64_t swept, SweepVolume(ctx, /*orphans_too=*/!ctx.shared));
+  return swept > 0 || !notes.empty();
+}
+
+// The numbers in a problem's text change while a mount writes to the file.
+using ProblemId = std::pair<Ino, std::string>;
+std::vector<ProblemId> IdsOf(const std::vector<Problem>& problems) {
+  std::vector<ProblemId> ids;
+  for (const Problem& problem : problems) {
+    std::string& text = ids.emplace_back(problem.about, problem.what).second;
+    std::erase_if(text, [](char each) { return each >= '0' && each <= '9'; });
+  }
+  return ids;
+}
+
 }  // namespace
 
 Result<CheckReport> CheckVolume(const Context& ctx, const CheckOptions& options) {
-  const bool orphans_too = !ctx.shared;
-  if (options.repair) RETURN_IF_ERROR(SweepVolume(ctx, orphans_too));
   if (options.repair) RETURN_IF_ERROR(SweepLocks(ctx.kv));
   std::vector<Problem> problems;
   ASSIGN_OR_RETURN(CheckReport report, Look(ctx, options, problems));
+  ASSIGN_OR_RETURN(const bool has_swept, options.repair ? SweepIfSafe(ctx, problems) : false);
+  if (has_swept) {
+    ASSIGN_OR_RETURN(report, Look(ctx, options, problems));
+  }
   ListFindings(problems, options.repair, report);
   if (!options.repair) return report;
   if (problems.empty()) {
     RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));
     return report;
   }
+  const std::vector<ProblemId> found = IdsOf(problems);
   for (int round = 0; round < kRepairRoundsMax; ++round) {
-    ASSIGN_OR_RETURN(const bool tried, Mend(ctx, problems));
+    ASSIGN_OR_RETURN(const bool tried, Mend(ctx, options, problems));
     if (!tried) break;
-    RETURN_IF_ERROR(SweepVolume(ctx, orphans_too));
+    RETURN_IF_ERROR(SweepIfSafe(ctx, problems));
     RETURN_IF_ERROR(Look(ctx, options, problems));
   }
   RETURN_IF_ERROR(ctx.usage.Settle(ctx.kv));
-  std::set<std::string> left;
-  for (const Problem& problem : problems) left.insert(problem.what);
-  for (Finding& finding : report.findings) finding.repaired = !left.contains(finding.what);
+  std::vector<ProblemId> left = IdsOf(problems);
+  std::sort(left.begin(), left.end());
+  for (size_t i = 0; i < found.size(); ++i)
+    report.findings[i].repaired = !std::binary_search(left.begin(), left.end(), found[i]);
   report.repaired = report.found - std::min<uint64_t>(report.found, problems.size());
   return report;
 }

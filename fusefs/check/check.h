@@ -38,6 +38,9 @@ struct CheckOptions {
   int readers = 1;
   // Called now and then with the number of records read so far.
   std::function<void(uint64_t records)> progress;
+  // Called before the repair of a problem that has paths, which the repair may remove. An error
+  // stops the repair.
+  std::function<Status(const Finding&)> announce;
 };
 
 struct CheckReport {
@@ -54,7 +57,7 @@ struct CheckReport {
 
 // Without `freeze` the volume must not be written meanwhile (in the embedded form the directory's
 // lock sees to that). Leftovers that a mount would sweep (orphans, the erase queue) are no finding;
-// a repair sweeps them first, but for orphans that others may have open. Errors: kCorrupt when the
+// a repair sweeps them, but for orphans that others may have open. Errors: kCorrupt when the
 // volume itself cannot be understood, kIo, and those of `freeze`.
 //
 // README.md says what a repair does. Each step holds only if what it goes by has not changed since

@@ -14,8 +14,23 @@
 namespace metaring::fusefs {
 namespace {
 
-// Mends hold the blocks that they move in memory. The rest waits for the next round.
-constexpr size_t kMovedBytesMax = 256 << 20;
+struct StrayBlock {
+  Bytes from;
+  Bytes to;
+  uint64_t version = 0;
+};
+
+Status MoveBlocks(client::Kv& kv, const std::vector<StrayBlock>& blocks) {
+  for (const StrayBlock& block : blocks) {
+    ASSIGN_OR_RETURN(auto record, kv.Get(block.from));
+    if (!record) continue;
+    Batch batch = Removal(block.from, block.version);
+    batch.Put(block.to, std::move(record->value));
+    batch.FreesSpace();
+    RETURN_IF_ERROR(batch.Commit(kv));
+  }
+  return {};
+}
 
 class ContentJudge {
  public:
@@ -44,10 +59,12 @@ class ContentJudge {
   void JudgeBlocks(const Generation& content, const ContentFacts& facts) {
     const Ino ino = content.first;
     if (!facts.has_inode) {
-      return Add(ino,
-                 fmt::format("{} blocks belong to no file: inode {}, generation {}", facts.blocks,
-                             ino.value(), content.second),
-                 [&] { return KeepBlocks(content, facts); });
+      Problem problem{fmt::format("{} blocks belong to no file: inode {}, generation {}",
+                                  facts.blocks, ino.value(), content.second),
+                      {},
+                      ino};
+      if (with_mends_) static_cast<void>(KeepBlocks(content, facts, problem));
+      return problems_.push_back(std::move(problem));
     }
     const Result<int64_t> bytes = BytesOfBlocks(ino, content.second, facts);
     if (!bytes) return problems_.push_back({bytes.error().message, {}, ino});
@@ -140,16 +157,17 @@ class ContentJudge {
     return Mends{std::move(batch)};
   }
 
-  Result<Mends> KeepBlocks(const Generation& content, const ContentFacts& facts) {
+  Status KeepBlocks(const Generation& content, const ContentFacts& facts, Problem& problem) {
     ASSIGN_OR_RETURN(Inode inode, NewInode(content.first));
-    if (inode.ino != content.first) return MoveBlocks(content, inode.ino);
+    if (inode.ino != content.first) return PlanMove(content, inode.ino, problem);
     inode.small_content = false;
     inode.generation = content.second;
     RETURN_IF_ERROR(FitToBlocks(inode, facts));
     Batch batch;
     batch.RequireExists(keys::Block(inode.ino, inode.generation, facts.blocks_end - 1));
     PutFound(batch, inode, ".fragment");
-    return Mends{std::move(batch)};
+    problem.mend.push_back(std::move(batch));
+    return {};
   }
 
   // The blocks that exist become the whole content; the others become holes.
@@ -169,24 +187,24 @@ class ContentJudge {
   }
 
   // The next round finds them without a file again, and names them.
-  Result<Mends> MoveBlocks(const Generation& content, Ino to) {
-    Mends mend;
+  Status PlanMove(const Generation& content, Ino to, Problem& problem) const {
+    std::vector<StrayBlock> blocks;
     client::ScanRequest scan;
     scan.one_place = true;
     scan.begin = keys::BlockPrefix(content.first, content.second);
-    while (moved_bytes_ < kMovedBytesMax) {
+    do {
       ASSIGN_OR_RETURN(client::ScanPage page, ctx_.kv.Scan(scan));
-      for (client::ScanItem& item : page.items) {
-        const auto index = keys::ParseBlock(item.key);
-        if (!index) continue;
-        moved_bytes_ += item.record.value.size();
-        mend.push_back(Removal(item.key, item.record.version));
-        mend.back().Put(keys::Block(to, 0, *index), std::move(item.record.value));
+      for (const client::ScanItem& item : page.items) {
+        if (const auto index = keys::ParseBlock(item.key))
+          blocks.push_back({item.key, keys::Block(to, 0, *index), item.record.version});
       }
-      if (page.cursor.empty()) break;
       scan.cursor = std::move(page.cursor);
-    }
-    return mend;
+    } while (!scan.cursor.empty());
+    problem.what += fmt::format("; they go to /{}.fragment", FoundName(to));
+    problem.repair = [blocks = std::move(blocks)](const Context& live) {
+      return MoveBlocks(live.kv, blocks);
+    };
+    return {};
   }
 
   // What the blocks count for (ops/block_allocation.h): all whole, however few bytes they hold, but
@@ -214,7 +232,6 @@ class ContentJudge {
   const bool with_mends_;
   std::vector<Problem> problems_;
   std::set<Ino> adopted_;  // numbers that NewInode has put to use again
-  size_t moved_bytes_ = 0;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdio>
 
 #include "fusefs/check/check.h"
@@ -33,6 +34,13 @@ void Print(const CheckReport& report, const VolumeToCheck& checked) {
   }
 }
 
+// An interrupted repair prints no report, and no later check can tell the paths that it removed.
+Status Announce(const Finding& finding) {
+  const std::string line = fmt::format("repairing {}: {}\n", finding.paths, finding.what);
+  if (std::fputs(line.c_str(), stdout) >= 0 && std::fflush(stdout) == 0) return {};
+  return Fail(ErrnoError(errno, "write to standard output"));
+}
+
 Status MayRepair(const Volume& volume) {
   if (volume.read_only) {
     return Fail(ErrorCode::kFormatMismatch,
@@ -51,6 +59,7 @@ Result<CheckReport> Check(const VolumeToCheck& checked, const Volume& volume, bo
   CheckOptions check;
   check.repair = repair;
   check.freeze = checked.freeze;
+  check.announce = Announce;
   check.readers = kReaders;
   const bool terminal = ::isatty(STDERR_FILENO) != 0;
   if (terminal) {
@@ -73,6 +82,7 @@ Result<CheckOutcome> CheckAndPrint(const VolumeToCheck& checked, const RepairOpt
   if (is_lost && !repairs.rebuild) {
     volume.error().message += "; if a volume has lost its record, see --rebuild in fusefs(8)";
   } else if (is_lost) {
+    if (checked.freeze) RETURN_IF_ERROR(CheckNoRecordIsDamaged(*checked.kv));
     volume = RebuildVolume(*checked.kv, repairs.block_bytes, clock);
   }
   if (!volume) return Fail(volume.error());

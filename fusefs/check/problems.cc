@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "fusefs/check/duplicate_inodes.h"
 #include "fusefs/check/lost_content.h"
 #include "fusefs/check/survey.h"
 #include "fusefs/meta/codec.h"
@@ -64,26 +65,34 @@ class Judge {
     batch.Put(std::move(key), EncodeReference(ino, type));
   }
 
-  // Both give what has no name one in the root; nothing when its record cannot be read.
+  // The directories that protected it no longer do.
+  template <typename Record>
+  static void RestrictToOwner(Record& record) {
+    if (!S_ISLNK(record.mode)) record.mode &= ~static_cast<uint32_t>(S_IRWXG | S_IRWXO);
+    record.xattrs.erase("system.posix_acl_access");
+  }
+
+  // Both create a name in the root, unless the record cannot be read.
   Mends FoundDirectory(Ino ino) const {
-    Mends mend = MovedHeader(ino, kRootIno, FoundName(ino));
+    Mends mend = MovedHeader(ino, kRootIno, FoundName(ino), /*is_found=*/true);
     if (!mend.empty()) PutFoundEntry(mend[0], ino, S_IFDIR);
     return mend;
   }
   Mends FoundFile(Ino ino, uint32_t type) const {
-    Mends mend = WithLinks(ino, 1);
+    Mends mend = WithLinks(ino, 1, /*is_found=*/true);
     if (!mend.empty()) PutFoundEntry(mend[0], ino, type);
     return mend;
   }
 
   // The header under another parent and name; nothing when it cannot be read.
-  Mends MovedHeader(Ino ino, Ino parent, const std::string& name) const {
+  Mends MovedHeader(Ino ino, Ino parent, const std::string& name, bool is_found = false) const {
     const auto record = ctx_.kv.Get(keys::Header(ino));
     if (!record || !*record) return {};
     auto header = DecodeDirectory((*record)->value);
     if (!header) return {};
     header->parent = parent;
     header->name = name;
+    if (is_found) RestrictToOwner(*header);
     return {Replacement(keys::Header(ino), **record, EncodeDirectory(*header))};
   }
 
@@ -224,12 +233,13 @@ class Judge {
     return note != survey_.notes.end() && note->first == home;
   }
 
-  Mends WithLinks(Ino ino, uint32_t nlink) const {
+  Mends WithLinks(Ino ino, uint32_t nlink, bool is_found = false) const {
     const auto record = ctx_.kv.Get(keys::OwnInode(ino));
     if (!record || !*record) return {};
     auto inode = DecodeInode((*record)->value);
     if (!inode) return {};
     inode->nlink = nlink;
+    if (is_found) RestrictToOwner(*inode);
     return {Replacement(keys::OwnInode(ino), **record, EncodeInode(*inode))};
   }
 
@@ -278,11 +288,15 @@ class Judge {
 
 std::vector<Problem> FindProblems(const Context& ctx, Survey survey, bool with_mends) {
   // The nodes will restore such a record, so what depends on it only seems to be lost.
-  if (ctx.shared && survey.has_damaged_records) {
-    with_mends = false;
+  if (ctx.shared && survey.has_damaged_records) with_mends = false;
+  std::vector<Problem> problems = FindDuplicateInodes(survey, with_mends);
+  // The other facts mix those records, so their repair waits for the next round.
+  if (std::ranges::any_of(problems, &Problem::forbids_sweep)) with_mends = false;
+  if (!with_mends) {
     for (Problem& problem : survey.problems) problem.mend.clear();
   }
-  return Judge(ctx, std::move(survey), with_mends).Run();
+  std::ranges::move(Judge(ctx, std::move(survey), with_mends).Run(), std::back_inserter(problems));
+  return problems;
 }
 
 }  // namespace metaring::fusefs

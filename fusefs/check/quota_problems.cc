@@ -12,7 +12,19 @@ namespace {
 Status JudgeQuotaRoot(const Context& ctx, Ino ino, const QuotaFacts& facts, const Freeze& freeze,
                       std::vector<Problem>& problems) {
   ASSIGN_OR_RETURN(const auto directory, LoadDirectory(ctx, ino));
-  if (!directory) {
+  const auto complete = [ino, freeze](const Context& live) -> Status {
+    RETURN_IF_ERROR(SetQuota(live, ino, {}, freeze));
+    return {};
+  };
+  if (!facts.record) {
+    if (!directory || !HasOwnQuota(directory->inode)) return {};
+    problems.push_back(
+        {fmt::format("directory {} has lost the limits of its quota; set them again", ino.value()),
+         {},
+         ino,
+         facts.paths,
+         complete});
+  } else if (!directory) {
     problems.push_back(
         {fmt::format("directory {} has a quota, but does not exist", ino.value()), {Batch()}, ino});
     problems.back().mend.back().Delete(keys::QuotaOf(ino));
@@ -20,11 +32,8 @@ Status JudgeQuotaRoot(const Context& ctx, Ino ino, const QuotaFacts& facts, cons
     problems.push_back({fmt::format("directory {} is not marked with its quota", ino.value()),
                         {},
                         ino,
-                        facts.paths});
-    problems.back().repair = [ino, freeze](const Context& live) -> Status {
-      RETURN_IF_ERROR(SetQuota(live, ino, {}, freeze));
-      return {};
-    };
+                        facts.paths,
+                        complete});
   }
   return {};
 }
@@ -53,7 +62,7 @@ Status FindQuotaProblems(const Context& ctx, const std::map<Ino, QuotaFacts>& qu
   for (const auto& [ino, facts] : quotas) {
     has_tags = has_tags || facts.found != Usage{};
     JudgeQuotaCounters(ino, facts, problems);
-    if (facts.record) RETURN_IF_ERROR(JudgeQuotaRoot(ctx, ino, facts, options.freeze, problems));
+    RETURN_IF_ERROR(JudgeQuotaRoot(ctx, ino, facts, options.freeze, problems));
   }
   if (!has_tags) return {};
   ASSIGN_OR_RETURN(const uint64_t wrong, CountWrongTags(ctx, {}));

@@ -23,7 +23,7 @@ constexpr uint64_t kProgressEvery = 20'000;
 // within its group, the keys of one directory or place, which the key order keeps together.
 class Surveyor {
  public:
-  Surveyor(const Context& ctx, bool lists_inodes) : ctx_(ctx), lists_inodes_(lists_inodes) {}
+  Surveyor(const Context& ctx, const std::set<Ino>& suspects) : ctx_(ctx), suspects_(suspects) {}
 
   void Take(const client::ScanItem& item) {
     ++survey_.records;
@@ -164,13 +164,13 @@ class Surveyor {
     } else if (entry->RefersToOwn()) {
       survey_.owns.try_emplace(entry->ino);
     } else {
-      const bool is_complete = TakeInode(*entry->inode);
+      const bool is_complete = TakeInode(item, *entry->inode);
       if (entry->inode->nlink != 1) {
         survey_.problems.push_back({fmt::format("inode {} has one name, but its link count is {}",
                                                 entry->ino.value(), entry->inode->nlink),
                                     {},
                                     entry->ino});
-      } else if (is_complete) {
+      } else if (is_complete && !suspects_.contains(entry->ino)) {
         return;
       }
     }
@@ -223,7 +223,7 @@ class Surveyor {
     own.has_record = true;
     own.type = inode->mode & S_IFMT;
     own.nlink = inode->nlink;
-    TakeInode(*inode);
+    TakeInode(item, *inode);
   }
 
   void TakeLeftover(const client::ScanItem& item) {
@@ -233,13 +233,19 @@ class Surveyor {
                     group_.value(), Escaped(item.key));
     }
     survey_.leftovers.insert({group_, leftover->epoch});
-    if (leftover->inode) TakeInode(*leftover->inode);
+    if (leftover->inode) TakeInode(item, *leftover->inode);
   }
 
   // Returns whether its content is already known to be complete.
-  bool TakeInode(const Inode& inode) {
+  bool TakeInode(const client::ScanItem& item, const Inode& inode) {
     NoteIno(inode.ino);
-    if (lists_inodes_) survey_.inodes.push_back(inode.ino);
+    survey_.inodes.push_back(inode.ino);
+    if (suspects_.contains(inode.ino)) {
+      survey_.suspects[inode.ino].push_back({item.key, item.record.version, inode.nlink > 0,
+                                             item.key == keys::OwnInode(inode.ino), inode.ctime});
+      if (!inode.small_content && !inode.content_absent)
+        survey_.suspects[inode.ino].back().generation = inode.generation;
+    }
     if (!inode.is_uncharged) TakeTags(inode.quotas, inode.bytes_allocated);
     ++survey_.files;
     survey_.bytes += static_cast<uint64_t>(inode.bytes_allocated);
@@ -302,7 +308,7 @@ class Surveyor {
   }
 
   const Context& ctx_;
-  const bool lists_inodes_;
+  const std::set<Ino>& suspects_;
   Survey survey_;
   Ino group_;
   std::unordered_map<Ino, Beside> beside_;  // of the current group
@@ -372,6 +378,8 @@ void Merge(Survey part, Survey& all) {
   }
   std::ranges::copy(part.small_contents, std::back_inserter(all.small_contents));
   std::ranges::copy(part.inodes, std::back_inserter(all.inodes));
+  for (const auto& [ino, records] : part.suspects)
+    std::ranges::copy(records, std::back_inserter(all.suspects[ino]));
   all.names.merge(part.names);
   all.highest_ino = std::max(all.highest_ino, part.highest_ino);
   all.next_ino = std::max(all.next_ino, part.next_ino);
@@ -389,8 +397,8 @@ void Merge(Survey part, Survey& all) {
 // Hands out the parts, and gathers what is found in them. Thread-safe.
 class Readers {
  public:
-  Readers(const Context& ctx, const CheckOptions& options)
-      : ctx_(ctx), options_(options), parts_(AllParts()) {}
+  Readers(const Context& ctx, const CheckOptions& options, const std::set<Ino>& suspects)
+      : ctx_(ctx), options_(options), suspects_(suspects), parts_(AllParts()) {}
 
   // Until nothing is left to read, or something has failed.
   void Run() {
@@ -420,7 +428,7 @@ class Readers {
   }
 
   Result<Survey> Read(const Part& part) {
-    Surveyor surveyor(ctx_, options_.repair);
+    Surveyor surveyor(ctx_, suspects_);
     client::ScanRequest scan;
     scan.begin = part.begin;
     scan.end = part.end;
@@ -444,6 +452,7 @@ class Readers {
 
   const Context& ctx_;
   const CheckOptions& options_;
+  const std::set<Ino>& suspects_;
   const std::vector<Part> parts_;
   Mutex mutex_;
   size_t next_ GUARDED_BY(mutex_) = 0;
@@ -462,6 +471,30 @@ std::string PathOf(const Survey& survey, Place place) {
     if (above != survey.names.end()) place = above->second;
   }
   return fmt::format("<directory {}>{}", place.parent.value(), path);
+}
+
+Result<Survey> ReadAllParts(const Context& ctx, const CheckOptions& options,
+                            const std::set<Ino>& suspects) {
+  Readers readers(ctx, options, suspects);
+  std::vector<std::thread> others;
+  for (int i = 1; i < options.readers; ++i) others.emplace_back([&readers] { readers.Run(); });
+  readers.Run();
+  for (std::thread& other : others) other.join();
+  return readers.Finish();
+}
+
+std::set<Ino> SuspectsOf(const Survey& survey) {
+  std::set<Ino> suspects;
+  const std::vector<Ino>& inodes = survey.inodes;
+  for (size_t i = 1; i < inodes.size(); ++i) {
+    if (inodes[i] == inodes[i - 1]) suspects.insert(inodes[i]);
+  }
+  for (const auto& [content, facts] : survey.contents) {
+    if (facts.has_inode || survey.reclaims.contains(content)) continue;
+    if (std::binary_search(inodes.begin(), inodes.end(), content.first))
+      suspects.insert(content.first);
+  }
+  return suspects;
 }
 
 }  // namespace
@@ -493,12 +526,11 @@ uint64_t NameHash(Ino parent, std::string_view name) {
 }
 
 Result<Survey> TakeSurvey(const Context& ctx, const CheckOptions& options) {
-  Readers readers(ctx, options);
-  std::vector<std::thread> others;
-  for (int i = 1; i < options.readers; ++i) others.emplace_back([&readers] { readers.Run(); });
-  readers.Run();
-  for (std::thread& other : others) other.join();
-  return readers.Finish();
+  ASSIGN_OR_RETURN(Survey survey, ReadAllParts(ctx, options, {}));
+  const std::set<Ino> suspects = SuspectsOf(survey);
+  if (suspects.empty()) return survey;
+  survey = {};
+  return ReadAllParts(ctx, options, suspects);
 }
 
 }  // namespace metaring::fusefs

@@ -26,6 +26,7 @@ struct Problem {
   Ino about = {};          // the file or directory, if the record tells it
   std::string paths = {};  // of `about`; set by FindProblems
   std::function<Status(const Context&)> repair = {};  // for what takes more than fixed transactions
+  bool forbids_sweep = false;                         // a sweep could erase content that is in use
 };
 
 struct QuotaFacts {
@@ -69,6 +70,15 @@ struct SmallFacts {
   int64_t bytes = 0;  // found
 };
 
+struct InodeRecord {
+  Bytes key;
+  uint64_t version = 0;
+  bool has_links = false;
+  bool is_own = false;
+  Time ctime;
+  std::optional<uint64_t> generation = {};  // if its content is in blocks
+};
+
 struct Survey {
   std::vector<Problem> problems;  // what one record shows by itself
   std::unordered_map<Ino, DirectoryFacts> directories;
@@ -77,7 +87,9 @@ struct Survey {
   std::vector<SmallFacts> small_contents;
   // The entries of all those, and of files that have a problem.
   std::unordered_multimap<Ino, Place> names;
-  std::vector<Ino> inodes;  // of all files, sorted; only for a repair
+  std::vector<Ino> inodes;  // of all files, sorted
+  // The records of files that have several, or that have blocks which their record does not know.
+  std::map<Ino, std::vector<InodeRecord>> suspects;
   Ino highest_ino = kRootIno;
   int64_t next_ino = 0;  // as the volume's counter says
   bool has_damaged_records = false;
@@ -95,7 +107,7 @@ struct Survey {
 };
 
 // kIo, or kCorrupt when the store itself does not scan. `progress` is called by one thread at a
-// time.
+// time. If the volume has suspects, a second pass finds their records and names.
 Result<Survey> TakeSurvey(const Context& ctx, const CheckOptions& options);
 
 // What the facts, held against each other, show, and what the survey found already. To say how it

@@ -141,6 +141,21 @@ Status RehashEntries(client::Kv& kv, uint64_t seed) {
 
 }  // namespace
 
+Status CheckNoRecordIsDamaged(client::Kv& kv) {
+  client::ScanRequest scan;
+  scan.keep_damaged = true;
+  do {
+    ASSIGN_OR_RETURN(client::ScanPage page, kv.Scan(scan));
+    if (std::ranges::any_of(page.items, &client::ScanItem::damaged)) {
+      return Fail(
+          ErrorCode::kCorrupt,
+          "a record has a wrong checksum; rebuild the volume after the nodes have repaired it");
+    }
+    scan.cursor = std::move(page.cursor);
+  } while (!scan.cursor.empty());
+  return {};
+}
+
 Result<Volume> RebuildVolume(client::Kv& kv, uint32_t block_bytes, const Clock& clock) {
   Evidence evidence;
   RETURN_IF_ERROR(ForEachRecord(kv, [&](const keys::Under& under, const client::ScanItem& item) {

@@ -16,6 +16,9 @@ inline bool IsVolumeRecordLost(const Error& error) {
   return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorrupt;
 }
 
+// Call it first on a cluster. The nodes restore a damaged entry, but under the key of the old seed.
+Status CheckNoRecordIsDamaged(client::Kv& kv);
+
 // No client may use the volume. The record is written last, so an interrupted call can be repeated.
 // `block_bytes` is 0 if unknown. Nothing is changed after kNotFound (the keyspace has no files or
 // directories) and kInvalidArgument (the block size is needed, or contradicts the files).

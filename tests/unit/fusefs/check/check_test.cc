@@ -9,6 +9,8 @@
 #include <functional>
 #include <utility>
 
+#include "fusefs/check/printed_check.h"
+#include "fusefs/check/quota_admin.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/client/passing_kv.h"
@@ -173,6 +175,7 @@ TEST_F(CheckTest, LostEntryOfADirectory) {
       Lookup(fs_.ctx(), kRootIno, "lost+found." + std::to_string(directory_.inode.ino.value()));
   ASSERT_TRUE(found);
   EXPECT_TRUE(Lookup(fs_.ctx(), found->inode.ino, "big"));
+  EXPECT_EQ(found->inode.mode, S_IFDIR | 0700U);
 }
 
 TEST_F(CheckTest, LostEntriesOfALinkedFile) {
@@ -205,6 +208,61 @@ TEST_F(CheckTest, ContentOfAnotherGenerationBecomesAFileOfItsOwn) {
   ExpectFoundAndMended("belong to no file");
   EXPECT_EQ(Check().files, before.files + 2);
   EXPECT_EQ(Check().bytes, before.bytes + 10);
+}
+
+TEST_F(CheckTest, BlocksOfAFileWhoseEntryWentBackAreReportedWithItsPath) {
+  const Node file = fs_.MakeFile("grown");
+  const Bytes empty = (*fs_.kv().Get(EntryKey(kRootIno, "grown")))->value;
+  fs_.Write(file, 0, Bytes(200'000, 'g'));
+  ASSERT_TRUE(fs_.kv().Put(EntryKey(kRootIno, "grown"), empty));
+  const Finding first = Check(true).findings.at(0);
+  ASSERT_EQ(first.paths, "/grown");
+  const auto fragment = Lookup(fs_.ctx(), kRootIno, first.what.substr(first.what.rfind('/') + 1));
+  EXPECT_TRUE(fs_.Read(fragment.value()) == Bytes(200'000, 'g'));
+}
+
+TEST_F(CheckTest, AnOldEntryOfARenamedFileDoesNotShareItsBlocks) {
+  const Bytes key = EntryKey(directory_.inode.ino, "big");
+  const Bytes entry = (*fs_.kv().Get(key))->value;
+  fs_.Tick();
+  const Node moved = Rename(fs_.ctx(), MoveOf(big_.place, {kRootIno, "moved"})).value().moved;
+  ASSERT_TRUE(fs_.kv().Put(key, entry));
+  EXPECT_EQ(Check().findings.at(0).paths, "/dir/big, /moved");
+  ExpectFoundAndMended("has 2 records");
+  EXPECT_FALSE(Lookup(fs_.ctx(), directory_.inode.ino, "big"));
+  EXPECT_TRUE(fs_.Read(moved) == Bytes(200'000, 'b'));
+}
+
+TEST_F(CheckTest, AnOldEntryOfALinkedFileBecomesALink) {
+  const Bytes key = EntryKey(directory_.inode.ino, "big");
+  const Bytes entry = (*fs_.kv().Get(key))->value;
+  ASSERT_TRUE(Link(fs_.ctx(), {big_.ref(), kRootIno, "other"}));
+  ASSERT_TRUE(fs_.kv().Put(key, entry));
+  ExpectFoundAndMended("has 2 records");
+  EXPECT_EQ(Lookup(fs_.ctx(), directory_.inode.ino, "big").value().inode.nlink, 2U);
+}
+
+TEST_F(CheckTest, DifferentFilesWithOneNumberBothStay) {
+  Inode twin = fs_.MakeFile("twin", directory_.inode.ino).inode;
+  twin.ino = small_.inode.ino;
+  ASSERT_TRUE(fs_.kv().Put(EntryKey(directory_.inode.ino, "twin"), EncodeEntry(twin)));
+  EXPECT_EQ(Check(true).repaired, 0U);
+  EXPECT_EQ(Check().findings.at(0).paths, "/dir/twin, /small");
+}
+
+TEST_F(CheckTest, AnOrphanThatAlsoHasANameIsNotErased) {
+  const Bytes key = EntryKey(directory_.inode.ino, "big");
+  const Bytes entry = (*fs_.kv().Get(key))->value;
+  ASSERT_TRUE(Unlink(fs_.ctx(), {directory_.inode.ino, "big", IfLast::kOrphan, {}}));
+  ASSERT_TRUE(fs_.kv().Put(key, entry));
+  ExpectFoundAndMended("has 2 records");
+  EXPECT_TRUE(ReadAll(fs_.ctx(), big_).value_or("") == Bytes(200'000, 'b'));
+}
+
+TEST_F(CheckTest, LostLimitsOfAQuota) {
+  ASSERT_TRUE(SetQuota(fs_.ctx(), directory_.inode.ino, {100, {}}, {}));
+  ASSERT_TRUE(fs_.kv().Delete(keys::QuotaOf(directory_.inode.ino)));
+  ExpectFoundAndMended("has lost the limits of its quota");
 }
 
 // Loses one run of adjacent keys. The parameters are its start and length.
@@ -365,6 +423,37 @@ TEST_F(SharedCheckTest, NothingIsRepairedWhileTheNodesMayRestoreARecord) {
   EXPECT_FALSE(CheckVolume(ctx, options).value().clean());
   EXPECT_TRUE(Lookup(fs_.ctx(), kRootIno, "sparse"));
   EXPECT_TRUE(Check().clean());
+
+  ASSERT_TRUE(fs_.kv().Delete(keys::Volume()));
+  const auto freeze = [&] { return std::make_shared<client::PassingKv>(fs_.kv()); };
+  EXPECT_FALSE(CheckAndPrint({{}, &kv, "v", freeze}, {true, true, 65'536}, fs_.clock()));
+  EXPECT_FALSE(*fs_.kv().Get(keys::Volume()));
+}
+
+TEST_F(SharedCheckTest, AnInterruptedRepairHasPrintedTheNamesThatItRemoved) {
+  ASSERT_TRUE(fs_.kv().Delete(keys::Block(big_.inode.ino, big_.inode.generation, 0)));
+  const auto freeze = [&]() -> Result<std::shared_ptr<client::Kv>> {
+    RETURN_IF_ERROR(Lookup(fs_.ctx(), directory_.inode.ino, "big"));
+    return std::make_shared<client::PassingKv>(fs_.kv());
+  };
+  testing::internal::CaptureStdout();
+  const auto outcome = CheckAndPrint({{}, &fs_.kv(), "v", freeze}, {.repair = true}, fs_.clock());
+  EXPECT_TRUE(testing::internal::GetCapturedStdout().starts_with("repairing /dir/big: "));
+  EXPECT_FALSE(outcome);
+}
+
+TEST_F(SharedCheckTest, ADamagedFileThatKeepsGrowingIsNotCalledRepaired) {
+  ASSERT_TRUE(fs_.kv().Delete(keys::Block(big_.inode.ino, big_.inode.generation, 0)));
+  struct AppendingKv : client::PassingKv {
+    using PassingKv::PassingKv;
+    Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
+      append();
+      return PassingKv::Transact(transaction);
+    }
+    std::function<void()> append;
+  } kv(fs_.kv());
+  kv.append = [&] { big_ = fs_.Write(big_, big_.inode.size, "more"); };
+  EXPECT_FALSE(Repair(kv).findings.at(0).repaired);
 }
 
 TEST_F(SharedCheckTest, CountsThatGoOnAreCorrectedByWhatTheyAreOff) {
