@@ -99,8 +99,10 @@ Status Service::MakeCore() {
     options.session.renewed = [this](SessionId id, int64_t /*sent_at*/) {
       journal_->NoteSession(id);
     };
-    if (options.writeback)
+    if (options.writeback) {
       options.directory_removed = [this](Ino ino) { journal_->NoteRemovedDirectory(ino); };
+      options.name_removed = [this](Ino ino) { guard_->NoteRemovedName(ino); };
+    }
   }
   if (options.shared && !options.read_only)
     ReplaceDeadMounts(daemon_lock_, options.session, *opened.kv);
@@ -168,6 +170,7 @@ Status Service::OpenAfterCrash(int64_t crashed_ns) {
   std::this_thread::sleep_for(CoherentCacheTimeOf(plan_, backend_) - since);
   ASSIGN_OR_RETURN(const auto journal, CrashJournal::Map(connection_.journal));
   RETURN_IF_ERROR(EndCrashedSession(*journal, backend_.opened));
+  RETURN_IF_ERROR(NoteStoredAncestors(*journal, *backend_.opened.kv, connection_.record.root));
   follows_crash_ = true;
   return OpenAfter(StateAfterCrash(*journal, connection_.record));
 }

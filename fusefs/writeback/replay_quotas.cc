@@ -100,7 +100,8 @@ class ReplayTags {
                             : TagsOfDirectory(Classify(key).home).value_or(inode.quotas);
     }
     QuotaTags tags;
-    if (old != nullptr && key == keys::OwnInode(inode.ino)) tags = old->quotas;
+    const bool has_other_names = inode.nlink > std::distance(first, end);
+    if (old != nullptr && key == keys::OwnInode(inode.ino) && has_other_names) tags = old->quotas;
     for (auto name = first; name != end; ++name) {
       tags = UnionOf(tags, TagsOfDirectory(name->second).value_or(inode.quotas));
     }

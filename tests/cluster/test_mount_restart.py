@@ -68,6 +68,26 @@ class MountRestart(HandoverTest):
             self.assertEqual(content(), shown)
         self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
 
+    def test_a_file_whose_replacement_was_lost_reports_that(self):
+        def body(mount, top):
+            files = [top / name for name in ('replaced', 'removed', 'moved')]
+            for path in files:
+                path.write_text('old')
+            sync_directory(top)
+            pid = status_of(mount)['pid']
+            files[1].unlink()
+            files[2].rename(top / 'backup')
+            for path in top / 'new', *files[1:]:
+                path.write_text('new')
+            (top / 'new').rename(files[0])
+            crash(mount, pid)
+            for path in files:
+                if path.exists() and path.read_text() != 'new':  # unless the flush was faster
+                    run('sync', path, status=1)
+            mount.destroy()
+            mount.start()
+        self.for_each_kind(body, 'restart', ['cluster,writeback', 'embedded,writeback'])
+
     def test_a_second_crash_hides_no_loss(self):
         def body(mount, top):
             (top / 'above/cwd').mkdir(parents=True)

@@ -6,6 +6,8 @@
 #include <set>
 
 #include "fusefs/locks/lock_admin.h"
+#include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
 #include "kvnode/base/logging.h"
 #include "kvnode/client/remote/lease_session.h"
 
@@ -33,6 +35,35 @@ Status EndCrashedSession(const CrashJournal& journal, const OpenedVolume& opened
   }
   if (journal.session() != SessionId{})
     RETURN_IF_ERROR(EvictSession(*opened.kv, journal.session()));
+  return {};
+}
+
+Status NoteStoredAncestors(CrashJournal& journal, client::Kv& kv, Ino root) {
+  constexpr size_t kHeadersAtOnce = 500;
+  std::vector<Ino> pending = journal.changes();
+  std::unordered_set<Ino> noted(pending.begin(), pending.end());
+  while (!pending.empty()) {
+    std::vector<Bytes> headers;
+    for (; !pending.empty() && headers.size() < kHeadersAtOnce; pending.pop_back()) {
+      if (pending.back() != root) headers.push_back(keys::Header(pending.back()));
+    }
+    if (headers.empty()) break;
+    const auto records = kv.MultiGet(headers);
+    if (!records) {
+      // One damaged header must not end the mount. The root reports the loss in any case.
+      if (records.error().code != ErrorCode::kCorrupt) return Fail(records.error());
+      LogError("mount", "cannot find all directories above lost changes: {}",
+               records.error().message);
+      continue;
+    }
+    for (const auto& record : *records) {
+      if (!record) continue;
+      const Result<DirectoryHeader> header = DecodeDirectory(record->value);
+      if (!header || !noted.insert(header->parent).second) continue;
+      journal.NoteLoss(header->parent);
+      pending.push_back(header->parent);
+    }
+  }
   return {};
 }
 
@@ -110,6 +141,17 @@ bool CrashGuard::Refuses(const RequestExtras& request) {
   return true;
 }
 
+void CrashGuard::NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of) {
+  journal_.NoteChange(ino, parent_of, [this](Ino each) {
+    return filesystem_.succession().HasUnreportedLoss(each);
+  });
+}
+
+// NoteReply notes the directories.
+void CrashGuard::NoteRemovedName(Ino ino) {
+  NoteChange(ino, [](Ino /*child*/) { return Ino{}; });
+}
+
 // In the default mode only open files have unflushed changes.
 void CrashGuard::NoteReply(const RequestExtras& request) {
   if (!filesystem_.options().writeback) return;
@@ -119,8 +161,7 @@ void CrashGuard::NoteReply(const RequestExtras& request) {
     const Ino changed = filesystem_.aliases().InoOf(node_id);
     const auto note_with_ancestors = [this](Ino first) {
       filesystem_.succession().LearnAncestors(first);
-      journal_.NoteChange(first,
-                          [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
+      NoteChange(first, [this](Ino ino) { return filesystem_.inodes().NameOf(ino).parent; });
     };
     note_with_ancestors(changed);
     // A lost link takes nothing from the directories of the other links.

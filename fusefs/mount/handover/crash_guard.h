@@ -20,10 +20,12 @@ namespace metaring::fusefs::mount {
 
 // Releases the leases and locks of the daemon that has crashed.
 Status EndCrashedSession(const CrashJournal& journal, const OpenedVolume& opened);
+// Other clients may have moved the journal's directories without the crashed daemon knowing.
+Status NoteStoredAncestors(CrashJournal& journal, client::Kv& kv, Ino root);
 // The state that the next daemon starts from.
 Handover StateAfterCrash(CrashJournal& journal, const MountRecord& record);
 
-// The last three are thread-safe. Its arguments outlive it.
+// The last four are thread-safe. Its arguments outlive it.
 class CrashGuard {
  public:
   CrashGuard(CrashJournal& journal, vfs::Filesystem& filesystem,
@@ -36,11 +38,14 @@ class CrashGuard {
   // For ServeOptions.
   bool Refuses(const RequestExtras& request);
   void NoteReply(const RequestExtras& request);
+  // After a crash, the inode may have that name again.
+  void NoteRemovedName(Ino ino);
   // Call it several times a second.
   void ForgetStoredChanges();
 
  private:
   void FenceLockers();
+  void NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of);
 
   CrashJournal& journal_;
   vfs::Filesystem& filesystem_;

@@ -27,16 +27,24 @@ struct CrashJournal::Layout {
     Ino directory;
     uint64_t count;
   };
-  template <typename Entry>
+  template <typename Entry, size_t kEntries = kChanges>
   struct Ring {
     void Add(Entry entry) {
-      entries[count % kChanges] = entry;
+      entries[count % kEntries] = entry;
       ++count;
     }
-    std::span<const Entry> All() const { return {entries, std::min<size_t>(count, kChanges)}; }
+    std::span<const Entry> All() const { return {entries, std::min<size_t>(count, kEntries)}; }
+    // Entries only move forward, so the ring has all that it keeps wherever the process dies.
+    void KeepOnly(const std::function<bool(Entry)>& keeps) {
+      std::unordered_set<Entry> kept;
+      for (const Entry entry : All()) {
+        if (keeps(entry) && kept.insert(entry).second) entries[kept.size() - 1] = entry;
+      }
+      count = kept.size();
+    }
 
     std::atomic<uint64_t> count;
-    Entry entries[kChanges];
+    Entry entries[kEntries];
   };
 
   std::atomic<uint64_t> session;
@@ -46,6 +54,7 @@ struct CrashJournal::Layout {
   Ring<Ino> removed_directories;
   Ring<Revival> revivals;
   Slot slots[kSlots];
+  Ring<Ino, 64 * kChanges> losses;
 };
 
 Result<Descriptor> CrashJournal::CreateFile() {
@@ -152,11 +161,26 @@ std::vector<CrashJournal::OpenHandle> CrashJournal::handles() const {
   return all;
 }
 
-void CrashJournal::NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of) {
+void CrashJournal::NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of,
+                              const std::function<bool(Ino)>& is_lost) {
   const MutexLock lock(mutex_);
   ++notes_;
   if (recent_.size() >= Layout::kChanges / 2) recent_.clear();
-  for (; ino != Ino{} && recent_.insert(ino).second; ino = parent_of(ino)) memory_.changes.Add(ino);
+  Layout::Ring<Ino>& changes = memory_.changes;
+  for (bool is_first = true; ino != Ino{}; ino = parent_of(ino), is_first = false) {
+    if (!recent_.insert(ino).second) {
+      if (is_first) continue;  // another client may have moved it
+      return;
+    }
+    const Ino displaced = changes.entries[changes.count % Layout::kChanges];
+    if (changes.count >= Layout::kChanges && is_lost(displaced)) memory_.losses.Add(displaced);
+    changes.Add(ino);
+  }
+}
+
+void CrashJournal::NoteLoss(Ino ino) {
+  const MutexLock lock(mutex_);
+  memory_.losses.Add(ino);
 }
 
 void CrashJournal::NoteRemovedDirectory(Ino ino) {
@@ -177,20 +201,18 @@ void CrashJournal::ForgetChangesIf(const std::function<bool()>& is_clean,
   const MutexLock lock(mutex_);
   if (notes != notes_) return;
   notes_forgotten_ = notes;
-  // Entries only move forward, so the ring has every lost inode wherever the process dies.
-  std::unordered_set<Ino> kept;
-  for (const Ino ino : memory_.changes.All()) {
-    if (is_lost(ino) && kept.insert(ino).second) memory_.changes.entries[kept.size() - 1] = ino;
-  }
-  memory_.changes.count = kept.size();
+  memory_.changes.KeepOnly(is_lost);
+  memory_.losses.KeepOnly(is_lost);
   memory_.removed_directories.count = 0;
   recent_ = std::unordered_set<Ino>();
 }
 
 std::vector<Ino> CrashJournal::changes() const {
   const MutexLock lock(mutex_);
-  const auto all = memory_.changes.All();
-  return {all.begin(), all.end()};
+  std::vector<Ino> all;
+  for (const auto ring : {memory_.losses.All(), memory_.changes.All()})
+    all.insert(all.end(), ring.begin(), ring.end());
+  return all;
 }
 
 void CrashJournal::NoteRevivals(Ino directory, uint32_t revivals) {

@@ -52,14 +52,18 @@ class CrashJournal {
   bool NoteRelease(uint64_t handle);
   std::vector<OpenHandle> handles() const;
 
-  // Notes the inode and its ancestors. `parent_of` gives zero above the root.
-  void NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of);
+  // Notes the inode and its ancestors. `parent_of` gives zero above the root. It displaces the
+  // oldest changes, unless `is_lost` says that their loss has yet to be reported.
+  void NoteChange(Ino ino, const std::function<Ino(Ino)>& parent_of,
+                  const std::function<bool(Ino)>& is_lost);
+  void NoteLoss(Ino ino);
   void NoteRemovedDirectory(Ino ino);
   // If `is_clean` is true and nothing is noted meanwhile, forgets the removals, and the changes of
   // all inodes but those whose loss has yet to be reported.
   void ForgetChangesIf(const std::function<bool()>& is_clean,
                        const std::function<bool(Ino)>& is_lost);
-  // At least the last 262,144, which is more than a mount buffers.
+  // The unreported losses, and at least the last 262,144 changes, which is more than a mount
+  // buffers.
   std::vector<Ino> changes() const;
 
   // As InodeTable::RevivalsOf. Note it before the kernel gets it.

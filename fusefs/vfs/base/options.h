@@ -46,6 +46,8 @@ struct Options {
   SessionOptions session = {};  // of its callbacks, only `renewed` is used
   // Called after the removal of a directory, before the kernel gets the reply.
   std::function<void(Ino)> directory_removed = {};
+  // Likewise for any inode that has lost a name, by a removal or a rename.
+  std::function<void(Ino)> name_removed = {};
   int64_t page_bytes = 4096;  // of the kernel
   uint64_t seed = 0;          // random: the ids of the mount's requests are drawn from it
 };

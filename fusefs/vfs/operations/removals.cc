@@ -124,6 +124,9 @@ void Removals::NoteRenamed(const Renamed& renamed) {
   parts_.inodes.Move(renamed.moved.inode.ino, renamed.moved.place);
   if (const auto& other = renamed.exchanged) parts_.inodes.Move(other->inode.ino, other->place);
   if (renamed.replaced) parts_.orphans.NoteRemoved(*renamed.replaced);
+  if (!parts_.options.name_removed) return;
+  parts_.options.name_removed(renamed.moved.inode.ino);
+  if (renamed.exchanged) parts_.options.name_removed(renamed.exchanged->inode.ino);
 }
 
 // For what was leased or cached between PrepareRename and the commit.

@@ -17,6 +17,7 @@ void Orphans::NoteRemoved(const Removed& removed) {
   const Ino ino = removed.inode.ino;
   if (removed.inode.IsDirectory() && parts_.options.directory_removed)
     parts_.options.directory_removed(ino);
+  if (parts_.options.name_removed) parts_.options.name_removed(ino);
   if (!removed.erased) parts_.inodes.Move(ino, removed.place);
   // An orphan of a shared volume is swept without further notice.
   if (removed.erased || (removed.orphaned && parts_.options.shared)) {

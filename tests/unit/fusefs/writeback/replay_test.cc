@@ -95,6 +95,16 @@ TEST_F(WritebackReplay, ALinkAcrossNewQuotasCountsInBoth) {
   }
 }
 
+TEST_F(WritebackReplay, AFileThatOnceHadLinksLeavesItsQuota) {
+  ASSERT_OK(Link(fs().ctx(), {old_.ref(), a(), "link"}));
+  ASSERT_OK(Unlink(fs().ctx(), {a(), old_.place.name, IfLast::kErase, {}}));
+  Restart();
+  ASSERT_OK(Rename(fs().ctx(), MoveOf({a(), "link"}, {b(), "out"})));
+  ASSERT_OK(SetQuota(Expire(), a(), {}, {}));
+  EXPECT_EQ(Replay(), 0U);
+  EXPECT_EQ(QuotaOf(a()).used, (Usage{1, 0}));
+}
+
 TEST_F(WritebackReplay, ADirectoryMoveIsStoredBeforeAQuotaCanComeBetween) {
   const Ino moved = fs().MakeDirectory("moved", a()).inode.ino;
   fs().Write(fs().MakeFile("f", moved), 0, "12345");
