@@ -34,13 +34,14 @@ Status CopyBytes(const Descriptor& from, Piece piece, const Descriptor& to, int6
   return {};
 }
 
-void SetAttributes(const Descriptor& file, const Inode& inode) {
+bool SetAttributes(const Descriptor& file, const Inode& inode) {
   const bool has_owner = ::fchown(file.get(), inode.uid, inode.gid) == 0;
-  ::fchmod(file.get(), inode.mode & (has_owner ? 07777 : 0777));
-  for (const auto& [name, value] : inode.xattrs)
-    ::fsetxattr(file.get(), name.c_str(), value.data(), value.size(), 0);
+  bool has_all = ::fchmod(file.get(), inode.mode & (has_owner ? 07777 : 0777)) == 0 && has_owner;
+  for (const auto& [name, value] : inode.xattrs) {
+    if (::fsetxattr(file.get(), name.c_str(), value.data(), value.size(), 0) != 0) has_all = false;
+  }
   const std::array<timespec, 2> times{{{0, UTIME_OMIT}, {inode.mtime.seconds, inode.mtime.nanos}}};
-  ::futimens(file.get(), times.data());
+  return ::futimens(file.get(), times.data()) == 0 && has_all;
 }
 
 Status ZeroBytes(const Descriptor& file, vfs::ByteSpan span) {
@@ -69,14 +70,18 @@ Result<Descriptor> Reopen(const Descriptor& parent, const char* name) {
   return file;
 }
 
-void CopyXattrs(const Descriptor& from, const Descriptor& to) {
+bool CopyXattrs(const Descriptor& from, const Descriptor& to) {
   std::string names(XATTR_LIST_MAX, '\0');
   std::string value(XATTR_SIZE_MAX, '\0');
   const ssize_t listed = ::flistxattr(from.get(), names.data(), names.size());
+  bool has_all = listed >= 0;
   for (size_t at = 0; std::cmp_less(at, listed); at = names.find('\0', at) + 1) {
     const ssize_t size = ::fgetxattr(from.get(), &names[at], value.data(), value.size());
-    if (size >= 0) ::fsetxattr(to.get(), &names[at], value.data(), static_cast<size_t>(size), 0);
+    if (size < 0 ||
+        ::fsetxattr(to.get(), &names[at], value.data(), static_cast<size_t>(size), 0) != 0)
+      has_all = false;
   }
+  return has_all;
 }
 
 Status CopyWholeFile(const Descriptor& from, const Descriptor& to) {

@@ -212,9 +212,9 @@ Status Recovery::WriteChanges(const Item& item, const Descriptor& file, Written&
   }
   if (item.inode.has_large_xattrs && written.inode.ino != item.inode.ino) {
     ASSIGN_OR_RETURN(const Descriptor base, OpenBase(item));
-    if (base) CopyXattrs(base, file);
+    if (!base || !CopyXattrs(base, file)) written.recovered.lacks_attributes = true;
   }
-  SetAttributes(file, item.inode);
+  if (!SetAttributes(file, item.inode)) written.recovered.lacks_attributes = true;
   written.inode = item.inode;
   if (::fsync(file.get()) != 0) return Fail(ErrnoError(errno, "fsync"));
   return {};
@@ -232,23 +232,21 @@ Result<Recovered> Recovery::Continue(Item item, Written& earlier) {
   ASSIGN_OR_RETURN(Name name, Resolve(recovered.path));
   ASSIGN_OR_RETURN(Descriptor file, Reopen(name.parent, name.last.c_str()));
   const int64_t size = ::lseek(file.get(), 0, SEEK_END);
-  const struct stat base = StatBase(item);
-  const Time base_ctime{base.st_ctim.tv_sec, static_cast<int32_t>(base.st_ctim.tv_nsec)};
-  const bool is_base_newer = earlier.inode.ctime.seconds > 0 && base_ctime > earlier.inode.ctime;
   // The path of another hard link is no rename.
-  if (base.st_nlink > 1 && item.notes.old_path.empty()) item.path = earlier.item_path;
+  if (StatBase(item).st_nlink > 1 && item.notes.old_path.empty()) item.path = earlier.item_path;
   if (item.notes.is_pages_only) {
     item.path = earlier.item_path;
     item.inode = earlier.inode;
     item.inode.size = item.ranges.empty() ? size : std::max(size, item.ranges.back().offset);
   }
   // An item does not say whether it builds on the previous one, or on what was stored since.
-  if (!IsWhole(item, is_base_newer ? 0 : size)) recovered.may_lack_stored_bytes = true;
+  if (!IsWhole(item)) recovered.may_lack_stored_bytes = true;
   if (Destroys(item, file, earlier)) {
     name.last = std::filesystem::path(earlier.item_path).filename();
     ASSIGN_OR_RETURN(NewFile copy, CreateFile(name, /*skips_own_name=*/true));
     RETURN_IF_ERROR(CopyWholeFile(file, copy.file));
-    if (item.inode.has_large_xattrs) CopyXattrs(file, copy.file);
+    if (item.inode.has_large_xattrs && !CopyXattrs(file, copy.file))
+      recovered.lacks_attributes = true;
     file = std::move(copy.file);
     name.last = copy.name;
     recovered.path = name.parent_path / name.last;
@@ -308,9 +306,9 @@ Result<Recovered> Recovery::Create(const Item& item) {
   if (!directory.is_new) return skipped;
   Inode writable = inode;
   writable.mode |= S_IRWXU;
-  SetAttributes(Descriptor(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags)),
-                writable);
-  return Recovered{name.parent_path / directory.name};
+  const Descriptor opened(::openat(name.parent.get(), directory.name.c_str(), kDirectoryFlags));
+  return Recovered{.path = name.parent_path / directory.name,
+                   .lacks_attributes = !SetAttributes(opened, writable)};
 }
 
 Result<Recovered> Recovery::Write(const Item& item) {

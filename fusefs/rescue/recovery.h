@@ -28,7 +28,8 @@ struct Recovered {
   std::string path;  // that was written, relative to the tree
   Outcome outcome = Outcome::kWhole;
   bool has_gap = false;  // kCopy: the existing file was too short, so some bytes read as zeros
-  bool may_lack_stored_bytes = false;   // the file has changed between two of its items
+  bool may_lack_stored_bytes = false;   // it was merged from several items
+  bool lacks_attributes = false;        // its owner, mode, mtime or an xattr could not be set
   std::vector<std::string> links = {};  // further hard links that were created
 };
 

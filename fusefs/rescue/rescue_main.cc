@@ -130,10 +130,11 @@ int RecoverEntry(const RescueArguments& arguments) {
   int status = 0;
   const auto report = [&](const Item& item, const Result<Recovered>& recovered) {
     if (recovered) {
-      fmt::print("{}: {}{}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered),
+      fmt::print("{}: {}{}{}\n", ShownText(recovered->path), DescribeRecovered(item, *recovered),
                  recovered->may_lack_stored_bytes
-                     ? "; it may lack bytes that were stored in the meantime"
-                     : "");
+                     ? "; merged with an earlier loss, without any bytes stored in the meantime"
+                     : "",
+                 recovered->lacks_attributes ? "; some of its attributes could not be set" : "");
       PrintLinks(recovered->links, recovered->path);
     } else {
       fmt::print(stderr, "fusefs: cannot recover {}: {}\n", ShownText(item.path),

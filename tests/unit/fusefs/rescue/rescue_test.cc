@@ -88,7 +88,8 @@ TEST_F(RescueTest, AnEntryOfFormat1IsRecovered) {
   EXPECT_EQ(RecoverAll(entry),
             (Lines{"whole d", "whole d/caf\xc3\xa9 100%", "whole d/link", "skipped gone",
                    "copy log.rescued", "copy moved", "whole db-journal.rescued", "whole twice",
-                   "whole twice", "whole first", "copy punched.rescued", "whole first"}));
+                   "whole twice, with a warning", "whole first", "copy punched.rescued",
+                   "whole first, with a warning"}));
   const fs::path file = tree_ / "d/caf\xc3\xa9 100%";
   EXPECT_EQ(ContentOf(file), "hello");
   struct stat found {};
@@ -248,7 +249,7 @@ TEST_F(RescueTest, AFileThatWasRenamedBetweenTwoLossesEndsUnderItsLastName) {
   const RescuedFile first = FileOf("tmp", "one ");
   RescuedFile second = FileOf("final", "two", 4);
   second.inode.ino = first.inode.ino;
-  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole tmp", "whole final"}));
+  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole tmp", "whole final, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "final"), "one two");
   EXPECT_FALSE(fs::exists(tree_ / "tmp"));
 }
@@ -258,7 +259,7 @@ TEST_F(RescueTest, OlderChangesThatWereSavedLaterAreRecoveredFirst) {
   RescuedFile newer = FileOf("log", "two", 4);
   older.inode.ctime = {100, 1};
   newer.inode.ctime = {100, 2};
-  EXPECT_EQ(RecoverAll(Save({newer, older})), (Lines{"whole log", "whole log"}));
+  EXPECT_EQ(RecoverAll(Save({newer, older})), (Lines{"whole log", "whole log, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "log"), "one two");
 }
 
@@ -269,7 +270,8 @@ TEST_F(RescueTest, ALaterLossOfTheSameFileNeverDestroysAnEarlierOne) {
   RescuedFile cut = FileOf("f", "", 2);
   first.inode.ino = same_bytes.inode.ino = second.inode.ino = cut.inode.ino = Existing("f", "old ");
   EXPECT_EQ(RecoverAll(Save({first, same_bytes, second, cut})),
-            (Lines{"copy f.rescued", "copy f.rescued", "copy f.rescued2", "copy f.rescued3"}));
+            (Lines{"copy f.rescued", "copy f.rescued", "copy f.rescued2, with a warning",
+                   "copy f.rescued3, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "f.rescued"), "old FIRST+");
   EXPECT_EQ(ContentOf(tree_ / "f.rescued2"), "old SECOND");
   EXPECT_EQ(ContentOf(tree_ / "f.rescued3"), "ol");
@@ -290,6 +292,22 @@ TEST_F(RescueTest, AnOverwriteBetweenTwoLossesIsNotLeftOutSilently) {
   first.inode.ctime = {100, 0};
   second.inode.ctime = {200, 0};
   EXPECT_EQ(RecoverAll(Save({first, second})).back(), "whole f.rescued2, with a warning");
+  fs::rename(tree_ / "f", tree_ / "moved");
+  EXPECT_TRUE(RecoverAll(Save({first, second})).back().ends_with("with a warning"));
+}
+
+TEST_F(RescueTest, AnXattrThatCannotBeSetIsReported) {
+  RescuedFile file = FileOf("f", "content");
+  file.inode.uid = ::geteuid();
+  file.inode.gid = ::getegid();
+  for (const bool has_xattr : {false, true}) {
+    if (has_xattr) file.inode.xattrs["unknown.namespace"] = "value";
+    bool lacks = !has_xattr;
+    EXPECT_OK(Recover(Save({file}), tree_, [&](const Item& /*item*/, const auto& done) {
+      lacks = done.value().lacks_attributes;
+    }));
+    EXPECT_EQ(lacks, has_xattr);
+  }
 }
 
 TEST_F(RescueTest, LatePagesChangeNeitherSizeNorModeNorName) {
@@ -298,7 +316,8 @@ TEST_F(RescueTest, LatePagesChangeNeitherSizeNorModeNorName) {
   pages.inode.ino = first.inode.ino;
   pages.inode.mode = S_IFREG | 0666;
   pages.notes.is_pages_only = true;
-  EXPECT_EQ(RecoverAll(Save({first, pages})), (Lines{"whole f", "whole f.rescued"}));
+  EXPECT_EQ(RecoverAll(Save({first, pages})),
+            (Lines{"whole f", "whole f.rescued, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "f.rescued"), "PAGE, tail");
   EXPECT_EQ(fs::status(tree_ / "f.rescued").permissions(), static_cast<fs::perms>(0640));
 }
@@ -308,7 +327,7 @@ TEST_F(RescueTest, ALossThroughAnotherHardLinkIsNoRename) {
   RescuedFile second = FileOf("link", "two", 4);
   first.inode.ino = second.inode.ino = Existing("old", "");
   fs::create_hard_link(tree_ / "old", tree_ / "link");
-  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole new", "whole new"}));
+  EXPECT_EQ(RecoverAll(Save({first, second})), (Lines{"whole new", "whole new, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "new"), "one two");
 }
 
@@ -327,7 +346,7 @@ TEST_F(RescueTest, ZeroedBytesDoNotDestroyAnEarlierLoss) {
   RescuedFile punched = FileOf("f", "", 4);
   punched.notes.zeroed = {{1, 3}};
   EXPECT_EQ(RecoverAll(Save({FileOf("f", "data"), punched})),
-            (Lines{"whole f", "whole f.rescued"}));
+            (Lines{"whole f", "whole f.rescued, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "f"), "data");
   EXPECT_EQ(ContentOf(tree_ / "f.rescued"), Bytes("d\0\0a", 4));
 }
@@ -344,7 +363,7 @@ TEST_F(RescueTest, AUserRecoversAllItemsOfAReadOnlyFile) {
   ::setfsuid(kNobody);  // has an effect only on root
   const Lines lines = RecoverAll(entry);
   ::setfsuid(::geteuid());
-  EXPECT_EQ(lines, (Lines{"whole f", "whole f"}));
+  EXPECT_EQ(lines, (Lines{"whole f", "whole f, with a warning"}));
   EXPECT_EQ(ContentOf(tree_ / "f"), "one two");
   EXPECT_EQ(fs::status(tree_ / "f").permissions(), static_cast<fs::perms>(0444));
 }
