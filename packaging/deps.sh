@@ -41,7 +41,7 @@ readonly MACHINES=(lintian mmdebstrap user-mode-linux)
 readonly PYTHON=(python3-thrift python3-six python3-xxhash python3-zstandard)
 # Programs that the tests run on mounts, and tools for their networks and disks.
 readonly RUN=(make mandoc iproute2 nftables e2fsprogs procps acl rsync tar sqlite3
-  lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs zsh fish)
+  lmdb-utils ed openssl vim-tiny man-db xfsprogs btrfs-progs zsh fish strace)
 # The tests of discovery run a ZooKeeper, which brings a Java runtime but starts no service.
 readonly DISCOVERY=(zookeeper python3-kazoo)
 # The clients' tests: pip, fsspec, and the example in Perl.

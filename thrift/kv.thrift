@@ -580,14 +580,14 @@ struct KeyspaceListReply {
 struct KeyspaceDropRequest {
   1: optional string name
   2: optional i32 deadline_ms
+  3: optional i32 unfinished_id  // STALE unless the keyspace has this id, and has `filled_from`
   140: optional Caller caller
 }
 struct KeyspaceDropReply {}
-// It has all that it was to be filled with: `filled_from` is absent from now on. Of one that is
-// whole: nothing.
-struct KeyspaceFinishRequest {
+struct KeyspaceFinishRequest {  // ends a restore or copy: removes `filled_from`, if it is there
   1: optional string name
   2: optional i32 deadline_ms
+  3: optional i32 keyspace_id  // STALE unless the keyspace has this id
   140: optional Caller caller
 }
 struct KeyspaceFinishReply {}

@@ -17,27 +17,6 @@ namespace {
 
 constexpr int kFormatAttempts = 64;
 
-Status CheckOptions(const VolumeOptions& options) {
-  if (!std::has_single_bit(options.block_bytes) || options.block_bytes < kBlockBytesMin ||
-      options.block_bytes > kBlockBytesMax) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "block_size must be a power of two from 4096 to 524288");
-  }
-  if (options.small_bytes_max > std::min(options.block_bytes, kSmallBytesLimit)) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "small_limit must not exceed the block size or 131072");
-  }
-  if ((options.root_mode & ~07777u) != 0) {
-    return Fail(ErrorCode::kInvalidArgument, "root_mode must contain only permission bits");
-  }
-  constexpr uint64_t kMax = INT64_MAX;
-  if (options.bytes_max > kMax || options.inodes_max > kMax) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "the limits on bytes and inodes must be less than 2^63");
-  }
-  return {};
-}
-
 // Other people's keys are not formatted over, nor is a copy that did not get to its end.
 Status CheckEmpty(client::Kv& kv) {
   client::ScanRequest request;
@@ -84,14 +63,35 @@ DirectoryHeader RootHeader(const Volume& volume) {
 
 }  // namespace
 
+Status CheckVolumeOptions(const VolumeOptions& options) {
+  if (!std::has_single_bit(options.block_bytes) || options.block_bytes < kBlockBytesMin ||
+      options.block_bytes > kBlockBytesMax) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "block_size must be a power of two from 4096 to 524288");
+  }
+  if (options.small_bytes_max > std::min(options.block_bytes, kSmallBytesLimit)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "small_limit must not exceed the block size or 131072");
+  }
+  if ((options.root_mode & ~07777u) != 0) {
+    return Fail(ErrorCode::kInvalidArgument, "root_mode must contain only permission bits");
+  }
+  constexpr uint64_t kMax = INT64_MAX;
+  if (options.bytes_max > kMax || options.inodes_max > kMax) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "the limits on bytes and inodes must be less than 2^63");
+  }
+  return {};
+}
+
 Result<Volume> FormatVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock) {
-  RETURN_IF_ERROR(CheckOptions(options));
+  RETURN_IF_ERROR(CheckVolumeOptions(options));
   RETURN_IF_ERROR(CheckEmpty(kv));
   return FormatNewVolume(kv, options, clock);
 }
 
 Result<Volume> FormatNewVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock) {
-  RETURN_IF_ERROR(CheckOptions(options));
+  RETURN_IF_ERROR(CheckVolumeOptions(options));
   ASSIGN_OR_RETURN(const Identity identity, RandomIdentity());
   Volume volume;
   volume.id = Hex(identity.id[0]) + Hex(identity.id[1]);
@@ -128,7 +128,7 @@ Status SetVolumeLimits(client::Kv& kv, uint64_t bytes_max, uint64_t inodes_max) 
     }
     volume.options.bytes_max = bytes_max;
     volume.options.inodes_max = inodes_max;
-    RETURN_IF_ERROR(CheckOptions(volume.options));
+    RETURN_IF_ERROR(CheckVolumeOptions(volume.options));
     Batch batch;
     batch.RequireVersion(keys::Volume(), record->version);
     batch.Put(keys::Volume(), EncodeVolume(volume));

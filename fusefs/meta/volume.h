@@ -56,6 +56,8 @@ Result<Volume> FormatVolume(client::Kv& kv, const VolumeOptions& options, const 
 // The same for a keyspace that the caller has just created. It does not read every slot, which is
 // slow while the slots of a large cluster's first keyspace are still being placed.
 Result<Volume> FormatNewVolume(client::Kv& kv, const VolumeOptions& options, const Clock& clock);
+// kInvalidArgument if a volume cannot be formatted with them.
+Status CheckVolumeOptions(const VolumeOptions& options);
 
 // kNotFound when the keyspace is not formatted; kFormatMismatch when it has features that this
 // version does not know; kCorrupt.

@@ -64,9 +64,11 @@ bool DefersReplacing(const std::optional<Stored>& old, const ImportEntry& entry)
 }
 
 // An entry without content must not replace stored content, which may be the only copy.
-Status CheckKeepsContent(const std::optional<Stored>& old, const ImportEntry& entry) {
-  if (entry.content != ImportContent::kOmit || !old || !old->inode.IsRegular() ||
-      old->inode.content_absent || old->inode.size == 0) {
+Status CheckKeepsContent(const std::optional<Stored>& old, const ImportEntry& entry,
+                         bool links_to_absent = false) {
+  const bool has_content = entry.content != ImportContent::kOmit && !links_to_absent;
+  if (has_content || !old || !old->inode.IsRegular() || old->inode.content_absent ||
+      old->inode.size == 0) {
     return {};
   }
   return Fail(ErrorCode::kExists,
@@ -383,11 +385,12 @@ Result<ImportResult> ImportPlan::AddLink(const ImportEntry& entry, ImportName& n
   }
   Stored file = *target.object;
   if (name.object && name.object->inode.ino == file.inode.ino) {
+    if (Status same = CheckIsLinkTarget(file.inode, entry); !same) return Refused(same.error());
     return Outcome(ImportOutcome::kUnchanged, file);
   }
   Status allowed = CheckLinkable(file);
   if (allowed) allowed = CheckReplaceable(name);
-  if (allowed) allowed = CheckKeepsContent(name.object, entry);
+  if (allowed) allowed = CheckKeepsContent(name.object, entry, file.inode.content_absent);
   if (allowed) allowed = CheckIsLinkTarget(file.inode, entry);
   if (allowed) allowed = TagForCopiedLink(batch_, file.inode, name.parent->quotas());
   if (!allowed) return Refused(allowed.error());

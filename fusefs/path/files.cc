@@ -31,7 +31,10 @@ Status CheckLimit(std::string_view what, size_t value, size_t limit) {
 
 Result<std::unique_ptr<Files>> Files::Open(client::Kv& kv, const Clock& clock, Cleanup cleanup) {
   ASSIGN_OR_RETURN(Volume volume, LoadVolume(kv));
-  return std::unique_ptr<Files>(new Files(kv, std::move(volume), clock, cleanup));
+  std::unique_ptr<Files> files(new Files(kv, std::move(volume), clock, cleanup));
+  if (client::Kv* const leaders = kv.slots().leaders)
+    files->linearizable_.reset(new Files(*leaders, files->volume_, clock, cleanup));
+  return files;
 }
 
 Files::~Files() {
@@ -169,10 +172,6 @@ Result<ReadDirReply> Files::ListEntries(Ino directory, Cookie after, bool attrib
 Result<std::optional<Node>> Files::FindDirectory(Ino directory) {
   ASSIGN_OR_RETURN(const std::optional<Stored> stored, LoadDirectory(context(), directory));
   return stored ? std::optional(stored->node()) : std::nullopt;
-}
-
-Result<Node> Files::StatParent(Ino directory) {
-  return LookupParent(context(), directory);
 }
 
 Result<Node> Files::StatEntry(Ino directory, std::string_view name) {

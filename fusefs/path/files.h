@@ -64,6 +64,10 @@ class Files {
   Files(const Files&) = delete;
   Files& operator=(const Files&) = delete;
 
+  // This object, unless its reads are stale. An update must not build on stale reads, so such an
+  // object refuses updates, and this returns a second one with linearizable reads.
+  Files& ForUpdates() { return linearizable_ ? *linearizable_ : *this; }
+
   Result<Node> Stat(std::string_view path, Follow follow);
   // One result for each path; not one snapshot.
   Result<std::vector<Result<Node>>> StatMany(std::span<const std::string> paths, Follow follow);
@@ -117,10 +121,11 @@ class Files {
   // These take directories by inode number, for walks that must not follow symbolic links.
   Result<ReadDirReply> ListEntries(Ino directory, Cookie after, bool attributes);
   Result<std::optional<Node>> FindDirectory(Ino directory);
-  Result<Node> StatParent(Ino directory);
   Result<Node> StatEntry(Ino directory, std::string_view name);
-  // kConflict if the name of a file has come to mean another one.
-  Status RemoveEntry(Ino directory, const std::string& name, const Inode& inode);
+  // kConflict if the name of a file has come to mean another one. `check` sees a file as it is at
+  // the commit.
+  Status RemoveEntry(Ino directory, const std::string& name, const Inode& inode,
+                     const EntryCheck& check = {});
 
   // ops/import.h, below an existing directory.
   Result<std::vector<ImportResult>> Import(std::string_view directory,
@@ -181,6 +186,7 @@ class Files {
   QuotaLedger quotas_{kv_, clock_, Counting::kBesideDirectories};
   std::atomic<int64_t> usage_settled_at_;  // monotonic
   std::atomic<bool> needs_sweep_{false};
+  std::unique_ptr<Files> linearizable_;
 };
 
 }  // namespace metaring::fusefs

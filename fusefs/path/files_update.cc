@@ -47,7 +47,7 @@ Status CheckWrite(WriteMode mode, int64_t offset, size_t bytes) {
 }
 
 Result<Node> RemoveName(const Context& ctx, Ino parent, const std::string& name, Ino expected,
-                        bool is_directory) {
+                        bool is_directory, const EntryCheck& check = {}) {
   if (is_directory) {
     RETURN_IF_ERROR(Rmdir(ctx, parent, name));
     return Node{};
@@ -56,6 +56,7 @@ Result<Node> RemoveName(const Context& ctx, Ino parent, const std::string& name,
   request.parent = parent;
   request.name = name;
   request.expected = expected;
+  request.check = check;
   RETURN_IF_ERROR(Unlink(ctx, request));
   return Node{};
 }
@@ -76,6 +77,7 @@ Result<Node> RenameName(const Context& ctx, const LastName& from, const LastName
 }  // namespace
 
 Status Files::CheckWritable() const {
+  if (linearizable_) return Fail(ErrorCode::kReadOnly, "an update cannot use read mode stale");
   if (!volume_.read_only) return {};
   return Fail(ErrorCode::kReadOnly,
               "the volume uses features of a newer version and is read-only for this one");
@@ -264,10 +266,11 @@ Status Files::Remove(std::string_view path, Removable what, const UpdateOptions&
 }
 
 // Not through Update, which would clean up after each file. The caller does that for many at once.
-Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& inode) {
+Status Files::RemoveEntry(Ino directory, const std::string& name, const Inode& inode,
+                          const EntryCheck& check) {
   RETURN_IF_ERROR(CheckWritable());
   const Result<Node> removed =
-      RemoveName(context(), directory, name, inode.ino, inode.IsDirectory());
+      RemoveName(context(), directory, name, inode.ino, inode.IsDirectory(), check);
   needs_sweep_ = true;  // a client that crashed may have emptied this directory
   if (removed) return {};
   if (removed.error().code != ErrorCode::kStale) return Fail(removed.error());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/path/import_overlap.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <mntent.h>
 #include <sys/stat.h>
@@ -13,7 +14,7 @@
 namespace metaring::fusefs {
 namespace {
 
-// Other clients can change a ctime between its two readings.
+// A mount with stale reads can lag for a moment.
 constexpr int kCtimeComparisons = 4;
 
 bool IsExcluded(const ExcludeRules& excludes, std::string_view path) {
@@ -43,29 +44,49 @@ std::vector<std::string> FuseMountsBelow(const std::string& top, const ExcludeRu
   return found;
 }
 
-Result<bool> ShowsDirectoryBelow(Files& files, const std::string& local_path, Ino top) {
+// The path from `top` to the directory that `local_path` shows. Empty if that is not below `top`.
+Result<std::string> ShownPathBelow(Files& files, const std::string& local_path, Ino top) {
   struct stat local {};
-  if (::stat(local_path.c_str(), &local) != 0) return false;
+  if (::stat(local_path.c_str(), &local) != 0) return "";
   Ino directory{local.st_ino};
   ASSIGN_OR_RETURN(const bool is_of_volume, ShowsDirectory(files, local_path, directory));
-  while (is_of_volume && directory != kRootIno) {
-    ASSIGN_OR_RETURN(const Node parent, files.StatParent(directory));
-    directory = parent.inode.ino;
-    if (directory == top) return true;
+  for (std::string path; is_of_volume && directory != kRootIno;) {
+    ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(directory));
+    if (!node) break;
+    path.insert(0, "/" + node->place.name);
+    directory = node->place.parent;
+    if (directory == top) return path.substr(1);
   }
-  return false;
+  return "";
+}
+
+Status CheckKeepsSource(Files& files, const std::string& source, Ino destination,
+                        const ExcludeRules& excludes) {
+  ASSIGN_OR_RETURN(const std::string path, ShownPathBelow(files, source, destination));
+  std::error_code ignored;
+  if (path.empty() || IsExcluded(excludes, path) ||
+      !std::filesystem::is_directory(std::filesystem::symlink_status(source + "/" + path, ignored)))
+    return {};
+  return Fail(ErrorCode::kInvalidArgument,
+              fmt::format("the source is inside the destination, and its directory {} would "
+                          "overwrite it",
+                          Escaped(path, kPathBytesMax)));
 }
 
 }  // namespace
 
 Result<bool> ShowsDirectory(Files& files, const std::string& local_path, Ino directory) {
   for (int attempt = 0; attempt < kCtimeComparisons; ++attempt) {
-    struct stat local {};
-    if (::stat(local_path.c_str(), &local) != 0 || Ino{local.st_ino} != directory) return false;
-    ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(directory));
-    if (!node) return false;
-    const Time ctime{local.st_ctim.tv_sec, static_cast<int32_t>(local.st_ctim.tv_nsec)};
-    if (ctime == node->inode.ctime) return true;
+    ASSIGN_OR_RETURN(const std::optional<Node> before, files.FindDirectory(directory));
+    struct statx local {};
+    constexpr unsigned kWanted = STATX_INO | STATX_CTIME;
+    if (!before ||
+        ::statx(AT_FDCWD, local_path.c_str(), AT_STATX_FORCE_SYNC, kWanted, &local) != 0 ||
+        Ino{local.stx_ino} != directory)
+      return false;
+    ASSIGN_OR_RETURN(const std::optional<Node> after, files.FindDirectory(directory));
+    const Time ctime{local.stx_ctime.tv_sec, static_cast<int32_t>(local.stx_ctime.tv_nsec)};
+    if (after && before->inode.ctime <= ctime && ctime <= after->inode.ctime) return true;
   }
   return false;
 }
@@ -74,14 +95,14 @@ Status CheckOverlap(Files& files, const std::string& local_directory, Ino destin
                     const ExcludeRules& excludes, bool deletes) {
   ASSIGN_OR_RETURN(const bool is_same, ShowsDirectory(files, local_directory, destination));
   if (is_same) return Fail(ErrorCode::kInvalidArgument, "the source is the destination");
-  if (!deletes) return {};
+  if (!deletes) return CheckKeepsSource(files, local_directory, destination, excludes);
   std::error_code ignored;
   std::vector<std::string> paths =
       FuseMountsBelow(std::filesystem::canonical(local_directory, ignored), excludes);
   paths.push_back(local_directory);
   for (const std::string& path : paths) {
-    ASSIGN_OR_RETURN(const bool is_below, ShowsDirectoryBelow(files, path, destination));
-    if (!is_below) continue;
+    ASSIGN_OR_RETURN(const std::string below, ShownPathBelow(files, path, destination));
+    if (below.empty()) continue;
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("{} is inside the destination, so the import would delete it",
                             Escaped(path, kPathBytesMax)));

@@ -3,7 +3,7 @@
 // Finds out whether the source of an import shows its destination through a mount.
 //
 // Mounts show the volume's inode numbers. A local directory is taken for the volume's directory of
-// its number if both have the same ctime, to the nanosecond.
+// its number if its ctime lies between two readings of the stored one, to the nanosecond.
 #ifndef METARING_FUSEFS_PATH_IMPORT_OVERLAP_H_
 #define METARING_FUSEFS_PATH_IMPORT_OVERLAP_H_
 
@@ -16,8 +16,9 @@ namespace metaring::fusefs {
 
 Result<bool> ShowsDirectory(Files& files, const std::string& local_path, Ino directory);
 
-// kInvalidArgument if the source is the destination. If the import deletes, also if the source, or
-// a mount in it, shows a directory below the destination: it would be deleted before it is copied.
+// kInvalidArgument if the source is the destination, or would be overwritten. If the import
+// deletes, also if the source, or a mount in it, shows a directory below the destination: it would
+// be deleted before it is copied.
 Status CheckOverlap(Files& files, const std::string& local_directory, Ino destination,
                     const ExcludeRules& excludes, bool deletes);
 

@@ -16,6 +16,13 @@ namespace {
 constexpr size_t kListingThreads = 8;
 constexpr size_t kPagesHeldMax = 64;
 
+Status CheckHasNoContent(const Inode& inode, ErrorCode code) {
+  if (!inode.IsRegular() || inode.content_absent || inode.size == 0) return {};
+  return Fail(code,
+              "not deleted: the volume may have the only copy of its content; remove it yourself, "
+              "or import with content");
+}
+
 }  // namespace
 
 // A directory also has to go if the source has another type in its place.
@@ -33,11 +40,9 @@ Result<bool> ImportPruner::IsExtraneous(int source, const std::string& path,
 
 Result<bool> ImportPruner::Keeps(const std::string& path, const Inode& inode) {
   if (parts_.excludes.Excludes(path, inode.IsDirectory())) return true;
-  const bool has_content = inode.IsRegular() && !inode.content_absent && inode.size > 0;
-  if (parts_.options.metadata_only && has_content) {
-    parts_.sender.NoteError(path, {ErrorCode::kExists,
-                                   "not deleted: the volume may have the only copy of its content; "
-                                   "remove it yourself, or import with content"});
+  const Status is_empty = CheckHasNoContent(inode, ErrorCode::kExists);
+  if (parts_.options.metadata_only && !is_empty) {
+    parts_.sender.NoteError(path, is_empty.error());
     return true;
   }
   if (IsHardLinked(inode)) RETURN_IF_ERROR(parts_.await_earlier());
@@ -65,6 +70,11 @@ Status ImportPruner::Delete(const std::string& prefix, Ino directory,
   removal.on_conflict = [&](const std::string& path, const Error& error) {
     parts_.sender.NoteError(prefix + path, error);
   };
+  if (parts_.options.metadata_only) {
+    removal.check = [](Ino /*parent*/, const Node& file, bool /*changes_parent*/) {
+      return CheckHasNoContent(file.inode, ErrorCode::kConflict);
+    };
+  }
   return RemoveTrees(parts_.files, directory, entries, removal);
 }
 

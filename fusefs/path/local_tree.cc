@@ -73,6 +73,16 @@ Result<Descriptor> LocalTree::Reopen(const std::string& path, LocalId id) const 
   return directory;
 }
 
+Status LocalTree::CheckRoot() const {
+  struct stat opened {};
+  struct stat named {};
+  if (::fstat(root_directory_.get(), &opened) == 0 && ::stat(root_.c_str(), &named) == 0 &&
+      opened.st_dev == named.st_dev && opened.st_ino == named.st_ino) {
+    return {};
+  }
+  return Fail(ErrorCode::kConflict, "the source was moved or replaced during the import");
+}
+
 Status LocalTree::Descend(int parent, const char* name, const std::string& path, LocalId id) {
   const int descriptor = OpenQuietly(parent, name, O_DIRECTORY);
   DIR* const directory = descriptor < 0 ? nullptr : ::fdopendir(descriptor);
@@ -123,12 +133,15 @@ std::optional<std::string> LocalTree::NextName(Level& level) {
   return name;
 }
 
-Status LocalTree::ReadXattrs(ImportEntry& entry) {
-  const std::string path = root_ + entry.path;
+Status LocalTree::ReadXattrs(int parent, const char* last, ImportEntry& entry) {
+  // After a rename of a directory, the entry's path can lead to another file.
+  static const bool has_proc = ::access("/proc/self/fd", X_OK) == 0;
+  const std::string path =
+      has_proc ? "/proc/self/fd/" + std::to_string(parent) + "/" + last : root_ + entry.path;
   // Most files have none, and asking for the size saves the kernel a large buffer.
   ssize_t size = ::llistxattr(path.c_str(), nullptr, 0);
   if (size > 0) size = ::llistxattr(path.c_str(), names_.data(), names_.size());
-  if (size < 0 && errno != ENOTSUP && errno != ENOENT) {
+  if (size < 0 && errno != ENOTSUP) {
     return Fail(ErrnoError(errno, "imported without xattrs: cannot list them"));
   }
   Status all;
@@ -175,7 +188,10 @@ std::optional<LocalEntry> LocalTree::Describe(int parent, const char* name,
     if (length < 0) return failed("cannot read the symbolic link");
     local.entry.symlink_target.assign(value_.data(), static_cast<size_t>(length));
   }
-  if (const Status read = ReadXattrs(local.entry); !read) on_error_(path, read.error());
+  const Status read = ReadXattrs(parent, name, local.entry);
+  // An entry without xattrs would remove the ACLs of its copy.
+  if (!read && read.error().code == ErrorCode::kNotFound) return std::nullopt;
+  if (!read) on_error_(path, read.error());
   return local;
 }
 

@@ -51,6 +51,10 @@ class LocalTree {
   // Opens a directory that Next has returned. kConflict if another one has taken its path.
   Result<Descriptor> Reopen(const std::string& path, LocalId id) const;
 
+  // kConflict if the root's path no longer leads to the directory that was opened. Content is read
+  // by path, so all remaining files would seem to have vanished.
+  Status CheckRoot() const;
+
   // The root first, and each directory before its children. Nothing at the end.
   std::optional<LocalEntry> Next();
 
@@ -73,7 +77,8 @@ class LocalTree {
   std::optional<std::string> NextName(Level& level);
   void Close(Level& level);
   std::optional<LocalEntry> Describe(int parent, const char* name, const std::string& path);
-  Status ReadXattrs(ImportEntry& entry);
+  // kNotFound if the entry has vanished.
+  Status ReadXattrs(int parent, const char* last, ImportEntry& entry);
 
   std::string root_;
   OnError on_error_;

@@ -40,6 +40,7 @@ class VolumeCore {
   }
   Status CheckProcess() const { return owner_->CheckProcess(); }
   fusefs::Files& files() { return *files_; }
+  fusefs::Files& updates() { return files_->ForUpdates(); }
   fusefs::search::Searcher searcher() {
     return {*kv_, &owner_->cluster(), name_, clock_, snapshot_};
   }
@@ -199,8 +200,8 @@ Result<VersionedStat> Volume::SetXattr(std::string_view path, std::string_view n
   request.value = value;
   request.create = mode == SetXattrMode::kCreate;
   request.replace = mode == SetXattrMode::kReplace;
-  return VersionedResult(core_->files().SetXattr(path, std::move(request), FollowOf(last),
-                                                 UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().SetXattr(path, std::move(request), FollowOf(last),
+                                                   UpdateOptionsOf(condition)));
 }
 
 Status Volume::RemoveXattr(std::string_view path, std::string_view name, LastLink last) {
@@ -212,7 +213,7 @@ Result<VersionedStat> Volume::RemoveXattr(std::string_view path, std::string_vie
                                           LastLink last, IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
   return VersionedResult(
-      core_->files().RemoveXattr(path, name, FollowOf(last), UpdateOptionsOf(condition)));
+      core_->updates().RemoveXattr(path, name, FollowOf(last), UpdateOptionsOf(condition)));
 }
 
 Result<ImportSummary> Volume::Import(const std::string& local_directory, const std::string& path,
@@ -233,7 +234,7 @@ Result<ImportSummary> Volume::Import(const std::string& local_directory, const s
     };
   }
   ASSIGN_OR_RETURN(const fusefs::ImportCounts counts,
-                   fusefs::ImportTree(core_->files(), local_directory, path, how));
+                   fusefs::ImportTree(core_->updates(), local_directory, path, how));
   return summary_of(counts);
 }
 
@@ -266,12 +267,12 @@ std::string Volume::Watcher::cursor() const {
 
 Result<FileStat> Volume::Create(std::string_view path, uint32_t mode) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return MakeOne(core_->files(), path, S_IFREG, mode);
+  return MakeOne(core_->updates(), path, S_IFREG, mode);
 }
 
 Result<FileStat> Volume::Mkdir(std::string_view path, uint32_t mode) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return MakeOne(core_->files(), path, S_IFDIR, mode);
+  return MakeOne(core_->updates(), path, S_IFDIR, mode);
 }
 
 Status Volume::Remove(std::string_view path) {
@@ -280,7 +281,7 @@ Status Volume::Remove(std::string_view path) {
 
 Status Volume::Remove(std::string_view path, IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return core_->files().Remove(path, fusefs::Removable::kAny, UpdateOptionsOf(condition));
+  return core_->updates().Remove(path, fusefs::Removable::kAny, UpdateOptionsOf(condition));
 }
 
 Status Volume::Rename(std::string_view from, std::string_view to, Replace replace) {
@@ -292,18 +293,18 @@ Result<VersionedStat> Volume::Rename(std::string_view from, std::string_view to,
                                      IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
   return VersionedResult(
-      core_->files().Rename(from, to, replace == Replace::kRefuse, UpdateOptionsOf(condition)));
+      core_->updates().Rename(from, to, replace == Replace::kRefuse, UpdateOptionsOf(condition)));
 }
 
 Result<VersionedStat> Volume::Symlink(std::string_view path, std::string_view target) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return VersionedResult(core_->files().Symlink(path, target, ThisProcess()));
+  return VersionedResult(core_->updates().Symlink(path, target, ThisProcess()));
 }
 
 Result<VersionedStat> Volume::Link(std::string_view path, std::string_view new_path,
                                    IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return VersionedResult(core_->files().Link(path, new_path, UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().Link(path, new_path, UpdateOptionsOf(condition)));
 }
 
 Result<VersionedStat> Volume::StatVersion(std::string_view path, LastLink last) {
@@ -377,22 +378,22 @@ Result<FileData> Volume::Read(std::string_view path, int64_t offset, size_t leng
 Result<VersionedStat> Volume::Write(std::string_view path, int64_t offset, std::string_view data,
                                     IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return VersionedResult(core_->files().Write(path, fusefs::WriteMode::kAtOffset, offset, data,
-                                              UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().Write(path, fusefs::WriteMode::kAtOffset, offset, data,
+                                                UpdateOptionsOf(condition)));
 }
 
 Result<VersionedStat> Volume::Append(std::string_view path, std::string_view data,
                                      IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return VersionedResult(
-      core_->files().Write(path, fusefs::WriteMode::kAppend, 0, data, UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().Write(path, fusefs::WriteMode::kAppend, 0, data,
+                                                UpdateOptionsOf(condition)));
 }
 
 Result<VersionedStat> Volume::ReplaceContent(std::string_view path, std::string_view data,
                                              IfVersion condition) {
   RETURN_IF_ERROR(core_->CheckProcess());
-  return VersionedResult(
-      core_->files().Write(path, fusefs::WriteMode::kReplace, 0, data, UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().Write(path, fusefs::WriteMode::kReplace, 0, data,
+                                                UpdateOptionsOf(condition)));
 }
 
 Result<VersionedStat> Volume::SetAttr(std::string_view path, const NewAttributes& attributes,
@@ -405,8 +406,8 @@ Result<VersionedStat> Volume::SetAttr(std::string_view path, const NewAttributes
   request.size = attributes.size;
   if (const auto& time = attributes.atime) request.atime = fusefs::Time{time->seconds, time->nanos};
   if (const auto& time = attributes.mtime) request.mtime = fusefs::Time{time->seconds, time->nanos};
-  return VersionedResult(
-      core_->files().SetAttr(path, std::move(request), FollowOf(last), UpdateOptionsOf(condition)));
+  return VersionedResult(core_->updates().SetAttr(path, std::move(request), FollowOf(last),
+                                                  UpdateOptionsOf(condition)));
 }
 
 }  // namespace metaring

@@ -188,7 +188,7 @@ class ImportScheduler {
       ASSIGN_OR_RETURN(reached, workers_.AwaitAtMost(unfinished_max));
       RETURN_IF_ERROR(Poll());
     }
-    return {};
+    return tree_.CheckRoot();
   }
 
   Status Poll() {

@@ -66,7 +66,8 @@ class TreeRemoval {
 
   Status Remove(const Object& object) {
     if (options_.dry_run) return Report(object, {});
-    return Report(object, files_.RemoveEntry(object.parent, object.name, object.inode));
+    return Report(object,
+                  files_.RemoveEntry(object.parent, object.name, object.inode, options_.check));
   }
 
   // The results of a prefix of the queue. A failure ends it, so an outage is waited for only once.
@@ -78,7 +79,8 @@ class TreeRemoval {
       while (!has_failed) {
         const size_t i = next++;
         if (i >= queue_.size()) return;
-        results[i] = files_.RemoveEntry(queue_[i].parent, queue_[i].name, queue_[i].inode);
+        results[i] =
+            files_.RemoveEntry(queue_[i].parent, queue_[i].name, queue_[i].inode, options_.check);
         if (!results[i]) has_failed = true;
       }
     };
@@ -103,6 +105,19 @@ class TreeRemoval {
     return first;
   }
 
+  // The directory may have been moved out of the tree since it was listed.
+  Status Enter(Object directory) {
+    RETURN_IF_ERROR(RemoveQueued());
+    const Result<Node> now = files_.StatEntry(directory.parent, directory.name);
+    if (!now) return Report(directory, Fail(now.error()));
+    if (now->inode.ino != directory.inode.ino) {
+      return Report(directory,
+                    Fail(ErrorCode::kConflict, "another client has replaced the directory"));
+    }
+    levels_.push_back({std::move(directory)});
+    return {};
+  }
+
   Status Visit(Object object) {
     if (options_.keeps) {
       ASSIGN_OR_RETURN(const bool stays, options_.keeps(object.path, object.inode));
@@ -111,11 +126,7 @@ class TreeRemoval {
         return {};
       }
     }
-    if (object.inode.IsDirectory()) {
-      RETURN_IF_ERROR(RemoveQueued());
-      levels_.push_back({std::move(object)});
-      return {};
-    }
+    if (object.inode.IsDirectory()) return Enter(std::move(object));
     // Removals of one file's names would conflict with each other.
     if (options_.dry_run || object.inode.nlink > 1) return Remove(object);
     queue_.push_back(std::move(object));

@@ -23,6 +23,8 @@ struct RemovalOptions {
   std::function<Status(const std::string& path, const Inode& inode)> on_removed = {};
   // Another client has replaced the file or filled the directory. Without it, the removal fails.
   std::function<void(const std::string& path, const Error& error)> on_conflict = {};
+  // Sees each file as it is at its removal, and can refuse that with kConflict. Runs on any thread.
+  EntryCheck check = {};
 };
 
 // `tops` are entries of `parent`, with attributes. Entries that vanish meanwhile are no error.

@@ -28,8 +28,8 @@ class TreeRestore {
   TreeRestore(Files& snapshot, Files& volume, const RestoreRequest& request)
       : volume_(volume), request_(request), from_(snapshot.context()), to_(volume.context()) {}
 
-  Result<Restored> Run(const Node& source) {
-    RETURN_IF_ERROR(PlanTop(source));
+  Result<Restored> Run(const Node& source, bool follows_link) {
+    RETURN_IF_ERROR(PlanTop(source, follows_link));
     for (size_t i = 0; i < merged_.size(); ++i) RETURN_IF_ERROR(PlanBelow(Merged(merged_[i])));
     if (!restored_.kept.empty() && !request_.keeps_existing) return std::move(restored_);
     if (!parts_.empty()) RETURN_IF_ERROR(RemoveStaging(CopyAndMove()));
@@ -45,6 +45,7 @@ class TreeRestore {
   struct Merged {
     Node source;
     Ino directory;
+    Place place;
     std::string path;
   };
   // An object that is copied with everything below it.
@@ -71,7 +72,7 @@ class TreeRestore {
   }
 
   Status Merge(const Node& source, const Node& there, const std::string& path) {
-    merged_.push_back({source, there.inode.ino, path});
+    merged_.push_back({source, there.inode.ino, there.place, path});
     if (request_.overwrites) return {};
     ASSIGN_OR_RETURN(const bool differs, HasChanged(from_, source, to_, there));
     if (differs) restored_.kept.push_back(path + '/');
@@ -88,7 +89,7 @@ class TreeRestore {
     return true;
   }
 
-  Status PlanTop(const Node& source) {
+  Status PlanTop(const Node& source, bool follows_link) {
     const std::string& target = request_.target;
     const Result<LastName> last = PathResolver().ResolveParent(to_, target);
     if (!last && last.error().code == ErrorCode::kNotFound) {
@@ -100,7 +101,12 @@ class TreeRestore {
       return Fail(ErrorCode::kIsDirectory, "the target must name the file, not its directory");
     }
     const std::string path = target.substr(0, target.find_last_not_of('/') + 1);
-    if (last->IsEntry()) {
+    bool is_entry = last->IsEntry();
+    if (is_entry && last->has_slash && follows_link) {
+      ASSIGN_OR_RETURN(const auto there, UnlessMissing(Lookup(to_, last->parent, last->name)));
+      is_entry = !there;
+    }
+    if (is_entry) {
       RETURN_IF_ERROR(Plan(source, {last->parent, last->name}, path));
     } else {
       ASSIGN_OR_RETURN(const Node directory, volume_.Stat(target, Follow::kAll));
@@ -179,6 +185,32 @@ class TreeRestore {
     return Place{staging.shelf, std::to_string(staging.parts++)};
   }
 
+  // `ino` is zero for a name that must be free.
+  Status CheckName(const Place& place, Ino ino, const std::string& path) {
+    RETURN_IF_ERROR(request_.check());
+    ASSIGN_OR_RETURN(const auto there, UnlessMissing(Lookup(to_, place.parent, place.name)));
+    if ((there ? there->inode.ino : Ino{}) == ino) return {};
+    return Fail(ErrorCode::kConflict,
+                fmt::format("nothing was restored, because another client has {} {} meanwhile",
+                            there ? "created" : "moved", Escaped(path, kPathBytesMax)));
+  }
+
+  // The copy can take hours.
+  Status CheckPlanHolds() {
+    std::set<Ino> needed;
+    for (const Part& part : parts_) needed.insert(part.place.parent);
+    // A directory comes after its parent.
+    for (auto each = merged_.rbegin(); each != merged_.rend(); ++each) {
+      const bool changes = request_.overwrites || needed.contains(each->directory);
+      if (!changes || each->directory == kRootIno) continue;
+      RETURN_IF_ERROR(CheckName(each->place, each->directory, each->path));
+      needed.insert(each->place.parent);
+    }
+    if (request_.overwrites || request_.keeps_existing) return {};
+    for (const Part& part : parts_) RETURN_IF_ERROR(CheckName(part.place, Ino{}, part.path));
+    return {};
+  }
+
   Status CopyAndMove() {
     Stored parent;
     for (Part& part : parts_) {
@@ -190,6 +222,7 @@ class TreeRestore {
       if (is_copied) part.copy = place;
     }
     RETURN_IF_ERROR(copy_.Finish());
+    RETURN_IF_ERROR(CheckPlanHolds());
     RETURN_IF_ERROR(ResetDirectories());  // before private files appear in them
     for (const Part& part : parts_) {
       RETURN_IF_ERROR(request_.check());
@@ -239,7 +272,10 @@ Result<Restored> RestoreTree(Files& snapshot, Files& volume, const RestoreReques
   RETURN_IF_ERROR(volume.CheckWritable());
   const Result<Node> source = snapshot.Stat(request.path, Follow::kNotLast);
   if (!source) return Fail(source.error().code, "in the snapshot: " + source.error().message);
-  return TreeRestore(snapshot, volume, request).Run(*source);
+  // A final slash follows a symbolic link, unless that has replaced the directory being restored.
+  const std::string name = request.path.substr(0, request.path.find_last_not_of('/') + 1);
+  const bool follows_link = request.target != request.path || snapshot.ReadLink(name).has_value();
+  return TreeRestore(snapshot, volume, request).Run(*source, follows_link);
 }
 
 }  // namespace metaring::fusefs

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 metaring_library(metaring_ctl
-  SOURCES declare.cc histogram.cc lanes.cc usage_error.cc
+  SOURCES declare.cc histogram.cc lanes.cc note.cc usage_error.cc
           bench/bench.cc bench/bench_fs.cc bench/bench_fs_worker.cc bench/bench_phases.cc
           bench/bench_report.cc bench/bench_tree.cc option_order.cc
   DEPS metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json)
@@ -9,7 +9,7 @@ set_source_files_properties(backup/backup.cc cluster/cluster.cc cluster/ring.cc 
   data/kv.cc data/txn.cc files/fs.cc files/volume.cc observe/status.cc security/grant.cc
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 metaring_library(metaring_ctl_store
-  SOURCES bytes_argument.cc completion.cc instant.cc note.cc store.cc store_access.cc
+  SOURCES bytes_argument.cc completion.cc instant.cc store.cc store_access.cc
           backup/backup.cc backup/backup_file.cc backup/backup_source.cc backup/checkpoint.cc
           cluster/ask_nodes.cc cluster/cluster.cc cluster/cluster_setup.cc cluster/key_slot.cc
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
@@ -17,7 +17,7 @@ metaring_library(metaring_ctl_store
           cluster/movement_plan.cc cluster/movement_wait.cc cluster/node_commands.cc
           cluster/policy.cc cluster/policy_text.cc cluster/removal_check.cc
           cluster/recover.cc cluster/recovery_plan.cc cluster/recovery_run.cc
-          copy/eventual_sink.cc copy/part_reader.cc copy/record_sink.cc
+          copy/eventual_sink.cc copy/part_reader.cc copy/record_sink.cc copy/unfinished_keyspace.cc
           data/eventual_access.cc data/session_file.cc
           data/keyspace.cc data/kv.cc data/strict_json.cc data/txn.cc
           data/keyspace_alter.cc data/history.cc copy/version_sink.cc

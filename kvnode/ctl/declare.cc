@@ -12,6 +12,7 @@
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/user_input.h"
+#include "kvnode/ctl/note.h"
 
 namespace metaring::ctl {
 
@@ -42,6 +43,17 @@ CLI::Option* WithHomeExpanded(CLI::Option* option, const std::string& name) {
   return option->transform([](const std::string& path) { return ResolvePath(path); });
 }
 
+// An empty value is usually an unset shell variable, but scripts for 0.2.0 can rely on it.
+CLI::Option* WithEmptyNoted(CLI::Option* option) {
+  constexpr std::array<std::string_view, 6> kIgnoredIfEmpty = {
+      "--endpoints", "--config", "--session", "--dir", "--for", "--nodes"};
+  const std::string name = option->get_name();
+  if (std::ranges::count(kIgnoredIfEmpty, name) == 0) return option;
+  return option->each([name](const std::string& value) {
+    if (value.empty()) PrintNote("warning: the value of " + name + " is empty");
+  });
+}
+
 }  // namespace
 
 CLI::App* AddCommand(CLI::App& parent, const std::string& name, const std::string& what) {
@@ -52,23 +64,34 @@ CLI::App* AddGroup(CLI::App& command, const std::string& name) {
   return command.add_option_group(name);
 }
 
+// Not an option group, because CLI11 does not look there for the words after "--".
+void AddValueOrFile(CLI::App& command, std::string& value, std::string& file,
+                    const std::string& limit) {
+  CLI::Option* const given = AddOption(command, "VALUE", value, "Value, up to " + limit);
+  AddOption(command, "--value-file", file, "Read the value from this file, or - for stdin")
+      ->excludes(given);
+  command.callback([given, &file] {
+    if (given->count() == 0 && file.empty()) throw CLI::RequiredError("VALUE or --value-file FILE");
+  });
+}
+
 CLI::Option* AddFlag(CLI::App& command, const std::string& name, bool& value,
                      const std::string& what) {
   return command.add_flag(name, value, what);
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, const std::string& what) {
-  return command.add_option(name, what);
+  return WithEmptyNoted(command.add_option(name, what));
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, std::string& value,
                        const std::string& what) {
-  return WithHomeExpanded(command.add_option(name, value, what), name);
+  return WithHomeExpanded(WithEmptyNoted(command.add_option(name, value, what)), name);
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<std::string>& value,
                        const std::string& what) {
-  return WithHomeExpanded(command.add_option(name, value, what), name);
+  return WithHomeExpanded(WithEmptyNoted(command.add_option(name, value, what)), name);
 }
 
 CLI::Option* AddOption(CLI::App& command, const std::string& name, std::vector<uint64_t>& value,

@@ -21,6 +21,9 @@ CLI::App* AddCommand(CLI::App& parent, const std::string& name, const std::strin
 // Options of a command that are counted together: App::require_option says how many may be
 // given.
 CLI::App* AddGroup(CLI::App& command, const std::string& name);
+// Declares VALUE and --value-file, and sets the command's callback to require one of them.
+void AddValueOrFile(CLI::App& command, std::string& value, std::string& file,
+                    const std::string& limit);
 
 CLI::Option* AddFlag(CLI::App& command, const std::string& name, bool& value,
                      const std::string& what);

@@ -161,6 +161,20 @@ std::vector<SlotId> SlotsWithKeys(const client::KeyspaceInfo& keyspace, uint32_t
   return slots;
 }
 
+// No node knows this id, so its upper bits name the cluster. They are zero in the ids of 0.2.0.
+Result<CheckpointId> EventualInstantId(client::RemoteCluster& cluster,
+                                       std::optional<CheckpointId> resumed) {
+  constexpr int kRandomBits = 33;
+  constexpr uint64_t kTagsMax = 1 << 28;
+  ASSIGN_OR_RETURN(const client::ClusterMap map,
+                   client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));
+  const uint64_t tag = Xxh3(map.cluster_id, 0) % kTagsMax + 1;
+  if (!resumed) return CheckpointId((tag << kRandomBits) + std::random_device()());
+  const uint64_t found = resumed->value() >> kRandomBits;
+  if (found == 0 || found == tag) return *resumed;
+  return Fail(ErrorCode::kFormatMismatch, "the file is a backup of another cluster");
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Instant>> InstantOfDirectory(client::Embedded& store,
@@ -179,9 +193,9 @@ Result<std::unique_ptr<Instant>> InstantOfCluster(client::RemoteCluster& cluster
                                                   uint32_t ring_size,
                                                   const InstantOptions& options) {
   if (keyspace.options.IsEventual()) {
-    return std::make_unique<EventualInstant>(
-        cluster, keyspace, SlotsWithKeys(keyspace, ring_size),
-        options.id.value_or(CheckpointId(uint64_t{std::random_device()()} + 1)));
+    ASSIGN_OR_RETURN(const CheckpointId id, EventualInstantId(cluster, options.id));
+    return std::make_unique<EventualInstant>(cluster, keyspace, SlotsWithKeys(keyspace, ring_size),
+                                             id);
   }
   client::RemoteAdmin admin(cluster);
   CheckpointId id;

@@ -2,6 +2,7 @@
 //
 // kvctl: the operator's and the scripter's tool. It only puts the command groups together: each
 // group declares its subcommands and gives what to run; exactly one runs.
+#include <poll.h>
 #include <sys/prctl.h>
 
 #include <CLI/App.hpp>
@@ -9,6 +10,7 @@
 #include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <csignal>
+#include <cstdio>
 #include <string>
 #include <utility>
 #include <vector>
@@ -63,6 +65,16 @@ std::vector<Command> AddAllCommands(CLI::App& app) {
   return all;
 }
 
+// Incomplete output turns success into failure, unless its reader has gone away.
+int AfterFlush(int exit_status) {
+  const bool is_complete = std::fflush(stdout) == 0 && std::ferror(stdout) == 0;
+  if (is_complete || exit_status != metaring::ctl::kExitOk) return exit_status;
+  pollfd output{STDOUT_FILENO, 0, 0};
+  if (::poll(&output, 1, 0) > 0) return exit_status;  // POLLERR, POLLHUP, or it was closed
+  return metaring::ctl::ExitStatusOf(metaring::Fail(
+      metaring::ErrorCode::kIo, "cannot write to standard output; the output is incomplete"));
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -81,14 +93,16 @@ int main(int argc, char** argv) {
   const std::vector<Command> commands = AddAllCommands(app);
   try {
     const std::vector<std::string> given(argv + std::min(argc, 1), argv + argc);
-    std::vector<std::string> words = metaring::ctl::MoveOptionsAfterCommand(app, given);
-    std::ranges::reverse(words);  // as CLI11 wants them
-    app.parse(std::move(words));
+    auto words =
+        metaring::ctl::SplitEmptyValues(app, metaring::ctl::MoveOptionsAfterCommand(app, given));
+    if (!words) return metaring::ctl::ExitStatusOf(metaring::Fail(words.error()));
+    std::ranges::reverse(*words);  // as CLI11 wants them
+    app.parse(*std::move(words));
   } catch (const CLI::ParseError& e) {
     return app.exit(e) == 0 ? metaring::ctl::kExitOk : metaring::ctl::kExitUsage;
   }
   for (const Command& command : commands) {
-    if (command.app->parsed()) return command.run();
+    if (command.app->parsed()) return AfterFlush(command.run());
   }
   return metaring::ctl::kExitUsage;
 }

@@ -26,6 +26,14 @@ size_t WordsOfOption(std::string_view word) {
   return name.size() == word.size() ? 2 : 1;
 }
 
+bool TakesValue(const CLI::App* app, const std::string& name) {
+  for (; app != nullptr && name.starts_with('-'); app = app->get_parent()) {
+    if (const CLI::Option* const option = app->get_option_no_throw(name))
+      return option->get_items_expected_min() > 0;
+  }
+  return false;
+}
+
 }  // namespace
 
 std::vector<std::string> MoveOptionsAfterCommand(const CLI::App& root,
@@ -47,6 +55,33 @@ std::vector<std::string> MoveOptionsAfterCommand(const CLI::App& root,
   ordered.insert(ordered.end(), moved.begin(), moved.end());
   ordered.insert(ordered.end(), words.begin(), words.end());
   return ordered;
+}
+
+Result<std::vector<std::string>> SplitEmptyValues(const CLI::App& root,
+                                                  std::span<const std::string> words) {
+  constexpr std::array<std::string_view, 5> kMayBeEmpty = {"--begin", "--end", "--context",
+                                                           "--exclude", "--rack"};
+  std::vector<std::string> split;
+  const CLI::App* app = &root;
+  for (; !words.empty() && words.front() != "--"; words = words.subspan(1)) {
+    const std::string& word = words.front();
+    split.push_back(word);
+    if (const CLI::App* const below = FindSubcommand(*app, word)) {
+      app = below;
+    } else if (words.size() > 1 && TakesValue(app, word)) {
+      words = words.subspan(1);
+      split.push_back(words.front());
+    } else if (word.starts_with("--") && word.ends_with('=')) {
+      const std::string name = word.substr(0, word.size() - 1);
+      if (!TakesValue(app, name)) continue;
+      if (std::ranges::count(kMayBeEmpty, name) == 0)
+        return Fail(ErrorCode::kInvalidArgument, name + ": the value is empty");
+      split.back() = name;
+      split.emplace_back();
+    }
+  }
+  split.insert(split.end(), words.begin(), words.end());
+  return split;
 }
 
 }  // namespace metaring::ctl

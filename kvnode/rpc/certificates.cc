@@ -2,19 +2,24 @@
 #include "kvnode/rpc/certificates.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <openssl/ec.h>
 #include <openssl/rand.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <ctime>
+#include <filesystem>
 #include <memory>
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/descriptor.h"
 #include "kvnode/rpc/pem_files.h"
 #include "kvnode/rpc/revocation.h"
 
@@ -295,6 +300,11 @@ Result<Revocations> Revoke(const CertificateFiles& ca_files,
                            const std::string& file) {
   RETURN_IF_ERROR(ValidDays(days_valid));
   ASSIGN_OR_RETURN(const Ca ca, LoadCa(ca_files));
+  // Concurrent calls would overwrite each other's revocations.
+  const std::string directory = std::filesystem::path(file).replace_filename(".");
+  const Descriptor lock(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!lock || ::flock(lock.get(), LOCK_EX) != 0)
+    return Fail(ErrnoError(errno, "lock " + directory));
   ASSIGN_OR_RETURN(const std::vector<X509CrlPtr> lists, OwnListFirst(file, ca.certificate.get()));
   const X509CrlPtr& crl = lists.front();
   Revocations made{0, SetTimes(crl.get(), days_valid)};

@@ -100,7 +100,9 @@ Result<bool> ExportBuilder::Add(ByteView key, std::vector<KeyVersion> retained,
     bytes_ += key.size() + each.value.size();
     const size_t count = page_.versions.size();
     if (count == kScanLimitMax || (bytes_ > kScanBytesMax && count > 0)) {
-      page_.next = VersionCursor{Bytes(key), each.version};
+      // The export of an lww keyspace reads live data, so the key can get a newer version before
+      // the next page.
+      page_.next = VersionCursor{Bytes(key), index == 0 ? 0 : each.version};
       return false;
     }
     each.key = key;

@@ -53,6 +53,13 @@ class DevPorts(ClusterTest):
         for port in self.up(KVCTL, 1):
             self.assertIn(port, range(20000, 30000))
 
+    def test_the_nodes_after_a_deleted_one_are_still_listed(self):
+        self.up(KVCTL, 2)
+        where = ['--dir', self.directory / 'dev']
+        run(KVCTL, 'dev', 'down', *where)
+        shutil.rmtree(self.directory / 'dev/node-1')
+        self.assertIn('node-2', run(KVCTL, 'dev', 'status', *where, status=None))
+
 
 if __name__ == '__main__':
     main()

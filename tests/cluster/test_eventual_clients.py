@@ -232,6 +232,7 @@ class Healthy(ClientsTest):
         self.assertEqual(self.kvctl('scan', 'sib'), b'k\ttwo\tone\\x0aline\n')
         self.kvctl('put', 'sib', 'k', 'x', '--context', 'nonsense', status=2)
         self.kvctl('put', 'sib', 'k', 'both', '--context', shown['context'])
+        self.kvctl('delete', 'sib', 'k', '--context', '', status=1)
         self.assertEqual(self.kvctl('get', 'sib', 'k'), b'both')
         self.kvctl('delete', 'sib', 'k')
         self.kvctl('get', 'sib', 'k', status=1)

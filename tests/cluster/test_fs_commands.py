@@ -47,6 +47,31 @@ class Commands(FilesTest):
         printed = reader.communicate(timeout=COMMAND_SECONDS)[0]
         self.assertEqual((reader.returncode, printed.count(b'b')), (1, 0))
 
+    def test_cat_of_a_range_does_not_continue_in_new_content(self):
+        self.volume.write_bytes('/a', b'a' * (3 << 20))
+        reader = self.start('cat', '/a', '--offset=1')
+        reader.stdout.read(1)
+        self.volume.write_bytes('/a', b'b' * (3 << 20))
+        printed = reader.communicate(timeout=COMMAND_SECONDS)[0]
+        self.assertEqual((reader.returncode, printed.count(b'b')), (1, 0))
+
+    def test_a_conditional_write_says_when_it_has_written_a_part(self):
+        self.volume.touch('/file')
+        writer = self.start('write', '/file', f'--if-version={self.volume.stat("/file").version}')
+        writer.stdin.write(b'a' * (600 << 10))
+        wait_until(lambda: self.volume.stat('/file').size, 'the first piece is written')
+        self.volume.chmod('/file', 0o600)
+        self.assertIn(b'only a part', writer.communicate(timeout=COMMAND_SECONDS)[1])
+
+    def test_updates_work_in_read_mode_stale(self):
+        (self.directory / 'line').write_text('line')
+        stale = '--read-mode=stale'
+        self.fs('import', self.directory, '/d', stale)
+        self.fs('write', '/d/line', '--append', '--file', self.directory / 'line', stale)
+        self.fs('mv', '/d/line', '/moved', stale)
+        self.fs('rm', '-r', '/d', stale)
+        self.assertEqual((self.paths(), self.volume.read_text('/moved')), (['/moved'], 'lineline'))
+
     def test_a_listing_does_not_omit_a_damaged_entry(self):
         self.volume.touch('/victim')
         records = self.client.keyspace(self.name)

@@ -329,6 +329,29 @@ class ByKvctl(FilesTest):
         self.mounts.remove(mount)
         mount.end()
 
+    def test_cached_attributes_do_not_hide_that_the_source_would_be_deleted(self):
+        self.volume.makedirs('/copy/inner')
+        mount = self.mounted('delegation=off,attr_timeout=60,entry_timeout=60')
+        with self.importing(mount.path / 'copy/inner'):
+            self.source.stat()
+            self.volume.write_text('/copy/inner/file', 'kept')
+            self.assertRaisesRegex(metaring.InvalidArgument, 'inside', self.load, delete=True)
+        self.assertEqual(self.paths(), ['inner', 'inner/file'])
+
+    def test_the_source_does_not_overwrite_itself(self):
+        self.volume.makedirs('/copy/p/p')
+        self.volume.write_text('/copy/p/file', 'outer')
+        self.volume.write_text('/copy/p/p/file', 'inner!')
+        with self.importing(self.mounted().path / 'copy/p'):
+            self.assertRaisesRegex(metaring.InvalidArgument, 'overwrite', self.load)
+            self.load(exclude=['p'])
+        self.assertEqual(self.volume.read_text('/copy/file'), 'outer')
+
+    def test_an_empty_pattern_does_not_swallow_the_next_option(self):
+        self.volume.makedirs('/copy/kept')
+        self.load(delete=True, exclude=['', 'kept'])
+        self.assertEqual(self.paths(), ['kept'])
+
     def test_renamed_directories_fit_into_a_quota_that_has_no_room_for_both(self):
         self.name += 'q'
         self.kvctl('volume', 'create', self.name, '--max-inodes', 10)
@@ -373,6 +396,33 @@ class ByPython(ByKvctl):
         first, second = os.listdir(self.source)
         result = self.load(on_progress=lambda _: (self.source / first).unlink(missing_ok=True))
         self.assertEqual((self.volume.read_text(f'/copy/{second}'), result.errors), (second, 1))
+
+    def test_a_link_does_not_stay_old_silently_when_its_first_name_vanishes(self):
+        self.write('a')
+        os.link(self.source / 'a', self.source / 'b')
+        self.load()
+        (self.source / 'a').write_text('new')
+        first = self.source / os.listdir(self.source)[0]
+        self.assertEqual(self.load(on_progress=lambda _: first.unlink(missing_ok=True)).errors, 1)
+
+    def test_a_source_that_is_moved_meanwhile_is_an_error(self):
+        self.write('file')
+        with self.assertRaisesRegex(OSError, 'moved'):
+            self.load(on_progress=lambda _: self.source.exists()
+                      and self.source.rename(self.directory / 'rotated'))
+
+    def test_a_catalog_run_deletes_no_content_that_is_written_meanwhile(self):
+        def fill_the_other(_, path):
+            for name in self.volume.listdir('/copy/old') if '/old/' in path else ():
+                self.volume.write_text(f'/copy/old/{name}', 'only here')
+        self.kvctl('volume', 'create', f'{self.name}c', '--catalog')
+        self.volume = self.client.volume(f'{self.name}c')
+        self.volume.makedirs('/copy/old')
+        self.volume.touch('/copy/old/a')
+        self.volume.link('/copy/old/a', '/copy/old/b')  # so that they go one after the other
+        summary = self.volume.import_tree(self.source, '/copy', metadata_only=True, delete=True,
+                                          on_change=fill_the_other, on_error=print)
+        self.assertEqual((summary.deleted, summary.errors), (1, 1))
 
     def test_nothing_is_deleted_through_a_link_that_replaces_a_directory(self):
         def replace_the_other(change, path):

@@ -68,6 +68,37 @@ class Records(KvctlTest):
         self.kvctl('put', 'ks', 'x', '--value-file', self.directory / 'missing', status=1)
         self.assertIn('missing', self.said)
 
+    def test_an_empty_option_changes_nothing(self):
+        self.kvctl('put', 'ks', 'key', 'value')
+        self.kvctl('put', 'ks', 'key', '--value-file', '', status=2)
+        self.kvctl('put', 'ks', 'key', status=2)
+        self.kvctl('delete', 'ks', 'key', '--ca=', '--hex', status=2)
+        self.assertIn('--ca: the value is empty', self.said)
+        self.assertEqual(self.kvctl('get', 'ks', 'key', '-e', ''), b'value')
+        self.assertIn('the value of --endpoints is empty', self.said)
+
+    def test_a_value_after_two_dashes_is_no_option(self):
+        for value in '-h', '--ttl=', 'plain', '':
+            self.kvctl('put', 'ks', 'key', '--', value)
+            self.assertEqual(self.kvctl('get', 'ks', 'key').decode(), value)
+
+    def test_a_range_without_an_end_is_no_prefix(self):
+        for key in '61', '62', '63', 'ff01':
+            self.kvctl('put', 'ks', '--hex', key, '00')
+        self.assertEqual(self.kvctl('scan', 'ks', '--hex', '--keys-only', '--begin', '62', '--end',
+                                    '').split(), [b'62', b'63', b'ff01'])
+        self.kvctl('txn', 'ks', '-', given=b'{"compares": [{"range_empty": ["a1", ""]}]}', status=2)
+        self.assertIn('the end key is empty', self.said)
+
+    def test_a_full_output_is_an_error_and_a_closed_pipe_is_none(self):
+        self.kvctl('put', 'ks', 'key', 'value')
+        reader, writer = os.pipe()
+        os.close(reader)
+        for target, status in ('/dev/full', 1), (writer, 0):
+            with open(target, 'wb') as output:
+                self.assertEqual(subprocess.call([KVCTL, 'get', 'ks', 'key', '-e', self.store],
+                                                 stdout=output), status)
+
     def test_hexadecimal(self):
         self.kvctl('put', 'ks', '--hex', '00ff', 'DEADbeef')
         self.assertEqual(self.kvctl('get', 'ks', '--hex', '00FF'), b'deadbeef\n')
@@ -336,6 +367,17 @@ class Certificates(KvctlTest):
         check = ('verify', '-crl_check', '-CAfile', pki / 'ca.crt', '-CRLfile', pki / 'ca.crl')
         self.openssl(*check, pki / 'bob.crt')
         self.assertIn('revoked', self.openssl(*check, pki / 'alice.crt', status=2))
+
+    def test_concurrent_revocations_all_count(self):
+        pki = self.directory / 'pki'
+        self.cert('create-ca')
+        files = [pki / f'client{number}.crt' for number in range(12)]
+        for file in files:
+            self.cert('create-client', file.stem)
+        running = [subprocess.Popen([KVCTL, 'cert', 'revoke', file, '--dir', pki],
+                                    stdout=subprocess.DEVNULL) for file in files]
+        self.assertEqual([each.wait() for each in running], [0] * len(files))
+        self.assertIn(b': 0 newly revoked', self.cert('revoke', *files))
 
     def test_wrong_requests(self):
         self.cert('create-client', 'alice', status=1)  # no CA yet

@@ -225,6 +225,8 @@ class Operating(KvctlNodeTest):
                          [{'client': 'alice', 'keyspace': 'ks', 'access': 'write'},
                           {'client': 'bob', 'keyspace': '*', 'access': 'admin'}])
         self.assertEqual(len(self.kvctl_json('grant', 'list', 'bob')), 1)
+        self.kvctl('grant', 'remove', 'alice', '*')
+        self.assertRegex(self.said, "keeps its write grant for 'ks'\n.*no such grant")
         self.kvctl('grant', 'remove', 'alice', 'ks')
         self.as_alice('get', 'ks', 'key', status=1)
         self.as_alice('grant', 'set', 'alice', 'ks', 'admin', status=1)

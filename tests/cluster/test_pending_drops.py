@@ -64,6 +64,15 @@ class PendingDrops(AdminTest):
         self.kvctl('cluster', 'remove', 3, '--yes', '--force', status=1)
         self.assertIn('node 3 is running but cut off', self.said)
 
+    def test_a_repeated_removal_reports_a_node_that_is_cut_off(self):
+        self.create('ks', '--mode', 'eventual')
+        self.isolate_the_last_node()
+        self.nodes[2].kill()
+        self.kvctl('cluster', 'remove', 3, '--yes', '--force')
+        self.nodes[2].start()
+        self.kvctl('cluster', 'remove', 3, '--yes', '--force', status=1)
+        self.assertIn('node 3 is running but cut off', self.said)
+
     def test_a_minority_reserves_no_name_and_misleads_no_new_client(self):
         self.create('ks', keys=1)
         self.isolate_the_last_node()

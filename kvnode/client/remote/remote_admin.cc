@@ -181,16 +181,20 @@ Result<KeyspaceInfo> RemoteAdmin::FindKeyspace(const std::string& name, TimePoin
                           Escaped(name)));
 }
 
-Status RemoteAdmin::DropKeyspace(const std::string& name, TimePoint deadline) {
+Status RemoteAdmin::DropKeyspace(const std::string& name, TimePoint deadline,
+                                 std::optional<KeyspaceId> unfinished) {
   wire::KeyspaceDropRequest request;
   request.__set_name(name);
+  if (unfinished) request.__set_unfinished_id(static_cast<int32_t>(unfinished->value()));
   return Ended(Ask<Done>(cluster_, kKeyspaceDrop, std::move(request), Repeatable::kIfNotBegun,
                          deadline, kNothing));
 }
 
-Status RemoteAdmin::FinishKeyspace(const std::string& name, TimePoint deadline) {
+Status RemoteAdmin::FinishKeyspace(const std::string& name, TimePoint deadline,
+                                   std::optional<KeyspaceId> id) {
   wire::KeyspaceFinishRequest request;
   request.__set_name(name);
+  if (id) request.__set_keyspace_id(static_cast<int32_t>(id->value()));
   return Ended(Ask<Done>(cluster_, kKeyspaceFinish, std::move(request), Repeatable::kAlways,
                          deadline, kNothing));
 }
@@ -444,6 +448,8 @@ Result<OpenedRemote> OpenRemote(RemoteCluster& cluster, const std::string& name,
 Result<std::unique_ptr<Kv>> OpenRemoteKv(RemoteCluster& cluster, const std::string& name) {
   ASSIGN_OR_RETURN(OpenedRemote opened, OpenRemote(cluster, name, cluster.DefaultDeadline()));
   if (opened.info.options.IsEventual()) return Fail(NeedsStrong(name, "volumes"));
+  // An update would combine a current inode with cached content, and write both back.
+  opened.kv->DisableReadCache();
   return std::make_unique<DecodingKv>(std::move(opened.kv), opened.info.options);
 }
 

@@ -60,9 +60,12 @@ class RemoteAdmin {
   // kNotFound, which is always confirmed.
   Result<KeyspaceInfo> FindKeyspace(const std::string& name, TimePoint deadline,
                                     Unconfirmed unconfirmed = Unconfirmed::kAccepted);
-  Status DropKeyspace(const std::string& name, TimePoint deadline);  // kNotFound
-  // One that was made with KeyspaceOptions::filled_from is whole now. kNotFound.
-  Status FinishKeyspace(const std::string& name, TimePoint deadline);
+  // kNotFound. With `unfinished`, kStale unless the keyspace has that id and is still being filled.
+  Status DropKeyspace(const std::string& name, TimePoint deadline,
+                      std::optional<KeyspaceId> unfinished = std::nullopt);
+  // Clears KeyspaceOptions::filled_from. kNotFound; kStale if the keyspace has another id.
+  Status FinishKeyspace(const std::string& name, TimePoint deadline,
+                        std::optional<KeyspaceId> id = std::nullopt);
   // Sets the replication factor; replicas follow in the background. Errors as
   // placement::AlterReplicas.
   Status AlterKeyspace(const std::string& name, uint32_t replicas, TimePoint deadline);

@@ -82,6 +82,9 @@ class RemoteKv : public EncodedKv {
   Result<ScanPage> ScanSlot(SlotId slot, const ScanRequest& request,
                             std::optional<Consistency> level = std::nullopt);
 
+  // Call it before any other method.
+  void DisableReadCache() { cache_ = std::make_shared<ReadCache>(ReadCacheOptions(), clock_); }
+
   std::optional<CheckpointId> checkpoint() const { return at_; }
   RemoteCluster& cluster() { return cluster_; }
   // What serves the calls above if the keyspace is eventual; else null.
@@ -111,7 +114,7 @@ class RemoteKv : public EncodedKv {
   const wire::Target target_of_reads_;
   const SystemClock clock_;
   // Shared with the calls in flight.
-  const std::shared_ptr<ReadCache> cache_;
+  std::shared_ptr<ReadCache> cache_;
   const std::shared_ptr<EventualKv> eventual_;
   std::unique_ptr<Kv> leaders_;  // KeySlots::leaders; set by the constructor
 };

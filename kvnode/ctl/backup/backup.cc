@@ -21,6 +21,7 @@
 #include "kvnode/ctl/copy/eventual_sink.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
+#include "kvnode/ctl/copy/unfinished_keyspace.h"
 #include "kvnode/ctl/copy/version_sink.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
@@ -204,12 +205,7 @@ Result<int> BeginBackup(Store& store, const BackupArguments& args) {
   }
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info, store.Find(args.name()));
   RETURN_IF_ERROR(CheckConsistency(args.store, info));
-  if (info.options.filled_from != 0) {
-    return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format("keyspace \"{}\" is incomplete: a restore or copy into it has not finished",
-                    info.name));
-  }
+  RETURN_IF_ERROR(CheckIsFinished(info));
   ASSIGN_OR_RETURN(const SnapshotRange range, RangeOf(store, args));
   ASSIGN_OR_RETURN(const auto instant,
                    range.until != 0 ? OpenRange(store, args.name(), range)
@@ -251,6 +247,7 @@ Result<int> ResumeBackup(Store& store, const BackupArguments& args) {
                 args.file + " was started with another --snapshot or --since");
   }
   if (progress.ended) {
+    RETURN_IF_ERROR(SyncBackupFile(args.file));
     PrintNote(args.file + " is already complete");
     return kExitOk;
   }
@@ -377,58 +374,70 @@ Result<std::vector<BackupLink>> ChainOf(const BackupArguments& args, const Backu
   return chain;
 }
 
-Result<int> FillEventual(BackupSource& source, Store& store, const client::KeyspaceInfo& target,
-                         const BackupArguments& args) {
-  EventualSink sink(*store.cluster(), target, args.resumes ? Sink::kResumed : Sink::kEmpty);
-  const auto take = [&](BackupContent content) { return sink.Add(std::move(content.items)); };
-  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
-  if (exit_status != kExitOk) return exit_status;
-  RETURN_IF_ERROR(store.Finish(args.name()));
-  RETURN_IF_ERROR(PrintSummary(args, "restored", sink.copied().records, sink.copied().bytes));
-  return kExitOk;
-}
+// Writes a chain of backups into an unfinished keyspace. One caller; its parts outlive it.
+struct Filling {
+  BackupSource& source;
+  const std::vector<BackupLink>& chain;
+  Store& store;
+  const UnfinishedKeyspace& unfinished;
+  const BackupArguments& args;
 
-// The end of a restore. A resumed one applies all increments again, in order, so it does not matter
-// which records of the full backup it has written a second time.
-Result<int> ApplyIncrements(const std::vector<BackupLink>& chain, RecordSink& sink, Copied before,
-                            Store& store, const BackupArguments& args) {
-  const auto take = [&](BackupContent content) { return sink.Change(std::move(content.versions)); };
-  ASSIGN_OR_RETURN(const int exit_status, ReadIncrements(chain, take));
-  if (exit_status != kExitOk) return exit_status;
-  RETURN_IF_ERROR(sink.End());
-  RETURN_IF_ERROR(store.Finish(args.name()));
-  RETURN_IF_ERROR(PrintSummary(args, "restored", before.records + sink.copied().records,
-                               before.bytes + sink.copied().bytes));
-  return kExitOk;
-}
+  Result<int> Run() const {
+    ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
+    ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
+    const Sink kind = args.resumes ? Sink::kResumed : Sink::kEmpty;
+    if (source.head().has_versions) return FillVersions(target, ring_size);
+    if (target.info.options.IsEventual()) return FillEventual(target.info, kind);
+    RecordSink sink(target, ring_size, kind);
+    const auto take = [&](BackupContent content) { return sink.Add(std::move(content.items)); };
+    ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, Checked(take)));
+    if (exit_status != kExitOk) return exit_status;
+    return ApplyIncrements(sink, {});
+  }
 
-Result<int> FillVersions(BackupSource& source, Store& store, const client::OpenedKeyspace& target,
-                         uint32_t ring_size, const std::vector<BackupLink>& chain,
-                         const BackupArguments& args) {
-  VersionSink sink(target, ring_size);
-  const auto take = [&](BackupContent content) { return sink.Add(std::move(content.versions)); };
-  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, take));
-  if (exit_status != kExitOk) return exit_status;
-  RETURN_IF_ERROR(sink.End());
-  RecordSink changes(target, ring_size, Sink::kEmpty);
-  return ApplyIncrements(chain, changes, sink.copied(), store, args);
-}
+  // The input may have hung for any time before a block.
+  TakeItems Checked(TakeItems take) const {
+    return [this, take = std::move(take)](BackupContent content) -> Status {
+      if (!content.items.empty() || !content.versions.empty()) RETURN_IF_ERROR(unfinished.Check());
+      return take(std::move(content));
+    };
+  }
 
-// Into a keyspace that exists and is incomplete.
-Result<int> FillFrom(BackupSource& source, const std::vector<BackupLink>& chain, Store& store,
-                     const BackupArguments& args) {
-  ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
-  ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
-  if (source.head().has_versions)
-    return FillVersions(source, store, target, ring_size, chain, args);
-  if (target.info.options.IsEventual()) return FillEventual(source, store, target.info, args);
-  RecordSink sink(target, ring_size, args.resumes ? Sink::kResumed : Sink::kEmpty);
-  ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, [&](BackupContent content) {
-                     return sink.Add(std::move(content.items));
-                   }));
-  if (exit_status != kExitOk) return exit_status;
-  return ApplyIncrements(chain, sink, {}, store, args);
-}
+  Result<int> Finish(Copied copied) const {
+    RETURN_IF_ERROR(unfinished.Finish());
+    RETURN_IF_ERROR(PrintSummary(args, "restored", copied.records, copied.bytes));
+    return kExitOk;
+  }
+
+  Result<int> FillEventual(const client::KeyspaceInfo& target, Sink kind) const {
+    EventualSink sink(*store.cluster(), target, kind);
+    const auto take = [&](BackupContent content) { return sink.Add(std::move(content.items)); };
+    ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, Checked(take)));
+    if (exit_status != kExitOk) return exit_status;
+    return Finish(sink.copied());
+  }
+
+  Result<int> FillVersions(const client::OpenedKeyspace& target, uint32_t ring_size) const {
+    VersionSink sink(target, ring_size);
+    const auto take = [&](BackupContent content) { return sink.Add(std::move(content.versions)); };
+    ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, Checked(take)));
+    if (exit_status != kExitOk) return exit_status;
+    RecordSink changes(target, ring_size, Sink::kEmpty);
+    RETURN_IF_ERROR(chain.size() > 1 ? sink.EndBefore(changes) : sink.End());
+    return ApplyIncrements(changes, sink.copied());
+  }
+
+  // A resumed restore applies all increments again, in order, so it does not matter which records
+  // of the full backup it has written a second time.
+  Result<int> ApplyIncrements(RecordSink& sink, Copied before) const {
+    const auto take = [&](BackupContent each) { return sink.Change(std::move(each.versions)); };
+    ASSIGN_OR_RETURN(const int exit_status, ReadIncrements(chain, Checked(take)));
+    if (exit_status != kExitOk) return exit_status;
+    RETURN_IF_ERROR(unfinished.Check());
+    RETURN_IF_ERROR(sink.End());
+    return Finish({before.records + sink.copied().records, before.bytes + sink.copied().bytes});
+  }
+};
 
 // A cluster refuses an eventual keyspace with more replicas than nodes, unless it has the default
 // number. A backup must still be restorable on a smaller cluster.
@@ -448,16 +457,16 @@ Result<client::KeyspaceInfo> CreateTarget(Store& store, const std::string& name,
   return smaller;
 }
 
-// Makes the keyspace that is to be filled, or sees that it is the one that was.
-Status PrepareTarget(Store& store, const BackupArguments& args,
-                     const std::vector<BackupLink>& chain) {
+// Creates the target, or finds the one that an interrupted restore of this chain has left.
+Result<client::KeyspaceInfo> PrepareTarget(Store& store, const BackupArguments& args,
+                                           const std::vector<BackupLink>& chain) {
   const uint64_t mark = MarkOfChain(chain);
   client::KeyspaceOptions options = chain.front().head.keyspace.options;
   options.replicas = chain.back().head.keyspace.options.replicas;
   options.filled_from = mark;
   if (!args.resumes) {
-    const auto made = CreateTarget(store, args.name(), options);
-    if (made) return {};
+    auto made = CreateTarget(store, args.name(), options);
+    if (made) return made;
     const auto there = store.Find(args.name());
     const bool was_begun =
         made.error().code == ErrorCode::kExists && there && there->options.filled_from == mark;
@@ -467,8 +476,8 @@ Status PrepareTarget(Store& store, const BackupArguments& args,
                             "with --resume, or remove it with `kvctl keyspace drop {0}`",
                             args.name()));
   }
-  ASSIGN_OR_RETURN(const client::KeyspaceInfo there, store.Find(args.name()));
-  if (there.options.filled_from == mark) return {};
+  ASSIGN_OR_RETURN(client::KeyspaceInfo there, store.Find(args.name()));
+  if (there.options.filled_from == mark) return there;
   return Fail(ErrorCode::kExists,
               fmt::format("\"{}\" is {}", args.name(),
                           there.options.filled_from == 0 ? "complete: there is nothing to resume"
@@ -486,14 +495,15 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   ASSIGN_OR_RETURN(const int verified,
                    ReadIncrements(chain, [](const auto& /*content*/) { return Status(); }));
   if (verified != kExitOk) return verified;
-  RETURN_IF_ERROR(PrepareTarget(store, args, chain));
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo target, PrepareTarget(store, args, chain));
+  const UnfinishedKeyspace unfinished(store, target);
   BackupSource source(std::move(reader));
-  Result<int> filled = FillFrom(source, chain, store, args);
+  Result<int> filled = Filling{source, chain, store, unfinished, args}.Run();
   if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
-  // Of a damaged backup nothing stays; whatever else has happened, the rest may follow.
+  // A damaged backup leaves nothing behind. After other failures, the restore can be resumed.
   if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
-    (void)store.Drop(args.name());
-  } else {
+    (void)unfinished.Drop();
+  } else if (filled || filled.error().code != ErrorCode::kStale || unfinished.Check()) {
     PrintNote(
         fmt::format("\"{0}\" is incomplete: repeat the command with --resume, or remove it with "
                     "`kvctl keyspace drop {0}`",

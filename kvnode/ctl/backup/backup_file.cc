@@ -3,15 +3,20 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <poll.h>
 #include <unistd.h>
 #include <zstd.h>
 
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
+#include <tuple>
 #include <utility>
 
+#include "kvnode/base/descriptor.h"
 #include "kvnode/base/input_file.h"
 #include "kvnode/client/keyspaces.h"
+#include "kvnode/ctl/note.h"
 #include "kvnode/state/versions.h"
 
 namespace metaring::ctl {
@@ -97,6 +102,25 @@ Result<Bytes> PlainOfBlock(const BackupRecords& records) {
   if (ZSTD_isError(done) != 0 || done != size)
     return Fail(BadBackup("a block cannot be decompressed"));
   return plain;
+}
+
+// Pipes and read-only media have nothing to sync.
+bool SyncsDescriptor(int fd) {
+  return ::fsync(fd) == 0 || errno == EINVAL || errno == EROFS;
+}
+
+Error SyncError() {
+  Error error = SystemError("writing the backup");
+  error.message += "; it may not be on disk, so make a new one";
+  return error;
+}
+
+Status SyncName(int fd, const std::string& path) {
+  const std::filesystem::path parent = std::filesystem::path(path).replace_filename(".");
+  const Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  // A directory can be writable without being readable.
+  if (directory ? SyncsDescriptor(directory.get()) : ::syncfs(fd) == 0) return {};
+  return Fail(SystemError("writing the backup's directory"));
 }
 
 }  // namespace
@@ -258,6 +282,7 @@ Result<BackupReader> BackupReader::Open(const std::string& path) {
     ASSIGN_OR_RETURN(InputFile opened, OpenInputFile(path));
     file = opened.release();
   }
+  (void)std::setvbuf(file, nullptr, _IONBF, 0);  // for the poll in CheckNoneFollows
   BackupReader reader(file);
   Bytes magic(kMagic.size(), '\0');
   if (std::fread(magic.data(), 1, magic.size(), file) != magic.size() ||
@@ -295,6 +320,21 @@ Result<std::optional<BackupBlock>> BackupReader::Next() {
   return block;
 }
 
+Status BackupReader::CheckNoneFollows() {
+  // A sender such as nc keeps its pipe open until the reader exits.
+  constexpr int kWaitMs = 3000;
+  pollfd input{::fileno(file_.get()), POLLIN, 0};
+  for (const char expected : kMagic.substr(0, kMagic.rfind(' '))) {
+    if (::poll(&input, 1, kWaitMs) == 0) {
+      PrintNote("the input stays open after the backup's end; anything that follows is ignored");
+      return {};
+    }
+    if (std::fgetc(file_.get()) != expected) return {};
+  }
+  return Fail(ErrorCode::kCorrupt,
+              fmt::format("a second backup begins at byte {}; split the input there", bytes_));
+}
+
 Result<BackupProgress> ReadProgress(const std::string& path) {
   ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(path));
   BackupProgress progress;
@@ -327,7 +367,7 @@ Result<BackupWriter> BackupWriter::Create(const std::string& path, const BackupH
   const int fd = path == "-" ? ::dup(STDOUT_FILENO)
                              : ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (fd < 0) return Fail(SystemError(path));
-  BackupWriter writer(fd);
+  BackupWriter writer(fd, path);
   RETURN_IF_ERROR(writer.Write(MagicOf(head)));
   RETURN_IF_ERROR(writer.Append(BackupKind::kHead, EncodeHead(head)));
   return writer;
@@ -336,7 +376,7 @@ Result<BackupWriter> BackupWriter::Create(const std::string& path, const BackupH
 Result<BackupWriter> BackupWriter::Resume(const std::string& path, const BackupProgress& progress) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
   if (fd < 0) return Fail(SystemError(path));
-  BackupWriter writer(fd);
+  BackupWriter writer(fd, path);
   const auto end = static_cast<off_t>(progress.bytes);
   if (::ftruncate(fd, end) != 0 || ::lseek(fd, end, SEEK_SET) != end) {
     return Fail(SystemError(path));
@@ -347,7 +387,10 @@ Result<BackupWriter> BackupWriter::Resume(const std::string& path, const BackupP
 }
 
 BackupWriter::BackupWriter(BackupWriter&& other) noexcept
-    : fd_(std::exchange(other.fd_, -1)), bytes_(other.bytes_), blocks_(other.blocks_) {}
+    : fd_(std::exchange(other.fd_, -1)),
+      path_(std::move(other.path_)),
+      bytes_(other.bytes_),
+      blocks_(other.blocks_) {}
 
 BackupWriter::~BackupWriter() {
   if (fd_ >= 0) ::close(fd_);
@@ -378,11 +421,18 @@ Status BackupWriter::End(uint64_t records) {
   Bytes payload;
   AppendVarint(payload, records);
   RETURN_IF_ERROR(Append(BackupKind::kEnd, payload));
-  // A pipe has no disk.
-  if (::fdatasync(fd_) != 0 && errno != EINVAL && errno != EROFS) {
-    return Fail(SystemError("writing the backup"));
-  }
-  return {};
+  if (SyncsDescriptor(fd_)) return path_ == "-" ? Status() : SyncName(fd_, path_);
+  Error error = SyncError();
+  // The page cache would show a resumed backup the lost blocks, and a second sync would succeed.
+  if (path_ != "-") std::ignore = ::ftruncate(fd_, 0);
+  return Fail(std::move(error));
+}
+
+Status SyncBackupFile(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  if (!file) return Fail(SystemError(path));
+  if (!SyncsDescriptor(file.get())) return Fail(SyncError());
+  return SyncName(file.get(), path);
 }
 
 }  // namespace metaring::ctl

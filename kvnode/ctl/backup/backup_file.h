@@ -49,6 +49,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "kvnode/client/encoded_kv.h"
@@ -107,6 +108,9 @@ class BackupReader {
   // The next one behind the head. Nothing: the backup ends before its end. kCorrupt names the
   // place.
   Result<std::optional<BackupBlock>> Next();
+  // After the last block. kCorrupt if another backup follows. Other bytes are ignored, because
+  // tapes and devices add padding.
+  Status CheckNoneFollows();
   // Of the blocks that were read.
   uint64_t bytes() const { return bytes_; }
   uint64_t blocks() const { return blocks_; }
@@ -139,6 +143,8 @@ struct BackupProgress {
 };
 // Of what comes after the last whole block nothing is taken.
 Result<BackupProgress> ReadProgress(const std::string& path);
+// Makes the file and its name durable.
+Status SyncBackupFile(const std::string& path);
 
 // One caller.
 class BackupWriter {
@@ -160,10 +166,11 @@ class BackupWriter {
   uint64_t bytes() const { return bytes_; }
 
  private:
-  explicit BackupWriter(int fd) : fd_(fd) {}
+  BackupWriter(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
   Status Write(ByteView raw);
 
   int fd_;
+  std::string path_;
   uint64_t bytes_ = 0;
   uint64_t blocks_ = 0;
 };

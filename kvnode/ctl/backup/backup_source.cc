@@ -54,7 +54,7 @@ Status BackupSource::CheckEnd(ByteView payload) {
   const uint64_t records = reader.Varint();
   bytes_ = reader_.bytes();
   const bool all = std::all_of(ended_.begin(), ended_.end(), [](bool ended) { return ended; });
-  if (reader.Done() && records == records_ && all) return {};
+  if (reader.Done() && records == records_ && all) return reader_.CheckNoneFollows();
   return Fail(WrongRecords("records are missing"));
 }
 

@@ -143,8 +143,8 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
   if (!args.dry_run) {
     if (changes && !args.cancel) RETURN_IF_ERROR(ConfirmNodeChange(args));
     (void)std::fflush(stdout);
-    const bool removes = changes && change.removes;
-    if (removes) RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "nothing was changed"));
+    if (changes && change.removes)
+      RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "nothing was changed"));
     // Also if nothing seems to change: the node that was asked may have an old map.
     const int64_t epoch = map.epoch;
     ASSIGN_OR_RETURN(map, RequestNodeChange(cluster.options(), map, change));
@@ -153,7 +153,8 @@ Result<int> ChangeNode(client::RemoteCluster& cluster, const NodeArguments& args
       map.epoch = epoch + 1;
     }
     // A node stops accepting writes alone only once it knows that it is leaving.
-    if (removes) RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "the removal has begun"));
+    if (change.removes)
+      RETURN_IF_ERROR(CheckLeavingNodes(cluster, map, args, "the removal has begun"));
   }
   const bool waits = args.wait && !args.dry_run;
   if (waits) {

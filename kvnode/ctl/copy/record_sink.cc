@@ -53,14 +53,35 @@ std::vector<RecordSink::PlacedItem> RecordSink::Place(std::vector<client::ScanIt
   return placed;
 }
 
+Status RecordSink::WriteMissing(std::span<PlacedItem> placed) const {
+  while (!placed.empty()) {
+    std::vector<Bytes> keys;
+    size_t bytes = 0;
+    for (const PlacedItem& each : placed.first(std::min(placed.size(), kSinkItemsMax))) {
+      bytes += each.item.key.size() + each.item.record.value.size();
+      if (bytes > kSinkBytesMax && !keys.empty()) break;
+      keys.push_back(each.item.key);
+    }
+    auto stored = target_.kv->MultiGet(keys);
+    // Increments may have made the values larger.
+    while (!stored && stored.error().code == ErrorCode::kTooBig && keys.size() > 1) {
+      keys.resize(keys.size() / 2);
+      stored = target_.kv->MultiGet(keys);
+    }
+    RETURN_IF_ERROR(stored);
+    std::vector<PlacedItem> missing;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      if (!(*stored)[i]) missing.push_back(std::move(placed[i]));
+    }
+    RETURN_IF_ERROR(WriteAll(missing));
+    placed = placed.subspan(keys.size());
+  }
+  return {};
+}
+
 Status RecordSink::Add(std::vector<client::ScanItem> items) {
   std::vector<PlacedItem> placed = Place(std::move(items));
-  if (sink_ == Sink::kResumed && !placed.empty()) {
-    // What is written last is there: so is all before it.
-    ASSIGN_OR_RETURN(const auto last, target_.kv->Get(placed.back().item.key));
-    if (last) return {};
-  }
-  return WriteAll(placed);
+  return sink_ == Sink::kResumed ? WriteMissing(placed) : WriteAll(placed);
 }
 
 Status RecordSink::Change(std::vector<client::KeyVersion> changes) {

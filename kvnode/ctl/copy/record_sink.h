@@ -32,7 +32,7 @@ bool IsClientKey(ByteView key);
 
 enum class Sink : uint8_t {
   kEmpty,
-  kResumed,  // another sink has begun with the same items, in the same groups
+  kResumed,  // another sink has begun with the same items
 };
 
 // Thread-safe.
@@ -57,8 +57,9 @@ class RecordSink {
     bool deletes = false;
   };
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
-  // Moves the items out.
+  // Both move the items out.
   Status WriteAll(std::span<PlacedItem> placed) const;
+  Status WriteMissing(std::span<PlacedItem> placed) const;
   Status Write(client::Transaction& transaction) const;
 
   const client::OpenedKeyspace& target_;

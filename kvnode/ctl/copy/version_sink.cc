@@ -43,6 +43,19 @@ Status VersionSink::End() {
   return Import(std::move(last));
 }
 
+Status VersionSink::EndBefore(RecordSink& increments) {
+  std::vector<client::KeyVersion> volume;
+  if (!target_.info.options.history.IsOn()) {  // a volume has no history
+    const MutexLock lock(mutex_);
+    volume.swap(volume_);
+  }
+  if (volume.empty()) return End();
+  // The other sink counts them.
+  records_ -= volume.size();
+  for (const client::KeyVersion& each : volume) bytes_ -= each.key.size() + each.value.size();
+  return increments.Change(std::move(volume));
+}
+
 Status VersionSink::Import(std::vector<client::KeyVersion> versions) const {
   const size_t count_max =
       target_.info.options.IsEventual() ? kEventualImportMax : state::kImportVersionsMax;

@@ -26,6 +26,8 @@ class VersionSink {
   Status Add(std::vector<client::KeyVersion> versions);
   // After all others.
   Status End();
+  // Instead of End, if increments follow. It leaves a volume's own record to their sink.
+  Status EndBefore(RecordSink& increments);
   Copied copied() const { return {records_, bytes_}; }
 
  private:

@@ -39,12 +39,13 @@ class CommandKv final : public client::Kv {
   using Found = std::optional<client::Record>;
 
   CommandKv(client::RemoteCluster& cluster, const client::KeyspaceInfo& keyspace,
-            client::EventualOptions options, Bytes context, bool partial)
+            client::EventualOptions options, Bytes context, const EventualArguments& arguments)
       : cluster_(cluster),
         kv_(std::make_shared<client::EventualKv>(cluster, keyspace)),
         options_(std::move(options)),
         context_(std::move(context)),
-        partial_(partial) {}
+        has_context_(arguments.context_option != nullptr && arguments.context_option->count() > 0),
+        partial_(arguments.partial) {}
 
   Result<Found> Get(ByteView key) override {
     Result<Found> record = client::Await<Found>(cluster_.nodes(), [&](auto done) {
@@ -81,6 +82,8 @@ class CommandKv final : public client::Kv {
     });
   }
   Result<bool> Delete(ByteView key) override {
+    // That read found no value, and a delete without a context would remove what came later.
+    if (has_context_ && context_.empty() && kv_->has_siblings()) return false;
     return client::Await<bool>(cluster_.nodes(), [&](auto done) {
       return kv_->Delete(Bytes(key), context_, options_, cluster_.DefaultDeadline(),
                          client::ExistedTo(std::move(done)));
@@ -105,6 +108,7 @@ class CommandKv final : public client::Kv {
   const std::shared_ptr<client::EventualKv> kv_;
   const client::EventualOptions options_;
   const Bytes context_;
+  const bool has_context_;
   const bool partial_;
 };
 
@@ -122,7 +126,7 @@ Result<int> RunOnEventual(client::RemoteCluster& cluster, const client::Keyspace
     // This also finds out, before anything is written, whether the file can be updated.
     RETURN_IF_ERROR(SyncSessionFile(arguments.session_file, *options.session));
   }
-  CommandKv kv(cluster, keyspace, options, *std::move(context), arguments.partial);
+  CommandKv kv(cluster, keyspace, options, *std::move(context), arguments);
   Result<int> outcome = body(kv);
   if (options.session) RETURN_IF_ERROR(SyncSessionFile(arguments.session_file, *options.session));
   return outcome;
@@ -139,8 +143,9 @@ void DeclareEventualOptions(CLI::App& command, StoreOptions& store, EventualArgu
 }
 
 void DeclareContext(CLI::App& command, EventualArguments& arguments) {
-  AddOption(command, "--context", arguments.context,
-            "Keyspaces with siblings: replace the values that `get` returned with this context");
+  arguments.context_option = AddOption(
+      command, "--context", arguments.context,
+      "Keyspaces with siblings: replace the values that `get` returned with this context");
 }
 
 int RunOnAnyKeyspace(const StoreOptions& store, const EventualArguments& arguments,

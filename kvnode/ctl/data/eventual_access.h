@@ -14,7 +14,8 @@ namespace metaring::ctl {
 
 struct EventualArguments {
   std::string session_file;
-  std::string context;   // hexadecimal
+  std::string context;  // hexadecimal
+  const CLI::Option* context_option = nullptr;
   bool partial = false;  // a get may leave out siblings that do not fit into one reply
 };
 

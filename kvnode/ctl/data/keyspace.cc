@@ -118,7 +118,9 @@ Status RefuseVolume(Store& store, const std::string& name) {
     if (info.name == name && info.options.IsEventual()) return {};
   }
   ASSIGN_OR_RETURN(const auto kv, store.Open(name));
-  ASSIGN_OR_RETURN(const auto volume, kv->Get(fusefs::keys::Volume()));
+  client::Kv* const leaders = kv->slots().leaders;  // a stale read could miss the volume
+  ASSIGN_OR_RETURN(const auto volume,
+                   (leaders != nullptr ? *leaders : *kv).Get(fusefs::keys::Volume()));
   if (!volume) return {};
   return Fail(ErrorCode::kExists, fmt::format("keyspace \"{0}\" holds a volume; use `kvctl volume "
                                               "delete {0}`, or pass --volume to drop it anyway",

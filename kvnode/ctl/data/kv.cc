@@ -168,11 +168,18 @@ Result<int> Scan(client::Kv& kv, const KvArguments& args) {
   ASSIGN_OR_RETURN(request.begin,
                    ParseBytes(args.begin.empty() ? args.prefix : args.begin, args.hex));
   ASSIGN_OR_RETURN(request.end, ParseBytes(args.end, args.hex));
+  // A request without an end scans a prefix. So a range without one takes two: the keys before a
+  // run of 0xff bytes, and those that begin with it.
+  bool has_second_part = !args.begin.empty() && request.end.empty();
+  if (has_second_part) {
+    const size_t run = std::min(request.begin.find_first_not_of('\xff'), request.begin.size());
+    request.end = Bytes(run + 1, '\xff');
+  }
   request.keys_only = args.keys_only;
   request.keep_damaged = true;
   uint64_t left = args.limit == 0 ? UINT64_MAX : args.limit;
   bool damaged = false;
-  do {
+  while (left > 0) {
     request.limit = std::min<uint64_t>(left, 1000);
     ASSIGN_OR_RETURN(client::ScanPage page, kv.Scan(request));
     for (const client::ScanItem& item : page.items) {
@@ -181,7 +188,10 @@ Result<int> Scan(client::Kv& kv, const KvArguments& args) {
     }
     left -= page.items.size();
     request.cursor = std::move(page.cursor);
-  } while (!request.cursor.empty() && left > 0);
+    if (!request.cursor.empty()) continue;
+    if (!std::exchange(has_second_part, false)) break;
+    request.begin = std::exchange(request.end, {});
+  }
   if (damaged)
     return Fail(ErrorCode::kCorrupt,
                 "some records have a wrong checksum; they are marked in the output");
@@ -236,10 +246,7 @@ std::vector<Command> AddKvCommands(CLI::App& root) {
       AddOption(*put.app, "--ttl", put.args->ttl,
                 "Strong keyspaces: delete the key after this time, such as 500ms, 30s or 2h")
           ->type_name("DURATION");
-  auto* value = AddGroup(*put.app, "value")->require_option(1);
-  AddOption(*value, "VALUE", put.args->value, "Value");
-  AddOption(*value, "--value-file", put.args->value_file,
-            "Read the value (up to 16 MiB) from this file, or - for stdin");
+  AddValueOrFile(*put.app, put.args->value, put.args->value_file, "16 MiB");
 
   const Declared remove = Declare(root, "delete", "Delete a key");
   AddOption(*remove.app, "KEY", remove.args->key, "Key")->required();

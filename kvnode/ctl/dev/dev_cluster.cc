@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <filesystem>
 #include <map>
@@ -98,7 +99,15 @@ Result<DevNode> DevCluster::LookAt(unsigned number) const {
 
 unsigned DevCluster::NumbersUsed() const {
   unsigned used = 0;
-  while (::access(Path(NameOf(used + 1) + "/kvnode.toml").c_str(), F_OK) == 0) ++used;
+  std::error_code ignored;
+  // The user may have deleted the directory of a removed node.
+  for (const fs::directory_entry& entry : fs::directory_iterator(directory_, ignored)) {
+    const std::string name = entry.path().filename();
+    uint16_t number = 0;
+    std::from_chars(name.data() + (name.rfind('-') + 1), name.data() + name.size(), number);
+    if (name == NameOf(number) && fs::exists(entry.path() / "kvnode.toml", ignored))
+      used = std::max<unsigned>(used, number);
+  }
   return used;
 }
 
@@ -136,6 +145,7 @@ Result<std::vector<DevNode>> DevCluster::Look() const {
   std::vector<DevNode> nodes;
   for (unsigned number = 1, used = NumbersUsed(); number <= used; ++number) {
     if (::access(Path(NameOf(number) + kRemovedMark).c_str(), F_OK) == 0) continue;
+    if (::access(Path(NameOf(number) + "/kvnode.toml").c_str(), F_OK) != 0) continue;
     ASSIGN_OR_RETURN(DevNode node, LookAt(number));
     nodes.push_back(std::move(node));
   }

@@ -142,14 +142,15 @@ Result<int> List(Files& files, const FsArguments& args) {
 
 Result<int> CatRange(Files& files, const FsArguments& args) {
   int64_t offset = Given<int64_t>(args.offset).value_or(0);
-  std::optional<fusefs::Ino> ino;
+  std::optional<std::pair<fusefs::Ino, uint64_t>> first;
   for (uint64_t left = args.length;;) {
     const size_t length = std::min<uint64_t>(left, fusefs::kReadBytesMax);
     ASSIGN_OR_RETURN(const fusefs::FileContent content, files.Read(args.path, offset, length));
-    if (ino && *ino != content.node.inode.ino) {
+    const std::pair now(content.node.inode.ino, content.node.inode.generation);
+    if (first && *first != now) {
       return Fail(ErrorCode::kConflict, "another client has replaced the file");
     }
-    ino = content.node.inode.ino;
+    first = now;
     Print(content.data);
     left -= content.data.size();
     if (left == 0 || content.data.size() < length) return kExitOk;
@@ -318,6 +319,11 @@ Result<int> Write(Files& files, const FsArguments& args) {
     if (options.if_version) options.if_version = fusefs::FileVersion(*node);
     if (!args.append) options.if_ino = node->inode.ino;
     node = files.Write(args.path, mode, offset, piece, options);
+    // kStale would tell a script that nothing was written.
+    if (!node && node.error().code == ErrorCode::kStale) {
+      return Fail(ErrorCode::kUnknownOutcome,
+                  "only a part of the input was written: " + node.error().message);
+    }
   }
   return Updated(node, args);
 }
@@ -372,7 +378,8 @@ using Body = Result<int> (*)(Files& files, const FsArguments& args);
 Result<int> RunOnVolume(client::Kv& kv, Body body, const FsArguments& args) {
   const SystemClock clock;
   ASSIGN_OR_RETURN(const auto files, Files::Open(kv, clock));
-  Result<int> status = body(*files, args);
+  const bool only_reads = args.store.snapshot != nullptr;
+  Result<int> status = body(only_reads ? *files : files->ForUpdates(), args);
   if (status || !args.more_paths.empty()) return status;
   const std::string to = args.new_path.empty() ? "" : " to " + QuotedPath(args.new_path);
   status.error().message.insert(0, QuotedPath(args.path) + to + ": ");
@@ -481,10 +488,7 @@ std::vector<Command> AddXattrCommands(CLI::App& fs) {
     AddFlag(*each.app, "--hex", each.args->hex, "Use hexadecimal for the value");
   }
   for (const Declared& each : {set, remove}) DeclareCondition(each);
-  auto* value = AddGroup(*set.app, "value")->require_option(1);
-  AddOption(*value, "VALUE", set.args->value, "Value, up to 64 KiB");
-  AddOption(*value, "--value-file", set.args->value_file,
-            "Read the value from this file, or - for stdin");
+  AddValueOrFile(*set.app, set.args->value, set.args->value_file, "64 KiB");
   return {list.Runs(XattrList), get.Runs(XattrGet), set.Runs(XattrSet), remove.Runs(XattrRemove)};
 }
 

@@ -102,7 +102,8 @@ Result<int> RunImport(client::Kv& kv, const ImportArguments& args, SignalWatch& 
     signals.Take();
     return !signals.taken();
   };
-  const auto counts = fusefs::ImportTree(*files, args.local_directory, args.path, options);
+  const auto counts =
+      fusefs::ImportTree(files->ForUpdates(), args.local_directory, args.path, options);
   progress.Clear();
   if (!counts) {
     const fusefs::ImportCounts& done = progress.counts();

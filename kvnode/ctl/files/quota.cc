@@ -66,7 +66,7 @@ Status PrintQuotas(const QuotaCall& call) {
 
 // Checks that quotas may be changed.
 Result<fusefs::Freeze> PrepareQuotaChange(const QuotaCall& call) {
-  RETURN_IF_ERROR(call.files.CheckWritable());
+  RETURN_IF_ERROR(call.files.ForUpdates().CheckWritable());
   if (call.cluster == nullptr) return fusefs::Freeze();
   if (call.cluster->options().read_mode == client::ReadMode::kStale) {
     return Fail(ErrorCode::kInvalidArgument,

@@ -15,6 +15,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
+#include "kvnode/ctl/copy/unfinished_keyspace.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/files/fs_show.h"
@@ -81,17 +82,20 @@ Status CheckAllowsCatalog(Store& store) {
 
 Result<int> Create(Store& store, const VolumeArguments& args) {
   const SystemClock clock;
+  RETURN_IF_ERROR(fusefs::CheckVolumeOptions(args.options));
   if (args.options.catalog) RETURN_IF_ERROR(CheckAllowsCatalog(store));
   RETURN_IF_ERROR(store.Create(args.name, client::VolumeKeyspaceOptions()));
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.name));
   VolumeOptions options = args.options;
   options.root_uid = ::getuid();
   options.root_gid = ::getgid();
-  if (const auto made = fusefs::FormatNewVolume(*kv, options, clock); !made) {
-    (void)store.Drop(args.name);  // the first error is the one to tell
-    return Fail(made.error());
-  }
-  return kExitOk;
+  const auto made = fusefs::FormatNewVolume(*kv, options, clock);
+  if (made) return kExitOk;
+  // The keyspace stays, because a mount may have formatted it and be writing to it.
+  if (made.error().code == ErrorCode::kExists) return Fail(made.error());
+  return Fail(made.error().code,
+              fmt::format("{}; run `kvctl keyspace drop {}` before you try again",
+                          made.error().message, args.name));
 }
 
 Result<int> List(Store& store, const VolumeArguments& args) {
@@ -179,8 +183,9 @@ Result<int> Delete(Store& store, const VolumeArguments& args) {
 }
 
 Result<Copied> CopyInstant(Instant& source, Store& to, const std::string& name,
-                           std::chrono::seconds idle) {
+                           const UnfinishedKeyspace& unfinished, std::chrono::seconds idle) {
   ASSIGN_OR_RETURN(const client::OpenedKeyspace target, to.OpenEncoded(name));
+  RETURN_IF_ERROR(unfinished.Check());
   ASSIGN_OR_RETURN(const uint32_t ring_size, to.RingSize());
   RecordSink sink(target, ring_size, Sink::kEmpty);
   const auto take = [&](PartPage page) { return sink.Add(std::move(page.items)); };
@@ -191,14 +196,15 @@ Result<Copied> CopyInstant(Instant& source, Store& to, const std::string& name,
                 fmt::format("stopped by signal {}", exit_status - kExitSignalled));
   }
   RETURN_IF_ERROR(sink.End());
-  RETURN_IF_ERROR(to.Finish(name));
+  RETURN_IF_ERROR(unfinished.Finish());
   return sink.copied();
 }
 
-Result<Copied> CopyAll(Store& from, Store& to, const VolumeArguments& args) {
+Result<Copied> CopyAll(Store& from, Store& to, const UnfinishedKeyspace& unfinished,
+                       const VolumeArguments& args) {
   const InstantOptions options;
   ASSIGN_OR_RETURN(const auto source, from.OpenInstant(args.name, options));
-  Result<Copied> copied = CopyInstant(*source, to, args.copy_name, options.idle);
+  Result<Copied> copied = CopyInstant(*source, to, args.copy_name, unfinished, options.idle);
   (void)source->End();
   return copied;
 }
@@ -209,11 +215,13 @@ Result<int> CopyInto(Store& from, Store& to, const VolumeArguments& args) {
     ASSIGN_OR_RETURN(const auto kv, from.Open(args.name));
     RETURN_IF_ERROR(fusefs::LoadVolume(*kv));
   }
+  RETURN_IF_ERROR(CheckIsFinished(info));
   info.options.filled_from = kFilledByCopy;
-  RETURN_IF_ERROR(to.Create(args.copy_name, info.options));
-  const Result<Copied> copied = CopyAll(from, to, args);
+  ASSIGN_OR_RETURN(const client::KeyspaceInfo target, to.Create(args.copy_name, info.options));
+  const UnfinishedKeyspace unfinished(to, target);
+  const Result<Copied> copied = CopyAll(from, to, unfinished, args);
   if (!copied) {
-    (void)to.Drop(args.copy_name);  // the first error is the one to tell
+    (void)unfinished.Drop();  // only the first error is reported
     return Fail(copied.error());
   }
   if (args.store.json()) {

@@ -9,6 +9,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/note.h"
 #include "kvnode/ctl/store_access.h"
 
 namespace metaring::ctl {
@@ -34,18 +35,32 @@ Access AccessOf(const std::string& name) {
   return name == "write" ? Access::kWrite : Access::kAdmin;
 }
 
-Result<int> Set(client::RemoteCluster& cluster, const GrantArguments& args) {
+// A client has the higher of its grants for a keyspace and for '*'.
+Result<int> ChangeGrant(client::RemoteCluster& cluster, const client::Grant& wanted) {
   client::RemoteAdmin admin(cluster);
-  RETURN_IF_ERROR(admin.SetGrant({args.client, args.keyspace, AccessOf(args.access)},
-                                 cluster.DefaultDeadline()));
+  const auto before =
+      admin.ListGrants(wanted.client, cluster.DefaultDeadline(), client::Unconfirmed::kAccepted);
+  RETURN_IF_ERROR(admin.SetGrant(wanted, cluster.DefaultDeadline()));
+  if (!before) return kExitOk;
+  bool existed = false;
+  for (const client::Grant& each : *before) {
+    if (each.keyspace == wanted.keyspace) {
+      existed = true;
+    } else if ((each.keyspace == "*" || wanted.keyspace == "*") && each.access > wanted.access) {
+      PrintNote(fmt::format("warning: '{}' keeps its {} grant for '{}'", Escaped(each.client),
+                            NameOf(each.access), Escaped(each.keyspace)));
+    }
+  }
+  if (!existed && !wanted.access) PrintNote("warning: there was no such grant");
   return kExitOk;
 }
 
+Result<int> Set(client::RemoteCluster& cluster, const GrantArguments& args) {
+  return ChangeGrant(cluster, {args.client, args.keyspace, AccessOf(args.access)});
+}
+
 Result<int> Remove(client::RemoteCluster& cluster, const GrantArguments& args) {
-  client::RemoteAdmin admin(cluster);
-  RETURN_IF_ERROR(
-      admin.SetGrant({args.client, args.keyspace, std::nullopt}, cluster.DefaultDeadline()));
-  return kExitOk;
+  return ChangeGrant(cluster, {args.client, args.keyspace, std::nullopt});
 }
 
 Result<int> List(client::RemoteCluster& cluster, const GrantArguments& args) {

@@ -69,16 +69,25 @@ Result<wire::KeyspaceCreateReply> Create(const Exchange& exchange, Membership& m
 Result<wire::KeyspaceDropReply> Drop(const Exchange& exchange, Membership& membership,
                                      const wire::KeyspaceDropRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
-  RETURN_IF_ERROR(DropKeyspace(*member, request.name, DeadlineOf(exchange)));
+  std::optional<KeyspaceId> unfinished;
+  if (request.__isset.unfinished_id)
+    unfinished = KeyspaceId(static_cast<uint32_t>(request.unfinished_id));
+  RETURN_IF_ERROR(DropKeyspace(*member, request.name, unfinished, DeadlineOf(exchange)));
   return wire::KeyspaceDropReply();
 }
 
 Result<wire::KeyspaceFinishReply> FinishFilling(const Exchange& exchange, Membership& membership,
                                                 const wire::KeyspaceFinishRequest& request) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
-  RETURN_IF_ERROR(member->keeper().Change(
-      [&](ClusterState& state) { return cluster::FinishKeyspace(state, request.name); },
-      DeadlineOf(exchange)));
+  const auto is_replacement = [&](const placement::KeyspaceInfo& each) {
+    return each.name == request.name && std::cmp_not_equal(each.id.value(), request.keyspace_id);
+  };
+  const auto finish = [&](ClusterState& state) -> Result<bool> {
+    if (request.__isset.keyspace_id && std::ranges::any_of(state.map.keyspaces, is_replacement))
+      return Fail(ErrorCode::kStale, "the keyspace has been replaced");
+    return cluster::FinishKeyspace(state, request.name);
+  };
+  RETURN_IF_ERROR(member->keeper().Change(finish, DeadlineOf(exchange)));
   return wire::KeyspaceFinishReply();
 }
 

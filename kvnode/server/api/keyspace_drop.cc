@@ -39,11 +39,17 @@ void AwaitPlacementReports(const Member& member) {
 
 }  // namespace
 
-Status DropKeyspace(Member& member, const std::string& name, MapKeeper::TimePoint deadline) {
+Status DropKeyspace(Member& member, const std::string& name, std::optional<KeyspaceId> unfinished,
+                    MapKeeper::TimePoint deadline) {
   AwaitPlacementReports(member);
   std::unique_ptr<const cluster::MapView> before;
   bool was_placed = false;
   const MapKeeper::Edit drop = [&](cluster::ClusterState& state) -> Result<bool> {
+    for (const placement::KeyspaceInfo& each : state.map.keyspaces) {
+      if (!unfinished || each.name != name) continue;
+      if (each.id != *unfinished || each.options.filled_from == 0)
+        return Fail(ErrorCode::kStale, "the keyspace has been completed or replaced");
+    }
     RETURN_IF_ERROR(CloseToSnapshots(member, state, name));
     before = std::make_unique<const cluster::MapView>(state);
     RETURN_IF_ERROR(cluster::DropKeyspace(state, name));

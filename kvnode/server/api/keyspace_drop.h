@@ -5,6 +5,7 @@
 #ifndef METARING_KVNODE_SERVER_API_KEYSPACE_DROP_H_
 #define METARING_KVNODE_SERVER_API_KEYSPACE_DROP_H_
 
+#include <optional>
 #include <string>
 
 #include "kvnode/server/member/member.h"
@@ -12,7 +13,9 @@
 namespace metaring::server {
 
 // It also succeeds if the drop stays pending. kNotFound; kConflict: the keyspace has snapshots.
-Status DropKeyspace(Member& member, const std::string& name, MapKeeper::TimePoint deadline);
+// kStale: `unfinished` is given, and the keyspace has another id or is complete.
+Status DropKeyspace(Member& member, const std::string& name, std::optional<KeyspaceId> unfinished,
+                    MapKeeper::TimePoint deadline);
 
 // Within an edit of the map. kConflict: an earlier keyspace of that name may still be served.
 Status ClaimKeyspaceName(const Member& member, cluster::ClusterState& state,

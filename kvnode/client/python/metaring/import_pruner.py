@@ -86,7 +86,8 @@ class Pruner:
                 self.vacated.add(removed)
             self.on_deleted(removed, found)
 
-        removal = volume_tree.TreeRemoval(self.calls, self.dry_run, self._keeps, on_removed)
+        removal = volume_tree.TreeRemoval(self.calls, self.dry_run, self._keeps, on_removed,
+                                          self.keeps_content)
         while True:
             try:
                 return removal.run(extraneous)

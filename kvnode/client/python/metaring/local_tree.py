@@ -61,6 +61,14 @@ def walk(root: bytes, on_error: OnError, skips: Skips = lambda path, status: Fal
                 yield local
 
 
+def check_root(root: bytes, first: os.stat_result) -> None:
+    """Files are read by path, so after a move all remaining ones would seem to have vanished."""
+    with contextlib.suppress(FileNotFoundError):
+        if os.path.samestat(os.stat(root), first):
+            return
+    raise OSError(errno.ESTALE, 'the source was moved or replaced during the import')
+
+
 def _close_levels(levels: list[tuple[bytes, Generator[bytes, None, None]]]) -> None:
     for _, names in levels:
         names.close()
@@ -146,8 +154,10 @@ def _describe(root: bytes, path: bytes, status: os.stat_result, on_error: OnErro
     xattrs: list[Any] = []
     try:
         _read_xattrs(root + path, xattrs)
+    except FileNotFoundError:
+        raise  # an entry without xattrs would remove the ACLs of its copy
     except OSError as error:
-        if error.errno not in (errno.ENOTSUP, errno.ENOENT):
+        if error.errno != errno.ENOTSUP:
             on_error(path, error)
     return Local(ttypes.FileImportEntry(path=path, stat=sent, xattrs=xattrs or None), status)
 

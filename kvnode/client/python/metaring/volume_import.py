@@ -97,13 +97,16 @@ class TreeImport:
         self._pruner.keeps_content = metadata_only
         self._top_ino = self._find_top()
         batch = _Batch()
+        root = os.stat(self._root)
         for local in local_tree.walk(self._root, self._report, self._skips):
             if metadata_only:
                 local.entry.content = _Content.OMIT
             self._links.note(local)
             if batch.add(local):
+                local_tree.check_root(self._root, root)
                 self._import(batch.take())
         self._import(batch.take())
+        local_tree.check_root(self._root, root)
         return self._summary
 
     def _find_top(self) -> int | None:

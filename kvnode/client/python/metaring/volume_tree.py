@@ -65,6 +65,8 @@ class TreeRemoval:
     # What it chooses stays, with the directories above it.
     keeps: Callable[[bytes, Stat], bool] = lambda path, status: False
     on_removed: Callable[[bytes, Stat], object] = lambda path, status: None
+    # Raises Stale for a file that has gained content since `keeps` saw it.
+    keeps_content: bool = False
 
     def run(self, tops: Iterable[tuple[bytes, Stat]]) -> None:
         directories: list[tuple[bytes, Stat]] = []  # that are being emptied
@@ -97,7 +99,7 @@ class TreeRemoval:
 
         def remove(each: tuple[bytes, Stat]) -> tuple[()]:
             with contextlib.suppress(NotFound):
-                _remove_one(self.calls, *each)
+                _remove_one(self.calls, *each, self.keeps_content)
                 removed.append(each)
             return ()
 
@@ -117,7 +119,8 @@ def _children(calls: VolumeCalls, path: bytes, listed: Stat) -> Iterator[tuple[b
                 yield posixpath.join(path, entry.name), stat_of(entry.stat)
 
 
-def _remove_one(calls: VolumeCalls, path: bytes, listed: Stat) -> None:
+def _remove_one(calls: VolumeCalls, path: bytes, listed: Stat,
+                keeps_content: bool = False) -> None:
     """Raises Stale if the path has come to mean another file, as it does when a directory above is
     replaced by a symbolic link."""
     request = ttypes.FileRemoveRequest(path=path, directory=listed.is_dir())
@@ -127,9 +130,11 @@ def _remove_one(calls: VolumeCalls, path: bytes, listed: Stat) -> None:
         calls.update('file_remove', request)
     except Stale:
         now = calls.stat(path, follow_symlinks=False)
-        if now.ino != listed.ino:
+        is_written = (now.size, now.content_absent) != (listed.size, listed.content_absent)
+        if now.ino != listed.ino or (keeps_content and is_written):
             raise
-        calls.update('file_remove', ttypes.FileRemoveRequest(path=path, directory=False))
+        calls.update('file_remove', ttypes.FileRemoveRequest(
+            path=path, directory=False, if_version=now.version if keeps_content else None))
 
 
 def _batches(paths: Iterable[bytes]) -> Iterator[list[bytes]]:

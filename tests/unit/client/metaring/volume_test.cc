@@ -67,6 +67,28 @@ TEST_F(VolumeTest, AForkedChildIsRefusedAndLeavesTheParentAlone) {
   EXPECT_TRUE(volume_->Mkdir("/child", 0755));
 }
 
+TEST_F(VolumeTest, ARenameWritesNoCachedContentBack) {
+  ClientOptions options;
+  options.endpoints = {node_.endpoint().ToString()};
+  options.insecure_plain_text = true;
+  options.read_cache_bytes = 1 << 20;
+  options.read_cache_ttl = std::chrono::seconds(60);
+  for (const ReadMode mode : {ReadMode::kLease, ReadMode::kStale}) {
+    options.read_mode = mode;
+    Result<Client> client = Client::Open(options);
+    Result<Volume> caching = Volume::Open(*client, "vol");
+    ASSERT_TRUE(caching->Mkdir("/d", 0755));
+    ASSERT_TRUE(volume_->Create("/f", 0644));
+    ASSERT_TRUE(volume_->ReplaceContent("/f", "old"));
+    ASSERT_TRUE(caching->Read("/f", 0, 3));
+    ASSERT_TRUE(volume_->ReplaceContent("/f", "new"));
+    ASSERT_TRUE(caching->Rename("/f", "/d/f"));
+    EXPECT_EQ(volume_->Read("/d/f", 0, 3)->data, "new");
+    ASSERT_TRUE(caching->Remove("/d/f"));
+    ASSERT_TRUE(caching->Remove("/d"));
+  }
+}
+
 TEST_F(VolumeTest, MakesListsAndRemoves) {
   EXPECT_TRUE(S_ISDIR(volume_->Stat("/")->mode));
   ASSERT_TRUE(volume_->Mkdir("/d", 0700));

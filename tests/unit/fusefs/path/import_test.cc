@@ -4,6 +4,8 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+#include <fstream>
 #include <functional>
 #include <iterator>
 #include <set>
@@ -15,9 +17,11 @@
 #include "fusefs/meta/codec.h"
 #include "fusefs/path/files.h"
 #include "fusefs/path/hard_links.h"
+#include "fusefs/path/tree_import.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/spread_kv.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
+#include "tests/unit/store/model.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -227,6 +231,30 @@ TEST_F(ImportTest, AnEntryWithoutContentNeverReplacesContent) {
                  directory,
                  {.path = "f", .content = ImportContent::kOmit, .link_to = "other"}}),
             "F(exists)F(exists)F(exists)F(exists)");
+  EXPECT_EQ(Content("f"), "only copy");
+}
+
+TEST_F(ImportTest, ALinkToACataloguedFileNeverReplacesContent) {
+  Run({DataAt("f", "only copy"), CataloguedAt("other", 9)});
+  EXPECT_EQ(Run({{.path = "f", .link_to = "other"}}), "F(exists)");
+}
+
+TEST_F(ImportTest, ASourceThatIsMovedMeanwhileIsAnError) {
+  const store::TemporaryDirectory scratch;
+  const std::string source = scratch.path() + "/source";
+  std::filesystem::create_directory(source);
+  std::ofstream(source + "/file") << "content";
+  kv_.before_commit = [&] { std::filesystem::rename(source, source + ".1"); };
+  EXPECT_FALSE(ImportTree(*files_, source, "/", {}));
+}
+
+TEST_F(ImportTest, ACatalogRunDeletesNoContentThatIsWrittenMeanwhile) {
+  const store::TemporaryDirectory empty;
+  Run({CataloguedAt("f", 4)});
+  kv_.before_commit = [&] { Run({DataAt("f", "only copy")}); };
+  TreeImportOptions options;
+  options.metadata_only = options.deletes = true;
+  ASSERT_EQ(ImportTree(*files_, empty.path(), "/", options).value().errors, 1U);
   EXPECT_EQ(Content("f"), "only copy");
 }
 
