@@ -93,6 +93,9 @@ FileWatcher::FileWatcher(Parts parts, Volume volume)
 
 Result<std::unique_ptr<FileWatcher>> FileWatcher::Open(Parts parts, std::string_view path,
                                                        std::string_view cursor) {
+  // A stale header would place an event outside the directory, and the cursor would pass it.
+  if (client::Kv* const leaders = parts.kv.slots().leaders)
+    return Open({*leaders, std::move(parts.open_watcher), parts.hints, parts.clock}, path, cursor);
   ASSIGN_OR_RETURN(Volume volume, LoadVolume(parts.kv));
   std::unique_ptr<FileWatcher> watcher(new FileWatcher(std::move(parts), std::move(volume)));
   RETURN_IF_ERROR(cursor.empty() ? watcher->Start(path) : watcher->Resume(path, cursor));

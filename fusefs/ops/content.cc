@@ -226,7 +226,8 @@ Status ShrinkInSteps(const Context& ctx, const InodeRef& ref, int64_t size) {
     scan.cursor = std::move(page.cursor);
   } while (!scan.cursor.empty());
   if (steps.empty()) steps.push_back(0);
-  steps.front() = BlocksOf(size, block_bytes);
+  // Only the caller's last transaction reaches `size`, so a repeat can tell whether that happened.
+  steps.front() = BlocksOf(size, block_bytes) + 1;
   for (size_t i = steps.size(); i-- > 0;) {
     RETURN_IF_ERROR(Retry<bool>("truncate", [&] { return TryShrinkStep(ctx, ref, steps[i]); }));
   }

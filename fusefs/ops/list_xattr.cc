@@ -15,7 +15,8 @@ Result<std::optional<Names>> TryListXattr(const Context& ctx, const InodeRef& re
   for (const auto& [name, value] : stored.inode.xattrs) names.push_back(name);
   if (!stored.inode.has_large_xattrs) return names;
   ASSIGN_OR_RETURN(const auto large, LoadLargeXattrs(ctx, stored, /*keys_only=*/true));
-  if (large.empty()) return kLost;  // they moved between the two reads
+  ASSIGN_OR_RETURN(const bool is_doubtful, MayHaveMissedXattr(ctx, ref, stored));
+  if (large.empty() || is_doubtful) return kLost;
   const Bytes prefix = keys::LargeXattrPrefix(stored.home(), stored.inode.ino);
   for (const client::ScanItem& item : large) {
     auto name = keys::ParseLargeXattr(prefix, item.key);

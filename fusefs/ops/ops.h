@@ -330,7 +330,8 @@ struct WriteBackRequest {
   std::optional<Time> mtime;
   std::optional<Time> ctime;
   bool clear_suid_sgid = false;
-  bool clear_sgid = false;  // as in SetAttrRequest
+  bool clear_sgid = false;       // as in SetAttrRequest
+  bool drop_capability = false;  // for writers that the kernel does not see
   // Drops the old content in the same transaction. `ranges` must fit into one, and `size` be set.
   bool replace = false;
   // Follows each transaction. kIo if it does not admit one.
@@ -353,6 +354,7 @@ struct PendingAppend {
     uint64_t generation = 0;
     int64_t began_nanos = 0;                        // monotonic
     std::optional<client::Transaction> query = {};  // asks for the outcome (append_ids.h)
+    std::optional<Time> ctime = {};                 // of the changes that went with it
   };
   Bytes data;  // at most kAppendBytesMax; must not change while `unconfirmed` is set
   std::optional<Attempt> unconfirmed = {};  // the last attempt whose outcome is unknown

@@ -12,7 +12,11 @@ Result<std::optional<Node>> TryRemoveXattr(const Context& ctx, const InodeRef& r
                                            const std::string& name) {
   ASSIGN_OR_RETURN(Stored stored, LoadByRef(ctx, ref));
   ASSIGN_OR_RETURN(XattrSet xattrs, XattrSet::Load(ctx, stored));
-  if (!xattrs.Remove(name)) return Fail(ErrorCode::kNoData, "no such xattr");
+  if (!xattrs.Remove(name)) {
+    ASSIGN_OR_RETURN(const bool is_doubtful, MayHaveMissedXattr(ctx, ref, stored));
+    if (is_doubtful) return kLost;
+    return Fail(ErrorCode::kNoData, "no such xattr");
+  }
   Batch batch;
   batch.FreesSpace();
   xattrs.Store(batch, stored.home(), stored.inode);

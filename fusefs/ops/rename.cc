@@ -292,6 +292,12 @@ Result<std::optional<Renamed>> TryRename(const Context& ctx, const RenameRequest
   if (!loaded) return kLost;
   RETURN_IF_ERROR(CheckPlan(plan, request));
   if (plan.target.entry && plan.target.entry->record.ino == plan.source.entry->record.ino) {
+    // The names can be in two slots, and another rename may have come between their reads.
+    const std::pair versions(plan.source.entry->version, plan.target.entry->version);
+    ASSIGN_OR_RETURN(const bool is_reloaded, LoadSides(ctx, plan));
+    if (!is_reloaded || !plan.source.entry || !plan.target.entry ||
+        versions != std::pair(plan.source.entry->version, plan.target.entry->version))
+      return kLost;
     Renamed nothing;
     nothing.moved = plan.source.object->node();
     return nothing;

@@ -62,7 +62,11 @@ Result<std::optional<Node>> TrySetXattr(const Context& ctx, const SetXattrReques
   ASSIGN_OR_RETURN(XattrSet xattrs, XattrSet::Load(ctx, stored));
   const bool there = xattrs.Find(request.name) != nullptr;
   if (request.create && there) return Fail(ErrorCode::kExists, "the xattr already exists");
-  if (request.replace && !there) return Fail(ErrorCode::kNoData, "no such xattr");
+  if (request.replace && !there) {
+    ASSIGN_OR_RETURN(const bool is_doubtful, MayHaveMissedXattr(ctx, request.ref, stored));
+    if (is_doubtful) return kLost;
+    return Fail(ErrorCode::kNoData, "no such xattr");
+  }
   RETURN_IF_ERROR(ApplyXattr(request, stored, xattrs));
   Batch batch;
   xattrs.Store(batch, stored.home(), stored.inode);

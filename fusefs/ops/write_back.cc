@@ -78,6 +78,7 @@ AttributeChange ToChange(const WriteBackRequest& request, const Inode& inode, Ti
   change.mtime = request.mtime;
   if (HasContent(request) && !request.mtime) change.mtime = now;
   change.ctime = request.ctime.value_or(OnlyAccessed(request) ? inode.ctime : now);
+  change.drop_capability = request.drop_capability && HasContent(request);
   change.clear_suid_sgid = request.clear_suid_sgid;
   change.clear_sgid = request.clear_sgid;
   return change;
@@ -391,6 +392,7 @@ Result<std::optional<Node>> TryAppend(const Context& ctx, const WriteBackRequest
     attempt.offset = offset;
     attempt.generation = generation;
     attempt.began_nanos = began_nanos;
+    attempt.ctime = changes.ctime;
     attempt.query.reset();
     if (can_query) attempt.query = OutcomeQuery(sent);
   }
@@ -422,7 +424,17 @@ Result<Node> WriteBack(const Context& ctx, const WriteBackRequest& request) {
 }
 
 Result<Node> Append(const Context& ctx, const WriteBackRequest& changes, PendingAppend& append) {
+  const bool was_sent = append.unconfirmed && changes.ctime &&
+                        append.unconfirmed->ctime == changes.ctime && !HasContent(changes) &&
+                        !changes.mode && !changes.uid && !changes.gid;
   RETURN_IF_ERROR(AskForOutcome(ctx, append));
+  if (append.data.empty() && was_sent) {
+    // Storing its times again would hide another client's later write.
+    ASSIGN_OR_RETURN(const Stored stored, LoadByRef(ctx, changes.ref));
+    RETURN_IF_ERROR(CheckBasis(changes, stored.inode));
+    if (changes.basis != nullptr) changes.basis->NoteStored(ContentStamp::Of(stored.inode));
+    return stored.node();
+  }
   if (append.data.empty()) return WriteBack(ctx, changes);
   if (append.data.size() > kAppendBytesMax) {
     return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");

@@ -148,4 +148,11 @@ Status CheckXattrName(std::string_view name) {
               "an xattr name must start with user., trusted. or security., or name a POSIX ACL");
 }
 
+Result<bool> MayHaveMissedXattr(const Context& ctx, const InodeRef& ref, const Stored& stored) {
+  if (!stored.inode.has_large_xattrs) return false;
+  ASSIGN_OR_RETURN(const Stored again, LoadByRef(ctx, ref));
+  // Not the version, which would starve the caller while another client writes content.
+  return again.place != stored.place || again.inode.xattrs != stored.inode.xattrs;
+}
+
 }  // namespace metaring::fusefs

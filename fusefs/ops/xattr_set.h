@@ -60,6 +60,9 @@ Result<std::vector<client::ScanItem>> LoadLargeXattrs(const Context& ctx, const 
 // namespace without a name.
 Status CheckXattrName(std::string_view name);
 
+// Large xattrs are read after the record. True: one may have moved between the two reads.
+Result<bool> MayHaveMissedXattr(const Context& ctx, const InodeRef& ref, const Stored& stored);
+
 }  // namespace metaring::fusefs
 
 #endif  // METARING_FUSEFS_OPS_XATTR_SET_H_

@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/meta/codec.h"
+#include "fusefs/meta/keys.h"
 #include "fusefs/ops/read_dir.h"
 #include "fusefs/ops/retry.h"
 #include "fusefs/ops/stored.h"
@@ -25,6 +27,34 @@ Status CheckLimit(std::string_view what, size_t value, size_t limit) {
   if (value <= limit) return {};
   return Fail(ErrorCode::kInvalidArgument,
               fmt::format("{} is {}; the limit is {}", what, value, limit));
+}
+
+bool HasSmallContent(const Inode& inode) {
+  return inode.IsRegular() && inode.small_content && !inode.content_absent && inode.size > 0;
+}
+
+// A replacement keeps the key of small content, so only one read of the record and the content
+// gives a size that fits. kStale if the file has moved or is no longer small.
+Result<FileContent> ReadSmall(const Context& ctx, const Node& node) {
+  const Ino ino = node.inode.ino;
+  const bool is_own = node.place.own();
+  const Bytes wanted[] = {is_own ? keys::OwnInode(ino) : EntryKey(ctx, node.place),
+                          keys::SmallContent(is_own ? ino : node.place.parent, ino)};
+  ASSIGN_OR_RETURN(auto records, ctx.kv.MultiGet(wanted));
+  std::optional<Inode> inode;
+  if (records[0] && is_own) {
+    ASSIGN_OR_RETURN(inode, DecodeInode(records[0]->value));
+  } else if (records[0]) {
+    ASSIGN_OR_RETURN(EntryRecord entry, DecodeEntry(records[0]->value));
+    inode = std::move(entry.inode);
+  }
+  if (!inode || inode->ino != ino || !HasSmallContent(*inode))
+    return Fail(ErrorCode::kStale, "the file was moved or changed during the read");
+  Bytes data = records[1] ? std::move(records[1]->value) : Bytes();
+  if (std::ssize(data) < std::min(inode->bytes_allocated, inode->size))
+    return Fail(ErrorCode::kCorrupt, "a part of the file's content is lost; run `fusefs check`");
+  data.resize(static_cast<size_t>(inode->size));
+  return FileContent{std::move(data), {*std::move(inode), node.place, records[0]->version}};
 }
 
 }  // namespace
@@ -204,9 +234,15 @@ Status Files::Read(std::string_view path, const std::function<Status(ByteView pi
     return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   }
   int64_t offset = 0;
+  const auto read_once = [&]() -> Result<Bytes> {
+    if (offset > 0 || !HasSmallContent(node.inode)) return ReadRange(node, offset, kReadPieceBytes);
+    ASSIGN_OR_RETURN(FileContent small, ReadSmall(context(), node));
+    node = std::move(small.node);
+    return std::move(small.data);
+  };
   // It follows a truncation, but never joins the pieces of two different contents.
   const auto read_piece = [&]() -> Result<std::optional<Bytes>> {
-    Result<Bytes> piece = ReadRange(node, offset, kReadPieceBytes);
+    Result<Bytes> piece = read_once();
     if (piece) return *std::move(piece);
     if (piece.error().code != ErrorCode::kStale) return Fail(piece.error());
     Result<Node> now = Stat(path, Follow::kAll);
@@ -232,6 +268,11 @@ Result<FileContent> Files::Read(std::string_view path, int64_t offset, size_t le
   return ReadObject<FileContent>(path, Follow::kAll, [&](const Node& node) -> Result<FileContent> {
     if (node.inode.IsDirectory()) return Fail(ErrorCode::kIsDirectory, "is a directory");
     if (!node.inode.IsRegular()) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+    if (HasSmallContent(node.inode) && length > 0 && offset < node.inode.size) {
+      ASSIGN_OR_RETURN(FileContent small, ReadSmall(context(), node));
+      small.data = small.data.erase(0, static_cast<size_t>(offset)).substr(0, length);
+      return small;
+    }
     FileContent content{{}, node};
     ASSIGN_OR_RETURN(content.data, ReadRange(node, offset, length));
     if (content.data.empty()) return content;

@@ -173,6 +173,7 @@ Result<Node> Files::Write(std::string_view path, WriteMode mode, int64_t offset,
   RETURN_IF_ERROR(CheckWrite(mode, offset, data.size()));
   WriteBackRequest request;
   request.replace = mode == WriteMode::kReplace;
+  request.drop_capability = true;
   if (request.replace || (mode == WriteMode::kAtOffset && !data.empty())) {
     const int64_t begin = request.replace ? 0 : offset;
     request.ranges = RangesOf(begin, data, volume_.options.block_bytes);

@@ -47,6 +47,7 @@ class CondaForge(FilesTest):
 
     def test_our_own_tests_pass(self) -> None:
         run(*self.python, HERE / 'test_python_fsspec.py')
+        run(*self.python, HERE / 'test_python_file_races.py')
 
 
 if __name__ == '__main__':

@@ -11,7 +11,7 @@ from unittest import mock
 
 import fsspec
 from files_harness import FilesTest
-from harness import main
+from harness import Worker, main
 
 import metaring
 import metaring.fsspec_filesystem
@@ -245,22 +245,13 @@ class FileRaces(FilesTest):
                     with self.after(method, lambda: self.fs.pipe(self.f, b'1000'), number):
                         self.assertIn(read(), (b'9', b'1000'))
 
-    def test_a_read_that_lost_its_races_is_repeated(self) -> None:
-        def read(*inexact: bytes) -> bytes:
-            def call(method: str, *arguments: Any) -> Any:
-                reply = real(method, *arguments)
-                if method == 'file_read' and (data := next(replies, None)):
-                    reply.data, reply.stat = data, None
-                return reply
-            real, replies = self.client.call_file_service, iter(inexact)
-            with mock.patch.object(self.client, 'call_file_service', call):
-                return self.volume.read_bytes('f')
-        self.fs.pipe(self.f, b'1000')
-        self.assertEqual(read(b'1', b'10'), b'1000')
-        self.assertRaises(metaring.Conflict, read, *[b'1'] * 100)
-        self.assertRaises(metaring.Conflict, read, *[b'1', b'10'] * 100)
-        for versions in ([b'line\n' * count for count in range(1, 100)], [b'abcd', b'efgh'] * 100):
-            self.assertIn(read(*versions), versions)
+    def test_a_small_file_under_constant_replacement_is_read_whole(self) -> None:
+        values = [b'9', b'1000', b'22']
+        self.volume.write_bytes('f', values[0])
+        writer = Worker(self, 'writer', lambda n: self.volume.write_bytes('f', values[n % 3]))
+        for _ in range(300):
+            self.assertIn(self.volume.read_bytes('f'), values)
+        writer.join()
 
     def test_a_log_under_constant_appends_is_readable(self) -> None:
         def append() -> None:

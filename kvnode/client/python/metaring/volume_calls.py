@@ -6,7 +6,7 @@ import os
 from typing import Any
 
 from .admin import ReadMode
-from .errors import Conflict, Error, InvalidArgument
+from .errors import Error, InvalidArgument
 from .keyspace import Keyspace
 from .retry import Repeatable
 from .volume_errors import about_path
@@ -16,8 +16,6 @@ from .wire.files import constants, ttypes
 Path = str | bytes | os.PathLike[str]
 READ_BYTES_MAX: int = constants.FILE_READ_BYTES_MAX
 WRITE_BYTES_MAX: int = constants.FILE_WRITE_BYTES_MAX
-_READS_MAX = 64
-_AGREEING_READS_MIN = 8
 
 
 def encoded(name: Path) -> bytes:
@@ -81,25 +79,6 @@ class VolumeCalls:
         return self.update('file_write', ttypes.FileWriteRequest(path=path, data=data, **how))
 
     def read_range(self, path: bytes, offset: int, length: int) -> tuple[bytes, Stat | None]:
-        """The Stat is None if the file kept changing. The node may then have cut new content to an
-        older size. Where a replacement is atomic, such an end of file is accepted only if several
-        reads in a row show appends or a constant size. Conflict if they never do."""
-        earlier, appends, overwrites = b'', 0, 0
-        for _ in range(_READS_MAX):
-            data, status = self._read_once(path, offset, length)
-            end = offset + len(data)
-            if status is not None or len(data) in (0, length) or end > WRITE_BYTES_MAX:
-                return data, status
-            if len(data) != len(earlier):
-                appends, overwrites = appends + 1 if data.startswith(earlier) else 0, 0
-            else:
-                overwrites = overwrites + 1 if self.stat(path).size == end else 0
-            if max(appends, overwrites) == _AGREEING_READS_MIN:
-                return data, None
-            earlier = data
-        raise about_path(Conflict('the file was rewritten during every attempt to read it'), path)
-
-    def _read_once(self, path: bytes, offset: int, length: int) -> tuple[bytes, Stat | None]:
         reply = self.read('file_read',
                           ttypes.FileReadRequest(path=path, offset=offset, length=length))
         return reply.data or b'', None if reply.stat is None else stat_of(reply.stat)

@@ -138,5 +138,40 @@ TEST_F(ReadRaces, AReplicaThatLagsBrieflyHasLostNothing) {
   EXPECT_EQ(Read(catch_up).value_or("an error"), "small");
 }
 
+TEST_F(ReadRaces, AnXattrThatMovesIntoTheRecordIsListed) {
+  SetXattrRequest set;
+  set.ref = fs_.MakeFile("f").ref();
+  set.value = Bytes(1000, 'x');
+  for (const char* name : {"user.a", "user.b"}) {
+    set.name = name;
+    ASSERT_OK(SetXattr(fs_.ctx(), set));
+  }
+  set.value = "small";
+  BeforeEachRead kv(fs_.kv(), [&, reads = 0]() mutable {
+    if (++reads != 2) return;
+    EXPECT_OK(SetXattr(fs_.ctx(), set));
+  });
+  EXPECT_EQ(ListXattr(fs_.ctx().Over(kv), set.ref).value().size(), 2U);
+}
+
+TEST_F(ReadRaces, OnlyOneOfTwoEqualRenamesSucceeds) {
+  // The other client's rename commits between the reads of the two slots.
+  struct SplitKv : client::PassingKv {
+    using PassingKv::PassingKv;
+    Result<std::vector<std::optional<client::Record>>> MultiGet(
+        std::span<const Bytes> keys) override {
+      auto records = PassingKv::MultiGet(keys);
+      if (between) std::exchange(between, nullptr)();
+      records->back() = *Get(keys.back());
+      return records;
+    }
+    std::function<void()> between;
+  } kv(fs_.kv());
+  const RenameRequest claim =
+      MoveOf(fs_.MakeFile("job").place, {fs_.MakeDirectory("taken").inode.ino, "job"});
+  kv.between = [&] { EXPECT_OK(Rename(fs_.ctx(), claim)); };
+  EXPECT_CODE(Rename(fs_.ctx().Over(kv), claim), ErrorCode::kNotFound);
+}
+
 }  // namespace
 }  // namespace metaring::fusefs

@@ -39,6 +39,7 @@ class SharedWrites : public ::testing::TestWithParam<size_t> {
     WriteBackRequest changes;
     changes.basis = basis;
     changes.ref = file_.ref();
+    changes.mtime = changes.ctime = appended_at_;
     return Append(ctx, changes, append);
   }
   void OtherAppends(Bytes data) {
@@ -76,6 +77,7 @@ class SharedWrites : public ::testing::TestWithParam<size_t> {
   const Bytes start_ = Bytes(GetParam(), '.');
   const Node file_ = fs_.Write(fs_.MakeFile("f"), 0, start_);
   client::Transaction sent_;
+  std::optional<Time> appended_at_;
 };
 
 INSTANTIATE_TEST_SUITE_P(Sizes, SharedWrites, ::testing::Values(100, 4094, 65'534, 200'000));
@@ -164,6 +166,18 @@ TEST_P(SharedWrites, EqualBytesOfAnotherMountAreNotTakenForAnUnansweredAppend) {
   ASSERT_OK(AppendBy(mine_, append));
   EXPECT_FALSE(Deliver());
   EXPECT_EQ(Content(), start_ + "minemine");
+}
+
+TEST_P(SharedWrites, AConfirmedAppendLeavesTheTimesOfALaterWrite) {
+  AppendIds ids(1);
+  mine_.append_ids = &ids;
+  appended_at_ = fs_.Tick();
+  PendingAppend append = Unanswered();
+  ASSERT_TRUE(Deliver());
+  const Time later = fs_.Tick();
+  fs_.Write(file_, 0, "theirs");
+  ASSERT_OK(AppendBy(mine_, append));
+  EXPECT_EQ(GetAttr(fs_.ctx(), file_.ref())->inode.mtime, later);
 }
 
 TEST_P(SharedWrites, AnUnansweredAppendThatWasReplacedIsNotRepeated) {

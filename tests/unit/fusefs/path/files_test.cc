@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fusefs/meta/keys.h"
+#include "fusefs/path/tree_restore.h"
 #include "fusefs/service/open_volumes.h"
 #include "kvnode/base/random.h"
 #include "tests/unit/fusefs/ops/expect.h"
@@ -24,16 +25,16 @@ class WatchedKv final : public client::PassingKv {
   using PassingKv::PassingKv;
 
   Result<std::optional<client::Record>> Get(ByteView key) override {
-    ++reads;
+    NoteRead();
     return PassingKv::Get(key);
   }
   Result<std::vector<std::optional<client::Record>>> MultiGet(
       std::span<const Bytes> keys) override {
-    ++reads;
+    NoteRead();
     return PassingKv::MultiGet(keys);
   }
   Result<client::ScanPage> Scan(const client::ScanRequest& request) override {
-    ++reads;
+    NoteRead();
     return PassingKv::Scan(request);
   }
   Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
@@ -44,6 +45,12 @@ class WatchedKv final : public client::PassingKv {
     return reply;
   }
 
+  void NoteRead() {
+    ++reads;
+    if (before_each_read) before_each_read();
+  }
+
+  std::function<void()> before_each_read;
   int reads = 0;
   int transactions = 0;
   int lost_reply = 0;
@@ -72,6 +79,94 @@ class FilesTest : public ::testing::Test {
   const std::unique_ptr<Files> files_ = Open(kv_);
   const std::unique_ptr<Files> other_ = Open(volume_.kv());
 };
+
+TEST_F(FilesTest, AnUpdateBuildsOnNoStaleRead) {
+  struct StaleKv : client::PassingKv {
+    using PassingKv::PassingKv;
+    client::KeySlots slots() override { return {.leaders = leaders}; }
+    client::Kv* leaders = nullptr;
+  } stale(kv_);
+  stale.leaders = &volume_.kv();
+  const std::unique_ptr<Files> files = Open(stale);
+  kv_.reads = 0;
+  EXPECT_FALSE(files->Write("f", WriteMode::kAppend, 0, "refused"));
+  EXPECT_OK(files->ForUpdates().Write("f", WriteMode::kAppend, 0, "line"));
+  EXPECT_EQ(kv_.reads, 0);
+  EXPECT_EQ(Content("f"), "line");
+}
+
+TEST_F(FilesTest, ARemovalSparesADirectoryThatHasLeftTheTree) {
+  for (const char* path : {"t/a/x", "t/b/x"}) ASSERT_OK(files_->MakeDirectories(path, 0755, {}));
+  const std::string last = "t/" + files_->List("t")->back().name;
+  kv_.before_transaction = [&] { EXPECT_OK(other_->Rename(last, "saved", false)); };
+  ASSERT_OK(files_->RemoveAll("t"));
+  EXPECT_OK(other_->Stat("saved/x", Follow::kAll));
+}
+
+class TreeRestoreTest : public FilesTest {
+ protected:
+  TreeRestoreTest() {
+    for (Files* each : {snapshot_.get(), files_.get()}) {
+      EXPECT_OK(each->MakeDirectories("d", 0755, {}));
+      EXPECT_OK(each->Symlink("link", "d", {}));
+    }
+    for (const char* path : {"d/db", "d/wal"}) EXPECT_OK(snapshot_->Make(path, S_IFREG | 0644, {}));
+  }
+
+  TestVolume earlier_;
+  const std::unique_ptr<Files> snapshot_ = Open(earlier_.kv());
+};
+
+TEST_F(TreeRestoreTest, AFinalSlashFollowsALinkOnBothSides) {
+  ASSERT_OK(RestoreTree(*snapshot_, *files_, {"link/", "link/", /*overwrites=*/true}));
+  EXPECT_OK(files_->Stat("d/db", Follow::kAll));
+  EXPECT_OK(files_->ReadLink("link"));
+  EXPECT_FALSE(RestoreTree(*snapshot_, *files_, {"d", "f/", /*overwrites=*/true}));
+}
+
+TEST_F(TreeRestoreTest, ALinkThatHasReplacedTheDirectoryIsNotFollowed) {
+  ASSERT_OK(files_->Rename("d", "other", false));
+  ASSERT_OK(files_->Symlink("d", "other", {}));
+  ASSERT_OK(RestoreTree(*snapshot_, *files_, {"d/", "d/", /*overwrites=*/true}));
+  EXPECT_TRUE(files_->List("other")->empty());
+}
+
+TEST_F(TreeRestoreTest, NothingIsRestoredBesideAFileThatAppearsDuringTheCopy) {
+  kv_.before_transaction = [&] { EXPECT_OK(other_->Make("d/db", S_IFREG | 0644, {})); };
+  EXPECT_FALSE(RestoreTree(*snapshot_, *files_, {"d", "d"}));
+  EXPECT_EQ(files_->List("d")->size(), 1U);
+}
+
+TEST_F(TreeRestoreTest, NothingIsRestoredIntoADirectoryThatIsMovedDuringTheCopy) {
+  kv_.before_transaction = [&] { EXPECT_OK(other_->Rename("d", "saved", false)); };
+  EXPECT_FALSE(RestoreTree(*snapshot_, *files_, {"d", "d", /*overwrites=*/true}));
+  EXPECT_TRUE(files_->List("saved")->empty());
+}
+
+TEST_F(FilesTest, NewSmallContentIsNotCutToAnOlderSize) {
+  Bytes content = "end";
+  kv_.before_each_read = [&] {
+    EXPECT_OK(other_->Write("f", WriteMode::kReplace, 0, content.insert(0, "x")));
+  };
+  EXPECT_TRUE(files_->Read("f", 0, 1000).value().data.ends_with("end"));
+  Bytes whole;
+  EXPECT_OK(files_->Read("f", [&](ByteView piece) {
+    whole += piece;
+    return Status();
+  }));
+  EXPECT_TRUE(whole.ends_with("end"));
+  kv_.before_each_read = nullptr;
+}
+
+TEST_F(FilesTest, NewContentDoesNotKeepTheCapabilitiesOfTheOld) {
+  SetXattrRequest capability;
+  capability.name = "security.capability";
+  for (const WriteMode mode : {WriteMode::kReplace, WriteMode::kAtOffset, WriteMode::kAppend}) {
+    ASSERT_OK(files_->SetXattr("f", capability, Follow::kAll));
+    ASSERT_OK(files_->Write("f", mode, 0, "new"));
+    EXPECT_TRUE(files_->ListXattr("f", Follow::kAll)->empty());
+  }
+}
 
 TEST_F(FilesTest, AWholeReadFollowsATruncationButNotAReplacement) {
   constexpr int64_t kMebibyte = 1 << 20;
@@ -209,6 +304,13 @@ TEST_F(FilesTest, AnInterruptedLongTruncationIsNotReportedAsDone) {
   ASSERT_OK(files->Write("f", WriteMode::kAtOffset, int64_t{1} << 30, "end"));
   ASSERT_OK(files->SetAttr("f", cut, Follow::kAll, Under(2)));
   EXPECT_EQ(files->Stat("f", Follow::kAll)->inode.size, 5);
+
+  ASSERT_OK(files->Write("f", WriteMode::kAtOffset, int64_t{1} << 30, "end"));
+  cut.size = kBlockBytesMin;
+  cut.mode = 0600;
+  kv.lost_reply = kv.transactions + 1;
+  EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(3)), ErrorCode::kUnknownOutcome);
+  EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(3)), ErrorCode::kUnknownOutcome);
 }
 
 TEST_F(FilesTest, TheLargestWriteIsOneTransactionAtEveryBlockSize) {
