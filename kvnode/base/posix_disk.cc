@@ -208,13 +208,22 @@ class PosixDisk : public Disk {
     DIR* dir = ::opendir(path_.c_str());
     if (dir == nullptr) return Fail(ErrnoError(errno, "list " + path_));
     std::vector<std::string> names;
-    while (const dirent* entry = ::readdir(dir)) {
-      struct stat st {};
-      if (::fstatat(fd_, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode)) {
-        names.emplace_back(entry->d_name);
+    // The log takes a segment that is not listed for one that does not exist.
+    int error = 0;
+    while (error == 0) {
+      errno = 0;
+      const dirent* const entry = ::readdir(dir);
+      if (entry == nullptr) {
+        error = errno;
+        break;
       }
+      struct stat st {};
+      if (::fstatat(fd_, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT)
+        error = errno;
+      if (S_ISREG(st.st_mode)) names.emplace_back(entry->d_name);
     }
     ::closedir(dir);
+    if (error != 0) return Fail(ErrnoError(error, "list " + path_));
     std::sort(names.begin(), names.end());
     return names;
   }

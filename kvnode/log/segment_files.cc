@@ -65,6 +65,12 @@ Status SegmentFiles::FindSpare(const std::string& name, Found& found) {
   return {};
 }
 
+Result<bool> HasSegments(const Disk& disk) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> names, disk.List());
+  return std::ranges::any_of(
+      names, [](const std::string& name) { return NumberOf(name, kSegmentSuffix).has_value(); });
+}
+
 Result<SegmentFiles::Found> SegmentFiles::Find() {
   Found found;
   ASSIGN_OR_RETURN(const std::vector<std::string> names, disk_.List());

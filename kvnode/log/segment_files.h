@@ -38,6 +38,9 @@ struct Segment {
   std::string FileName() const;
 };
 
+// A log that was ever opened has at least one.
+Result<bool> HasSegments(const Disk& disk);
+
 // Thread-safe: each file is named in one call at a time.
 class SegmentFiles {
  public:

@@ -28,7 +28,7 @@ set_source_files_properties(${PAGE_CODE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION O
 metaring_library(metaring_server
   SOURCES daemon.cc node.cc node_files.cc node_search.cc ${PAGE_CODE}
           access/grants.cc
-          api/admin_service.cc api/keyspace_drop.cc
+          api/admin_service.cc api/keyspace_drop.cc api/history_sweep.cc
           api/node_addition.cc api/counters.cc api/expiry.cc api/front.cc api/kv_service.cc
           api/node_service.cc api/read_pool.cc api/status_service.cc
           api/cluster_upgrade.cc api/readiness.cc open_files.cc

@@ -136,6 +136,11 @@ Status Machine::LetGoOf(store::Txn& txn, Scope scope, ByteView data_key, bool st
   if (mark != 0) {
     const auto stored = DecodeStored(data_key, *raw);
     if (!stored) damage_ = stored.error();
+    if (!stored && !newest->indexed) {  // as in Keep
+      const Bytes kept = KeptKey(scope, mark, data_key.substr(kScopePrefixBytes));
+      ASSIGN_OR_RETURN(const bool is_kept, txn.Contains(kept));
+      if (is_kept) return {};
+    }
     if (!stored || stored->version <= mark)
       return Keep(txn, scope, *newest, data_key, *raw, data_key);
   }

@@ -12,7 +12,7 @@
 namespace metaring::state {
 
 // The reader's `terms` hide the versions that are not retained and have not been trimmed yet.
-// `applied` is the log index that the View has reached, or a later one. Errors: kTrimmed, kCorrupt,
+// `applied` is a log index that the View has reached. Errors: kTrimmed, kCorrupt,
 // and VersionInFuture.
 Result<HistoryPage> ReadHistory(const store::View& view, Scope scope, const HistoryRequest& request,
                                 const WriteTerms& terms, uint64_t applied);

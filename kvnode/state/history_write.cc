@@ -182,7 +182,8 @@ Result<Applied> Machine::Apply(store::Txn& txn, Scope scope, int64_t /*log_time_
     rows += list.versions.size();
     RETURN_IF_ERROR(StoreVersions(txn, scope, timer.key, std::move(list), now_ms));
   }
-  return TransactReply{true, 0, 0, {}};
+  // The version tells whether a sweep needs further commands.
+  return TransactReply{true, retention->sweep ? 1U : 0U, 0, {}};
 }
 
 // --- restoring -----------------------------------------------------------------------------------

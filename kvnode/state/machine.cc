@@ -184,6 +184,13 @@ Status Machine::CheckOps(const store::View& view, Scope scope, const std::vector
                          int64_t now_ms) {
   RETURN_IF_ERROR(CheckNumbers(view, scope, ops, now_ms));
   ASSIGN_OR_RETURN(const Retention* const retention, RetentionOf(view, scope));
+  // Write looks these keys up, and must not meet a damaged page after the first change.
+  ASSIGN_OR_RETURN(const bool has_chunks, MayHaveChunks(view, scope));
+  const bool reads_all = has_chunks || retention->uses_ttl || retention->HasHistory();
+  for (const Op& op : ops) {
+    if (reads_all || op.kind == Op::Kind::kDelete || op.ttl_ms != 0)
+      RETURN_IF_ERROR(view.Contains(StoreKey(scope, KeyKind::kData, op.key)));
+  }
   if (!retention->policy.IsOn()) return {};
   for (const Op& op : ops) RETURN_IF_ERROR(ReadVersionList(view, scope, op.key));
   // A Settle has no time. Its transaction is decided, so it must not be refused.

@@ -62,6 +62,12 @@ Status MakeIfMissing(const std::string& directory, uint64_t map_bytes) {
   return {};
 }
 
+// Another store may have taken the path.
+Status CheckHasItsDirectory(const LmdbEnv& env) {
+  if (env.HasItsDirectory()) return {};
+  return Fail(ErrorCode::kIo, env.directory() + " was removed or replaced");
+}
+
 bool HasKeyIndex(const LmdbTxn& txn) {
   const Bytes key = IndexRowKey(kIndexedEnd);
   const auto row = txn.Get(key);
@@ -112,6 +118,7 @@ Status DataFile::OpenFile() {
 }
 
 Status DataFile::Compact(const std::function<bool()>& is_cancelled) {
+  RETURN_IF_ERROR(CheckHasItsDirectory(*env_));
   const std::string aside = directory_ + "/data.new";
   std::error_code error;
   const uint64_t available = std::filesystem::space(directory_, error).available;
@@ -136,7 +143,11 @@ Status DataFile::Compact(const std::function<bool()>& is_cancelled) {
 }
 
 Result<bool> DataFile::RecreateIfDeleted() {
-  if (!env_->IsDeleted()) return false;
+  if (!env_->IsDeleted()) {
+    if (std::exchange(is_deleted_, false)) RETURN_IF_ERROR(JudgeRoom());  // it was renamed back
+    return false;
+  }
+  RETURN_IF_ERROR(CheckHasItsDirectory(*env_));
   const std::string path = directory_ + "/data.mdb";
   if (!std::exchange(is_deleted_, true)) {
     LogError("store",
@@ -149,7 +160,9 @@ Result<bool> DataFile::RecreateIfDeleted() {
   }
   const Status copied = Compact([] { return false; });
   if (copied) LogInfo("store", "wrote {} again", path);
-  if (!copied && copied.error().code != ErrorCode::kNoSpace) return Fail(copied.error());
+  // An exit would free the only copy.
+  if (!copied && copied.error().code != ErrorCode::kNoSpace)
+    LogError("store", "cannot write {} again yet: {}", path, copied.error().message);
   use_.disk_full = use_.disk_full || is_deleted_;
   return copied.has_value();
 }

@@ -74,7 +74,7 @@ class DataFile {
   // error the old file stays: kNoSpace, kCancelled, kCorrupt, kIo.
   Status Compact(const std::function<bool()>& is_cancelled);
   // Writes the file again if somebody has deleted or replaced it. True: it has, with the effects of
-  // Compact. While there is no space for that, the store counts as full.
+  // Compact. While that fails, the store counts as full.
   Result<bool> RecreateIfDeleted();
 
   // Whether the last Write took more page buffers than are kept for good: as long as such writes

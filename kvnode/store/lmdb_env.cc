@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/store/lmdb_env.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <lmdb.h>
 #include <malloc.h>
@@ -103,6 +104,14 @@ MDB_val ToVal(ByteView bytes) {
 }
 ByteView ToView(const MDB_val& val) {
   return {static_cast<const char*>(val.mv_data), val.mv_size};
+}
+
+bool HasLostName(int file, int parent, const char* name) {
+  struct stat opened {};
+  struct stat named {};
+  if (::fstat(file, &opened) != 0) return false;
+  if (::fstatat(parent, name, &named, 0) != 0) return errno == ENOENT || opened.st_nlink == 0;
+  return opened.st_dev != named.st_dev || opened.st_ino != named.st_ino;
 }
 
 }  // namespace
@@ -256,6 +265,8 @@ LmdbEnv::~LmdbEnv() {
 Result<std::unique_ptr<LmdbEnv>> LmdbEnv::Open(const std::string& directory, uint64_t map_bytes,
                                                DamageHandler on_damage) {
   std::unique_ptr<LmdbEnv> env(new LmdbEnv(directory, map_bytes, std::move(on_damage)));
+  env->opened_directory_ = Descriptor(::open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  if (!env->opened_directory_) return Fail(ErrnoError(errno, "open " + directory));
   RETURN_IF_ERROR(env->OpenEnv());
   return env;
 }
@@ -474,8 +485,11 @@ Status LmdbEnv::CheckHeaders() {
 bool LmdbEnv::IsDeleted() {
   int fd = -1;
   mdb_env_get_fd(env_, &fd);
-  struct stat file {};
-  return ::fstat(fd, &file) == 0 && file.st_nlink == 0;
+  return HasLostName(fd, opened_directory_.get(), "data.mdb");
+}
+
+bool LmdbEnv::HasItsDirectory() const {
+  return !HasLostName(opened_directory_.get(), AT_FDCWD, directory_.c_str());
 }
 
 Error LmdbEnv::ReportDamage(Error error) const {
@@ -485,7 +499,7 @@ Error LmdbEnv::ReportDamage(Error error) const {
 
 Result<bool> LmdbEnv::GiveMemoryBack() {
   LockAllShards();
-  const bool alone = DropIdleReaders() && !IsDeleted();
+  const bool alone = DropIdleReaders() && !IsDeleted() && HasItsDirectory();
   Status opened;
   if (alone) {
     Close();

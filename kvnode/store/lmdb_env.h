@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "kvnode/base/bytes.h"
+#include "kvnode/base/descriptor.h"
 #include "kvnode/base/mutex.h"
 #include "kvnode/base/result.h"
 #include "kvnode/base/shard.h"
@@ -163,8 +164,10 @@ class LmdbEnv {
   Status CheckHeaders();
   // Tells the damage handler, and returns `error`.
   Error ReportDamage(Error error) const;
-  // Whether the open file has lost its last name.
+  // Whether data.mdb in the opened directory is no longer the open file.
   bool IsDeleted();
+  // Whether directory() still leads to the opened directory.
+  bool HasItsDirectory() const;
   // False when there are readers, so that it could not be done now.
   Result<bool> GiveMemoryBack();
 
@@ -194,6 +197,7 @@ class LmdbEnv {
   bool DropIdleReaders() NO_THREAD_SAFETY_ANALYSIS;
 
   const std::string directory_;
+  Descriptor opened_directory_;
   const DamageHandler on_damage_;
   uint64_t map_bytes_;                      // moves down in OpenEnv
   MDB_env* env_ = nullptr;                  // changes only under all shards' mutexes

@@ -388,6 +388,8 @@ void LmdbStore::RunFlusher() {
     work_.WaitFor(mutex_, UntilNextWork(now));
   }
   RecreateIfDeleted();
+  if (env_->IsDeleted() && env_->HasItsDirectory())
+    FatalExit("store", "stopping without having written the deleted data.mdb again");
   mutex_.Unlock();
 }
 

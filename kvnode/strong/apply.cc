@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/base/logging.h"
 #include "kvnode/base/plant.h"
 #include "kvnode/state/logged_values.h"
 #include "kvnode/strong/group/group_data.h"
@@ -13,6 +14,7 @@
 #include "kvnode/strong/group/renewal.h"
 #include "kvnode/strong/group/split.h"
 #include "kvnode/strong/group/stop.h"
+#include "kvnode/strong/integrity/divergence.h"
 
 namespace metaring::strong {
 namespace {
@@ -51,6 +53,33 @@ tl::unexpected<Error> Undecodable(LogIndex index, const Error& why) {
               fmt::format("cannot decode committed entry {} ({}); a newer kvnode may have written "
                           "it, so upgrade this node",
                           index.value(), why.message));
+}
+
+// For a command that has failed on a group's only replica. If it is from before a crash, it may
+// have been acknowledged before the damage came.
+bool StopsForDamage(Shared& shared, Group& group, raft::LogIndex index, ByteView payload,
+                    const Error& error) {
+  if (state::DamagedKey(error).empty() || !IsLastCopy(group.core.configuration(), shared.host.self))
+    return false;
+  const auto command = state::DecodeCommand(payload);
+  // The node proposes these again by itself.
+  if (!command || std::holds_alternative<state::Trim>(command->body) ||
+      std::holds_alternative<state::Expire>(command->body))
+    return false;
+  if (group.accepts_loss ||
+      (group.Leads() && group.core.log().TermAt(index) == group.core.term())) {
+    // So that the next start does not meet it again.
+    shared.Answer([&shared] {
+      if (!shared.failed) shared.world.store_flusher.Flush();
+    });
+    return false;
+  }
+  LogError(
+      "strong",
+      "group {:#x} cannot replay entry {}: {}; put any missing files back before you resolve it",
+      group.id().value(), index.value(), error.message);
+  CloseIncomplete(shared, group);
+  return true;
 }
 
 }  // namespace
@@ -246,6 +275,7 @@ Result<bool> Applier::ApplyOne(store::Txn& txn, Group& group, LogIndex index,
     group.stuck = true;
     return false;
   }
+  if (!reply && StopsForDamage(shared_, group, index, *payload, reply.error())) return false;
   if (const auto damage = cache->machine.TakeDamage()) Distrust(shared_, group, *damage);
   if (kind == EntryKind::kNoOp && !payload->empty()) {
     shared_.markers.emplace_back(group.id(), payload);

@@ -28,7 +28,7 @@ tl::unexpected<Error> Ended() {
 Engine::Engine(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 
 Result<std::unique_ptr<Engine>> Engine::Open(const EngineOptions& options, const World& world) {
-  ASSIGN_OR_RETURN(Recovered recovered, Recover(world.log, world.store, options.self));
+  ASSIGN_OR_RETURN(Recovered recovered, Recover(world.log, world.store));
   const raft::SupportEpoch support_from(options.numbers_from);
   recovered.node.incarnation = std::max(recovered.node.incarnation, options.numbers_from);
   recovered.node.support = std::max(recovered.node.support, support_from);

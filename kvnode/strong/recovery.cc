@@ -93,8 +93,8 @@ Status FinishErasures(store::Store& store, std::map<GroupId, RecoveredGroup>& gr
 // The second reading.
 class EntryReader {
  public:
-  EntryReader(store::Store& store, std::map<GroupId, RecoveredGroup>& groups, NodeId self)
-      : store_(store), groups_(groups), self_(self) {}
+  EntryReader(store::Store& store, std::map<GroupId, RecoveredGroup>& groups)
+      : store_(store), groups_(groups) {}
 
   Status Visit(const log::Record& record) {
     if (record.type != static_cast<uint8_t>(RecordType::kEntry)) return {};
@@ -145,9 +145,8 @@ class EntryReader {
     }
     const auto reply = ApplyEntry(*txn_, id, cache->second, entry.index, entry.kind, entry.payload);
     if (!reply && reply.error().code == ErrorCode::kIo) return Fail(reply.error());
-    const auto& latest = group.later.empty() ? group.configuration : group.later.back();
     const bool undecodable = !reply && reply.error().code == ErrorCode::kFormatMismatch;
-    if (undecodable || (!reply && MeetsDamage(reply.error(), latest.configuration, self_))) {
+    if (undecodable || (!reply && !state::DamagedKey(reply.error()).empty())) {
       stuck_.insert(id);
       return {};
     }
@@ -164,7 +163,6 @@ class EntryReader {
 
   store::Store& store_;
   std::map<GroupId, RecoveredGroup>& groups_;
-  const NodeId self_;
   std::map<GroupId, ApplyCache> caches_;
   std::unique_ptr<store::Txn> txn_;
   std::set<GroupId> changed_;  // in the open Txn
@@ -206,7 +204,7 @@ raft::Restored RecoveredGroup::ToRestored() const {
   return restored;
 }
 
-Result<Recovered> Recover(log::Log& log, store::Store& store, NodeId self) {
+Result<Recovered> Recover(log::Log& log, store::Store& store) {
   const log::Lsn log_end = log.durable();
   ASSIGN_OR_RETURN(auto found, ReadStore(store));
   RETURN_IF_ERROR(BoundVoid(store, found, log_end));
@@ -218,7 +216,7 @@ Result<Recovered> Recover(log::Log& log, store::Store& store, NodeId self) {
   std::map<GroupId, RecoveredGroup>& groups = shape.groups();
   std::erase_if(groups,
                 [](const auto& item) { return item.second.record.state == GroupState::kRemoved; });
-  EntryReader reader(store, groups, self);
+  EntryReader reader(store, groups);
   RETURN_IF_ERROR(log.Replay(
       log.begin(), [&](const log::Record& record) -> Status { return reader.Visit(record); }));
   RETURN_IF_ERROR(reader.Finish());

@@ -57,7 +57,7 @@ struct Recovered {
 
 // Leaves the store with everything applied that is known to be committed, and with no group half
 // erased. Nothing may be appended to the log before.
-Result<Recovered> Recover(log::Log& log, store::Store& store, NodeId self);
+Result<Recovered> Recover(log::Log& log, store::Store& store);
 
 }  // namespace metaring::strong
 

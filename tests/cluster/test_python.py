@@ -152,6 +152,7 @@ class Records(PythonTest):
                 (True, Transaction().require_range_empty('a', 'there')),
                 (False, Transaction().require_range_empty('a', 'there0'))):
             self.assertEqual(bool(self.ks.transact(compare.put('z', 'done'))), good)
+        self.assertRaises(metaring.InvalidArgument, Transaction().require_range_empty, 'a', '')
 
     def test_numbers_out_of_range(self):
         for wrong in (1 << 63, -(1 << 63) - 1, 'five'):

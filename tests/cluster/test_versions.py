@@ -141,6 +141,19 @@ class OnNodes(EventualTest):
         self.addCleanup(client.close)
         return client
 
+    def test_history_that_was_turned_off_does_not_come_back(self):
+        self.start_cluster(1)
+        client = self.connect()
+        client.keyspace_create('ks', keep_versions=10, placement=metaring.Placement.WHOLE)
+        many = metaring.Transaction()
+        for number in range(8000):
+            many.put(str(number), '')
+        client.transact('ks', many.put('zz', 'secret'))
+        client.delete('ks', 'zz')
+        for versions in 0, 10:
+            client.keyspace_set_history('ks', versions)
+        self.assertEqual(shape_of(client.history('ks', 'zz')), [])
+
     def test_a_cluster_at_version_1_refuses_both(self):
         self.start_cluster(1, version=1)
         client = self.connect()

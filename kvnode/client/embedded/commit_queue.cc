@@ -114,6 +114,11 @@ void CommitQueue::LeadBatch() {
                               "; no more writes are acknowledged, restart to recover");
   }
   Apply(batch_);
+  // A replay could not tell that such a command has failed, and would refuse to open the store.
+  const auto met_damage = [](const Waiter* waiter) {
+    return !*waiter->outcome && waiter->outcome->error().code == ErrorCode::kCorrupt;
+  };
+  if (std::ranges::any_of(batch_, met_damage)) static_cast<void>(store_.Flush());
   for (Waiter* const waiter : batch_) Answer(*waiter);
   batch_.clear();
 }

@@ -42,8 +42,10 @@ Result<state::Command> CommandOf(const log::Record& record) {
                           record.begin.value(), command.error().message));
 }
 
+enum class OnDamage : bool { kFail, kSkipCommand };
+
 // Brings the store up to the end of the log.
-Status Replay(log::Log& log, store::Store& store) {
+Status Replay(log::Log& log, store::Store& store, OnDamage on_damage) {
   state::Machine machine;
   state::LogTimes log_times;
   uint64_t count = 0;
@@ -62,11 +64,21 @@ Status Replay(log::Log& log, store::Store& store) {
     if (record.end.value() <= applied) return {};
     ASSIGN_OR_RETURN(state::Command command, CommandOf(record));
     ASSIGN_OR_RETURN(const auto txn, store.Begin());
-    // An error is an outcome like any other: it was the first answer too.
     ASSIGN_OR_RETURN(command.log_time_nanos,
                      log_times.Advance(*txn, command.scope, command.log_time_nanos));
     const auto outcome = machine.Apply(*txn, record.end.value(), command);
     if (!outcome && outcome.error().code == ErrorCode::kIo) return Fail(outcome.error());
+    // Other errors were the first answer too, but damage can be newer than the command.
+    if (!outcome && outcome.error().code == ErrorCode::kCorrupt) {
+      const std::string what = fmt::format("the command at log position {}: {}",
+                                           record.begin.value(), outcome.error().message);
+      if (on_damage == OnDamage::kFail) {
+        return Fail(ErrorCode::kCorrupt,
+                    "cannot replay " + what +
+                        "; restore the damaged file, or give the command up with `kvctl salvage`");
+      }
+      LogError(kEmbeddedLog, "gave up {}", what);
+    }
     txn->Commit(record.end.value());
     ++count;
     return {};
@@ -187,10 +199,10 @@ class EmbeddedForm : public Embedded {
 };
 
 Result<std::unique_ptr<EmbeddedForm>> Finish(Parts parts, Disk& disk, EmbeddedOptions options,
-                                             const Clock& clock) {
+                                             const Clock& clock, OnDamage on_damage) {
   options.log.payload_bytes_max = state::kTransactionBytesMax + (64 << 10);
   ASSIGN_OR_RETURN(parts.log, log::OpenLog(disk, options.log));
-  RETURN_IF_ERROR(Replay(*parts.log, *parts.store));
+  RETURN_IF_ERROR(Replay(*parts.log, *parts.store, on_damage));
   parts.store->EnableValueFiles();
   auto form = std::make_unique<EmbeddedForm>(std::move(parts), options, clock);
   RETURN_IF_ERROR(form->EraseUnnamed());
@@ -198,8 +210,8 @@ Result<std::unique_ptr<EmbeddedForm>> Finish(Parts parts, Disk& disk, EmbeddedOp
 }
 
 Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Directory> locked,
-                                                 const EmbeddedOptions& options,
-                                                 const Clock& clock) {
+                                                 const EmbeddedOptions& options, const Clock& clock,
+                                                 OnDamage on_damage) {
   const std::string directory = locked->path();
   Parts parts;
   parts.directory = std::move(locked);
@@ -217,7 +229,7 @@ Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Director
   }
   ASSIGN_OR_RETURN(parts.store, store::OpenLmdbStore(parts.directory->path(), store_options));
   Disk& disk = *parts.owned_disk;
-  return Finish(std::move(parts), disk, options, clock);
+  return Finish(std::move(parts), disk, options, clock, on_damage);
 }
 
 }  // namespace
@@ -229,12 +241,12 @@ Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
     return Fail(ErrorCode::kCorrupt,
                 "the salvage of " + directory + " did not finish; run `kvctl salvage` again");
   }
-  return OpenLocked(std::move(locked), options, clock);
+  return OpenLocked(std::move(locked), options, clock, OnDamage::kFail);
 }
 
 Result<std::unique_ptr<Embedded>> OpenSalvaged(const std::string& directory, const Clock& clock) {
   ASSIGN_OR_RETURN(auto locked, store::OpenDirectory(directory, store::IfMissing::kFail));
-  ASSIGN_OR_RETURN(auto form, OpenLocked(std::move(locked), {}, clock));
+  ASSIGN_OR_RETURN(auto form, OpenLocked(std::move(locked), {}, clock, OnDamage::kSkipCommand));
   RETURN_IF_ERROR(form->NameLostKeyspaces());
   return form;
 }
@@ -244,7 +256,7 @@ Result<std::unique_ptr<Embedded>> OpenEmbeddedOn(std::unique_ptr<store::Store> s
                                                  const Clock& clock) {
   Parts parts;
   parts.store = std::move(store);
-  return Finish(std::move(parts), disk, options, clock);
+  return Finish(std::move(parts), disk, options, clock, OnDamage::kFail);
 }
 
 }  // namespace metaring::client

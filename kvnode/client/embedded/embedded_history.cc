@@ -91,9 +91,10 @@ Result<uint64_t> EmbeddedKv::PutExpiring(ByteView key, state::Encoded&& value, i
 Result<HistoryPage> EmbeddedKv::History(const HistoryRequest& request) {
   RETURN_IF_ERROR(state::Validate(request));
   RETURN_IF_ERROR(CatchUp());
+  const uint64_t applied = core_.store.applied();
   ASSIGN_OR_RETURN(const auto view, core_.store.NewView());
   ASSIGN_OR_RETURN(const state::WriteTerms terms, TermsOfReads(*view));
-  return state::ReadHistory(*view, scope_, request, terms, core_.store.applied());
+  return state::ReadHistory(*view, scope_, request, terms, applied);
 }
 
 Result<state::ExportPage> EmbeddedKv::ExportVersions(const state::ExportRequest& request) {

@@ -99,6 +99,17 @@ Result<std::map<std::string, int64_t>> Client::Stats() {
   return RemoteAdmin(cluster).Stats(cluster.DefaultDeadline());
 }
 
+std::shared_ptr<client::RemoteKv> ClientCore::OpenKv(const client::KeyspaceInfo& info,
+                                                     std::optional<state::CheckpointId> snapshot) {
+  auto kv = std::make_shared<client::RemoteKv>(*cluster_, info, snapshot);
+  if (snapshot || cluster_->options().read_cache.bytes_max == 0) return kv;
+  const MutexLock lock(mutex_);
+  std::erase_if(caching_, [](const auto& each) { return each.second.expired(); });
+  if (auto shared = caching_[info.id].lock()) return shared;
+  caching_[info.id] = kv;
+  return kv;
+}
+
 Result<Keyspace> Client::OpenKeyspace(const std::string& name) {
   RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();

@@ -6,6 +6,7 @@
 
 #include <unistd.h>
 
+#include <map>
 #include <memory>
 #include <string_view>
 #include <utility>
@@ -43,10 +44,15 @@ class ClientCore {
                 "this client was opened before fork() and cannot be used in the child process; "
                 "call Client::Open in the child");
   }
+  // The handles of a keyspace share its read cache, so that each sees the writes of the others.
+  std::shared_ptr<client::RemoteKv> OpenKv(const client::KeyspaceInfo& info,
+                                           std::optional<state::CheckpointId> snapshot);
 
  private:
   const pid_t process_ = ::getpid();
   const std::unique_ptr<client::RemoteCluster> cluster_;
+  Mutex mutex_;
+  std::map<KeyspaceId, std::weak_ptr<client::RemoteKv>> caching_ GUARDED_BY(mutex_);
 };
 
 class Session::Core : public client::ReadSession {};
@@ -56,9 +62,7 @@ class KeyspaceCore {
  public:
   KeyspaceCore(std::shared_ptr<ClientCore> owner, const client::KeyspaceInfo& info,
                std::optional<state::CheckpointId> snapshot = std::nullopt)
-      : owner_(std::move(owner)),
-        info_(info),
-        kv_(std::make_shared<client::RemoteKv>(owner_->cluster(), info, snapshot)) {}
+      : owner_(std::move(owner)), info_(info), kv_(owner_->OpenKv(info, snapshot)) {}
 
   Status CheckProcess() const { return usable ? owner_->CheckProcess() : usable; }
   // The same, and that the keyspace is eventual, as `what` requires.
@@ -102,6 +106,7 @@ class Operation::Core {
 class Transaction::Core {
  public:
   client::Transaction transaction;
+  bool has_range_without_end = false;
 };
 
 }  // namespace metaring

@@ -26,7 +26,7 @@ Result<Snapshot> Client::CreateSnapshot(const std::string& keyspace, const std::
 
 Status Client::DeleteSnapshot(const std::string& keyspace, const std::string& name) {
   ASSIGN_OR_RETURN(const auto snapshots, SnapshotsOf(*core_, keyspace));
-  ASSIGN_OR_RETURN(const client::SnapshotInfo found, snapshots.Find(name));
+  ASSIGN_OR_RETURN(const client::SnapshotInfo found, snapshots.ForUpdates().Find(name));
   return snapshots.Delete(found.id);
 }
 

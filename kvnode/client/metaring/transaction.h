@@ -21,7 +21,7 @@ struct Record {
 
 struct CommitReply {
   bool succeeded = false;
-  uint64_t version = 0;       // succeeded: what the written records carry
+  uint64_t version = 0;       // succeeded: of the records written in the first key's slot
   size_t failed_compare = 0;  // not succeeded: the first that does not hold, in order of the calls
   std::vector<std::optional<Record>> reads;  // not succeeded: those of ElseRead, in order
 };
@@ -46,6 +46,8 @@ class Transaction {
   Transaction& IfAbsent(std::string key);
   Transaction& IfVersion(std::string key, uint64_t version);
   Transaction& IfValue(std::string key, std::string value);
+  // With placement by parent, these two can miss keys that have another parent than the first
+  // argument.
   Transaction& IfNoneIn(std::string begin, std::string end);  // no key in [begin, end)
   Transaction& IfNoneBegins(std::string prefix);
 

@@ -66,12 +66,18 @@ Result<RemoteSnapshots> RemoteSnapshots::Of(RemoteCluster& cluster, const std::s
   return RemoteSnapshots(cluster, std::move(info));
 }
 
+RemoteSnapshots RemoteSnapshots::ForUpdates() const {
+  RemoteSnapshots copy = *this;
+  if (read_mode_ == ReadMode::kStale) copy.read_mode_.reset();
+  return copy;
+}
+
 template <typename MethodOf>
 Result<typename MethodOf::Reply> RemoteSnapshots::Call(const MethodOf& method,
                                                        typename MethodOf::Request request) const {
   using Reply = typename MethodOf::Reply;
-  request.__set_target(ToWire(RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault,
-                                            cluster_.options().read_mode}));
+  request.__set_target(
+      ToWire(RequestTarget{keyspace_.name, keyspace_.id, kRequestDeadlineDefault, read_mode_}));
   Route route;
   route.router = &cluster_.router();
   Result<Reply> reply = Await<Reply>(cluster_.nodes(), [&](auto done) {

@@ -50,6 +50,8 @@ class RemoteSnapshots {
   static Result<RemoteSnapshots> Of(RemoteCluster& cluster, const std::string& keyspace);
 
   const KeyspaceInfo& keyspace() const { return keyspace_; }
+  // A copy whose lists are never stale.
+  RemoteSnapshots ForUpdates() const;
   // kUnknownOutcome: it may still appear.
   Result<SnapshotInfo> Create(const std::string& name) const;
   Status Delete(state::CheckpointId id) const;
@@ -66,6 +68,7 @@ class RemoteSnapshots {
 
   RemoteCluster& cluster_;
   KeyspaceInfo keyspace_;
+  std::optional<ReadMode> read_mode_ = cluster_.options().read_mode;
 };
 
 tl::unexpected<Error> EmbeddedHasNoSnapshots();

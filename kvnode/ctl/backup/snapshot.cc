@@ -62,7 +62,8 @@ Result<int> DeleteSnapshots(Store& store, const SnapshotArguments& args) {
   if (args.names.empty() != args.all)
     return Fail(ErrorCode::kInvalidArgument, "give either names of snapshots or --all");
   ASSIGN_OR_RETURN(const RemoteSnapshots snapshots, SnapshotsIn(store, args.keyspace));
-  ASSIGN_OR_RETURN(const SnapshotListing listing, snapshots.List(/*with_usage=*/false));
+  ASSIGN_OR_RETURN(const SnapshotListing listing,
+                   snapshots.ForUpdates().List(/*with_usage=*/false));
   std::vector<SnapshotInfo> chosen;
   if (args.all) chosen = listing.snapshots;
   for (const std::string& name : args.names) {
@@ -130,7 +131,8 @@ Result<int> ScheduleSnapshots(Store& store, const SnapshotArguments& args) {
     ASSIGN_OR_RETURN(const int64_t every_ms, ParseDurationMs("--every", args.every));
     RETURN_IF_ERROR(snapshots.Schedule(every_ms, args.keep));
   }
-  ASSIGN_OR_RETURN(const SnapshotListing listing, snapshots.List(/*with_usage=*/false));
+  const RemoteSnapshots reader = args.off || args.keep != 0 ? snapshots.ForUpdates() : snapshots;
+  ASSIGN_OR_RETURN(const SnapshotListing listing, reader.List(/*with_usage=*/false));
   const auto schedule = listing.schedule.value_or(SnapshotListing::Schedule());
   if (args.store.json()) {
     RETURN_IF_ERROR(PrintJson(

@@ -17,6 +17,7 @@
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/placement/dedicated_class.h"
 #include "kvnode/server/api/cluster_upgrade.h"
+#include "kvnode/server/api/history_sweep.h"
 #include "kvnode/server/api/keyspace_drop.h"
 #include "kvnode/server/api/node_addition.h"
 
@@ -114,6 +115,7 @@ Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& mem
   if (history.keep_versions.value_or(0) > 0) {
     RETURN_IF_ERROR(RefuseHistoryOfVolume(*member, request.name));
   }
+  RETURN_IF_ERROR(FinishSweepsBefore(history, *member, request.name, DeadlineOf(exchange)));
   const MapKeeper::Edit alter = [&](ClusterState& state) -> Result<bool> {
     if (history.empty()) return placement::AlterReplicas(state.map, request.name, replicas);
     ASSIGN_OR_RETURN(const bool first, placement::AlterHistory(state.map, request.name, history));

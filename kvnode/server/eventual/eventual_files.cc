@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "kvnode/base/logging.h"
+#include "kvnode/log/segment_files.h"
 
 namespace metaring::server {
 namespace {
@@ -28,6 +29,18 @@ Status CreateMark(Disk& disk, const char* name) {
   const auto mark = disk.Create(name);
   if (!mark && mark.error().code != ErrorCode::kExists) return Fail(mark.error());
   return disk.SyncDirectory();
+}
+
+// data.mdb stays in use, but may lack the last writes of any slot.
+Status MarkIfLogIsEmpty(const Config& config) {
+  if (!HasEntry(config, kInUseMark) || !HasEntry(config, "eventual/log") ||
+      !HasEntry(config, "eventual/data.mdb"))
+    return {};
+  ASSIGN_OR_RETURN(const auto log_disk, OpenPosixDisk(EventualFiles::PathIn(config) + "/log"));
+  ASSIGN_OR_RETURN(const bool has_segments, log::HasSegments(*log_disk));
+  if (has_segments) return {};
+  ASSIGN_OR_RETURN(const auto directory, OpenPosixDisk(config.data_directory));
+  return CreateMark(*directory, kLostMark);
 }
 
 Status CheckSpaceForCopy(const std::string& path) {
@@ -107,6 +120,7 @@ Status EventualFiles::Repair(const Setup& setup) {
   const auto has_own = [&](const std::string& name) {
     return HasEntry(config, "eventual/" + name);
   };
+  RETURN_IF_ERROR(MarkIfLogIsEmpty(config));
   const bool was_interrupted = HasEntry(config, kLostMark);
   const bool is_missing =
       HasEntry(config, kInUseMark) && !was_interrupted && !(has_own("data.mdb") && has_own("log"));

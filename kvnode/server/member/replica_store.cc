@@ -9,6 +9,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/cluster/map_file.h"
+#include "kvnode/log/segment_files.h"
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/server/member/damaged_store.h"
 #include "kvnode/server/member/integrity_options.h"
@@ -100,6 +101,14 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
       std::ranges::count_if(state_.map.nodes, [](const placement::ClusterNode& node) {
         return node.state != placement::NodeState::kRemoved;
       }) > 2;
+  ASSIGN_OR_RETURN(const bool has_log, log::HasSegments(*log_disk_));
+  if (!has_log && store_->applied() > 0 && !log_options.mends_damage &&
+      !config_.gives_up_lost_slots) {
+    return Fail(ErrorCode::kCorrupt,
+                path +
+                    "/log has no segments, so acknowledged writes may be missing; put its .log "
+                    "files back, or start without them with --give-up-lost-slots");
+  }
   ASSIGN_OR_RETURN(log_, log::OpenLog(*log_disk_, log_options));
   return {};
 }

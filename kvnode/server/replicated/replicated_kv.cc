@@ -68,7 +68,14 @@ Result<SlotId> ReplicatedKv::SlotOf(ByteView key) const {
 }
 
 Status ReplicatedKv::CheckRange(const Compare& compare) const {
-  if (compare.kind != Compare::Kind::kRangeEmpty || !RangesAreSpread()) return {};
+  if (compare.kind != Compare::Kind::kRangeEmpty) return {};
+  if (info_.options.placement == placement::Placement::kParent && !only_slot_) {
+    const Bytes limit = PrefixEnd(placement::HashedPart(info_.options.placement, compare.key));
+    if (limit.empty() || compare.end <= limit) return {};
+    return Fail(ErrorCode::kUnsupported,
+                "range_empty: with placement parent, the range must stay within one parent");
+  }
+  if (!RangesAreSpread()) return {};
   return Fail(ErrorCode::kUnsupported,
               "range_empty: needs a keyspace with placement parent or whole; in this one a range "
               "spans many slots");

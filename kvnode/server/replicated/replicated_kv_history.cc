@@ -214,10 +214,10 @@ Result<state::HistoryPage> ReplicatedKv::History(const state::HistoryRequest& re
   }
   ASSIGN_OR_RETURN(const SlotId slot, SlotOf(request.key));
   const GroupId group = GroupOf(slot);
+  const uint64_t applied = parts_.reads.StandingOf(group).applied.value();
   auto page = parts_.reads.Read<state::HistoryPage>(
       std::span(&group, 1), way.mode, [&](const store::View& view) {
-        return state::ReadHistory(view, ScopeOf(slot), request, Terms(),
-                                  parts_.reads.StandingOf(group).applied.value());
+        return state::ReadHistory(view, ScopeOf(slot), request, Terms(), applied);
       });
   RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), info_.id));
   return page;
@@ -236,10 +236,17 @@ Result<state::ExportPage> ReplicatedKv::ExportVersions(const state::ExportReques
   RETURN_IF_ERROR(CheckExport(request));
   const SlotId slot(request.slot);
   const GroupId group = GroupOf(slot);
-  auto page = parts_.reads.Read<state::ExportPage>(
-      std::span(&group, 1), way.mode, [&](const store::View& view) {
-        return state::ExportVersions(view, ScopeOf(slot), request, Terms(), way.at);
-      });
+  const auto read = [&](ReadMode mode) {
+    return parts_.reads.Read<state::ExportPage>(
+        std::span(&group, 1), mode, [&](const store::View& view) {
+          return state::ExportVersions(view, ScopeOf(slot), request, Terms(), way.at);
+        });
+  };
+  auto page = read(way.mode);
+  // A lagging replica takes a new checkpoint for one that has ended.
+  if (!page && way.at && way.mode == ReadMode::kStale &&
+      (page.error().code == ErrorCode::kNotFound || page.error().code == ErrorCode::kTrimmed))
+    page = read(ReadMode::kReadIndex);
   RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), info_.id));
   return page;
 }

@@ -124,6 +124,7 @@ struct Group {
   bool incomplete = false;     // GroupRecord::incomplete; also distrusted and stuck
   bool diverged = false;       // GroupRecord::diverged; also stopped
   bool unreadable = false;     // damage was met that no other replica can repair
+  bool accepts_loss = false;   // the operator has chosen this copy since the node started
   uint8_t renewal_ticks = 0;   // until the leader is asked again
   uint8_t ticks_in_a_row = 0;  // that it has needed; stops at a small number
   bool unannounced = false;    // its log has grown since RollbackWatch last told its members

@@ -34,19 +34,6 @@ void StoreMarks(Shared& shared, Group& group) {
   });
 }
 
-void CloseIncomplete(Shared& shared, Group& group) {
-  group.incomplete = group.distrusted = group.stuck = true;
-  shared.table.Close(group.id());
-  if (!IsLastCopy(group.core.configuration(), shared.host.self)) {
-    ++shared.counters.damages;
-    return shared.Tick(group);
-  }
-  StopGroup(shared, group,
-            "records were lost with a damaged page of data.mdb or an old copy of the data "
-            "directory, and there is no other replica; restore a backup, or accept the loss with "
-            "`kvctl cluster resolve`");
-}
-
 // If the replica is older than the whole of `theirs`, FindFork has nothing to compare.
 Status SaveIfOutOfReach(Shared& shared, Group& group, const History& theirs) {
   constexpr int64_t kRetryNanos = 10'000'000'000;
@@ -186,6 +173,19 @@ bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message) {
   return !*diverges;
 }
 
+void CloseIncomplete(Shared& shared, Group& group) {
+  group.incomplete = group.distrusted = group.stuck = true;
+  shared.table.Close(group.id());
+  if (!IsLastCopy(group.core.configuration(), shared.host.self)) {
+    ++shared.counters.damages;
+    return shared.Tick(group);
+  }
+  StopGroup(shared, group,
+            "records were lost with a damaged file or an old copy of the data "
+            "directory, and there is no other replica; restore a backup, or accept the loss with "
+            "`kvctl cluster resolve`");
+}
+
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record) {
   if (record.diverged) StopDiverged(shared, group, "found before this node restarted");
   if (record.incomplete) CloseIncomplete(shared, group);
@@ -216,6 +216,7 @@ void KeepCopy(Shared& shared, Group& group) {
   LogWarn("strong", "group {:#x} continues from the copy on this node, at entry {}",
           group.id().value(), group.applied.value());
   group.diverged = group.incomplete = group.distrusted = group.stuck = false;
+  group.accepts_loss = true;
   group.core.Resume();
   shared.table.Forget(group.id());
   shared.table.PublishApplied(group.id(), group.applied);

@@ -47,6 +47,9 @@ Bytes HistoryToSend(Shared& shared, const Group& group, const raft::Message& mes
 // entries. False: the message must be dropped.
 bool AgreesWith(Shared& shared, Group& group, const GroupMessage& message);
 
+// The replica lacks records. It waits for a rebuild, or for the operator if it is the only one.
+void CloseIncomplete(Shared& shared, Group& group);
+
 // At the start: stops or closes a replica whose record is marked as diverged or incomplete.
 void RestoreMarks(Shared& shared, Group& group, const GroupRecord& record);
 

@@ -370,5 +370,19 @@ TEST_P(CheckpointModel, ReadsAreThoseOfTheRememberedMaps) {
 INSTANTIATE_TEST_SUITE_P(Seeds, CheckpointModel, testing::Range<uint64_t>(0, 20));
 INSTANTIATE_TEST_SUITE_P(WithSnapshots, CheckpointModel, testing::Range<uint64_t>(20, 60));
 
+TEST_F(CheckpointTest, ADamagedRecordDoesNotReplaceTheOneThatWasKept) {
+  const Op put{.kind = Op::Kind::kPut, .key = "k", .value = "first"};
+  Do({put});
+  Begin(CheckpointId(1));
+  Do({put});
+  {
+    const auto txn = store_->Begin().value();
+    txn->Put(StoreKey(kScope, KeyKind::kData, "k"), "damaged");
+    txn->Commit(++version_);
+  }
+  Do({put});
+  EXPECT_EQ(ScanAt(CheckpointId(1)), (Content{{"k", "first"}}));
+}
+
 }  // namespace
 }  // namespace metaring::state

@@ -76,6 +76,29 @@ TEST(LmdbStore, AFileThatIsDeletedOrReplacedWhileOpenIsWrittenAgain) {
   EXPECT_EQ(ExpectOneGeneration(**store->NewView(), 13), 6U);
 }
 
+TEST(LmdbStore, AFileThatIsRenamedWhileOpenIsWrittenAgain) {
+  TemporaryDirectory directory;
+  const std::string path = directory.path() + "/data.mdb";
+  auto store = OpenAt(directory.path(), Options(16 << 10));
+  std::filesystem::copy_file(path, path + ".old");
+  std::filesystem::rename(path, path + ".bak");
+  std::filesystem::rename(path + ".old", path);
+  WriteGenerations(*store, 13, 3);
+  ASSERT_TRUE(store->Flush());
+  store.reset();
+  EXPECT_EQ(OpenAt(directory.path(), Options(16 << 10))->applied(), 3U);
+}
+
+TEST(LmdbStore, AStoreWhoseDirectoryWasReplacedLeavesTheNewOneAlone) {
+  TemporaryDirectory directory;
+  auto removed = OpenAt(directory.path(), Options(16 << 10));
+  std::filesystem::remove_all(directory.path());
+  std::filesystem::create_directory(directory.path());
+  std::ofstream(directory.path() + "/data.mdb") << "another file";
+  removed.reset();
+  EXPECT_EQ(std::filesystem::file_size(directory.path() + "/data.mdb"), 12U);
+}
+
 TEST(LmdbStore, ViewsAreSnapshotsWhileCommitsAndFlushesGoOn) {
   constexpr uint64_t kKeys = 13;
   TemporaryDirectory directory;

@@ -43,7 +43,7 @@ class RecoveryTest : public testing::Test {
   Result<Recovered> Recovering() {
     CHECK(log_->Sync(end_));
     Reopen();
-    return Recover(*log_, *store_, NodeId(1));
+    return Recover(*log_, *store_);
   }
   RecoveredGroup Group() {
     auto recovered = Recovering();

@@ -107,6 +107,21 @@ TEST_F(MetaringTest, AScanEndsWithTheErrorThatItMet) {
   EXPECT_EQ(range.status().error().code, ErrorCode::kCorrupt);
 }
 
+TEST_F(MetaringTest, ARangeWithoutAnEndIsRefused) {
+  EXPECT_FALSE(ks_->Commit(Transaction().IfNoneIn("log5", "").Put("log7", "y")));
+}
+
+TEST_F(MetaringTest, TheReadCacheSeesAWriteThroughAnotherHandle) {
+  ClientOptions options = Options();
+  options.read_cache_bytes = 1 << 20;
+  options.read_cache_ttl = std::chrono::seconds(60);
+  Result<Client> caching = Client::Open(options);
+  Result<Keyspace> reader = caching->OpenKeyspace("ks");
+  EXPECT_FALSE(*reader->Get("k"));
+  ASSERT_TRUE(caching->OpenKeyspace("ks")->Put("k", "new"));
+  EXPECT_TRUE(*reader->Get("k"));
+}
+
 TEST_F(MetaringTest, TransactionsCompareAndCount) {
   const auto first = ks_->Commit(Transaction().IfAbsent("n").Put("n", "1").Add("count", 2));
   ASSERT_TRUE(first && first->succeeded);

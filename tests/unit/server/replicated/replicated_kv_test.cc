@@ -126,6 +126,12 @@ TEST_F(ReplicatedKvTest, ARangeIsComparedWhereItsKeysAreTogether) {
   const ReplicatedKv by_parent = Of(Placement::kParent, 6);
   EXPECT_TRUE(by_parent.Transact(transaction)->succeeded);
   EXPECT_FALSE(by_parent.Transact(transaction)->succeeded);
+  for (const char* end : {"/d/b", "/d0"}) {
+    range.end = end;
+    EXPECT_FALSE(by_parent.Transact(transaction).value().succeeded);
+  }
+  range.key = "/a/";
+  EXPECT_FALSE(by_parent.Transact(transaction));
 }
 
 TEST_F(ReplicatedKvTest, WhoDoesNotLeadSaysSo) {
