@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fusefs/path/import_overlap.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/magic.h>
 #include <mntent.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -14,7 +15,7 @@
 namespace metaring::fusefs {
 namespace {
 
-// A mount with stale reads can lag for a moment.
+// Other clients can change a ctime between its two readings.
 constexpr int kCtimeComparisons = 4;
 
 bool IsExcluded(const ExcludeRules& excludes, std::string_view path) {
@@ -44,12 +45,26 @@ std::vector<std::string> FuseMountsBelow(const std::string& top, const ExcludeRu
   return found;
 }
 
+Result<bool> MayShow(Files& files, const std::string& local_path, const struct stat& local) {
+  struct statfs kind {};
+  if (::statfs(local_path.c_str(), &kind) != 0 || kind.f_type == FUSE_SUPER_MAGIC) {
+    ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(Ino{local.st_ino}));
+    std::error_code ignored;
+    const std::filesystem::path real = std::filesystem::canonical(local_path, ignored);
+    struct stat above {};
+    const bool is_mount =
+        ::stat(real.parent_path().c_str(), &above) != 0 || above.st_dev != local.st_dev;
+    if (node && (is_mount || real.filename() == node->place.name)) return true;
+  }
+  return ShowsDirectory(files, local_path, Ino{local.st_ino});
+}
+
 // The path from `top` to the directory that `local_path` shows. Empty if that is not below `top`.
 Result<std::string> ShownPathBelow(Files& files, const std::string& local_path, Ino top) {
   struct stat local {};
   if (::stat(local_path.c_str(), &local) != 0) return "";
   Ino directory{local.st_ino};
-  ASSIGN_OR_RETURN(const bool is_of_volume, ShowsDirectory(files, local_path, directory));
+  ASSIGN_OR_RETURN(const bool is_of_volume, MayShow(files, local_path, local));
   for (std::string path; is_of_volume && directory != kRootIno;) {
     ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(directory));
     if (!node) break;
@@ -77,16 +92,12 @@ Status CheckKeepsSource(Files& files, const std::string& source, Ino destination
 
 Result<bool> ShowsDirectory(Files& files, const std::string& local_path, Ino directory) {
   for (int attempt = 0; attempt < kCtimeComparisons; ++attempt) {
-    ASSIGN_OR_RETURN(const std::optional<Node> before, files.FindDirectory(directory));
-    struct statx local {};
-    constexpr unsigned kWanted = STATX_INO | STATX_CTIME;
-    if (!before ||
-        ::statx(AT_FDCWD, local_path.c_str(), AT_STATX_FORCE_SYNC, kWanted, &local) != 0 ||
-        Ino{local.stx_ino} != directory)
-      return false;
-    ASSIGN_OR_RETURN(const std::optional<Node> after, files.FindDirectory(directory));
-    const Time ctime{local.stx_ctime.tv_sec, static_cast<int32_t>(local.stx_ctime.tv_nsec)};
-    if (after && before->inode.ctime <= ctime && ctime <= after->inode.ctime) return true;
+    struct stat local {};
+    if (::stat(local_path.c_str(), &local) != 0 || Ino{local.st_ino} != directory) return false;
+    ASSIGN_OR_RETURN(const std::optional<Node> node, files.FindDirectory(directory));
+    if (!node) return false;
+    const Time ctime{local.st_ctim.tv_sec, static_cast<int32_t>(local.st_ctim.tv_nsec)};
+    if (ctime == node->inode.ctime) return true;
   }
   return false;
 }

@@ -3,7 +3,9 @@
 // Finds out whether the source of an import shows its destination through a mount.
 //
 // Mounts show the volume's inode numbers. A local directory is taken for the volume's directory of
-// its number if its ctime lies between two readings of the stored one, to the nanosecond.
+// its number if both have the same ctime, to the nanosecond. A mount can cache an older ctime. So
+// where the source could be destroyed, it is enough that the directory is on FUSE, and has the same
+// name or is the mount's root.
 #ifndef METARING_FUSEFS_PATH_IMPORT_OVERLAP_H_
 #define METARING_FUSEFS_PATH_IMPORT_OVERLAP_H_
 

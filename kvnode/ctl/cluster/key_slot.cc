@@ -2,6 +2,8 @@
 #include "kvnode/ctl/cluster/key_slot.h"
 
 #include <algorithm>
+#include <chrono>
+#include <thread>
 #include <utility>
 
 #include "kvnode/client/remote/remote_admin.h"
@@ -92,9 +94,19 @@ Result<KeySlot> FindKeySlot(client::RemoteCluster& cluster, const std::string& k
   found.slot = ring.SlotOf(info, key);
   const auto wanted = ring.ReplicasOf(found.slot, info.options.replicas);
   const Asker asker(cluster, found.map, keyspace, key);
-  asker.Ask({wanted.begin(), wanted.end()}, /*wanted=*/true, found.replicas);
-  asker.Ask(OthersOf(found.replicas), /*wanted=*/false, found.replicas);
-  return found;
+  // No replica answers as the leader while the leadership is being transferred.
+  constexpr std::chrono::seconds kTransferMax{3};
+  constexpr std::chrono::milliseconds kAskAgainAfter{50};
+  const auto end = std::chrono::steady_clock::now() + kTransferMax;
+  const auto has_answered = [](const ReplicaAnswer& each) { return each.status.has_value(); };
+  for (;; std::this_thread::sleep_for(kAskAgainAfter)) {
+    found.replicas.clear();
+    asker.Ask({wanted.begin(), wanted.end()}, /*wanted=*/true, found.replicas);
+    asker.Ask(OthersOf(found.replicas), /*wanted=*/false, found.replicas);
+    if (found.Leader() != nullptr || !std::ranges::all_of(found.replicas, has_answered) ||
+        std::chrono::steady_clock::now() > end)
+      return found;
+  }
 }
 
 }  // namespace metaring::ctl

@@ -2,7 +2,6 @@
 """Whether the source of an import shows its destination, as fusefs/path/import_overlap.h has it."""
 
 import contextlib
-import ctypes
 import os
 import pathlib
 import re
@@ -15,25 +14,23 @@ from .volume_calls import VolumeCalls
 from .volume_tree import entries
 from .wire.files import ttypes
 
-_CTIME_COMPARISONS = 4  # a mount with stale reads can lag for a moment
-_AT_FDCWD, _AT_STATX_FORCE_SYNC, _STATX_CTIME, _STATX_BYTES = -100, 0x2000, 0x80, 256
-
-
-def _uncached_stat(path: bytes) -> os.stat_result:
-    if statx := getattr(ctypes.CDLL(None), 'statx', None):  # it refreshes the kernel's cache
-        statx(_AT_FDCWD, path, _AT_STATX_FORCE_SYNC, _STATX_CTIME,
-              ctypes.create_string_buffer(_STATX_BYTES))
-    return os.stat(path)
+_CTIME_COMPARISONS = 4  # other clients can change a ctime between its two readings
 
 
 def shows_directory(calls: VolumeCalls, local_path: bytes, path: bytes) -> bool:
     for _ in range(_CTIME_COMPARISONS):
-        before, local = calls.stat(path), _uncached_stat(local_path)
-        if local.st_ino != before.ino:
+        local, stored = os.stat(local_path), calls.stat(path)
+        if local.st_ino != stored.ino:
             return False
-        if before.ctime_ns <= local.st_ctime_ns <= calls.stat(path).ctime_ns:
+        if local.st_ctime_ns == stored.ctime_ns:
             return True
     return False
+
+
+def _may_show(calls: VolumeCalls, real_path: bytes, path: bytes) -> bool:
+    """For a directory on FUSE that has the inode number of `path`."""
+    return (os.path.basename(real_path) == os.path.basename(path) or os.path.ismount(real_path)
+            or shows_directory(calls, real_path, path))
 
 
 def check_overlap(calls: VolumeCalls, source: bytes, top: bytes, excludes: ExcludeRules,
@@ -54,7 +51,7 @@ def check_overlap(calls: VolumeCalls, source: bytes, top: bytes, excludes: Exclu
         reply = calls.read('file_find', request)
         for match in reply.matches or []:
             for path in suspects.get(match.stat.ino, ()):
-                if match.path != request.path and shows_directory(calls, path, match.path):
+                if match.path != request.path and _may_show(calls, path, match.path):
                     raise InvalidArgument(f'{os.fsdecode(path)!a} is inside the destination, so '
                                           'the import would delete it')
         request.cursor = reply.cursor
@@ -75,7 +72,7 @@ def _check_keeps_source(calls: VolumeCalls, source: bytes, top: bytes,
             if (not stat.S_ISDIR(entry.type) or excludes.excludes(path, True)
                     or not os.path.isdir(local) or os.path.islink(local)):
                 continue
-            if entry.ino == ino and shows_directory(calls, source, os.path.join(top, path)):
+            if entry.ino == ino and _may_show(calls, source, os.path.join(top, path)):
                 raise InvalidArgument('the source is inside the destination, and its directory '
                                       f'{os.fsdecode(path)!a} would overwrite it')
             pending.append(path)
