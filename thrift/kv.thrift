@@ -580,15 +580,15 @@ struct KeyspaceListReply {
 struct KeyspaceDropRequest {
   1: optional string name
   2: optional i32 deadline_ms
-  3: optional i32 unfinished_id  // STALE unless the keyspace has this id, and has `filled_from`
   140: optional Caller caller
+  141: optional i32 unfinished_id  // STALE unless the keyspace has this id, and has `filled_from`
 }
 struct KeyspaceDropReply {}
 struct KeyspaceFinishRequest {  // ends a restore or copy: removes `filled_from`, if it is there
   1: optional string name
   2: optional i32 deadline_ms
-  3: optional i32 keyspace_id  // STALE unless the keyspace has this id
   140: optional Caller caller
+  141: optional i32 keyspace_id  // STALE unless the keyspace has this id
 }
 struct KeyspaceFinishReply {}
 // Changes the settings that are present. The reply comes when the cluster map has the new values;

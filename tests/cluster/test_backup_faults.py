@@ -64,7 +64,7 @@ class BackupFaults(AdminTest):
         complete = I32(1)  # the id of the first keyspace
         for method, name in ('drop', 'ks'), ('drop', 'copy'), ('finish', 'copy'):
             with self.nodes[0].connect() as client, self.assertRaises(Refused) as refused:
-                client.call(f'keyspace_{method}', {1: name, 3: complete})
+                client.call(f'keyspace_{method}', {1: name, 141: complete})
             self.assertEqual(refused.exception.code, STALE)
 
     def test_a_key_that_a_client_wrote_hides_no_other_from_a_resumed_restore(self):
