@@ -2,6 +2,7 @@
 """Volume and fsspec with failed commits, lost replies, stale reads and concurrent writers."""
 
 import contextlib
+import gzip
 import itertools
 import random
 import threading
@@ -79,20 +80,29 @@ class FileRaces(FilesTest):
             self.fs.open(f'{self.full_volume()}/f', 'wb').write(LARGE)
         self.assertEqual(self.files(), {})
 
-    def test_a_copy_waits_for_the_commit(self) -> None:
-        def copy() -> None:
-            self.fs.copy([self.f, f'{self.name}/link'], [self.g, self.h])
-            self.assertEqual((self.fs.size(self.g), self.volume.readlink('h')), (3, 'old'))
-        self.fs.pipe({self.f: LARGE, self.g: b'old'})
-        self.volume.symlink('new', 'link')
-        self.volume.symlink('old', 'h')
+    def test_a_copy_does_not_wait_for_the_commit(self) -> None:
+        self.fs.pipe(self.f, LARGE)
+        self.volume.symlink('target', 'link')
+        sources = [self.f, f'{self.name}/link']
         with self.assertRaises(KeyError), self.fs.transaction:
-            copy()
+            self.fs.copy(sources, [self.g, self.h])
+            self.fs.rm(sources)
             raise KeyError
-        with self.fs.transaction:
-            copy()
         self.assertTrue(self.fs.cat(self.g) == LARGE)
-        self.assertEqual((self.volume.readlink('h'), len(self.volume.listdir())), ('new', 4))
+        self.assertEqual(self.volume.readlink('h'), 'target')
+
+    def test_a_compressed_file_has_the_class_of_its_compressor(self) -> None:
+        with self.fs.open(self.f, 'wb', compression='gzip') as file:
+            self.assertIsInstance(file, gzip.GzipFile)
+
+    def test_a_wrapper_of_the_caller_can_be_closed_after_the_commit(self) -> None:
+        for compression, text in itertools.product((None, 'gzip'), ('short', LARGE.hex())):
+            with self.subTest(compression=compression, size=len(text)):
+                opened = fsspec.core.OpenFile(self.fs, self.f, 'w', compression)
+                with self.fs.transaction:
+                    opened.open().writelines([text, 'end'])
+                opened.close()
+                self.assertTrue(self.fs.read_text(self.f, compression=compression) == text + 'end')
 
     def test_a_compressed_file_reports_a_full_volume(self) -> None:
         path = f'{self.full_volume()}/f'
@@ -183,8 +193,8 @@ class FileRaces(FilesTest):
             with fs.transaction:
                 fs.copy(self.f, self.g)
                 fs.pipe_file(self.h, b'h', mode='create')
-                self.assertEqual(self.volume.read_bytes('g'), b'g')
-            self.assertEqual(self.volume.read_bytes('g'), b'f')
+                self.assertFalse(self.volume.exists('h'))
+            self.assertEqual([self.volume.read_bytes(name) for name in 'gh'], [b'f', b'h'])
 
         def stale_reads(action: Callable[[], object]) -> set[str]:
             with mock.patch.object(client, 'call_file_service',

@@ -31,6 +31,7 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
 
     size: int
     cache: Any
+    buffer: io.BytesIO
 
     def __init__(self, fs: Any, path: str, mode: str, block_size: int | None,
                  autocommit: bool, ino: int | None = None, **options: Any) -> None:
@@ -142,25 +143,32 @@ class MetaringFile(AbstractBufferedFile):  # type: ignore[misc]
         super().close()
 
     def finish(self) -> None:
-        """Internal: closes the file and its wrappers. Raises unless all their data is stored."""
+        """Internal: raises unless all that was written is stored. A plain file stays open, because
+        a wrapper that the caller has made may still hold data."""
         with contextlib.ExitStack() as stack:
-            for layer in filter(_is_open, [self, *self._wrappers]):
+            for layer in filter(_is_open, self._wrappers):
                 stack.callback(layer.close)
             self._wrappers = []
+        if not self.closed and self.buffer.tell():
+            self._upload_chunk()
+            self.buffer = io.BytesIO()
         if self._write_error:
             raise self._write_error
 
     def commit(self) -> None:
-        if self._inside != self._final:
-            with self._discarding_on_error():
-                self.finish()
-                self._volume.rename(self._inside, self._final, no_replace=self._is_exclusive)
+        if self._inside == self._final:
+            return
+        with self._discarding_on_error():
+            self.finish()
+            self._volume.rename(self._inside, self._final, no_replace=self._is_exclusive)
+        self._inside = self._final
+        self._file.follow_rename(encoded(self._final))
 
     def discard(self) -> None:
         if self._inside == self._final:
             return
         self._write_error = self._write_error or InvalidArgument('the file was discarded')
-        with contextlib.suppress(Exception, type(self._write_error)):
+        with contextlib.suppress(Exception, type(self._write_error)), contextlib.closing(self):
             self.finish()
         self._volume.unlink(self._inside, missing_ok=True)
 
@@ -195,6 +203,11 @@ class _CompressedWriter(io.BufferedIOBase):
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._compressor, name)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """For `isinstance`."""
+        return type(self._compressor)
 
     @property
     def closed(self) -> bool:

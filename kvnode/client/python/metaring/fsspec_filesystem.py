@@ -33,7 +33,7 @@ from .fsspec_mapper import register_mapper
 from .fsspec_move import Mover
 from .fsspec_move_plan import MovePlanner, Name
 from .fsspec_snapshot import FreshSnapshots, SnapshotVolumes
-from .fsspec_transaction import Deferred, MetaringTransaction
+from .fsspec_transaction import MetaringTransaction
 from .volume import Volume
 from .volume_calls import READ_BYTES_MAX, WRITE_BYTES_MAX, encoded
 from .volume_errors import about_path
@@ -384,6 +384,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
     @_linearizable
     def cp_file(self, path1: str, path2: str, followed: Container[str] = (),
                 missing_ok: bool = False, targets: Targets | None = None, **_: Any) -> None:
+        """Does not wait for a transaction, because `rm` of the source would not either."""
         source, old = self.locate(path1)
         destination, new = self.locate(path2)
         try:
@@ -410,7 +411,7 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         with source.open(old, 'rb', buffering=0) as reader:
             # A source that cannot be read must not empty the destination.
             first = reader.read(READ_BYTES_MAX)
-            with self.open(path2, 'wb') as writer:
+            with self._open(self._strip_protocol(path2), 'wb') as writer:
                 writer.write(first)
                 if len(first) == READ_BYTES_MAX:
                     shutil.copyfileobj(reader, writer, READ_BYTES_MAX)
@@ -428,12 +429,6 @@ class MetaringFileSystem(AbstractFileSystem, metaclass=FreshSnapshots):  # type:
         return None if self._strip_protocol(path) in followed and volume.is_dir(inside) else link
 
     def _link(self, link: str, path: str) -> None:
-        if self._intrans:
-            self.transaction.files.append(Deferred(lambda: self._link_now(link, path)))
-        else:
-            self._link_now(link, path)
-
-    def _link_now(self, link: str, path: str) -> None:
         """Replaces an existing link, but no file."""
         volume, inside = self.locate(path)
         if volume.is_symlink(inside):

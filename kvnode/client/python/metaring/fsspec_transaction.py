@@ -7,21 +7,12 @@ later writes. It also leaves the remaining temporary files behind.
 
 import collections
 import contextlib
-from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from collections.abc import Iterable
+from typing import Any
 
 from fsspec.transaction import Transaction
 
 from .fsspec_file import MetaringFile
-
-
-class Deferred(NamedTuple):
-    """A member of a transaction that stores nothing before the commit."""
-
-    commit: Callable[[], None]
-
-    def discard(self) -> None:
-        pass
 
 
 class MetaringTransaction(Transaction):  # type: ignore[misc]

@@ -109,6 +109,10 @@ class VolumeFile(io.RawIOBase):
     def ino(self) -> int:
         return self._known.ino
 
+    def follow_rename(self, path: bytes) -> None:
+        """Internal: the file now has that path."""
+        self._path = path
+
     def readable(self) -> bool:
         return 'r' in self.mode or '+' in self.mode
 
