@@ -40,7 +40,8 @@ void Engine::Parts::RunRound() {
   support.Refresh();
   reads.Ask();
   if (replication.SendAlong()) PerformAll();
-  truncator.Run(lifecycle.Busy());
+  // A pass cannot see the groups that are being destroyed or created.
+  truncator.Run(lifecycle.Busy() || lifecycle.Creates());
   replication.Write();
   sender.Run();
   receiver.Run();
@@ -217,7 +218,8 @@ bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
     rollback.StopAwaiting(from);
   }
   // A replica that is being created would be left out. The notice comes again.
-  if (message.rollback && !lifecycle.Creates()) rollback.Receive(from, *message.rollback);
+  const bool creates = lifecycle.Creates() || !shared.splits.children.empty();
+  if (message.rollback && !creates) rollback.Receive(from, *message.rollback);
   for (const ReplicaReport& report : message.reports) {
     if (report.kind == ReportKind::kDiverged) {
       divergence.Receive(from, report);

@@ -53,6 +53,9 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
                       EncodeDamaged({group.damage, raft::Next(recovered.last()),
                                      group.core.forgot(), recovered.broken_places}));
   }
+  // An incomplete rewrite would leave a gap in the log once the originals are truncated.
+  if (recovered.last_copied)
+    shared_.StageEntries(group, raft::Next(std::max(*recovered.last_copied, recovered.base)));
   shared_.table.PublishApplied(id, group.applied);
   RestoreMarks(shared_, group, recovered.record);
   Begin(group);

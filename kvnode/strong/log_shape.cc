@@ -42,6 +42,18 @@ void DropUpTo(RecoveredGroup& group, LogIndex index) {
   group.base = index;
 }
 
+bool IsCopy(const EntryRecord& entry, const RecoveredGroup& group) {
+  if (entry.index <= group.base || entry.index > group.last()) return false;
+  return group.entries[entry.index.value() - group.base.value() - 1].term == entry.term;
+}
+
+// A new era means that the data directory was an old copy (integrity/rollback.h).
+bool RollsBackSoleReplica(const DamagedRecord& damaged, const RecoveredGroup& group) {
+  const auto& latest = group.later.empty() ? group.configuration : group.later.back();
+  return latest.configuration.voters() == 1 &&
+         damaged.damage.value() >> kEraShift > group.record.damage.value() >> kEraShift;
+}
+
 }  // namespace
 
 Status LogShape::Visit(const log::Record& record) {
@@ -161,6 +173,13 @@ void LogShape::VisitEntry(const log::Record& record, RecoveredGroup& group) {
   if (broken_.contains(record.group)) return;
   const auto entry = DecodeEntry(record.payload);
   if (!entry) return Break(record, entry.error().message);
+  if (IsCopy(*entry, group)) {
+    // The original keeps its position, so that positions grow with the index.
+    group.last_copied = entry->index;
+    group.commit = std::max(group.commit, entry->commit);
+    return;
+  }
+  group.last_copied.reset();
   if (group.entries.empty() || entry->index <= group.base) {
     DropEntries(group, raft::Previous(entry->index), raft::Term());
   }
@@ -194,6 +213,7 @@ Status LogShape::VisitDamaged(const log::Record& record, RecoveredGroup& group) 
   CutFrom(group, damaged.first_lost);
   // Of one that the store knows, it also knows whether it is repaired.
   if (damaged.damage > group.record.damage) {
+    if (RollsBackSoleReplica(damaged, group)) group.record.incomplete = true;
     group.record.damage = damaged.damage;
     group.record.damaged = true;
     group.record.forgot = group.record.forgot || damaged.forgot;

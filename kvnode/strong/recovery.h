@@ -12,6 +12,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "kvnode/log/log.h"
@@ -44,6 +45,8 @@ struct RecoveredGroup {
   log::Lsn hard_state_at;      // of the last record of it; the log's end: the store has it
   bool damage_is_new = false;  // record.damage is to be logged
   uint64_t broken_places = 0;  // and DamagedRecord::places with it
+  // Set if the group's last entry record is a copy. Before last(), the rewrite was interrupted.
+  std::optional<raft::LogIndex> last_copied;
 
   raft::LogIndex last() const { return raft::LogIndex(base.value() + entries.size()); }
   raft::Restored ToRestored() const;

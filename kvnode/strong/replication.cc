@@ -119,7 +119,7 @@ void Replication::Stage(Group& group, const raft::Persist& persist) {
   if (persist.truncate_from && !appends) {
     shared_.stage.Add(group.id(), RecordType::kTruncated, EncodeTruncated(*persist.truncate_from));
   }
-  if (appends) StageEntries(group, raft::Next(persist.append_after));
+  if (appends) shared_.StageEntries(group, raft::Next(persist.append_after));
   shared_.stage.Mark(group.id(), persist.token);
 }
 
@@ -133,16 +133,6 @@ void Replication::StageFacts(Group& group) {
                     EncodeDamaged({group.damage, nothing, group.core.forgot()}));
   if (group.core.damaged()) return;
   shared_.stage.Add(group.id(), RecordType::kRepaired, EncodeRepaired(group.damage));
-}
-
-void Replication::StageEntries(Group& group, LogIndex from) {
-  for (LogIndex i = from; i <= group.core.log().last_index(); i = raft::Next(i)) {
-    const auto payload = shared_.Payload(group, i);
-    if (!payload) return shared_.Fatal(payload.error());
-    const EntryRecord record{i, *group.core.log().TermAt(i), group.commit,
-                             group.entries.Find(i)->entry.kind, **payload};
-    shared_.stage.Add(group.id(), RecordType::kEntry, EncodeEntry(record), i);
-  }
 }
 
 void Replication::Write() {

@@ -23,8 +23,6 @@ class Replication {
   void Stage(Group& group, const raft::Persist& persist);
   // Of term, vote and damage alone, anew: the log before `shared_.stage.end()` is to go.
   void StageFacts(Group& group);
-  // Entries [from, last], anew.
-  void StageEntries(Group& group, raft::LogIndex from);
   // Gives the log what was staged, and asks for a sync. The one place where durability is asked.
   void Write();
 

@@ -64,7 +64,7 @@ bool Truncator::ReleaseEntries(Group& group) {
   const LogIndex first = raft::Next(group.entries.base());
   if (!CanRewrite(shared_, group.entries)) return false;
   shared_.counters.records_rewritten += group.entries.size();
-  replication_.StageEntries(group, first);
+  shared_.StageEntries(group, first);
   return true;
 }
 

@@ -21,10 +21,14 @@ Standing ReadTable::Of(GroupId group) const {
   const auto at = shard.groups.find(group);
   if (at == shard.groups.end()) return {};
   const Published& published = at->second;
-  if (published.gate == nullptr) return {published.applied, published.leader};
-  const raft::ReadGate& gate = *published.gate;
-  return {published.applied, published.leader, gate.needs_nobody(), gate.term(),
-          published.applied >= gate.read_index()};
+  Standing standing{
+      .applied = published.applied, .leader = published.leader, .generation = published.generation};
+  if (const raft::ReadGate* const gate = published.gate.get()) {
+    standing.leads_alone = gate->needs_nobody();
+    standing.led_term = gate->term();
+    standing.caught_up = published.applied >= gate->read_index();
+  }
+  return standing;
 }
 
 std::optional<ReadTicket> ReadTable::TicketAtOnce(GroupId group, ReadMode mode,
@@ -76,7 +80,10 @@ void ReadTable::PublishGate(GroupId group, raft::ReadGate gate, NodeId leader) {
 void ReadTable::PublishApplied(GroupId group, LogIndex applied) {
   Shard& shard = ShardOf(group);
   MutexLock lock(shard.mutex);
-  if (!shard.stopped.contains(group)) shard.groups[group].applied = applied;
+  if (shard.stopped.contains(group)) return;
+  Published& published = shard.groups[group];
+  if (published.applied == LogIndex()) published.generation = ++shard.generations;
+  published.applied = applied;
 }
 
 void ReadTable::Close(GroupId group) {

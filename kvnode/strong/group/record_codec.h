@@ -17,10 +17,12 @@
 //   configuration  = count(varint) member*, ordered by node
 //   member         = node(varint) flags(u8: 1 learner, 2 out of sync)
 //
-// An entry stands until another entry, a truncation or a damage of its group comes with its index
-// or a lower one. So who writes an entry anew, to let the log before it go, writes all behind it
-// anew. `commit` is what the group knew to be committed when the record was written. A created
-// group starts empty: what stands before the record is void.
+// An entry, a truncation or a damage discards its group's entries from its index on. The exception
+// is a copy, which has the index and term of an existing entry. Log truncation copies all entries
+// that are not applied yet, and after a crash the next start copies the rest.
+//
+// `commit` is the group's commit index when the record was written. kCreated voids all earlier
+// records of its group.
 //
 // Example: entry 300 of term 2, a no-op, when 299 was committed:
 //   ac 02 | 02 | ab 02 | 01

@@ -186,6 +186,20 @@ void Shared::Fatal(const Error& error) {
   world.fatal(error);
 }
 
+void Shared::StageEntries(Group& group, raft::LogIndex from) {
+  for (raft::LogIndex i = from; i <= group.core.log().last_index(); i = raft::Next(i)) {
+    const auto payload = Payload(group, i);
+    if (!payload) return Fatal(payload.error());
+    Entry& entry = group.entries.Find(i)->entry;
+    if (!entry.payload && i > group.applied) {  // the copy cannot be read until it is durable
+      entry.payload = *payload;
+      payloads.Added(group.id(), i, entry.payload->size());
+    }
+    const EntryRecord record{i, *group.core.log().TermAt(i), group.commit, entry.kind, **payload};
+    stage.Add(group.id(), RecordType::kEntry, EncodeEntry(record), i);
+  }
+}
+
 Result<std::shared_ptr<const Bytes>> Shared::Payload(Group& group, raft::LogIndex index) {
   const Entries::Slot* slot = group.entries.Find(index);
   if (slot == nullptr)

@@ -75,6 +75,8 @@ struct Shared {
   void Fatal(const Error& error);
   // An entry's payload, from memory or the log. kNotFound: neither has it. kCorrupt, kIo.
   Result<std::shared_ptr<const Bytes>> Payload(Group& group, raft::LogIndex index);
+  // Queues the entries from `from` to the last for the log.
+  void StageEntries(Group& group, raft::LogIndex from);
   // Lets go of entries up to `index`, which are applied.
   void Compact(Group& group, raft::LogIndex index);
 

@@ -169,7 +169,7 @@ void SnapshotReceiver::Install(Group& group, const raft::InstallSnapshot& snapsh
 
 void SnapshotReceiver::BeginInstalling(Group& group, Transfer& transfer) {
   transfer.stage = Stage::kInstalling;
-  transfer.bytes = 0;
+  transfer.bytes = transfer.checksum = 0;
   transfer.parser = PairParser(group.id());
   group.erasing = true;
   group.cache.reset();
@@ -249,16 +249,19 @@ Status SnapshotReceiver::StepIn(store::Txn& txn, Group& group, Transfer& transfe
 }
 
 Status SnapshotReceiver::PutSome(store::Txn& txn, Transfer& transfer) const {
-  // All of it, or one piece.
-  do {
+  const uint64_t total = transfer.head.bytes_total;
+  while (transfer.bytes < total) {
     ASSIGN_OR_RETURN(const Bytes bytes,
                      transfer.file->ReadAt(transfer.bytes, kSnapshotChunkBytesMax));
-    if (bytes.empty()) break;
+    transfer.bytes += bytes.size();
+    transfer.checksum = ChainChecksum(transfer.checksum, bytes);
+    if (bytes.empty() || (transfer.bytes >= total && transfer.checksum != transfer.head.checksum))
+      return Fail(ErrorCode::kIo, "a received snapshot was damaged on disk; check the disk");
     RETURN_IF_ERROR(transfer.parser.Feed(bytes, [&](ByteView key, ByteView value) {
       InstallPair(shared_, txn, transfer.head.group, key, value);
     }));
-    transfer.bytes += bytes.size();
-  } while (!transfer.marked);
+    if (transfer.marked) break;  // a large snapshot gets one transaction per chunk
+  }
   return {};
 }
 

@@ -101,6 +101,37 @@ TEST_F(Integrity, TheOnlyReplicaOfAGroupStopsOnAnOldCopyUntilItIsKept) {
   EXPECT_EQ(cluster.Leader(kSole), second);
 }
 
+TEST_F(Integrity, TheChildOfASplitThatAnOldCopyReplaysLosesItsVote) {
+  constexpr GroupId kSplitOff = GroupOf(ClassId(256), kSlot);
+  sim::SimNode& node = cluster.node(second);
+  ASSERT_TRUE(node.store().Flush());
+  node.flushes_held = true;
+  ASSERT_TRUE(cluster.engine(leader).Split({kGroup, kScope.keyspace, kSplitOff}));
+  ASSERT_NE(cluster.Leader(kSplitOff), 0U);
+  // This entry logs that the split is committed.
+  cluster.engine(leader).Propose(kGroup, PutCommand("k", "v", {kSlot, KeyspaceId(6)}),
+                                 log::SpaceUse::kNormal, [](const Result<state::Applied>&) {});
+  cluster.Run(100);
+  node.Crash();
+  const NodeImage image = ImageOf(second);
+  node.flushes_held = false;
+  node.Start();
+  ASSERT_TRUE(cluster.Put(cluster.Leader(kSplitOff), "key", "new", kSplitOff));
+  cluster.Run(5'000);
+  Stop(second);
+  Restore(second, image);
+  node.Start();
+  node.flushes_held = true;
+  cluster.Run(500);
+  node.flushes_held = false;
+  EXPECT_TRUE(cluster.StepUntil(
+      [&] {
+        const auto child = cluster.engine(second).Look(kSplitOff);
+        return child && child->damaged;
+      },
+      100'000));
+}
+
 class SoleReplica : public Integrity {
  protected:
   static constexpr GroupId kSole = GroupOf(ClassId(2), SlotId(8));
@@ -124,6 +155,23 @@ TEST_F(SoleReplica, OnAnOldCopyItNeverLeads) {
   ASSERT_TRUE(cluster.StepUntil([&] { return Leads() || Sole().stopped; }));
   EXPECT_TRUE(Sole().stopped);
   EXPECT_EQ(Sole().term, term);
+}
+
+TEST_F(SoleReplica, OnAnOldCopyItStaysStoppedAfterACrashBeforeTheFlush) {
+  const NodeImage image = ImageOf(second);
+  Write("new", 10);
+  Stop(second);
+  Restore(second, image);
+  sim::SimNode& node = cluster.node(second);
+  node.Start();
+  node.flushes_held = true;
+  ASSERT_TRUE(cluster.StepUntil([&] { return Sole().stopped; }));
+  cluster.Run(200);
+  node.Crash();
+  node.flushes_held = false;
+  node.Start();
+  cluster.Run(5'000);
+  EXPECT_TRUE(Sole().stopped);
 }
 
 TEST_F(SoleReplica, AfterARestartItLeadsOnceThePeersHaveAnswered) {

@@ -83,6 +83,86 @@ TEST_F(RecoveryTest, AnEntryReplacesItsIndexAndAllBehindIt) {
   EXPECT_EQ(group.record.applied_term, Term(2));
 }
 
+TEST_F(RecoveryTest, AnInterruptedRewriteKeepsTheEntriesThatWereNotCopied) {
+  Vote(1);
+  for (const uint64_t index : {1U, 2U, 3U}) Put(index, 1, 0);
+  for (const uint64_t copy : {1U, 2U, 1U, 2U, 3U}) {
+    Put(copy, 1, 0);
+    const RecoveredGroup group = Group();
+    ASSERT_EQ(group.last(), LogIndex(3));
+    EXPECT_FALSE(group.record.damaged);
+    EXPECT_EQ(*group.entries.back().payload, PutCommand("key3", "1"));
+  }
+}
+
+std::unique_ptr<log::Log> LogOfStopped(sim::SimNode& node) {
+  return log::OpenLog(node.disk(), {.payload_bytes_max = kLogPayloadBytesMax}).value();
+}
+
+std::vector<Bytes> LoggedEntries(sim::SimNode& node, log::Lsn begin) {
+  std::vector<Bytes> entries;
+  CHECK(LogOfStopped(node)->Replay(begin, [&](const log::Record& record) -> Status {
+    if (record.type == static_cast<uint8_t>(RecordType::kEntry))
+      entries.emplace_back(record.payload);
+    return {};
+  }));
+  return entries;
+}
+
+// Crashes the node as if a rewrite had copied only the entry at `first`. Returns where the copy is.
+log::Lsn CrashInRewrite(sim::SimNode& node, log::Lsn first) {
+  node.Crash();
+  node.flushes_held = false;
+  const Bytes entry = LoggedEntries(node, first).at(0);
+  const auto log = LogOfStopped(node);
+  const log::Lsn copy = log->durable();
+  const auto end =
+      log->Append(kGroup, static_cast<uint8_t>(RecordType::kEntry), entry, log::SpaceUse::kNormal);
+  CHECK(log->Sync(end.value()));
+  return copy;
+}
+
+TEST(Recovery, AppliesEntriesAfterASplitWhileTheirCopiesAreNotDurable) {
+  Cluster cluster(1);
+  cluster.Create({1});
+  cluster.Leader();
+  sim::SimNode& node = cluster.node(1);
+  node.flushes_held = true;
+  const log::Lsn originals = node.log().durable();
+  ASSERT_TRUE(cluster.engine(1).Split({kGroup, KeyspaceId(6), GroupOf(ClassId(256), kSlot)}));
+  for (const char* key : {"a", "b", "c"}) ASSERT_TRUE(cluster.Put(1, key, "value"));
+  CrashInRewrite(node, originals);
+  node.Start();
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(1, "c") == "value"; }));
+  EXPECT_EQ(node.fatal(), "");
+}
+
+TEST(Recovery, CompletesAnInterruptedRewriteAndLosesNoAcknowledgedWrite) {
+  Cluster cluster(3);
+  cluster.Create({1, 2, 3});
+  ASSERT_EQ(cluster.Leader(), 1U);
+  cluster.Run(1'000);
+  cluster.Isolate(3);
+  sim::SimNode& follower = cluster.node(2);
+  follower.flushes_held = true;
+  const log::Lsn originals = follower.log().durable();
+  for (const char* key : {"a", "b", "c"}) ASSERT_TRUE(cluster.Put(1, key, "value"));
+  cluster.node(1).Crash();
+
+  const log::Lsn copies = CrashInRewrite(follower, originals);
+  follower.Start();
+  cluster.Isolate(3, false);
+  ASSERT_TRUE(cluster.Put(cluster.Leader(), "d", "value"));
+  EXPECT_EQ(cluster.Get(cluster.Leader(), ReadMode::kReadIndex, "c").value(), "value");
+
+  // The log must have no gap once the originals are truncated.
+  follower.Crash();
+  const std::vector<Bytes> logged = LoggedEntries(follower, copies);
+  ASSERT_GE(logged.size(), 4U);
+  for (size_t i = 1; i < logged.size(); ++i)
+    EXPECT_EQ(DecodeEntry(logged[i])->index, raft::Next(DecodeEntry(logged[i - 1])->index));
+}
+
 TEST_F(RecoveryTest, ATruncationCutsWithoutAReplacement) {
   Vote(1);
   Put(1, 1, 0);

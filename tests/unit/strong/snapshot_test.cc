@@ -56,6 +56,34 @@ TEST(Truncation, TheLogOfABusyGroupGoes) {
   EXPECT_EQ(cluster.Stored(1, "key99"), Bytes(20'000, static_cast<char>('a' + 1'999 % 26)));
 }
 
+TEST(Truncation, KeepsTheRecordOfAGroupThatIsBeingCreated) {
+  constexpr GroupId kNew = GroupOf(ClassId(2), SlotId(8));
+  Cluster cluster(1);
+  cluster.Create({1});
+  cluster.Leader();
+  sim::SimNode& node = cluster.node(1);
+  Engine& engine = cluster.engine(1);
+  cluster.Run(500);
+  ASSERT_TRUE(node.store().Flush());
+  engine.StoreFlushed();
+  node.syncs_held = node.flushes_held = true;
+  engine.CreateGroup(kNew, raft::WriteAck::kMajority, raft::Configuration::OfVoters({NodeId(1)}),
+                     [](const Status&) {});
+  for (int i = 0; i < 16; ++i) {
+    engine.Propose(kGroup, PutCommand("k", Bytes(200'000, 'v')), log::SpaceUse::kNormal,
+                   [](const Result<state::Applied>&) {});
+  }
+  cluster.Run(5);
+  engine.TrimLog();
+  cluster.Run(5);
+  node.syncs_held = false;
+  ASSERT_TRUE(cluster.Put(cluster.Leader(kNew), "new", "value", kNew));
+  node.Crash();
+  node.Start();
+  ASSERT_EQ(node.fatal(), "");
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Stored(1, "new", kNew) == "value"; }));
+}
+
 TEST(Truncation, SharedSegmentsGoEarlyUnlessAMemberStillNeedsThem) {
   EngineOptions options;
   options.allows_value_files = [] { return true; };
@@ -226,6 +254,21 @@ void MissMuch(Cluster& cluster) {
   cluster.Isolate(3);
   WriteMuch(cluster, 1, 500);
   cluster.Isolate(3, false);
+}
+
+TEST(Snapshot, IsNotInstalledFromADamagedSpoolFile) {
+  Cluster cluster(3, SmallLog());
+  MissMuch(cluster);
+  sim::SimNode& node = cluster.node(3);
+  ASSERT_TRUE(cluster.StepUntil([&] { return node.spool().used_bytes() > 100'000; }));
+  const std::string name = node.spool().List()->at(0);
+  const Bytes received = node.spool().Open(name).value()->ReadAt(0, 100'000).value();
+  node.spool().Damage(name, received.find("key10") + 4, 0x10);
+  ASSERT_TRUE(cluster.RunUntil([&] { return !node.fatal().empty(); }));
+  node.Crash();
+  node.Start();
+  cluster.Run(20'000);
+  ExpectEqualData(cluster, 1, 3);
 }
 
 TEST(Snapshot, NoWriteWaitsForTheSpool) {
