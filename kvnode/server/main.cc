@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
                "Print every option with its description and default, and exit");
   app.add_flag(
       "--give-up-lost-slots", gives_up,
-      "Recreate, empty, the slots whose only replica this node lost; read kvnode(8) first");
+      "Start without a lost log, and recreate lost sole replicas empty; read kvnode(8) first");
   app.footer(
       "Signals: SIGHUP reloads the certificates and the configuration. SIGTERM drains and exits.\n"
       "Exit status: 0 success, 1 failure, 2 usage or configuration error, 70 disk failure.");

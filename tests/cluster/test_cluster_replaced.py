@@ -7,6 +7,7 @@ import shutil
 from cluster_harness import REPLICAS, RING_SIZE, Cluster, metaring
 from harness import ClusterTest, main, wait_until
 from history import Workload, clients_of
+from kv_wire import I32, I64
 from node_harness import Kvnode
 from rounds import rounds
 
@@ -94,6 +95,32 @@ class Replaced(ClusterTest):
             node.start()
             for key in keys:
                 self.assertEqual((client.get('single', key), client.get('ks', key)), (b'y', b'x'))
+
+    def test_slots_that_move_to_it_later_are_not_given_up(self):
+        def replicas_on(node):
+            return self.cluster.status(node)[REPLICAS]
+        keys = [f'key-{number}' for number in range(8 * RING_SIZE)]
+        first, replaced, source = self.nodes
+        with self.cluster.client() as client:
+            client.keyspace_create('single', replicas=1)
+            client.put('single', keys[0], 'x')
+            wait_until(lambda: sum(map(replicas_on, self.nodes)) == len(self.nodes) + RING_SIZE,
+                       'each slot has one replica')
+            replaced.kill()
+            shutil.rmtree(self.directory_of(replaced))
+            replaced.start('--give-up-lost-slots')
+            replaced.await_said('were reset to empty')
+            for key in keys:
+                client.put('single', key, 'x')
+            resets, held = replaced.said().count('were reset to empty'), replicas_on(replaced)
+            with first.connect() as connection:
+                source.freeze()
+                connection.call('node_update', {1: I64(3), 2: I32(0), 4: True})
+            wait_until(lambda: replicas_on(replaced) > held, 'a slot begins to move')
+            source.thaw()
+            wait_until(lambda: replicas_on(source) == 1, 'the slots have moved')
+            self.assertEqual(replaced.said().count('were reset to empty'), resets)
+            self.assertEqual({client.get('single', key) for key in keys}, {b'x'})
 
     def test_lost_slots_of_a_dropped_keyspace_need_no_operator(self):
         with self.cluster.client() as client:

@@ -160,7 +160,9 @@ void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   const cluster::ConvergenceInput input = InputOf(engine, view);
   const std::vector<NodeId> others = OtherNodes(view, input.self);
-  const bool all_alive = std::all_of(others.begin(), others.end(), input.is_alive);
+  // In a large cluster, only the control nodes notice that any node is down.
+  const bool all_alive = std::ranges::all_of(
+      others, [&](NodeId node) { return input.is_alive(node) && !IsSuspect(node); });
   if (!all_alive || !all_alive_since_ns_) all_alive_since_ns_ = now_ns;
   if (now_ns < *all_alive_since_ns_ + kGiveUpAfterNs) return;
   for (const GroupId group : LostGroups(input)) {

@@ -371,6 +371,9 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
     return !cluster::MayCreateReplica(engine, view->map(), each.group);
   });
   NoteLost(*view, work);
+  // A slot that moves here looks lost until its leader has reached the new replica.
+  if (std::ranges::any_of(work.create, &ConvergenceWork::NewReplica::returns))
+    all_alive_since_ns_.reset();
   PerformConvergence(engine, *view, work, [this](GroupId created) {
     NoteCreated(created);
     Wake();
