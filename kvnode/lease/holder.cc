@@ -180,6 +180,15 @@ void Holder::Drop(Record& record, std::optional<int64_t> tell_at_ns) {
   Due(slot, *tell_at_ns);
 }
 
+void Holder::DropPending(Slot& slot) {
+  for (auto& index : slot.by_prefix) {
+    for (auto at = index.begin(); at != index.end();) {
+      Record& record = *(at++)->second;
+      if (record.lease->state() == State::kPending) Drop(record, 0);
+    }
+  }
+}
+
 void Holder::Recall(Record& record) {
   if (record.lease->state() == State::kPending) return Drop(record, 0);
   if (record.lease->state() != State::kHeld) return;

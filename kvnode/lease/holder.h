@@ -159,6 +159,7 @@ class Holder {
   // Forgets the lease. `tell_at_ns`: when the leader hears of it at the latest; nothing: never.
   void Drop(Record& record, std::optional<int64_t> tell_at_ns);
   void Recall(Record& record);
+  void DropPending(Slot& slot);
   void Recalled(SlotId id, Slot& slot, std::span<const uint64_t> ids);
   void Lose(SlotId id, Slot& slot);
   void MakeRoom();

@@ -161,6 +161,8 @@ void Holder::Answered(const Renewal& renewal, SlotId id, Slot& slot, const Answe
     while (!slot.provisional.empty() && !IsPlanted(Plant::kProvisionalReclaimed)) {
       Recall(records_.at(*slot.provisional.begin()));
     }
+    // The reclaim omits them, and after a move to another group the term may be the same.
+    if (!IsPlanted(Plant::kOldLeadersGrantKept)) DropPending(slot);
     slot.phase = Phase::kReclaiming;
     slot.token = answer.token;
     slot.raft_term = answer.raft_term;

@@ -285,6 +285,28 @@ class Leases(SharedClusterTest):
                 return
         self.fail('each new leader waits for a whole term')
 
+    def test_a_repeated_transaction_gets_no_lease(self):
+        """Its sender would cache what it wrote, although others may have changed that since."""
+        def joins():
+            answer.update(client.call('lease_renew', join)[1][0])
+            return answer[1] == 1
+
+        def lease_of(request_id, lease_id=None):
+            asks = [{1: I64(lease_id), 2: 'd/'}] if lease_id else []
+            claim = {1: I64(7), 3: I64(answer[3]), **({4: asks} if asks else {})}
+            return client.call('transact', {1: {1: self.name, 120: claim}, 5: request_id,
+                                            3: [{1: I32(1), 2: 'd/f', 3: 'mine'}]}).get(120)
+        leader, answer = self.leader_of('d/f'), {}
+        report = {1: I32(self.slot_status(leader, 'd/f')[1]), 2: I32(2), 3: I64(1)}
+        join = {1: {1: self.name}, 2: I64(7), 3: I32(HOUR_MS), 4: True, 5: [report]}
+        first, second = ({1: I64(9), 2: I64(number)} for number in (1, 2))
+        with leader.connect() as client:
+            wait_until(joins, 'the session has joined')
+            self.assertIsNone(lease_of(first))
+            self.keys.put('d/f', 'other')
+            self.assertIsNone(lease_of(first, 1))
+            self.assertEqual(lease_of(second, 2), 2)
+
     def test_bad_requests_are_refused(self):
         target = {1: self.name}
         asks = [{1: I64(1), 2: 'x' * 513}]

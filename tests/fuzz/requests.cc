@@ -71,7 +71,7 @@ class Node {
         front_({grants_, keyspaces_, counters_, TheThreads().fibers, TheThreads().node_fibers,
                 TheThreads().reads, TheThreads().admins, clock_, readiness_}) {
     readiness_.Opened();
-    keyspaces_.Publish({server::AloneReplicas::KeyspaceOf("ks", 1, placement::Placement::kWhole)},
+    keyspaces_.Publish({server::AloneReplicas::KeyspaceOf("ks", 5, placement::Placement::kWhole)},
                        replicas_.parts());
     facts_.node = NodeId(1);
     facts_.cluster_id = [] { return std::string(kClusterId); };

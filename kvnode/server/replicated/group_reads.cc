@@ -66,6 +66,8 @@ Status GroupReads::CheckOwners(std::span<const GroupId> groups, KeyspaceId keysp
     const GroupId owner = Owner(group, keyspace);
     if (owner != group) return Fail(Elsewhere(owner));
   }
+  if (const auto map = parts_.map.Get(); map != nullptr && map->WasDropped(keyspace))
+    return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
   return {};
 }
 
@@ -146,12 +148,19 @@ Error GroupReads::Seen(std::span<const GroupId> groups, Error error) const {
   return error;
 }
 
+ReadVerdict GroupReads::Judge(const ReadTicket& ticket, const strong::Standing& before) const {
+  const ReadVerdict verdict = parts_.loop.reads().Judge(ticket, before.applied);
+  // A leader installs no snapshot.
+  if (verdict != ReadVerdict::kServe || ticket.mode != ReadMode::kStale) return verdict;
+  return StandingOf(ticket.group).generation == before.generation ? verdict : ReadVerdict::kBehind;
+}
+
 Result<bool> GroupReads::Judge(std::span<const GroupId> groups,
                                std::vector<std::optional<ReadTicket>>& tickets,
-                               std::span<const LogIndex> applied, ReadMode& mode) const {
+                               std::span<const strong::Standing> before, ReadMode& mode) const {
   bool serves = true;
   for (size_t i = 0; i < groups.size(); ++i) {
-    const ReadVerdict verdict = parts_.loop.reads().Judge(*tickets[i], applied[i]);
+    const ReadVerdict verdict = Judge(*tickets[i], before[i]);
     if (verdict == ReadVerdict::kServe) continue;
     if (verdict == ReadVerdict::kNotLeader) return Fail(Elsewhere(groups[i]));
     if (verdict == ReadVerdict::kNoLease) mode = ReadMode::kReadIndex;

@@ -61,7 +61,7 @@ class GroupReads {
     return parts_.loop.reads().splits().Owner(group, keyspace);
   }
   // Call it after a read. Fails as Elsewhere if the keyspace has been split off one of the groups:
-  // what was read may be out of date then.
+  // what was read may be out of date then. kNotFound if it was dropped, and may be partly erased.
   Status CheckOwners(std::span<const GroupId> groups, KeyspaceId keyspace) const;
 
   // This node leads it, as far as it knows.
@@ -85,7 +85,9 @@ class GroupReads {
   // Takes away those tickets that did not do. True: all did.
   Result<bool> Judge(std::span<const GroupId> groups,
                      std::vector<std::optional<strong::ReadTicket>>& tickets,
-                     std::span<const raft::LogIndex> applied, ReadMode& mode) const;
+                     std::span<const strong::Standing> before, ReadMode& mode) const;
+  // As ReadTable::Judge. A read that overlaps the installation of a snapshot is behind.
+  raft::ReadVerdict Judge(const strong::ReadTicket& ticket, const strong::Standing& before) const;
   Status CheckLeads(GroupId group, ReadMode mode, const strong::Standing& standing) const;
   // What to say of a read that failed. A damaged record that other replicas have whole is no
   // answer: it is seen to, and the client tries again.
@@ -107,7 +109,7 @@ std::optional<Result<T>> GroupReads::Try(GroupId group, ReadMode mode,
   const Result<BatchView> view = BatchView::Take(parts_.store);
   if (!view) return Fail(view.error());
   std::optional<Result<T>> result(std::in_place, body(**view));
-  switch (parts_.loop.reads().Judge(*ticket, standing.applied)) {
+  switch (Judge(*ticket, standing)) {
     case raft::ReadVerdict::kServe:
       if (!*result) result->error() = Seen(std::span(&group, 1), std::move(*result).error());
       return result;
@@ -123,7 +125,7 @@ std::optional<Result<T>> GroupReads::Try(GroupId group, ReadMode mode,
 template <typename T, typename Body>
 Result<T> GroupReads::Read(std::span<const GroupId> groups, ReadMode mode, const Body& body) const {
   std::vector<std::optional<strong::ReadTicket>> tickets(groups.size());
-  std::vector<raft::LogIndex> applied(groups.size());
+  std::vector<strong::Standing> before(groups.size());
   const strong::ReadTable& table = parts_.loop.reads();
   for (size_t i = 0; i < groups.size(); ++i) {
     const strong::Standing standing = table.Of(groups[i]);
@@ -132,10 +134,10 @@ Result<T> GroupReads::Read(std::span<const GroupId> groups, ReadMode mode, const
   }
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
     RETURN_IF_ERROR(Ask(groups, mode, tickets));
-    for (size_t i = 0; i < groups.size(); ++i) applied[i] = table.Applied(groups[i]);
+    for (size_t i = 0; i < groups.size(); ++i) before[i] = table.Of(groups[i]);
     ASSIGN_OR_RETURN(const auto view, parts_.store.NewView());
     Result<T> result = body(*view);
-    ASSIGN_OR_RETURN(const bool serves, Judge(groups, tickets, applied, mode));
+    ASSIGN_OR_RETURN(const bool serves, Judge(groups, tickets, before, mode));
     if (serves && !result) return Fail(Seen(groups, std::move(result).error()));
     if (serves) return result;
   }

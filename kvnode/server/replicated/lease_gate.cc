@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "kvnode/state/history_rows.h"
 #include "kvnode/state/locks.h"
 
 namespace metaring::server {
@@ -54,6 +55,9 @@ Status LeaseProof::Check(strong::Engine& engine, GroupId group) const {
     tables->Publish(slot, std::move(output));
   }
   if (claim.fences.empty()) return {};
+  // The engine would hold the write, and might propose it after the session's removal.
+  if (engine.CoreOf(group)->HandsOver())
+    return Fail(ErrorCode::kUnavailable, "the slot's leader is changing; try again");
   // The session's removal is proposed after this turns false, so it follows this write in the log.
   const MutexLock lock(slot->mutex);
   if (!slot->table.FencesHold(claim)) return FenceHasEnded();
@@ -145,6 +149,16 @@ Result<LeasePass> LeaseGate::Enter(GroupId group, KeyspaceId keyspace, lease::Ac
     pass.proof_.claim.granted = pass.access_->claim.granted;
   }
   return pass;
+}
+
+uint64_t LeaseGate::VersionAtGrant(const LeasePass& pass) const {
+  if (pass.granted() == 0) return UINT64_MAX;
+  const LeaseSlot& slot = *pass.proof().slot;
+  const auto view = tables_.parts().store.NewView();
+  if (!view) return UINT64_MAX;
+  const auto retention = state::ReadRetention(**view, slot.scope);
+  if (!retention) return UINT64_MAX;
+  return tables_.parts().reads.StandingOf(slot.group).applied.value() + retention->offset;
 }
 
 uint64_t LeaseGate::LoggedGrant(const LeasePass& pass) {

@@ -65,6 +65,8 @@ class LeaseGate {
   // Errors: kBusy (kLeaseNotReturned), kUnavailable, and for fenced writes kStale and kConflict.
   Result<LeasePass> Enter(GroupId group, KeyspaceId keyspace, lease::Access access,
                           std::chrono::milliseconds patience = kPatience);
+  // Before a transaction is proposed: the slot's latest version, or UINT64_MAX without a grant.
+  uint64_t VersionAtGrant(const LeasePass& pass) const;
   // After a transaction has succeeded: the lease that it brings, or 0 if that is not logged.
   uint64_t LoggedGrant(const LeasePass& pass);
   // As Enter, for a read. A write lease that it brings is logged. `claim` may be null; its

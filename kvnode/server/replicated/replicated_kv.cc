@@ -402,13 +402,15 @@ Result<TransactReply> ReplicatedKv::TransactOnce(const Transaction& transaction,
   const SlotId home = slot ? *slot : parts.front().slot;
   RETURN_IF_ERROR(parts_.reads.AwaitLeads(GroupOf(home)));
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(home, transaction, parts, claim));
+  const uint64_t granted_at = parts_.leases.VersionAtGrant(leases);
   // After the leases: a swap that held its turn during a recall would delay the holder's flush.
   const std::optional<Swap> swap = EnterSwap(transaction, parts);
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   Result<TransactReply> reply = slot ? TransactIn(*slot, transaction, leases.proof())
                                      : TransactAcross(std::move(parts), transaction.else_reads);
   if (swap) parts_.swaps.Leave(*swap, reply && !reply->succeeded && reply->failed_compare == 0);
-  if (claim != nullptr && reply && reply->succeeded)
+  // A remembered outcome brings no lease: others may have written since, without a recall.
+  if (claim != nullptr && reply && reply->succeeded && reply->version > granted_at)
     claim->granted = parts_.leases.LoggedGrant(leases);
   return reply;
 }
@@ -514,6 +516,7 @@ std::optional<Result<TransactReply>> ReplicatedKv::AnswerIfFailed(
   if (!answer || GroupOf(slot) != group) return std::nullopt;
   if (!*answer) return Fail(answer->error());
   if (!**answer) return std::nullopt;
+  RETURN_IF_ERROR(parts_.reads.CheckOwners(std::span(&group, 1), info_.id));
   return ***answer;
 }
 

@@ -111,11 +111,16 @@ std::optional<Result<MaybeRecord>> SettledReads::TryGet(
     const std::optional<strong::ReadTicket>& ticket) const {
   const ReadMode mode = way.mode;
   const GroupId group = reads_.Owner(strong::GroupOf(replica_class, scope.slot), scope.keyspace);
+  const auto is_owned = [&](const Result<MaybeRecord>& record) {
+    // A drop only removes records, so a hit need not look at the cluster map.
+    if (record && *record) return reads_.Owner(group, scope.keyspace) == group;
+    return reads_.CheckOwners(std::span(&group, 1), scope.keyspace).has_value();
+  };
   if (way.at) {
     auto record = reads_.Try<MaybeRecord>(group, ReadMode::kStale, [&](const store::View& view) {
       return state::Read(view, scope, key, way.at);
     });
-    if (record && (!*record || reads_.Owner(group, scope.keyspace) != group)) record.reset();
+    if (record && (!*record || !is_owned(*record))) record.reset();
     return record;
   }
   if (ticket && ticket->group != group) return std::nullopt;  // split since the ticket was issued
@@ -135,7 +140,7 @@ std::optional<Result<MaybeRecord>> SettledReads::TryGet(
         }
         return state::Read(view, scope, key);
       });
-  if (locked || reads_.Owner(group, scope.keyspace) != group) return std::nullopt;
+  if (locked || !record || !is_owned(*record)) return std::nullopt;
   return record;
 }
 

@@ -355,9 +355,6 @@ Result<Applied> SlotSteps::AboutCheckpoint(const SlotStep& step) const {
   const bool asks_still =
       step.checkpoint->ask == Ask::kStill || step.checkpoint->ask == Ask::kFlushed;
   if (asks_still && read && !read->succeeded) parts_.uses.NoteBlocked(step.keyspace, scope.slot);
-  // After the read: this node may have erased the closed list of a dropped keyspace.
-  if (step.checkpoint->ask == Ask::kList && parts_.map.Get()->WasDropped(step.keyspace))
-    return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
   if (leases != nullptr) RETURN_IF_ERROR(parts_.leases.Confirm(*leases));
   return read;
 }

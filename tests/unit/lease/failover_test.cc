@@ -79,6 +79,17 @@ TEST_F(LeaseFailover, AFlushDoesNotWaitForMarksThatItsLeaseShowsToBeOutdated) {
   EXPECT_EQ(Try(flush), kGo);
 }
 
+TEST_F(LeaseFailover, AGrantThatArrivesAfterAMoveToAGroupInTheSameTermIsIgnored) {
+  ASSERT_NE(Writing(live_, "other/f"), nullptr);
+  const Want want{"d/", Mode::kRead};
+  const Holder::Ticket ticket =
+      live_.holder.Begin({}, std::span(&want, 1), Holder::Request::kTransaction, now_ns);
+  DropTables();
+  TableOf({});
+  Advance(kTermMs / 2);
+  EXPECT_EQ(live_.holder.End(ticket, ticket.asks.at(0).id, now_ns), nullptr);
+}
+
 TEST_F(LeaseFailover, WritesWaitUntilUnloggedLeasesHaveLapsed) {
   const LeasePtr unlogged = Reading(dead_, "d/");
   EXPECT_EQ(commands(), 1U);  // the join

@@ -147,6 +147,32 @@ TEST_F(ReplicatedKvTest, WhoDoesNotLeadSaysSo) {
   EXPECT_EQ(kv.Get("k", ReadMode::kStale).error().code, ErrorCode::kUnavailable);
 }
 
+TEST_F(ReplicatedKvTest, AReadThatOverlapsADropDoesNotReportMissingKeys) {
+  const ReplicatedKv dropped = Of(Placement::kKey, 4);  // the map has used this id, and lacks it
+  EXPECT_FALSE(dropped.Get("k", ReadMode::kLease));
+  EXPECT_FALSE(dropped.MultiGet(std::vector<Bytes>{"k"}, ReadMode::kStale));
+  EXPECT_FALSE(dropped.Scan({}, std::nullopt, ReadMode::kReadIndex));
+}
+
+TEST_F(ReplicatedKvTest, AStaleReadIsRepeatedIfASnapshotWasInstalledMeanwhile) {
+  const ReplicatedKv kv = Of(Placement::kKey);
+  Put(kv, "k", "v");
+  const GroupId group = kv.GroupOf(*kv.SlotOf("k"));
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): the test acts as the engine
+  auto& table = const_cast<strong::ReadTable&>(replicas_.loop().reads());
+  int attempts = 0;
+  const auto body = [&](const store::View& /*view*/) -> Result<int> {
+    if (++attempts > 2) return attempts;
+    const raft::LogIndex applied = table.Applied(group);
+    table.Close(group);
+    table.PublishApplied(group, applied);
+    return 0;
+  };
+  const GroupReads& reads = replicas_.parts().reads;
+  EXPECT_FALSE(reads.Try<int>(group, ReadMode::kStale, body).has_value());
+  EXPECT_EQ(reads.Read<int>(std::span(&group, 1), ReadMode::kStale, body).value_or(0), 3);
+}
+
 TEST_F(ReplicatedKvTest, DroppedKeyspacesAreErasedAndNoOther) {
   const ReplicatedKv kept = Of(Placement::kKey, 5);
   const ReplicatedKv gone = Of(Placement::kKey, 6);
