@@ -138,6 +138,11 @@ Status LockedFile::FlushBeforeRelease() {
   LogError("locks", "inode {}: dropping changes that cannot be flushed before an unlock: {}",
            ino_.value(), flushed.error().message);
   flush_error_ = flushed.error();
+  {
+    const MutexLock lock(mutex_);
+    ++losses_;
+    last_loss_ = flush_error_;
+  }
   return ctx_.host.AbandonFile(ino_, flushed.error());
 }
 
@@ -233,7 +238,7 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Step(const Attempt& attem
     if (lost_) return Fail(LostLockError());
     if (!fenced_) session_ = session;
     if (IsHeld(held_, request.lock)) {
-      uses_[request.lock.owner] = {request.handle};
+      NoteGrant(request);
       return Verdict{};
     }
   }
@@ -307,7 +312,7 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Grant(const LockRequest& 
   }
   AddLock(held_, request.lock);
   std::erase(waiting_, request.lock);
-  uses_[request.lock.owner] = {request.handle};
+  NoteGrant(request);
   fenced_ = view.session != SessionId{};
   was_exclusive_ = was_exclusive_ || request.lock.mode == LockMode::kExclusive;
   NoteChange();
@@ -406,7 +411,12 @@ bool LockedFile::Unlock(const FileLock& range) {
   return true;
 }
 
-std::vector<FileLock> LockedFile::HeldWithin(const FileLock& range) const {
+void LockedFile::NoteGrant(const LockRequest& request) {
+  Use& use = uses_[request.lock.owner];
+  use = {.handle = request.handle, .last_grant = ++grants_, .previous_grant = use.last_grant};
+}
+
+LockedFile::UndoPoint LockedFile::UndoPointFor(const FileLock& range) const {
   std::vector<FileLock> parts;
   const MutexLock lock(mutex_);
   for (FileLock part : held_) {
@@ -414,13 +424,15 @@ std::vector<FileLock> LockedFile::HeldWithin(const FileLock& range) const {
     part.last = std::min(part.last, range.last);
     if (part.owner == range.owner && part.first <= part.last) parts.push_back(part);
   }
-  return parts;
+  return {std::move(parts), grants_};
 }
 
-void LockedFile::Undo(const LockRequest& granted, const std::vector<FileLock>& before) {
+void LockedFile::Undo(const LockRequest& granted, const UndoPoint& before) {
   const MutexLock lock(mutex_);
+  const auto use = uses_.find(granted.lock.owner);
+  if (use != uses_.end() && use->second.previous_grant > before.grants) return;
   if (!Release(granted.lock)) return;
-  for (FileLock part : before) {
+  for (FileLock part : before.held) {
     if (granted.lock.mode == LockMode::kShared) part.mode = LockMode::kShared;
     AddLock(held_, part);
     uses_.try_emplace(part.owner, Use{granted.handle});

@@ -65,8 +65,11 @@ class LockedFile {
   // F_GETLK. The lock of another mount has no pid.
   Result<std::optional<FileLock>> Test(FileLock wanted);
 
-  // The parts of its owner's locks that lie within `range`.
-  std::vector<FileLock> HeldWithin(const FileLock& range) const;
+  struct UndoPoint {
+    std::vector<FileLock> held;  // the parts of the owner's locks within the request's range
+    uint64_t grants = 0;
+  };
+  UndoPoint UndoPointFor(const FileLock& range) const;
 
   // These five act in memory and at once; Settle stores the result. The first is false if a split
   // would exceed kLocksPerFileMax.
@@ -76,8 +79,9 @@ class LockedFile {
   // The last descriptor of `handle` is closed; nothing: of every handle.
   bool NoteRelease(std::optional<uint64_t> handle);
   void Withdraw(uint64_t ticket);
-  // Takes a granted request back. `before` is from HeldWithin; a downgrade is not reversed.
-  void Undo(const LockRequest& granted, const std::vector<FileLock>& before);
+  // Takes a granted request back, unless another request of its owner was granted since `before`.
+  // A downgrade is not reversed.
+  void Undo(const LockRequest& granted, const UndoPoint& before);
 
   // Flushes the file if a lock was released, and brings the record up to date. After an error
   // settled() is false, unless the error is that of a flush which can never succeed.
@@ -95,8 +99,11 @@ class LockedFile {
   std::optional<LockMode> Lose(SessionId session);
   // From Lose until all lost locks are released and Settle has dropped the buffered changes.
   bool lost() const;
-  // How often the file's locks have been lost. A release can end the fence of a loss at once.
+  // How often the file's locks, or changes made under them, have been lost. Another request can
+  // handle a loss before the holder's release notices it.
   uint64_t losses() const;
+  // The error of the last loss, if losses() is no longer `before`.
+  Status CheckLosses(uint64_t before) const;
   bool IsLostHandle(uint64_t handle) const;
   // Appends the processes whose exclusive locks are lost.
   void AddLostWriters(std::vector<LockHolder>& writers) const;
@@ -123,6 +130,9 @@ class LockedFile {
   struct Use {
     uint64_t handle = 0;    // through which the owner has last locked
     int64_t closed_at = 0;  // the last close of one of its descriptors; 0: none
+    // grants_ at the owner's last two grants
+    uint64_t last_grant = 0;
+    uint64_t previous_grant = 0;
   };
   class Turn;
 
@@ -143,6 +153,7 @@ class LockedFile {
   void WithdrawUnclaimed();
   bool Release(const FileLock& range) REQUIRES(mutex_);
   void NoteChange() REQUIRES(mutex_);
+  void NoteGrant(const LockRequest& request) REQUIRES(mutex_);
 
   const LockContext& ctx_;
   const Ino ino_;
@@ -163,6 +174,8 @@ class LockedFile {
   bool was_exclusive_ GUARDED_BY(mutex_) = false;
   bool lost_ GUARDED_BY(mutex_) = false;
   uint64_t losses_ GUARDED_BY(mutex_) = 0;
+  std::optional<Error> last_loss_ GUARDED_BY(mutex_);  // of changes; nothing: of the locks
+  uint64_t grants_ GUARDED_BY(mutex_) = 0;
   bool abandoned_ GUARDED_BY(mutex_) = false;  // since the loss
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
   uint64_t edits_ GUARDED_BY(mutex_) = 0;      // changes that did not go through the record

@@ -13,6 +13,7 @@ void LockedFile::MarkLost() {
   fenced_ = false;
   lost_ = true;
   ++losses_;
+  last_loss_.reset();
   abandoned_ = false;
   ++edits_;
 }
@@ -72,6 +73,12 @@ bool LockedFile::lost() const {
 uint64_t LockedFile::losses() const {
   const MutexLock lock(mutex_);
   return losses_;
+}
+
+Status LockedFile::CheckLosses(uint64_t before) const {
+  const MutexLock lock(mutex_);
+  if (losses_ == before) return {};
+  return Fail(last_loss_.value_or(LostLockError()));
 }
 
 bool LockedFile::IsLostHandle(uint64_t handle) const {

@@ -115,7 +115,7 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
   const Pin file(*this, ino);
   if (request.wait)
     request.lock.ticket = file->TakeRestoredTicket(request.lock).value_or(++tickets_);
-  const std::vector<FileLock> before = file->HeldWithin(request.lock);
+  const LockedFile::UndoPoint before = file->UndoPointFor(request.lock);
   Result<LockOutcome> outcome = Acquire(*file, request, keep_waiting);
   if (keeps_waiters_) return outcome;
   file->Withdraw(request.lock.ticket);
@@ -187,7 +187,7 @@ Result<LockOutcome> MountLocks::Unlock(Ino ino, const FileLock& range) {
   const bool was_lost = file->lost();
   if (!file->Unlock(range)) return LockOutcome::kTooMany;
   RETURN_IF_ERROR(StoreRelease(*file, was_lost));
-  if (file->losses() != losses) return Fail(LostLockError());
+  RETURN_IF_ERROR(file->CheckLosses(losses));
   return LockOutcome::kDone;
 }
 
@@ -203,7 +203,7 @@ Status MountLocks::Close(Ino ino, uint64_t handle, uint64_t process) {
   const bool was_lost = file->IsLostHandle(handle);
   if (file->NoteClose(handle, process)) {
     RETURN_IF_ERROR(StoreRelease(*file, was_lost));
-    return file->losses() == losses ? Status{} : Fail(LostLockError());
+    return file->CheckLosses(losses);
   }
   if (was_lost) return Fail(LostLockError());
   return {};

@@ -46,7 +46,9 @@ Status Others::Look(SessionId own) {
       if (known != sessions_.end() && known->second.version == session.version && !was_away) {
         session.changed_at = known->second.changed_at;
       }
-      if (now - session.changed_at >= said.lease_ms * kNanosPerMs) {
+      // An outage that was too short for `was_away` must not expire a mount with a short lease.
+      const int64_t silence_max = std::max(said.lease_ms * kNanosPerMs, 4 * look_every_.count());
+      if (now - session.changed_at >= silence_max) {
         ASSIGN_OR_RETURN(const bool removed, Remove(*id, item.record, said));
         if (removed) continue;
       }

@@ -203,12 +203,29 @@ TEST_F(MountLocksTest, TheLockIsKeptUntilAFailedFlushSucceeds) {
 }
 
 TEST_F(MountLocksTest, WhatCanNeverBeFlushedIsDroppedAndReported) {
-  ASSERT_EQ(a.Lock(Exclusive()), kDone);
-  a.buffered = "too much";
-  a.flush_error = Error{ErrorCode::kNoSpace, "full"};
-  EXPECT_EQ(a.Unlock(Exclusive()).error().code, ErrorCode::kNoSpace);
-  EXPECT_EQ(a.buffered, "");
+  for (const ErrorCode code :
+       {ErrorCode::kNoSpace, ErrorCode::kCorrupt, ErrorCode::kPermissionDenied}) {
+    ASSERT_EQ(a.Lock(Exclusive()), kDone);
+    a.buffered = "changes";
+    a.flush_error = Error{code, "refused"};
+    const auto unlocked = a.Unlock(Exclusive());
+    ASSERT_FALSE(unlocked);
+    EXPECT_EQ(unlocked.error().code, code);
+    EXPECT_EQ(a.buffered, "");
+  }
   EXPECT_EQ(b.Lock(Exclusive()), kDone);
+}
+
+TEST_F(MountLocksTest, AFailedRequestLeavesTheLockThatAnotherThreadOfItsOwnerGot) {
+  ASSERT_EQ(b.Lock(Exclusive()), kDone);
+  EXPECT_FALSE(a.Lock(Exclusive(), [&] {
+    if (!a.can_revalidate) return true;
+    EXPECT_EQ(b.Unlock(Exclusive()), kDone);
+    EXPECT_EQ(a.Lock(Exclusive()), kDone);
+    a.can_revalidate = false;
+    return true;
+  }));
+  EXPECT_EQ(b.Lock(Exclusive()), kBusy);
 }
 
 TEST_F(MountLocksTest, AFailedFlushIsReportedEvenIfTheReleaseWaitsForDirtyPages) {

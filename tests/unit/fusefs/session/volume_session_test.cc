@@ -384,6 +384,19 @@ TEST_F(SessionTest, AMountThatWasAwayDoesNotTakeTheOthersForDead) {
   EXPECT_TRUE(two_.lost().empty());
 }
 
+TEST_F(SessionTest, AnOutageTooShortToNoticeDoesNotExpireAMountWithAShorterLease) {
+  const std::chrono::nanoseconds period = TestMount::kLease;
+  Others others(fs_.ctx(), period, {});
+  const auto alive_after = [&](int64_t periods) {
+    fs_.clock().Advance(periods * period.count());
+    EXPECT_OK(others.Look({}));
+    return others.size();
+  };
+  EXPECT_EQ(alive_after(0), 2U);
+  EXPECT_EQ(alive_after(2), 2U);
+  EXPECT_EQ(alive_after(2), 0U);
+}
+
 TEST_F(SessionTest, ProgramsWithoutASessionLeaveWhatMountsHaveOpen) {
   const Context program{fs_.kv(),    fs_.volume(), fs_.ctx().inos, fs_.ctx().usage,
                         fs_.clock(), nullptr,      /*shared=*/true};
