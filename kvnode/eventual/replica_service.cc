@@ -74,7 +74,6 @@ std::vector<SlotCursor> OpenCursors(Context& context, const ReadRequest& request
   for (size_t i = 0; i < request.slots.size(); ++i) {
     const Scope scope = request.slots[i].head.scope;
     if (reply.slots[i].reply.verdict != Verdict::kOk) continue;
-    if (context.replicas.Of(scope).records == 0) continue;
     auto cursor = context.journal.view().NewCursor();
     cursor->Seek(RowKey(scope, RowKind::kRecord, request.begin),
                  request.end.empty() ? PrefixEnd(RowKey(scope, RowKind::kRecord))

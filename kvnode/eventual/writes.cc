@@ -176,6 +176,11 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   if (const Status ordered = CheckOrder(request); !ordered) {
     return request.done(Fail(ordered.error()));
   }
+  if (write.order.replay && !keyspace.HasSiblings() && !keyspace.RestoresHistory()) {
+    constexpr quorum::Stamp kWaitMaxUs = 1'000'000;  // clients wait two seconds for a coordinator
+    request.first_attempt_until =
+        std::min(write.order.stamp_max.value_or(0), context_.Wall() + kWaitMaxUs);
+  }
   context_.replicas.Replace(replica, request.key, old, record);
   if (put) recent_.NoteApplied(*put, request.written.dot.value());
   Replicate(std::move(request), record);
@@ -250,6 +255,16 @@ void Writes::Resend(uint64_t id, Request& request) {
   }
 }
 
+// A delayed first attempt gets the current time as its stamp, so it would replace the writes that
+// follow the retry's acknowledgement. A failover does not wait (docs/known-faults.md).
+bool Writes::AwaitsFirstAttempt(const Request& request) const {
+  if (request.first_attempt_until == 0 || context_.Wall() > request.first_attempt_until)
+    return false;
+  return std::ranges::all_of(context_.layout->Find(request.scope)->all, [this](NodeId node) {
+    return node == context_.self || context_.IsReachable(node);
+  });
+}
+
 void Writes::Decide(uint64_t id) {
   Request& request = requests_.at(id);
   const SlotReplicas& sets = *context_.layout->Find(request.scope);
@@ -259,7 +274,8 @@ void Writes::Decide(uint64_t id) {
         request.votes.Count(context_, request.level, quorum::Access::kWrite, sets);
     if (tally.outcome == quorum::Tally::Outcome::kMet) {
       const quorum::Tally::Outcome order = JudgeOrder(request, request.votes);
-      if (order == quorum::Tally::Outcome::kWaiting && !expired) return;
+      const bool waits = order == quorum::Tally::Outcome::kWaiting || AwaitsFirstAttempt(request);
+      if (waits && !expired) return;
       Answer(request, order == quorum::Tally::Outcome::kMet
                           ? Result<state::Written>(request.written)
                           : Fail(Unordered(request, true)));

@@ -53,9 +53,12 @@ class Writes {
     Votes votes{};
     Timer timer{};
     std::vector<CallId> calls{};
+    // Of a retried lww write: the time until which another replica can apply the first attempt.
+    quorum::Stamp first_attempt_until = 0;
   };
 
   Status CheckLevel(Scope scope, placement::Consistency level) const;
+  bool AwaitsFirstAttempt(const Request& request) const;
   // Whether the votes show that no earlier write with a future stamp can replace this one.
   quorum::Tally::Outcome JudgeOrder(const Request& request, const Votes& votes) const;
   // Refuses a write for which they cannot show that, before it is stored.

@@ -118,6 +118,7 @@ class Healthy(ClientsTest):
         self.await_served('sib')
         self.check_all(self.check_records, self.check_siblings, self.check_refusals,
                        self.check_cache)
+        self.check_session_ahead_of_all_replicas()
         self.check_recreated_keyspace()
 
     def check_records(self, language):
@@ -164,7 +165,22 @@ class Healthy(ClientsTest):
             keyspace.put('another key', 'x', context=context)
         self.assertTrue(keyspace.delete(key))
         self.assertIsNone(keyspace.get(key))
+        # An earlier delete may have missed its level, so a repeated one must write too.
+        deleted = self.versions_of('sib', key)
         self.assertFalse(keyspace.delete(key))
+        self.assertNotEqual(self.versions_of('sib', key), deleted)
+
+    def versions_of(self, keyspace, key):
+        session = metaring.Session()
+        self.admin.keyspace(keyspace, session=session).get(key)
+        return session.token()
+
+    def check_session_ahead_of_all_replicas(self):
+        session = metaring.Session()
+        stamp = self.admin.keyspace('lww', session=session).put('ahead', 'old')
+        ahead = metaring.Session(session.token().replace(f'{stamp:x}', f'{stamp + 1:x}'))
+        self.assertRaises(metaring.Unavailable, self.admin.keyspace('lww', session=ahead).get,
+                          'ahead')
 
     def check_refusals(self, language):
         client = self.client(language)
@@ -489,6 +505,14 @@ class Faults(ClientsTest):
         _, lww, sib = self.in_session(language, token)
         self.assertEqual(lww.multi_get([key, 'deleted']), [b'new', None])
         self.assertEqual(sib.get(key), b'new+old')
+
+
+class Tokens(unittest.TestCase):
+    def test_a_merged_sibling_does_not_stand_for_one_that_the_other_token_dropped(self):
+        for first, second in itertools.permutations(('1.0.1.7-3c-2-3c', '1.32.1')):
+            session = metaring.Session(first)
+            session.merge(second)
+            self.assertEqual(session.token(), '1.3c.1')
 
 
 class RefusedBounds(unittest.TestCase):

@@ -173,13 +173,28 @@ Status ReadSession::Merge(std::string_view token) {
   weak_ = weak_ || fields[2] == "1";
   const uint64_t own_floor = floor_;
   floor_ = std::max(floor_, floor[0]);
-  // A key that only one side knows may have been dropped by the other, with a higher stamp.
-  while (!by_stamp_.empty() && by_stamp_.begin()->first < floor[0]) {
-    keys_.erase(by_stamp_.begin()->second);
-    by_stamp_.erase(by_stamp_.begin());
+  // A key that only one side knows may have been dropped by the other, with a higher stamp or with
+  // other siblings.
+  const auto survives = [](const Seen& seen, uint64_t other_floor) {
+    return other_floor == 0 || (seen.dots.empty() && seen.stamp >= other_floor);
+  };
+  for (auto at = keys_.begin(); floor[0] != 0 && at != keys_.end();) {
+    const auto own = at++;
+    if (theirs.contains(own->first) || survives(own->second, floor[0])) continue;
+    floor_ = std::max(floor_, own->second.stamp);
+    by_stamp_.erase({own->second.stamp, own->first});
+    keys_.erase(own);
   }
-  for (const auto& [hash, seen] : theirs) {
-    if (seen.stamp >= own_floor || keys_.contains(hash)) Note(hash, seen.stamp, seen.dots);
+  // Common keys come first, because a new key can evict them.
+  std::vector<std::pair<uint64_t, Seen>> ordered(theirs.begin(), theirs.end());
+  std::ranges::partition(ordered,
+                         [&keys = keys_](const auto& each) { return keys.contains(each.first); });
+  for (const auto& [hash, seen] : ordered) {
+    if (keys_.contains(hash) || survives(seen, own_floor)) {
+      Note(hash, seen.stamp, seen.dots);
+    } else {
+      floor_ = std::max(floor_, seen.stamp);
+    }
   }
   return {};
 }

@@ -10,6 +10,11 @@
 namespace metaring::client {
 namespace {
 
+// Other answers also look behind a session that has seen a tombstone which is purged now.
+bool IsLwwVersion(const std::optional<state::Record>& record) {
+  return record && record->version != 0 && (!record->versions || record->versions->dots.empty());
+}
+
 // Its steps follow each other, so its members need no lock.
 class SessionRead final : public CallChain, public std::enable_shared_from_this<SessionRead> {
  public:
@@ -44,10 +49,13 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
     for (size_t n = 0; n < asked.size(); ++n) {
       const size_t i = asked[n];
       answers_[i] = std::move(answers[n]);
-      if (level == Consistency::kAll) continue;
       const uint64_t hash = KeyHash(keyspace_, keys_[i]);
       const ReadSession::Verdict verdict =
           answers_[i] ? session_->Check(hash, *answers_[i]) : session_->Check(hash, {});
+      if (level == Consistency::kAll) {
+        if (verdict != ReadSession::Verdict::kBehind || !IsLwwVersion(answers_[i])) continue;
+        return done_(Fail(BehindSession({ErrorCode::kUnavailable, "all have an older one"})));
+      }
       if (verdict != ReadSession::Verdict::kCurrent) pending_.push_back(i);
       if (verdict == ReadSession::Verdict::kBehind) quorum_suffices_ = false;
     }

@@ -320,12 +320,15 @@ EventualKv::Handle EventualKv::Delete(Bytes key, Bytes context, const EventualOp
                       return;
                     }
                     if (!record) return done(Fail(std::move(record).error()));
-                    if (!HasValue(*record) || !(*record)->versions) return done(state::Written());
+                    // A tombstone is written again: its delete may have missed the level.
+                    if (!*record || !(*record)->versions || (*record)->versions->dots.empty())
+                      return done(state::Written());
+                    const bool existed = HasValue(*record);
                     // Only the coordinator can delete the values that it has withheld.
                     Bytes seen = HasWithheld(**record) ? Bytes() : (*record)->versions->context;
                     chain->Add(self->SendDelete(key, std::move(seen), options, deadline,
-                                                [done](Result<state::Written> written) {
-                                                  if (written) written->existed = true;
+                                                [done, existed](Result<state::Written> written) {
+                                                  if (written) written->existed = existed;
                                                   done(std::move(written));
                                                 }));
                   }));

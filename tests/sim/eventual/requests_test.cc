@@ -279,6 +279,20 @@ TEST(EventualRequests, AFullClusterDeletesOneOfTwoSiblings) {
   }
 }
 
+TEST(RetriedLww, ALateFirstAttemptDoesNotUndoALaterDelete) {
+  World world({});
+  world.Run(300);
+  eventual::WriteRequest put{.target = {kKeyspace, Level::kQuorum}, .key = "k", .value = "v"};
+  put.order.stamp_min = world.node(kFirst).stamp();
+  put.order.stamp_max = put.order.stamp_min + 1'000'000;
+  eventual::WriteRequest replay = put;
+  replay.order.replay = true;
+  ASSERT_TRUE(world.Write(kSecond, replay));
+  ASSERT_TRUE(world.Delete(kThird, "k", Level::kQuorum));
+  EXPECT_EQ(CodeOf(world.Write(kFirst, put)), "conflict");
+  EXPECT_TRUE(ValuesOf(world.Get(kSecond, "k", Level::kAll).value()).empty());
+}
+
 // A put of "draft" as the client libraries send it.
 class RetriedSibling : public testing::Test {
  protected:

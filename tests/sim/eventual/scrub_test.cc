@@ -221,6 +221,7 @@ TEST(EventualScrub, TheOnlyReplicaNeverReportsALostKeyAsAbsent) {
     Damage(world, holder, defect);
     world.Run(100);
     EXPECT_FALSE(world.Get(holder, "key", Level::kOne));
+    EXPECT_FALSE(world.Scan(holder, {}, Level::kOne));
     world.EditMap([holder](placement::ClusterMap& map) {
       EXPECT_TRUE(placement::BeginRemoval(map, holder, placement::Force::kYes));
     });

@@ -40,6 +40,17 @@ TEST(ReadSession, OlderVersionIsBehindUnlessItsTombstoneWasPurged) {
   EXPECT_EQ(session.Check(2, Stamped(0)), SessionVerdict::kCurrent);
 }
 
+TEST(ReadSession, AMergedSiblingDoesNotStandForOneThatTheOtherTokenDropped) {
+  const std::string knows = "1.0.1.7-3c-2-3c";
+  const std::string dropped = "1.32.1";
+  for (const auto& [first, second] : {std::pair(knows, dropped), std::pair(dropped, knows)}) {
+    ReadSession session;
+    ASSERT_TRUE(session.Merge(first) && session.Merge(second));
+    EXPECT_EQ(session.Check(7, Stamped(60, {.dots = {{2, 60}}})), SessionVerdict::kUnknown);
+    EXPECT_EQ(session.Token(), "1.3c.1");
+  }
+}
+
 TEST(ReadSession, NewerSiblingDoesNotStandForOwnWrite) {
   ReadSession session;
   session.NoteWrite(1, {.stamp = 100, .dot = state::Dot{7, 100}}, true);
@@ -106,6 +117,13 @@ TEST(SessionRead, RaisesTheLevelAndNeverGoesBack) {
   const auto behind = ReadStamp(session, {{Consistency::kOne, 5}, {Consistency::kQuorum, 5}});
   ASSERT_FALSE(behind);
   EXPECT_EQ(behind.error().code, ErrorCode::kUnavailable);
+}
+
+TEST(SessionRead, FailsIfAllReplicasHaveAnOlderVersion) {
+  const auto session = std::make_shared<ReadSession>();
+  ASSERT_TRUE(ReadStamp(session, {{Consistency::kOne, 6}}));
+  EXPECT_FALSE(ReadStamp(
+      session, {{Consistency::kOne, 5}, {Consistency::kQuorum, 5}, {Consistency::kAll, 5}}));
 }
 
 TEST(SessionRead, QuorumSufficesForADroppedKeyOnlyWithoutWritesAtOne) {

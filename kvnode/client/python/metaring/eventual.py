@@ -92,11 +92,12 @@ class EventualCall:
 
     def read(self, keys: list[bytes]) -> list[Any]:
         """One record or None for each key."""
+        return [answer.record for answer in self._answers(keys)]
+
+    def _answers(self, keys: list[bytes]) -> list[Any]:
         if self._session is None:
-            answers = self._read_at(keys, self._level)
-        else:
-            answers = self._read_in(self._session, keys)
-        return [answer.record for answer in answers]
+            return self._read_at(keys, self._level)
+        return self._read_in(self._session, keys)
 
     def scan_page(self, request: Any, scan: Scan) -> tuple[list[Any], bool]:
         session = self._session
@@ -125,16 +126,19 @@ class EventualCall:
         request = ttypes.DeleteRequest(key=key)
         if self._info.conflict is not Resolution.SIBLINGS or context:
             return bool(self._write('delete_key', request, context).existed)
+        if context is not None:  # that of a read which found nothing
+            return False
         # The coordinator could read the context too, but a retry would then delete later values.
-        # An empty context is that of a read which found nothing.
         try:
-            record = self.read([key])[0] if context is None else None
+            answer = self._answers([key])[0]
         except Corrupt:  # no replica has an intact copy, so there is no context
             return bool(self._write('delete_key', request, None).existed)
-        if record is not None:
+        found = _state_of(answer)
+        # A tombstone is written again: its delete may have missed the level.
+        if found.dots:
             # Only the coordinator can delete the values that it has withheld.
-            self._write('delete_key', request, None if has_withheld(record) else record.context)
-        return record is not None
+            self._write('delete_key', request, None if has_withheld(found) else found.context)
+        return answer.record is not None
 
     def _left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
@@ -175,9 +179,12 @@ class EventualCall:
                 raise _behind_session(error) from None
             for at, answer in zip(pending, found):
                 answers[at] = answer
-            if level is Consistency.ALL:
-                break
             verdicts = {at: session.check(hashes[at], _state_of(answers[at])) for at in pending}
+            if level is Consistency.ALL:
+                if any(verdicts[at] is Verdict.BEHIND and _is_lww_version(_state_of(answers[at]))
+                       for at in pending):
+                    raise _behind_session(Unavailable('all have an older one'))
+                break
             pending = [at for at in pending if verdicts[at] is not Verdict.CURRENT]
             quorum_suffices = (level is Consistency.QUORUM and not session.is_weak()
                                and Verdict.BEHIND not in verdicts.values())
@@ -225,6 +232,11 @@ def to_record(key: bytes, record: Any, merge: Merge | None) -> Record | None:
 
 def _state_of(answer: Any) -> Any:
     return answer.record or answer.tombstone or ttypes.Record()
+
+
+def _is_lww_version(record: Any) -> bool:
+    """Other answers also look behind a session that has seen a tombstone which is purged now."""
+    return bool(record.version) and not record.dots
 
 
 def _behind_session(unmet: Error) -> Error:

@@ -86,13 +86,15 @@ class Session:
         with self._lock:
             own_floor, self._floor = self._floor, max(self._floor, floor)
             self._weak = self._weak or weak
-            # A key that only one side knows may have been dropped by the other, with a higher
-            # stamp.
-            self._keys = {hashed: seen for hashed, seen in self._keys.items()
-                          if seen.stamp >= floor}
-            for hashed, seen in theirs.items():
-                if seen.stamp >= own_floor or hashed in self._keys:
+            for hashed, seen in list(self._keys.items()):
+                if hashed not in theirs and not _survives(seen, floor):
+                    self._floor = max(self._floor, self._keys.pop(hashed).stamp)
+            # Common keys come first, because a new key can evict them.
+            for hashed, seen in sorted(theirs.items(), key=lambda each: each[0] not in self._keys):
+                if hashed in self._keys or _survives(seen, own_floor):
                     self._note(hashed, seen.stamp, seen.dots)
+                else:
+                    self._floor = max(self._floor, seen.stamp)
 
     # --- internal: records and replies are those of thrift/kv.thrift ---
 
@@ -149,6 +151,12 @@ class Session:
             for old in heapq.nsmallest(KEYS_MAX // 8, self._keys,
                                        key=lambda each: self._keys[each].stamp):
                 self._floor = max(self._floor, self._keys.pop(old).stamp)
+
+
+def _survives(seen: _Seen, other_floor: int) -> bool:
+    """A key that only one side of a merge knows may have been dropped by the other, with a higher
+    stamp or with other siblings."""
+    return not other_floor or (not seen.dots and seen.stamp >= other_floor)
 
 
 def _parse(token: object) -> tuple[int, bool, dict[int, _Seen]]:
