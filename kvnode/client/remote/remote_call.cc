@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvnode/base/clock.h"
 #include "kvnode/client/wire/wire_eventual.h"
 
 namespace metaring::client {
@@ -79,7 +80,8 @@ void RemoteCall::Attempt(TimePoint now) {
   Error why{ErrorCode::kCancelled, "cancelled"};
   {
     const MutexLock lock(mutex_);
-    if (!cancelled_) in_flight_ = PickChannel();
+    const bool may_send = retry_.MaySend(std::chrono::nanoseconds(SystemClock().MonotonicNanos()));
+    if (!cancelled_ && may_send) in_flight_ = PickChannel();
     if (in_flight_.channel != nullptr) {
       retry_.Begin(now);
       attempt_is_short_ = end < nodes_.EndOf(deadline_);
@@ -95,6 +97,7 @@ void RemoteCall::Attempt(TimePoint now) {
       return;
     }
     if (!cancelled_) why = {ErrorCode::kUnavailable, "the client is closed"};
+    if (!may_send) why = {ErrorCode::kDeadlineExceeded, "it is too old to retry"};
     why = retry_.Final(std::move(why));
   }
   Deliver(Fail(std::move(why)));

@@ -51,6 +51,11 @@ std::chrono::nanoseconds Retry::WaitAfter(const Failure& failure, size_t round, 
   return std::max(wait, hint + std::chrono::nanoseconds(random.Below(spread + 1)));
 }
 
+bool Retry::MaySend(std::chrono::nanoseconds uptime) {
+  if (!maybe_done_since_) sent_uptime_ = uptime;
+  return uptime - sent_uptime_ < kRetryWritesMax;
+}
+
 Retry::Verdict Retry::After(const Failure& failure, TimePoint now, size_t nodes, Random& random,
                             std::optional<size_t> round) {
   ++attempts_;

@@ -80,6 +80,9 @@ class Retry {
 
   // An attempt begins: before each, or they all count as begun with the request.
   void Begin(TimePoint now) { attempt_began_ = now; }
+  // Call it before each attempt. False: the nodes may have forgotten the outcome of an earlier one.
+  // Unlike TimePoint, `uptime` includes the time for which the machine was suspended.
+  bool MaySend(std::chrono::nanoseconds uptime);
 
   struct Verdict {
     bool again = false;
@@ -123,6 +126,7 @@ class Retry {
   std::chrono::nanoseconds backoff_{0};
   TimePoint attempt_began_ = began_;           // the last
   std::optional<TimePoint> maybe_done_since_;  // the first attempt that may have been; then stays
+  std::chrono::nanoseconds sent_uptime_{0};    // of that attempt, or else of the last
 };
 
 }  // namespace metaring::client

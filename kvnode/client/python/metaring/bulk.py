@@ -23,7 +23,7 @@ from .node_list import Endpoint
 from .node_set import NodeSet, Route
 from .parallel import run_parts
 from .request_ids import RequestIds
-from .retry import RETRY_WRITES_SECONDS_MAX, AttemptFailed, Repeatable
+from .retry import RETRY_WRITES_SECONDS_MAX, AttemptFailed, Repeatable, uptime
 from .router import Place
 from .wire.kv import ttypes
 
@@ -87,8 +87,8 @@ class BulkWriter:
 
     def write(self, batch: list[Write]) -> None:
         """Sets the result of each write. Error."""
-        began = time.monotonic()
-        deadline = began + self._seconds
+        began = uptime()
+        deadline = time.monotonic() + self._seconds
         self._nodes.refresh_map(self._seconds, at_once=True)
         with self._request_ids.many(len(batch)) as ids:
             for write, request_id in zip(batch, ids):
@@ -177,7 +177,7 @@ class BulkWriter:
     def _repeat(self, write: Write, sent: float, deadline: float) -> None:
         seconds = max(deadline - time.monotonic(), 0.001)
         if write.maybe_done:
-            seconds = min(seconds, sent + RETRY_WRITES_SECONDS_MAX - time.monotonic())
+            seconds = min(seconds, sent + RETRY_WRITES_SECONDS_MAX - uptime())
             if seconds <= 0:
                 raise UnknownOutcome('the write may have been applied, and is too old to retry')
         request_id = ttypes.RequestId(*write.request_id)

@@ -189,6 +189,7 @@ class NodeSet:
                 self._note_failure(failure, route)
                 wait = self._judge(retry, failure, route)
             self._closed.wait(wait)
+            retry.check_age()
 
     def call_for_list(self, method: str, request: Any, seconds: float, route: Route) -> Any:
         """As call. The reply of a node that is cut off from the cluster map is used only if the

@@ -11,6 +11,8 @@ attempt must have met: the request itself is wrong.
 
 import enum
 import random
+import sys
+import time
 from collections.abc import Collection
 from typing import Any
 
@@ -22,6 +24,11 @@ BACKOFF_SECONDS_MAX = 0.25
 # In a row without a wait: nodes that point at each other must not be asked in circles.
 REDIRECTS_MAX = 4
 _NOTHING_WRITTEN = '; nothing was written'  # as kvnode/client/wire/wire_eventual.cc says it
+
+
+def uptime() -> float:
+    """Unlike time.monotonic(), it includes the time for which the machine was suspended."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME) if sys.platform == 'linux' else time.time()
 
 
 class Repeatable(enum.Enum):
@@ -65,6 +72,12 @@ class Retry:
         self._unmet: Error | None = None  # a coordinator found too few replicas for the level
         self._backoff = 0.0
         self._maybe_done = maybe_done  # some attempt may have been; then stays
+        self._began_uptime = uptime()
+
+    def check_age(self) -> None:
+        """Raises if the nodes may have forgotten the outcome of an earlier attempt."""
+        if self._maybe_done and uptime() - self._began_uptime >= RETRY_WRITES_SECONDS_MAX:
+            raise self.final(DeadlineExceeded('it is too old to retry'))
 
     def wait_after(self, failure: AttemptFailed, now: float, nodes: Collection[Any],
                    round_size: int | None = None) -> float:

@@ -18,6 +18,7 @@ from . import fork
 from . import volume_keys as keys
 from .errors import Conflict, Error, Unavailable, UnknownOutcome
 from .keyspace import Keyspace
+from .retry import uptime
 from .transaction import Record, Transaction
 from .volume_records import Holder, Writers, decode_writers, encode_writers
 
@@ -42,10 +43,6 @@ def retried(attempt: Callable[[], Reply | None]) -> Reply:
     raise Conflict('too many conflicts with concurrent writers; try again')
 
 
-def _now() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
-
-
 class VolumeWriter:
     """Thread-safe."""
 
@@ -67,7 +64,7 @@ class VolumeWriter:
         """What it returns in the end: `retried`, by one who may change something."""
         fork.check()
         with self._lock:
-            if _now() >= self._may_change_until:
+            if uptime() >= self._may_change_until:
                 try:
                     self._take_place()
                 except UnknownOutcome as error:  # of the change itself everything is known
@@ -85,13 +82,13 @@ class VolumeWriter:
             with self._lock:
                 self._changes -= 1
                 if in_doubt:
-                    self._doubtful_until = _now() + _SILENCE_SECONDS
+                    self._doubtful_until = uptime() + _SILENCE_SECONDS
 
     def leave(self) -> None:
         """After the last change. Who cannot be told takes this one for gone after a while."""
         fork.check()
         with self._lock:
-            if self._has_entered and not self._changes and _now() >= self._doubtful_until:
+            if self._has_entered and not self._changes and uptime() >= self._doubtful_until:
                 try:
                     retried(self._try_to_leave)
                 except Error as error:
@@ -115,7 +112,7 @@ class VolumeWriter:
                 record.holder = Holder.NOBODY
             elif record.holder == Holder.ONE:
                 record.holder = Holder.ENDING
-            sent = _now()
+            sent = uptime()
             if not self._write(raw, record):
                 return None
             if record.holder == Holder.ENDING and not self._has_entered:

@@ -65,6 +65,17 @@ TEST_F(RetryTest, TheEndOfTheTimeSaysWhatWasWrongBefore) {
             "over; previous error: down");
 }
 
+TEST_F(RetryTest, AWriteInDoubtIsNotSentAgainAfterASuspend) {
+  using std::chrono::minutes;
+  Retry retry = Make(Repeatable::kUnderOneId);
+  EXPECT_TRUE(retry.MaySend(minutes(1)));
+  ASSERT_TRUE(After(retry, Down(0)).again);
+  EXPECT_TRUE(retry.MaySend(minutes(60)));
+  ASSERT_TRUE(After(retry, {{ErrorCode::kUnknownOutcome, "connection lost"}, true}).again);
+  EXPECT_TRUE(retry.MaySend(minutes(64)));
+  EXPECT_FALSE(retry.MaySend(minutes(66)));
+}
+
 TEST_F(RetryTest, AnAttemptThatCouldNotBeginInTimeEndsLikeThoseBeforeIt) {
   Retry retry = Make(Repeatable::kIfNotBegun);
   const Failure unsent{{ErrorCode::kDeadlineExceeded, "not connected"}, false, false};
