@@ -82,13 +82,13 @@ class Records(KvctlTest):
             self.kvctl('put', 'ks', 'key', '--', value)
             self.assertEqual(self.kvctl('get', 'ks', 'key').decode(), value)
 
-    def test_a_range_without_an_end_is_no_prefix(self):
-        for key in '61', '62', '63', 'ff01':
-            self.kvctl('put', 'ks', '--hex', key, '00')
-        self.assertEqual(self.kvctl('scan', 'ks', '--hex', '--keys-only', '--begin', '62', '--end',
-                                    '').split(), [b'62', b'63', b'ff01'])
-        self.kvctl('txn', 'ks', '-', given=b'{"compares": [{"range_empty": ["a1", ""]}]}', status=2)
-        self.assertIn('the end key is empty', self.said)
+    def test_a_range_with_an_empty_end_is_a_prefix(self):
+        for key in 'a', 'b', 'b1', 'c':
+            self.kvctl('put', 'ks', key, 'value')
+        self.assertEqual(self.kvctl('scan', 'ks', '--keys-only', '--begin', 'b', '--end', ''),
+                         b'b\nb1\n')
+        self.assertIn('--begin is a prefix', self.said)
+        self.kvctl('txn', 'ks', '-', given=b'{"compares": [{"range_empty": ["a1", ""]}]}')
 
     def test_a_full_output_is_an_error_and_a_closed_pipe_is_none(self):
         self.kvctl('put', 'ks', 'key', 'value')
@@ -188,6 +188,17 @@ class Volumes(KvctlTest):
         self.assertEqual(self.kvctl_json('volume', 'list'), [])
         self.kvctl('volume', 'create', 'vol', '--block-size', '5000', status=2)
         self.assertEqual(self.kvctl_json('keyspace', 'list')[0]['name'], 'other')
+
+    def test_create_uses_only_the_empty_keyspace_that_a_failed_attempt_leaves(self):
+        for name, placement in (('left', 'parent'), ('used', 'parent'), ('plain', 'key')):
+            self.kvctl('keyspace', 'create', name, '--placement', placement)
+        self.kvctl('put', 'used', 'key', 'value')
+        for name in ('used', 'plain'):
+            self.kvctl('volume', 'create', name, status=1)
+            self.assertIn('exists', self.said)
+        self.kvctl('volume', 'create', 'left', '--max-inodes', '100')
+        self.assertEqual(self.kvctl_json('volume', 'show', 'left')['max_inodes'], 100)
+        self.assertEqual([each['name'] for each in self.kvctl_json('volume', 'list')], ['left'])
 
     def test_copy_to_another_store(self):
         mount = self.mount(data=self.directory / 'store')

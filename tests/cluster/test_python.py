@@ -17,6 +17,8 @@ sys.path.insert(0, PACKAGES)
 # pylint: disable=wrong-import-position
 import metaring  # noqa: E402
 from metaring import Transaction  # noqa: E402
+from metaring.node_set import NodeSet, endpoint_of  # noqa: E402
+from metaring.retry import AttemptFailed, Repeatable  # noqa: E402
 from metaring.wire.kv import Kv, ttypes  # noqa: E402
 from thrift.protocol.TBinaryProtocol import TBinaryProtocol  # noqa: E402
 from thrift.transport.TSSLSocket import TSSLSocket  # noqa: E402
@@ -149,10 +151,27 @@ class Records(PythonTest):
                 (False, Transaction().require_value('there', 'valu')),
                 (True, Transaction().require_range_empty('u')),
                 (False, Transaction().require_range_empty('the')),
+                (True, Transaction().require_range_empty('a', '')),
                 (True, Transaction().require_range_empty('a', 'there')),
                 (False, Transaction().require_range_empty('a', 'there0'))):
             self.assertEqual(bool(self.ks.transact(compare.put('z', 'done'))), good)
-        self.assertRaises(metaring.InvalidArgument, Transaction().require_range_empty, 'a', '')
+
+    def test_a_write_is_not_repeated_after_a_long_suspend(self):
+        """The nodes have forgotten its outcome by then, and would apply it again."""
+        def lose_reply_and_suspend(nodes, exchange, deadline, route, repeatable, *arguments):
+            if repeatable is not Repeatable.UNDER_ONE_ID or uptime.return_value:
+                return attempt(nodes, exchange, deadline, route, repeatable, *arguments)
+            with mock.patch('metaring.bulk.BulkWriter._take_reply'):
+                attempt(nodes, exchange, deadline, route, repeatable, *arguments)
+            uptime.return_value = 3600
+            failure = AttemptFailed(metaring.UnknownOutcome('connection lost'), maybe_done=True)
+            failure.node = endpoint_of(self.kvnode.address)
+            raise failure
+        attempt = NodeSet._attempt
+        for write in (lambda: self.ks.put('k', 'v'), lambda: self.ks.put_many({'k': 'v'})):
+            with (self.subTest(), mock.patch('time.clock_gettime', return_value=0) as uptime,
+                  mock.patch.object(NodeSet, '_attempt', lose_reply_and_suspend)):
+                self.assertRaisesRegex(metaring.UnknownOutcome, 'too old to retry', write)
 
     def test_numbers_out_of_range(self):
         for wrong in (1 << 63, -(1 << 63) - 1, 'five'):

@@ -44,6 +44,12 @@ Result<state::Command> CommandOf(const log::Record& record) {
 
 enum class OnDamage : bool { kFail, kSkipCommand };
 
+// The store repeats these by itself, so skipping one loses nothing.
+bool IsMaintenance(const state::Command& command) {
+  return std::holds_alternative<state::Trim>(command.body) ||
+         std::holds_alternative<state::Expire>(command.body);
+}
+
 // Brings the store up to the end of the log.
 Status Replay(log::Log& log, store::Store& store, OnDamage on_damage) {
   state::Machine machine;
@@ -69,7 +75,7 @@ Status Replay(log::Log& log, store::Store& store, OnDamage on_damage) {
     const auto outcome = machine.Apply(*txn, record.end.value(), command);
     if (!outcome && outcome.error().code == ErrorCode::kIo) return Fail(outcome.error());
     // Other errors were the first answer too, but damage can be newer than the command.
-    if (!outcome && outcome.error().code == ErrorCode::kCorrupt) {
+    if (!outcome && outcome.error().code == ErrorCode::kCorrupt && !IsMaintenance(command)) {
       const std::string what = fmt::format("the command at log position {}: {}",
                                            record.begin.value(), outcome.error().message);
       if (on_damage == OnDamage::kFail) {

@@ -106,7 +106,6 @@ class Operation::Core {
 class Transaction::Core {
  public:
   client::Transaction transaction;
-  bool has_range_without_end = false;
 };
 
 }  // namespace metaring

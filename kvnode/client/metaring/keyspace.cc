@@ -125,10 +125,6 @@ Operation Keyspace::MultiGet(std::vector<std::string> keys, Callback<std::vector
 Operation Keyspace::Commit(Transaction transaction, Callback<CommitReply> done,
                            const CallOptions& options) {
   if (RefusedAfterFork(*core_, done)) return OperationOf(nullptr);
-  if (transaction.core().has_range_without_end) {  // the node would compare a prefix
-    done(Fail(ErrorCode::kInvalidArgument, "IfNoneIn: the end is empty; see IfNoneBegins"));
-    return OperationOf(nullptr);
-  }
   client::Transaction asked = std::move(transaction.core().transaction);
   client::EncodeFor(core_->options(), asked);
   return OperationOf(

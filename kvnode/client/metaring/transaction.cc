@@ -58,7 +58,6 @@ Transaction& Transaction::IfValue(std::string key, std::string value) {
 }
 
 Transaction& Transaction::IfNoneIn(std::string begin, std::string end) {
-  if (end.empty() && !begin.empty()) core().has_range_without_end = true;
   AddCompare(*this, Compare::Kind::kRangeEmpty, std::move(begin)).end = std::move(end);
   return *this;
 }

@@ -47,7 +47,7 @@ class Transaction {
   Transaction& IfVersion(std::string key, uint64_t version);
   Transaction& IfValue(std::string key, std::string value);
   // With placement by parent, these two can miss keys that have another parent than the first
-  // argument.
+  // argument. With an empty `end`, they are the same.
   Transaction& IfNoneIn(std::string begin, std::string end);  // no key in [begin, end)
   Transaction& IfNoneBegins(std::string prefix);
 

@@ -14,6 +14,7 @@
 #include "kvnode/ctl/data/history.h"
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
+#include "kvnode/ctl/note.h"
 #include "kvnode/ctl/store_access.h"
 #include "kvnode/state/versions.h"
 
@@ -168,18 +169,13 @@ Result<int> Scan(client::Kv& kv, const KvArguments& args) {
   ASSIGN_OR_RETURN(request.begin,
                    ParseBytes(args.begin.empty() ? args.prefix : args.begin, args.hex));
   ASSIGN_OR_RETURN(request.end, ParseBytes(args.end, args.hex));
-  // A request without an end scans a prefix. So a range without one takes two: the keys before a
-  // run of 0xff bytes, and those that begin with it.
-  bool has_second_part = !args.begin.empty() && request.end.empty();
-  if (has_second_part) {
-    const size_t run = std::min(request.begin.find_first_not_of('\xff'), request.begin.size());
-    request.end = Bytes(run + 1, '\xff');
-  }
+  if (!args.begin.empty() && args.end.empty())
+    PrintNote("warning: the value of --end is empty, so --begin is a prefix");
   request.keys_only = args.keys_only;
   request.keep_damaged = true;
   uint64_t left = args.limit == 0 ? UINT64_MAX : args.limit;
   bool damaged = false;
-  while (left > 0) {
+  do {
     request.limit = std::min<uint64_t>(left, 1000);
     ASSIGN_OR_RETURN(client::ScanPage page, kv.Scan(request));
     for (const client::ScanItem& item : page.items) {
@@ -188,10 +184,7 @@ Result<int> Scan(client::Kv& kv, const KvArguments& args) {
     }
     left -= page.items.size();
     request.cursor = std::move(page.cursor);
-    if (!request.cursor.empty()) continue;
-    if (!std::exchange(has_second_part, false)) break;
-    request.begin = std::exchange(request.end, {});
-  }
+  } while (!request.cursor.empty() && left > 0);
   if (damaged)
     return Fail(ErrorCode::kCorrupt,
                 "some records have a wrong checksum; they are marked in the output");

@@ -92,7 +92,6 @@ Result<client::Compare> ToCompare(const Clause& clause) {
     compare.kind = Kind::kRangeEmpty;
     ASSIGN_OR_RETURN(compare.key, clause.KeyOfPair());
     ASSIGN_OR_RETURN(compare.end, clause.SecondBytes("end key"));
-    if (compare.end.empty()) return Wrong(clause.where, "the end key is empty; see prefix_empty");
     return compare;
   }
   return Wrong(

@@ -80,22 +80,31 @@ Status CheckAllowsCatalog(Store& store) {
   return placement::RequireClusterVersion(map, placement::kClusterVersion2, "a catalog volume");
 }
 
+bool SuitsVolume(const client::KeyspaceOptions& options) {
+  return options.placement == client::VolumeKeyspaceOptions().placement && !options.IsEventual() &&
+         !options.history.IsOn() && options.filled_from == 0;
+}
+
+// After a failure the keyspace stays, because a mount may have formatted it and be writing to it.
+// The next attempt uses the keyspace if it is still empty.
 Result<int> Create(Store& store, const VolumeArguments& args) {
   const SystemClock clock;
   RETURN_IF_ERROR(fusefs::CheckVolumeOptions(args.options));
   if (args.options.catalog) RETURN_IF_ERROR(CheckAllowsCatalog(store));
-  RETURN_IF_ERROR(store.Create(args.name, client::VolumeKeyspaceOptions()));
+  const auto created = store.Create(args.name, client::VolumeKeyspaceOptions());
+  if (!created) {
+    if (created.error().code != ErrorCode::kExists) return Fail(created.error());
+    const auto existing = store.FindCurrent(args.name);
+    if (!existing || !SuitsVolume(existing->options)) return Fail(created.error());
+  }
   ASSIGN_OR_RETURN(const auto kv, store.Open(args.name));
   VolumeOptions options = args.options;
   options.root_uid = ::getuid();
   options.root_gid = ::getgid();
-  const auto made = fusefs::FormatNewVolume(*kv, options, clock);
+  const auto made = created ? fusefs::FormatNewVolume(*kv, options, clock)
+                            : fusefs::FormatVolume(*kv, options, clock);
   if (made) return kExitOk;
-  // The keyspace stays, because a mount may have formatted it and be writing to it.
-  if (made.error().code == ErrorCode::kExists) return Fail(made.error());
-  return Fail(made.error().code,
-              fmt::format("{}; run `kvctl keyspace drop {}` before you try again",
-                          made.error().message, args.name));
+  return Fail(!created && made.error().code == ErrorCode::kExists ? created.error() : made.error());
 }
 
 Result<int> List(Store& store, const VolumeArguments& args) {

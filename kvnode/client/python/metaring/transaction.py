@@ -77,11 +77,9 @@ class Transaction:
         return self._require(CompareKind.VALUE, key, value=to_bytes(value, 'value'))
 
     def require_range_empty(self, start_key: Text, end_key: Text | None = None) -> 'Transaction':
-        """No key in [start_key, end_key); without end_key: none that starts with start_key.
+        """No key in [start_key, end_key); with no or an empty end_key, none with that prefix.
         With placement `parent`, it can miss keys that have another parent than start_key."""
         end = None if end_key is None else to_bytes(end_key, 'end_key')
-        if end == b'' and start_key:
-            raise InvalidArgument('end_key is empty; omit it to compare a prefix')
         return self._require(CompareKind.RANGE_EMPTY, start_key, end_key=end)
 
     # --- what is done when all of them hold, in this order ---

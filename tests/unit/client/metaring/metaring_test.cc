@@ -107,8 +107,10 @@ TEST_F(MetaringTest, AScanEndsWithTheErrorThatItMet) {
   EXPECT_EQ(range.status().error().code, ErrorCode::kCorrupt);
 }
 
-TEST_F(MetaringTest, ARangeWithoutAnEndIsRefused) {
-  EXPECT_FALSE(ks_->Commit(Transaction().IfNoneIn("log5", "").Put("log7", "y")));
+TEST_F(MetaringTest, ARangeWithAnEmptyEndIsAPrefix) {
+  ASSERT_TRUE(ks_->Put("log7", "y"));
+  EXPECT_TRUE(ks_->Commit(Transaction().IfNoneIn("log5", "")).value().succeeded);
+  EXPECT_FALSE(ks_->Commit(Transaction().IfNoneIn("log", "")).value().succeeded);
 }
 
 TEST_F(MetaringTest, TheReadCacheSeesAWriteThroughAnotherHandle) {
