@@ -120,6 +120,7 @@ class Healthy(ClientsTest):
                        self.check_cache)
         self.check_session_ahead_of_all_replicas()
         self.check_recreated_keyspace()
+        self.check_scans_of_recreated_keyspaces()
 
     def check_records(self, language):
         keyspace = self.client(language).keyspace('lww')
@@ -216,6 +217,20 @@ class Healthy(ClientsTest):
         cached.put('cached', 'again', consistency='all')
         self.assertEqual(cached.get('cached', consistency='one'), b'again')
         self.assertEqual(cached.get('cached'), b'again')
+
+    def check_scans_of_recreated_keyspaces(self):
+        def whole(name):
+            self.admin.keyspace_create(name, placement=metaring.Placement.WHOLE)
+        client = self.client('python', patient=False)
+        for name, create in (('a', self.admin.keyspace_create), ('b', whole), ('c', self.eventual)):
+            create(name)
+            self.admin.put_many(name, {'x': 'old', 'y': 'old'})
+            scan = client.scan(name, page_size=1)
+            next(scan)
+            self.admin.keyspace_drop(name)
+            create(name)
+            with self.subTest(name):
+                self.assertRaises(metaring.Stale, list, scan)
 
     def check_recreated_keyspace(self):
         keyspace = self.admin.keyspace('lww')

@@ -173,6 +173,14 @@ class Records(PythonTest):
                   mock.patch.object(NodeSet, '_attempt', lose_reply_and_suspend)):
                 self.assertRaisesRegex(metaring.UnknownOutcome, 'too old to retry', write)
 
+    def test_a_scan_does_not_continue_in_a_new_keyspace_of_its_name(self):
+        self.ks.put_many({'a': 'old', 'b': 'old'})
+        scan = self.ks.scan(page_size=1)
+        next(scan)
+        self.admin.keyspace_drop('ks')
+        self.admin.keyspace_create('ks')
+        self.assertRaises(metaring.Stale, list, scan)
+
     def test_numbers_out_of_range(self):
         for wrong in (1 << 63, -(1 << 63) - 1, 'five'):
             with self.assertRaises(metaring.InvalidArgument):

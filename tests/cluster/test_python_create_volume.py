@@ -65,9 +65,17 @@ class CreateVolume(FilesTest):
                         {'max_inodes': -1}, {'max_bytes': 1e9}):
             with self.subTest(options), self.assertRaises(metaring.InvalidArgument):
                 self.client.create_volume('refused', **options)
-        with mock.patch.object(metaring.Keyspace, 'transact', side_effect=metaring.NoSpace('full')):
-            self.assertRaises(metaring.NoSpace, self.client.create_volume, 'refused')
         self.assertEqual((self.client.keyspace_list(), self.volume.listdir()), (before, ['kept']))
+
+    def test_a_lost_reply_does_not_drop_a_volume_that_is_in_use(self) -> None:
+        def lose_reply(*arguments, **options):
+            transact(*arguments, **options)
+            self.kvctl('fs', 'mkdir', 'used', '/kept')
+            raise metaring.UnknownOutcome('no reply')
+        transact = self.client.transact
+        with mock.patch.object(self.client, 'transact', lose_reply):
+            self.assertRaises(metaring.UnknownOutcome, self.client.create_volume, 'used')
+        self.assertEqual(self.client.volume('used').listdir(), ['kept'])
 
 
 class BeforeTheUpgrade(FilesTest):

@@ -80,6 +80,17 @@ class FileRaces(FilesTest):
             self.fs.open(f'{self.full_volume()}/f', 'wb').write(LARGE)
         self.assertEqual(self.files(), {})
 
+    def test_a_nested_transaction_joins_the_outer_one(self) -> None:
+        with self.fs.transaction:
+            self.fs.pipe(self.f, b'f')
+            with self.fs.transaction:
+                self.fs.pipe(self.g, b'g')
+            with self.assertRaises(KeyError), self.fs.transaction:
+                self.fs.pipe(self.h, b'h')
+                raise KeyError
+            self.assertFalse(self.fs.exists(self.g))
+        self.assertEqual(self.files(), {'f': b'f', 'g': b'g'})
+
     def test_a_copy_does_not_wait_for_the_commit(self) -> None:
         self.fs.pipe(self.f, LARGE)
         self.volume.symlink('target', 'link')

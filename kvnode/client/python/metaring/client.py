@@ -6,7 +6,7 @@
         client.get('settings', 'colour')  # b'red'
 """
 
-import contextlib
+import copy
 import dataclasses
 import os
 import random
@@ -223,18 +223,12 @@ class Client(ClientSnapshots):
         """As `kvctl volume create`. Sizes are in bytes; a maximum of 0 means no limit. The root
         directory belongs to the process's user and group. Exists, InvalidArgument.
 
-        An outage during the call can leave an empty keyspace; keyspace_drop removes it."""
+        A failed call can leave the keyspace, because a mount may be using it by then."""
         transaction = format_transaction(block_size, small_limit, max_bytes, max_inodes, catalog)
         if catalog:
             self._require_version_2('a catalog volume', timeout)
         self.keyspace_create(name, placement=admin.Placement.PARENT, timeout=timeout)
-        try:
-            is_formatted = self.transact(name, transaction, timeout=timeout).succeeded
-        except Error:
-            with contextlib.suppress(Error):
-                self.keyspace_drop(name, timeout=timeout)
-            raise
-        if not is_formatted:
+        if not self.transact(name, transaction, timeout=timeout).succeeded:
             raise Exists(f'the keyspace {name!r} already contains a volume')
         return self.volume(name)
 
@@ -392,8 +386,18 @@ class Client(ClientSnapshots):
             lambda: multi_get(self._nodes, self._slot_reads(request, timeout), request), timeout)
 
     def scan_page(self, request: Any, scan: Scan, timeout: float | None) -> tuple[list[Any], bool]:
-        """The next items of a scan, of all nodes that have some, and whether there are more."""
-        return self._by_placement(lambda: self._scan_page(request, scan, timeout), timeout)
+        """The next items of a scan, of all nodes that have some, and whether there are more.
+        Stale if the keyspace was dropped and created again after the first page."""
+        if scan.keyspace_id is not None:
+            request = copy.copy(request)
+            request.target = copy.copy(request.target)
+            request.target.keyspace_id = scan.keyspace_id
+            return self._scan_page(request, scan, timeout)
+        items, more = self._by_placement(lambda: self._scan_page(request, scan, timeout), timeout)
+        if more and scan.keyspace_id is None:  # the page was not routed by the cluster map
+            info = self.eventual.look_up(request.target.keyspace, self.seconds(timeout))
+            scan.keyspace_id = None if info is None else info.id
+        return items, more
 
     def _by_placement(self, read: Callable[[], _Value], timeout: float | None) -> _Value:
         """Repeats a read with a new cluster map if its keyspace was dropped and created again."""
@@ -414,6 +418,7 @@ class Client(ClientSnapshots):
         whole = scan_request(request, step)
         whole.target = bound_target(request.target, known[1])
         reply = self.call_by_key('scan', whole, Repeatable.ALWAYS, timeout, b'')
+        scan.keyspace_id = whole.target.keyspace_id
         items = reply.items or []
         return items, scan.went_on(step, items, None, bool(reply.cursor))
 

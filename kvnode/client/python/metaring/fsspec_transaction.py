@@ -16,7 +16,24 @@ from .fsspec_file import MetaringFile
 
 
 class MetaringTransaction(Transaction):  # type: ignore[misc]
-    """One caller."""
+    """One caller. The files of a nested `with` block wait for the outermost one."""
+
+    def __init__(self, fs: Any) -> None:
+        super().__init__(fs)
+        self._blocks: list[int] = []  # the number of files when each open block began
+
+    def __enter__(self) -> 'MetaringTransaction':
+        if not self._blocks:
+            self.start()
+        self._blocks.append(len(self.files))
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *details: object) -> None:
+        outer_files = self._blocks.pop()
+        if not self._blocks:
+            super().__exit__(error_type, *details)
+        elif error_type is not None:
+            _discard([self.files.pop() for _ in range(len(self.files) - outer_files)])
 
     def complete(self, commit: bool = True) -> None:
         """Stores all files before it renames the first. After an error it discards the rest."""

@@ -35,6 +35,7 @@ class Scan:
         the last '/' of all of them is that of `start`."""
         self._start, self._end = start, end
         self.place = start if one_place else None  # where all keys are
+        self.keyspace_id: int | None = None  # of the pages so far
         self._cursor: bytes | None = None
         self._last: bytes | None = None  # the last key that was read
 

@@ -213,6 +213,7 @@ def scan_page(nodes: NodeSet, reads: SlotReads, request: Any, scan: Scan
         steps.append(step)
 
     reads.run(slots_in, ask)
+    scan.keyspace_id = reads.bound_target(request.target).keyspace_id
     if asked == 0:
         reply = pages[0]
         items = reply.items or []
