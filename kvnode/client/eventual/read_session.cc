@@ -186,11 +186,14 @@ Status ReadSession::Merge(std::string_view token) {
     keys_.erase(own);
   }
   // Common keys come first, because a new key can evict them.
-  std::vector<std::pair<uint64_t, Seen>> ordered(theirs.begin(), theirs.end());
-  std::ranges::partition(ordered,
-                         [&keys = keys_](const auto& each) { return keys.contains(each.first); });
-  for (const auto& [hash, seen] : ordered) {
-    if (keys_.contains(hash) || survives(seen, own_floor)) {
+  for (auto at = theirs.begin(); at != theirs.end();) {
+    const auto each = at++;
+    if (!keys_.contains(each->first)) continue;
+    Note(each->first, each->second.stamp, each->second.dots);
+    theirs.erase(each);
+  }
+  for (const auto& [hash, seen] : theirs) {
+    if (survives(seen, own_floor)) {
       Note(hash, seen.stamp, seen.dots);
     } else {
       floor_ = std::max(floor_, seen.stamp);
