@@ -22,7 +22,7 @@ Standing ReadTable::Of(GroupId group) const {
   if (at == shard.groups.end()) return {};
   const Published& published = at->second;
   Standing standing{
-      .applied = published.applied, .leader = published.leader, .generation = published.generation};
+      .applied = published.applied, .leader = published.leader, .generation = shard.generation};
   if (const raft::ReadGate* const gate = published.gate.get()) {
     standing.leads_alone = gate->needs_nobody();
     standing.led_term = gate->term();
@@ -82,7 +82,7 @@ void ReadTable::PublishApplied(GroupId group, LogIndex applied) {
   MutexLock lock(shard.mutex);
   if (shard.stopped.contains(group)) return;
   Published& published = shard.groups[group];
-  if (published.applied == LogIndex()) published.generation = ++shard.generations;
+  if (published.applied == LogIndex()) ++shard.generation;
   published.applied = applied;
 }
 

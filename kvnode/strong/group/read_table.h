@@ -53,7 +53,7 @@ struct Standing {
                              // good as any, and never wait
   raft::Term led_term = {};  // in which this node leads it and serves reads; zero: it does not
   bool caught_up = false;    // with led_term: all that is committed is applied
-  uint64_t generation = 0;   // changes when the replica's state has been replaced
+  uint64_t generation = 0;   // changes when the state of a replica in its shard is replaced
 };
 
 // Thread-safe.
@@ -107,14 +107,13 @@ class ReadTable {
     std::shared_ptr<const raft::ReadGate> gate;  // null: closed
     raft::LogIndex applied;
     NodeId leader;
-    uint64_t generation = 0;
   };
   struct Shard {
     mutable Mutex mutex;
     std::unordered_map<GroupId, Published> groups GUARDED_BY(mutex);
     std::map<GroupId, std::string> stopped GUARDED_BY(mutex);
     mutable std::unordered_map<GroupId, uint32_t> lease_reads GUARDED_BY(mutex);
-    uint64_t generations GUARDED_BY(mutex) = 0;
+    uint64_t generation GUARDED_BY(mutex) = 0;
     // The same in all shards. Replaced, never changed.
     std::shared_ptr<const raft::SupportReceived> support GUARDED_BY(mutex);
   };
