@@ -72,6 +72,11 @@ std::vector<Ino> DirectoryHistory::Parents(uint64_t from, uint64_t to) const {
   return parents;
 }
 
+uint64_t DirectoryHistory::NextMove(uint64_t position) const {
+  const auto next = std::ranges::upper_bound(stays_, position, {}, &Stay::position);
+  return next == stays_.end() ? UINT64_MAX : next->position;
+}
+
 // Only the next move can be under way, because it locks the header.
 uint64_t DirectoryHistory::DecidedBy(uint64_t position) const {
   const auto next = std::ranges::upper_bound(stays_, position, {}, &Stay::position);

@@ -37,6 +37,8 @@ class DirectoryHistory {
   Status ReadBackTo(watch::Watcher& watcher, uint64_t position);
   // The parents that it had from position `from` to position `to`. Empty: they are not known.
   std::vector<Ino> Parents(uint64_t from, uint64_t to) const;
+  // The position of its first move after `position`, or UINT64_MAX.
+  uint64_t NextMove(uint64_t position) const;
   // The last position whose move may have been decided when the slot applied `position`. A move
   // that another slot decides takes effect before this slot lists it.
   uint64_t DecidedBy(uint64_t position) const;

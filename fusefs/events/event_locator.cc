@@ -161,7 +161,7 @@ const watch::Commit* EventLocator::CommitBeside(Ino directory,
 }
 
 // Leaves out the parents from before the cursor. Empty: they are not known.
-Result<std::vector<Ino>> EventLocator::ParentsAt(Ino directory, const watch::Commit* commit,
+Result<std::vector<Ino>> EventLocator::ParentsAt(Ino directory, const MergedCommits* transaction,
                                                  bool is_locked) {
   RETURN_IF_ERROR(LoadAncestors({directory}));
   const auto found = histories_.find(directory);
@@ -170,9 +170,17 @@ Result<std::vector<Ino>> EventLocator::ParentsAt(Ino directory, const watch::Com
     return place == places_.end() ? std::vector<Ino>() : std::vector{place->second.parent};
   }
   const DirectoryHistory& history = found->second;
-  const uint64_t from = cursor_.keyspace.positions[history.slot().value()];
-  if (commit == nullptr) return history.Parents(from, UINT64_MAX);
-  return history.Parents(from, is_locked ? commit->position : history.DecidedBy(commit->position));
+  uint64_t from = cursor_.keyspace.positions[history.slot().value()];
+  if (const watch::Commit* const commit = CommitBeside(directory, transaction)) {
+    return history.Parents(from,
+                           is_locked ? commit->position : history.DecidedBy(commit->position));
+  }
+  // A move that was delivered ahead of the cursor is in the departures too.
+  while (transaction != nullptr &&
+         cursor_.ahead.contains({history.slot(), history.NextMove(from)})) {
+    from = history.NextMove(from);
+  }
+  return history.Parents(from, UINT64_MAX);
 }
 
 // `is_ordered`: the transaction follows the directory's own moves before the cursor.
@@ -203,7 +211,7 @@ Result<bool> EventLocator::MayBeInside(Ino directory, const MergedCommits* trans
     const bool is_ordered = commit != nullptr && IsDecision(*commit);
     if (MayHaveLeftAfter(next, transaction, is_ordered)) return true;
     if (next == kRootIno) continue;
-    ASSIGN_OR_RETURN(const std::vector<Ino> parents, ParentsAt(next, commit, is_locked));
+    ASSIGN_OR_RETURN(const std::vector<Ino> parents, ParentsAt(next, transaction, is_locked));
     if (parents.empty()) return true;
     open.insert(open.end(), parents.begin(), parents.end());
   }

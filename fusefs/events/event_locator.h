@@ -91,7 +91,8 @@ class EventLocator {
  private:
   Status LoadAncestors(std::set<Ino> directories);
   Status LoadDirectory(Ino directory, const std::optional<client::Record>& header);
-  Result<std::vector<Ino>> ParentsAt(Ino directory, const watch::Commit* commit, bool is_locked);
+  Result<std::vector<Ino>> ParentsAt(Ino directory, const MergedCommits* transaction,
+                                     bool is_locked);
   const watch::Commit* CommitBeside(Ino directory, const MergedCommits* transaction) const;
   bool MayHaveLeftAfter(Ino directory, const MergedCommits* transaction, bool is_ordered) const;
 

@@ -142,5 +142,31 @@ TEST(EventLocator, AWatchThatKeepsUpDeliversNothingFromOutside) {
   }
 }
 
+// Returns the cursor of the move of /w/a. A link is still being applied when the watch starts, and
+// the move can overtake its parts.
+std::string CursorOfMoveAfterLink(WatchedVolume& watched, uint32_t padding) {
+  for (uint32_t i = 0; i < padding; ++i) watched.Add(fmt::format("/{}", i), S_IFDIR);
+  for (const char* path : {"/w", "/out", "/w/a", "/w/a/deep"}) watched.Add(path, S_IFDIR);
+  watched.Add("/out/linked");
+  watched.HardLink("/out/linked", "/w/a/deep/link");
+  std::string cursor = watched.Open("/w").value()->cursor();
+  watched.Move("/w/a", "/out/a");
+  return watched.Drain("/w", cursor, 1).at(0).cursor;
+}
+
+TEST(EventLocator, AMoveThatOvertookOtherCommitsEndsTheEventsOfItsDirectory) {
+  size_t overtaken = 0;
+  for (uint32_t seed = 0; seed < 100; ++seed) {
+    SCOPED_TRACE(seed);
+    WatchedVolume watched(seed);
+    std::string cursor = CursorOfMoveAfterLink(watched, seed);
+    overtaken += ParseFileCursor(cursor).value().ahead.size();
+    watched.Add("/out/a/deep/outside");
+    for (const char* path : {"/out/a/deep/link", "/out/a/deep/outside"}) watched.Tag(path);
+    EXPECT_EQ(watched.LinesAfter("/w", cursor), Lines{});
+  }
+  EXPECT_GT(overtaken, 0U);
+}
+
 }  // namespace
 }  // namespace metaring::fusefs
